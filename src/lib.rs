@@ -14,9 +14,10 @@ pub mod access {
         KeyResponse, KeysResponse as KeysAnswer, KeysResponse, TokensRevoked,
     };
     pub use hourmark_auth::{
-        Account, AppList, Denied, KEY_PREFIX, KnownApps, Pattern, RequestQuota as Allowance, RequestQuota, Reservation,
-        Right, Scope, SharedLimit, Worker, Workers, check_name,
+        Account, AppList, Denied, KEY_PREFIX, KnownApps, Pattern, RequestQuota as Allowance, RequestQuota, Right,
+        Scope, check_name,
     };
+    pub use hourmark_limits::{Reservation, SharedLimit, Worker, Workers};
     pub use hourmark_server::access::{Audit, Caller, KeyGate, endpoints, presented_secret};
 
     /// A key's usage on this node, and the quota of one request.
@@ -61,20 +62,21 @@ pub mod admin {
     };
     pub use hourmark_server::admin::{
         CommandError, Eraser, MinuteChange, Outcome, Progress, Source, SourceAction, SourceError, SourceManager,
-        Starting, endpoints, erase_endpoints, source_endpoints,
+        Starting, endpoints as room, endpoints, erase_endpoints, source_endpoints,
     };
 
     /// The CSV writer of query responses, exports and the command line.
     pub mod csv {
-        pub use hourmark_api::csv::{Dialect, Writer, escape_formula, spreadsheet_time};
+        pub use hourmark_table::csv::{Dialect, Writer, escape_formula, spreadsheet_time};
     }
 }
 
 /// The supervised actors that aggregate a partition's log.
 pub mod aggregate {
     pub use hourmark_aggregate::{
-        Aggregation, FindPartition, Partition, ProposeError, ReadError, Settings, Watermark, WindowTable,
+        Aggregation, DEATHS_MAX, FindPartition, Partition, ProposeError, ReadError, Settings, Watermark, WindowTable,
     };
+    pub use hourmark_model::format::{CheckpointResult as Checkpointed, Consumed};
 }
 
 /// An HTTP client for a cluster, with safe retries.
@@ -90,6 +92,7 @@ pub mod config {
     pub use hourmark_config::{
         Config, Error, Flags, KafkaConfig, NodeConfig, OtlpConfig, SETTINGS, Setting, documentation,
     };
+    pub use hourmark_model::domain::{format_bytes, format_duration, parse_bytes, parse_duration};
 
     pub use crate::telemetry;
 }
@@ -112,18 +115,20 @@ pub mod domain {
 /// The byte layouts of log entries, batches, checkpoints and stored rollups.
 pub mod format {
     pub use hourmark_model::format::{
-        AppFilter, AppHours, AppRollups, AppSelection, BATCH_BYTES_MAX, Baseline, Batch, BatchBuilder, Block,
-        Breakdowns, Brokers, Cell, Checkpoint, CheckpointReader, CheckpointResult as CheckpointAnswer,
-        CheckpointResult, Collector, Command, CommandEntry, Consumed, CountedOffsets, Cursor, DELTA_RATIO,
-        DETAILED_DELTA_RATIO, Detail, ENTRY_BYTES_MAX, ENTRY_BYTES_TARGET, Encoded, Entry, EntryBody, Envelope, Error,
-        EventsEntry, FEATURE_LEVEL, FilledHours, HourSelection, LEVEL_BACKUPS, LEVEL_BODY_IDENTITIES, LEVEL_BREAKDOWNS,
-        LEVEL_COMMANDS, LEVEL_KAFKA, LEVEL_SCANS, MinuteLimits, OpenSelection, OpenSeries, OpenTable, OpenWindows,
-        PARTS_MAX, Part, PartitionHead, Period, Periods, Quarantined, RECORD_REQUESTS_MAX, RESTORING_MESSAGE,
-        RESTORING_RESPONSE, Record, RecordTotals, RememberedRequest, RequestsRecord, RestoreAction, RestoreId,
-        RestorePhase, RestoreStep, RollupsRecord, RouteFilter, STEP_BYTES_MAX, Sasl, SaslMechanism, ScanSelection,
-        Scanned, SeriesPage, SeriesRollups, SeriesSelection, SourceDefinition, SourceDefinitions, SourceId, SourceMode,
-        SourceRange, Spans, StoredApps, StoredAt, StoredHours, StoredRollup, StoredScan, StoredSeries, StoredSummary,
-        Tally, Token, TokenError, TopicOffsets, Unpacked, WEIGHTED_BATCH_BYTES_MAX, add_to, put_rollup, take_rollup,
+        BATCH_BYTES_MAX, Baseline, Batch, BatchBuilder, Block, Breakdowns, Brokers, Cell, Checkpoint, CheckpointReader,
+        CheckpointResult as CheckpointAnswer, CheckpointResult, Command, CommandEntry, Consumed, CountedOffsets,
+        DELTA_RATIO, DETAILED_DELTA_RATIO, Detail, ENTRY_BYTES_MAX, ENTRY_BYTES_TARGET, Encoded, Entry, EntryBody,
+        Envelope, Error, EventsEntry, FEATURE_LEVEL, LEVEL_BACKUPS, LEVEL_BODY_IDENTITIES, LEVEL_BREAKDOWNS,
+        LEVEL_COMMANDS, LEVEL_KAFKA, LEVEL_SCANS, MinuteLimits, PARTS_MAX, Part, PartitionHead, Period, Quarantined,
+        RECORD_REQUESTS_MAX, RESTORING_MESSAGE, RESTORING_RESPONSE, Record, RecordTotals, RememberedRequest,
+        RequestsRecord, RestoreAction, RestoreId, RestorePhase, RestoreStep, RollupsRecord, STEP_BYTES_MAX, Sasl,
+        SaslMechanism, SourceDefinition, SourceDefinitions, SourceId, SourceMode, SourceRange, StoredRollup, Tally,
+        Token, TokenError, TopicOffsets, Unpacked, WEIGHTED_BATCH_BYTES_MAX, put_rollup, take_rollup,
+    };
+    pub use hourmark_scan::{
+        AppFilter, AppHours, AppRollups, AppSelection, Collector, Cursor, FilledHours, HourSelection, OpenSelection,
+        OpenSeries, OpenTable, OpenWindows, Periods, RouteFilter, ScanSelection, Scanned, SeriesPage, SeriesRollups,
+        SeriesSelection, Spans, StoredApps, StoredAt, StoredHours, StoredScan, StoredSeries, StoredSummary, add_to,
     };
 
     /// What all layouts share: varints, checked reading, the version and the checksum.
@@ -138,8 +143,9 @@ pub mod format {
 /// The HTTP server: connections, limits and error responses.
 pub mod http {
     pub use hourmark_server::http::{
-        BoundServer, EVENTS_PATH, Endpoints, Gate, Guard, Limits, Origins, PROBLEM_MEDIA_TYPE, Peer, Problem,
-        REQUEST_TIMEOUT, Routes, Server, Shortcut, assemble, flag, read_json, read_parameters, weight,
+        BoundServer as Door, BoundServer, EVENTS_PATH, Endpoints as Room, Endpoints, Gate, Guard, Limits, Origins,
+        PROBLEM_MEDIA_TYPE, Peer, Problem, REQUEST_TIMEOUT, Routes, Server, Shortcut, assemble, flag, read_json,
+        read_parameters, weight,
     };
 
     /// The parts of the OpenAPI description that all operations have in common.
@@ -151,15 +157,18 @@ pub mod http {
 /// The write path, from the bytes of a request to a receipt.
 pub mod ingest {
     pub use hourmark_ingest::{
-        Append, AppendError, BatchTooLarge, Body, BodyHash, DecompressError, Error, Intake, Overloaded,
-        POOLED_BYTES_MIN, PartitionEvents, Permit, Receipt, Request, SEQUENCE_SPAN_MAX, Settings, Source, Submission,
-        collect, decompress, key_share,
+        Append, AppendError, BatchTooLarge, Body, BodyHash, DecompressError as InflateError, DecompressError, Error,
+        Intake, Overloaded, POOLED_BYTES_MIN, PartitionEvents, Permit, Receipt, Request, SEQUENCE_SPAN_MAX, Settings,
+        Source, Submission, collect, decompress, key_share,
     };
-    pub use hourmark_readers::{Encoding, Expired, Field, Format, REJECTIONS_LISTED_MAX, Reason, Rejections};
-    pub use hourmark_server::ingest::endpoints;
+    pub use hourmark_readers::{
+        Encoding, Expired, Field, Format as Kind, Format, REJECTIONS_LISTED_MAX, Reason, Rejections,
+    };
+    pub use hourmark_server::ingest::{endpoints as room, endpoints};
 
     /// Turns a request into a receipt: reads its events from a `Source`, sends each partition its part, and adds up the outcomes.
     pub mod intake {
+        pub use hourmark_ingest::Body;
         pub use hourmark_ingest::intake::{
             BodyHash, Checked, DETAILS_DROPPED, Declared, Error, Intake, Receipt, Sent, Settings, Source, Submission,
             Translation, catching_panics,
@@ -218,11 +227,23 @@ pub mod node {
     };
 }
 
+/// The types of the read path that remain from version 0.1.0. To run queries, use [`client`].
+pub mod query {
+    pub use hourmark_query::response::{AppResponse as AppAnswer, AppsResponse as AppsAnswer, AsOf};
+    pub use hourmark_query::{
+        AppsPage, CallError as AskError, HourRow, HourState, HoursPage, Partitions, Progress, Version,
+        answer_while_starting as not_yet,
+    };
+    pub use hourmark_scan::{AppHours, AppSelection, OpenSelection, StoredApps, StoredAt, StoredHours, StoredSummary};
+}
+
 /// The stored rollups of a replica.
 pub mod rollup {
+    pub use hourmark_model::format::{CheckpointResult as CheckpointAnswer, Consumed};
+    pub use hourmark_scan::StoredAt as AsOf;
     pub use hourmark_store::{
-        Account, Backlog, DIRECTORY, Digest, EDGE_SPAN, Engine, Error, Exporter, Gauges as Figures, Gauges,
-        PartitionState, Policy, Reader, RecentRow, SEQUENCES_MIN, Store, StoredMinutes,
+        Account, Backlog as Behind, Backlog, DIRECTORY, Digest, EDGE_SPAN, Engine, Error, Exporter, Gauges as Figures,
+        Gauges, IDLE_HOURS, PartitionState, Policy, Reader, RecentRow, SEQUENCES_MIN, Store, StoredMinutes,
     };
 
     pub use self::rows::{journal as journal_rows, sled as sled_rows};
@@ -235,12 +256,13 @@ pub mod rollup {
 
         /// A row store for the simulator: all rows in memory, with a journal in one file.
         pub mod journal {
+            pub use hourmark_store::rows::ASIDE_MAX;
             pub use hourmark_store::rows::journal::{JournalRows, move_aside};
         }
 
         /// A row store in sled.
         pub mod sled {
-            pub use hourmark_store::rows::sled::SledRows;
+            pub use hourmark_store::rows::sled::{SledRows, sync_path};
         }
     }
 }

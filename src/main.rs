@@ -4,11 +4,12 @@ use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use hourmark_auth::KEY_PREFIX;
 use hourmark_cli::commands::{
     apps, audit, backup, bad_records, certs, completions, dev, erase, export, join_token, key, man, nodes, query,
-    report, restore, send, settings, source, start, status, template, top, verify,
+    restore, settings, source, start, status, template, top, verify,
 };
 use hourmark_cli::help::group_commands;
 use hourmark_tools::{bench, simulate};
 use std::process::ExitCode;
+use {hourmark_report as report, hourmark_send as send};
 
 /// musl's own allocator is slow when several threads allocate. glibc's keeps what each thread has freed, which takes half as much
 /// memory again during an import.

@@ -3,7 +3,7 @@
 use crate::access::Access;
 use crate::config::{Config, FIRST_LEVEL};
 use crate::control::removal;
-use crate::error::{Error, LOST_MAJORITY_ADVICE};
+use crate::error::Error;
 use crate::log::Activity;
 use crate::membership::command::{Command, Confidential, Outcome};
 use crate::membership::machine;
@@ -16,7 +16,7 @@ use bytes::Bytes;
 use cluster_base::environment::Environment;
 use cluster_base::history::{self, Observation};
 use cluster_base::label::GroupLabel;
-use cluster_base::{ClusterId, GroupId, Host, NodeId, NodeState, Offset, PartitionId, Term};
+use cluster_base::{ClusterId, GroupId, Host, LOST_MAJORITY_ADVICE, NodeId, NodeState, Offset, PartitionId, Term};
 use futures::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

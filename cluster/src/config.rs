@@ -5,7 +5,6 @@ use crate::tls::Tls;
 use bytes::Bytes;
 use cluster_base::{PAYLOAD_BYTES_MAX, Secret};
 use serde::{Deserialize, Serialize};
-use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -109,12 +108,6 @@ const _: () = assert!(PAYLOAD_BYTES_MAX == 13_631_488, "`Config::validate` says 
 /// The most partitions of a cluster.
 pub const PARTITIONS_MAX: u16 = 1024;
 const _: () = assert!(PARTITIONS_MAX == 1024, "`Config::validate` says this number");
-
-/// The host of `host:port`, if it is an IP address and no name.
-pub fn ip_of(address: &str) -> Option<IpAddr> {
-    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-    host.trim_matches(['[', ']']).parse().ok()
-}
 
 impl Default for Config {
     fn default() -> Self {

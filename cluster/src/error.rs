@@ -1,14 +1,10 @@
-//! Why a node does not start, and what to do about a cluster that cannot continue.
+//! Why a node does not start.
 
 use crate::log;
 use cluster_base::environment::is_exhausted;
 use cluster_base::label::GroupLabel;
 use cluster_base::{ClusterId, GroupId, NodeId, PartitionId};
 use std::io;
-
-/// The end of every error that a lost majority can cause.
-pub const LOST_MAJORITY_ADVICE: &str =
-    "if a majority of the nodes is lost permanently, recover with `hourmark backup --from-data-dir`";
 
 /// Why a node does not start.
 #[derive(Debug, thiserror::Error)]

@@ -57,8 +57,8 @@ pub use cluster::Cluster;
 pub use cluster_base::*;
 // The released name.
 pub use cluster_base::NodeState as Standing;
-pub use config::{Build, Config, ip_of};
-pub use error::{Error, LOST_MAJORITY_ADVICE};
+pub use config::{Build, Config};
+pub use error::Error;
 pub use membership::protection::{AUDIT_RECORDS_MAX, AuditRecord, JoinToken};
 pub use membership::state::SLOTS;
 pub use partition::{AppendError, Appended, ReadError, Replica};

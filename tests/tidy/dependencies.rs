@@ -7,6 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 const DATA_CRATES: &[&str] = &[
     "hourmark-model",
     "hourmark-readers",
+    "hourmark-scan",
+    "hourmark-limits",
     "hourmark-auth",
     "hourmark-ingest",
     "hourmark-otlp",
@@ -53,6 +55,13 @@ fn the_data_crates_build_without_raft_or_http() {
         for package in DATA_CRATES {
             assert!(!dependencies(package).contains(library), "{package} depends on {library}");
         }
+    }
+}
+
+#[test]
+fn the_client_and_the_configuration_build_without_raft() {
+    for package in ["hourmark-client", "hourmark-config"] {
+        assert!(!dependencies(package).contains("openraft"), "{package} must use cluster_base instead of cluster");
     }
 }
 

@@ -7,6 +7,8 @@
 //!
 //! The crates that only process data depend on this crate instead of `hourmark-cluster`, so they build without openraft.
 
+mod address;
+mod advice;
 pub mod environment;
 pub mod history;
 mod ids;
@@ -19,6 +21,8 @@ pub mod planted;
 mod secret;
 mod state_machine;
 
+pub use address::ip_of;
+pub use advice::LOST_MAJORITY_ADVICE;
 pub use ids::{ClusterId, GroupId, LogPosition, NodeId, Offset, PartitionId, Term};
 pub use limits::{LIVE_BYTES_MAX, PAYLOAD_BYTES_MAX, PROTECTION_LEVEL};
 pub use node_state::NodeState;

@@ -4,7 +4,7 @@ use super::command::NodeAddress;
 use super::founding_responder::FoundingResponder;
 use super::join::{JoinRequest, JoinResponse, ask};
 use crate::config::Config;
-use crate::error::LOST_MAJORITY_ADVICE;
+use cluster_base::LOST_MAJORITY_ADVICE;
 use cluster_base::environment::{Backoff, Environment};
 use cluster_base::{ClusterId, Host, NodeId, Secret};
 use std::collections::BTreeMap;

@@ -3,7 +3,7 @@
 pub mod offline;
 mod rejoin;
 
-use crate::config::{Config, ip_of};
+use crate::config::Config;
 use crate::control::{announce, controller, encryption, hosting, level, space};
 use crate::error::Error;
 use crate::membership::command::{Command, NodeAddress, Outcome};
@@ -25,6 +25,7 @@ use crate::status::Reports;
 use crate::transport::{self, Gate, Limits, Transport};
 use cluster_base::environment::{Environment, Listener, is_exhausted};
 use cluster_base::history::{self, Observation};
+use cluster_base::ip_of;
 use cluster_base::label::NodeLabel;
 use cluster_base::{ClusterId, GroupId, Host, NodeId, NodeState, StateMachine};
 use std::io;

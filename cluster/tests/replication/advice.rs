@@ -24,7 +24,9 @@ fn lines_with_text(path: &Path) -> Vec<String> {
 #[test]
 fn advice_to_start_over_keeps_the_old_data_directory() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let lines = ["src", "../src/node/src"].map(|directory| lines_with_text(&root.join(directory))).concat();
+    let directories =
+        ["src", "base/src", "../src/node/src", "../src/recovery/src", "../src/settings/src", "../src/sources/src"];
+    let lines = directories.map(|directory| lines_with_text(&root.join(directory))).concat();
     assert!(lines.iter().any(|line| line.contains(KEEP)), "the messages were not found");
     for line in &lines {
         let has_any = |phrases: &[&str]| phrases.iter().any(|phrase| line.contains(phrase));

@@ -21,6 +21,7 @@ mod settings;
 mod tests;
 mod windows;
 
+pub use actors::partition_supervisor::DEATHS_MAX;
 pub use partition::{FindPartition, Partition, ProposeError};
 pub use settings::Settings;
 pub use windows::checkpoint_entry;
@@ -33,7 +34,7 @@ use actors::registry::Registry;
 use cluster_base::environment::Environment;
 use cluster_base::{Offset, PartitionId, Term};
 use hourmark_metrics::AggregateMetrics;
-use hourmark_model::format::{OpenSelection, OpenSeries, OpenWindows, SeriesSelection};
+use hourmark_scan::{OpenSelection, OpenSeries, OpenWindows, SeriesSelection};
 use ractor::{Actor, ActorRef, RpcReplyPort};
 use std::collections::BTreeMap;
 use std::time::Duration;

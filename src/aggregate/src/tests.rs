@@ -15,8 +15,9 @@ use cluster_base::{Committed, LogPosition, NodeId, Payload, ReaderPosition};
 use futures::future::BoxFuture;
 use hourmark_model::domain::{Acceptance, AppId, EventTime, Hour, ResponseTime, Rollup, SketchConfig};
 use hourmark_model::format::{
-    BatchBuilder, Checkpoint, CheckpointResult, Consumed, ENTRY_BYTES_MAX, Entry, EventsEntry, FilledHours, Part, Tally,
+    BatchBuilder, Checkpoint, CheckpointResult, Consumed, ENTRY_BYTES_MAX, Entry, EventsEntry, Part, Tally,
 };
+use hourmark_scan::FilledHours;
 use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

@@ -1,12 +1,11 @@
 //! The JSON request and response types of the administrative routes.
 //!
 //! The server writes these types and the command line parses them, so the two cannot disagree. Fields that older versions do not send are
-//! optional when parsing. [`csv`] is the CSV writer that both use.
+//! optional when parsing.
 
 mod access;
 mod admin;
 mod bad_records;
-pub mod csv;
 mod erasures;
 mod records;
 mod settings;

@@ -2,7 +2,7 @@
 //!
 //! A [`key::Key`] has rights, a [`Scope`] of apps and a [`quota::Quota`]. Keys are stored in the cluster's metadata, and each node
 //! follows them in its [`keyring::Keyring`]. Quotas are counted per node, in the key's [`Account`]. [`KnownApps`] limits the number of
-//! apps in the cluster. [`SharedLimit`] and [`Workers`] keep one key from taking all of a resource, even if the key has no quota.
+//! apps in the cluster.
 //!
 //! Requests need no key until the cluster has an admin key for all apps.
 
@@ -12,12 +12,8 @@ pub mod key;
 pub mod keyring;
 pub mod quota;
 pub mod scope;
-mod shared_limit;
-mod workers;
 
 pub use account::{Account, Denied, RequestQuota};
 pub use apps::{AppList, KnownApps};
 pub use key::{KEY_PREFIX, Right, check_name};
 pub use scope::{Pattern, Scope};
-pub use shared_limit::{Reservation, SharedLimit};
-pub use workers::{Worker, Workers};

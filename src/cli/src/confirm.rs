@@ -1,13 +1,13 @@
 //! What commands that erase have in common: they show what would go, ask, and give each request a key.
 
 use super::cluster_view::NodeNames;
-use super::connection::timeout;
-use super::escape::escaped_lines;
-use super::failure::{Exit, Failure, Outcome};
-use super::process::tell;
 use cluster::environment::{Entropy as _, SystemEntropy};
 use hourmark_api::EraseResponse;
 use hourmark_client::Client;
+use hourmark_console::connection::timeout;
+use hourmark_console::escape::escaped_lines;
+use hourmark_console::failure::{Exit, Failure, Outcome};
+use hourmark_console::process::tell;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! Shows the state of sources, for `hourmark status` and `hourmark source list`.
 
-use crate::output::Table;
 use hourmark_api::SourceStatus;
+use hourmark_console::output::Table;
 
 /// Returns a row for each source. `node` formats a node number.
 pub fn table(sources: &[SourceStatus], node: impl Fn(u64) -> String) -> Table {

@@ -40,7 +40,7 @@ async fn closed_port() -> ClosedPort {
 /// polled between any two steps, and time in which the test gets no CPU does not count.
 fn pace_clock() {
     const STEP: Duration = Duration::from_millis(1);
-    let tasks = cluster::environment::Tasks::new(Arc::new(cluster::environment::ThreadPool::default()));
+    let tasks = cluster_base::environment::Tasks::new(Arc::new(cluster_base::environment::ThreadPool::default()));
     tasks.spawn("clock", async {
         loop {
             std::thread::sleep(STEP);

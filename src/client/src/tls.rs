@@ -1,9 +1,9 @@
 //! Which servers the client trusts, what it shows them, and what it says when they do not get together.
 
-use cluster::tls::provider;
 use cluster_base::Secret;
 use cluster_base::environment::Stream;
 use reqwest::header::HeaderValue;
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -156,4 +156,10 @@ fn explain_certificate(why: &CertificateError) -> String {
         }
         other => format!("the server's certificate is invalid: {other}"),
     }
+}
+
+/// The same algorithms as `cluster::tls::provider`, which the nodes use.
+fn provider() -> Arc<CryptoProvider> {
+    #[allow(deprecated, reason = "it has no post-quantum key exchange; Cargo.toml says why it is used")]
+    Arc::new(rustls::crypto::ring::default_provider())
 }

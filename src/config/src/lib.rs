@@ -285,7 +285,7 @@ fn toml_texts(value: &toml::Value) -> Vec<String> {
 
 /// Whether an address stands for every interface, so that nobody can connect to it.
 fn is_unspecified(address: &str) -> bool {
-    cluster::ip_of(address).is_some_and(|ip| ip.is_unspecified())
+    cluster_base::ip_of(address).is_some_and(|ip| ip.is_unspecified())
 }
 
 /// Prints `docs/reference/configuration.md` from [`SETTINGS`].

@@ -2,7 +2,7 @@
 
 use super::settings::NodeConfig;
 use crate::telemetry::LogFormat;
-use cluster::Secret;
+use cluster_base::Secret;
 use hourmark_model::domain::{format_bytes, format_duration, parse_bytes, parse_duration};
 use hourmark_readers::RoutePattern;
 use std::ops::RangeInclusive;

@@ -6,7 +6,7 @@
 
 use crate::kafka::KafkaConfig;
 use crate::telemetry::LogFormat;
-use cluster::Secret;
+use cluster_base::Secret;
 use hourmark_model::domain::CLOCK_AHEAD_MAX_MS;
 use hourmark_readers::RoutePattern;
 use std::time::Duration;

@@ -26,9 +26,17 @@ const MOVED_TARGETS: &[(&str, &str)] = &[
     ("hourmark::client", "hourmark_client"),
     ("hourmark::http", "hourmark_server::http"),
     ("hourmark::node", "hourmark_node"),
+    ("hourmark::node", "hourmark_recovery"),
+    ("hourmark::node", "hourmark_sources"),
+    ("hourmark::node::backup", "hourmark_recovery"),
+    ("hourmark::node::sources", "hourmark_sources"),
     ("hourmark::query", "hourmark_query"),
     ("hourmark::query", "hourmark_server::query"),
     ("hourmark::rollup", "hourmark_store"),
+    ("hourmark_node", "hourmark_recovery"),
+    ("hourmark_node", "hourmark_sources"),
+    ("hourmark_node::backup", "hourmark_recovery"),
+    ("hourmark_node::sources", "hourmark_sources"),
     ("cluster::admission", "cluster::control::admission"),
     ("cluster::announce", "cluster::control::announce"),
     ("cluster::encryption", "cluster::control::encryption"),
@@ -94,13 +102,25 @@ fn directives(filter: &str) -> String {
     let mut directives = vec![filter.to_owned()];
     for directive in filter.split(',') {
         for (released, current) in MOVED_TARGETS {
-            directives.extend(directive.strip_prefix(released).map(|rest| format!("{current}{rest}")));
+            let Some(rest) = directive.strip_prefix(released) else { continue };
+            if rest.starts_with("::") || !has_narrower_directive(filter, released, current) {
+                directives.push(format!("{current}{rest}"));
+            }
         }
     }
-    if !filter.contains(cluster::HISTORY) {
-        directives.push(format!("{}=off", cluster::HISTORY));
+    if !filter.contains(cluster_base::HISTORY) {
+        directives.push(format!("{}=off", cluster_base::HISTORY));
     }
     directives.join(",")
+}
+
+/// Returns whether `filter` names `current` itself, or by a longer name than `released`. That directive must win in any order.
+fn has_narrower_directive(filter: &str, released: &str, current: &str) -> bool {
+    let mut targets = filter.split(',').filter_map(|directive| directive.split('=').next());
+    targets.any(|target| {
+        let is_alias = MOVED_TARGETS.iter().any(|(old, new)| *old == target && *new == current);
+        target == current || (is_alias && target.len() > released.len())
+    })
 }
 
 #[cfg(test)]
@@ -119,6 +139,24 @@ mod tests {
         let filter = "warn,hourmark::rollup=debug,hourmark::query=off,history=debug";
         let added = "hourmark_store=debug,hourmark_query=off,hourmark_server::query=off";
         assert_eq!(directives(filter), format!("{filter},{added}"));
+    }
+
+    #[test]
+    fn filters_for_the_node_still_select_backups_and_sources() {
+        let selected = |filter: &str| {
+            let targets: tracing_subscriber::filter::Targets = directives(filter).parse().unwrap();
+            ["hourmark_recovery::restore", "hourmark_sources::supervisor"]
+                .map(|target| targets.would_enable(target, &tracing::Level::INFO))
+        };
+        assert_eq!(selected(FILTER_DEFAULT), [true, true]);
+        for node in ["hourmark::node", "hourmark_node"] {
+            assert_eq!(selected(&format!("{node}=info")), [true, true]);
+            assert_eq!(selected(&format!("{node}::backup=info")), [true, false]);
+            assert_eq!(selected(&format!("{node}::sources::supervisor=info")), [false, true]);
+            assert_eq!(selected(&format!("{node}::host=info")), [false, false]);
+            assert_eq!(selected(&format!("{node}::sources=off,{node}=info")), [true, false]);
+            assert_eq!(selected(&format!("hourmark_sources=off,{node}=info")), [true, false]);
+        }
     }
 
     #[test]

@@ -1,7 +1,6 @@
 //! Answers what operators ask, from all parts of the node.
 
 use super::exposure::Exposure;
-use super::settings::ClusterSettings;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::environment::{DiskUsage, Environment};
@@ -11,6 +10,7 @@ use hourmark_metrics::{Gauges, HealthGauges, MemberGauges, MinuteGauges, Partiti
 use hourmark_model::format::Quarantined;
 use hourmark_query::Query;
 use hourmark_server::admin::{Progress, Source};
+use hourmark_settings::ClusterSettings;
 use hourmark_store::{Account, PartitionState, Store};
 use std::collections::BTreeMap;
 use std::time::Duration;

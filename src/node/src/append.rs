@@ -1,6 +1,5 @@
 //! Implements the log that `ingest` appends to.
 
-use super::current_settings::CurrentSettings;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::{Cluster, PartitionId};
@@ -8,6 +7,7 @@ use hourmark_auth::KnownApps;
 use hourmark_ingest::{Append, AppendError};
 use hourmark_model::domain::{Expiry, RouteTemplates};
 use hourmark_model::format::{LEVEL_BODY_IDENTITIES, LEVEL_BREAKDOWNS, RESTORING_MESSAGE, RESTORING_RESPONSE};
+use hourmark_settings::current_settings::CurrentSettings;
 use std::sync::Arc;
 use tokio::time::Instant;
 

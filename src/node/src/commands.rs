@@ -1,7 +1,5 @@
 //! Appends commands to the logs of partitions, and waits for their outcome.
 
-use super::current_settings::{self, CurrentSettings};
-use super::feature_level;
 use super::outcomes::{self, OutcomeRequest};
 use async_trait::async_trait;
 use cluster::environment::Environment;
@@ -18,6 +16,8 @@ use hourmark_model::format::{
 use hourmark_query::Conditions as _;
 use hourmark_server::admin::{CommandError, Eraser, MinuteChange, Outcome};
 use hourmark_server::http;
+use hourmark_settings::current_settings::{self, CurrentSettings};
+use hourmark_settings::feature_level;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;

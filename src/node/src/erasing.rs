@@ -1,7 +1,6 @@
 //! What a node does by itself about erasures: lets hours and minutes expire, sweeps erased rollups, and gets their bytes out of its files.
 
 use super::commands::Commands;
-use super::current_settings::CurrentSettings;
 use cluster::Cluster;
 use cluster::environment::Environment;
 use cluster::history::{self, Observation};
@@ -11,6 +10,7 @@ use hourmark_metrics::RejectionCounts;
 use hourmark_model::domain::{Expiry, Hour, Selection};
 use hourmark_model::format::{Command, MinuteLimits};
 use hourmark_query::Conditions as _;
+use hourmark_settings::current_settings::CurrentSettings;
 use hourmark_store::Store;
 use std::collections::BTreeMap;
 use std::sync::Arc;

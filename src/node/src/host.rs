@@ -1,18 +1,18 @@
 //! What the cluster needs from the product: state machines for partitions, and answers to other nodes.
 
-use super::backup::{self, Replicas};
 use super::brokers;
 use super::outcomes;
-use super::settings::ClusterSettings;
-use super::sources::{self, Supervisor};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::environment::{Environment, is_exhausted};
 use cluster::{Host, KeySource, PartitionId, StateMachine};
 use hourmark_metrics::StoreMetrics;
 use hourmark_query::LedPartitions;
+use hourmark_recovery::Replicas;
 use hourmark_server::access::KeyGate;
 use hourmark_server::admin::Starting;
+use hourmark_settings::ClusterSettings;
+use hourmark_sources::Supervisor;
 use hourmark_store::{Engine, Policy, Store};
 use std::io;
 use std::sync::{Arc, OnceLock};
@@ -144,11 +144,11 @@ impl Host for ProductHost {
         if brokers::is_request(&request) {
             return brokers::serve(self.kafka_address.get());
         }
-        if sources::is_request(&request) {
+        if hourmark_sources::is_request(&request) {
             let Some(supervisor) = self.sources.get() else { return Bytes::new() };
             return supervisor.serve(partition, &request).await;
         }
-        if backup::is_request(&request) {
+        if hourmark_recovery::is_request(&request) {
             let Some(replicas) = self.backups.get() else { return Bytes::new() };
             return replicas.serve(partition, &request).await;
         }

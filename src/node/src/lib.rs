@@ -8,14 +8,11 @@
 mod admin;
 mod append;
 mod apps;
-mod backup;
 mod brokers;
 mod certificates;
 mod commands;
-mod current_settings;
 mod erasing;
 mod exposure;
-mod feature_level;
 mod freshness;
 mod host;
 mod housekeeping;
@@ -26,13 +23,11 @@ mod partition;
 #[cfg(feature = "planted-bugs")]
 mod planted;
 mod reads;
-mod settings;
-mod sources;
 mod templates;
 
-pub use backup::{MissingPartitions, open_data_directories, open_stopped_nodes};
 pub use certificates::ReadFile;
-pub use current_settings::restored_retention;
+pub use hourmark_recovery::MissingPartitions;
+pub use hourmark_settings::current_settings::restored_retention;
 pub use notice::NOTICE_FILE;
 
 use admin::NodeSource;
@@ -43,16 +38,17 @@ use cluster::environment::Environment;
 use cluster::tls::Tls;
 use cluster::{Cluster, log::LogConfig};
 use commands::Commands;
-use current_settings::CurrentSettings;
 use erasing::ErasureTasks;
 use exposure::Exposure;
 use futures::future::BoxFuture;
 use host::ProductHost;
 use hourmark_aggregate::Aggregation;
-use hourmark_auth::{KnownApps, Workers};
+use hourmark_auth::KnownApps;
+use hourmark_backup::cluster::Source;
 use hourmark_config::{Config, NodeConfig, OtlpConfig};
 use hourmark_ingest::Intake;
 use hourmark_kafka::consumer::Writer;
+use hourmark_limits::Workers;
 use hourmark_metrics::{Level, Metrics, Resource};
 use hourmark_model::format::FEATURE_LEVEL;
 use hourmark_query::{LedPartitions, Query};
@@ -61,11 +57,13 @@ use hourmark_server::admin::{Eraser, Starting};
 use hourmark_server::http;
 use hourmark_server::http::{BoundServer, Guard, Limits, Origins};
 use hourmark_server::ingest::otlp;
+use hourmark_settings::current_settings::CurrentSettings;
+use hourmark_settings::{ClusterSettings, feature_level};
 use hourmark_store::{Engine, Policy, Store};
 use kafka::{Kafka, OpenError};
 use partition::LedPartition;
 use reads::{ClusterPartitions, OpenReads, StoreReads};
-use settings::ClusterSettings;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -150,6 +148,26 @@ pub async fn run_with(
     }
     environment.tasks.shutdown();
     outcome
+}
+
+/// Copies the directories into `scratch`, and replays their logs. The originals are not changed.
+///
+/// `scratch` is an empty directory. The caller removes it after it has dropped the source.
+pub async fn open_data_directories(
+    directories: &[PathBuf],
+    scratch: &Path,
+    missing: MissingPartitions,
+) -> Result<Arc<dyn Source>, Error> {
+    hourmark_recovery::open_data_directories(directories, scratch, missing).await.map_err(recovery_error)
+}
+
+/// Like [`open_data_directories`] without copying, for the simulator. It may change these disks. Dropping the source ends the tasks
+/// of their environments.
+pub async fn open_stopped_nodes(
+    nodes: Vec<(Environment, Engine)>,
+    missing: MissingPartitions,
+) -> Result<Arc<dyn Source>, Error> {
+    hourmark_recovery::open_stopped_nodes(nodes, missing).await.map_err(recovery_error)
 }
 
 /// Boxed, so that the node is compiled once, here, and not again in each crate that awaits [`run_with`].
@@ -238,9 +256,9 @@ impl Node {
         let writer =
             Writer::new(environment, intake.clone(), append, kafka.bad_records.clone(), metrics.kafka_records.clone());
         let (supervisor, [sources, corrections]) =
-            sources::start(environment, &cluster, &store, writer, &metrics.board);
+            hourmark_sources::start(environment, &cluster, &store, writer, &metrics.board);
         host.serve_sources(supervisor);
-        host.serve_backups(backup::Replicas::start(environment, &cluster, &store, &aggregation));
+        host.serve_backups(hourmark_recovery::Replicas::start(environment, &cluster, &store, &aggregation));
         let otlp = otlp::endpoints(intake.clone(), otlp_rules(&node_config.otlp)?, metrics.otlp.clone());
         let source = NodeSource {
             cluster: cluster.clone(),
@@ -265,7 +283,7 @@ impl Node {
             sources,
             corrections,
             kafka.record_endpoints(),
-            backup::endpoints(environment, &cluster, settings, &gate),
+            hourmark_recovery::endpoints(environment, &cluster, settings, &gate),
             hourmark_server::access::endpoints(gate),
             hourmark_server::dashboard::endpoints(),
         ]));
@@ -434,6 +452,13 @@ fn ingest_settings(config: &Config) -> hourmark_ingest::Settings {
         future_max: config.max_future,
         age_max: config.event_age_max,
         ..hourmark_ingest::Settings::default()
+    }
+}
+
+fn recovery_error(error: hourmark_recovery::Error) -> Error {
+    match error {
+        hourmark_recovery::Error::Configuration(text) => Error::Configuration(text),
+        hourmark_recovery::Error::Failed(text) => Error::Failed(text),
     }
 }
 

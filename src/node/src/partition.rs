@@ -1,13 +1,14 @@
 //! Implements the partition that `aggregate` reads and checkpoints: a replica of the log with its state machine.
 
-use super::current_settings::CurrentSettings;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::{AppendError, Committed, Offset, ReaderPosition, Replica, Term};
 use hourmark_aggregate::ProposeError;
 use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, MinuteRetention, Route, Window};
-use hourmark_model::format::{Checkpoint, CheckpointResult, Consumed, FilledHours, MinuteLimits};
+use hourmark_model::format::{Checkpoint, CheckpointResult, Consumed, MinuteLimits};
 use hourmark_query::Conditions as _;
+use hourmark_scan::FilledHours;
+use hourmark_settings::current_settings::CurrentSettings;
 use hourmark_store::PartitionState;
 use std::io;
 use tokio::sync::watch;

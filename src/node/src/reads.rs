@@ -5,13 +5,13 @@ use bytes::Bytes;
 use cluster::environment::Tasks;
 use cluster::{Cluster, Offset, PartitionId, Target};
 use hourmark_aggregate::Aggregation;
-use hourmark_auth::Workers;
+use hourmark_limits::Workers;
 use hourmark_model::domain::{AppId, Hour};
-use hourmark_model::format::{
+use hourmark_query::{CallError, LeaderReads, Partitions, Progress, ReadError, StoredReads};
+use hourmark_scan::{
     AppSelection, HourSelection, OpenSelection, OpenSeries, OpenWindows, SeriesSelection, StoredApps, StoredHours,
     StoredSeries, StoredSummary,
 };
-use hourmark_query::{CallError, LeaderReads, Partitions, Progress, ReadError, StoredReads};
 use hourmark_store::{PartitionState, Reader, Store};
 use std::ops::Range;
 use std::sync::Arc;
@@ -94,7 +94,7 @@ impl OpenReads {
 }
 
 /// The offset up to which an answer must include all events.
-pub async fn barrier(replica: &cluster::Replica, deadline: Instant) -> Result<Offset, cluster::ReadError> {
+async fn barrier(replica: &cluster::Replica, deadline: Instant) -> Result<Offset, cluster::ReadError> {
     if cluster::planted::has("no-read-barrier") {
         return replica.applied().borrow().ok_or(cluster::ReadError::NotLeader);
     }

@@ -1,8 +1,6 @@
 //! Stores the route templates with the cluster's other settings.
 
 use super::commands::{APPEND_TIMEOUT, CONFLICT_PAUSE, REPLICAS_TIMEOUT, not_appended};
-use super::current_settings::{self, CurrentSettings, Revision};
-use super::feature_level;
 use async_trait::async_trait;
 use cluster::Cluster;
 use hourmark_api::{TemplatesChange, TemplatesResponse};
@@ -10,6 +8,8 @@ use hourmark_model::domain::RouteTemplates;
 use hourmark_model::format::LEVEL_TEMPLATES;
 use hourmark_server::admin::{CommandError, TemplateStore, template_endpoints};
 use hourmark_server::http::{Endpoints, Problem};
+use hourmark_settings::current_settings::{self, CurrentSettings, Revision};
+use hourmark_settings::feature_level;
 use std::sync::Arc;
 use tokio::time::{Instant, sleep};
 

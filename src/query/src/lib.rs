@@ -18,7 +18,9 @@
 //! | module | job |
 //! |---|---|
 //! | [`request`], [`response`] | parse and validate parameters; define the JSON responses |
-//! | `execute` | [`Query`], the entry point: reads the local replica or calls the leader, and retries |
+//! | `execute` | [`Query`], the entry point, with its admission control |
+//! | `hours`, `apps` | look up the hours of one app, and list the names of apps |
+//! | `leader` | calls a partition's leader, and retries |
 //! | `read` | reads one partition: the messages between nodes, and the leader's side of them |
 //! | [`scan`] | reads many apps page by page, and keeps only totals or the top apps |
 //! | [`attention`] | finds the apps that are failing, silent, or slower than usual |
@@ -30,10 +32,13 @@
 //! The node implements the four traits through which this crate reaches the rest of the system: [`Partitions`] (the cluster),
 //! [`StoredReads`] (stored rows), [`LeaderReads`] (open windows) and [`Conditions`] (the clock and the settings).
 
+mod apps;
 pub mod attention;
 pub mod cache;
 pub mod error;
 mod execute;
+mod hours;
+mod leader;
 pub mod limits;
 pub mod promql;
 mod read;
@@ -47,9 +52,10 @@ mod state;
 pub mod testing;
 
 pub use execute::Query;
-pub use read::led_partitions::LedPartitions;
+pub use read::led_partitions::{HoursPage, LedPartitions};
 pub use read::message::VERSION as MESSAGE_VERSION;
 pub use read::partitions::{CallError, Conditions, Partitions};
-pub use read::replica::{LeaderReads, Progress, ReadError, StoredReads};
+pub use read::replica::{AppsPage, LeaderReads, Progress, ReadError, StoredReads};
 pub use read::serve::answer_while_starting;
 pub use settings::Settings;
+pub use state::{HourRow, HourState, Version};

@@ -7,15 +7,15 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::environment::{Tasks, ThreadPool};
 use cluster_base::{Offset, PartitionId};
-use hourmark_auth::Workers;
+use hourmark_limits::Workers;
 use hourmark_metrics::{Metrics, Overload, Resource};
 use hourmark_model::domain::{
     AppId, Event, EventTime, Hour, Minute, QuarterHour, ResponseTime, Rollup, Route, SketchConfig, Window, slot_of,
 };
-use hourmark_model::format::{
+use hourmark_model::format::StoredRollup;
+use hourmark_scan::{
     AppHours, AppSelection, Collector, Cursor, HourSelection, OpenSelection, OpenSeries, OpenTable, OpenWindows,
-    RouteFilter, SeriesPage, SeriesSelection, StoredApps, StoredAt, StoredHours, StoredRollup, StoredSeries,
-    StoredSummary,
+    RouteFilter, SeriesPage, SeriesSelection, StoredApps, StoredAt, StoredHours, StoredSeries, StoredSummary,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};

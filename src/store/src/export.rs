@@ -30,6 +30,7 @@ const CHUNK_BYTES_MAX: usize = 12 << 10;
 
 /// How an export writes routes and minutes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum SeriesLayout {
     /// As rollups, which is all that programs below feature level 8 can read.
     Rollups,

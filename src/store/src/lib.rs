@@ -43,7 +43,7 @@ mod store;
 #[cfg(test)]
 mod tests;
 
-pub use dedup::{EDGE_SPAN, SEQUENCES_MIN};
+pub use dedup::{EDGE_SPAN, IDLE_HOURS, SEQUENCES_MIN};
 pub use error::Error;
 pub use export::{Exporter, SeriesLayout};
 pub use flush::{Backlog, Policy};

@@ -1,6 +1,6 @@
 //! `hourmark simulate` in a build without the simulator: prints how to get one with it.
 
-use hourmark_cli::failure::{Exit, Failure, Outcome};
+use hourmark_console::failure::{Exit, Failure, Outcome};
 use std::ffi::OsString;
 
 /// Test simulated clusters under faults

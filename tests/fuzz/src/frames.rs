@@ -82,7 +82,7 @@ impl Directory for Nowhere {
     }
 }
 
-/// Builds a frame by the table in `docs/reference/formats.md`. `head`: type, kind, group (2 bytes) and request id (8 bytes).
+/// Builds a frame by the table in `cluster/src/transport/frame.rs`. `head`: type, kind, group (2 bytes) and request id (8 bytes).
 fn frame(head: &[u8; 12], header: &[u8], body: &[u8]) -> Vec<u8> {
     let mut bytes = vec![1, head[0], head[1], 0, head[2], head[3], 0, 0];
     bytes.extend_from_slice(&head[4..]);

@@ -23,9 +23,8 @@ use cluster_base::{Committed, Offset, Payload, ReaderPosition, Term};
 use futures::FutureExt;
 use hourmark_metrics::AggregateMetrics;
 use hourmark_model::domain::SketchConfig;
-use hourmark_model::format::{
-    Checkpoint, CheckpointResult, Consumed, OpenSelection, OpenSeries, OpenTable, OpenWindows,
-};
+use hourmark_model::format::{Checkpoint, CheckpointResult, Consumed};
+use hourmark_scan::{OpenSelection, OpenSeries, OpenTable, OpenWindows};
 use ractor::{Actor, ActorProcessingErr, ActorRef, ActorStatus};
 use std::collections::VecDeque;
 use std::panic::AssertUnwindSafe;

@@ -7,7 +7,8 @@
 
 use crate::partition::{Partition, ProposeError};
 use cluster_base::{Offset, PartitionId, Term};
-use hourmark_model::format::{CheckpointResult, OpenSelection, OpenSeries, OpenWindows, SeriesSelection};
+use hourmark_model::format::CheckpointResult;
+use hourmark_scan::{OpenSelection, OpenSeries, OpenWindows, SeriesSelection};
 use ractor::RpcReplyPort;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,7 +1,8 @@
 //! What commands mean for reads of one table of open windows. Pure.
 
 use hourmark_model::domain::{Expiry, Selection};
-use hourmark_model::format::{Command, OpenSelection, OpenTable};
+use hourmark_model::format::Command;
+use hourmark_scan::{OpenSelection, OpenTable};
 use std::sync::Arc;
 
 /// The command that a table begins with, and the expiry that holds for its events.

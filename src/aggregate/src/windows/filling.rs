@@ -12,9 +12,10 @@ use cluster_base::{Committed, HISTORY, Offset, Payload};
 use hourmark_model::domain::{AppId, Hour};
 use hourmark_model::format;
 use hourmark_model::format::{
-    Batch, CheckpointReader, DELTA_RATIO, DETAILED_DELTA_RATIO, Entry, EntryBody, EventsEntry, FilledHours,
-    Quarantined, RestoreAction, RestoreStep,
+    Batch, CheckpointReader, DELTA_RATIO, DETAILED_DELTA_RATIO, Entry, EntryBody, EventsEntry, Quarantined,
+    RestoreAction, RestoreStep,
 };
+use hourmark_scan::FilledHours;
 use std::collections::VecDeque;
 
 /// Bytes of a checkpoint besides its deltas and the payloads it sets aside: its head, and the reason why one entry was set aside.

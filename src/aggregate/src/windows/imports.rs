@@ -13,7 +13,8 @@
 use super::hour_set::HourSet;
 use super::watermark::Watermark;
 use hourmark_model::domain::{AppId, Hour, MS_PER_HOUR, ProducerId};
-use hourmark_model::format::{FilledHours, Part};
+use hourmark_model::format::Part;
+use hourmark_scan::FilledHours;
 use std::collections::BTreeMap;
 
 /// Events of hours that were sealed less long ago begin no import: their sender was held up, and readers should notice.

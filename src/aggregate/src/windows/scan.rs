@@ -3,7 +3,7 @@
 use super::cells::{CellKey, WindowKey};
 use super::open_apps::{OpenApp, OpenApps};
 use hourmark_model::domain::{Route, SketchConfig};
-use hourmark_model::format::{Collector, Cursor, RouteFilter, SeriesPage, SeriesSelection};
+use hourmark_scan::{Collector, Cursor, RouteFilter, SeriesPage, SeriesSelection};
 use std::ops::{Bound, RangeBounds};
 
 /// Returns the selected page. It ends between apps: a table is small enough for all routes of one.

@@ -15,10 +15,8 @@ use hourmark_model::domain::{
     Window,
 };
 use hourmark_model::format;
-use hourmark_model::format::{
-    AppHours, AppSelection, Batch, Detail, EventsEntry, FilledHours, Quarantined, ScanSelection, Scanned, SeriesPage,
-    SeriesSelection, Tally,
-};
+use hourmark_model::format::{Batch, Detail, EventsEntry, Quarantined, Tally};
+use hourmark_scan::{AppHours, AppSelection, FilledHours, ScanSelection, Scanned, SeriesPage, SeriesSelection};
 use std::ops::{Bound, Range};
 
 /// Deltas by app and hour, how many events they count, and the entries that could not be folded.

@@ -2,10 +2,10 @@
 
 use super::failure;
 use super::summary::Summary;
-use crate::failure::{Exit, Failure, Outcome};
-use crate::output::{self, Format, json};
-use crate::process::tell;
 use hourmark_backup::{Context, Error, Pruned, read_manifest};
+use hourmark_console::failure::{Exit, Failure, Outcome};
+use hourmark_console::output::{self, Format, json};
+use hourmark_console::process::tell;
 use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
 

@@ -15,8 +15,6 @@ pub use interruptible::Interruptible;
 pub use listing::{list, prune};
 pub use summary::Summary;
 
-use crate::connection::Connection;
-use crate::failure::{Exit, Failure};
 use async_trait::async_trait;
 use bucket::Bucket;
 use bytes::Bytes;
@@ -28,6 +26,8 @@ use hourmark_backup::protocol::{Http, MEDIA_TYPE, Remote};
 use hourmark_backup::target::{CHUNKS, Target};
 use hourmark_backup::{Context, Error, Progress};
 use hourmark_client::{self as client, Client};
+use hourmark_console::connection::Connection;
+use hourmark_console::failure::{Exit, Failure};
 use location::Location;
 use progress::Meter;
 use std::io::ErrorKind;

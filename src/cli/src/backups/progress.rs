@@ -1,8 +1,8 @@
 //! Shows the progress of a procedure on stderr: a bar in a terminal, and otherwise a line from time to time.
 
-use crate::commands::send::progress_bar;
-use crate::process::tell;
 use hourmark_backup::{Progress, Stage};
+use hourmark_console::process::tell;
+use hourmark_send::progress_bar;
 use indicatif::{HumanBytes, ProgressBar};
 use std::time::Duration;
 use tokio::time::Instant;

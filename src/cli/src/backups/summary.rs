@@ -1,9 +1,9 @@
 //! What the commands print about a backup.
 
-use crate::failure::Outcome;
-use crate::output::{self, Format, Table};
-use crate::process::tell;
 use hourmark_backup::manifest::Manifest;
+use hourmark_console::failure::Outcome;
+use hourmark_console::output::{self, Format, Table};
+use hourmark_console::process::tell;
 use jiff::Timestamp;
 use serde::Serialize;
 

@@ -1,17 +1,17 @@
 //! `hourmark apps`: lists the apps that have events.
 
-use crate::failure::Outcome;
-use crate::output;
-use crate::output::screen::Screen;
-use crate::output::table::{Column, NEEDED};
-use crate::output::times::Clock;
-use crate::output::{Format, Output, Table, json, table};
-use crate::process::tell;
 use crate::queries::client::{App, QueryClient, QueryFlags};
 use crate::queries::flags::Selection;
-use crate::runtime::block_on;
-use hourmark_api::csv::escape_formula;
+use hourmark_console::failure::Outcome;
+use hourmark_console::output;
+use hourmark_console::output::screen::Screen;
+use hourmark_console::output::table::{Column, NEEDED};
+use hourmark_console::output::times::Clock;
+use hourmark_console::output::{Format, Output, Table, json, table};
+use hourmark_console::process::tell;
+use hourmark_console::runtime::block_on;
 use hourmark_model::zone::Zone;
+use hourmark_table::csv::escape_formula;
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 

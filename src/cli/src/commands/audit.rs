@@ -1,13 +1,13 @@
 //! `hourmark audit`: shows who has changed the cluster or erased.
 
 use crate::cluster_view::NodeNames;
-use crate::connection::{Connection, timeout};
-use crate::failure::Outcome;
-use crate::output;
-use crate::output::times::Clock;
-use crate::output::{Format, Output, Table, json};
-use crate::runtime::block_on;
 use hourmark_api::AuditResponse;
+use hourmark_console::connection::{Connection, timeout};
+use hourmark_console::failure::Outcome;
+use hourmark_console::output;
+use hourmark_console::output::times::Clock;
+use hourmark_console::output::{Format, Output, Table, json};
+use hourmark_console::runtime::block_on;
 use hourmark_model::zone::Zone;
 use std::time::Duration;
 

@@ -1,15 +1,16 @@
 //! `hourmark backup`: writes a backup of a running cluster or of stopped nodes, and prunes old backups.
 
 use crate::backups::{self, Online, Storage, Summary};
-use crate::connection::{Connection, timeout};
-use crate::failure::{Exit, Failure, Outcome};
-use crate::output::Output;
-use crate::process::tell;
-use crate::runtime::block_on;
-use crate::signals::Signals;
+use crate::node_failure::node_failure;
 use clap::ValueHint;
 use cluster::environment::create_private_files;
 use hourmark_backup::{Context, Written, back_up, prune};
+use hourmark_console::connection::{Connection, timeout};
+use hourmark_console::failure::{Exit, Failure, Outcome};
+use hourmark_console::output::Output;
+use hourmark_console::process::tell;
+use hourmark_console::runtime::block_on;
+use hourmark_console::signals::Signals;
 use hourmark_node::{MissingPartitions, open_data_directories};
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
@@ -152,7 +153,8 @@ async fn back_up_directories(arguments: &Arguments, context: &Context) -> Result
     let scratch = create_scratch(&arguments.from_data_dir, arguments.scratch_dir.as_deref())?;
     let missing = if arguments.allow_missing_partitions { MissingPartitions::Empty } else { MissingPartitions::Reject };
     tell(format_args!("copying the data to {} and replaying its log", scratch.path().display()));
-    let source = open_data_directories(&arguments.from_data_dir, scratch.path(), missing).await?;
+    let source =
+        open_data_directories(&arguments.from_data_dir, scratch.path(), missing).await.map_err(node_failure)?;
     back_up(context, &*source).await.map_err(backups::failure)
 }
 

@@ -1,15 +1,15 @@
 //! `hourmark bad-records`: gathers each node's sample of the Kafka records that did not become events.
 
 use crate::cluster_view::{self, ClusterView, NodeNames, NodeView};
-use crate::connection::{Connection, timeout};
-use crate::escape::escaped;
-use crate::failure::Outcome;
-use crate::output::{self, Format, Output, Table, json};
-use crate::process::tell;
-use crate::runtime::block_on;
 use futures::future::join_all;
 use hourmark_api::{BadRecordResponse, BadRecordsResponse};
 use hourmark_client::Client;
+use hourmark_console::connection::{Connection, timeout};
+use hourmark_console::escape::escaped;
+use hourmark_console::failure::Outcome;
+use hourmark_console::output::{self, Format, Output, Table, json};
+use hourmark_console::process::tell;
+use hourmark_console::runtime::block_on;
 use serde::Serialize;
 use std::time::Duration;
 

@@ -1,9 +1,9 @@
 //! `hourmark certs`: makes a CA, and certificates for nodes and clients.
 
-use crate::failure::{Exit, Failure, Outcome};
-use crate::process::{quoted, tell};
 use cluster::environment::{Clock as _, SystemClock, WallClock};
 use cluster::tls::{self, Algorithm, Authority, Issued, Pem, Purpose, Tls};
+use hourmark_console::failure::{Exit, Failure, Outcome};
+use hourmark_console::process::{quoted, tell};
 use hourmark_model::domain::parse_duration;
 use std::fs;
 use std::io::{self, Write as _};

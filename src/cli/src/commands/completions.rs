@@ -1,7 +1,7 @@
 //! `hourmark completions`: prints a completion script for a shell.
 
-use crate::failure::Outcome;
-use crate::output;
+use hourmark_console::failure::Outcome;
+use hourmark_console::output;
 
 /// Print a shell completion script
 #[derive(Debug, clap::Args)]

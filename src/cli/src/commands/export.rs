@@ -1,14 +1,14 @@
 //! `hourmark export`: writes the rollups of all apps to a file, which gets its name only when it is whole.
 
-use crate::failure::{Exit, Failure, Outcome};
-use crate::output::times::{Cut, Step, Times};
-use crate::process::{quoted, tell};
 use crate::queries::client::{QueryClient, QueryFlags};
 use crate::queries::flags::{Filter, Measures, Parameters, Range, Selection, as_flags};
 use crate::queries::{hints, notes};
-use crate::runtime::block_on;
-use crate::signals::Signals;
 use hourmark_client::Download;
+use hourmark_console::failure::{Exit, Failure, Outcome};
+use hourmark_console::output::times::{Cut, Step, Times};
+use hourmark_console::process::{quoted, tell};
+use hourmark_console::runtime::block_on;
+use hourmark_console::signals::Signals;
 use parquet::file::reader::{FileReader as _, SerializedFileReader};
 use std::fs::File;
 use std::io::{ErrorKind, IsTerminal as _, Write};

@@ -1,14 +1,14 @@
 //! `hourmark join-token`: makes a token that lets a new node in.
 
 use crate::confirm::new_key;
-use crate::connection::{Connection, timeout};
-use crate::failure::Outcome;
-use crate::output;
-use crate::output::json;
-use crate::process::tell;
-use crate::runtime::block_on;
 use hourmark_api::{JoinTokenRequest, JoinTokenResponse, TokensRevoked};
 use hourmark_client::Method;
+use hourmark_console::connection::{Connection, timeout};
+use hourmark_console::failure::Outcome;
+use hourmark_console::output;
+use hourmark_console::output::json;
+use hourmark_console::process::tell;
+use hourmark_console::runtime::block_on;
 use std::time::Duration;
 
 /// Create a token for adding a node to a TLS cluster

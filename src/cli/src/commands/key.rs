@@ -2,17 +2,17 @@
 
 use crate::cluster_view::{self, NodeNames};
 use crate::confirm::new_key;
-use crate::connection::{Connection, timeout};
-use crate::failure::{Exit, Failure, Outcome};
-use crate::output;
-use crate::output::{Format, Output, Table, json};
-use crate::process::tell;
-use crate::runtime::block_on;
 use cluster::Secret;
 use cluster::environment::SystemEntropy;
 use hourmark_api::{KeyChange, KeyRequest, KeysResponse};
 use hourmark_auth::{KEY_PREFIX, Right, check_name};
 use hourmark_client::{Client, Credentials, Error, Method};
+use hourmark_console::connection::{Connection, timeout};
+use hourmark_console::failure::{Exit, Failure, Outcome};
+use hourmark_console::output;
+use hourmark_console::output::{Format, Output, Table, json};
+use hourmark_console::process::tell;
+use hourmark_console::runtime::block_on;
 use hourmark_model::domain::{format_bytes, parse_bytes};
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
 //! `hourmark man`: writes the manual pages of all commands.
 
-use crate::failure::{Failure, Outcome};
+use hourmark_console::failure::{Failure, Outcome};
 use std::path::PathBuf;
 
 /// Generate man pages for all commands

@@ -3,12 +3,12 @@
 use crate::cluster_view;
 use crate::cluster_view::{ClusterView, NodeNames, NodeView};
 use crate::confirm;
-use crate::connection::{Connection, timeout};
-use crate::failure::{Exit, Failure, Outcome};
-use crate::process::{quoted, tell};
-use crate::runtime::block_on;
 use hourmark_api::{NodeChange, NodeState};
 use hourmark_client::{Client, Error, Method};
+use hourmark_console::connection::{Connection, timeout};
+use hourmark_console::failure::{Exit, Failure, Outcome};
+use hourmark_console::process::{quoted, tell};
+use hourmark_console::runtime::block_on;
 use std::io::IsTerminal as _;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};

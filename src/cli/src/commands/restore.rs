@@ -2,16 +2,16 @@
 
 use super::verify::erased_events;
 use crate::backups::{self, Online, Storage, Summary};
-use crate::connection::{Connection, timeout};
-use crate::failure::{Exit, Failure, Outcome};
-use crate::output::Output;
-use crate::process::tell;
-use crate::runtime::block_on;
-use crate::signals::Signals;
 use hourmark_api::parse_retention;
 use hourmark_backup::cluster::ClusterError;
 use hourmark_backup::manifest::Manifest;
 use hourmark_backup::{Context, Error, Inspection, Loaded, choose, inspect, read_manifest, restore};
+use hourmark_console::connection::{Connection, timeout};
+use hourmark_console::failure::{Exit, Failure, Outcome};
+use hourmark_console::output::Output;
+use hourmark_console::process::tell;
+use hourmark_console::runtime::block_on;
+use hourmark_console::signals::Signals;
 use hourmark_model::domain::{EventTime, Expiry, Retention};
 use hourmark_model::format::SourceDefinitions;
 use hourmark_node::restored_retention;

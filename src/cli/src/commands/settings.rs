@@ -1,15 +1,15 @@
 //! `hourmark settings`: shows and changes how long hours and minutes are kept, and whether hours have quarters.
 
 use crate::confirm::{Confirmation, amount, ask, new_key, tell_outcome, tell_pending_settings};
-use crate::connection::Connection;
-use crate::failure::{Exit, Failure, Outcome};
-use crate::output;
-use crate::output::{Format, Output, Table, json};
-use crate::process::tell;
-use crate::runtime::block_on;
 use clap::ArgGroup;
 use hourmark_api::{ChangeableSettings, SettingsUpdate};
 use hourmark_client::Method;
+use hourmark_console::connection::Connection;
+use hourmark_console::failure::{Exit, Failure, Outcome};
+use hourmark_console::output;
+use hourmark_console::output::{Format, Output, Table, json};
+use hourmark_console::process::tell;
+use hourmark_console::runtime::block_on;
 use hourmark_model::domain::{Window, parse_bytes, parse_duration};
 use std::io::IsTerminal as _;
 

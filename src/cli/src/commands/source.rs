@@ -1,14 +1,7 @@
 //! `hourmark source`: manages the Kafka topics that the cluster reads.
 
-use super::send::Fields;
 use crate::cluster_view::NodeNames;
 use crate::confirm::new_key;
-use crate::connection::{Connection, timeout};
-use crate::escape::escaped;
-use crate::failure::{Exit, Failure, Outcome};
-use crate::output::{self, Format, Output, json};
-use crate::process::tell;
-use crate::runtime::block_on;
 use crate::{record_view, source_view};
 use clap::ValueHint;
 use hourmark_api::{
@@ -16,7 +9,14 @@ use hourmark_api::{
 };
 use hourmark_auth::check_name;
 use hourmark_client::{Client, Method, encode};
+use hourmark_console::connection::{Connection, timeout};
+use hourmark_console::escape::escaped;
+use hourmark_console::failure::{Exit, Failure, Outcome};
+use hourmark_console::output::{self, Format, Output, json};
+use hourmark_console::process::tell;
+use hourmark_console::runtime::block_on;
 use hourmark_model::format::SaslMechanism;
+use hourmark_send::Fields;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 

@@ -1,12 +1,13 @@
 //! `hourmark start`: runs one node until it is told to stop.
 
-use crate::failure::{Exit, Failure, Outcome};
-use crate::process::{cores, tell, unless_empty};
-use crate::signals::Signals;
+use crate::node_failure::node_failure;
 use clap::{Arg, ArgAction, ArgMatches};
 use cluster::environment::{self, Environment};
 use hourmark_config::telemetry::LogFormat;
 use hourmark_config::{Config, Flags, NodeConfig, SETTINGS, Setting, telemetry};
+use hourmark_console::failure::{Exit, Failure, Outcome};
+use hourmark_console::process::{cores, tell, unless_empty};
+use hourmark_console::signals::Signals;
 use hourmark_store::Engine;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -204,7 +205,7 @@ async fn serve(config: NodeConfig, exit_with_parent: bool) -> Outcome {
     };
     let mut node = std::pin::pin!(hourmark_node::run_with(config, environment, engine, read_file, shutdown, on_ready));
     let reason = tokio::select! {
-        outcome = &mut node => return Ok(outcome?),
+        outcome = &mut node => return outcome.map_err(node_failure),
         () = signals.next() => "received a shutdown signal",
         () = parent_gone(), if exit_with_parent => "the parent process is stopping",
     };
@@ -212,7 +213,7 @@ async fn serve(config: NodeConfig, exit_with_parent: bool) -> Outcome {
     // An error means that the node has ended by itself; its outcome is read below.
     let _ = stop.send(());
     tokio::select! {
-        outcome = &mut node => Ok(outcome?),
+        outcome = &mut node => outcome.map_err(node_failure),
         () = signals.next() => {
             Err(Failure::new(Exit::Failed, "second signal: stopped immediately; no acknowledged events were lost"))
         }

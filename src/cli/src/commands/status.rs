@@ -1,16 +1,17 @@
 //! `hourmark status`: shows nodes, partitions, leaders, lag and disk usage.
 
 use crate::cluster_view::{ClusterView, NodeNames, NodeView, PartitionView};
-use crate::connection::{Connection, timeout};
-use crate::escape::escaped_lines;
-use crate::failure::{Exit, Failure, LOST_MAJORITY_HINT, Outcome};
-use crate::output::{Format, Output, Table, json};
-use crate::process::tell;
-use crate::runtime::block_on;
-use crate::{cluster_view, output, record_view, source_view};
+use crate::{cluster_view, record_view, source_view};
 use futures::future::{join, join_all};
 use hourmark_api::{NodeState, ProducerRecords, SourceRecords, SourceStatus, SourceStatuses};
 use hourmark_client::Client;
+use hourmark_console::connection::{Connection, timeout};
+use hourmark_console::escape::escaped_lines;
+use hourmark_console::failure::{Exit, Failure, LOST_MAJORITY_HINT, Outcome};
+use hourmark_console::output;
+use hourmark_console::output::{Format, Output, Table, json};
+use hourmark_console::process::tell;
+use hourmark_console::runtime::block_on;
 use hourmark_model::domain::format_bytes;
 use hourmark_model::format::LEVEL_KAFKA;
 use serde::Serialize;

@@ -1,14 +1,14 @@
 //! `hourmark template`: manages the cluster's route templates.
 
 use crate::confirm::{new_key, tell_pending_settings};
-use crate::connection::Connection;
-use crate::failure::{Exit, Failure, Outcome};
-use crate::openapi;
-use crate::output::{self, Format, Output, Table, json};
-use crate::process::tell;
-use crate::runtime::block_on;
 use hourmark_api::{TemplatesChange, TemplatesResponse};
 use hourmark_client::{Client, Method};
+use hourmark_console::connection::Connection;
+use hourmark_console::failure::{Exit, Failure, Outcome};
+use hourmark_console::openapi;
+use hourmark_console::output::{self, Format, Output, Table, json};
+use hourmark_console::process::tell;
+use hourmark_console::runtime::block_on;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;

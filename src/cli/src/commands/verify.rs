@@ -2,16 +2,17 @@
 //! compared between replicas at the same offset. With a target, it checks a backup instead.
 
 use crate::backups::{self, Storage, Summary};
+use crate::cluster_view;
 use crate::cluster_view::{ClusterView, NodeNames, NodeView, PartitionView};
-use crate::connection::{Connection, timeout};
-use crate::failure::{Exit, Failure, Outcome};
-use crate::output::{Format, Output, Table, json};
-use crate::process::tell;
-use crate::runtime::block_on;
-use crate::{cluster_view, output};
 use futures::future::join_all;
 use hourmark_api::{Digest, DigestResponse};
 use hourmark_client::{Client, Error};
+use hourmark_console::connection::{Connection, timeout};
+use hourmark_console::failure::{Exit, Failure, Outcome};
+use hourmark_console::output;
+use hourmark_console::output::{Format, Output, Table, json};
+use hourmark_console::process::tell;
+use hourmark_console::runtime::block_on;
 use hourmark_model::format::{LEVEL_BACKUPS, RESTORING_MESSAGE};
 use serde::Serialize;
 use serde::de::IgnoredAny;

@@ -1,9 +1,9 @@
 //! Asks a cluster about its rollups, and puts refusals in the words of the command line.
 
 use super::flags::{Parameters, flag};
-use crate::connection::{Connection, timeout};
-use crate::failure::{Exit, Failure};
 use hourmark_client::{Client, Download, Error, encode};
+use hourmark_console::connection::{Connection, timeout};
+use hourmark_console::failure::Failure;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -81,7 +81,7 @@ impl<'a> QueryClient<'a> {
 
     /// A command of this program that asks the same cluster.
     pub fn command(&self, words: &str) -> String {
-        format!("{} {words}{}", crate::process::program(), self.asking.connection.flags())
+        format!("{} {words}{}", hourmark_console::process::program(), self.asking.connection.flags())
     }
 
     /// Apps are never in the path: URL libraries resolve `.` and `..` there, and proxies decode `%2F`.
@@ -113,11 +113,6 @@ fn in_flags(message: &str) -> Option<String> {
         ""
     };
     Some(format!("{}: {why}{older}", flag(name)))
-}
-
-/// The failure for an answer that cannot be read.
-pub fn unreadable(error: impl std::fmt::Display) -> Failure {
-    Failure::new(Exit::Failed, format!("cannot parse the server's response: {error}; check that the versions match"))
 }
 
 #[cfg(test)]

@@ -2,10 +2,10 @@
 //!
 //! The node interprets their values, so its clock decides what `yesterday` is. Only other spellings of a value are translated here.
 
-use crate::output::times::Clock;
-use crate::percentile::parse_percentile;
-use crate::process::quoted;
 use cluster::environment::{SystemClock, WallClock};
+use hourmark_console::output::times::Clock;
+use hourmark_console::percentile::parse_percentile;
+use hourmark_console::process::quoted;
 use hourmark_model::domain::parse_duration;
 use hourmark_model::zone::Zone;
 use jiff::Timestamp;

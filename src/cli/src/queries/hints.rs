@@ -3,10 +3,10 @@
 use super::client::{App, QueryClient};
 use super::flags::{Compare, Filter, Parameters, Selection, as_flags};
 use super::notes;
-use super::row::Row;
-use crate::output::times::Clock;
-use crate::process::quoted;
 use futures::future::join_all;
+use hourmark_console::output::row::Row;
+use hourmark_console::output::times::Clock;
+use hourmark_console::process::quoted;
 use hourmark_model::domain::Route;
 use jiff::ToSpan as _;
 use serde::Deserialize;

@@ -4,4 +4,3 @@ pub mod client;
 pub mod flags;
 pub mod hints;
 pub mod notes;
-pub mod row;

@@ -1,6 +1,6 @@
 //! Notes for stderr that say when a result is less exact than it looks. Pure.
 
-use super::row::Row;
+use hourmark_console::output::row::Row;
 use hourmark_model::domain::{ROUTES_MAX, Route};
 
 /// Returns the note that weights have contributed to these rows, if they have.

@@ -34,6 +34,7 @@ pub const UNMATCHED: &str = "(unmatched)";
 
 /// What the text of a request's route is.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum RouteKind {
     /// A raw path or URL, or text of unknown origin.
     #[default]

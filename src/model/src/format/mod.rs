@@ -1,7 +1,7 @@
 //! Byte layouts that several modules share, one file each. A layout that only one module uses is in that module.
 //!
 //! To change a layout, give it a new version number, and keep the decoder of the old version and its golden bytes under
-//! `tests/golden`. `docs/reference/formats.md` lists all layouts.
+//! `tests/golden`.
 
 mod backup;
 mod batch;
@@ -14,16 +14,12 @@ mod entry;
 #[cfg(any(test, feature = "testing"))]
 pub mod golden;
 mod level;
-mod reads;
 mod record_counts;
 mod restore;
 mod rollup;
-mod scan;
-mod series;
 mod source;
 mod source_fence;
 mod source_origin;
-mod stored_at;
 mod token;
 
 pub use backup::{
@@ -46,25 +42,15 @@ pub use level::{
     FEATURE_LEVEL, LEVEL_BACKUPS, LEVEL_BODY_IDENTITIES, LEVEL_BREAKDOWNS, LEVEL_COMMANDS, LEVEL_FENCES, LEVEL_KAFKA,
     LEVEL_ROUTE_ERASURES, LEVEL_SCANS, LEVEL_TEMPLATES,
 };
-pub use reads::{
-    AppHours, AppSelection, FilledHours, HourSelection, OpenSelection, OpenTable, OpenWindows, StoredApps, StoredHours,
-    StoredSummary,
-};
 pub use record_counts::RecordCounts;
 pub use restore::{
     RESTORING_MESSAGE, RESTORING_RESPONSE, RestoreAction, RestoreId, RestorePhase, RestoreStep, STEP_BYTES_MAX,
 };
 pub use rollup::{StoredRollup, put as put_rollup, take as take_rollup};
-pub use scan::{AppRollups, Periods, ScanSelection, Scanned, StoredScan};
-pub use series::{
-    AppFilter, Collector, Cursor, OpenSeries, RouteFilter, SeriesPage, SeriesRollups, SeriesSelection, Spans,
-    StoredSeries, add_to,
-};
 pub use source::{
     Brokers, CountedOffsets, Sasl, SaslMechanism, SourceDefinition, SourceDefinitions, SourceId, SourceMode,
     SourceRange,
 };
 pub use source_fence::SourceFence;
 pub use source_origin::{Origin, TopicOffsets};
-pub use stored_at::StoredAt;
 pub use token::{Token, TokenError};

@@ -6,10 +6,9 @@ use cluster::planted::has;
 use cluster::{Committed, Offset, ReaderPosition, Term};
 use hourmark_aggregate::{Partition, ProposeError};
 use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, MinuteRetention, Route, Window};
-use hourmark_model::format::{
-    Checkpoint, CheckpointReader, CheckpointResult, Consumed, EntryBody, FilledHours, MinuteLimits,
-};
+use hourmark_model::format::{Checkpoint, CheckpointReader, CheckpointResult, Consumed, EntryBody, MinuteLimits};
 use hourmark_model::segment::{self, Bucket};
+use hourmark_scan::FilledHours;
 use std::io;
 use std::sync::Arc;
 use tokio::sync::watch;

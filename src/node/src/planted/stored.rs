@@ -5,10 +5,10 @@ use cluster::environment::lock;
 use cluster::planted::has;
 use cluster::{Offset, PartitionId};
 use hourmark_model::domain::{AppId, Hour, MINUTES, Minute, OutcomeKind, Rollup, Values};
-use hourmark_model::format::{
+use hourmark_query::{Progress, ReadError, StoredReads};
+use hourmark_scan::{
     AppSelection, HourSelection, SeriesSelection, StoredApps, StoredHours, StoredSeries, StoredSummary,
 };
-use hourmark_query::{Progress, ReadError, StoredReads};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::{Arc, Mutex};

@@ -7,7 +7,7 @@ use super::response::{AttentionNumbers, AttentionProblem};
 use super::windows::{LONG, REFERENCES, SHORT, Windows};
 use crate::significance::log_likelihood_ratio;
 use hourmark_model::domain::{Minute, NS_PER_MS, OutcomeKind, Quantile, ResponseTime, Rollup, SketchConfig, Statistic};
-use hourmark_model::format::SeriesRollups;
+use hourmark_scan::SeriesRollups;
 use std::ops::Range;
 
 /// The log-likelihood ratio that counts as beyond chance. Chance reaches it less than once in a million checks, and 30 apps with

@@ -28,7 +28,7 @@ use detect::Check;
 use futures::TryStreamExt as _;
 use futures::future::try_join_all;
 use hourmark_model::domain::{AppId, EventTime, Minute, Resolution, Route};
-use hourmark_model::format::{AppFilter, RouteFilter, Spans};
+use hourmark_scan::{AppFilter, RouteFilter, Spans};
 use jiff::Timestamp;
 use silence::{History, Suspect};
 use std::collections::{BTreeMap, BTreeSet};

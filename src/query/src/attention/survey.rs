@@ -5,7 +5,7 @@ use super::response::AttentionProblem;
 use super::silence::Suspect;
 use super::windows::{LONG, NEWEST, REFERENCES, Windows};
 use hourmark_model::domain::{AppId, Route, SketchConfig};
-use hourmark_model::format::SeriesRollups;
+use hourmark_scan::SeriesRollups;
 use std::cmp::Ordering;
 
 /// The most apps in a response.

@@ -3,7 +3,7 @@
 use super::*;
 use crate::testing::{Fake, app};
 use hourmark_model::domain::{Details, Event, Hour, Outcome, ResponseTime, Rollup, SketchConfig};
-use hourmark_model::format::SeriesRollups;
+use hourmark_scan::SeriesRollups;
 use std::f64::consts::TAU;
 use std::ops::Range;
 

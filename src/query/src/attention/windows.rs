@@ -1,7 +1,7 @@
 //! Chooses the periods that are compared. Pure.
 
 use hourmark_model::domain::{EventTime, Hour, MINUTES, Minute, Resolution};
-use hourmark_model::format::Spans;
+use hourmark_scan::Spans;
 use std::ops::Range;
 
 /// The complete minutes of the long window.

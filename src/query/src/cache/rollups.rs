@@ -8,7 +8,8 @@ use crate::state::{HourRow, Version};
 use cluster_base::environment::lock;
 use hourmark_metrics::QueryMetrics;
 use hourmark_model::domain::{AppId, Hour};
-use hourmark_model::format::{HourSelection, StoredRollup};
+use hourmark_model::format::StoredRollup;
+use hourmark_scan::HourSelection;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 

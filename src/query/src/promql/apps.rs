@@ -6,7 +6,7 @@
 use crate::scan::filters;
 use hourmark_auth::Scope;
 use hourmark_model::domain::{APP_ID_BYTES_MAX, AppId};
-use hourmark_model::format::AppFilter;
+use hourmark_scan::AppFilter;
 use promql_parser::label::{MatchOp, Matcher};
 use regex_syntax::hir::literal::{Extractor, Literal};
 use regex_syntax::hir::{Dot, Hir, HirKind, Look};

@@ -5,7 +5,7 @@ use super::minutes::{self, MINUTE_MS, Minutes};
 use super::plan::{Moment, Plan, Read, ResultType};
 use crate::scan::PERIODS_MAX;
 use hourmark_model::domain::{EventTime, Minute, Resolution};
-use hourmark_model::format::Spans;
+use hourmark_scan::Spans;
 use promql_parser::util::display_duration;
 use std::ops::Range;
 use std::time::Duration;

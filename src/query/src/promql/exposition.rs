@@ -2,7 +2,7 @@
 
 use super::catalog::METRICS;
 use hourmark_model::domain::SketchConfig;
-use hourmark_model::format::SeriesRollups;
+use hourmark_scan::SeriesRollups;
 
 /// The usual series of these apps in their first period.
 pub fn exposition(apps: &[SeriesRollups], sketch: &SketchConfig) -> String {

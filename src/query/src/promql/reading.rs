@@ -10,7 +10,7 @@ use crate::scan::Scan;
 use crate::scan::accumulator::Reduction;
 use hourmark_auth::Scope;
 use hourmark_model::domain::{Rollup, SketchConfig};
-use hourmark_model::format::{SeriesRollups, add_to};
+use hourmark_scan::{SeriesRollups, add_to};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Range;

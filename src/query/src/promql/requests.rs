@@ -7,7 +7,7 @@ use super::series::{APP, Labels, NAME, OUTCOME, ROUTE, STATUS};
 use crate::scan::Scan;
 use crate::scan::accumulator::Reduction;
 use hourmark_model::domain::{OutcomeKind, Rollup, Route};
-use hourmark_model::format::{AppFilter, RouteFilter, SeriesRollups, Spans};
+use hourmark_scan::{AppFilter, RouteFilter, SeriesRollups, Spans};
 use promql_parser::label::{MatchOp, Matcher};
 use std::collections::BTreeMap;
 use std::ops::Range;

@@ -5,7 +5,7 @@ use super::limits::{OPERATORS_MAX, QUERY_BYTES_MAX};
 use super::*;
 use hourmark_auth::Scope;
 use hourmark_model::domain::{AppId, EventTime, Hour, Resolution, ResponseTime, Rollup, Route, SketchConfig};
-use hourmark_model::format::SeriesRollups;
+use hourmark_scan::SeriesRollups;
 use promql_parser::label::Matcher;
 use promql_parser::parser::token::T_EQL_REGEX;
 use proptest::prelude::*;

@@ -6,11 +6,11 @@ use super::replica::{AppsPage, LeaderReads, Progress, ReadError, StoredReads};
 use crate::scan::accumulator::Reduction;
 use crate::state::{HourRow, Version};
 use cluster_base::PartitionId;
-use hourmark_auth::Workers;
+use hourmark_limits::Workers;
 use hourmark_model::domain::{AppId, Hour, Rollup, SketchConfig};
-use hourmark_model::format::{
+use hourmark_model::format::StoredRollup;
+use hourmark_scan::{
     AppHours, AppSelection, HourSelection, OpenSelection, OpenWindows, SeriesPage, SeriesSelection, StoredAt,
-    StoredRollup,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -14,7 +14,7 @@ use crate::scan::accumulator::Reduction;
 use crate::state::Version;
 use bytes::Bytes;
 use hourmark_model::domain::{AppId, Hour, Statistic};
-use hourmark_model::format::{AppSelection, HourSelection, ScanSelection, SeriesSelection};
+use hourmark_scan::{AppSelection, HourSelection, ScanSelection, SeriesSelection};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -203,7 +203,8 @@ mod tests {
     use crate::state::HourState;
     use cluster_base::Offset;
     use hourmark_model::domain::{OutcomeKind, QuarterHour, Route};
-    use hourmark_model::format::{AppFilter, AppHours, Cursor, Periods, RouteFilter, golden};
+    use hourmark_model::format::golden;
+    use hourmark_scan::{AppFilter, AppHours, Cursor, Periods, RouteFilter};
     use proptest::prelude::*;
 
     fn app() -> AppId {

@@ -10,9 +10,10 @@
 use async_trait::async_trait;
 use cluster_base::{Offset, PartitionId};
 use hourmark_model::domain::AppId;
-use hourmark_model::format::{
-    AppHours, AppSelection, HourSelection, OpenSelection, OpenSeries, OpenWindows, RESTORING_MESSAGE, SeriesSelection,
-    StoredApps, StoredHours, StoredSeries, StoredSummary,
+use hourmark_model::format::RESTORING_MESSAGE;
+use hourmark_scan::{
+    AppHours, AppSelection, HourSelection, OpenSelection, OpenSeries, OpenWindows, SeriesSelection, StoredApps,
+    StoredHours, StoredSeries, StoredSummary,
 };
 use serde::{Deserialize, Serialize};
 use std::time::Duration;

@@ -4,7 +4,8 @@ use crate::scan::accumulator::Accumulator;
 use bytes::Bytes;
 use hourmark_model::domain::{AppId, Hour, Rollup, Route};
 use hourmark_model::format;
-use hourmark_model::format::{Cursor, SeriesRollups, StoredRollup};
+use hourmark_model::format::StoredRollup;
+use hourmark_scan::{Cursor, SeriesRollups};
 use serde::{Deserialize, Serialize};
 
 type EncodedRollups = Vec<(usize, Bytes)>;

@@ -2,15 +2,15 @@
 
 use super::parse_quantiles;
 use crate::error::InvalidParameter;
-use crate::response::histogram::{self, Bucket};
-use crate::response::numbers::Numbers;
 use crate::scan::accumulator::Criterion;
 use crate::significance::{averages_differ, counts_differ, quantiles_differ, shares_differ};
 use hourmark_model::domain::{
     Below, Bounded, NS_PER_MS, OutcomeKind, Quantile, ResponseTime, Rollup, SketchConfig, Statistic,
 };
-use serde::Serialize;
-use utoipa::{IntoParams, ToSchema};
+use hourmark_table::Numbers;
+use hourmark_table::histogram;
+use hourmark_table::{ApdexResponse, BelowResponse, Change, Comparison, Measured, SloResponse};
+use utoipa::IntoParams;
 
 /// The parameters that request optional statistics, as the client wrote them. The comments on the fields are published in
 /// `/openapi.json`.
@@ -40,151 +40,6 @@ pub struct Measures {
     /// Whether to report histograms.
     pub has_histogram: bool,
     sketch: SketchConfig,
-}
-
-/// The statistics of a rollup, with the optional statistics that the query requested.
-#[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
-pub struct Measured {
-    #[serde(flatten)]
-    #[allow(missing_docs, reason = "a doc comment would change /openapi.json")]
-    pub numbers: Numbers,
-    /// Present if the query has `below`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    pub below: Option<BelowResponse>,
-    /// Present if the query has `apdex`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    pub apdex: Option<ApdexResponse>,
-    /// Present if the query has `slo`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    pub slo: Option<SloResponse>,
-    /// The buckets that have events, in ascending order. Present if the query has `histogram=true`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    pub histogram: Option<Vec<Bucket>>,
-}
-
-/// The events that took less than a limit. Only events within twice the relative accuracy of the limit are uncertain.
-#[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
-#[schema(as = BelowAnswer)]
-pub struct BelowResponse {
-    /// The limit, in milliseconds.
-    #[schema(example = 300.0)]
-    pub limit_ms: f64,
-    /// The estimated number of events below the limit. It is exact if both bounds are equal.
-    pub count: u64,
-    /// The lower bound of `count`.
-    pub count_low: u64,
-    /// The upper bound of `count`.
-    pub count_high: u64,
-    /// The fraction of events below the limit, from 0 to 1.
-    pub share: f64,
-    /// The lower bound of `share`.
-    pub share_low: f64,
-    /// The upper bound of `share`.
-    pub share_high: f64,
-}
-
-/// The Apdex score: the fraction of events up to the target, plus half the fraction between the target and four times
-/// the target.
-#[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
-#[schema(as = ApdexAnswer)]
-pub struct ApdexResponse {
-    /// The target, in milliseconds.
-    #[schema(example = 300.0)]
-    pub target_ms: f64,
-    /// The estimated score, from 0 to 1.
-    pub value: f64,
-    /// The lower bound of `value`.
-    pub low: f64,
-    /// The upper bound of `value`.
-    pub high: f64,
-}
-
-/// The status of a service level objective (SLO) for the fraction of good events: those that are below the limit and
-/// did not fail.
-#[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
-#[schema(as = SloAnswer)]
-pub struct SloResponse {
-    /// The fraction of events that should be good.
-    #[schema(example = 0.999)]
-    pub objective: f64,
-    /// Whether the objective is met.
-    pub state: SloState,
-    /// The error budget: the number of events that may fail, or be at or above the limit.
-    pub budget: f64,
-    /// The fraction of the error budget that is spent. It is above 1 if the objective is missed.
-    pub spent: f64,
-    /// The lower bound of `spent`.
-    pub spent_low: f64,
-    /// The upper bound of `spent`.
-    pub spent_high: f64,
-}
-
-/// Whether an objective is met. `within_bounds` means that the estimate is not precise enough to decide.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, ToSchema)]
-#[serde(rename_all = "snake_case")]
-pub enum SloState {
-    /// The objective is met even at the lower bound of the share.
-    Met,
-    /// The objective is missed even at the upper bound of the share.
-    Missed,
-    /// The estimate is not precise enough to decide.
-    WithinBounds,
-}
-
-/// The statistics of an earlier time range, and the changes since then.
-#[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
-pub struct Comparison {
-    /// The statistics of the earlier time range.
-    pub before: Measured,
-    /// The change of the count per unit of time. A range that is still running counts only up to now.
-    pub count: Change,
-    /// The change of the average.
-    pub average: Change,
-    /// The change of the median.
-    pub median: Change,
-    /// The change of each quantile, in the requested order.
-    pub quantiles: Vec<Change>,
-    /// The change of the fraction of events below the limit.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    pub below: Option<Change>,
-    /// The change of the Apdex score.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    pub apdex: Option<Change>,
-    /// The change of the error rate. Present if both ranges have events with an outcome.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    pub error_rate: Option<Change>,
-}
-
-/// The change of one statistic.
-#[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
-pub struct Change {
-    /// The current value divided by the earlier value, or null if the earlier value was zero.
-    #[schema(example = 1.25)]
-    pub ratio: Option<f64>,
-    /// Whether the difference exceeds the error bounds of both estimates. This is not a test of statistical
-    /// significance: with few events, values vary a lot by chance.
-    pub direction: Direction,
-    /// Whether the difference exceeds both the error bounds and what chance explains.
-    pub is_significant: bool,
-}
-
-/// The direction of a change. `within_bounds` means that the true values may be equal.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, ToSchema)]
-#[serde(rename_all = "snake_case")]
-pub enum Direction {
-    /// The lower bound of the new value is above the upper bound of the earlier value.
-    Higher,
-    /// The upper bound of the new value is below the lower bound of the earlier value.
-    Lower,
-    /// The bounds of the two values overlap.
-    WithinBounds,
 }
 
 impl Measures {
@@ -286,7 +141,7 @@ impl Measures {
         });
         Comparison {
             before: self.of(before),
-            count: Change::of_count(before, now, span_ratio),
+            count: count_change(before, now, span_ratio),
             average: change(Statistic::Average, averages_differ(before, now, sketch)),
             median: quantile(Quantile::MEDIAN),
             quantiles: self.quantiles.iter().copied().map(quantile).collect(),
@@ -314,40 +169,13 @@ impl Measures {
     }
 }
 
-impl SloResponse {
-    fn new(objective: f64, good: Below, count: u64) -> SloResponse {
-        // In billionths: as doubles, 1 - 0.999 is not 0.001.
-        let budget = ((1.0 - objective) * 1e9).round() * count as f64 / 1e9;
-        let spent = |good: u64| (count - good) as f64 / budget;
-        let (spent_low, spent_high) = (spent(good.high), spent(good.low));
-        let state = match () {
-            () if spent_high <= 1.0 => SloState::Met,
-            () if spent_low > 1.0 => SloState::Missed,
-            () => SloState::WithinBounds,
-        };
-        SloResponse { objective, state, budget, spent: spent(good.count), spent_low, spent_high }
-    }
-}
-
-impl Change {
-    fn new(before: Bounded, now: Bounded, is_beyond_chance: bool) -> Change {
-        let direction = match () {
-            () if now.low > before.high => Direction::Higher,
-            () if now.high < before.low => Direction::Lower,
-            () => Direction::WithinBounds,
-        };
-        let is_significant = is_beyond_chance && direction != Direction::WithinBounds;
-        Change { ratio: (before.value > 0.0).then(|| now.value / before.value), direction, is_significant }
-    }
-
-    /// Scales the count of the longer span down to the shorter one. Scaling up would claim events that were never observed.
-    fn of_count(before: &Rollup, now: &Rollup, span_ratio: f64) -> Change {
-        let count_before = before.count() as f64 * span_ratio.min(1.0);
-        let count_now = now.count() as f64 / span_ratio.max(1.0);
-        // With one weight for both, a new sampling rate is not mistaken for a change in traffic.
-        let weight = average_weight(before).max(average_weight(now));
-        Change::new(exactly(count_before), exactly(count_now), counts_differ(count_before / weight, count_now / weight))
-    }
+/// Scales the count of the longer span down to the shorter one. Scaling up would claim events that were never observed.
+fn count_change(before: &Rollup, now: &Rollup, span_ratio: f64) -> Change {
+    let count_before = before.count() as f64 * span_ratio.min(1.0);
+    let count_now = now.count() as f64 / span_ratio.max(1.0);
+    // With one weight for both, a new sampling rate is not mistaken for a change in traffic.
+    let weight = average_weight(before).max(average_weight(now));
+    Change::new(exactly(count_before), exactly(count_now), counts_differ(count_before / weight, count_now / weight))
 }
 
 fn exactly(value: f64) -> Bounded {

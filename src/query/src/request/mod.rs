@@ -6,7 +6,8 @@ pub mod time_range;
 use crate::error::InvalidParameter;
 use crate::scan::EventFilter;
 use hourmark_model::domain::{AppId, EventTime, Hour, OutcomeKind, Quantile, Route, RouteKind, RouteTemplates};
-use hourmark_model::format::{RouteFilter, Token};
+use hourmark_model::format::Token;
+use hourmark_scan::RouteFilter;
 use serde::Deserialize;
 use utoipa::IntoParams;
 

@@ -7,14 +7,14 @@
 use crate::error::InvalidParameter;
 use crate::scan::PERIODS_MAX;
 use hourmark_model::domain::{EventTime, Hour, Minute, Resolution, Window, parse_duration};
-use hourmark_model::format::Spans;
 use hourmark_model::zone::Zone;
+use hourmark_scan::Spans;
+use hourmark_table::{Cut, Times};
 use jiff::civil::{Date, DateTime};
 use jiff::{Span, Timestamp, ToSpan as _};
-use serde::Serialize;
 use std::ops::Range;
 use std::time::Duration;
-use utoipa::{IntoParams, ToSchema};
+use utoipa::IntoParams;
 
 /// The parameters that select a time range, as the client wrote them. The comments on the fields are published in `/openapi.json`.
 #[derive(Debug, Clone, Default, IntoParams)]
@@ -71,36 +71,6 @@ pub enum Step {
     Week,
     /// One calendar month in the time zone of the range.
     Month,
-}
-
-/// Reports that the time range was rounded, because it starts or ends inside a window. Also present if only the days of
-/// a series or the comparison range were rounded.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
-pub struct Cut {
-    /// The requested time range, in UTC.
-    pub asked: Times,
-    /// The time range that the result covers, in UTC.
-    pub answered: Times,
-    /// The length of the windows. Recent data has minutes; `hourmark settings --window 15m` keeps 15-minute windows for
-    /// as long as hours.
-    pub window: Resolution,
-}
-
-/// A time range.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
-pub struct Times {
-    /// The start of the range, inclusive.
-    #[schema(format = DateTime, example = "2026-11-22T00:00:00Z")]
-    pub from: String,
-    /// The end of the range, exclusive.
-    #[schema(format = DateTime, example = "2026-11-23T00:00:00Z")]
-    pub to: String,
-}
-
-impl From<&Range<Minute>> for Times {
-    fn from(period: &Range<Minute>) -> Times {
-        Times { from: period.start.to_string(), to: period.end.to_string() }
-    }
 }
 
 impl TimeRange {

@@ -1,7 +1,7 @@
 //! The `as_of` field, which tells a client how current the result of a local read is.
 
 use cluster_base::PartitionId;
-use hourmark_model::format::StoredAt;
+use hourmark_scan::StoredAt;
 use serde::Serialize;
 use utoipa::ToSchema;
 

@@ -3,9 +3,9 @@
 use super::HourResponse;
 use crate::cache::responses::{SerializedResponse, write_json};
 use crate::request::hour_cursor;
-use crate::request::time_range::Cut;
 use crate::state::HourRow;
 use hourmark_model::domain::{AppId, Hour, OutcomeKind, Quantile, SketchConfig};
+use hourmark_table::Cut;
 use xxhash_rust::xxh3::Xxh3Default;
 
 /// The beginning of a serialized [`HoursResponse`](super::HoursResponse).

@@ -4,20 +4,17 @@
 //! after it was serialized ([`crate::cache::responses`]).
 
 pub(crate) mod as_of;
-pub mod histogram;
 pub mod hours_writer;
-pub mod milliseconds;
-pub(crate) mod numbers;
 pub mod overview;
 
 pub use as_of::AsOf;
-pub use numbers::{Numbers, QuantileResponse};
 
 use super::state::{HourState, Version};
-use crate::request::measures::{Comparison, Measured};
-use crate::request::time_range::{Cut, Times};
 use hourmark_model::domain::{AppId, Hour, Quantile, Rollup, SketchConfig};
-use hourmark_model::format::AppHours;
+use hourmark_scan::AppHours;
+use hourmark_table::Numbers;
+use hourmark_table::{Comparison, Measured};
+use hourmark_table::{Cut, Times};
 use serde::Serialize;
 use utoipa::ToSchema;
 

@@ -1,8 +1,8 @@
 //! The JSON answers over many apps and over time.
 
 use super::AsOf;
-use crate::request::measures::{Comparison, Measured};
-use crate::request::time_range::{Cut, Times};
+use hourmark_table::{Comparison, Measured};
+use hourmark_table::{Cut, Times};
 use serde::Serialize;
 use serde_json::value::RawValue;
 use utoipa::ToSchema;

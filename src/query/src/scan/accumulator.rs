@@ -1,7 +1,7 @@
 //! What is kept of the pages of a scan. A leader keeps it of each page, so that little is sent, and the node that was asked of all. Pure.
 
 use hourmark_model::domain::{Rollup, SketchConfig, Statistic};
-use hourmark_model::format::{RouteFilter, SeriesPage, SeriesRollups, add_to};
+use hourmark_scan::{RouteFilter, SeriesPage, SeriesRollups, add_to};
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 

@@ -4,7 +4,6 @@
 //! snapshot: a later page may have events that were acked meanwhile.
 
 pub mod accumulator;
-mod app_lists;
 mod pages;
 mod resolutions;
 mod scrape;
@@ -14,7 +13,7 @@ pub use pages::Page;
 use accumulator::Reduction;
 use hourmark_auth::Scope;
 use hourmark_model::domain::{OutcomeKind, Route};
-use hourmark_model::format::{AppFilter, RouteFilter, Spans};
+use hourmark_scan::{AppFilter, RouteFilter, Spans};
 
 /// The most periods of a scan. An answer between nodes has all of them for at least one app.
 pub const PERIODS_MAX: usize = 2500;

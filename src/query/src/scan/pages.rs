@@ -3,7 +3,8 @@
 use super::accumulator::{Accumulator, Criterion, Reduction};
 use super::{EventFilter, Scan};
 use crate::error::Error;
-use crate::execute::{Query, mismatch};
+use crate::execute::Query;
+use crate::leader::mismatch;
 use crate::read::led_partitions::Summary;
 use crate::read::message::{LeaderRequest, LeaderResponse};
 use crate::read::scan_message::SeriesResponse;
@@ -13,7 +14,7 @@ use cluster_base::PartitionId;
 use futures::future::{BoxFuture, try_join_all};
 use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
 use hourmark_model::domain::{AppId, Minute, Route, slot_of};
-use hourmark_model::format::{AppFilter, Cursor, RouteFilter, ScanSelection, SeriesSelection, Spans};
+use hourmark_scan::{AppFilter, Cursor, RouteFilter, ScanSelection, SeriesSelection, Spans};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::time::Duration;

@@ -6,7 +6,7 @@ use crate::request::Consistency;
 use crate::scan::accumulator::{Criterion, Ranking, Reduction};
 use crate::scan::{Scan, filters};
 use hourmark_model::domain::{EventTime, Resolution, Statistic};
-use hourmark_model::format::Spans;
+use hourmark_scan::Spans;
 use std::time::Duration;
 
 /// Longer than an election, and well within the 10 s after which Prometheus would give up the node's own metrics as well.

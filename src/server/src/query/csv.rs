@@ -3,7 +3,7 @@
 //! The input is the serialized response, because that is the only complete form of a cached hour or of a page of hours. Numbers are
 //! copied as text, so both formats have the same digits.
 
-use hourmark_api::csv::{Dialect, Writer, escape_formula, spreadsheet_time};
+use hourmark_table::csv::{Dialect, Writer, escape_formula, spreadsheet_time};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;

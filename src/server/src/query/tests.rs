@@ -16,12 +16,12 @@ use cluster::environment::{TaskRunner, Tasks, Work};
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all, ready};
 use hourmark_model::domain::{Hour, MS_PER_HOUR, ResponseTime, Rollup, SketchConfig};
-use hourmark_model::format::HourSelection;
-use hourmark_query::response::Numbers;
 use hourmark_query::testing::{
     Fake, HourState, LATENESS, LeaderResponse, Leaders, ResponseRow, Version, app, encode_response,
 };
 use hourmark_query::{Progress, ReadError};
+use hourmark_scan::HourSelection;
+use hourmark_table::Numbers;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

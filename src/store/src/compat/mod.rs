@@ -3,7 +3,7 @@
 pub mod decoded;
 
 use crate::{Error, Exporter, PartitionState, Reader, SeriesLayout, Store};
-use hourmark_model::format::{ScanSelection, StoredScan, StoredSeries};
+use hourmark_scan::{ScanSelection, StoredScan, StoredSeries};
 
 impl Reader {
     /// Returns a page of a scan of whole apps. It is the released form of [`Reader::series`].

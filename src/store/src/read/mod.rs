@@ -21,9 +21,8 @@ use crate::state::recent::Recent;
 use crate::state::recent_row::RecentRow;
 use cluster_base::Offset;
 use hourmark_model::domain::{AppId, Hour, Rollup};
-use hourmark_model::format::{
-    AppHours, Block, FilledHours, Quarantined, StoredApps, StoredAt, StoredHours, StoredRollup, StoredSummary,
-};
+use hourmark_model::format::{Block, Quarantined, StoredRollup};
+use hourmark_scan::{AppHours, FilledHours, StoredApps, StoredAt, StoredHours, StoredSummary};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, ControlFlow, Range};
 use std::sync::Arc;

@@ -4,8 +4,8 @@ use super::slices::Slices;
 use crate::error::Error;
 use crate::segments::cursor::Cursors;
 use hourmark_model::domain::{AppId, Hour, Minute, Rollup, Route, SketchConfig};
-use hourmark_model::format::{Collector, Cursor, RouteFilter, SeriesPage, SeriesSelection};
 use hourmark_model::segment::{Bucket, Chunk, SeriesKey, WindowSet};
+use hourmark_scan::{Collector, Cursor, RouteFilter, SeriesPage, SeriesSelection};
 use std::collections::BTreeMap;
 use std::ops::Range;
 

@@ -11,8 +11,9 @@ use crate::rows::{keys, prefix_end};
 use crate::segments::cursor::Cursors;
 use crate::state::recent::Recent;
 use hourmark_model::domain::{AppId, Hour, Route};
-use hourmark_model::format::{Cursor, RouteFilter, SeriesPage, SeriesSelection, StoredRollup, StoredSeries};
+use hourmark_model::format::StoredRollup;
 use hourmark_model::segment::{Bucket, SeriesKey};
+use hourmark_scan::{Cursor, RouteFilter, SeriesPage, SeriesSelection, StoredSeries};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

@@ -4,8 +4,9 @@
 //! in the same periods. So cells are added to one accumulator for each slice, and only its sum becomes a rollup.
 
 use hourmark_model::domain::{MINUTES, Minute, Rollup, SketchConfig};
-use hourmark_model::format::{Error, Spans};
+use hourmark_model::format::Error;
 use hourmark_model::segment::{Bucket, CellSum, Chunk, Decoder, WindowSet};
+use hourmark_scan::Spans;
 use std::collections::BTreeMap;
 
 /// The slice of each window of a bucket.

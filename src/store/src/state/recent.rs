@@ -5,7 +5,8 @@ use super::recent_row::RecentRow;
 use crate::rows::keys;
 use crate::rows::series::Series;
 use hourmark_model::domain::{Hour, Selection};
-use hourmark_model::format::{AppHours, Quarantined};
+use hourmark_model::format::Quarantined;
+use hourmark_scan::AppHours;
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
 

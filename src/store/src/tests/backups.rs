@@ -12,10 +12,11 @@ use hourmark_model::domain::{
     Coverage, DedupResult, Hour, Minute, ResponseTime, Rollup, Route, SLOTS, Selection, TimeLimits,
 };
 use hourmark_model::format::{
-    AppFilter, Baseline, Breakdowns, Cell, Command, CommandEntry, Entry, Envelope, MinuteLimits, PartitionHead, Period,
+    Baseline, Breakdowns, Cell, Command, CommandEntry, Entry, Envelope, MinuteLimits, PartitionHead, Period,
     RESTORING_RESPONSE, Record, RecordTotals, RestoreAction, RestoreId, RestorePhase, RestoreStep, RollupsRecord,
-    RouteFilter, SeriesSelection, Spans, StoredRollup,
+    StoredRollup,
 };
+use hourmark_scan::{AppFilter, RouteFilter, SeriesSelection, Spans};
 use std::collections::BTreeSet;
 
 const ID: RestoreId = RestoreId(7);

@@ -8,11 +8,9 @@ use crate::segments::runs;
 use cluster_base::environment::Disk;
 use cluster_base::{Payload, StateMachine};
 use hourmark_model::domain::{AppId, Hour, Minute, Outcome, ResponseTime, Rollup, Route, Selection};
-use hourmark_model::format::{
-    AppFilter, Breakdowns, Cell, Command, CommandEntry, Entry, Envelope, MinuteLimits, RouteFilter, SeriesSelection,
-    Spans, encode_command,
-};
+use hourmark_model::format::{Breakdowns, Cell, Command, CommandEntry, Entry, Envelope, MinuteLimits, encode_command};
 use hourmark_model::segment::{self, Bucket};
+use hourmark_scan::{AppFilter, RouteFilter, SeriesSelection, Spans};
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

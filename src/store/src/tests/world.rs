@@ -14,9 +14,9 @@ use hourmark_model::domain::{
     SketchConfig, TimeLimits,
 };
 use hourmark_model::format::{
-    AppFilter, AppRollups, Batch, BatchBuilder, Checkpoint, CheckpointResult, Entry, EventsEntry, Part, Periods,
-    Quarantined, ScanSelection, Tally,
+    Batch, BatchBuilder, Checkpoint, CheckpointResult, Entry, EventsEntry, Part, Quarantined, Tally,
 };
+use hourmark_scan::{AppFilter, AppRollups, Periods, ScanSelection};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::{Arc, LazyLock};

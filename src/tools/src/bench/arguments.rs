@@ -6,10 +6,10 @@ use super::load::{Load, bar};
 use super::spawn::{Cluster, Spawn};
 use super::workload::{Workload, count, rate};
 use super::{local, query, replay};
-use hourmark_cli::body_format::BodyFormat;
-use hourmark_cli::connection::Connection;
-use hourmark_cli::failure::{Failure, Outcome};
-use hourmark_cli::output::Output;
+use hourmark_console::body_format::BodyFormat;
+use hourmark_console::connection::Connection;
+use hourmark_console::failure::{Failure, Outcome};
+use hourmark_console::output::Output;
 use std::path::{Path, PathBuf};
 
 /// Default number of connections. With half as many large requests at a time, cores stood idle; more connections only made

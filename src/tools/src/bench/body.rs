@@ -3,7 +3,7 @@
 use super::truth::Truth;
 use super::workload::{Event, Request, count};
 use bytes::Bytes;
-use hourmark_cli::body_format::BodyFormat;
+use hourmark_console::body_format::BodyFormat;
 use hourmark_model::domain::{Details, EventTime, NS_PER_MS, Outcome, ResponseTime, civil_from_days};
 use hourmark_model::format::BatchBuilder;
 use std::panic::resume_unwind;

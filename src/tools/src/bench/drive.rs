@@ -10,7 +10,7 @@ use super::wire::{self, Protection, Response, Wire};
 use bytes::Bytes;
 use cluster::environment::Backoff;
 use futures::future::try_join_all;
-use hourmark_cli::failure::{Exit, Failure, Outcome};
+use hourmark_console::failure::{Exit, Failure, Outcome};
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};

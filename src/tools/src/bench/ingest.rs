@@ -8,7 +8,7 @@ use super::report::Report;
 use super::spawn::Cluster;
 use super::{fsync, latency, verify};
 use hourmark_cli::cluster_view;
-use hourmark_cli::failure::Failure;
+use hourmark_console::failure::Failure;
 use std::cell::Cell;
 use std::path::Path;
 use std::time::Duration;

@@ -31,9 +31,9 @@ pub use arguments::Arguments;
 
 use arguments::Command;
 use cluster::environment::{Entropy as _, SystemEntropy};
-use hourmark_cli::failure::{Exit, Failure, Outcome};
-use hourmark_cli::output;
-use hourmark_cli::runtime::block_on_runtime;
+use hourmark_console::failure::{Exit, Failure, Outcome};
+use hourmark_console::output;
+use hourmark_console::runtime::block_on_runtime;
 use spawn::Cluster;
 use tokio::runtime::Builder;
 

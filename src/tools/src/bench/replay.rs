@@ -1,10 +1,10 @@
 //! Reads events from a file, to send them instead of generated ones.
 
 use super::workload::Event;
-use hourmark_cli::commands::send::Source;
-use hourmark_cli::failure::{Exit, Failure};
+use hourmark_console::failure::{Exit, Failure};
 use hourmark_model::domain::TimeLimits;
 use hourmark_readers::ndjson::Parser;
+use hourmark_send::Source;
 use std::collections::BTreeMap;
 use std::io::Read as _;
 use std::path::Path;

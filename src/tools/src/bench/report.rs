@@ -3,8 +3,8 @@
 use super::latency::Summary;
 use super::process::Usage;
 use super::verify::Verification;
-use hourmark_cli::body_format::BodyFormat;
-use hourmark_cli::output::{Format, Row, measures};
+use hourmark_console::body_format::BodyFormat;
+use hourmark_console::output::{Format, Row, measures};
 use serde::Serialize;
 
 /// What a run of events measured.

@@ -2,9 +2,9 @@
 
 use hourmark_cli::cluster_view;
 use hourmark_cli::commands::dev::{Directory, Event, Fleet, Plan};
-use hourmark_cli::connection::Connection;
-use hourmark_cli::failure::{Exit, Failure};
 use hourmark_client::{Client, Credentials, Error};
+use hourmark_console::connection::Connection;
+use hourmark_console::failure::{Exit, Failure};
 use std::path::PathBuf;
 use std::time::Duration;
 

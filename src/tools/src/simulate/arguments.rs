@@ -1,8 +1,8 @@
 //! The flags of `hourmark simulate`.
 
 use super::seeds::Seeds;
-use hourmark_cli::output::Output;
-use hourmark_cli::process::quoted;
+use hourmark_console::output::Output;
+use hourmark_console::process::quoted;
 use simulation::scenarios::{self, SCENARIOS};
 use simulation::schedule::Plan;
 use std::path::PathBuf;

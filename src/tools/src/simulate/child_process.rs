@@ -1,7 +1,7 @@
 //! Runs a plan in a process of its own.
 
 use super::arguments::Arguments;
-use hourmark_cli::failure::Failure;
+use hourmark_console::failure::Failure;
 use simulation::Report;
 use simulation::schedule::{Plan, file};
 use std::path::{Path, PathBuf};

@@ -2,7 +2,7 @@
 
 use super::arguments::Arguments;
 use super::child_process::{self, Workspace};
-use hourmark_cli::failure::Failure;
+use hourmark_console::failure::Failure;
 use simulation::Report;
 use simulation::schedule::Plan;
 use std::io::{self, BufRead, BufReader};

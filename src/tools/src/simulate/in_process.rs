@@ -3,10 +3,10 @@
 use super::arguments::Arguments;
 use super::watchdog::Watchdog;
 use super::{node, procedures};
-use hourmark_cli::failure::{Exit, Failure, Outcome};
-use hourmark_cli::output;
-use hourmark_cli::output::Format;
-use hourmark_cli::process::tell;
+use hourmark_console::failure::{Exit, Failure, Outcome};
+use hourmark_console::output;
+use hourmark_console::output::Format;
+use hourmark_console::process::tell;
 use simulation::schedule::{Plan, file};
 use simulation::{Recording, Report};
 use std::io::{BufWriter, Write};

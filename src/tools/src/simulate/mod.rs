@@ -16,10 +16,10 @@ mod watchdog;
 
 pub use arguments::Arguments;
 
-use hourmark_cli::failure::{Exit, Failure, Outcome};
-use hourmark_cli::output;
-use hourmark_cli::output::{Format, Table};
-use hourmark_cli::runtime::block_on;
+use hourmark_console::failure::{Exit, Failure, Outcome};
+use hourmark_console::output;
+use hourmark_console::output::{Format, Table};
+use hourmark_console::runtime::block_on;
 use simulation::scenarios::SCENARIOS;
 use simulation::schedule::{Plan, file};
 

@@ -3,9 +3,9 @@
 use super::arguments::Arguments;
 use super::child_process::{self, Workspace};
 use super::in_process;
-use hourmark_cli::failure::{Exit, Failure, Outcome};
-use hourmark_cli::output;
-use hourmark_cli::process::{quoted, tell};
+use hourmark_console::failure::{Exit, Failure, Outcome};
+use hourmark_console::output;
+use hourmark_console::process::{quoted, tell};
 use simulation::Report;
 use simulation::schedule::{Plan, file};
 use std::path::PathBuf;

@@ -3,8 +3,8 @@
 //! A run has no limit in real time, so it cannot fail because the machine is slow. A run that makes progress always ends, because
 //! the simulator limits its simulated time.
 
-use hourmark_cli::failure::{Exit, Failure};
-use hourmark_cli::process::tell;
+use hourmark_console::failure::{Exit, Failure};
+use hourmark_console::process::tell;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::time::Duration;
 

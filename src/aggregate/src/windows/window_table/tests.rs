@@ -4,8 +4,9 @@ use super::*;
 use crate::checkpoint_entry::{self, Format};
 use bytes::Bytes;
 use hourmark_model::domain::{Details, Event, MS_PER_HOUR, ROUTES_MAX, Route};
-use hourmark_model::format::{AppFilter, BatchBuilder, Part, RouteFilter, Spans};
+use hourmark_model::format::{BatchBuilder, Part};
 use hourmark_model::segment::{self, ALL_WINDOWS, Bucket, CellSum, Decoder, PageReader};
+use hourmark_scan::{AppFilter, RouteFilter, Spans};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 

@@ -2,10 +2,10 @@
 
 use super::child::Plan;
 use super::directory::Directory;
-use crate::escape::escaped_lines;
-use crate::failure::Exit;
-use crate::process::{program, quoted};
 use cluster::environment::{SystemClock, WallClock};
+use hourmark_console::escape::escaped_lines;
+use hourmark_console::failure::Exit;
+use hourmark_console::process::{program, quoted};
 use std::process::ExitStatus;
 
 /// The text that is printed once the cluster is complete.

@@ -1,11 +1,11 @@
 //! A node process: how it is started, observed and stopped.
 
 use super::directory::Directory;
-use crate::failure::{Exit, Failure, Outcome};
-use crate::process::tell_verbatim;
 use cluster::environment::Tasks;
 use hourmark_config::Config;
 use hourmark_config::telemetry::FILTER_QUIET;
+use hourmark_console::failure::{Exit, Failure, Outcome};
+use hourmark_console::process::tell_verbatim;
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::{ExitStatus, Stdio};

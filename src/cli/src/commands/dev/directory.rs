@@ -1,8 +1,8 @@
 //! The data directory of a local cluster: a given one, which is kept, or a temporary one.
 
-use crate::failure::{Exit, Failure};
-use crate::process::tell;
 use cluster::environment::{Entropy as _, SystemEntropy};
+use hourmark_console::failure::{Exit, Failure};
+use hourmark_console::process::tell;
 use std::path::{Path, PathBuf};
 
 /// The directory of a cluster, with a directory for each node.

@@ -14,10 +14,10 @@ pub use child::Plan;
 pub use directory::Directory;
 pub use fleet::{Event, Fleet};
 
-use crate::failure::{Exit, Failure, Outcome};
-use crate::output;
-use crate::process::tell;
-use crate::runtime::block_on;
+use hourmark_console::failure::{Exit, Failure, Outcome};
+use hourmark_console::output;
+use hourmark_console::process::tell;
+use hourmark_console::runtime::block_on;
 use std::path::PathBuf;
 use std::time::Duration;
 

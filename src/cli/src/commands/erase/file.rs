@@ -1,9 +1,9 @@
 //! Finds the hours that a file has events in.
 
-use crate::commands::send::{Chunker, Fields, Input, Piece};
-use crate::failure::{Exit, Failure};
 use hourmark_api::{AppRange, EraseRequest, RANGES_MAX};
+use hourmark_console::failure::{Exit, Failure};
 use hourmark_model::domain::Hour;
+use hourmark_send::{Chunker, Fields, Input, Piece};
 use std::collections::BTreeMap;
 use std::path::Path;
 

@@ -2,19 +2,19 @@
 
 mod file;
 
-use super::send::Fields;
 use crate::confirm::{Confirmation, amount, new_key, tell_outcome, tell_pending};
-use crate::connection::Connection;
-use crate::failure::{Exit, Failure, Outcome};
-use crate::output;
-use crate::output::{Format, Output, Table, json};
-use crate::process::tell;
-use crate::runtime::block_on;
 use clap::ArgGroup;
 use file::FileHours;
 use hourmark_api::{AppRange, EraseRequest, EraseResponse};
 use hourmark_client::{Client, Method, encode, join_tokens};
+use hourmark_console::connection::Connection;
+use hourmark_console::failure::{Exit, Failure, Outcome};
+use hourmark_console::output;
+use hourmark_console::output::{Format, Output, Table, json};
+use hourmark_console::process::tell;
+use hourmark_console::runtime::block_on;
 use hourmark_model::zone::Zone;
+use hourmark_send::Fields;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use std::path::PathBuf;

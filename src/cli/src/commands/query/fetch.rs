@@ -3,12 +3,13 @@
 //! Hours, totals and days of UTC are asked for in ways that every version of a node knows. All else is a series.
 
 use super::Arguments;
-use crate::failure::{Exit, Failure};
-use crate::output::times::{Cut, Step};
-use crate::queries::client::{QueryClient, unreadable};
+use crate::queries::client::QueryClient;
 use crate::queries::flags::{Parameters, Range};
-use crate::queries::row::Row;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
+use hourmark_console::failure::unreadable;
+use hourmark_console::failure::{Exit, Failure};
+use hourmark_console::output::row::Row;
+use hourmark_console::output::times::{Cut, Step};
 use hourmark_model::domain::Hour;
 use jiff::civil::Date;
 use serde::Deserialize;

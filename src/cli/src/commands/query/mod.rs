@@ -5,16 +5,16 @@ mod show;
 #[cfg(test)]
 mod tests;
 
-use crate::failure::{Exit, Failure, Outcome};
-use crate::output;
-use crate::output::screen::Screen;
-use crate::output::times::{Cut, Step};
-use crate::output::{Format, Output};
-use crate::process::tell;
 use crate::queries::client::{QueryClient, QueryFlags};
 use crate::queries::flags::{Compare, Filter, Measures, Range};
 use crate::queries::{hints, notes};
-use crate::runtime::block_on;
+use hourmark_console::failure::{Exit, Failure, Outcome};
+use hourmark_console::output;
+use hourmark_console::output::screen::Screen;
+use hourmark_console::output::times::{Cut, Step};
+use hourmark_console::output::{Format, Output};
+use hourmark_console::process::tell;
+use hourmark_console::runtime::block_on;
 use show::View;
 
 /// Show an app's response times and errors over time

@@ -1,14 +1,14 @@
 //! The rollups of an app as JSON, as CSV, or as a table with a chart. Pure.
 
 use super::fetch::Found;
-use crate::failure::Failure;
-use crate::output::screen::Screen;
-use crate::output::statistics::{Statistic, decimals, status_column};
-use crate::output::table::{Column, NEEDED};
-use crate::output::times::{Clock, Cut, Step, Times};
-use crate::output::{Format, Table, chart, json, table};
 use crate::queries::flags::Filter;
-use crate::queries::row::Row;
+use hourmark_console::failure::Failure;
+use hourmark_console::output::row::Row;
+use hourmark_console::output::screen::Screen;
+use hourmark_console::output::statistics::{Statistic, decimals, status_column};
+use hourmark_console::output::table::{Column, NEEDED};
+use hourmark_console::output::times::{Clock, Cut, Step, Times};
+use hourmark_console::output::{Format, Table, chart, json, table};
 use serde::Serialize;
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;

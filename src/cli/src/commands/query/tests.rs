@@ -2,10 +2,10 @@
 
 use super::fetch::Found;
 use super::show::View;
-use crate::output::Format;
-use crate::output::screen::Screen;
-use crate::output::times::{Clock, Step};
 use crate::queries::flags::Filter;
+use hourmark_console::output::Format;
+use hourmark_console::output::screen::Screen;
+use hourmark_console::output::times::{Clock, Step};
 use serde_json::value::RawValue;
 
 const HOURS: [&str; 2] =

@@ -1,14 +1,15 @@
 //! `hourmark top --attention`: shows the apps that are failing, silent, or slower than usual.
 
-use crate::failure::{Exit, Failure, Outcome};
-use crate::output::screen::Screen;
-use crate::output::statistics::{Statistic, decimals};
-use crate::output::table::{Cell, Color, Column, NEEDED};
-use crate::output::times::Clock;
-use crate::output::{self, Format, Table, json, table};
-use crate::queries::client::{QueryClient, unreadable};
+use crate::queries::client::QueryClient;
 use crate::queries::flags::Parameters;
-use hourmark_api::csv::escape_formula;
+use hourmark_console::failure::unreadable;
+use hourmark_console::failure::{Exit, Failure, Outcome};
+use hourmark_console::output::screen::Screen;
+use hourmark_console::output::statistics::{Statistic, decimals};
+use hourmark_console::output::table::{Cell, Color, Column, NEEDED};
+use hourmark_console::output::times::Clock;
+use hourmark_console::output::{self, Format, Table, json, table};
+use hourmark_table::csv::escape_formula;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 

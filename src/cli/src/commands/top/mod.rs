@@ -3,17 +3,18 @@
 mod attention;
 mod show;
 
-use crate::failure::{Exit, Failure, Outcome};
-use crate::output;
-use crate::output::screen::Screen;
-use crate::output::statistics::Statistic;
-use crate::output::times::Times;
-use crate::output::{Format, Output, json};
-use crate::process::tell;
-use crate::queries::client::{QueryClient, QueryFlags, unreadable};
+use crate::queries::client::{QueryClient, QueryFlags};
 use crate::queries::flags::{Compare, Filter, Measures, Parameters, Range, Selection, as_flags};
 use crate::queries::{hints, notes};
-use crate::runtime::block_on;
+use hourmark_console::failure::unreadable;
+use hourmark_console::failure::{Exit, Failure, Outcome};
+use hourmark_console::output;
+use hourmark_console::output::screen::Screen;
+use hourmark_console::output::statistics::Statistic;
+use hourmark_console::output::times::Times;
+use hourmark_console::output::{Format, Output, json};
+use hourmark_console::process::tell;
+use hourmark_console::runtime::block_on;
 use serde_json::value::RawValue;
 use show::{Top, View};
 use std::convert::Infallible;

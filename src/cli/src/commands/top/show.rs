@@ -1,13 +1,13 @@
 //! A ranking as CSV, or as a table with bars and curves. Pure.
 
-use crate::output::screen::Screen;
-use crate::output::statistics::{Statistic, decimals, status_column};
-use crate::output::table::{Column, NEEDED};
-use crate::output::times::{Clock, Cut, Times};
-use crate::output::{Table, chart, table};
 use crate::queries::flags::Filter;
-use crate::queries::row::{Comparison, Row};
-use hourmark_api::csv::escape_formula;
+use hourmark_console::output::row::{Comparison, Row};
+use hourmark_console::output::screen::Screen;
+use hourmark_console::output::statistics::{Statistic, decimals, status_column};
+use hourmark_console::output::table::{Column, NEEDED};
+use hourmark_console::output::times::{Clock, Cut, Times};
+use hourmark_console::output::{Table, chart, table};
+use hourmark_table::csv::escape_formula;
 use serde::Deserialize;
 
 const BAR_WIDTH: usize = 8;

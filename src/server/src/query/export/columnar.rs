@@ -2,7 +2,7 @@
 
 use super::row::{Cell, Row};
 use hourmark_model::domain::ms_from_ns;
-use hourmark_query::response::milliseconds::Milliseconds;
+use hourmark_table::Milliseconds;
 use parquet::basic::{Compression, LogicalType, Repetition, TimeUnit, Type as Physical};
 use parquet::data_type::{ByteArray, ByteArrayType, DoubleType, Int64Type};
 use parquet::errors::Result;

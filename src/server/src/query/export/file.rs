@@ -3,14 +3,14 @@
 use super::columnar::Parquet;
 use super::row::{Cell, Row};
 use crate::http::Problem;
-use hourmark_api::csv;
 use hourmark_model::domain::{Minute, ResponseTime, Rollup, Route, SketchConfig};
-use hourmark_model::format::{RouteFilter, SeriesRollups, Spans};
 use hourmark_query::error::Error;
 use hourmark_query::request::measures::Measures;
-use hourmark_query::request::time_range::Times;
 use hourmark_query::response::overview::Point;
 use hourmark_query::scan::Scan;
+use hourmark_scan::{RouteFilter, SeriesRollups, Spans};
+use hourmark_table::Times;
+use hourmark_table::csv;
 use serde::Serialize;
 
 /// The format of an export.

@@ -2,8 +2,8 @@
 
 use crate::query::csv::{LAST_COLUMNS, status_counts};
 use hourmark_model::domain::Minute;
-use hourmark_query::request::measures::Measured;
-use hourmark_query::response::milliseconds::Milliseconds;
+use hourmark_table::Measured;
+use hourmark_table::Milliseconds;
 use std::ops::Range;
 
 /// The numbers of an app or route in a period.

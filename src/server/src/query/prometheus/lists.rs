@@ -7,13 +7,13 @@ use super::ApiRequest;
 use futures::TryStreamExt as _;
 use hourmark_auth::Scope;
 use hourmark_model::domain::{EventTime, Resolution};
-use hourmark_model::format::{AppFilter, AppHours, AppSelection, SeriesRollups, Spans};
 use hourmark_query::error::Error;
 use hourmark_query::promql::{
     APP, LISTED_MAX, Labels, OUTCOME, PromqlError, ROUTE, Requests, SELECTORS_MAX, STATUS, Selector, check_regexes,
 };
 use hourmark_query::request::APPS_MAX;
 use hourmark_query::scan::accumulator::Reduction;
+use hourmark_scan::{AppFilter, AppHours, AppSelection, SeriesRollups, Spans};
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::sync::Arc;

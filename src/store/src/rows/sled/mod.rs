@@ -1,4 +1,4 @@
-//! A row store in sled. Only this file and `sled_opening` use it.
+//! A row store in sled. Only this module uses it.
 //!
 //! What is stored here can be rebuilt from the log or from other replicas. How the weaknesses of sled 0.34.7 are handled:
 //! - Its `flush` does not fsync, so we sync every file and directory of the store after it.
@@ -13,15 +13,18 @@
 //!   times when it is read.
 //! - It never gives back what removed rows took. So a store that is mostly that is [replaced by a copy](super::sled::copy).
 
+mod batches;
+mod compaction;
 mod copy;
 pub(crate) mod opening;
 mod redo;
 
-use super::{Change, Parts, Row, RowBatch, RowStore, Syncs, Visit};
+use super::{Parts, Row, RowBatch, RowStore, Syncs, Visit};
 use crate::error::Error;
 use cluster_base::environment::{has_too_many_files, is_exhausted, lock, read_lock, write_lock};
-use opening::{OpenError, ReservedSpace, move_aside, panic_text, reread, reread_whole, sync_path};
-use redo::{Changes, Draft, Redo};
+pub use opening::sync_path;
+use opening::{OpenError, ReservedSpace, move_aside, panic_text, reread, reread_whole};
+use redo::Redo;
 use std::fs;
 use std::io;
 use std::ops::{Bound, ControlFlow};
@@ -42,8 +45,6 @@ const ROW_BYTES: usize = 512;
 const WASTE_FACTOR: u64 = 4;
 /// Less waste than this is not worth a copy.
 const WASTE_BYTES_MIN: u64 = 32 << 20;
-/// A key after all others.
-const KEYS_END: [u8; 8] = [u8::MAX; 8];
 
 /// A sled database in a directory of its own.
 pub struct SledRows {
@@ -60,6 +61,8 @@ pub struct SledRows {
     syncs: Syncs,
     redo: Redo,
     /// Locked while writing. Whoever needs a [`Draft`] too begins that first.
+    ///
+    /// [`Draft`]: redo::Draft
     redo_state: Mutex<RedoState>,
 }
 
@@ -186,75 +189,6 @@ impl SledRows {
         }
     }
 
-    /// Makes the batch in the redo file durable, and all batches before it. Returns whether there was one.
-    fn finish(&self, state: &mut RedoState) -> io::Result<bool> {
-        if *state == RedoState::Partial {
-            self.reserved.grow(&self.directory)?;
-            self.apply_redo(state)?;
-        }
-        let is_applied = *state == RedoState::Applied;
-        if is_applied {
-            self.flush_with(state)?;
-        }
-        Ok(is_applied)
-    }
-
-    /// Begins the next redo file once the last one is gone: the disk may have room for only one.
-    fn draft(&self) -> io::Result<Draft<'_>> {
-        self.finish_interrupted()?;
-        self.redo.draft()
-    }
-
-    /// Makes a draft the redo file, and applies it.
-    fn apply_draft(&self, draft: Draft<'_>) -> io::Result<()> {
-        self.write(|state| {
-            self.reserved.grow(&self.directory)?;
-            if !self.finish(state)? {
-                // Otherwise the redo file could survive a power cut that loses an earlier batch.
-                self.flush_with(state)?;
-            }
-            draft.commit(&self.syncs)?;
-            self.apply_redo(state)
-        })
-    }
-
-    /// Applies the batch in the redo file, which must be there.
-    fn apply_redo(&self, state: &mut RedoState) -> io::Result<()> {
-        *state = RedoState::Partial;
-        let gone = || io::Error::other("the record of the interrupted write is missing");
-        self.apply_steps(self.redo.changes()?.ok_or_else(gone)?, state)
-    }
-
-    fn apply_steps(&self, changes: Changes, state: &mut RedoState) -> io::Result<()> {
-        *state = RedoState::Partial;
-        let (mut step, mut rows) = (Vec::new(), 0);
-        for change in changes {
-            let (key, value) = change?;
-            rows += weight(value.as_deref());
-            step.push((key, value));
-            if rows >= STEP_ROWS {
-                self.apply_step(step.drain(..))?;
-                rows = 0;
-            }
-        }
-        self.apply_step(step)?;
-        *state = RedoState::Applied;
-        Ok(())
-    }
-
-    fn apply_step(&self, step: impl IntoIterator<Item = Change>) -> io::Result<()> {
-        let mut changes = sled::Batch::default();
-        for (key, value) in step {
-            match value {
-                Some(value) => changes.insert(key, value),
-                None => changes.remove(key),
-            }
-        }
-        // A full disk leaves any part of the changes in sled's cache. Readers are kept out until they can know that.
-        let db = write_lock(&self.db);
-        self.noting_full(db.as_ref().ok_or_else(|| self.closed())?.apply_batch(changes).map_err(io_error))
-    }
-
     fn flush_with(&self, state: &mut RedoState) -> io::Result<()> {
         match self.noting_full(self.with_db(|db| db.flush())) {
             Err(error) if is_exhausted(&error) => return Err(error),
@@ -301,66 +235,6 @@ impl SledRows {
 
     fn lock_redo_state(&self) -> MutexGuard<'_, RedoState> {
         lock(&self.redo_state)
-    }
-
-    /// Replaces the files by a copy, unless the rows take `row_bytes_max` or the copy fails. Returns whether it has.
-    fn replace_by_copy(&self, row_bytes_max: u64) -> io::Result<bool> {
-        // Page by page, because writers wait for a read.
-        let (mut row_bytes, mut from) = (0, Vec::new());
-        while row_bytes < row_bytes_max
-            && let page @ [.., (last, _)] = &self.scan(&from, &KEYS_END, STEP_ROWS / 8)?[..]
-        {
-            row_bytes += page.iter().map(|(key, value)| (key.len() + value.len()) as u64).sum::<u64>();
-            from = [last, &[0][..]].concat();
-        }
-        if row_bytes >= row_bytes_max {
-            return Ok(false);
-        }
-        tracing::info!(row_bytes, "compacting the row store to free disk space");
-        self.write(|state| {
-            self.finish(state)?;
-            self.flush_with(state)?;
-            match self.copy() {
-                Ok(()) => self.syncs.note(self.change_to_copy()).map(|()| true),
-                Err(error) => {
-                    tracing::warn!(%error, "cannot compact the row store");
-                    copy::recover(&self.directory).map(|()| false)
-                }
-            }
-        })
-    }
-
-    /// Makes a durable copy of all rows. Nobody may write meanwhile.
-    fn copy(&self) -> io::Result<()> {
-        let directory = copy::unfinished(&self.directory);
-        copy::recover(&self.directory)?;
-        let open = || opening::open_unlocked(&directory, self.cache_bytes / 4, |_| Ok(()));
-        let copy = open()?;
-        self.with_db(|db| {
-            for row in db.iter() {
-                let (key, value) = row?;
-                weigh_in_cache(db, &key, &value)?;
-                copy.insert(key, value)?;
-            }
-            copy.flush()
-        })?;
-        drop(copy);
-        // The first opening reads all that was written. It is done now, while readers still have the old store.
-        open()?.flush().map_err(io_error)?;
-        sync_tree(&directory)
-    }
-
-    /// Closes the database, and opens the copy in its place.
-    fn change_to_copy(&self) -> io::Result<()> {
-        let mut db = write_lock(&self.db);
-        drop(db.take());
-        copy::commit(&self.directory)?;
-        *db = Some(opening::open(&self.directory, self.cache_bytes, &self.reserved, |_| Ok(()))?);
-        drop(db);
-        self.reserved.release()?;
-        self.reserved.grow_fully(&self.directory);
-        tracing::info!("compacted the row store");
-        sync_tree(&self.directory)
     }
 
     /// Opens the database again if the disk was full.

@@ -4,11 +4,11 @@ mod shop;
 mod traffic;
 
 use super::child::Plan;
-use crate::failure::{Exit, Failure, Outcome};
-use crate::output;
-use crate::process::{program, tell};
 use cluster::environment::{SystemClock, WallClock};
 use hourmark_client::{Client, Error, Events};
+use hourmark_console::failure::{Exit, Failure, Outcome};
+use hourmark_console::output;
+use hourmark_console::process::{program, tell};
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::Value;
 use std::time::Duration;

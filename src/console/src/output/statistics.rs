@@ -1,0 +1,272 @@
+//! The figures of rollups as columns for people: rounded, and ranked by how much they would be missed. Pure.
+
+use super::table::{Cell, Color, Column, NEEDED};
+use crate::output::row::{Change, Row};
+use crate::percentile::parse_percentile;
+use serde_json::value::RawValue;
+
+/// One number of a rollup. Columns are in the order of the variants.
+#[derive(Debug, Clone, Copy, PartialEq, PartialOrd)]
+pub enum Statistic {
+    /// The number of events.
+    Count,
+    /// The number of events that arrived after their hour was sealed.
+    Late,
+    /// The number of failures.
+    Errors,
+    /// The share of failures among the events with a known outcome.
+    ErrorRate,
+    /// The sum of all response times.
+    Sum,
+    /// The mean response time.
+    Average,
+    /// The shortest response time.
+    Min,
+    /// The quantile 0.5.
+    Median,
+    /// Any other quantile, from 0 to 1.
+    Quantile(f64),
+    /// The longest response time.
+    Max,
+    /// The share of events that were faster than `--below`.
+    Below,
+    /// The share of the error budget of `--slo` that is spent.
+    Budget,
+    /// The Apdex score for the target of `--apdex`.
+    Apdex,
+}
+
+impl Statistic {
+    /// The one that `--by` names.
+    pub fn named(name: &str) -> Option<Statistic> {
+        Some(match name {
+            "count" => Statistic::Count,
+            "error_count" => Statistic::Errors,
+            "error_rate" => Statistic::ErrorRate,
+            "sum" => Statistic::Sum,
+            "average" => Statistic::Average,
+            "min" => Statistic::Min,
+            "median" => Statistic::Median,
+            "max" => Statistic::Max,
+            "below" => Statistic::Below,
+            "apdex" => Statistic::Apdex,
+            _ => Statistic::quantile(parse_percentile(name)?),
+        })
+    }
+
+    /// The one for a quantile.
+    pub fn quantile(q: f64) -> Statistic {
+        if q == 0.5 { Statistic::Median } else { Statistic::Quantile(q) }
+    }
+
+    /// Those that rows like these have, in the order of their columns.
+    pub fn all(rows: &[&Row]) -> Vec<Statistic> {
+        let Some(first) = rows.first() else { return Vec::new() };
+        let mut all = vec![Statistic::Count];
+        all.extend(rows.iter().any(|row| row.late > 0).then_some(Statistic::Late));
+        if rows.iter().any(|row| row.error_count.is_some()) {
+            all.extend([Statistic::Errors, Statistic::ErrorRate]);
+        }
+        all.extend([Statistic::Average, Statistic::Min]);
+        let mut quantiles: Vec<f64> = first.quantiles.iter().map(|quantile| quantile.q).chain([0.5]).collect();
+        quantiles.sort_by(f64::total_cmp);
+        quantiles.dedup();
+        all.extend(quantiles.into_iter().map(Statistic::quantile).chain([Statistic::Max]));
+        all.extend(
+            [Statistic::Below, Statistic::Budget, Statistic::Apdex]
+                .into_iter()
+                .filter(|share| share.of(first).is_some()),
+        );
+        all
+    }
+
+    /// Its name above the column of rows like this one.
+    pub fn title(self, row: &Row) -> String {
+        match self {
+            Statistic::Quantile(q) => format!("p{}", format!("{q}e2").parse().unwrap_or(q)),
+            Statistic::Below => format!("<{}ms", row.below.as_ref().map_or(0.0, |below| below.limit_ms)),
+            Statistic::ErrorRate => "error rate".to_owned(),
+            Statistic::Budget => "budget spent".to_owned(),
+            other => format!("{other:?}").to_lowercase(),
+        }
+    }
+
+    /// Its value in a row.
+    pub fn of(self, row: &Row) -> Option<f64> {
+        let ms = |raw: &RawValue| raw.get().parse().ok();
+        match self {
+            Statistic::Count => Some(row.count as f64),
+            Statistic::Late => Some(row.late as f64),
+            Statistic::Errors => Some(row.error_count? as f64),
+            Statistic::ErrorRate => row.error_rate,
+            Statistic::Sum => ms(&row.sum_ms),
+            Statistic::Average => ms(&row.average_ms),
+            Statistic::Min => ms(&row.min_ms),
+            Statistic::Median => ms(&row.median_ms),
+            Statistic::Quantile(q) => ms(&row.quantiles.iter().find(|quantile| quantile.q == q)?.value_ms),
+            Statistic::Max => ms(&row.max_ms),
+            Statistic::Below => Some(row.below.as_ref()?.share),
+            Statistic::Budget => Some(row.slo.as_ref()?.spent),
+            Statistic::Apdex => Some(row.apdex.as_ref()?.value),
+        }
+    }
+
+    /// Whether it is a response time.
+    pub fn is_time(self) -> bool {
+        (Statistic::Sum..=Statistic::Max).contains(&self)
+    }
+
+    /// A value of it. Shares are rounded against the app, so that 100% means all.
+    pub fn text(self, value: f64, decimals: usize) -> String {
+        // A double may lie just beside the decimal that it stands for.
+        let down = |scale: f64| (value * scale + 1e-9).floor();
+        match self {
+            Statistic::Count | Statistic::Late | Statistic::Errors => format!("{value}"),
+            Statistic::ErrorRate => format!("{:.2}%", (value * 1e4 - 1e-9).ceil().abs() / 100.0),
+            Statistic::Below => format!("{:.2}%", down(1e4) / 100.0),
+            Statistic::Budget => format!("{}%", (value * 100.0 - 1e-9).ceil().abs()),
+            Statistic::Apdex => format!("{:.2}", down(100.0) / 100.0),
+            _ => format!("{value:.decimals$}"),
+        }
+    }
+
+    /// Its cell in a row; an empty one without a row.
+    pub fn cell(self, row: Option<&Row>, decimals: usize) -> Cell {
+        let text = row.and_then(|row| self.of(row)).map(|value| self.text(value, decimals)).unwrap_or_default();
+        match row.and_then(|row| row.slo.as_ref()).filter(|_| self == Statistic::Budget).map(|slo| slo.state.as_str()) {
+            Some("met") => Cell { text, tone: Color::Good },
+            Some("missed") => Cell { text, tone: Color::Bad },
+            Some(_) => format!("about {text}").into(),
+            None => text.into(),
+        }
+    }
+
+    /// Its column. `is_asked`: whether quantiles were named, and must be there.
+    pub fn column(self, rows: &[&Row], is_asked: bool) -> Column {
+        let decimals = decimals(rows.iter().filter_map(|row| self.of(row)));
+        let rank = match self {
+            Statistic::Count | Statistic::Sum | Statistic::Below | Statistic::Budget | Statistic::Apdex => NEEDED,
+            Statistic::ErrorRate => NEEDED,
+            Statistic::Quantile(_) | Statistic::Median if is_asked => NEEDED,
+            Statistic::Median | Statistic::Quantile(0.99) => 1,
+            Statistic::Quantile(0.95) | Statistic::Average => 2,
+            Statistic::Errors => 4,
+            Statistic::Max => 5,
+            Statistic::Late | Statistic::Quantile(_) => 6,
+            Statistic::Min => 7,
+        };
+        let title = rows.first().map(|row| self.title(row)).unwrap_or_default();
+        Column::right(title, rank, rows.iter().map(|row| self.cell(Some(row), decimals)))
+    }
+
+    /// How it has changed in a row that is compared. It is the `same` if the difference is within the bounds of the estimates, and has
+    /// a color only if it is significant.
+    pub fn change(self, row: &Row) -> Cell {
+        let Some(change) = &row.change else { return "new".to_owned().into() };
+        let (Some(now), Some(before)) = (self.of(row), self.of(&change.before)) else { return String::new().into() };
+        let before = match (self, change.count.as_ref().and_then(|count| count.ratio)) {
+            // The node's ratio of the counts compares equal spans. Whatever else grows with time is scaled in the same way.
+            (Statistic::Count | Statistic::Late | Statistic::Errors | Statistic::Sum, Some(ratio)) => {
+                before * row.count as f64 / change.before.count as f64 / ratio
+            }
+            _ => before,
+        };
+        let estimated = match self {
+            Statistic::Median => Some(&change.median),
+            Statistic::Quantile(q) => {
+                row.quantiles.iter().position(|one| one.q == q).and_then(|at| change.quantiles.get(at))
+            }
+            Statistic::Below => change.below.as_ref(),
+            Statistic::Apdex => change.apdex.as_ref(),
+            _ => None,
+        };
+        // Failures spend the budget too, so the change of `below` does not decide it.
+        let budgets = row.slo.as_ref().zip(change.before.slo.as_ref()).filter(|_| self == Statistic::Budget);
+        let overlaps =
+            budgets.is_some_and(|(one, other)| one.spent_low <= other.spent_high && other.spent_low <= one.spent_high);
+        let is_equal = (now - before).abs() <= before * 1e-12;
+        if is_equal || overlaps || estimated.is_some_and(|change| change.direction == "within_bounds") {
+            return "same".to_owned().into();
+        }
+        let text = match (now / before - 1.0) * 100.0 {
+            percent if percent.is_infinite() => "from 0".to_owned(),
+            percent if percent.abs() < 10.0 => format!("{percent:+.1}%"),
+            percent => format!("{percent:+.0}%"),
+        };
+        let is_significant = |test: Option<&Change>| test.is_some_and(|test| test.is_significant == Some(true));
+        let is_colored = match self {
+            Statistic::Average => is_significant(change.average.as_ref()),
+            Statistic::Errors | Statistic::ErrorRate => is_significant(change.error_rate.as_ref()),
+            Statistic::Budget => is_significant(change.below.as_ref()) || is_significant(change.error_rate.as_ref()),
+            _ => is_significant(estimated),
+        };
+        let tone = match self {
+            _ if !is_colored => Color::Plain,
+            _ if (now > before) == matches!(self, Statistic::Below | Statistic::Apdex) => Color::Good,
+            _ => Color::Bad,
+        };
+        Cell { text, tone }
+    }
+}
+
+/// Returns the column of the counts by status, if any row has them. It is the first to be left out.
+pub fn status_column(rows: &[&Row]) -> Option<Column> {
+    let cells: Vec<_> = rows.iter().map(|row| row.status_counts()).collect();
+    cells.iter().any(|cell| !cell.is_empty()).then(|| Column::left("statuses", 8, cells.into_iter()))
+}
+
+/// Decimals for response times that stand in one column: three digits of the smallest, unless the largest would get long.
+pub fn decimals(values: impl Iterator<Item = f64>) -> usize {
+    let digits: Vec<i32> = values.filter(|value| *value > 0.0).map(|value| value.log10().floor() as i32 + 1).collect();
+    let (Some(fewest), Some(most)) = (digits.iter().min(), digits.iter().max()) else { return 0 };
+    (3 - fewest).min((4 - most).max(1)).clamp(0, 6) as usize
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_column_has_as_many_decimals_as_help() {
+        let columns: [&[f64]; 6] =
+            [&[812.0, 1400.0], &[12.75, 700.0], &[1.5, 20.0], &[0.002], &[0.9, 90_000.0], &[0.0]];
+        assert_eq!(columns.map(|values| decimals(values.iter().copied())), [0, 1, 2, 5, 1, 0]);
+    }
+
+    #[test]
+    fn rounding_never_makes_a_share_look_better() {
+        assert_eq!(
+            [0.999_999, 0.29, 1.0].map(|share| Statistic::Below.text(share, 0)),
+            ["99.99%", "29.00%", "100.00%"]
+        );
+        assert_eq!([0.0, 0.07, 1.0001].map(|spent| Statistic::Budget.text(spent, 0)), ["0%", "7%", "101%"]);
+        assert_eq!(Statistic::Apdex.text(0.999, 0), "0.99");
+        assert_eq!([0.0, 1e-7, 0.07].map(|rate| Statistic::ErrorRate.text(rate, 0)), ["0.00%", "0.01%", "7.00%"]);
+    }
+
+    #[test]
+    fn a_change_compares_equal_spans_and_has_a_color_only_if_it_is_significant() {
+        let numbers = |count: u64, ms: f64| {
+            serde_json::json!({"count": count, "average_ms": ms, "min_ms": ms, "max_ms": ms, "median_ms": ms, "sum_ms": ms,
+                "quantiles": []})
+        };
+        for is_significant in [false, true] {
+            let mut row = numbers(80, 30.0);
+            row["change"] = serde_json::json!({"before": numbers(120, 10.0), "quantiles": [],
+                "count": {"ratio": 1.0, "direction": "within_bounds"},
+                "median": {"direction": "higher", "is_significant": is_significant}});
+            let row: Row = serde_json::from_str(&row.to_string()).unwrap();
+            assert_eq!(Statistic::Count.change(&row).text, "same");
+            let median = Statistic::Median.change(&row);
+            assert_eq!((median.text.as_str(), matches!(median.tone, Color::Bad)), ("+200%", is_significant));
+        }
+    }
+
+    #[test]
+    fn percentiles_are_the_quantiles_that_nodes_answer() {
+        assert_eq!(
+            ["p99.9", "p50", "name"].map(Statistic::named),
+            [Some(Statistic::Quantile(0.999)), Some(Statistic::Median), None]
+        );
+    }
+}

@@ -1,0 +1,236 @@
+//! Looks up the hours of one app, with the versions that caches need.
+//!
+//! The `as_of` that the methods return says how current this node's replica was. Linearizable results have none.
+
+use crate::cache::responses::SerializedResponse;
+use crate::error::Error;
+use crate::execute::{OneHour, Query};
+use crate::leader::mismatch;
+use crate::read::led_partitions::{HoursPage, Summary};
+use crate::read::message::{HoursRequest, LeaderRequest, LeaderResponse, RESPONSE_HOURS_MAX};
+use crate::read::serve::{ROWS_PER_TURN, SUMMARY_HOURS_PER_READ};
+use crate::request::Consistency;
+use crate::response::AsOf;
+use crate::response::hours_writer::HoursWriter;
+use crate::state::{HourRow, Version};
+use cluster_base::PartitionId;
+use hourmark_model::domain::{AppId, Hour};
+use hourmark_model::format::StoredRollup;
+use hourmark_scan::HourSelection;
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+use tokio::time::Instant;
+
+/// Where an app's rows are read from, and until when.
+struct Source {
+    partition: PartitionId,
+    /// Whether from this node's replica, and not from the leader.
+    is_local: bool,
+    deadline: Instant,
+}
+
+impl Query {
+    /// One hour of an app.
+    pub async fn hour(
+        &self,
+        app: &AppId,
+        hour: Hour,
+        consistency: &Consistency,
+    ) -> Result<(HourRow, Option<AsOf>), Error> {
+        let source = self.source(app, consistency).await?;
+        // Boxed: it is large, and most callers share another's read.
+        let read = || {
+            Box::pin(async {
+                let hours = hour..Hour(hour.0.saturating_add(1));
+                let selection = HourSelection { app: app.clone(), hours, hours_max: 1 };
+                let (page, as_of) = self.read_hours(&source, selection).await?;
+                Ok::<_, Error>(OneHour { row: page.rows.into_iter().next(), is_known: page.is_known, as_of })
+            })
+        };
+        let found = match source.is_local {
+            true => read().await?,
+            false => self.inner.shared_hours.get(&(app.clone(), hour), read).await?,
+        };
+        match found.row {
+            Some(row) => Ok((row, found.as_of)),
+            None => Err(Error::NoEvents { is_known: found.is_known, as_of: found.as_of }),
+        }
+    }
+
+    /// Adds the selected hours to `writer`, oldest first, and completes its response. Hours without events of the writer's
+    /// outcome are skipped, and do not count toward `hours_max`.
+    pub async fn hours(
+        &self,
+        selection: HourSelection,
+        consistency: &Consistency,
+        mut writer: HoursWriter,
+    ) -> Result<(SerializedResponse, Option<AsOf>), Error> {
+        let HourSelection { app, hours: Range { start: mut from, end }, hours_max } = selection;
+        let source = self.source(&app, consistency).await?;
+        self.admit(consistency, source.deadline).await?;
+        let (mut found, mut as_of) = (0, None);
+        loop {
+            let missing = hours_max - found;
+            // Failures may be rare. Reading only as many hours as are missing could take a request for each hour.
+            let read_max =
+                if writer.outcome().is_some() { RESPONSE_HOURS_MAX } else { missing.min(RESPONSE_HOURS_MAX) };
+            let rest = HourSelection { app: app.clone(), hours: from..end, hours_max: read_max };
+            let (mut page, page_as_of) = self.read_hours(&source, rest).await?;
+            if !page.is_known {
+                return Err(Error::NoEvents { is_known: false, as_of: page_as_of });
+            }
+            // Replicas only move forward, so the first page's state is the oldest: the whole answer is at least as new.
+            as_of = as_of.or(page_as_of);
+            from = page.rows.last().map_or(from, |last| Hour(last.hour.0 + 1));
+            let mut is_end = page.rows.is_empty() || !page.has_more;
+            if let Some(kind) = writer.outcome() {
+                page.rows.retain(|row| row.stored.rollup.part(kind).is_some());
+            }
+            if let Some(first_of_next_page) = page.rows.get(missing) {
+                from = first_of_next_page.hour;
+                is_end = false;
+                page.rows.truncate(missing);
+            }
+            found += page.rows.len();
+            let is_short = page.rows.len() <= ROWS_PER_TURN;
+            let write = move || {
+                page.rows.iter().for_each(|row| writer.add(row));
+                writer
+            };
+            writer = if is_short { write() } else { self.compute(write).await };
+            if !is_short {
+                self.reserve(writer.bytes())?;
+            }
+            if is_end || found >= hours_max {
+                return Ok((writer.finish((!is_end).then_some(from)), as_of));
+            }
+        }
+    }
+
+    /// All hours of a range merged into one rollup, and whether the app has events in any hour.
+    pub(crate) async fn summary_of_hours(
+        &self,
+        app: &AppId,
+        range: Range<Hour>,
+        consistency: &Consistency,
+    ) -> Result<(Summary, bool, Option<AsOf>), Error> {
+        let source = self.source(app, consistency).await?;
+        self.admit(consistency, source.deadline).await?;
+        if source.is_local {
+            return self.read_local_summary(source.partition, app, range).await;
+        }
+        let (summary, is_known) = self.request_summary(&source, app, range).await?;
+        Ok((summary, is_known, None))
+    }
+
+    /// Where to read an app. For a local question, waits first until this node's replica has the write that the token names.
+    async fn source(&self, app: &AppId, consistency: &Consistency) -> Result<Source, Error> {
+        let partition = self.inner.partitions.of_slot(app.slot());
+        if let Consistency::Local(token) = consistency {
+            self.wait_consumed(partition, token.offset(partition)).await?;
+        }
+        let deadline = Instant::now() + self.inner.settings.read_timeout;
+        Ok(Source { partition, is_local: matches!(consistency, Consistency::Local(_)), deadline })
+    }
+
+    async fn read_hours(&self, source: &Source, selection: HourSelection) -> Result<(HoursPage, Option<AsOf>), Error> {
+        match source.is_local {
+            true => self.read_local_hours(source.partition, &selection).await,
+            false => Ok((self.request_hours(source, selection).await?, None)),
+        }
+    }
+
+    async fn read_local_hours(
+        &self,
+        partition: PartitionId,
+        selection: &HourSelection,
+    ) -> Result<(HoursPage, Option<AsOf>), Error> {
+        let stored = self.inner.stored.hours(partition, selection).await?;
+        let lateness = self.inner.settings.lateness;
+        let rows = stored.rows.into_iter().map(|(hour, row)| {
+            let version = Version::of(hour, &row, stored.at.watermark_ms, lateness);
+            HourRow { hour, version, stored: row }
+        });
+        let page = HoursPage { rows: rows.collect(), has_more: stored.has_more, is_known: stored.is_known };
+        Ok((page, Some(AsOf::new(partition, &stored.at))))
+    }
+
+    /// Asks the leader for hours. It leaves out rollups whose cached version is current; these come from the cache.
+    async fn request_hours(&self, source: &Source, selection: HourSelection) -> Result<HoursPage, Error> {
+        let app = selection.app.clone();
+        let cached = self.inner.rollup_cache.rows(&selection);
+        let cached_versions = cached.iter().map(|row| (row.hour, row.version)).collect();
+        let question = LeaderRequest::Hours(HoursRequest { selection, cached: cached_versions });
+        let answer = self.call_leader(source.partition, question, source.deadline).await?;
+        let LeaderResponse::Hours { is_known, rows, has_more } = answer else { return Err(mismatch(&answer)) };
+        let cached: BTreeMap<Hour, Arc<StoredRollup>> = cached.into_iter().map(|row| (row.hour, row.stored)).collect();
+        let mut page = HoursPage { rows: Vec::with_capacity(rows.len()), has_more, is_known };
+        for (index, row) in rows.into_iter().enumerate() {
+            // Decoding takes time, so other tasks may run in between.
+            if index % ROWS_PER_TURN == ROWS_PER_TURN - 1 {
+                tokio::task::yield_now().await;
+            }
+            let stored = match (row.row, cached.get(&row.hour)) {
+                (Some(bytes), _) => {
+                    let stored = StoredRollup::decode(&bytes).map_err(|error| Error::Failed(error.to_string()))?;
+                    let stored = Arc::new(stored);
+                    self.inner.rollup_cache.put(&app, row.hour, row.version, Arc::clone(&stored));
+                    stored
+                }
+                (None, Some(stored)) => {
+                    self.inner.rollup_cache.hit(&app, row.hour);
+                    Arc::clone(stored)
+                }
+                (None, None) => {
+                    return Err(Error::Failed("the leader omitted a rollup that this node has not cached".to_owned()));
+                }
+            };
+            page.rows.push(HourRow { hour: row.hour, version: row.version, stored });
+        }
+        Ok(page)
+    }
+
+    /// Returns the summary, and whether the app has events in any hour.
+    async fn request_summary(
+        &self,
+        source: &Source,
+        app: &AppId,
+        range: Range<Hour>,
+    ) -> Result<(Summary, bool), Error> {
+        let hours_max = self.inner.settings.summary_hours_max;
+        let question = LeaderRequest::Summary { app: app.clone(), from: range.start, to: range.end, hours_max };
+        match self.call_leader(source.partition, question, source.deadline).await? {
+            LeaderResponse::Summary { is_known, hours, row } => {
+                let rollup = StoredRollup::decode(&row).map_err(|error| Error::Failed(error.to_string()))?.rollup;
+                Ok((Summary { hours, rollup, has_overflow: false }, is_known))
+            }
+            LeaderResponse::TooManyHours => Err(Error::TooManyHours(hours_max)),
+            other => Err(mismatch(&other)),
+        }
+    }
+
+    /// Like [`Query::request_summary`], from this node's replica.
+    async fn read_local_summary(
+        &self,
+        partition: PartitionId,
+        app: &AppId,
+        range: Range<Hour>,
+    ) -> Result<(Summary, bool, Option<AsOf>), Error> {
+        let hours_max = self.inner.settings.summary_hours_max;
+        let mut selection = HourSelection { app: app.clone(), hours: range, hours_max: SUMMARY_HOURS_PER_READ };
+        let (mut summary, mut as_of) = (Summary::default(), None);
+        loop {
+            let page = self.inner.stored.summary(partition, &selection).await?;
+            as_of = as_of.or(Some(AsOf::new(partition, &page.at)));
+            summary.add(page.hours.len() as u64, &page.rollup, &self.inner.settings.sketch);
+            if summary.hours > hours_max {
+                return Err(Error::TooManyHours(hours_max));
+            }
+            match page.hours.last() {
+                Some(last) if page.has_more => selection.hours.start = Hour(last.0 + 1),
+                _ => return Ok((summary, page.is_known, as_of)),
+            }
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! Sends a request to a partition's leader, and retries while the leader changes.
+
+use crate::error::Error;
+use crate::execute::Query;
+use crate::read::message::{LeaderRequest, LeaderResponse, Request, decode_response};
+use crate::read::replica::{Progress, ReadError};
+use cluster_base::PartitionId;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Pause before a leader that could not answer is asked again.
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
+
+/// How long [`Query::progress`] waits for a leader. People ask for it when the cluster is in trouble, so it has to be short.
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(1);
+
+impl Query {
+    /// How far a partition's events are aggregated: at this node's replica, or else at the leader's, if it answers soon.
+    pub async fn progress(&self, partition: PartitionId) -> Option<Progress> {
+        if let Some(progress) = self.inner.stored.progress(partition) {
+            return Some(progress);
+        }
+        match self.call_leader(partition, LeaderRequest::Progress, Instant::now() + PROGRESS_TIMEOUT).await {
+            Ok(LeaderResponse::Progress(progress)) => Some(progress),
+            _ => None,
+        }
+    }
+
+    /// Asks the partition's leader, again and again until it answers or the deadline comes: the leader may change, and a new one has
+    /// to start its aggregator first.
+    pub(crate) async fn call_leader(
+        &self,
+        partition: PartitionId,
+        question: LeaderRequest,
+        deadline: Instant,
+    ) -> Result<LeaderResponse, Error> {
+        loop {
+            let timeout = deadline.saturating_duration_since(Instant::now());
+            let timeout_ms = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
+            let request = Request { timeout_ms, question: question.clone() };
+            let reason = match self.inner.partitions.ask_leader(partition, request.encode(), deadline).await {
+                Ok(bytes) => match decode_response(&bytes) {
+                    Ok(Ok(answer)) => return Ok(answer),
+                    Ok(Err(ReadError::Failed(reason))) => return Err(Error::Failed(reason)),
+                    Ok(Err(ReadError::Behind(reason))) => return Err(Error::Unavailable(reason)),
+                    Ok(Err(error)) => error.to_string(),
+                    Err(unreadable) => return Err(Error::Failed(unreadable.to_string())),
+                },
+                Err(error) => error.to_string(),
+            };
+            if Instant::now() + RETRY_PAUSE >= deadline {
+                return Err(Error::Unavailable(format!(
+                    "the leader of partition {partition} is not responding: {reason}"
+                )));
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+    }
+}
+
+pub(crate) fn mismatch(answer: &LeaderResponse) -> Error {
+    let kind = match answer {
+        LeaderResponse::Hours { .. } => "hours",
+        LeaderResponse::Summary { .. } | LeaderResponse::TooManyHours => "a summary",
+        LeaderResponse::Apps(_) => "apps",
+        LeaderResponse::Progress(_) => "progress",
+        LeaderResponse::Scan(_) | LeaderResponse::Series(_) => "a scan",
+    };
+    Error::Failed(format!("the leader's response does not match the query: it contains {kind}"))
+}

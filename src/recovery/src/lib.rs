@@ -1,0 +1,39 @@
+//! The cluster's side of backups and restores.
+//!
+//! ```text
+//!   routes ──▶ online (Source), restore (Destination) ── messages ──▶ replicas ──▶ exports
+//!   data directories ──▶ copy ──▶ replay ──▶ offline (Source) ───────────────────▶ exports
+//! ```
+//!
+//! `docs/internals/decisions/0029-back-up-records-and-restore-through-the-log.md` explains the design.
+
+mod copy;
+mod exports;
+mod messages;
+mod metadata;
+mod offline;
+mod online;
+mod replay;
+mod replicas;
+mod restore;
+
+pub use messages::is_request;
+pub use offline::{Error, MissingPartitions, open_data_directories, open_stopped_nodes};
+pub use replicas::Replicas;
+
+use cluster::Cluster;
+use cluster::environment::Environment;
+use hourmark_server::access::KeyGate;
+use hourmark_server::http::Endpoints;
+use hourmark_settings::ClusterSettings;
+use online::OnlineSource;
+use restore::ClusterDestination;
+use std::sync::Arc;
+
+/// Returns the routes for backups and restores.
+pub fn endpoints(environment: &Environment, cluster: &Cluster, settings: ClusterSettings, gate: &KeyGate) -> Endpoints {
+    let source =
+        OnlineSource { cluster: cluster.clone(), environment: environment.clone(), settings, gate: gate.clone() };
+    let destination = ClusterDestination { cluster: cluster.clone(), settings, gate: gate.clone() };
+    hourmark_server::backup::endpoints(Arc::new(source), Arc::new(destination))
+}

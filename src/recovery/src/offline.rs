@@ -1,0 +1,310 @@
+//! The data directories of stopped nodes as the source of a backup.
+//!
+//! Of each partition, and of the metadata, the replica with the latest entry is used, as in an election.
+
+use super::exports::Exports;
+use super::replay::{self, StoppedReplica};
+use super::{copy, metadata};
+use async_trait::async_trait;
+use cluster::environment::Environment;
+use cluster::offline::{self, StoppedNode};
+use cluster::{NodeId, PartitionId, StateMachine as _};
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+use hourmark_backup::cluster::{ClusterError, Export, Metadata, Page, Source};
+use hourmark_metrics::Metrics;
+use hourmark_model::domain::EventTime;
+use hourmark_model::format::{Baseline, FEATURE_LEVEL, LEVEL_BREAKDOWNS, PartitionHead, RecordTotals};
+use hourmark_settings::{ClusterSettings, current_settings};
+use hourmark_store::{Engine, PartitionState, Policy, SeriesLayout, Store};
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// sled's cache for each directory. An export reads each row once.
+const CACHE_BYTES: u64 = 32 << 20;
+
+const INCOMPLETE_WARNING: &str = "The backup was made from data directories. Events, erasures and changes of \
+                                  API keys that the cluster acknowledged without these nodes are missing.";
+
+const ADMIN_KEY_WARNING: &str = "A data directory does not show whether `admin_key` was set. If it was, also set it \
+                                 for the new cluster, or the restored data is open to everyone.";
+
+/// Why data directories cannot be opened for a backup.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// The user has to change the arguments: for example, the directories belong to different clusters.
+    #[error("{0}")]
+    Configuration(String),
+    /// A directory cannot be copied, read or replayed.
+    #[error("{0}")]
+    Failed(String),
+}
+
+/// What to do about a partition of which no directory has a complete replica.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum MissingPartitions {
+    /// Fail.
+    Reject,
+    /// Back it up as empty, with a warning.
+    Empty,
+}
+
+/// Copies the directories into `scratch`, and replays their logs. The originals are not changed.
+///
+/// `scratch` is an empty directory. The caller removes it after it has dropped the source.
+pub async fn open_data_directories(
+    directories: &[PathBuf],
+    scratch: &Path,
+    missing: MissingPartitions,
+) -> Result<Arc<dyn Source>, Error> {
+    let mut disks = Vec::new();
+    for (number, original) in directories.iter().enumerate() {
+        let data_directory = scratch.join(number.to_string());
+        let name = format!("the data directory {}", original.display());
+        let environment = copy_directory(original.clone(), data_directory.clone()).await;
+        let environment = environment.map_err(|error| failure(&format!("cannot copy {name}"), &error))?;
+        disks.push(Disk { name, environment, engine: Engine::Sled { data_directory, cache_bytes: CACHE_BYTES } });
+    }
+    open(disks, missing).await
+}
+
+/// Like [`open_data_directories`] without copying, for the simulator. It may change these disks. Dropping the source ends the tasks
+/// of their environments.
+pub async fn open_stopped_nodes(
+    nodes: Vec<(Environment, Engine)>,
+    missing: MissingPartitions,
+) -> Result<Arc<dyn Source>, Error> {
+    let mut disks = Vec::new();
+    for (number, (environment, engine)) in nodes.into_iter().enumerate() {
+        disks.push(Disk { name: format!("disk {number}"), environment, engine });
+    }
+    open(disks, missing).await
+}
+
+/// The files of a stopped node, which may be changed. Its tasks end when it is dropped.
+struct Disk {
+    name: String,
+    environment: Environment,
+    engine: Engine,
+}
+
+impl Drop for Disk {
+    fn drop(&mut self) {
+        self.environment.tasks.shutdown();
+    }
+}
+
+struct OfflineSource {
+    /// By partition; `None` for a missing one.
+    states: Vec<Option<PartitionState>>,
+    metadata: Metadata,
+    exports: Exports,
+    /// At least one.
+    disks: Vec<Disk>,
+}
+
+async fn copy_directory(original: PathBuf, directory: PathBuf) -> io::Result<Environment> {
+    copy::create_directory(&directory)?;
+    let environment = Environment::system(&directory)?;
+    environment.tasks.blocking(move || copy::copy_node(&original, &directory)).await?;
+    Ok(environment)
+}
+
+/// Boxed, so that it is compiled once, here, and not again in each crate that awaits it.
+fn open(disks: Vec<Disk>, missing: MissingPartitions) -> BoxFuture<'static, Result<Arc<dyn Source>, Error>> {
+    Box::pin(async move {
+        let source: Arc<dyn Source> = Arc::new(OfflineSource::load(disks, missing).await?);
+        Ok(source)
+    })
+}
+
+impl OfflineSource {
+    async fn load(disks: Vec<Disk>, missing: MissingPartitions) -> Result<OfflineSource, Error> {
+        let mut nodes = Vec::new();
+        for disk in &disks {
+            nodes.push(StoppedNode::open(&disk.environment).await.map_err(|error| disk.unreadable(&error))?);
+        }
+        let newest = newest_metadata(&disks, &nodes)?;
+        let (mut metadata, settings) =
+            read_metadata(&newest).map_err(|error| failure("cannot read the cluster metadata", &error))?;
+        let mut replicas: Vec<Option<StoppedReplica>> = (0..newest.partitions).map(|_| None).collect();
+        for (disk, node) in disks.iter().zip(&nodes) {
+            disk.add_newer_replicas(node, &settings, &mut replicas).await.map_err(|error| disk.unreadable(&error))?;
+        }
+        if missing == MissingPartitions::Reject {
+            check_none_is_missing(&replicas)?;
+        }
+        metadata.warnings.push(INCOMPLETE_WARNING.to_owned());
+        if !metadata.requires_key {
+            metadata.warnings.push(ADMIN_KEY_WARNING.to_owned());
+        }
+        let mut states = Vec::new();
+        for (partition, replica) in replicas.into_iter().enumerate() {
+            let warning = match &replica {
+                Some(replica) => match prepare(replica, &settings, newest.partitions).await {
+                    Ok(0) => format!("Partition {partition} has no writes."),
+                    Ok(stamp_ms) => format!("The last write of partition {partition} is from {}.", EventTime(stamp_ms)),
+                    Err(error) => return Err(failure(&format!("cannot back up partition {partition}"), &error)),
+                },
+                None => format!("Partition {partition} is empty, because no directory has a complete replica of it."),
+            };
+            metadata.warnings.push(warning);
+            states.push(replica.map(|replica| replica.state));
+        }
+        let exports = Exports::new(&disks[0].environment.tasks);
+        Ok(OfflineSource { states, metadata, exports, disks })
+    }
+
+    fn state(&self, partition: PartitionId) -> Result<Option<PartitionState>, ClusterError> {
+        let state = self.states.get(usize::from(partition.0)).cloned();
+        state.ok_or_else(|| ClusterError::Rejected(format!("the cluster has no partition {partition}")))
+    }
+}
+
+impl OfflineSource {
+    async fn open_as(&self, partition: Option<PartitionId>, layout: SeriesLayout) -> Result<Vec<Export>, ClusterError> {
+        let partitions = u16::try_from(self.states.len()).expect("each partition has a slot");
+        let wanted: Vec<PartitionId> = match partition {
+            Some(partition) => vec![partition],
+            None => (0..partitions).map(PartitionId).collect(),
+        };
+        let mut exports = Vec::new();
+        for partition in wanted {
+            let id = self.disks[0].environment.entropy.next_u128();
+            if let Some(state) = self.state(partition)? {
+                self.exports.open(id, partition, partitions, layout, std::future::ready(Ok(state)).boxed()).await?;
+            }
+            exports.push(Export { partition, node: NodeId::default(), id });
+        }
+        Ok(exports)
+    }
+}
+
+#[async_trait]
+impl Source for OfflineSource {
+    async fn open(&self, partition: Option<PartitionId>) -> Result<Vec<Export>, ClusterError> {
+        self.open_as(partition, SeriesLayout::Rollups).await
+    }
+
+    async fn open_chunks(&self, partition: Option<PartitionId>) -> Result<Vec<Export>, ClusterError> {
+        self.open_as(partition, SeriesLayout::Chunks).await
+    }
+
+    async fn page(&self, export: Export, number: u64) -> Result<Page, ClusterError> {
+        let partition = export.partition;
+        if self.state(partition)?.is_some() {
+            return self.exports.page(export.id, number).await;
+        }
+        let head = PartitionHead { partition, consumed: None, baseline: Baseline::default(), sources: BTreeMap::new() };
+        Ok(if number == 0 { Page::Head(head) } else { Page::End(RecordTotals::default()) })
+    }
+
+    async fn metadata(&self) -> Result<Metadata, ClusterError> {
+        Ok(self.metadata.clone())
+    }
+
+    async fn complete(&self, _: u64) -> Result<(), ClusterError> {
+        Ok(())
+    }
+}
+
+impl Disk {
+    /// Opens the store, and puts each of its replicas into `replicas` unless the one there is as new.
+    async fn add_newer_replicas(
+        &self,
+        node: &StoppedNode,
+        settings: &replay::Settings,
+        replicas: &mut [Option<StoppedReplica>],
+    ) -> io::Result<()> {
+        let (engine, sketch, metrics) = (self.engine.clone(), settings.sketch.clone(), Metrics::new().store.clone());
+        let store = Store::open(&self.environment, engine, sketch, Policy::default(), metrics).await?;
+        for (number, best) in (0..u16::MAX).zip(replicas) {
+            let partition = PartitionId(number);
+            let state = store.open_partition(partition).await?;
+            let Some(log) = node.replica_log(partition, state.durable().position) else { continue };
+            if best.as_ref().is_none_or(|best| best.log.last() < log.last()) {
+                *best =
+                    Some(StoppedReplica { environment: self.environment.clone(), store: store.clone(), state, log });
+            }
+        }
+        Ok(())
+    }
+
+    fn unreadable(&self, error: &io::Error) -> Error {
+        failure(&format!("cannot read {}", self.name), error)
+    }
+}
+
+/// Checks that all nodes are of one cluster that this version understands.
+fn newest_metadata(disks: &[Disk], nodes: &[StoppedNode]) -> Result<offline::Metadata, Error> {
+    let all: Vec<&offline::Metadata> = nodes.iter().map(StoppedNode::metadata).collect();
+    let newest = all.iter().copied().max_by_key(|metadata| metadata.position);
+    let newest = newest.ok_or_else(|| Error::Configuration("no data directory was given".to_owned()))?;
+    if let Some(other) = all.iter().position(|metadata| metadata.cluster != all[0].cluster) {
+        return Err(Error::Configuration(format!(
+            "{} and {} belong to different clusters; use the directories of one cluster",
+            disks[0].name, disks[other].name
+        )));
+    }
+    if newest.feature_level > FEATURE_LEVEL {
+        return Err(Error::Configuration(format!(
+            "the cluster has feature level {}, but this version supports only {FEATURE_LEVEL}; upgrade Hourmark",
+            newest.feature_level
+        )));
+    }
+    Ok(newest.clone())
+}
+
+fn read_metadata(stored: &offline::Metadata) -> io::Result<(Metadata, replay::Settings)> {
+    let fixed = ClusterSettings::decode(&stored.settings)?;
+    let changeable = stored.changeable_settings.clone();
+    let (_, window, minutes, _) = match changeable.is_empty() {
+        true => Default::default(),
+        false => current_settings::decode(&changeable).map_err(io::Error::other)?,
+    };
+    let settings = replay::Settings {
+        sketch: fixed.sketch(),
+        lateness: Duration::from_millis(fixed.lateness_ms),
+        window,
+        minutes: (stored.feature_level >= LEVEL_BREAKDOWNS).then(|| minutes.share(usize::from(stored.partitions))),
+    };
+    let metadata = metadata::describe(stored.cluster, fixed, changeable, stored.keys.clone(), &stored.sources);
+    Ok((metadata.map_err(io::Error::other)?, settings))
+}
+
+fn check_none_is_missing(replicas: &[Option<StoppedReplica>]) -> Result<(), Error> {
+    let missing = replicas.iter().enumerate().filter(|(_, replica)| replica.is_none());
+    let missing: Vec<String> = missing.map(|(partition, _)| partition.to_string()).collect();
+    if missing.is_empty() {
+        return Ok(());
+    }
+    Err(Error::Configuration(format!(
+        "no data directory has a complete replica of partition {}; add another node's directory with --from-data-dir, \
+         or pass --allow-missing-partitions to back up the rest",
+        missing.join(", ")
+    )))
+}
+
+/// Makes a replica ready for an export. Returns the time of its last write, in ms since the epoch; 0 if it has none.
+async fn prepare(replica: &StoppedReplica, settings: &replay::Settings, partitions: u16) -> io::Result<u64> {
+    replay::replay(replica, settings).await?;
+    if replica.state.is_restoring() {
+        return Err(io::Error::other("it has only a part of its data, because its restore was not finished"));
+    }
+    let state = replica.state.clone();
+    let read = move || state.export(partitions).map(|exporter| exporter.head().baseline.clock_ms);
+    Ok(replica.environment.tasks.blocking(read).await?)
+}
+
+fn failure(attempt: &str, error: &io::Error) -> Error {
+    let mut text = format!("{attempt}: {error}");
+    let mut source = std::error::Error::source(error);
+    while let Some(cause) = source {
+        text += &format!(": {cause}");
+        source = cause.source();
+    }
+    Error::Failed(text)
+}

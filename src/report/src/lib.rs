@@ -1,0 +1,181 @@
+//! `hourmark report`: summarizes files without a server, with the readers and rollups of a cluster.
+//!
+//! ```text
+//!   Input ── chunks ──▶ a Tally on each core ──▶ Run ──▶ Document ──▶ table, JSON, CSV, Markdown, HTML
+//! ```
+//!
+//! The result does not depend on the number of cores, and memory does not grow with the length of the input.
+
+mod activity;
+mod catalog;
+mod condition;
+mod document;
+mod matching;
+mod messages;
+mod page;
+mod recorder;
+mod run;
+mod scan;
+mod show;
+mod tally;
+mod timeline;
+mod window;
+
+use condition::{Condition, Verdict};
+use document::Document;
+use hourmark_console::failure::{Exit, Failure, Outcome};
+use hourmark_console::output::{self, screen::Screen};
+use hourmark_console::process::{cores, tell};
+use hourmark_model::domain::SketchConfig;
+use hourmark_send::{Fields, Written, name_of};
+use messages::Messages;
+use run::Run;
+use scan::Job;
+use std::path::{Path, PathBuf};
+use window::{Bound, Window};
+
+/// One thread reads at a time, and cannot feed more than this many. Each has its own rollups.
+const THREADS_MAX: usize = 16;
+
+/// Summarize files by app and route, without a server
+///
+/// Prints the count, rate, errors, average, median, p95, p99 and maximum of each app and route. Reads the same formats as `send`.
+/// Several files are read as one run.
+///
+/// The exit code is 1 if a --fail-if condition is true or cannot be checked, or if lines were rejected.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Conditions:
+  A statistic, one of > >= < <=, and a limit, in quotes. The statistics are
+  p95 or any other percentile, median, average, min, max, errors, count and
+  rate (per second). A condition applies to the total. With the prefix app:
+  or route:, it applies to each app or each route. With app=NAME: or
+  route=NAME:, it applies to one.
+
+  A limit with a sign, such as +10% or -5%, is a change from --baseline. It
+  fails the run only if the change is beyond chance.
+
+Examples:
+  hourmark report results.jtl
+  zcat access.log.*.gz | hourmark report --exclude '/health*' -o csv
+  # Skip the warm-up, and write a page with charts
+  hourmark report results.jtl --from 2m --html report.html
+  # Compare two runs
+  hourmark report new.jtl --baseline old.jtl -o markdown
+  # Fail a CI job
+  hourmark report k6.json --fail-if 'p95>300ms' --fail-if 'app:errors>1%'
+  hourmark report new.json --baseline old.json --fail-if 'route:p95>+10%'")]
+pub struct Arguments {
+    /// Input files, or - for stdin [default: stdin]
+    #[arg(value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
+    files: Vec<PathBuf>,
+    /// Output format [default: table in a terminal or under `watch`, otherwise json]
+    #[arg(short = 'o', long = "output", value_name = "FORMAT", value_enum)]
+    format: Option<Format>,
+    /// Also write a self-contained page with charts to this file
+    #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
+    html: Option<PathBuf>,
+    /// Leave out earlier events: an offset from the first event, such as 2m, or a time such as 2026-11-22T20:15:00Z
+    #[arg(long, value_name = "TIME")]
+    from: Option<Bound>,
+    /// Leave out the events from this offset or time on
+    #[arg(long, value_name = "TIME")]
+    to: Option<Bound>,
+    /// Compare with the run in this file. Offsets in --from and --to also apply to it, but times do not
+    #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
+    baseline: Option<PathBuf>,
+    /// Exit with 1 if this condition is true, such as 'p95>300ms' or 'errors>1%'. Can be repeated
+    #[arg(long, value_name = "CONDITION")]
+    fail_if: Vec<Condition>,
+    /// Write the line number, error code and message of each rejected line to this file as NDJSON, instead of to stderr
+    #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
+    rejects: Option<PathBuf>,
+    #[command(flatten)]
+    fields: Fields,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+enum Format {
+    Table,
+    Json,
+    Csv,
+    Markdown,
+}
+
+/// Reads all inputs, prints the report, and checks the conditions.
+pub fn run(arguments: &Arguments) -> Outcome {
+    let stdin = [PathBuf::from("-")];
+    let paths = if arguments.files.is_empty() { &stdin } else { &arguments.files[..] };
+    let inputs: Vec<PathBuf> = paths.iter().chain(&arguments.baseline).cloned().collect();
+    check_inputs(&inputs)?;
+    if arguments.baseline.is_none() && arguments.fail_if.iter().any(Condition::is_relative) {
+        return Err(Failure::new(
+            Exit::Usage,
+            "a limit with a sign is a change from another run; pass --baseline FILE",
+        ));
+    }
+    let window = Window::new(arguments.from, arguments.to, arguments.fields.timezone.as_ref())?;
+    let rejects = arguments.rejects.as_ref().map(|path| Written::create(path, "--rejects", false, &inputs));
+    let mut messages = Messages::new(rejects.transpose()?, inputs.len());
+    let sketch = SketchConfig::default();
+    let job = Job { window, has_timeline: arguments.html.is_some(), threads: cores().min(THREADS_MAX), sketch };
+    let runs = arguments.read(paths, &job, &mut messages);
+    let has_rejected = messages.finish();
+    let (run, baseline) = runs.map_err(|failure| match failure.exit {
+        // A CI job must see the exit code of a failed condition.
+        Exit::NotFound if has_rejected || !arguments.fail_if.is_empty() => Failure { exit: Exit::Failed, ..failure },
+        _ => failure,
+    })?;
+
+    let verdicts: Vec<Verdict> =
+        arguments.fail_if.iter().map(|condition| condition.check(&run, baseline.as_ref(), &job.sketch)).collect();
+    let document = Document::new(&run, baseline.as_ref(), &verdicts, &run::measures(None, &job.sketch));
+    let screen = Screen::of_stdout();
+    let format = arguments.format.unwrap_or(if screen.is_seen { Format::Table } else { Format::Json });
+    if let (Some(mismatch), Format::Json | Format::Csv) = (&document.mismatch, format) {
+        tell(format_args!("warning: {mismatch}"));
+    }
+    output::print(&match format {
+        Format::Table => show::text(&document, screen),
+        Format::Json => output::json(&document),
+        Format::Csv => show::csv(&document),
+        Format::Markdown => show::markdown(&document),
+    })?;
+    if let Some(path) = &arguments.html {
+        let mut file = Written::create(path, "--html", false, &inputs)?;
+        file.line(page::html(&run, baseline.as_ref(), &verdicts, &job.sketch).as_bytes())?;
+        file.flush()?;
+        tell(format_args!("wrote {}", path.display()));
+    }
+    verdicts.iter().flat_map(Verdict::messages).for_each(tell);
+    let has_failed = has_rejected || verdicts.iter().any(|verdict| verdict.failed);
+    if has_failed { Err(Failure::reported(Exit::Failed)) } else { Ok(()) }
+}
+
+impl Arguments {
+    /// Reads the run and its baseline. Both have events.
+    fn read(&self, paths: &[PathBuf], job: &Job, messages: &mut Messages) -> Result<(Run, Option<Run>), Failure> {
+        let mut run = Run::read(paths, &self.fields, job, messages)?;
+        let Some(path) = &self.baseline else { return Ok((run, None)) };
+        let job = Job { window: job.window.only_offsets(), has_timeline: false, ..job.clone() };
+        let mut baseline = Run::read(std::slice::from_ref(path), &self.fields, &job, messages)?;
+        for (old, new) in matching::align(&mut run, &mut baseline, &job.sketch) {
+            tell(format_args!("comparing {new} with {old} in the baseline"));
+        }
+        Ok((run, Some(baseline)))
+    }
+}
+
+/// Finds a misspelled name before the other files are read.
+fn check_inputs(inputs: &[PathBuf]) -> Outcome {
+    let (piped, named): (Vec<&PathBuf>, Vec<&PathBuf>) = inputs.iter().partition(|path| *path == Path::new("-"));
+    if piped.len() > 1 {
+        return Err(Failure::new(Exit::Usage, "stdin can be read only once; pass a file for the other input"));
+    }
+    for path in named {
+        if let Err(error) = path.metadata() {
+            return Err(Failure::new(Exit::Usage, format!("cannot open {}: {error}", name_of(Some(path.as_path())))));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,75 @@
+//! The data of the HTML page. The dashboard's `report/main.js` shows it, and `report/types.d.ts` has the same types.
+
+use super::condition::Verdict;
+use super::document::Document;
+use super::run::{Run, measures};
+use super::timeline::CHARTED_APPS_MAX;
+use hourmark_model::domain::{EventTime, Rollup, SketchConfig};
+use hourmark_query::request::measures::Measures;
+use hourmark_query::response::overview::Point;
+use hourmark_table::Times;
+use hourmark_table::histogram::{Bucket, buckets};
+use serde::Serialize;
+
+/// The dashboard's components rely on this order.
+const QUANTILES: &str = "0.95,0.99";
+
+/// The page lists only the busiest apps, and the busiest routes of each, so that a browser can load it.
+const ROWS_MAX: usize = 200;
+
+#[derive(Serialize)]
+struct Page<'a> {
+    report: Document<'a>,
+    step_ms: u64,
+    total: Charts,
+    /// In the order of the report's apps.
+    apps: Vec<Charts>,
+}
+
+#[derive(Serialize)]
+struct Charts {
+    histogram: Vec<Bucket>,
+    /// Empty for an app beyond [`CHARTED_APPS_MAX`]. Only the points of the total have histograms, which take most of the space.
+    points: Vec<Point>,
+}
+
+/// Returns the page for a run that has a timeline.
+pub fn html(run: &Run, baseline: Option<&Run>, conditions: &[Verdict], sketch: &SketchConfig) -> String {
+    let mut measures = measures(Some(QUANTILES), sketch);
+    let mut report = Document::new(run, baseline, conditions, &measures);
+    report.apps.truncate(ROWS_MAX);
+    let mut apps = Vec::new();
+    for entry in &mut report.apps {
+        entry.routes.truncate(ROWS_MAX);
+        let app = &run.apps[entry.app_id];
+        let points = points(run, &measures, |rollups| {
+            let is_charted = app.numbers.last() < Some(&CHARTED_APPS_MAX);
+            merged(app.numbers.iter().filter(|_| is_charted).filter_map(|number| rollups.get(*number)), sketch)
+        });
+        apps.push(Charts { histogram: buckets(&app.rollup, sketch), points });
+    }
+    measures.has_histogram = true;
+    let points = points(run, &measures, |rollups| merged(rollups.iter(), sketch));
+    let total = Charts { histogram: buckets(&run.total, sketch), points };
+    let page = Page { report, step_ms: run.steps.step_ms, total, apps };
+    hourmark_server::dashboard::report_page(&serde_json::to_string(&page).expect("a report is valid JSON"))
+}
+
+fn merged<'a>(rollups: impl Iterator<Item = &'a Rollup>, sketch: &SketchConfig) -> Rollup {
+    let mut all = Rollup::default();
+    rollups.for_each(|rollup| all.merge(rollup, sketch));
+    all
+}
+
+/// Returns a point for each step in which `select` finds events among the rollups of the apps.
+fn points(run: &Run, measures: &Measures, select: impl Fn(&[Rollup]) -> Rollup) -> Vec<Point> {
+    let mut points = Vec::new();
+    for (start, rollups) in &run.steps.rollups {
+        let rollup = select(rollups);
+        if rollup.count() > 0 {
+            let times = Times { from: start.to_string(), to: EventTime(start.0 + run.steps.step_ms).to_string() };
+            points.push(Point { times, measured: measures.of(&rollup) });
+        }
+    }
+    points
+}

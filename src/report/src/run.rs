@@ -1,0 +1,196 @@
+//! Reads the files of a run into the rollups of its apps and routes.
+//!
+//! Offsets count from the earliest event, which is usually in the first chunk. If an earlier one turns up later, the inputs are read
+//! again. For that, a pipe is copied to a temporary file.
+
+use super::catalog::{ALL_ROUTES_MAX, APPS_MAX};
+use super::messages::Messages;
+use super::scan::{Job, Remarks, Scan};
+use super::timeline::Steps;
+use cluster_base::environment::lock;
+use hourmark_console::failure::{Exit, Failure, Outcome};
+use hourmark_console::process::tell;
+use hourmark_model::domain::{EventTime, ROUTES_MAX, Rollup, Route, SketchConfig};
+use hourmark_query::request::measures::{MeasureParameters, Measures};
+use hourmark_readers::{ColumnsChange, Layout};
+use hourmark_send::{Fields, Input, name_of};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::io::{self, IsTerminal as _, Read, Seek as _, Write as _};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering;
+
+/// The events of some files within a window. There is at least one, and no rollup is empty.
+pub struct Run {
+    pub files: Vec<String>,
+    pub first: EventTime,
+    pub last: EventTime,
+    /// The time that has events.
+    pub active_ms: u64,
+    pub total: Rollup,
+    pub apps: BTreeMap<String, App>,
+    /// Empty unless the job has a timeline.
+    pub steps: Steps,
+    /// Whether the format of an input has no records of some failed requests.
+    pub omits_failures: bool,
+}
+
+#[derive(Default)]
+pub struct App {
+    /// Its indexes in the rollups of [`Steps`]. It has several if apps were merged to match a baseline.
+    pub numbers: BTreeSet<usize>,
+    pub rollup: Rollup,
+    pub routes: BTreeMap<String, Rollup>,
+}
+
+/// The lines of a pipe, with their layout.
+type Spool = (File, Layout);
+
+/// Copies what is read to a file, if there is one.
+struct Tee<'a> {
+    lines: Box<dyn Read + Send>,
+    copy: Option<&'a File>,
+}
+
+impl Run {
+    /// Reads the files. Fails with [`Exit::NotFound`] if they have no events in the window.
+    pub fn read(paths: &[PathBuf], fields: &Fields, job: &Job, messages: &mut Messages) -> Result<Run, Failure> {
+        let mut scan = Scan::new(job, None);
+        let mut spools = Vec::new();
+        for path in paths {
+            spools.push(read_first(path, fields, job, &mut scan, messages)?);
+        }
+        if let Some(start) = scan.missed_start() {
+            scan = Scan::new(job, Some(start));
+            for (path, spool) in paths.iter().zip(spools) {
+                read_again(path, spool, fields, &mut scan, messages)?;
+            }
+        }
+        Run::of(paths.iter().map(|path| name_of(Some(path.as_path()))).collect(), scan, &job.sketch)
+    }
+
+    /// Returns the events per second of a rollup, or `None` if the run has no duration. All rates of a run have the same divisor.
+    pub fn rate(&self, rollup: &Rollup) -> Option<f64> {
+        (self.active_ms > 0).then(|| rollup.count() as f64 * 1000.0 / self.active_ms as f64)
+    }
+
+    /// Returns its duration divided by that of the baseline. Without a duration it is 1, so that counts are compared.
+    pub fn span_ratio(&self, baseline: &Run) -> f64 {
+        if self.active_ms > 0 && baseline.active_ms > 0 {
+            self.active_ms as f64 / baseline.active_ms as f64
+        } else {
+            1.0
+        }
+    }
+
+    fn of(files: Vec<String>, scan: Scan<'_>, sketch: &SketchConfig) -> Result<Run, Failure> {
+        let Scan { extent, catalog, tally, omits_failures, .. } = scan;
+        let Some((first, last)) = tally.activity.ends() else {
+            let hint = extent.map_or(String::new(), |(first, last)| {
+                format!(" between --from and --to; the events are from {first} to {last}")
+            });
+            return Err(Failure::new(Exit::NotFound, format!("no events in {}{hint}", files.join(", "))));
+        };
+        let catalog = lock(&catalog);
+        let mut apps = BTreeMap::<String, App>::new();
+        for (series, rollup) in catalog.series().iter().zip(tally.recorders.finish(sketch)) {
+            let app = apps.entry(series.app.to_string()).or_default();
+            app.numbers.insert(series.app_number);
+            app.rollup.merge(&rollup, sketch);
+            if !series.route.is_empty() {
+                app.routes.insert(series.route.to_string(), rollup);
+            }
+        }
+        if catalog.has_too_many_apps() {
+            tell(format_args!(
+                "warning: only the first {APPS_MAX} apps are listed, and the others count as (other). If the names \
+                 contain IDs, use --fixed-app NAME or --app FIELD."
+            ));
+        }
+        if let Some((name, _)) = apps.iter().find(|(_, app)| app.routes.contains_key(Route::OTHER)) {
+            tell(format_args!(
+                "warning: some routes count as (other), for example in the app {name:?}. The limit is {ROUTES_MAX} \
+                 routes for an app, and {ALL_ROUTES_MAX} for all apps."
+            ));
+        }
+        let mut total = Rollup::default();
+        apps.values().for_each(|app| total.merge(&app.rollup, sketch));
+        let active_ms = tally.activity.active_ms(total.events());
+        let steps = tally.timeline.map(|timeline| timeline.finish(sketch)).unwrap_or_default();
+        Ok(Run { files, first, last, active_ms, total, apps, steps, omits_failures })
+    }
+}
+
+/// Reads an input, and returns its copy if [`read_again`] would need one.
+fn read_first(
+    path: &Path,
+    fields: &Fields,
+    job: &Job,
+    scan: &mut Scan<'_>,
+    messages: &mut Messages,
+) -> Result<Option<Spool>, Failure> {
+    if path == Path::new("-") && io::stdin().is_terminal() {
+        tell("reading events from the terminal, one per line; press Ctrl-D to finish");
+    }
+    let name = name_of(Some(path));
+    let Input { lines, plan, position, length, change, .. } = Input::open(Some(path), fields, None)?;
+    let copy = (job.window.has_offsets() && length.is_none()).then(tempfile::tempfile).transpose();
+    let copy = copy.map_err(|error| Failure::io(format!("reading {name}"), &copy_error(&error)))?;
+    messages.begin(&name, length);
+    let outcome = scan.read(&name, Tee { lines, copy: copy.as_ref() }, &plan.layout, &mut |remarks| {
+        messages.progress(&remarks, position.load(Ordering::Relaxed));
+        messages.remark(remarks)
+    });
+    messages.end();
+    outcome?;
+    messages.warn_if_empty();
+    if let Some(ColumnsChange { line }) = change.get() {
+        let why = format!("the columns change at line {line} of {name}. Split the input there, and pass both files.");
+        return Err(Failure::new(Exit::Failed, why));
+    }
+    Ok(copy.map(|file| (file, plan.layout)))
+}
+
+/// Reads an input without repeating the messages about its lines.
+fn read_again(
+    path: &Path,
+    spool: Option<Spool>,
+    fields: &Fields,
+    scan: &mut Scan<'_>,
+    messages: &mut Messages,
+) -> Outcome {
+    let name = name_of(Some(path));
+    if let Some((mut file, layout)) = spool {
+        file.rewind().map_err(|error| Failure::io(format!("reading the copy of {name}"), &error))?;
+        return scan.read(&name, file, &layout, &mut |_| Ok(()));
+    }
+    let Input { lines, plan, position, length, .. } = Input::open_quietly(Some(path), fields, None)?;
+    messages.begin(&name, length);
+    let outcome = scan.read(&name, lines, &plan.layout, &mut |remarks: Remarks| {
+        messages.progress(&remarks, position.load(Ordering::Relaxed));
+        Ok(())
+    });
+    messages.end();
+    outcome
+}
+
+impl Read for Tee<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.lines.read(buffer)?;
+        if let Some(mut copy) = self.copy {
+            copy.write_all(&buffer[..count]).map_err(|error| copy_error(&error))?;
+        }
+        Ok(count)
+    }
+}
+
+fn copy_error(error: &io::Error) -> io::Error {
+    io::Error::other(format!(
+        "cannot write the temporary copy that offsets need: {error}. Set TMPDIR, pass a file, or use times in --from and --to."
+    ))
+}
+
+/// Returns the measures for a constant list of quantiles, or for the default of `/v1/top`.
+pub fn measures(quantiles: Option<&'static str>, sketch: &SketchConfig) -> Measures {
+    Measures::parse(quantiles, &MeasureParameters::default(), sketch).expect("the quantiles are valid constants")
+}

@@ -1,0 +1,239 @@
+//! Parses and counts the lines of an input on all cores.
+//!
+//! Workers take turns to read a chunk, and count its events in their own tallies. Whatever depends on the order of the lines goes to the
+//! calling thread, which handles the chunks in that order: rejected lines, and events whose series the worker's catalog lacks. So the
+//! same names get a place with any number of threads.
+
+use super::catalog::Catalog;
+use super::recorder::Sample;
+use super::tally::Tally;
+use super::timeline::Timeline;
+use super::window::Window;
+use cluster_base::environment::lock;
+use hourmark_console::failure::{Failure, Outcome};
+use hourmark_model::domain::{Details, EventTime, SketchConfig};
+use hourmark_readers::{Layout, LeftOut, Reason, Rejections};
+use hourmark_send::{Chunker, Piece};
+use std::collections::BTreeMap;
+use std::io::{self, Read};
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::sync::{Mutex, OnceLock};
+
+/// A chunk is still in the core's cache when it is parsed.
+const CHUNK_BYTES: usize = 512 << 10;
+
+/// How far each worker may get ahead of the oldest unfinished chunk.
+const CHUNKS_AHEAD: usize = 4;
+
+/// How a run is read.
+#[derive(Debug, Clone)]
+pub struct Job {
+    pub window: Window,
+    pub has_timeline: bool,
+    pub threads: usize,
+    pub sketch: SketchConfig,
+}
+
+/// One pass over the inputs of a run.
+pub struct Scan<'a> {
+    job: &'a Job,
+    /// The time from which offsets count. Unless it is given, it is that of the earliest event in the first chunk that has events.
+    start: OnceLock<EventTime>,
+    /// The times of the first and the last event, also outside of the window.
+    pub extent: Option<(EventTime, EventTime)>,
+    pub catalog: Mutex<Catalog>,
+    pub tally: Tally,
+    /// See [`Layout::omits_failures`].
+    pub omits_failures: bool,
+}
+
+/// What the user is told about a chunk.
+#[derive(Default)]
+pub struct Remarks {
+    /// The lines in `rejections` count from 1 after this many.
+    pub lines_before: u64,
+    pub rejections: Rejections,
+    pub left_out: BTreeMap<LeftOut, u64>,
+    pub events: u64,
+}
+
+/// What a worker hands over for a chunk.
+#[derive(Default)]
+struct Parsed {
+    remarks: Remarks,
+    extent: Option<(EventTime, EventTime)>,
+    /// The app, route and sample of the events that are not counted yet.
+    unlisted: Vec<(String, String, Sample)>,
+}
+
+/// Delivers the result for one chunk.
+type Promise = Receiver<io::Result<Parsed>>;
+
+struct Worker<'a> {
+    window: &'a Window,
+    start: &'a OnceLock<EventTime>,
+    shared_catalog: &'a Mutex<Catalog>,
+    layout: Layout,
+    catalog: Catalog,
+    tally: Tally,
+}
+
+impl Job {
+    fn new_tally(&self) -> Tally {
+        Tally::new(self.has_timeline.then(Timeline::default), self.sketch.clone())
+    }
+}
+
+impl<'a> Scan<'a> {
+    pub fn new(job: &'a Job, start: Option<EventTime>) -> Scan<'a> {
+        let start = start.map_or_else(OnceLock::new, OnceLock::from);
+        Scan { job, start, extent: None, catalog: Mutex::default(), tally: job.new_tally(), omits_failures: false }
+    }
+
+    /// Returns the real start of the run, if the offsets were counted from another time.
+    pub fn missed_start(&self) -> Option<EventTime> {
+        let (first, _) = self.extent?;
+        self.start.get().is_some_and(|start| *start != first).then_some(first)
+    }
+
+    /// Counts the events of the input `name`, and calls `remark` for each chunk, in order.
+    pub fn read(
+        &mut self,
+        name: &str,
+        lines: impl Read + Send,
+        layout: &Layout,
+        remark: &mut dyn FnMut(Remarks) -> Outcome,
+    ) -> Outcome {
+        self.omits_failures |= layout.omits_failures();
+        let Scan { job, start, extent, catalog, tally, .. } = self;
+        let (job, start, catalog) = (*job, &*start, &*catalog);
+        let chunker = &Mutex::new(Chunker::new(lines, CHUNK_BYTES));
+        std::thread::scope(|scope| {
+            // An early return drops `promises`, which stops the workers.
+            let (order, promises) = sync_channel::<Promise>(CHUNKS_AHEAD * job.threads);
+            let mut workers = Vec::new();
+            for _ in 0..job.threads {
+                let worker = Worker {
+                    window: &job.window,
+                    start,
+                    shared_catalog: catalog,
+                    layout: layout.clone(),
+                    catalog: Catalog::default(),
+                    tally: job.new_tally(),
+                };
+                let order = order.clone();
+                workers.push(scope.spawn(move || worker.run(chunker, &order)));
+            }
+            drop(order);
+            for promise in promises {
+                let parsed = promise.recv().expect("a worker finishes each chunk that it takes");
+                let parsed = parsed.map_err(|error| Failure::io(format!("reading {name}"), &error))?;
+                for (app, route, sample) in &parsed.unlisted {
+                    tally.record(lock(catalog).admit_event(app, route, sample.outcome), sample);
+                }
+                if let Some((first, last)) = parsed.extent {
+                    *extent = Some(extent.map_or((first, last), |known| (known.0.min(first), known.1.max(last))));
+                }
+                remark(parsed.remarks)?;
+            }
+            for worker in workers {
+                tally.merge(worker.join().expect("counting does not panic"));
+            }
+            Ok(())
+        })
+    }
+}
+
+impl Worker<'_> {
+    fn run(mut self, chunker: &Mutex<Chunker<impl Read>>, order: &SyncSender<Promise>) -> Tally {
+        loop {
+            let mut reading = lock(chunker);
+            let Some(piece) = reading.next_piece().transpose() else { break };
+            if let Ok(Piece::Body(body)) = &piece {
+                self.guess_start(&body.bytes);
+            }
+            let (result, promise) = sync_channel(1);
+            if order.send(promise).is_err() {
+                break;
+            }
+            drop(reading);
+            if result.send(piece.map(|piece| self.parse(&piece))).is_err() {
+                break;
+            }
+        }
+        self.tally
+    }
+
+    fn guess_start(&self, lines: &[u8]) {
+        if self.window.has_offsets() && self.start.get().is_none() {
+            let mut times = Vec::new();
+            self.layout.for_each_event(lines, &mut |_, event| times.push(event.time));
+            if let Some(earliest) = times.into_iter().min() {
+                self.start.get_or_init(|| earliest);
+            }
+        }
+    }
+
+    fn parse(&mut self, piece: &Piece) -> Parsed {
+        let mut parsed = Parsed::default();
+        parsed.remarks.lines_before = piece.first_line() - 1;
+        let Piece::Body(body) = piece else {
+            parsed.remarks.rejections.add(1, Reason::LineTooLong, "");
+            return parsed;
+        };
+        self.catalog.catch_up(&lock(self.shared_catalog));
+        let range = self.window.range(self.start.get().copied().unwrap_or_default());
+        let mut first = EventTime(u64::MAX);
+        let mut last = EventTime(0);
+        let (rejections, left_out) = self.layout.for_each_named(&body.bytes, |event, route| {
+            parsed.remarks.events += 1;
+            first = first.min(event.time);
+            last = last.max(event.time);
+            if !range.contains(&event.time) {
+                return;
+            }
+            let Details { outcome, weight, .. } = event.details;
+            let sample = Sample { time: event.time, value: event.response_time, outcome, weight };
+            match self.catalog.lookup_event(event.app_id, route, outcome) {
+                Some(series) => self.tally.record(series, &sample),
+                None => parsed.unlisted.push((event.app_id.to_owned(), route.to_owned(), sample)),
+            }
+        });
+        parsed.extent = (first <= last).then_some((first, last));
+        parsed.remarks.rejections = rejections;
+        parsed.remarks.left_out = left_out;
+        parsed
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use hourmark_model::domain::ROUTES_MAX;
+    use std::fmt::Write as _;
+
+    #[test]
+    fn the_result_does_not_depend_on_the_number_of_threads() {
+        // Several chunks, unsorted times, and a route limit that is reached in the second chunk.
+        let mut lines = String::new();
+        for number in 0..20_000u64 {
+            let time = 1_800_000_000_000 + number * 7919 % 20_000 * number;
+            let (route, status) = (number * 31 % (number / 7 + 1), if number % 9 == 0 { 500 } else { 200 });
+            let names = format!(r#""app_id":"shop","route":"/r{route}","status":{status}"#);
+            writeln!(lines, r#"{{{names},"timestamp":{time},"response_time_ms":{}}}"#, number % 977).unwrap();
+        }
+        let read = |threads| {
+            let job = Job { window: Window::default(), has_timeline: true, threads, sketch: SketchConfig::default() };
+            let mut scan = Scan::new(&job, None);
+            scan.read("test", lines.as_bytes(), &Layout::default(), &mut |_| Ok(())).unwrap();
+            let routes: Vec<_> = lock(&scan.catalog).series().iter().map(|series| series.route.clone()).collect();
+            let Tally { recorders, activity, timeline, .. } = scan.tally;
+            (routes, recorders.finish(&job.sketch), activity.active_ms(20_000), timeline.unwrap().finish(&job.sketch))
+        };
+        let alone = read(1);
+        // The two additional series are `(other)` and the one without a route.
+        assert_eq!(alone.0.len(), ROUTES_MAX + 2);
+        assert_eq!(alone.1.iter().map(|rollup| rollup.count()).sum::<u64>(), 20_000);
+        assert!(alone == read(4));
+    }
+}

@@ -1,0 +1,245 @@
+//! A report as a table, as Markdown or as CSV. Pure.
+
+use super::condition::Verdict;
+use super::document::{Document, Entry, Missing, Source};
+use hourmark_console::escape::escaped;
+use hourmark_console::output::Table;
+use hourmark_console::output::row::Row;
+use hourmark_console::output::screen::Screen;
+use hourmark_console::output::statistics::{Statistic, decimals};
+use hourmark_console::output::table::{self, Cell, Color, Column, NEEDED};
+use hourmark_table::Comparison;
+use hourmark_table::csv::escape_formula;
+use serde::de::DeserializeOwned;
+
+const P95: Statistic = Statistic::Quantile(0.95);
+const P99: Statistic = Statistic::Quantile(0.99);
+const LEGEND: &str = "Changes with * are beyond chance.";
+
+/// A file has no width, so no name is clipped.
+const UNLIMITED_WIDTH: usize = 10_000;
+
+/// Only this many of the missing apps and routes are named.
+const MISSING_MAX: usize = 20;
+
+/// A route, an app, or without either, the total.
+struct Line<'a> {
+    app: Option<&'a str>,
+    route: Option<&'a str>,
+    rate: Option<f64>,
+    row: Row,
+}
+
+/// A title, and a cell for each line.
+type Cells = (String, Vec<Cell>);
+
+/// Formats the report for a terminal.
+pub fn text(document: &Document<'_>, mut screen: Screen) -> String {
+    if !screen.is_seen {
+        screen.width = UNLIMITED_WIDTH;
+    }
+    let lines = distinct_lines(document);
+    let name = |line: &Line<'_>| match line.route {
+        Some(route) => format!("  {route}"),
+        None => line.app.unwrap_or("(total)").to_owned(),
+    };
+    let names = Column::left("app / route", NEEDED, lines.iter().map(name));
+    let draw = |columns: Vec<Cells>| {
+        let columns: Vec<Column> =
+            columns.into_iter().map(|(title, cells)| Column::right(title, NEEDED, cells.into_iter())).collect();
+        table::text(&names, &columns, &screen)
+    };
+    let mut text: String = document.mismatch.iter().map(|mismatch| screen.wrap(mismatch) + "\n").collect();
+    text += &screen.wrap(&format!("{}, times in ms", describe(&document.source, escaped)));
+    text += &draw(statistics(&lines));
+    if let Some(baseline) = &document.compared {
+        text += "\n";
+        text += &screen.wrap(&format!("Compared with {}. {LEGEND}", describe(baseline, escaped)));
+        text += &draw(changes(&lines));
+        text.extend(missing(&document.missing, escaped).map(|note| screen.wrap(&note)));
+    }
+    text
+}
+
+/// Formats the report as GitHub Flavored Markdown. Names are code, so they cannot become markup, links or mentions.
+pub fn markdown(document: &Document<'_>) -> String {
+    let lines = distinct_lines(document);
+    let mut text = document.mismatch.as_ref().map_or(String::new(), |mismatch| format!("**{mismatch}**\n\n"));
+    text += &format!("{}, times in ms\n\n", describe(&document.source, code));
+    text += &markdown_table(&lines, &statistics(&lines));
+    if let Some(baseline) = &document.compared {
+        text += &format!("\nCompared with {}. {LEGEND}\n\n", describe(baseline, code));
+        text += &markdown_table(&lines, &changes(&lines));
+        text.extend(missing(&document.missing, code).map(|note| format!("\n{note}\n")));
+    }
+    if !document.conditions.is_empty() {
+        text += "\n";
+        text.extend(document.conditions.iter().flat_map(Verdict::messages).map(|line| format!("- {}\n", code(&line))));
+    }
+    text
+}
+
+/// Formats the report as CSV, with all digits. The column `scope` tells routes, apps and the total apart.
+pub fn csv(document: &Document<'_>) -> String {
+    let is_compared = document.compared.is_some();
+    let columns = |line: &Line<'_>| {
+        let scope = line.route.map(|_| "route").or(line.app.map(|_| "app")).unwrap_or("total");
+        let mut columns = vec![
+            ("scope".to_owned(), scope.to_owned()),
+            ("app_id".to_owned(), escape_formula(line.app.unwrap_or_default())),
+            ("route".to_owned(), escape_formula(line.route.unwrap_or_default())),
+            ("rate_per_second".to_owned(), line.rate.map(|rate| rate.to_string()).unwrap_or_default()),
+        ];
+        columns.extend(line.row.columns(is_compared));
+        if is_compared {
+            let significant = COMPARED.iter().filter(|(_, statistic)| change(*statistic, &line.row).1);
+            let names: Vec<&str> = significant.map(|(name, _)| *name).collect();
+            columns.push(("beyond_chance".to_owned(), names.join(" ")));
+        }
+        columns
+    };
+    Table::of(all_lines(document).iter().map(columns)).to_csv()
+}
+
+/// The statistics whose changes are shown. The counts are compared per unit of time.
+const COMPARED: [(&str, Statistic); 6] = [
+    ("rate", Statistic::Count),
+    ("errors", Statistic::ErrorRate),
+    ("average", Statistic::Average),
+    ("median", Statistic::Median),
+    ("p95", P95),
+    ("p99", P99),
+];
+
+fn all_lines<'a>(document: &Document<'a>) -> Vec<Line<'a>> {
+    let mut lines = Vec::new();
+    for app in &document.apps {
+        lines.push(Line::new(Some(app.app_id), None, &app.entry, app.change.as_ref()));
+        for route in &app.routes {
+            lines.push(Line::new(Some(app.app_id), Some(route.route), &route.entry, route.change.as_ref()));
+        }
+    }
+    lines.push(Line::new(None, None, &document.total, document.change.as_ref()));
+    lines
+}
+
+/// Leaves out a route that only repeats the name and the numbers of its app, as the labels and URLs of load tests do.
+fn distinct_lines<'a>(document: &Document<'a>) -> Vec<Line<'a>> {
+    let mut lines = all_lines(document);
+    let repeats = |(route, app): (&str, &str)| {
+        route == app || (app.contains("://") && route.find('/').is_some_and(|path| app.ends_with(&route[path..])))
+    };
+    lines.dedup_by(|line, app| {
+        line.route.zip(app.app).is_some_and(repeats) && app.route.is_none() && line.row.count == app.row.count
+    });
+    lines
+}
+
+impl<'a> Line<'a> {
+    fn new(app: Option<&'a str>, route: Option<&'a str>, entry: &Entry, change: Option<&Comparison>) -> Line<'a> {
+        let row = Row { change: change.map(as_received), ..as_received(&entry.measured) };
+        Line { app, route, rate: entry.rate_per_second, row }
+    }
+}
+
+/// Converts a part of a response to the type in which the other commands receive it, so that it is formatted in the same way.
+fn as_received<T: DeserializeOwned>(part: &impl serde::Serialize) -> T {
+    let json = serde_json::to_string(part).expect("a response is valid JSON");
+    serde_json::from_str(&json).expect("the command line reads the responses of its own version")
+}
+
+fn statistics(lines: &[Line<'_>]) -> Vec<Cells> {
+    let column = |title: &str, statistic: Statistic| -> Cells {
+        let decimals = decimals(lines.iter().filter_map(|line| statistic.of(&line.row)));
+        (title.to_owned(), lines.iter().map(|line| statistic.cell(Some(&line.row), decimals)).collect())
+    };
+    let rate_decimals = decimals(lines.iter().filter_map(|line| line.rate));
+    let rate = |line: &Line<'_>| Cell::from(line.rate.map_or("-".to_owned(), |rate| format!("{rate:.rate_decimals$}")));
+    let errors = |line: &Line<'_>| {
+        Cell::from(line.row.error_count.zip(line.row.error_rate).map_or("-".to_owned(), |(count, rate)| match count {
+            0 => "0".to_owned(),
+            _ => format!("{count} ({})", Statistic::ErrorRate.text(rate, 0)),
+        }))
+    };
+    vec![
+        column("count", Statistic::Count),
+        ("rate/s".to_owned(), lines.iter().map(rate).collect()),
+        ("errors".to_owned(), lines.iter().map(errors).collect()),
+        column("average", Statistic::Average),
+        column("median", Statistic::Median),
+        column("p95", P95),
+        column("p99", P99),
+        column("max", Statistic::Max),
+    ]
+}
+
+fn changes(lines: &[Line<'_>]) -> Vec<Cells> {
+    let mut columns: Vec<Cells> = Vec::new();
+    for (name, statistic) in COMPARED {
+        if statistic == P95 {
+            let before: Vec<_> =
+                lines.iter().map(|line| line.row.change.as_ref().map(|change| &change.before)).collect();
+            let decimals = decimals(before.iter().flatten().filter_map(|row| P95.of(row)));
+            columns.push(("p95 before".to_owned(), before.iter().map(|row| P95.cell(*row, decimals)).collect()));
+        }
+        let marked = |line: &Line<'_>| {
+            let (cell, is_significant) = change(statistic, &line.row);
+            Cell { text: format!("{}{}", cell.text, if is_significant { "*" } else { " " }), ..cell }
+        };
+        columns.push((format!("{name} "), lines.iter().map(marked).collect()));
+    }
+    columns
+}
+
+/// Returns the change of a statistic, and whether it is beyond chance.
+fn change(statistic: Statistic, row: &Row) -> (Cell, bool) {
+    let cell = statistic.change(row);
+    // More traffic is neither good nor bad, so it never has a color.
+    let count = row.change.as_ref().and_then(|change| change.count.as_ref()).filter(|_| statistic == Statistic::Count);
+    let is_significant = cell.tone != Color::Plain || count.is_some_and(|count| count.is_significant == Some(true));
+    (cell, is_significant)
+}
+
+/// Returns `a.jtl from 2026-11-22 20:15:00 to 20:25:00 UTC (600 s with events)`.
+fn describe(source: &Source<'_>, quote: fn(&str) -> String) -> String {
+    let files = match source.files {
+        [file] => quote(file),
+        files => format!("{} files", files.len()),
+    };
+    let [from, to] = [&source.from, &source.to].map(|time| time[.."2026-11-22T20:15:00".len()].replace('T', " "));
+    let to = to.trim_start_matches(&from[.."2026-11-22 ".len()]);
+    format!("{files} from {from} to {to} UTC ({} s with events)", source.active_seconds)
+}
+
+fn missing(missing: &[Missing<'_>], quote: fn(&str) -> String) -> Option<String> {
+    let name = |missing: &Missing<'_>| match missing.route {
+        Some(route) => format!("{} in {}", quote(route), quote(missing.app_id)),
+        None => quote(missing.app_id),
+    };
+    let mut names: Vec<String> = missing.iter().take(MISSING_MAX).map(name).collect();
+    names.extend((missing.len() > MISSING_MAX).then(|| format!("and {} more", missing.len() - MISSING_MAX)));
+    (!names.is_empty()).then(|| format!("Only in the baseline: {}", names.join(", ")))
+}
+
+fn markdown_table(lines: &[Line<'_>], columns: &[Cells]) -> String {
+    // A pipe ends a cell even in code, and renderers disagree about a backslash before an escaped pipe.
+    let name = |name: &str| code(name).replace("\\|", "\\u{5c}|").replace('|', "\\|");
+    let titles: Vec<&str> = columns.iter().map(|(title, _)| title.trim_end()).collect();
+    let mut text = format!("| app | route | {} |\n|---|---|{}\n", titles.join(" | "), "--:|".repeat(titles.len()));
+    for (index, line) in lines.iter().enumerate() {
+        let app = line.app.map_or("**total**".to_owned(), name);
+        let route = line.route.map(name).unwrap_or_default();
+        let cells: Vec<String> =
+            columns.iter().map(|(_, cells)| cells[index].text.trim_end().replace('*', "\\*")).collect();
+        text += &format!("| {app} | {route} | {} |\n", cells.join(" | "));
+    }
+    text
+}
+
+/// Returns a code span, whose fence is longer than any run of backticks in the text.
+fn code(text: &str) -> String {
+    let longest = text.split(|character: char| character != '`').map(str::len).max().unwrap_or(0);
+    let fence = "`".repeat(longest + 1);
+    let padding = if longest > 0 { " " } else { "" };
+    format!("{fence}{padding}{}{padding}{fence}", escaped(text))
+}

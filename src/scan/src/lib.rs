@@ -1,0 +1,20 @@
+//! What reads of a partition select and return. No I/O.
+//!
+//! `hourmark-query` sends the selections. `hourmark-store` responds with stored rollups, and `hourmark-aggregate` with open windows.
+//! Types that are serialized are parts of the messages between nodes, so their fields keep their order and types.
+
+mod compat;
+mod reads;
+mod series;
+mod stored_at;
+
+pub use compat::{AppRollups, Periods, ScanSelection, Scanned, StoredScan};
+pub use reads::{
+    AppHours, AppSelection, FilledHours, HourSelection, OpenSelection, OpenTable, OpenWindows, StoredApps, StoredHours,
+    StoredSummary,
+};
+pub use series::{
+    AppFilter, Collector, Cursor, OpenSeries, RouteFilter, SeriesPage, SeriesRollups, SeriesSelection, Spans,
+    StoredSeries, add_to,
+};
+pub use stored_at::StoredAt;

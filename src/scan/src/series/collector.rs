@@ -1,0 +1,111 @@
+//! Builds a page of a scan: puts the rollups of hours, quarters and minutes into the periods that they belong to.
+//!
+//! A period uses the coarsest windows that fit: whole hours, and the quarters or minutes of the hours at its ends.
+
+use super::{Cursor, SeriesPage, SeriesRollups, SeriesSelection, add_to, contains};
+use hourmark_model::domain::{AppId, Hour, Minute, QuarterHour, Rollup, Route, SketchConfig};
+use std::ops::Range;
+
+/// A page that is being built. Series must be added in ascending order.
+pub struct Collector<'a> {
+    selection: &'a SeriesSelection,
+    sketch: &'a SketchConfig,
+    page: SeriesPage,
+    reads: usize,
+}
+
+impl<'a> Collector<'a> {
+    /// Begins an empty page.
+    pub fn new(selection: &'a SeriesSelection, sketch: &'a SketchConfig) -> Collector<'a> {
+        Collector { selection, sketch, page: SeriesPage::default(), reads: 0 }
+    }
+
+    /// Adds the rollup of an hour. If periods need its minutes, returns which: the caller has to pass them to [`Collector::add_minute`].
+    /// Hours before `minutes_from` have none any more.
+    pub fn add_hour(
+        &mut self,
+        app: &AppId,
+        route: Option<&Route>,
+        hour: Hour,
+        rollup: &Rollup,
+        minutes_from: Hour,
+    ) -> Option<Range<Minute>> {
+        let all = Minute::all_of(hour);
+        let periods = self.selection.periods.overlapping(&all);
+        for (place, _) in periods.clone().filter(|(_, period)| contains(period, &all)) {
+            self.add(app, route, place, rollup);
+        }
+        let cutting = periods.filter(|(_, period)| !contains(period, &all));
+        let parts = cutting.map(|(place, period)| (place, period.start.max(all.start)..period.end.min(all.end)));
+        let needed = parts.clone().next()?.1.start..parts.clone().last()?.1.end;
+        let is_border = |minute: Minute| Minute::from(minute.quarter()) == minute;
+        if let Some(quarters) = rollup.quarters()
+            && parts.clone().all(|(_, part)| is_border(part.start) && is_border(part.end))
+        {
+            for (place, part) in parts {
+                for quarter in (part.start.quarter().0..part.end.quarter().0).map(QuarterHour) {
+                    self.add(app, route, place, &quarters[usize::from(quarter.place())]);
+                }
+            }
+            return None;
+        }
+        if rollup.has_minutes() && hour >= minutes_from {
+            return Some(needed);
+        }
+        self.page.undivided = self.page.undivided.max(Some(hour));
+        None
+    }
+
+    /// Adds a minute to the periods that have it, but not its whole hour.
+    pub fn add_minute(&mut self, app: &AppId, route: Option<&Route>, minute: Minute, rollup: &Rollup) {
+        let hour = Minute::all_of(minute.hour());
+        let periods = self.selection.periods.overlapping(&(minute..Minute(minute.0 + 1)));
+        for (place, _) in periods.filter(|(_, period)| !contains(period, &hour)) {
+            self.add(app, route, place, rollup);
+        }
+    }
+
+    /// Adds events that lie somewhere in `window`, and that nothing else adds.
+    pub fn add_window(&mut self, app: &AppId, route: Option<&Route>, window: &Range<Minute>, rollup: &Rollup) {
+        for (place, period) in self.selection.periods.overlapping(window) {
+            match contains(period, window) {
+                true => self.add(app, route, place, rollup),
+                false => self.page.undivided = self.page.undivided.max(Some(window.start.hour())),
+            }
+        }
+    }
+
+    /// Notes that an app has events in [`Route::OTHER`].
+    pub fn note_overflow(&mut self) {
+        self.page.has_overflow = true;
+    }
+
+    /// Counts work that adds nothing, such as looking up a series.
+    pub fn count_reads(&mut self, reads: usize) {
+        self.reads += reads;
+    }
+
+    /// Returns whether the page should end after the current series.
+    pub fn is_full(&self) -> bool {
+        self.reads >= self.selection.reads_max
+    }
+
+    /// Returns the page, which ends at `through`.
+    pub fn finish(self, through: Option<Cursor>) -> SeriesPage {
+        SeriesPage { through, ..self.page }
+    }
+
+    fn add(&mut self, app: &AppId, route: Option<&Route>, place: usize, rollup: &Rollup) {
+        self.reads += 1;
+        let only = self.selection.outcome.map(|kind| rollup.only(kind).unwrap_or_default());
+        let rollup = only.as_ref().unwrap_or(rollup);
+        if rollup.count() == 0 {
+            return;
+        }
+        let series = &mut self.page.series;
+        if series.last().is_none_or(|last| last.name() != (app, route)) {
+            series.push(SeriesRollups { app: app.clone(), route: route.cloned(), rollups: Vec::new() });
+        }
+        add_to(&mut series.last_mut().expect("it was just added").rollups, place, rollup, self.sketch);
+    }
+}

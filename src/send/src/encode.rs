@@ -1,0 +1,201 @@
+//! Encodes lines as a batch, and translates the answer for the batch back to the lines.
+//!
+//! The lines are parsed by the node's own code, so they are refused here for the same reasons as there. Checks that depend
+//! on the node's clock and limits are left to the node, which names a refused event by its place in the batch.
+
+use bytes::Bytes;
+use hourmark_client::{LineError, Receipt};
+use hourmark_readers as readers;
+use hourmark_readers::{Layout, LeftOut, Rejections};
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+/// So many bytes of lines always fit into one batch, because an event's line is longer than its bytes in a batch.
+pub const LINES_BYTES_MAX: usize = hourmark_model::format::BATCH_BYTES_MAX;
+
+/// The events of a body's lines.
+#[derive(Debug)]
+pub struct Encoded {
+    /// The batch; empty if no line is an event.
+    pub batch: Bytes,
+    /// How many records of each kind are not requests.
+    pub left_out: BTreeMap<LeftOut, u64>,
+    lines: Bytes,
+    layout: Layout,
+    events: u64,
+    rejected_lines: Vec<LineError>,
+    /// What may be wrong with the events.
+    pub warnings: Vec<String>,
+}
+
+/// Encodes lines of up to [`LINES_BYTES_MAX`] bytes, a large body, or a single line.
+pub fn encode(lines: Bytes, layout: Layout) -> Encoded {
+    let (readers::Encoded { batch, events, rejections }, left_out) = layout.encode_counting(&lines);
+    let rejected_lines = list_rejected(&lines, &layout, &rejections);
+    Encoded { batch, left_out, lines, layout, events, rejected_lines, warnings: rejections.warnings }
+}
+
+/// Lists all rejected lines. A large body can have more than `rejections` lists, and is then parsed again from the last listed line on.
+fn list_rejected(mut lines: &[u8], layout: &Layout, rejections: &Rejections) -> Vec<LineError> {
+    let mut all = Vec::new();
+    let mut skipped = 0;
+    let mut rejections = Cow::Borrowed(rejections);
+    while let Some(&(last, _)) = rejections.listed.last() {
+        all.extend(rejections.listed.iter().map(|&(line, reason)| LineError {
+            line: skipped + line,
+            code: reason.code().to_owned(),
+            message: rejections.message(line, reason),
+        }));
+        if rejections.count == rejections.listed.len() as u64 {
+            break;
+        }
+        let end = memchr::memchr_iter(b'\n', lines).nth(last as usize - 1);
+        lines = &lines[end.map_or(lines.len(), |end| end + 1)..];
+        skipped += last;
+        rejections = Cow::Owned(layout.encode(lines).rejections);
+    }
+    all
+}
+
+impl Encoded {
+    /// Translates the receipt for the batch into one for the lines; `None` if the receipt does not fit this batch.
+    pub fn receipt(self, of_batch: Receipt) -> Option<Receipt> {
+        let Receipt { accepted, duplicate, rejected, errors, token, .. } = of_batch;
+        if accepted + duplicate + rejected != self.events {
+            return None;
+        }
+        let mut all = self.rejected_lines;
+        let rejected = rejected + all.len() as u64;
+        if !errors.is_empty() {
+            let places = self.layout.places(&self.lines);
+            for error in errors {
+                let place = usize::try_from(error.line.checked_sub(1)?).ok()?;
+                all.push(LineError { line: *places.get(place)?, ..error });
+            }
+            all.sort_by_key(|error| error.line);
+        }
+        Some(Receipt { accepted, duplicate, rejected, errors: all, token, warnings: self.warnings })
+    }
+
+    /// The receipt for lines without a single event, which are never sent.
+    pub fn without_events(self) -> Receipt {
+        let rejected = self.rejected_lines.len() as u64;
+        Receipt {
+            accepted: 0,
+            duplicate: 0,
+            rejected,
+            errors: self.rejected_lines,
+            token: None,
+            warnings: self.warnings,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use cluster_base::PartitionId;
+    use hourmark_ingest::Request;
+    use hourmark_model::domain::{EventTime, SLOTS, TimeLimits};
+    use hourmark_readers::Format;
+
+    /// Routes all events into a single batch.
+    const SLOTS_ALL_ALIKE: [PartitionId; SLOTS as usize] = [PartitionId(0); SLOTS as usize];
+
+    fn encode(lines: Bytes) -> Encoded {
+        super::encode(lines, Layout::default())
+    }
+
+    fn line(app: &str, time: u64) -> String {
+        let time = EventTime(time);
+        format!("{{\"app_id\":\"{app}\",\"timestamp\":\"{time}\",\"response_time_ms\":1}}\n")
+    }
+
+    /// The receipt of a node that accepts events up to time `latest`.
+    fn node(body: &[u8], format: Format, latest: u64) -> Receipt {
+        let limits = TimeLimits { latest: EventTime(latest), ..TimeLimits::NONE };
+        let request = Request::read(body, format, limits, &SLOTS_ALL_ALIKE).unwrap();
+        let error = |(line, reason): (u64, hourmark_readers::Reason)| LineError {
+            line,
+            code: reason.code().into(),
+            message: request.rejections.message(line, reason),
+        };
+        Receipt {
+            accepted: request.partitions.iter().map(|part| u64::from(part.events)).sum(),
+            duplicate: 0,
+            rejected: request.rejections.count,
+            errors: request.rejections.listed.iter().copied().map(error).collect(),
+            token: None,
+            warnings: Vec::new(),
+        }
+    }
+
+    #[test]
+    fn a_receipt_is_the_one_that_the_lines_themselves_get() {
+        let mut lines = String::new();
+        for number in 0..300u64 {
+            lines += &match number {
+                50 | 120 => "broken\n".to_owned(),
+                60 => " \n".to_owned(),
+                70 => line("a\\u0001", 1),
+                _ => line(["b", "a", "c\\n", "d"][(number * number % 4) as usize], number * 7919 % 1000),
+            };
+        }
+        for latest in [1000, 500, 0] {
+            let encoded = encode(lines.clone().into());
+            let of_batch = node(&encoded.batch, Format::Batch, latest);
+            assert_eq!(encoded.receipt(of_batch).unwrap(), node(lines.as_bytes(), Format::Lines, latest), "{latest}");
+        }
+    }
+
+    #[test]
+    fn lines_without_events_need_no_node() {
+        let encoded = encode("x\n\n".into());
+        assert!(encoded.batch.is_empty());
+        assert_eq!(encoded.without_events(), node(b"x\n\n", Format::Lines, 0));
+    }
+
+    #[test]
+    fn more_rejected_lines_than_a_reader_lists_are_all_listed() {
+        let count = readers::REJECTIONS_LISTED_MAX as u64 + 2;
+        let receipt = encode(format!("\n{}", "x\n".repeat(count as usize)).into()).without_events();
+        assert!(receipt.errors.iter().map(|error| error.line).eq(2..count + 2));
+    }
+
+    #[test]
+    fn an_answer_about_something_else_is_none() {
+        let encoded = || encode(line("a", 5).into());
+        let receipt = |accepted, rejected, lines: &[u64]| {
+            let error = |line: &u64| LineError { line: *line, code: "invalid_batch".into(), message: String::new() };
+            Receipt {
+                accepted,
+                duplicate: 0,
+                rejected,
+                errors: lines.iter().map(error).collect(),
+                token: None,
+                warnings: Vec::new(),
+            }
+        };
+        assert!(encoded().receipt(receipt(1, 0, &[])).is_some());
+        for wrong in [receipt(2, 0, &[]), receipt(0, 0, &[]), receipt(0, 1, &[2]), receipt(0, 1, &[0])] {
+            assert_eq!(encoded().receipt(wrong), None);
+        }
+    }
+
+    #[test]
+    fn the_lines_with_the_longest_batches_fit() {
+        let mut lines = String::new();
+        for number in 0.. {
+            let next = format!(
+                "{{\"app_id\":\"{number:x}\",\"timestamp\":{},\"response_time_ms\":{}}}\n",
+                number * 7_919_000_017_u64 % 9_000_000_000_000,
+                number * 77_777_777 % 99_999_999_999
+            );
+            if lines.len() + next.len() > LINES_BYTES_MAX {
+                break;
+            }
+            lines += &next;
+        }
+        assert!(encode(lines.into()).batch.len() < LINES_BYTES_MAX / 2);
+    }
+}

@@ -1,0 +1,178 @@
+//! The flags that say which fields of an input are meant. `send` and `erase --file` must be given the same.
+
+use hourmark_console::failure::Failure;
+use hourmark_console::openapi;
+use hourmark_console::process::quoted;
+use hourmark_model::domain::{AppId, EventTime, Hour};
+use hourmark_model::zone::Zone;
+use hourmark_readers::{
+    DateOrder, DecimalMark, ErrorStatuses, FieldFilter, Layout, Mapping, OptionStyle, Options, Plan, RoutePattern, Unit,
+};
+use std::path::PathBuf;
+
+/// Options for reading a file. The readers detect whatever is not given, or report which flag is needed.
+#[derive(Debug, Clone, Default, clap::Args)]
+#[command(next_help_heading = "Input fields")]
+pub struct Fields {
+    /// Field or column with the app name. Use a.b for a nested field, or 3 for the third column
+    #[arg(long = "app", value_name = "FIELD")]
+    app_field: Option<String>,
+    /// Use this app name for all events
+    #[arg(long, value_name = "NAME", conflicts_with = "app_field", value_parser = app)]
+    pub fixed_app: Option<String>,
+    /// Field with the timestamp. Use DATE+TIME to combine two fields
+    #[arg(long, value_name = "FIELD")]
+    time: Option<String>,
+    /// Field with the response time
+    #[arg(long, value_name = "FIELD")]
+    value: Option<String>,
+    /// Field with the route, path or URL
+    #[arg(long, value_name = "FIELD")]
+    route_field: Option<String>,
+    /// Field with the status
+    #[arg(long, value_name = "FIELD")]
+    status_field: Option<String>,
+    /// Also count these statuses as failures, such as 429,499 or 4xx
+    #[arg(long, value_name = "LIST")]
+    error_status: Option<ErrorStatuses>,
+    /// For sampled events, the field with the number of requests that each event stands for. For spans: tracestate
+    #[arg(long, value_name = "FIELD")]
+    pub weight_field: Option<String>,
+    /// Unit of the response time: s, ms, us or ns
+    #[arg(long, value_name = "UNIT")]
+    unit: Option<Unit>,
+    /// Time zone of timestamps that have none: UTC, +01:00, Europe/Berlin
+    #[arg(long, visible_alias = "tz", value_name = "ZONE", allow_hyphen_values = true)]
+    pub timezone: Option<Zone>,
+    /// Order of day and month in dates such as 01/02/2026, if it cannot be detected: dmy or mdy
+    #[arg(long, value_name = "ORDER")]
+    date_order: Option<DateOrder>,
+    /// Decimal separator in numbers such as 1,234, if it cannot be detected: point or comma
+    #[arg(long, value_name = "MARK")]
+    decimal: Option<DecimalMark>,
+    /// The log_format of nginx or the LogFormat of Apache with which the log was written
+    #[arg(long, value_name = "FORMAT", allow_hyphen_values = true)]
+    log_format: Option<String>,
+    /// Start of a load test whose results have only offsets, such as those of hey: 2026-11-22T20:15:00Z
+    #[arg(long, value_name = "TIME", value_parser = start)]
+    start: Option<EventTime>,
+    /// Leave out the routes that match, such as '/health*' or 'OPTIONS *'. Can be repeated
+    #[arg(long, value_name = "PATTERN")]
+    exclude: Vec<RoutePattern>,
+    /// Read only the records whose field matches, such as msg=request, 'kind=Server|Consumer', 'status=*' or 'logger!=sql.*'
+    #[arg(long = "where", value_name = "CONDITION")]
+    filter: Option<FieldFilter>,
+    /// Count the paths that match as one route, such as '/shop/{slug}/reviews'. Can be repeated
+    #[arg(long, value_name = "TEMPLATE")]
+    route_template: Vec<String>,
+    /// Use the paths of this OpenAPI description as route templates. Can be repeated
+    #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
+    openapi: Vec<PathBuf>,
+    /// Continue even if the first lines contain no valid event. An unrecognized format is read as NDJSON
+    #[arg(long)]
+    pub keep_going: bool,
+}
+
+fn app(text: &str) -> Result<String, String> {
+    AppId::check(text).map(|()| text.to_owned()).map_err(|error| error.to_string())
+}
+
+fn start(text: &str) -> Result<EventTime, &'static str> {
+    Hour::parse_border(text).ok_or("expected a time with an offset, such as 2026-11-22T20:15:00Z")
+}
+
+impl Fields {
+    /// Converts the flags to reader options. Error messages of the readers then name flags, not HTTP parameters.
+    pub fn options(&self) -> Options {
+        let Fields { app_field: app, fixed_app, time, value, unit, timezone, date_order, decimal, .. } = self.clone();
+        let voice = OptionStyle::Flags;
+        let mut options =
+            Options::from(Mapping { app, fixed_app, time, value, unit, timezone, date_order, decimal, voice });
+        options.log_format.clone_from(&self.log_format);
+        options.start = self.start;
+        options.filter.clone_from(&self.filter);
+        options.error_statuses = self.error_status.clone().unwrap_or_default();
+        options.route.clone_from(&self.route_field);
+        options.status.clone_from(&self.status_field);
+        options.exclude.clone_from(&self.exclude);
+        options
+    }
+
+    /// Makes a plan read the weights, if a field for them is given.
+    pub fn weighted(&self, mut plan: Plan) -> Plan {
+        plan.layout = plan.layout.with_weights(self.weight_field.as_deref());
+        plan
+    }
+
+    /// Makes a plan read the weights, and name routes by the templates.
+    pub fn applied_to(&self, mut plan: Plan) -> Result<Plan, Failure> {
+        plan.layout = plan.layout.with_templates(openapi::templates(&self.route_template, &self.openapi)?);
+        Ok(self.weighted(plan))
+    }
+
+    /// Returns the flags for templates, with a blank before them. They are not among [`Fields::flags`], because they change no event's identity.
+    pub fn template_flags(&self) -> String {
+        let templates = self.route_template.iter().map(|template| format!(" --route-template {}", quoted(template)));
+        templates
+            .chain(self.openapi.iter().map(|file| format!(" --openapi {}", quoted(&file.to_string_lossy()))))
+            .collect()
+    }
+
+    /// These, and what the input has shown of its dates and numbers.
+    pub fn with_learned(&self, layout: &Layout) -> Fields {
+        let (date_order, decimal) = layout.spelling();
+        Fields { date_order: self.date_order.or(date_order), decimal: self.decimal.or(decimal), ..self.clone() }
+    }
+
+    /// What another command needs to read the input alike, with a blank before it.
+    ///
+    /// `--follow` stores this text and compares it after a restart, so the text for the same flags must not change.
+    pub fn flags(&self) -> String {
+        let flags = self.given().into_iter().map(|(flag, value)| format!(" --{flag} {}", quoted(&value)));
+        flags.chain(self.keep_going.then(|| " --keep-going".to_owned())).collect()
+    }
+
+    /// Returns the name and the value of each flag that was given a value.
+    pub fn given(&self) -> Vec<(&'static str, String)> {
+        let given = [
+            ("app", self.app_field.clone()),
+            ("fixed-app", self.fixed_app.clone()),
+            ("time", self.time.clone()),
+            ("value", self.value.clone()),
+            ("weight-field", self.weight_field.clone()),
+            ("unit", self.unit.map(|unit| unit.to_string())),
+            ("timezone", self.timezone.as_ref().map(Zone::to_string)),
+            ("date-order", self.date_order.map(|order| order.to_string())),
+            ("decimal", self.decimal.map(|mark| mark.to_string())),
+            ("route-field", self.route_field.clone()),
+            ("status-field", self.status_field.clone()),
+            ("log-format", self.log_format.clone()),
+            ("start", self.start.map(|time| time.to_string())),
+            ("where", self.filter.as_ref().map(FieldFilter::to_string)),
+            ("error-status", self.error_status.as_ref().map(ErrorStatuses::to_string)),
+        ];
+        let excluded = self.exclude.iter().map(|pattern| ("exclude", Some(pattern.to_string())));
+        given.into_iter().chain(excluded).filter_map(|(flag, value)| Some((flag, value?))).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::Parser;
+
+    #[derive(Parser)]
+    struct Command {
+        #[command(flatten)]
+        fields: Fields,
+    }
+
+    #[test]
+    fn printed_flags_give_the_same_options() {
+        let flags = " --app a --unit s --route-field r --status-field s --log-format %D \
+                     --start 2026-11-22T20:15:00.250Z --exclude /health --exclude /ping --keep-going";
+        let fields = Command::parse_from(flags.split(' ')).fields;
+        assert_eq!(fields.flags(), flags);
+        assert_eq!(fields.options().exclude.len(), 2);
+    }
+}

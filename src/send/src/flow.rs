@@ -1,0 +1,366 @@
+//! Sends one whole input: cuts it, keeps several requests in flight, and says how to go on after a failure.
+
+use super::Arguments;
+use super::chunk::{Body, Chunker, LARGE_BODY_BYTES, Piece};
+use super::contents::Contents;
+use super::halves;
+use super::input::Input;
+use super::ledger::Ledger;
+use super::pipe::Stop;
+use super::report::Report;
+use super::sender::Sender;
+use futures::future::BoxFuture;
+use futures::stream::{FuturesUnordered, StreamExt as _};
+use hourmark_client::{Error, LineError, Receipt};
+use hourmark_console::body_format::BodyFormat;
+use hourmark_console::failure::{Exit, Failure};
+use hourmark_console::process::quoted;
+use hourmark_console::signals::Signals;
+use hourmark_readers::Layout;
+use std::collections::BTreeSet;
+use std::io::{self, Read};
+use std::pin::pin;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+/// What a rejected sequence number means if the producer is derived from the file's content.
+const SENT_BEFORE: &str = "was sent before with other options, and was not counted again.\n\
+    If you have erased that import (`hourmark erase --file`), add --again. If that import failed midway, repeat it with the same \
+    --format, --body-bytes and field flags, and with the same version of Hourmark.";
+
+/// How long an interrupted run waits for responses if its input can be read again. They only make the totals more complete.
+const FILE_GRACE: Duration = Duration::from_secs(2);
+
+/// How long lines from a pipe are retried after Ctrl-C. This is longer than a leader election.
+const PIPE_GRACE: Duration = Duration::from_secs(5);
+
+/// Why an input was not sent completely.
+pub enum Abort {
+    /// The run can be resumed with the flags of [`Flow::how_to_continue`].
+    Resumable(Failure),
+    /// Resume flags would not help, and the message says what to do instead.
+    Final(Failure),
+    /// The first large body was rejected, and nothing was counted. The input must be sent in the small bodies that all versions use, either
+    /// because it was sent in those before, or because a limit requires them.
+    NeedsSmallBodies,
+}
+
+impl From<Failure> for Abort {
+    fn from(failure: Failure) -> Abort {
+        Abort::Resumable(failure)
+    }
+}
+
+type Lines = Chunker<Box<dyn Read + Send>>;
+
+/// The chunker and the piece that it has cut. The chunker moves to a thread that may block, and back.
+type Cut = (Lines, io::Result<Option<Piece>>);
+
+/// A body and the answer to it.
+struct Done {
+    piece: u64,
+    body: Body,
+    /// Position in the input at the end of this body, in bytes.
+    position: u64,
+    /// `None` if the run failed before it was this body's turn.
+    result: Option<Result<(Receipt, Contents), Error>>,
+}
+
+/// Which bodies may be sent. Later ones are parsed meanwhile.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Turn {
+    last_piece: u64,
+    has_failed: bool,
+}
+
+/// Sends a whole input.
+pub struct Flow<'a> {
+    pub sender: &'a Sender<'a>,
+    pub arguments: &'a Arguments,
+    pub name: &'a str,
+    /// Whether the producer comes from the file's content.
+    pub is_of_content: bool,
+    /// Whether the input is long enough for large bodies, so that an earlier run may have used another size by default.
+    pub is_large_file: bool,
+    /// The amount of input in a request.
+    pub body_bytes: usize,
+    /// See [`Input::is_generated`].
+    pub is_generated: bool,
+    /// Stops a live input. The lines that were read by then are still sent, because they cannot be read again.
+    pub stop: Option<Stop>,
+}
+
+impl Flow<'_> {
+    /// Reads and sends until the end of the input or the first failure, and then waits for the requests in progress.
+    pub async fn run(
+        &self,
+        input: Input,
+        signals: &mut Signals,
+        ledger: &mut Ledger,
+        report: &mut Report,
+    ) -> Result<(), Abort> {
+        let Input { lines, plan, uncounted_columns, position, .. } = input;
+        let mut failure: Option<Abort> = None;
+        let turn = watch::Sender::new(Turn { last_piece: 0, has_failed: false });
+        let mut in_flight = FuturesUnordered::new();
+        // The first line of each request in flight.
+        let mut pending = BTreeSet::new();
+        let mut next_piece = 0;
+        let chunker = Chunker::new(lines, self.body_bytes).not_counting(uncounted_columns);
+        let mut idle = Some(chunker.cutting_before(&self.arguments.cuts));
+        let mut reading: Option<BoxFuture<'static, Cut>> = None;
+        let mut is_interrupted = self.stop.as_ref().is_some_and(Stop::is_set);
+        let mut grace = pin!(self.grace());
+        let connections = self.arguments.connections();
+        loop {
+            let now = Turn { last_piece: self.last_piece(ledger), has_failed: failure.is_some() };
+            turn.send_if_modified(|turn| std::mem::replace(turn, now) != now);
+            let has_room = in_flight.len() < connections && ledger.may_begin(next_piece);
+            if has_room
+                && failure.is_none()
+                && let Some(chunker) = idle.take()
+            {
+                reading = Some(self.cut(chunker));
+            }
+            if reading.is_none() && in_flight.is_empty() {
+                break;
+            }
+            // Lines from a pipe cannot be read again. When a service manager stops the command, they are retried until `--timeout`.
+            let may_give_up = is_interrupted && (self.stop.is_none() || signals.has_ctrl_c());
+            tokio::select! {
+                (chunker, piece) = async { reading.as_mut().expect("checked by the branch").await }, if reading.is_some() => {
+                    reading = None;
+                    match piece {
+                        Ok(None) => continue,
+                        Ok(Some(piece)) => {
+                            if let Some((number, body)) = self.begin(&mut next_piece, piece, &chunker, ledger, report)? {
+                                if in_flight.is_empty() {
+                                    self.sender.progressed_at.set(Instant::now());
+                                }
+                                pending.insert(body.first_line);
+                                let position = position.load(Ordering::Relaxed);
+                                in_flight.push(self.send(number, body, &plan.layout, position, turn.subscribe()));
+                            }
+                            idle = Some(chunker);
+                        }
+                        Err(error) => {
+                            failure.get_or_insert(Failure::io(format!("reading {}", self.name), &error).into());
+                        }
+                    }
+                }
+                Some(done) = in_flight.next() => {
+                    pending.remove(&done.body.first_line);
+                    if let Err(failed) = self.end(done, ledger, report) {
+                        failure.get_or_insert(failed);
+                    }
+                }
+                () = signals.next() => {
+                    if is_interrupted || failure.is_some() {
+                        return Err(failure.unwrap_or_else(|| self.interrupted(&pending)));
+                    }
+                    is_interrupted = true;
+                    match &self.stop {
+                        Some(stop) => stop.set(),
+                        None => failure = Some(self.interrupted(&pending)),
+                    }
+                    if !in_flight.is_empty() {
+                        report.say("stopping; press Ctrl-C again to quit without waiting for the requests in flight");
+                    }
+                }
+                () = &mut grace, if may_give_up => return Err(failure.unwrap_or_else(|| self.interrupted(&pending))),
+            }
+            if failure.is_some() {
+                reading = None;
+            }
+        }
+        if let Some(failure) = failure {
+            return Err(failure);
+        }
+        if is_interrupted {
+            return Err(
+                Failure::new(Exit::Failed, "interrupted; all complete lines that had been read were sent").into()
+            );
+        }
+        Ok(())
+    }
+
+    /// Completes when an interrupted run should stop waiting for responses. The time starts when this is first polled.
+    async fn grace(&self) {
+        if self.stop.is_some() {
+            tokio::time::sleep(PIPE_GRACE).await;
+            self.sender.client.retrying().await;
+        } else {
+            let _ = tokio::time::timeout(FILE_GRACE, self.sender.client.retrying()).await;
+        }
+    }
+
+    /// The failure of a run that stops without waiting for the requests that start at the lines in `pending`.
+    fn interrupted(&self, pending: &BTreeSet<u64>) -> Abort {
+        let message = match pending.first().filter(|_| self.stop.is_some()) {
+            Some(line) => format!("interrupted; lines from {line} on were read but not acknowledged, and may be lost"),
+            None => "interrupted".to_owned(),
+        };
+        Failure::new(Exit::Failed, message).into()
+    }
+
+    /// Whether this is the first of large bodies that the user has not asked for. See [`Abort::NeedsSmallBodies`].
+    fn may_fall_back(&self, piece: u64) -> bool {
+        piece == 0 && self.body_bytes == LARGE_BODY_BYTES && self.arguments.body_bytes.is_none()
+    }
+
+    /// The last piece that may be sent now.
+    ///
+    /// The first events of a file go alone. If the file was sent before in other bodies, they are rejected before any other can count.
+    /// Another version may cut generated lines differently from any body on, so these go one by one for as long as they are duplicates.
+    fn last_piece(&self, ledger: &Ledger) -> u64 {
+        let is_first = ledger.totals.accepted + ledger.totals.duplicate == 0;
+        let may_repeat = self.is_of_content || self.arguments.producer.is_some();
+        let is_alone = (is_first && (may_repeat || self.is_large_file))
+            || (self.is_generated && may_repeat && ledger.totals.accepted == 0);
+        if is_alone { ledger.first_open() } else { u64::MAX }
+    }
+
+    fn cut(&self, mut chunker: Lines) -> BoxFuture<'static, Cut> {
+        let tasks = self.sender.tasks.clone();
+        Box::pin(async move {
+            let cut = move || {
+                let piece = chunker.next_piece();
+                (chunker, piece)
+            };
+            tasks.blocking(cut).await
+        })
+    }
+
+    async fn send(
+        &self,
+        piece: u64,
+        body: Body,
+        layout: &Layout,
+        position: u64,
+        mut turn: watch::Receiver<Turn>,
+    ) -> Done {
+        let (prepared, contents) = self.sender.prepare_counting(body.bytes.clone(), layout).await;
+        let is_its_turn = turn
+            .wait_for(|turn| piece <= turn.last_piece || turn.has_failed)
+            .await
+            .is_ok_and(|turn| piece <= turn.last_piece);
+        if !is_its_turn {
+            return Done { piece, body, position, result: None };
+        }
+        let result = match self.may_fall_back(piece) {
+            true => self.sender.send(piece, prepared, layout).await,
+            false => halves::send(self.sender, piece, prepared, &body.bytes, layout).await,
+        };
+        let result = result.map(|receipt| {
+            let contents = contents.without_rejected(&receipt, &body.bytes, layout);
+            (receipt, contents)
+        });
+        Done { piece, body, position, result: Some(result) }
+    }
+
+    /// Numbers a new piece. Returns the body to send, or nothing if it is skipped.
+    fn begin(
+        &self,
+        next: &mut u64,
+        piece: Piece,
+        chunker: &Lines,
+        ledger: &mut Ledger,
+        report: &mut Report,
+    ) -> Result<Option<(u64, Body)>, Failure> {
+        let Arguments { cuts, resume_at, lines, .. } = self.arguments;
+        if let Some(first) = cuts.first() {
+            // Nobody knows any more where the bodies before these were cut.
+            if piece.first_line() < *first {
+                return Ok(None);
+            }
+            (*next..*resume_at).for_each(|skipped| drop(ledger.leave_out(skipped)));
+            *next = (*next).max(*resume_at);
+        }
+        let number = std::mem::replace(next, *next + 1);
+        ledger.cut(number, piece.first_line()..chunker.next_line(), chunker.is_cut_by_time() || self.is_generated);
+        let piece = match lines {
+            Some(selected) => selected.lines.select(piece),
+            None => Some(piece),
+        };
+        let rejected = match piece.filter(|_| number >= *resume_at) {
+            None => ledger.leave_out(number),
+            Some(Piece::Body(body)) => return Ok(Some((number, body))),
+            Some(Piece::TooLong(line)) => {
+                let message = "the line is longer than 1 MiB".to_owned();
+                ledger.reject(number, LineError { line, code: "line_too_long".into(), message })
+            }
+        };
+        report.rejected(&rejected)?;
+        Ok(None)
+    }
+
+    /// Handles the answer to a body.
+    fn end(
+        &self,
+        Done { piece, body, position, result }: Done,
+        ledger: &mut Ledger,
+        report: &mut Report,
+    ) -> Result<(), Abort> {
+        let error = match result {
+            None => return Ok(()),
+            Some(Ok((receipt, contents))) => {
+                report.contents.add(contents);
+                return Ok(report.answered(piece, &body, receipt, position, ledger)?);
+            }
+            Some(Err(error)) => error,
+        };
+        let is_sequence_rejected = matches!(&error, Error::Refused(response) if response.code.starts_with("sequence_"));
+        let is_too_large = matches!(&error, Error::Refused(response) if response.status == 413);
+        if (is_sequence_rejected || is_too_large) && self.may_fall_back(piece) {
+            return Err(Abort::NeedsSmallBodies);
+        }
+        if is_sequence_rejected && self.is_of_content {
+            return Err(Abort::Final(Failure::new(Exit::Failed, format!("{} {SENT_BEFORE}", self.name))));
+        }
+        // A file that has not reached any node can simply be sent again.
+        let is_unsent = ledger.totals.requests == 0 && matches!(error, Error::Unavailable { was_reached: false, .. });
+        if is_unsent && self.is_of_content {
+            return Err(Abort::Final(error.into()));
+        }
+        let Failure { exit, message } = match error {
+            Error::Unavailable { .. } | Error::Unreachable { .. } => error.into(),
+            _ if is_sequence_rejected => {
+                let hint = "This producer ID was already used for other requests. Pass a new --producer. If that run had the \
+                            same input, a new ID would count events twice: use its version of Hourmark and its --body-bytes \
+                            instead. A large file without --producer is sent with --body-bytes 16MiB.";
+                Failure::new(Exit::Failed, format!("{error}\n{hint}"))
+            }
+            // Not [`Exit::Usage`]: no flag is wrong if a node rejects events.
+            _ => Failure::new(Exit::Failed, error.to_string()),
+        };
+        let first = body.first_line;
+        let last = first + body.lines.saturating_sub(1);
+        Err(Failure::new(exit, format!("lines {first} to {last} of {}: {message}", self.name)).into())
+    }
+
+    /// Says how to continue after a failure without counting anything twice.
+    pub fn how_to_continue(&self, ledger: &Ledger) -> String {
+        let Arguments { cuts: planned, resume_at, fields, .. } = self.arguments;
+        let mut cuts = ledger.open_cuts().unwrap_or_default();
+        cuts.extend(planned.iter().filter(|line| cuts.last().is_none_or(|last| *line > last)).collect::<Vec<_>>());
+        let first_open = if planned.is_empty() { ledger.first_open() } else { ledger.first_open().max(*resume_at) };
+        let cuts = cuts.iter().map(u64::to_string).collect::<Vec<_>>().join(",");
+        let cuts = if cuts.is_empty() { cuts } else { format!(" --cuts {cuts}") };
+        let flags = self.same_requests(&format!(" --resume-at {first_open}{cuts}"));
+        format!(
+            "To resume without counting any event twice, send the same input again with these flags:\n  {flags}{}",
+            fields.flags() + &fields.template_flags()
+        )
+    }
+
+    /// The flags with which the same input makes the same requests. `resume`: those that say from which one on.
+    pub fn same_requests(&self, resume: &str) -> String {
+        let format = if self.arguments.body_format == Some(BodyFormat::Binary) { " --format binary" } else { "" };
+        let lines =
+            self.arguments.lines.as_ref().map_or(String::new(), |lines| format!(" --lines {}", quoted(&lines.text)));
+        let producer = quoted(&self.sender.producer);
+        format!("--producer {producer}{resume} --body-bytes {}{format}{lines}", self.body_bytes)
+    }
+}

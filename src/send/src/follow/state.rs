@@ -1,0 +1,143 @@
+//! What `--follow` remembers across its restarts, in a file that is replaced as a whole.
+
+use super::log_file::History;
+use super::split::Split;
+use super::track::Track;
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use std::fs::{self, File, TryLockError};
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+use xxhash_rust::xxh3::xxh3_64;
+
+/// The first bytes of the file, with the version of its layout.
+const MAGIC: &[u8] = b"hourmark follow 2\n";
+
+/// The same for a state that is followed by its [`Split`]. An older version must reject this file, or it would resend the whole batch.
+const MAGIC_WITH_SPLIT: &[u8] = b"hourmark follow 3\n";
+
+/// The state.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct State {
+    pub producer: String,
+    /// That of `pending`, or else of the next request.
+    pub sequence: u64,
+    /// A request that may have counted or not. `tracks` are beyond its lines already.
+    pub pending: Option<Pending>,
+    pub history: History,
+    pub sample: Sample,
+    pub tracks: Vec<Track>,
+    /// Set while `pending` is a batch that is sent in parts. `sequence` is then that of the current part.
+    #[serde(skip)]
+    pub split: Option<Split>,
+}
+
+/// What gives the plan of the file that was recognised last once more.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Sample {
+    /// Its first lines.
+    pub head: Bytes,
+    /// The flags for its fields.
+    pub flags: String,
+}
+
+/// The body of a request, as it was sent. By the time it is sent again its file may be gone.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Pending {
+    pub body: Bytes,
+    pub is_batch: bool,
+}
+
+/// The file of a state, which only this process uses.
+pub struct Store {
+    pub path: PathBuf,
+    _lock: File,
+}
+
+/// Where the state for a log is kept unless the user says so; `None` if the user has no home.
+pub fn usual_path(log: &Path) -> Option<PathBuf> {
+    let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
+    let directory = variable("XDG_STATE_HOME").or_else(|| Some(variable("HOME")?.join(".local/state")))?;
+    Some(directory.join(format!("hourmark/follow-{:016x}", xxh3_64(log.as_os_str().as_encoded_bytes()))))
+}
+
+impl Store {
+    /// Locks the file, and reads it if it is there.
+    pub fn open(path: &Path) -> io::Result<(Store, Option<State>)> {
+        let path = std::path::absolute(path)?;
+        path.parent().map_or(Ok(()), fs::create_dir_all)?;
+        let lock = File::create(path.with_added_extension("lock"))?;
+        lock.try_lock().map_err(|error| match error {
+            TryLockError::WouldBlock => io::Error::other("the file is in use by another `hourmark send --follow`"),
+            TryLockError::Error(error) => error,
+        })?;
+        let state = match fs::read(&path) {
+            Ok(bytes) => Some(
+                decode(&bytes)
+                    .ok_or_else(|| io::Error::other("the file is corrupt, or was written by another version"))?,
+            ),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+            Err(error) => return Err(error),
+        };
+        Ok((Store { path, _lock: lock }, state))
+    }
+
+    /// Returns when the state is durable.
+    pub fn save(&self, state: &State) -> io::Result<()> {
+        let (magic, content) = match &state.split {
+            None => (MAGIC, postcard::to_allocvec(state)),
+            Some(split) => (MAGIC_WITH_SPLIT, postcard::to_allocvec(&(state, split))),
+        };
+        let content = content.map_err(io::Error::other)?;
+        let new = self.path.with_added_extension("new");
+        let mut file = File::create(&new)?;
+        file.write_all(&[magic, &crc32c::crc32c(&content).to_le_bytes(), &content].concat())?;
+        file.sync_all()?;
+        fs::rename(new, &self.path)?;
+        self.path.parent().map_or(Ok(()), |directory| File::open(directory)?.sync_all())
+    }
+}
+
+fn decode(bytes: &[u8]) -> Option<State> {
+    let rest = bytes.strip_prefix(MAGIC).or_else(|| bytes.strip_prefix(MAGIC_WITH_SPLIT))?;
+    let (checksum, content) = rest.split_first_chunk()?;
+    if crc32c::crc32c(content) != u32::from_le_bytes(*checksum) {
+        return None;
+    }
+    if bytes.starts_with(MAGIC) {
+        return postcard::from_bytes(content).ok();
+    }
+    let (state, split): (State, Split) = postcard::from_bytes(content).ok()?;
+    Some(State { split: Some(split), ..state })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::follow::split::apps_of;
+    use hourmark_readers::Layout;
+
+    #[test]
+    fn the_progress_of_a_split_survives_a_restart() {
+        let directory = tempfile::tempdir().unwrap();
+        let (store, _) = Store::open(&directory.path().join("state")).unwrap();
+        let line = br#"{"app_id":"a","timestamp":"2026-03-01T10:00:00Z","response_time_ms":1}"#;
+        let body = Layout::default().encode(line).batch;
+        let mut state = State {
+            producer: "p".into(),
+            sequence: 7,
+            split: Some(Split::new(&apps_of(&body).unwrap())),
+            pending: Some(Pending { body, is_batch: true }),
+            history: History::of(&directory.path().join("app.log")).unwrap(),
+            sample: Sample::default(),
+            tracks: Vec::new(),
+        };
+        for magic in [MAGIC_WITH_SPLIT, MAGIC] {
+            store.save(&state).unwrap();
+            let bytes = fs::read(&store.path).unwrap();
+            assert!(bytes.starts_with(magic));
+            assert_eq!(format!("{:?}", decode(&bytes).unwrap()), format!("{state:?}"));
+            state.split = None;
+        }
+    }
+}

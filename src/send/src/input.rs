@@ -1,0 +1,184 @@
+//! Opens an input, finds out what it is, and gives it as one record a line.
+
+use super::fields::Fields;
+use super::parquet::Rows;
+use super::pipe::{Stop, is_stop};
+use super::source::Source;
+use hourmark_console::failure::{Exit, Failure};
+use hourmark_console::process::{quoted, tell};
+use hourmark_readers::{ColumnsChange, DetectError, HEAD_BYTES, PARQUET_MAGIC, Plan};
+use std::fs::File;
+use std::io::{self, Cursor, Read};
+use std::path::Path;
+use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, OnceLock};
+
+/// Lines of a live input after which it is given up if none is an event. Programs print other lines when they start.
+pub const LINES_WITHOUT_EVENT_MAX: usize = 100;
+
+/// Parquet is read from its end, so a pipe of it is held in memory.
+const PIPED_PARQUET_BYTES_MAX: u64 = 256 << 20;
+
+/// An input that is recognised.
+pub struct Input {
+    /// One record a line.
+    pub lines: Box<dyn Read + Send>,
+    /// The detected format. Its layout parses `lines`.
+    pub plan: Plan,
+    /// See [`Chunker::not_counting`](super::chunk::Chunker::not_counting).
+    pub uncounted_columns: Vec<bool>,
+    /// See [`Source::position`].
+    pub position: Arc<AtomicU64>,
+    /// The length of a regular file.
+    pub length: Option<u64>,
+    /// Set once `lines` have ended early, at a header with other columns.
+    pub change: Arc<OnceLock<ColumnsChange>>,
+}
+
+/// Ends where the columns change, so that every command sees the same events before that.
+struct UntilChange(Box<dyn Read + Send>, Arc<OnceLock<ColumnsChange>>);
+
+impl Read for UntilChange {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.0.read(buffer).or_else(|error| {
+            let change = ColumnsChange::of(&error).ok_or(error)?;
+            self.1.get_or_init(|| change);
+            Ok(0)
+        })
+    }
+}
+
+/// What messages call an input.
+pub fn name_of(path: Option<&Path>) -> String {
+    path.filter(|path| *path != Path::new("-")).map_or("stdin".into(), |path| path.display().to_string())
+}
+
+/// The plan for an input, or the one message about it. `has_more`: it is text that goes on after the lines that were judged.
+pub fn plan_or_failure(
+    recognised: Result<Plan, DetectError>,
+    name: &str,
+    fields: &Fields,
+    has_more: bool,
+) -> Result<Plan, Failure> {
+    match recognised {
+        Ok(plan) => Ok(plan),
+        Err(unread) if fields.keep_going => Ok(unread.plan.map(|plan| *plan).unwrap_or_default()),
+        Err(DetectError { message, plan }) => {
+            let hint = match plan {
+                Some(_) => "\nIf later lines are valid, add --keep-going.",
+                None if has_more => "; if NDJSON follows these first lines, add --keep-going",
+                None => "",
+            };
+            Err(Failure::new(Exit::Failed, format!("cannot read {name}: {message}{hint}")))
+        }
+    }
+}
+
+/// Why a live input of so many lines is not read yet, if that is worth saying.
+pub fn waiting(recognised: &Result<Plan, DetectError>, name: &str, lines: usize) -> Option<String> {
+    match recognised {
+        Ok(plan) => plan.vague.as_ref().map(|field| {
+            format!(
+                "waiting for more lines of {name} to identify the response time field; if it is {field}, pass --value {}",
+                quoted(field)
+            )
+        }),
+        Err(unread) => (lines > 1).then(|| format!("waiting for a valid event in {name}; so far: {unread}")),
+    }
+}
+
+impl Input {
+    /// Opens a file, or stdin for `None` and `-`, and says what it is taken for. A pipe is live if there is a `stop`.
+    pub fn open(path: Option<&Path>, fields: &Fields, stop: Option<Stop>) -> Result<Input, Failure> {
+        let input = Input::open_quietly(path, fields, stop)?;
+        input.plan.describe().into_iter().for_each(|what| tell(format_args!("reading {} as {what}", name_of(path))));
+        Ok(input)
+    }
+
+    /// Like [`Input::open`], without the message.
+    pub fn open_quietly(path: Option<&Path>, fields: &Fields, stop: Option<Stop>) -> Result<Input, Failure> {
+        let name = name_of(path);
+        let source = Source::open_until(path, stop);
+        let Source { mut reader, position, length, is_compressed } =
+            source.map_err(|error| Failure::new(Exit::Usage, format!("cannot open {name}: {error}")))?;
+        let failed = |error: io::Error| Failure::io(format!("reading {name}"), &error);
+        let (head, recognised) = read_head(&mut reader, &name, fields).map_err(failed)?;
+        let mut uncounted_columns = Vec::new();
+        let (lines, plan) = if head.starts_with(PARQUET_MAGIC) {
+            let rows = match path.filter(|_| length.is_some() && !is_compressed) {
+                Some(path) => File::open(path).and_then(Rows::new),
+                None => whole(head, reader).and_then(Rows::new),
+            };
+            let (rows, recognised) = rows.and_then(|rows| rows.recognise(fields)).map_err(failed)?;
+            uncounted_columns.clone_from(&rows.optional_columns);
+            let lines: Box<dyn Read + Send> = Box::new(rows.showing(position.clone(), length.unwrap_or(0)));
+            (lines, plan_or_failure(recognised, &name, fields, false)?)
+        } else {
+            let is_cut = head.len() == HEAD_BYTES
+                || (length.is_none() && memchr::memchr_iter(b'\n', &head).count() >= LINES_WITHOUT_EVENT_MAX);
+            let plan = plan_or_failure(recognised, &name, fields, is_cut && !head.contains(&0))?;
+            (plan.lines(Cursor::new(head).chain(reader)), plan)
+        };
+        let plan = fields.applied_to(plan)?;
+        let change = Arc::<OnceLock<ColumnsChange>>::default();
+        Ok(Input {
+            lines: Box::new(UntilChange(lines, change.clone())),
+            plan,
+            uncounted_columns,
+            position,
+            length,
+            change,
+        })
+    }
+
+    /// Whether `lines` are generated from a document, such as a trace. Their lengths differ between versions, so the versions cut the
+    /// same input into different requests.
+    pub fn is_generated(&self) -> bool {
+        let is_document = |name: &&str| self.plan.name.contains(name);
+        !self.plan.is_by_lines() && ["spans", "HAR", "JMeter", "Gatling"].iter().any(is_document)
+    }
+}
+
+/// Reads the head of an input. That of a live one ends with its first event whose fields are clear.
+fn read_head(reader: &mut dyn Read, name: &str, fields: &Fields) -> io::Result<(Vec<u8>, Result<Plan, DetectError>)> {
+    let (options, mut head, mut tried, mut has_told) = (fields.options(), Vec::new(), 0, false);
+    loop {
+        let missing = HEAD_BYTES - head.len();
+        let (is_last, is_whole) = match reader.take(missing as u64).read_to_end(&mut head) {
+            Ok(read) => (true, read < missing),
+            Err(error) if is_stop(&error) => (true, false),
+            Err(error) if error.kind() != io::ErrorKind::WouldBlock => return Err(error),
+            Err(_) if head.len() == tried || head.starts_with(PARQUET_MAGIC) => continue,
+            Err(_) => (false, false),
+        };
+        tried = head.len();
+        let (recognised, lines) = (options.recognise(&head, is_whole), memchr::memchr_iter(b'\n', &head).count());
+        match &recognised {
+            _ if is_last => {}
+            Ok(plan) if plan.has_event && (plan.vague.is_none() || lines >= LINES_WITHOUT_EVENT_MAX) => {}
+            Err(_) if lines >= LINES_WITHOUT_EVENT_MAX => {}
+            _ if !has_told && let Some(why) = waiting(&recognised, name, lines) => {
+                has_told = true;
+                tell(why);
+                continue;
+            }
+            _ => continue,
+        }
+        return Ok((head, recognised));
+    }
+}
+
+fn whole(mut bytes: Vec<u8>, reader: impl Read) -> io::Result<bytes::Bytes> {
+    let mut rest = reader.take(PIPED_PARQUET_BYTES_MAX);
+    while let Err(error) = rest.read_to_end(&mut bytes) {
+        if error.kind() != io::ErrorKind::WouldBlock {
+            return Err(error);
+        }
+    }
+    match bytes.len() as u64 > PIPED_PARQUET_BYTES_MAX {
+        true => Err(io::Error::other(
+            "Parquet input over 256 MiB cannot be piped or compressed; pass the plain .parquet file",
+        )),
+        false => Ok(bytes.into()),
+    }
+}

@@ -1,0 +1,183 @@
+//! Makes a request of some lines, sends it, and gives the receipt for the lines.
+
+use super::chunk::LINES_MAX;
+use super::contents::Contents;
+use super::encode::{Encoded, encode};
+use bytes::Bytes;
+use cluster_base::environment::Tasks;
+use hourmark_client::{Client, Error, Events, Receipt, Rejection};
+use hourmark_console::body_format::BodyFormat;
+use hourmark_console::process::tell;
+use hourmark_model::format::Batch;
+use hourmark_readers::{Layout, without_details};
+use std::cell::Cell;
+use std::io::{self, Write as _};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How the readers' warnings about left-out records go on after the name of the record.
+const LEFT_OUT_WARNING: &str = "s are left out: ";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub enum Compression {
+    None,
+    Gzip,
+    Zstd,
+}
+
+/// Sends one body and waits for its receipt.
+#[derive(Clone)]
+pub struct Sender<'a> {
+    pub client: &'a Client,
+    pub producer: String,
+    /// Of the native format without weights. All other lines go as batches.
+    pub format: BodyFormat,
+    pub compression: Compression,
+    pub timeout: Duration,
+    /// When a body was last answered, or when the first one was sent after a time without any. The timeout counts from here.
+    pub progressed_at: Cell<Instant>,
+    /// Whether the user was told that a server is too old for the optional fields.
+    pub has_warned: Cell<bool>,
+    pub tasks: Tasks,
+}
+
+/// The body of a request.
+pub struct Prepared {
+    pub bytes: Bytes,
+    pub format: BodyFormat,
+    encoded: Option<Encoded>,
+}
+
+impl Prepared {
+    /// Encodes lines as a batch.
+    pub fn batch(lines: Bytes, layout: Layout) -> Prepared {
+        Prepared::of(encode(lines, layout))
+    }
+
+    fn lines(lines: Bytes) -> Prepared {
+        Prepared { bytes: lines, format: BodyFormat::Ndjson, encoded: None }
+    }
+
+    fn of(encoded: Encoded) -> Prepared {
+        Prepared { bytes: encoded.batch.clone(), format: BodyFormat::Binary, encoded: Some(encoded) }
+    }
+
+    /// The receipt for the lines, of that for the request.
+    pub fn receipt(self, receipt: Receipt) -> Result<Receipt, Error> {
+        let Some(encoded) = self.encoded else { return Ok(receipt) };
+        encoded.receipt(receipt).ok_or_else(|| Error::Foreign {
+            server: "the server".into(),
+            why: "the response does not match the batch that was sent".into(),
+        })
+    }
+}
+
+impl Sender<'_> {
+    /// Makes the request for some lines.
+    pub async fn prepare(&self, lines: Bytes, layout: &Layout) -> Prepared {
+        if self.sends_lines(layout) {
+            return Prepared::lines(lines);
+        }
+        let layout = layout.clone();
+        self.tasks.in_turn(move || Prepared::batch(lines, layout)).await
+    }
+
+    /// Like [`Sender::prepare`], and counts what the lines contain.
+    pub async fn prepare_counting(&self, lines: Bytes, layout: &Layout) -> (Prepared, Contents) {
+        let sends_lines = self.sends_lines(layout);
+        let layout = layout.clone();
+        let prepare = move || {
+            let mut encoded = encode(lines.clone(), layout);
+            // The summary reports these with their counts.
+            encoded.warnings.retain(|warning| !warning.contains(LEFT_OUT_WARNING));
+            let contents = Contents::of(&encoded);
+            (if sends_lines { Prepared::lines(lines) } else { Prepared::of(encoded) }, contents)
+        };
+        self.tasks.in_turn(prepare).await
+    }
+
+    /// Sends prepared lines. The receipt is the same whether they go as they are or as a batch.
+    pub async fn send(&self, sequence: u64, mut prepared: Prepared, layout: &Layout) -> Result<Receipt, Error> {
+        // Other layouts send an empty batch, too: its sequence tells a run with other bodies that the file was sent before.
+        let receipt = match prepared.encoded.take_if(|encoded| encoded.batch.is_empty() && layout.is_usual()) {
+            Some(encoded) => encoded.without_events(),
+            None => {
+                let receipt = self.request(sequence, prepared.bytes.clone(), prepared.format).await?;
+                prepared.receipt(receipt)?
+            }
+        };
+        self.progressed_at.set(Instant::now());
+        Ok(receipt)
+    }
+
+    fn sends_lines(&self, layout: &Layout) -> bool {
+        layout.is_default() && self.format == BodyFormat::Ndjson
+    }
+
+    pub async fn request(&self, sequence: u64, body: Bytes, format: BodyFormat) -> Result<Receipt, Error> {
+        self.offer(sequence, body, format).await?.map_err(|rejection| Error::Refused(rejection.response))
+    }
+
+    /// Like [`Sender::request`], with [`Client::offer`].
+    ///
+    /// A server that is too old for a batch with details gets the batch without them. Nodes deduplicate both forms as the same request.
+    pub async fn offer(
+        &self,
+        sequence: u64,
+        body: Bytes,
+        format: BodyFormat,
+    ) -> Result<Result<Receipt, Rejection>, Error> {
+        let mut rejection = match self.offer_as_is(sequence, body.clone(), format).await? {
+            Err(rejection) if format == BodyFormat::Binary && rejection.response.code == "unsupported_media_type" => {
+                rejection
+            }
+            response => return Ok(response),
+        };
+        if Batch::has_weights(&body) {
+            "the cluster cannot store weights yet: upgrade all of its nodes, or remove --weight-field"
+                .clone_into(&mut rejection.response.detail);
+            return Ok(Err(rejection));
+        }
+        let Some(plain) = without_details(&body) else { return Ok(Err(rejection)) };
+        if !self.has_warned.replace(true) {
+            let server = &rejection.response.server;
+            tell(format_args!(
+                "warning: {server} is too old to store routes and errors, so events are sent without them"
+            ));
+        }
+        self.offer_as_is(sequence, plain, format).await
+    }
+
+    async fn offer_as_is(
+        &self,
+        sequence: u64,
+        body: Bytes,
+        format: BodyFormat,
+    ) -> Result<Result<Receipt, Rejection>, Error> {
+        let media_type = match format {
+            // The node must not take the literal parts of templates for IDs.
+            BodyFormat::Binary if Batch::has_details(&body) => "application/vnd.hourmark.batch.v2; routes=named",
+            _ => format.media_type(),
+        };
+        let (body, encoding) = self.compress(body).await;
+        let events = Events { body, media_type, encoding, producer: &self.producer, sequence, errors_max: LINES_MAX };
+        self.client.offer(&events, || self.progressed_at.get() + self.timeout).await
+    }
+
+    async fn compress(&self, body: Bytes) -> (Bytes, Option<&'static str>) {
+        let compress: fn(&[u8]) -> io::Result<Vec<u8>> = match self.compression {
+            Compression::None => return (body, None),
+            Compression::Gzip => gzip,
+            Compression::Zstd => |body| zstd::bulk::compress(body, 1),
+        };
+        let encoding = if self.compression == Compression::Gzip { "gzip" } else { "zstd" };
+        let compressed = self.tasks.blocking(move || compress(&body)).await;
+        (compressed.expect("compression into memory cannot fail").into(), Some(encoding))
+    }
+}
+
+fn gzip(body: &[u8]) -> io::Result<Vec<u8>> {
+    let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    encoder.write_all(body)?;
+    encoder.finish()
+}

@@ -1,0 +1,39 @@
+//! Checks the cluster's feature level, and delays the startup of a node while that level is about to be raised.
+//!
+//! Below level 5, writes lose their routes and outcomes, and their hour gets no minutes. That is unavoidable while a node runs an older
+//! version, but must not happen in the first moments of a new cluster, or after the last node of an upgrade has started.
+
+use cluster::Cluster;
+use cluster::label::NodeLabel;
+use hourmark_model::format::FEATURE_LEVEL;
+use hourmark_server::admin::CommandError;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// Several rounds of reports. A member that is down reports nothing, and must not keep this node from serving.
+const WAIT_MAX: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Checks that the cluster has `level`. The error names the nodes that are too old for it.
+pub fn check(cluster: &Cluster, level: u16) -> Result<(), CommandError> {
+    if cluster.feature_level() >= level {
+        return Ok(());
+    }
+    let nodes = cluster.status().nodes.into_iter();
+    let old = nodes.filter(|node| node.build.as_ref().is_none_or(|build| build.feature_level < level));
+    let old: Vec<_> = old.map(|node| NodeLabel { id: node.id, name: Some(node.name) }.to_string()).collect();
+    Err(match old.is_empty() {
+        true => CommandError::Unavailable("the cluster's feature level is about to be raised".to_owned()),
+        false => CommandError::OldNodes(old.join(", ")),
+    })
+}
+
+/// Returns when the cluster has this build's level, when a member is known to be too old for it, or after `WAIT_MAX`.
+pub async fn wait(cluster: &Cluster) {
+    let deadline = Instant::now() + WAIT_MAX;
+    let has_old_node =
+        || cluster.status().nodes.iter().flat_map(|node| &node.build).any(|build| build.feature_level < FEATURE_LEVEL);
+    while cluster.feature_level() < FEATURE_LEVEL && !has_old_node() && Instant::now() < deadline {
+        sleep(POLL_INTERVAL).await;
+    }
+}

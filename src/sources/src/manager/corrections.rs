@@ -1,0 +1,122 @@
+//! Previews and corrects what sources read.
+//!
+//! A correction pauses the source, works out the new definition from the offsets that are now final, and stores it unless any definition
+//! has changed since the pause. After a failure, the source stays paused, and the correction can be repeated.
+
+use super::{Manager, brokers_of, check_not_diverged, has_same_events, has_same_topic, look_up, position_of};
+use crate::messages::{self, LeaderOffsets};
+use async_trait::async_trait;
+use futures::future::join_all;
+use hourmark_api::{SourcePreview, SourceRecords, SourceRequest};
+use hourmark_kafka::consumer::{self, HOW_TO_REPLACE, Preview, Reader, Topic};
+use hourmark_model::format::{LEVEL_FENCES, SourceDefinition, SourceId, SourceMode};
+use hourmark_server::admin::{SourceCorrector, SourceError};
+use std::fmt::Display;
+use std::sync::Arc;
+
+#[async_trait]
+impl SourceCorrector for Manager {
+    async fn preview(&self, request: SourceRequest) -> Result<SourcePreview, SourceError> {
+        let mapper = consumer::mapper(&request.fields, &request.exclude).map_err(SourceError::InvalidFields)?;
+        let preview = look_up(async {
+            let topic = Topic::open(&self.definitions.environment, &brokers_of(&request), &request.topic).await?;
+            consumer::preview(&self.writer, topic, mapper, position_of(&request)).await
+        });
+        let Preview { records, counts, warnings } = preview.await?;
+        Ok(SourcePreview { records, counts, warnings })
+    }
+
+    async fn records(&self) -> SourceRecords {
+        let definitions = &self.definitions;
+        let counts = definitions.get().1.0.into_iter().map(|(name, source)| async move {
+            Some((name, messages::counts(&definitions.cluster, definitions.home(source.id), source.id).await?))
+        });
+        SourceRecords { source_records: join_all(counts).await.into_iter().flatten().collect() }
+    }
+
+    async fn change_fields(&self, name: &str, request: SourceRequest) -> Result<(), SourceError> {
+        let known = self.correctable(name).await?;
+        check_not_diverged(name, &known)?;
+        let new = self.define(request).await?;
+        if !has_same_topic(&known, &new) {
+            return Err(SourceError::Exists(format!(
+                "source {name} reads another topic or Kafka cluster; to replace it, {HOW_TO_REPLACE}"
+            )));
+        }
+        if self.definitions.get().1.0.values().any(|other| other.id != known.id && has_same_events(other, &new)) {
+            return Err(SourceError::Exists("another source already reads this topic with these fields".to_owned()));
+        }
+        self.check_replay_ended(name, &known, &new).await?;
+        let (revision, paused) = self.pause(name, known.id).await?;
+        let source = SourceDefinition { brokers: new.brokers, ..paused };
+        // The new mapping may send a record to another Hourmark partition, so no record may be in only some of them.
+        let stored = Arc::new(LeaderOffsets(self.definitions.cluster.clone()));
+        let reader = Reader::new(name, source.clone(), self.writer.clone(), stored);
+        reader.confirm(revision);
+        reader.store_origins();
+        look_up(reader.level()).await.map_err(|error| unfinished(name, error))?;
+        self.resume_as(name, revision, SourceDefinition { fields: new.fields, exclude: new.exclude, ..source }).await
+    }
+
+    async fn accept_loss(&self, name: &str) -> Result<(), SourceError> {
+        let known = self.correctable(name).await?;
+        let mut topic = look_up(self.open(&known)).await?;
+        let (revision, mut source) = self.pause(name, known.id).await?;
+        let cluster = &self.definitions.cluster;
+        let stored = messages::stored_offsets(cluster, source.id).await;
+        let stored = stored.ok_or_else(|| unfinished(name, "a partition did not report its offsets"))?;
+        source.continue_at(cluster.partitions().into_iter().zip(stored).collect());
+        look_up(consumer::rewind(&mut topic, &mut source)).await.map_err(|error| unfinished(name, error))?;
+        // Stored offsets only grow, so lower ones need a new ID.
+        let id = SourceId(self.definitions.environment.entropy.next_u64());
+        self.resume_as(name, revision, SourceDefinition { id, ..source }).await
+    }
+}
+
+impl Manager {
+    async fn correctable(&self, name: &str) -> Result<SourceDefinition, SourceError> {
+        if self.definitions.cluster.feature_level() < LEVEL_FENCES {
+            return Err(SourceError::FeatureLevel);
+        }
+        self.known(name).await
+    }
+
+    /// Until a replay has caught up, only its `since` keeps the earlier hours from counting twice.
+    async fn check_replay_ended(
+        &self,
+        name: &str,
+        old: &SourceDefinition,
+        new: &SourceDefinition,
+    ) -> Result<(), SourceError> {
+        let Some(since) = old.fields.get("since").filter(|since| new.fields.get("since") != Some(*since)) else {
+            return Ok(());
+        };
+        let reader = messages::progress(&self.definitions.cluster, self.definitions.home(old.id), old.id).await;
+        if reader.is_some_and(|(_, progress)| progress.is_running && progress.lag() == Some(0)) {
+            return Ok(());
+        }
+        let why = format!("source {name} must keep --since {since} until it runs with a lag of 0");
+        // Only an active source catches up while the client retries.
+        Err(if old.mode == SourceMode::Active {
+            SourceError::Unavailable(why)
+        } else {
+            SourceError::Exists(format!("{why}; resume it first"))
+        })
+    }
+
+    /// `paused`: the revision that has paused the source.
+    async fn resume_as(&self, name: &str, paused: u64, source: SourceDefinition) -> Result<(), SourceError> {
+        let resumed = self.definitions.change(|sources| {
+            if self.definitions.get().0 > paused {
+                return Err(unfinished(name, "another command has changed the sources"));
+            }
+            sources.0.insert(name.to_owned(), SourceDefinition { mode: SourceMode::Active, ..source.clone() });
+            Ok(())
+        });
+        resumed.await
+    }
+}
+
+fn unfinished(name: &str, why: impl Display) -> SourceError {
+    SourceError::Unavailable(format!("source {name} may stay paused until you repeat the command: {why}"))
+}

@@ -1,0 +1,87 @@
+//! What nodes request from a partition's leader about a source. Needs feature level 6.
+//!
+//! A [`Request`] and its response are sealed layouts (version 129, CRC32C) in postcard. The first byte tells them from other requests.
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use cluster::{Cluster, NodeId, PartitionId, Target};
+use futures::future::try_join_all;
+use hourmark_kafka::consumer::{Progress, StoredOffsets};
+use hourmark_model::format::codec::{self, Reader};
+use hourmark_model::format::{RecordCounts, SourceId, TopicOffsets};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+use tokio::time::{Instant, timeout};
+
+const LAYOUT: &str = "message about a source";
+const VERSION: u8 = 129;
+const _: () = assert!(VERSION != hourmark_query::MESSAGE_VERSION);
+
+/// Longer than an election.
+const OFFSETS_TIMEOUT: Duration = Duration::from_secs(10);
+/// A status must be quick also without a majority.
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A request. The response is `None` if the node cannot serve it now.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub enum Request {
+    /// For the partition's [`TopicOffsets`].
+    Offsets(SourceId),
+    /// For the node's ID and the [`Progress`] of its reader.
+    Progress(SourceId),
+    /// For the [`RecordCounts`] of its reader. Nodes before feature level 8 respond with no bytes.
+    Counts(SourceId),
+}
+
+/// Whether another node's request is about sources.
+pub fn is_request(bytes: &[u8]) -> bool {
+    bytes.first() == Some(&VERSION)
+}
+
+pub fn encode(message: &impl Serialize) -> Bytes {
+    codec::seal_value(VERSION, message)
+}
+
+pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
+    codec::open(LAYOUT, VERSION, bytes).and_then(Reader::last_value).ok()
+}
+
+/// Returns where the reader of a source runs and how far it is; `None` if the leader of `home` does not report one soon.
+pub async fn progress(cluster: &Cluster, home: PartitionId, source: SourceId) -> Option<(NodeId, Progress)> {
+    ask_reader(cluster, home, Request::Progress(source)).await
+}
+
+/// Like [`progress`] for the reader's counts.
+pub async fn counts(cluster: &Cluster, home: PartitionId, source: SourceId) -> Option<RecordCounts> {
+    ask_reader(cluster, home, Request::Counts(source)).await
+}
+
+async fn ask_reader<T: DeserializeOwned>(cluster: &Cluster, home: PartitionId, request: Request) -> Option<T> {
+    let request = encode(&request);
+    let response = cluster.call(home, Target::Leader, request, Instant::now() + PROGRESS_TIMEOUT).await.ok()?;
+    decode::<Option<T>>(&response).flatten()
+}
+
+/// Returns the stored offsets of a source in each partition; `None` if a leader does not report them soon.
+pub async fn stored_offsets(cluster: &Cluster, source: SourceId) -> Option<Vec<TopicOffsets>> {
+    let leaders = LeaderOffsets(cluster.clone());
+    let requests: Vec<_> =
+        cluster.partitions().into_iter().map(|partition| leaders.offsets(partition, source)).collect();
+    let stored = timeout(PROGRESS_TIMEOUT, try_join_all(requests)).await;
+    stored.ok()?.ok()
+}
+
+/// Requests stored offsets from the leaders.
+pub struct LeaderOffsets(pub Cluster);
+
+#[async_trait]
+impl StoredOffsets for LeaderOffsets {
+    async fn offsets(&self, partition: PartitionId, source: SourceId) -> Result<TopicOffsets, String> {
+        let request = encode(&Request::Offsets(source));
+        let response = self.0.call(partition, Target::Leader, request, Instant::now() + OFFSETS_TIMEOUT).await;
+        let failed = |why: String| format!("cannot load the offsets from Hourmark partition {partition}: {why}");
+        let response = response.map_err(|error| failed(error.to_string()))?;
+        decode::<Option<TopicOffsets>>(&response).flatten().ok_or_else(|| failed("its leader is changing".to_owned()))
+    }
+}

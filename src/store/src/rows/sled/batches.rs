@@ -1,0 +1,78 @@
+//! Applies batches to sled. A large batch is applied in steps from the [redo file](super::redo), and again if it was interrupted.
+
+use super::redo::{Changes, Draft};
+use super::{RedoState, STEP_ROWS, SledRows, io_error, weight};
+use crate::rows::{Change, RowStore};
+use cluster_base::environment::write_lock;
+use std::io;
+
+impl SledRows {
+    /// Makes the batch in the redo file durable, and all batches before it. Returns whether there was one.
+    pub(super) fn finish(&self, state: &mut RedoState) -> io::Result<bool> {
+        if *state == RedoState::Partial {
+            self.reserved.grow(&self.directory)?;
+            self.apply_redo(state)?;
+        }
+        let is_applied = *state == RedoState::Applied;
+        if is_applied {
+            self.flush_with(state)?;
+        }
+        Ok(is_applied)
+    }
+
+    /// Begins the next redo file once the last one is gone: the disk may have room for only one.
+    pub(super) fn draft(&self) -> io::Result<Draft<'_>> {
+        self.finish_interrupted()?;
+        self.redo.draft()
+    }
+
+    /// Makes a draft the redo file, and applies it.
+    pub(super) fn apply_draft(&self, draft: Draft<'_>) -> io::Result<()> {
+        self.write(|state| {
+            self.reserved.grow(&self.directory)?;
+            if !self.finish(state)? {
+                // Otherwise the redo file could survive a power cut that loses an earlier batch.
+                self.flush_with(state)?;
+            }
+            draft.commit(&self.syncs)?;
+            self.apply_redo(state)
+        })
+    }
+
+    /// Applies the batch in the redo file, which must be there.
+    fn apply_redo(&self, state: &mut RedoState) -> io::Result<()> {
+        *state = RedoState::Partial;
+        let gone = || io::Error::other("the record of the interrupted write is missing");
+        self.apply_steps(self.redo.changes()?.ok_or_else(gone)?, state)
+    }
+
+    pub(super) fn apply_steps(&self, changes: Changes, state: &mut RedoState) -> io::Result<()> {
+        *state = RedoState::Partial;
+        let (mut step, mut rows) = (Vec::new(), 0);
+        for change in changes {
+            let (key, value) = change?;
+            rows += weight(value.as_deref());
+            step.push((key, value));
+            if rows >= STEP_ROWS {
+                self.apply_step(step.drain(..))?;
+                rows = 0;
+            }
+        }
+        self.apply_step(step)?;
+        *state = RedoState::Applied;
+        Ok(())
+    }
+
+    pub(super) fn apply_step(&self, step: impl IntoIterator<Item = Change>) -> io::Result<()> {
+        let mut changes = sled::Batch::default();
+        for (key, value) in step {
+            match value {
+                Some(value) => changes.insert(key, value),
+                None => changes.remove(key),
+            }
+        }
+        // A full disk leaves any part of the changes in sled's cache. Readers are kept out until they can know that.
+        let db = write_lock(&self.db);
+        self.noting_full(db.as_ref().ok_or_else(|| self.closed())?.apply_batch(changes).map_err(io_error))
+    }
+}

@@ -1,0 +1,71 @@
+//! Frees disk space by copying all rows into a new database. [`super::copy`] swaps the directories in a way that survives a crash.
+
+use super::{STEP_ROWS, SledRows, copy, io_error, opening, sync_tree, weigh_in_cache};
+use crate::rows::RowStore;
+use cluster_base::environment::write_lock;
+use std::io;
+
+/// A key after all others.
+const KEYS_END: [u8; 8] = [u8::MAX; 8];
+
+impl SledRows {
+    /// Replaces the files by a copy, unless the rows take `row_bytes_max` or the copy fails. Returns whether it has.
+    pub(super) fn replace_by_copy(&self, row_bytes_max: u64) -> io::Result<bool> {
+        // Page by page, because writers wait for a read.
+        let (mut row_bytes, mut from) = (0, Vec::new());
+        while row_bytes < row_bytes_max
+            && let page @ [.., (last, _)] = &self.scan(&from, &KEYS_END, STEP_ROWS / 8)?[..]
+        {
+            row_bytes += page.iter().map(|(key, value)| (key.len() + value.len()) as u64).sum::<u64>();
+            from = [last, &[0][..]].concat();
+        }
+        if row_bytes >= row_bytes_max {
+            return Ok(false);
+        }
+        tracing::info!(row_bytes, "compacting the row store to free disk space");
+        self.write(|state| {
+            self.finish(state)?;
+            self.flush_with(state)?;
+            match self.copy() {
+                Ok(()) => self.syncs.note(self.change_to_copy()).map(|()| true),
+                Err(error) => {
+                    tracing::warn!(%error, "cannot compact the row store");
+                    copy::recover(&self.directory).map(|()| false)
+                }
+            }
+        })
+    }
+
+    /// Makes a durable copy of all rows. Nobody may write meanwhile.
+    fn copy(&self) -> io::Result<()> {
+        let directory = copy::unfinished(&self.directory);
+        copy::recover(&self.directory)?;
+        let open = || opening::open_unlocked(&directory, self.cache_bytes / 4, |_| Ok(()));
+        let copy = open()?;
+        self.with_db(|db| {
+            for row in db.iter() {
+                let (key, value) = row?;
+                weigh_in_cache(db, &key, &value)?;
+                copy.insert(key, value)?;
+            }
+            copy.flush()
+        })?;
+        drop(copy);
+        // The first opening reads all that was written. It is done now, while readers still have the old store.
+        open()?.flush().map_err(io_error)?;
+        sync_tree(&directory)
+    }
+
+    /// Closes the database, and opens the copy in its place.
+    fn change_to_copy(&self) -> io::Result<()> {
+        let mut db = write_lock(&self.db);
+        drop(db.take());
+        copy::commit(&self.directory)?;
+        *db = Some(opening::open(&self.directory, self.cache_bytes, &self.reserved, |_| Ok(()))?);
+        drop(db);
+        self.reserved.release()?;
+        self.reserved.grow_fully(&self.directory);
+        tracing::info!("compacted the row store");
+        sync_tree(&self.directory)
+    }
+}

@@ -1,0 +1,180 @@
+//! The last step of a checkpoint: puts the merged rows in place and consumes the log entries that the checkpoint covers.
+//!
+//! Both happen under the lock of `recent`, so reads see all of a checkpoint or nothing.
+
+use crate::delete::erase::Erasing;
+use crate::error::Error;
+use crate::segments::runs::NewRuns;
+use crate::state::recent::{Recent, SeriesRows};
+use crate::state::restore::Restoring;
+use crate::state::tail::EntryKind;
+use crate::state::{Condition, DeltaCounts, Inner, Shared, quarantine};
+use bytes::Bytes;
+use cluster_base::history::{self, Observation};
+use cluster_base::{HISTORY, LogPosition, Offset};
+use hourmark_model::domain::Hour;
+use hourmark_model::format::{Checkpoint, CheckpointResult, MinuteLimits};
+use tokio::time::Instant;
+
+/// The rows that a checkpoint has changed.
+#[derive(Default)]
+pub(super) struct Merged {
+    pub(super) series: Vec<SeriesRows>,
+    /// The change of the digest of the apps' hours, to XOR with it.
+    pub(super) digest: u64,
+    /// How many of these hours are new.
+    pub(super) new_rows: u64,
+    /// The routes and minutes, if the checkpoint's version has any.
+    pub(super) runs: Option<NewRuns>,
+    /// Whether they came as runs, which proves that no older replica is left.
+    pub(super) has_encoded_runs: bool,
+    /// Which minutes are kept after the checkpoint.
+    pub(super) limits: Option<MinuteLimits>,
+    /// Events that got no row.
+    pub(super) expired_events: u64,
+    /// The command before them, which has read what it erases.
+    pub(super) erasing: Option<Erasing>,
+    /// The restore step before them, which has read its records.
+    pub(super) restoring: Option<Restoring>,
+}
+
+impl Shared {
+    /// The last step of a checkpoint: puts its merged rows in place and moves `consumed`, under both locks.
+    pub(super) fn finish_checkpoint(
+        &self,
+        position: LogPosition,
+        checkpoint: &Checkpoint,
+        counts: &DeltaCounts,
+        mut merged: Merged,
+    ) -> Result<Bytes, Error> {
+        let mut recent = self.lock_recent();
+        let checked = {
+            let mut inner = self.lock();
+            let consumed = inner.summary.offset().map(|consumed| consumed.0);
+            assert_eq!(consumed, checkpoint.base, "`consumed` stands still while a checkpoint is merged");
+            inner.is_changing = true;
+            inner.check_tally(checkpoint, counts)
+        };
+        // Nothing has changed so far, and nothing does unless the checkpoint accounts for every event of its stretch.
+        if checked.is_ok() {
+            merged.erasing.iter().for_each(|erasing| erasing.remove_from(&mut recent));
+            merged.restoring.iter_mut().for_each(|restoring| restoring.add_to(&mut recent));
+            merged.series.into_iter().for_each(|rows| recent.put(rows));
+        }
+        let mut inner = self.lock();
+        let consumed = checked.and_then(|()| {
+            inner.summary.rows_digest ^= merged.digest;
+            inner.summary.rollups += merged.new_rows;
+            inner.summary.erasures.events += merged.expired_events;
+            if let Some(erasing) = merged.erasing {
+                erasing.finish(&mut inner);
+            }
+            if let Some(restoring) = merged.restoring {
+                restoring.finish(&mut inner);
+            }
+            if let Some(runs) = merged.runs {
+                let Inner { summary, segments, .. } = &mut *inner;
+                // The minutes that are stored so far may differ between replicas, but the log's clock does not.
+                let compared_from = summary.breakdowns.as_ref().map_or(Hour(0), |_| Hour(summary.running_hour().0 + 1));
+                let totals = summary.breakdowns.get_or_insert_default();
+                if merged.has_encoded_runs {
+                    totals.begin_comparing(compared_from);
+                }
+                runs.add_to(segments, totals);
+                merged.limits.inspect(|limits| totals.expire(limits.first_hour));
+                segments.expire_minutes(totals.minutes_from);
+            }
+            inner.quarantine(checkpoint, &mut recent);
+            inner.recent_dirty = recent.dirty();
+            inner.consume(checkpoint)
+        });
+        if let Err(what) = consumed {
+            // Before the locks are released: a snapshot or a flush must not capture the half-changed state.
+            inner.condition = Condition::Broken;
+            return Err(self.broken(what));
+        }
+        inner.summary.checkpoint = Some(position.offset.0);
+        inner.is_changing = false;
+        if let Some(share) = inner.used_up_share() {
+            share.used_up.notify_one();
+        }
+        let consumed = inner.summary.reached();
+        drop(inner);
+        drop(recent);
+        tracing::debug!(
+            target: HISTORY,
+            partition = self.id.0,
+            offset = position.offset.0,
+            through = checkpoint.through,
+            "checkpoint applied"
+        );
+        history::record(Observation::CheckpointApplied {
+            partition: self.id,
+            offset: position.offset,
+            through: Offset(checkpoint.through),
+        });
+        self.consumed.send_replace(consumed);
+        Ok(CheckpointResult::Applied.encode())
+    }
+}
+
+impl Inner {
+    /// Adds the rows of entries that the checkpoint sets aside.
+    fn quarantine(&mut self, checkpoint: &Checkpoint, recent: &mut Recent) {
+        for entry in &checkpoint.quarantined {
+            self.summary.rows_digest ^= quarantine::hash(entry);
+            self.summary.quarantined_entries += 1;
+            recent.quarantine(entry.clone());
+        }
+    }
+
+    /// Moves `consumed` to the checkpoint's end. The error says which invariant is broken; the state is unusable then.
+    ///
+    /// Takes the stretch's entries out of the tail and decides about them once more, now with the windows as of `consumed`. The
+    /// decisions must be those of the first time, because a replica that restarts has only these windows to decide with.
+    fn consume(&mut self, checkpoint: &Checkpoint) -> Result<(), String> {
+        for entry in self.tail.take_through(Offset(checkpoint.through)) {
+            self.consumed_bytes += entry.bytes;
+            self.summary.consumed = Some(entry.position);
+            match entry.kind {
+                EntryKind::Enveloped(events) => {
+                    let decision = self.identities_at_consumed.decide(entry.position.offset.0, &events.envelope);
+                    if decision.acceptance() != events.acceptance {
+                        return Err(format!("the deduplication result of entry {} has changed", entry.position));
+                    }
+                    self.summary.events += events.events;
+                }
+                EntryKind::RestoreStep(step) => {
+                    if !self.identities_at_consumed.decide_restore_step(entry.position.offset.0, &step) {
+                        return Err(format!("restore step {} is no longer accepted", entry.position));
+                    }
+                    self.summary.restore.phase = self.identities_at_consumed.restore_phase;
+                }
+                EntryKind::Membership(membership) => self.summary.membership = Some(membership),
+                EntryKind::Other => {}
+            }
+        }
+        if self.summary.offset() != Some(Offset(checkpoint.through)) {
+            return Err(format!(
+                "the checkpoint ends at offset {}, which is not among the pending entries",
+                checkpoint.through
+            ));
+        }
+        let summary = &mut self.summary;
+        summary.watermark_ms = summary.watermark_ms.max(checkpoint.watermark_ms);
+        summary.tally.counted += checkpoint.tally.counted;
+        summary.tally.duplicate += checkpoint.tally.duplicate;
+        summary.tally.quarantined += checkpoint.tally.quarantined;
+        summary.clock_ms = self.identities_at_consumed.clock_ms;
+        summary.identities_digest = self.identities_at_consumed.digest();
+        if summary.events != summary.tally.total() {
+            return Err(format!(
+                "the log has {} events, but {} are accounted for",
+                summary.events,
+                summary.tally.total()
+            ));
+        }
+        self.behind_since.get_or_insert_with(Instant::now);
+        Ok(())
+    }
+}

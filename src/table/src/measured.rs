@@ -1,0 +1,116 @@
+//! The optional statistics of a rollup: the share below a limit, Apdex and the error budget.
+
+use crate::histogram::Bucket;
+use crate::numbers::Numbers;
+use hourmark_model::domain::Below;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+/// The statistics of a rollup, with the optional statistics that the query requested.
+#[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
+pub struct Measured {
+    #[serde(flatten)]
+    #[allow(missing_docs, reason = "a doc comment would change /openapi.json")]
+    pub numbers: Numbers,
+    /// Present if the query has `below`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub below: Option<BelowResponse>,
+    /// Present if the query has `apdex`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub apdex: Option<ApdexResponse>,
+    /// Present if the query has `slo`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub slo: Option<SloResponse>,
+    /// The buckets that have events, in ascending order. Present if the query has `histogram=true`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub histogram: Option<Vec<Bucket>>,
+}
+
+/// The events that took less than a limit. Only events within twice the relative accuracy of the limit are uncertain.
+#[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
+#[schema(as = BelowAnswer)]
+pub struct BelowResponse {
+    /// The limit, in milliseconds.
+    #[schema(example = 300.0)]
+    pub limit_ms: f64,
+    /// The estimated number of events below the limit. It is exact if both bounds are equal.
+    pub count: u64,
+    /// The lower bound of `count`.
+    pub count_low: u64,
+    /// The upper bound of `count`.
+    pub count_high: u64,
+    /// The fraction of events below the limit, from 0 to 1.
+    pub share: f64,
+    /// The lower bound of `share`.
+    pub share_low: f64,
+    /// The upper bound of `share`.
+    pub share_high: f64,
+}
+
+/// The Apdex score: the fraction of events up to the target, plus half the fraction between the target and four times
+/// the target.
+#[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
+#[schema(as = ApdexAnswer)]
+pub struct ApdexResponse {
+    /// The target, in milliseconds.
+    #[schema(example = 300.0)]
+    pub target_ms: f64,
+    /// The estimated score, from 0 to 1.
+    pub value: f64,
+    /// The lower bound of `value`.
+    pub low: f64,
+    /// The upper bound of `value`.
+    pub high: f64,
+}
+
+/// The status of a service level objective (SLO) for the fraction of good events: those that are below the limit and
+/// did not fail.
+#[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
+#[schema(as = SloAnswer)]
+pub struct SloResponse {
+    /// The fraction of events that should be good.
+    #[schema(example = 0.999)]
+    pub objective: f64,
+    /// Whether the objective is met.
+    pub state: SloState,
+    /// The error budget: the number of events that may fail, or be at or above the limit.
+    pub budget: f64,
+    /// The fraction of the error budget that is spent. It is above 1 if the objective is missed.
+    pub spent: f64,
+    /// The lower bound of `spent`.
+    pub spent_low: f64,
+    /// The upper bound of `spent`.
+    pub spent_high: f64,
+}
+
+/// Whether an objective is met. `within_bounds` means that the estimate is not precise enough to decide.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum SloState {
+    /// The objective is met even at the lower bound of the share.
+    Met,
+    /// The objective is missed even at the upper bound of the share.
+    Missed,
+    /// The estimate is not precise enough to decide.
+    WithinBounds,
+}
+
+impl SloResponse {
+    /// Returns the status for `count` events, of which `good` meet the objective.
+    pub fn new(objective: f64, good: Below, count: u64) -> SloResponse {
+        // In billionths: as doubles, 1 - 0.999 is not 0.001.
+        let budget = ((1.0 - objective) * 1e9).round() * count as f64 / 1e9;
+        let spent = |good: u64| (count - good) as f64 / budget;
+        let (spent_low, spent_high) = (spent(good.high), spent(good.low));
+        let state = match () {
+            () if spent_high <= 1.0 => SloState::Met,
+            () if spent_low > 1.0 => SloState::Missed,
+            () => SloState::WithinBounds,
+        };
+        SloResponse { objective, state, budget, spent: spent(good.count), spent_low, spent_high }
+    }
+}

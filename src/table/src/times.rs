@@ -1,0 +1,36 @@
+//! The time range that a result covers.
+
+use hourmark_model::domain::{Minute, Resolution};
+use serde::Serialize;
+use std::ops::Range;
+use utoipa::ToSchema;
+
+/// Reports that the time range was rounded, because it starts or ends inside a window. Also present if only the days of
+/// a series or the comparison range were rounded.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
+pub struct Cut {
+    /// The requested time range, in UTC.
+    pub asked: Times,
+    /// The time range that the result covers, in UTC.
+    pub answered: Times,
+    /// The length of the windows. Recent data has minutes; `hourmark settings --window 15m` keeps 15-minute windows for
+    /// as long as hours.
+    pub window: Resolution,
+}
+
+/// A time range.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
+pub struct Times {
+    /// The start of the range, inclusive.
+    #[schema(format = DateTime, example = "2026-11-22T00:00:00Z")]
+    pub from: String,
+    /// The end of the range, exclusive.
+    #[schema(format = DateTime, example = "2026-11-23T00:00:00Z")]
+    pub to: String,
+}
+
+impl From<&Range<Minute>> for Times {
+    fn from(period: &Range<Minute>) -> Times {
+        Times { from: period.start.to_string(), to: period.end.to_string() }
+    }
+}
