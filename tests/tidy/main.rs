@@ -8,6 +8,7 @@ mod links;
 mod reexports;
 mod released_interface;
 mod released_patterns;
+mod released_signatures;
 
 use std::path::{Path, PathBuf};
 

@@ -54,6 +54,8 @@ structs! {
     cluster::Term { 0 }
     cluster::environment::DiskUsage { used_bytes free_bytes }
     cluster::environment::Environment { network disk clock entropy tasks }
+    cluster::label::GroupLabel { 0 }
+    cluster::label::NodeLabel { id name }
     cluster::listener::Connection { stream address encryption is_over_limit place }
     cluster::listener::Port { listener tls places refusals_max handshake_timeout write_stall_timeout stopped }
     cluster::log::Activity { syncs sync_time }
@@ -63,6 +65,7 @@ structs! {
     }
     cluster::log::NeededPurge { group upto }
     cluster::log::Record { position entry_kind payload }
+    cluster::offline::Metadata { position cluster partitions feature_level settings changeable_settings keys sources }
     cluster::tls::Certificate { name expires }
     cluster::tls::Issued { certificate key }
     cluster::tls::Pem { certificate key authority }
@@ -92,7 +95,15 @@ structs! {
     hourmark::access::KeysAnswer { keys }
     hourmark::access::Pattern { text is_prefix }
     hourmark::access::TokensRevoked { revoked }
+    hourmark::access::key::Key { hash rights apps created_ms expires_ms quota }
+    hourmark::access::keyring::Table { revision stored accounts is_closed }
+    hourmark::access::quota::Quota { events_per_second new_apps_per_hour bytes_in_flight }
     hourmark::admin::AppRange { app_id from to }
+    hourmark::admin::BadRecordResponse { seen_at topic partition offset code message value }
+    hourmark::admin::BadRecordsResponse { node records }
+    hourmark::admin::ChangeableSettings {
+        retention retention_by_prefix window minute_retention minute_disk_max revision
+    }
     hourmark::admin::ClusterAnswer {
         cluster_id node_id feature_level nodes partitions settings disk_used_bytes security
     }
@@ -100,6 +111,7 @@ structs! {
     hourmark::admin::DigestAnswer { node_id partitions }
     hourmark::admin::EraseAnswer { apps hours events dry_run repeated token pending_nodes }
     hourmark::admin::EraseRequest { ranges }
+    hourmark::admin::MinuteChange { hours bytes_max }
     hourmark::admin::NodeAnswer { id name http_addr cluster_addr alive standing version feature_level }
     hourmark::admin::NodeChange { id standing }
     hourmark::admin::Outcome { erased is_repeat token pending_nodes }
@@ -109,10 +121,19 @@ structs! {
     hourmark::admin::Progress { consumed_offset lag_events }
     hourmark::admin::QuarantineAnswer { entries }
     hourmark::admin::QuarantinedEntry { partition offset events bytes reason }
+    hourmark::admin::SaslRequest { mechanism username password }
     hourmark::admin::SecurityAnswer { needs_key https nodes_encrypted warnings }
     hourmark::admin::Settings { retention retention_by_prefix window revision }
     hourmark::admin::SettingsAnswer { relative_accuracy lateness_ms partitions replication_factor }
     hourmark::admin::SettingsChange { settings expired }
+    hourmark::admin::SettingsUpdate { settings expired }
+    hourmark::admin::SourceChange { created }
+    hourmark::admin::SourcePartition { partition offset end_offset }
+    hourmark::admin::SourceRequest { brokers topic from tls ca sasl fields exclude }
+    hourmark::admin::SourceResponse { status brokers tls sasl fields exclude partitions }
+    hourmark::admin::SourceStatus { name topic state node lag_records accepted rejected last_rejection error }
+    hourmark::admin::SourceStatuses { sources }
+    hourmark::admin::SourcesResponse { sources }
     hourmark::aggregate::Settings {
         sketch lateness_ms checkpoint_interval checkpoint_bytes pull_bytes propose_timeout tick idle_after
         check_interval stall_after
@@ -121,6 +142,7 @@ structs! {
     hourmark::client::LineError { line code message }
     hourmark::client::Receipt { accepted duplicate rejected errors token warnings }
     hourmark::client::Refusal { server status code detail }
+    hourmark::client::Rejection { response scope }
     hourmark::config::Config {
         is_restored open_files_max data_dir http_addr cluster_addr join advertise_http_addr advertise_cluster_addr
         founding_wait tls_cert tls_key tls_client_ca allow_plain_http cluster_ca cluster_cert cluster_key join_token
@@ -131,41 +153,72 @@ structs! {
     }
     hourmark::domain::Below { count low high }
     hourmark::domain::Bounded { value low high }
+    hourmark::domain::Details { method route outcome weight }
     hourmark::domain::Erased { apps hours events }
     hourmark::domain::Estimate { value_ms low_ms high_ms exact }
+    hourmark::domain::Event { app_id time response_time details }
     hourmark::domain::EventTime { 0 }
     hourmark::domain::Expiry { revision retention now }
     hourmark::domain::Hour { 0 }
     hourmark::domain::Identity { producer sequence body_hash limits }
+    hourmark::domain::KafkaSequence { first run }
+    hourmark::domain::Minute { 0 }
+    hourmark::domain::MinuteRetention { hours bytes_max }
     hourmark::domain::Quarter { 0 }
     hourmark::domain::ResponseTime { 0 }
     hourmark::domain::Retention { 0 }
     hourmark::domain::Sequence { 0 }
     hourmark::domain::TimeLimits { earliest latest }
     hourmark::domain::Verdicts { offset parts }
+    hourmark::domain::Weight { 0 }
     hourmark::format::AppFilter { text is_prefix part }
     hourmark::format::AppHours { app first last }
     hourmark::format::AppRollups { app rollups }
     hourmark::format::AppSelection { prefix after apps_max }
+    hourmark::format::Baseline { watermark_ms clock_ms minutes_from revision_floor duplicate quarantined erased }
+    hourmark::format::Breakdowns { limits cells }
+    hourmark::format::Brokers { addresses tls ca sasl }
+    hourmark::format::Cell { route minute rollup }
     hourmark::format::Checkpoint { base through watermark_ms tally deltas quarantined }
     hourmark::format::CommandEntry { envelope command }
     hourmark::format::Consumed { through watermark_ms }
+    hourmark::format::CountedOffsets { partition partitions offsets }
+    hourmark::format::Cursor { app route }
+    hourmark::format::Detail { route outcome weight }
     hourmark::format::Envelope { edge edge_sequence stamp_ms identities }
     hourmark::format::EventsEntry { edge edge_sequence stamp_ms parts }
     hourmark::format::FilledHours { span hours }
     hourmark::format::HourSelection { app hours hours_max }
+    hourmark::format::MinuteLimits { first_hour bytes_max }
+    hourmark::format::OpenSeries { base page }
     hourmark::format::OpenTable { base is_known deltas apps scanned }
     hourmark::format::OpenWindows { tables watermark_ms }
     hourmark::format::Part { identity events batch }
+    hourmark::format::PartitionHead { partition consumed baseline sources }
     hourmark::format::Periods { 0 }
     hourmark::format::Quarantined { offset events reason payload }
+    hourmark::format::RecordTotals { rollups events }
+    hourmark::format::RememberedRequest { sequence body_hash limits coverage }
+    hourmark::format::RequestsRecord { producer floor seen_hour requests }
+    hourmark::format::RestoreId { 0 }
+    hourmark::format::RestoreStep { id action }
+    hourmark::format::Sasl { mechanism username password }
     hourmark::format::ScanSelection { apps after periods reads_max }
     hourmark::format::Scanned { apps through is_undivided }
+    hourmark::format::SeriesPage { series through undivided has_overflow }
+    hourmark::format::SeriesRollups { app route rollups }
+    hourmark::format::SeriesSelection { apps routes outcome after periods reads_max }
+    hourmark::format::SourceDefinition { id brokers kafka_cluster topic fields exclude start mode counted }
+    hourmark::format::SourceDefinitions { 0 }
+    hourmark::format::SourceId { 0 }
+    hourmark::format::SourceRange { source topic_partition offsets }
+    hourmark::format::Spans { 0 }
     hourmark::format::StoredApps { at apps has_more }
     hourmark::format::StoredAt { consumed watermark_ms age revision_floor }
     hourmark::format::StoredHours { at rows has_more is_known }
     hourmark::format::StoredRollup { revision rollup }
     hourmark::format::StoredScan { at scanned }
+    hourmark::format::StoredSeries { at page }
     hourmark::format::StoredSummary { at hours rollup has_more is_known }
     hourmark::format::Tally { counted duplicate quarantined }
     hourmark::http::Endpoints { routes openapi shortcut }
@@ -184,6 +237,7 @@ structs! {
     hourmark::ingest::Rejections { count listed explained tallies warnings }
     hourmark::ingest::Request { partitions rejections }
     hourmark::ingest::Settings { body_bytes_max in_flight_bytes_max in_flight_requests_max deadline future_max age_max }
+    hourmark::ingest::Submission { source producer is_strict }
     hourmark::ingest::intake::Sent { declared encoding bytes mapping is_strict }
     hourmark::ingest::ndjson::Event { app_id time response_time }
     hourmark::ingest::readers::ColumnsChange { line }
@@ -191,18 +245,27 @@ structs! {
     hourmark::ingest::readers::Mapping { app fixed_app time value unit timezone date_order decimal voice }
     hourmark::ingest::readers::Records { lines used is_before_header }
     hourmark::ingest::readers::Unread { message plan }
+    hourmark::ingest::readers::spans::Request { method route status has_failed }
     hourmark::metrics::AccessMetrics { refused without_key plain exposed expiry }
     hourmark::metrics::AggregateMetrics {
         folded late checkpoints checkpoints_failed checkpoint_bytes restarts quarantined
     }
     hourmark::metrics::Figures { log_bytes disk_bytes log_fsyncs log_fsync_seconds append_retries partitions }
+    hourmark::metrics::HealthGauges { disk_free_bytes memory_bytes is_ready replicas_wanted members partitions }
+    hourmark::metrics::HttpMetrics { connections connections_max overload }
     hourmark::metrics::IngestMetrics {
         requests refused accepted duplicate rejected rejections bytes in_flight_bytes clock_skew append_seconds
     }
+    hourmark::metrics::KafkaMetrics { connections batches_failed batches_not_idempotent requests_unsupported }
+    hourmark::metrics::MemberGauges { name is_alive }
+    hourmark::metrics::MinuteGauges { bytes start_seconds }
+    hourmark::metrics::OtlpMetrics { spans_ignored metrics_discarded logs_discarded }
     hourmark::metrics::PartitionFigures { is_leader term commit_offset consumed_offset lag_events lag_ms quarantined }
     hourmark::metrics::QueryMetrics {
         requests unavailable not_modified cache_hits cache_misses cache_bytes answer_seconds
     }
+    hourmark::metrics::ReplicationGauges { has_leader replicas_in_sync }
+    hourmark::metrics::SourceGauges { is_running is_paused lag_records }
     hourmark::metrics::StoreMetrics { dirty_rows rows_written write_out_seconds rebuilds }
     hourmark::node::Ready { node_name http_address cluster_address }
     hourmark::rollup::Account { digest events tally pending erased }
@@ -212,6 +275,7 @@ structs! {
         consumed durable applied lag_events lag dirty_rows log_bytes rollups quarantined_entries
     }
     hourmark::rollup::Policy { interval rows_max row_bytes_max log_bytes_max }
+    hourmark::rollup::StoredMinutes { first hours bytes }
 }
 
 enums! {
@@ -229,6 +293,17 @@ enums! {
     cluster::Standing { Active Away Draining Left }
     cluster::Target { Leader Local Node(0) }
     cluster::environment::Access { Cached Direct }
+    cluster::history::Observation {
+        LeadershipGained(group term) LeadershipLost(group) LeadershipTransferred LeadershipConfirmed
+        LeadershipUnconfirmed MembershipChanging(group) MembershipChangeResumed EntriesAcknowledged(group follower)
+        LogReverted(group follower) ReplicaClosed(group node) EntryApplied(group position checksum) LogPurged(group
+        through) TornWriteTruncated LogDamaged LogDiskFull SnapshotSending(group) SnapshotInstalled(group durable)
+        StoreOpened(partition durable) StoreFlushed(partition durable) StoreDiskFull StoreMovedAside StoreRebuilt
+        FilesScrubbed EntryConsuming(offset checksum) EntryQuarantined(offset) CheckpointApplied(partition offset
+        through) CheckpointOutcomeUnknown ConsumerStopped(partition panicked_at reason) ConsumerStalled ReadShared
+        AppendRetried ForwardFailed ConnectionFailed ConnectionRestored EncryptionEnforced CertificatesReloaded
+        NodeJoined IncarnationRejected NodeFailed(reason)
+    }
     cluster::listener::Dropped { Accept(0) TooMany Handshake(0) }
     cluster::listener::Encryption { Plain Tls(0) }
     cluster::log::Error { Io(action path source) Damaged(path position reason) Setting(name bounds) }
@@ -249,7 +324,14 @@ enums! {
     }
     hourmark::access::Right { Write Read Admin }
     hourmark::admin::CommandError { OldNodes(0) Conflict TooLarge Unavailable(0) }
+    hourmark::admin::SourceAction { Pause Resume ResumeSkippingMissing ResumeAt(partition offset) Remove }
+    hourmark::admin::SourceError {
+        InvalidFields(0) NotFound(0) Exists(0) TooMany(0) FeatureLevel Kafka(0) Unavailable(0)
+    }
+    hourmark::admin::SourceStart { Earliest Latest }
+    hourmark::admin::SourceState { Starting Running Retrying Paused Stopped }
     hourmark::admin::Standing { Active Away Draining Left }
+    hourmark::admin::csv::Dialect { Spreadsheet Unix }
     hourmark::aggregate::ProposeError { Unfit(0) NotAppended(0) Unknown(0) }
     hourmark::aggregate::ReadError { NotAggregating NoAnswer Behind(0) }
     hourmark::client::Error {
@@ -263,6 +345,8 @@ enums! {
     hourmark::domain::Acceptance { All Nothing Some(0) }
     hourmark::domain::AppIdError { Empty TooLong ControlCharacter }
     hourmark::domain::Figure { Count Sum Average Quantile(0) Below(0) Apdex(0) }
+    hourmark::domain::OutcomeKind { Ok Error }
+    hourmark::domain::Resolution { Minute FiveMinutes Quarter Hour }
     hourmark::domain::Selection { Named(0) Prefix(0 1) Expired(0) }
     hourmark::domain::Values { Exact(0) Sketch(0) }
     hourmark::domain::Verdict { Accepted Duplicate(offset limits) Reused Expired TableFull }
@@ -273,6 +357,13 @@ enums! {
     hourmark::format::EntryBody { Events(0) Checkpoint(0) Command(0) }
     hourmark::format::Error { Truncated(0) Checksum(0) Version(0 1) Invalid(0 1) TooLarge(0 1) }
     hourmark::format::OpenSelection { Hours(0 1) Apps(0) Scan(0) }
+    hourmark::format::Period { Hours(0) RouteHours(0) Minutes(0) }
+    hourmark::format::Record { Requests(0) Rollups(0) }
+    hourmark::format::RestoreAction { Begin Cancel Add(range records) Finish(records baseline) }
+    hourmark::format::RestorePhase { None Restoring(id next) Restored(0) }
+    hourmark::format::RouteFilter { Merged One(0) Each }
+    hourmark::format::SaslMechanism { Plain ScramSha256 ScramSha512 }
+    hourmark::format::SourceMode { Active Paused Stopped(0) }
     hourmark::ingest::AppendError { TooLarge DiskFull ClockSkew Unavailable(0) }
     hourmark::ingest::DecompressError { TooLarge(0) Damaged(0) Overloaded(0) }
     hourmark::ingest::Encoding { Identity Gzip Zstd }
@@ -293,11 +384,15 @@ enums! {
     hourmark::ingest::readers::DecimalMark { Point Comma }
     hourmark::ingest::readers::Unit { Seconds Milliseconds Microseconds Nanoseconds }
     hourmark::ingest::readers::Voice { Flags Parameters Both }
+    hourmark::ingest::readers::spans::Kind { Server Consumer Other }
     hourmark::metrics::Exposition { Prometheus OpenMetrics }
+    hourmark::metrics::Resource { Connections Exports Queries QueryCpu QueryMemory Requests WriteCpu WriteMemory }
     hourmark::node::Error { Configuration(0) Failed(0) Removed(0) }
+    hourmark::node::MissingPartitions { Reject Empty }
     hourmark::rollup::Engine { Sled(data_directory cache_bytes) Journal }
     hourmark::rollup::Error {
         Damaged(partition what) Newer(partition source) UnknownEntry(0) Broken(partition what) Snapshot(0) Replaced
         Closed Busy Rows(0)
     }
+    hourmark::telemetry::LogFormat { Text Json }
 }
