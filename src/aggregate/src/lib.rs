@@ -48,16 +48,16 @@ pub struct Aggregation {
     registry: Registry,
 }
 
-/// Why a read of open windows has no answer. Always worth another try.
+/// Why a read of open windows failed. The caller may always retry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
     /// No aggregator of that partition runs here at the moment.
     #[error("the partition's aggregator is not running on this node")]
     NotAggregating,
-    /// The aggregator did not fold far enough in time, ended meanwhile, or has too many reads waiting.
+    /// The aggregator did not aggregate far enough in time, ended meanwhile, or has too many reads waiting.
     #[error("timed out waiting for the aggregator")]
     NoAnswer,
-    /// The aggregator would need about this long to fold far enough, which is beyond the deadline.
+    /// The aggregator would need about this long to aggregate far enough, which is beyond the deadline.
     #[error("the aggregator is {0:.1?} behind")]
     Behind(Duration),
 }
@@ -92,7 +92,7 @@ impl Aggregation {
         Ok(Aggregation { supervisor, registry })
     }
 
-    /// Waits until everything up to `after` has been folded, and returns what is not in the stored rollups yet.
+    /// Waits until everything up to `after` has been aggregated, and returns what is not in the stored rollups yet.
     pub async fn open_windows(
         &self,
         partition: PartitionId,
@@ -124,23 +124,24 @@ impl Aggregation {
         let running = self.registry.get(partition).ok_or(ReadError::NotAggregating)?;
         let _permit = running.reads.try_acquire().map_err(|_| ReadError::NoAnswer)?;
         let timeout = deadline.saturating_duration_since(Instant::now());
-        if let Some(time) = after.and_then(|after| running.progress.time_to_fold(after)).filter(|time| *time > timeout)
+        if let Some(time) =
+            after.and_then(|after| running.progress.time_to_aggregate(after)).filter(|time| *time > timeout)
         {
-            // So that the log waits for the aggregator from now on, and a later read can be answered.
-            let _ = running.aggregator.cast(AggregatorMessage::ReadRefused);
+            // This makes the log wait for the aggregator from now on, so that a later read can succeed.
+            let _ = running.aggregator.cast(AggregatorMessage::ReadRejected);
             return Err(ReadError::Behind(time));
         }
-        let asked = running
+        let response = running
             .aggregator
             .call(|reply| AggregatorMessage::Read(Read { after, wanted: wanted(reply) }), Some(timeout));
-        match asked.await {
+        match response.await {
             Ok(ractor::rpc::CallResult::Success(windows)) => Ok(windows),
             _ => Err(ReadError::NoAnswer),
         }
     }
 
-    /// Asks the partition's aggregator, if one runs here, to checkpoint soon what it has folded, even if that holds no events:
-    /// the log can be purged only up to a checkpoint. Cheap, may be called often.
+    /// Requests a checkpoint from the partition's aggregator, if it runs on this node. The checkpoint is made even if
+    /// it has no events, because the log can be purged only up to a checkpoint. This call is cheap.
     pub fn request_checkpoint(&self, partition: PartitionId) {
         if let Some(running) = self.registry.get(partition) {
             running.progress.want_checkpoint();

@@ -22,8 +22,8 @@ pub trait Partition: Send + Sync + 'static {
     /// Applied entries from `from` on: about `bytes_max` bytes at most, but at least one entry if there is any.
     async fn tail(&self, from: Offset, bytes_max: usize) -> io::Result<Vec<Committed>>;
 
-    /// Makes new entries wait while the log is far ahead of `folded`.
-    fn bound_lag(&self, folded: ReaderPosition);
+    /// Makes new entries wait while the log is far ahead of `aggregated`.
+    fn bound_lag(&self, aggregated: ReaderPosition);
 
     /// The largest entry that the log takes, in bytes.
     fn entry_bytes_max(&self) -> usize;
@@ -43,7 +43,7 @@ pub trait Partition: Send + Sync + 'static {
         Expiry::default()
     }
 
-    /// The window that the cluster's settings ask for now.
+    /// Returns the window that the cluster's settings currently specify.
     fn window(&self) -> Window {
         Window::Hour
     }
@@ -79,7 +79,7 @@ pub trait Partition: Send + Sync + 'static {
     /// disk.
     fn stored_hours_near(&self, app: &AppId, hour: Hour) -> io::Result<FilledHours>;
 
-    /// Whether that may block for milliseconds now.
+    /// Returns whether a read of the store may currently block for milliseconds.
     fn store_may_wait(&self) -> bool {
         false
     }

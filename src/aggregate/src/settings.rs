@@ -15,10 +15,11 @@ pub struct Settings {
     /// A checkpoint is made earlier once its deltas take about this many bytes. In memory, pending events take up to eight times
     /// as much, in each of two tables. Checkpoints of twice the size were no faster.
     pub checkpoint_bytes: usize,
-    /// Bytes of entries that are folded before other messages are handled.
+    /// Bytes of entries that are aggregated before other messages are handled.
     pub pull_bytes: usize,
-    /// How long the log may take to answer a proposed checkpoint. After that the aggregator ends, and another one folds the same events
-    /// again: so this is far above what a node takes that gets hardly any processor time.
+    /// How long to wait for the result of a proposed checkpoint. After this timeout the aggregator ends, and its
+    /// successor aggregates the same events again. The timeout is therefore far longer than even an overloaded node
+    /// needs.
     pub propose_timeout: Duration,
     /// How often the aggregator checks whether a checkpoint is due.
     pub tick: Duration,

@@ -1,4 +1,4 @@
-//! The actors against a log in memory: what is folded, what survives a death, who takes over.
+//! Tests the actors with a log in memory: aggregation, restarts and leader changes.
 
 mod history;
 mod reads;
@@ -26,13 +26,13 @@ use std::time::Duration;
 struct Script {
     state: Mutex<State>,
     applied: watch::Sender<Option<Offset>>,
-    /// Folding this entry panics this many times.
+    /// Aggregating this entry panics this many times.
     deadly: Mutex<Option<(Offset, u32)>>,
-    /// How long the log takes to answer a checkpoint, in seconds.
+    /// How long the log takes to return the result of a checkpoint, in seconds.
     merging_s: AtomicU32,
     proposals_lost: AtomicU32,
-    proposals_refused: AtomicU32,
-    checks_refused: AtomicU32,
+    proposals_rejected: AtomicU32,
+    checks_rejected: AtomicU32,
     entry_bytes_max: AtomicUsize,
     lag_bound: watch::Sender<ReaderPosition>,
 }
@@ -56,8 +56,8 @@ impl Script {
             deadly: Mutex::default(),
             merging_s: AtomicU32::new(0),
             proposals_lost: AtomicU32::new(0),
-            proposals_refused: AtomicU32::new(0),
-            checks_refused: AtomicU32::new(0),
+            proposals_rejected: AtomicU32::new(0),
+            checks_rejected: AtomicU32::new(0),
             entry_bytes_max: AtomicUsize::new(ENTRY_BYTES_MAX),
             lag_bound: watch::Sender::default(),
         })
@@ -123,8 +123,8 @@ impl Partition for Script {
         Ok(committed.collect())
     }
 
-    fn bound_lag(&self, folded: ReaderPosition) {
-        self.lag_bound.send_replace(folded);
+    fn bound_lag(&self, aggregated: ReaderPosition) {
+        self.lag_bound.send_replace(aggregated);
     }
 
     fn entry_bytes_max(&self) -> usize {
@@ -133,9 +133,9 @@ impl Partition for Script {
 
     fn check(&self, checkpoint: &Checkpoint) -> Result<(), String> {
         let consumed = self.consumed().through.map(|consumed| consumed.0);
-        let is_odd = self.checks_refused.load(Relaxed) > 0;
+        let is_odd = self.checks_rejected.load(Relaxed) > 0;
         if is_odd {
-            self.checks_refused.fetch_sub(1, Relaxed);
+            self.checks_rejected.fetch_sub(1, Relaxed);
         }
         (checkpoint.base == consumed && !is_odd).then_some(()).ok_or_else(|| "it does not fit".to_owned())
     }
@@ -148,15 +148,15 @@ impl Partition for Script {
         if entry.len() > self.entry_bytes_max() {
             return Err(ProposeError::Unfit("it is too large".to_owned()));
         }
-        if self.proposals_refused.load(Relaxed) > 0 {
-            self.proposals_refused.fetch_sub(1, Relaxed);
+        if self.proposals_rejected.load(Relaxed) > 0 {
+            self.proposals_rejected.fetch_sub(1, Relaxed);
             return Err(ProposeError::NotAppended("the disk is full".to_owned()));
         }
         if self.proposals_lost.load(Relaxed) > 0 {
             self.proposals_lost.fetch_sub(1, Relaxed);
             self.apply_checkpoint(&entry);
             self.append(entry);
-            return Err(ProposeError::Unknown("the answer was lost".to_owned()));
+            return Err(ProposeError::Unknown("the response was lost".to_owned()));
         }
         let outcome = self.apply_checkpoint(&entry);
         self.append(entry);
@@ -317,14 +317,14 @@ async fn entries_without_events_are_checkpointed_too() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn checkpoint_that_is_asked_for_passes_what_is_no_event() {
+async fn checkpoint_that_is_requested_passes_what_is_no_event() {
     let world = world().await;
     let last = world.script.append_events("a", &[5]);
     world.script.consumed_through(last).await;
     world.aggregation.request_checkpoint(P);
     world.script.consumed_through(last.next()).await;
     tokio::time::sleep(Duration::from_secs(30)).await;
-    assert_eq!(world.metrics.checkpoints.get(), 2, "one for each time it was asked for");
+    assert_eq!(world.metrics.checkpoints.get(), 2, "one for each time it was requested");
     assert_eq!(world.script.sum("a"), 5);
 }
 
@@ -346,8 +346,9 @@ async fn world_without_intervals(checkpoint_bytes: usize) -> World {
 }
 
 #[tokio::test(start_paused = true)]
-async fn after_a_death_events_are_recorded_at_once_as_far_as_the_log_reached() {
-    // Ten events take more bytes in a window than in the buffer, so that they fill a table only if they are recorded at once.
+async fn after_a_death_events_are_recorded_immediately_as_far_as_the_log_reached() {
+    // Ten events take more bytes in a window than in the buffer, so that they fill a table only if they are recorded
+    // immediately.
     let values = [7; 10];
     let bytes_in = |mut table: WindowTable| {
         let (mut watermark, sketch) = (Watermark::new(0, 0), SketchConfig::default());
@@ -392,7 +393,7 @@ async fn a_checkpoint_in_the_log_needs_room_for_itself_alone() {
 
 #[tokio::test(start_paused = true)]
 async fn entry_that_kills_again_and_again_is_quarantined() {
-    // The larger entry is folded on a thread for blocking work.
+    // The larger entry is aggregated on a thread for blocking work.
     for events in [2, 40_000] {
         let world = world().await;
         world.script.append_events("a", &[1]);
@@ -407,7 +408,7 @@ async fn entry_that_kills_again_and_again_is_quarantined() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn entry_that_cannot_be_decoded_is_quarantined_at_once() {
+async fn entry_that_cannot_be_decoded_is_quarantined_immediately() {
     let world = world().await;
     let damaged = world.script.append(Bytes::from_static(b"\x01damaged"));
     let delta = |app| (AppId::new(app).unwrap(), Hour(1), Rollup::of_exact(0, vec![1]).unwrap());
@@ -446,9 +447,9 @@ async fn checkpoint_that_takes_minutes_is_waited_for_and_reads_go_on() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn checkpoint_that_the_log_refuses_is_proposed_again_by_the_same_aggregator() {
+async fn checkpoint_that_the_log_rejects_is_proposed_again_by_the_same_aggregator() {
     let world = world().await;
-    world.script.proposals_refused.store(30, Relaxed);
+    world.script.proposals_rejected.store(30, Relaxed);
     for value in 1..=20 {
         world.script.append_events("a", &[value]);
         tokio::time::sleep(Duration::from_secs(10)).await;
@@ -459,9 +460,9 @@ async fn checkpoint_that_the_log_refuses_is_proposed_again_by_the_same_aggregato
 }
 
 #[tokio::test(start_paused = true)]
-async fn checkpoint_that_does_not_fit_is_not_proposed_but_made_anew() {
+async fn checkpoint_that_does_not_fit_is_not_proposed_but_made_again() {
     let world = world().await;
-    world.script.checks_refused.store(2, Relaxed);
+    world.script.checks_rejected.store(2, Relaxed);
     let last = world.script.append_events("a", &[7]);
     world.script.consumed_through(last).await;
     assert_eq!((world.script.sum("a"), world.metrics.restarts.get()), (7, 2));

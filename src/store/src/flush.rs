@@ -143,7 +143,7 @@ struct Captured {
     /// Those that are not durable yet.
     tombstones: Tombstones,
     producers: Vec<(Piece, PieceValue<ProducerSlot>)>,
-    edges: Vec<(Piece, PieceValue<IngestNodeSlot>)>,
+    ingest_nodes: Vec<(Piece, PieceValue<IngestNodeSlot>)>,
     overlays: Vec<Arc<Mutex<Overlay>>>,
     consumed_bytes: u64,
     behind_since: Option<Instant>,
@@ -245,7 +245,8 @@ impl Inner {
         self.behind_since.filter(|_| self.condition == Condition::Sound && !self.is_changing)?;
         self.epoch += 1;
         let producers = take_pieces(&mut self.identities_at_consumed.producers, &self.identities_at_applied.producers);
-        let edges = take_pieces(&mut self.identities_at_consumed.edges, &self.identities_at_applied.edges);
+        let ingest_nodes =
+            take_pieces(&mut self.identities_at_consumed.ingest_nodes, &self.identities_at_applied.ingest_nodes);
         self.snapshots.retain(|overlay| overlay.strong_count() > 0);
         let (mut tombstones, durable) = (self.tombstones.clone(), self.durable.position.map(|at| at.offset.0));
         tombstones.0.retain(|tombstone| Some(tombstone.offset) > durable);
@@ -256,7 +257,7 @@ impl Inner {
             segments: self.segments.take_changes(),
             tombstones,
             producers,
-            edges,
+            ingest_nodes,
             overlays: self.snapshots.iter().filter_map(std::sync::Weak::upgrade).collect(),
             consumed_bytes: self.consumed_bytes,
             behind_since: self.behind_since.take(),
@@ -270,7 +271,7 @@ impl Inner {
         self.has_failed_write = true;
         self.recent_dirty = recent.dirty();
         self.identities_at_consumed.producers.return_dirty(pieces(captured.producers));
-        self.identities_at_consumed.edges.return_dirty(pieces(captured.edges));
+        self.identities_at_consumed.ingest_nodes.return_dirty(pieces(captured.ingest_nodes));
         self.behind_since = captured.behind_since;
     }
 }
@@ -345,7 +346,12 @@ impl Shared {
             batch.put(self.key(generation, &keys::tombstone(tombstone.offset)), tombstone.encode());
         }
         self.put_pieces(&mut batch, generation, &captured.producers, [RowKind::ProducerHead, RowKind::ProducerChunk]);
-        self.put_pieces(&mut batch, generation, &captured.edges, [RowKind::EdgeHead, RowKind::EdgeChunk]);
+        self.put_pieces(
+            &mut batch,
+            generation,
+            &captured.ingest_nodes,
+            [RowKind::IngestNodeHead, RowKind::IngestNodeChunk],
+        );
         batch.put(self.key(generation, &keys::state()), captured.summary.encode());
         batch.put(keys::current(self.id), encode_current(generation));
         Ok(batch)

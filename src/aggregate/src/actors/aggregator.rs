@@ -1,10 +1,11 @@
-//! Actor: folds one partition's log into open windows, and carries them into the stored rollups by checkpoints.
+//! The actor that aggregates one partition's log into open windows, and adds them to the stored rollups with
+//! checkpoints.
 //!
 //! - It runs while this node leads the partition in one term.
-//! - It owns at most two tables: the one whose checkpoint is under way, and the one that is being filled. When both are full, it
-//!   stops pulling entries until the log has answered, so its memory is bounded.
-//! - It may die at any time: the next aggregator folds everything after `consumed` again. It ends itself when a checkpoint was
-//!   skipped, or its outcome is unknown. A checkpoint that the log refuses for now is proposed again.
+//! - It owns at most two tables: the one whose checkpoint is in flight, and the one that is being filled. When both are
+//!   full, it stops pulling entries until the log has responded, so its memory is bounded.
+//! - It may die at any time: the next aggregator aggregates everything after `consumed` again. It ends itself when a
+//!   checkpoint was skipped, or its outcome is unknown. A checkpoint that the log rejects for now is proposed again.
 
 use super::arguments::Arguments;
 use super::messages::{AggregatorMessage, Read, Wanted};
@@ -32,22 +33,22 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Entries of up to this many bytes are folded on the async thread, more of them on one for blocking work. 32 KiB are 2,600
-/// events, some 40 µs.
+/// Up to this many bytes of entries are aggregated on the async thread. Larger amounts go to a blocking thread. 32 KiB
+/// hold 2,600 events, which take about 40 µs.
 const INLINE_BYTES_MAX: usize = 32 << 10;
 
-/// After a small pull the next one waits this long, unless reads are expected: a dozen small entries folded together cost hardly
-/// more than one, and the answers to their clients go out first.
+/// The pause after a small pull, unless reads are expected. Aggregating a dozen small entries together costs little
+/// more than aggregating one, and the pause lets the responses to their clients go out first.
 const SMALL_PULL_PAUSE: Duration = Duration::from_millis(10);
 
-/// For this long after a read another one is expected. Meanwhile folding keeps up with the log, so that reads need not wait for
-/// it.
+/// How long after a read the aggregator expects another read. During this time it keeps up with the log, so that reads
+/// need not wait.
 const READS_EXPECTED_FOR: Duration = Duration::from_secs(10);
 
-/// Pause after the log first refuses a checkpoint. It doubles with each refusal.
-const REFUSED_PAUSE_MIN: Duration = Duration::from_millis(50);
+/// Pause after the log first rejects a checkpoint. It doubles with each rejection.
+const REJECTED_PAUSE_MIN: Duration = Duration::from_millis(50);
 /// The longest pause between two proposals of a checkpoint.
-const REFUSED_PAUSE_MAX: Duration = Duration::from_secs(5);
+const REJECTED_PAUSE_MAX: Duration = Duration::from_secs(5);
 
 /// After a backfill, hours that ended long ago are sealed this soon. Sealing too early does no harm there, because the requests of a
 /// backfill that continues are not late.
@@ -65,25 +66,26 @@ pub struct Aggregator;
 /// An aggregator's state.
 pub struct State {
     arguments: Arc<Arguments>,
-    /// The `consumed` offset that `filling` builds on: that of the stored rollups once the checkpoint under way is applied.
+    /// The `consumed` offset that `filling` builds on: that of the stored rollups once the checkpoint in flight is
+    /// applied.
     base: Option<Offset>,
     filling: Filling,
-    under_way: Option<InFlight>,
-    /// The watermark before idle time advanced it, while the checkpoint with the new one is under way. Reads get this one,
-    /// because a new leader would continue from it if the checkpoint were lost.
+    in_flight: Option<InFlight>,
+    /// The watermark from before idle time advanced it. It is set while the checkpoint with the new watermark is in
+    /// flight. Reads get the old watermark, because a new leader would continue from there if the checkpoint were lost.
     before_idleness_ms: Option<u64>,
-    /// Both tables are full: pulling waits for the answer to the checkpoint under way.
+    /// Whether both tables are full, so that the next pull must wait for the result of the checkpoint in flight.
     waits_for_room: bool,
-    /// The offset at which the second table was half full, while the first is still under way.
+    /// The offset at which the second table was half full, while the first is still in flight.
     half_full_at: Option<Offset>,
-    /// Reads that cannot be answered yet.
+    /// Reads that cannot be served yet.
     reads: Vec<Read>,
     last_checkpoint: Instant,
     last_event: Instant,
     last_read: Option<Instant>,
 }
 
-/// A checkpoint that was proposed and has no answer yet.
+/// A checkpoint that was proposed and has no result yet.
 struct InFlight {
     base: Option<Offset>,
     through: Offset,
@@ -112,12 +114,12 @@ impl Actor for Aggregator {
             filling: Filling {
                 table: arguments.empty_table(through),
                 watermark: Watermark::new(watermark_ms, arguments.settings.lateness_ms),
-                folded: through,
+                aggregated: through,
                 imports: Imports::default(),
                 places: RoutePlaces::default(),
                 erasures: Erasures::new(arguments.partition.expiry()),
             },
-            under_way: None,
+            in_flight: None,
             before_idleness_ms: None,
             waits_for_room: false,
             half_full_at: None,
@@ -138,23 +140,24 @@ impl Actor for Aggregator {
         match message {
             AggregatorMessage::Wake => state.pull(&myself).await?,
             AggregatorMessage::Tick => state.tick(&myself)?,
-            AggregatorMessage::CheckpointDone(answer) => {
-                state.checkpoint_done(answer)?;
+            AggregatorMessage::CheckpointDone(result) => {
+                state.checkpoint_done(result)?;
                 if state.filling.erasures.has_command() {
                     state.checkpoint(&myself)?;
                 }
-                state.answer_reads();
+                state.serve_reads();
                 myself.cast(AggregatorMessage::Wake)?;
             }
             AggregatorMessage::Read(read) => state.read(read, &myself)?,
-            AggregatorMessage::ReadRefused => state.expect_reads(),
+            AggregatorMessage::ReadRejected => state.expect_reads(),
         }
         Ok(())
     }
 }
 
-/// A random share of the first checkpoint interval that counts as over already. Otherwise aggregators that started together would
-/// checkpoint together each time, and all replicas would merge all partitions at once.
+/// Returns a random part of the first checkpoint interval, which is treated as already elapsed. Otherwise aggregators
+/// that started together would always checkpoint together, and every replica would merge all partitions at the same
+/// time.
 fn phase(arguments: &Arguments) -> Duration {
     let interval = arguments.settings.checkpoint_interval;
     let share = arguments.environment.entropy.next_u64() % 1024;
@@ -175,8 +178,8 @@ fn is_gone(aggregator: &ActorRef<AggregatorMessage>) -> bool {
     matches!(aggregator.get_status(), ActorStatus::Stopping | ActorStatus::Stopped)
 }
 
-/// Spawns a task that wakes the aggregator when entries have been applied. At most one wake is under way: the aggregator permits
-/// the next when it pulls. After a small pull the task pauses for [`SMALL_PULL_PAUSE`].
+/// Spawns a task that wakes the aggregator when entries have been applied. At most one wake is in flight: the
+/// aggregator permits the next when it pulls. After a small pull the task pauses for [`SMALL_PULL_PAUSE`].
 fn spawn_waker(myself: &ActorRef<AggregatorMessage>, arguments: &Arguments) {
     let (aggregator, progress) = (myself.clone(), arguments.progress.clone());
     let mut applied = arguments.partition.applied();
@@ -193,24 +196,25 @@ fn spawn_waker(myself: &ActorRef<AggregatorMessage>, arguments: &Arguments) {
 }
 
 impl State {
-    /// Folds the next applied entries, about `pull_bytes` of them, so that reads are answered in between. Wakes itself for the
-    /// rest.
+    /// Aggregates about `pull_bytes` of the next applied entries. If more entries remain, the aggregator sends itself a
+    /// wake, so that it can serve reads in between.
     async fn pull(&mut self, myself: &ActorRef<AggregatorMessage>) -> Result<(), ActorProcessingErr> {
         self.arguments.progress.return_wake_permit();
-        if self.waits_for_room && self.under_way.is_some() {
-            return Ok(()); // The answer to the checkpoint under way will wake it.
+        if self.waits_for_room && self.in_flight.is_some() {
+            return Ok(()); // The result of the checkpoint in flight will wake it.
         }
         self.waits_for_room = false;
-        let from = self.filling.folded.map_or(Offset(0), Offset::next);
+        let from = self.filling.aggregated.map_or(Offset(0), Offset::next);
         let mut entries =
             VecDeque::from(self.arguments.partition.tail(from, self.arguments.settings.pull_bytes).await?);
         let Some(last) = entries.back() else { return Ok(()) };
-        // While reads are expected the log waits for folding (`bound_lag`), so folding must not pause.
+        // While reads are expected the log waits for aggregation (`bound_lag`), so aggregation must not pause.
         let is_small_pull = entries.iter().map(payload_bytes).sum::<usize>() <= INLINE_BYTES_MAX;
         self.arguments.progress.set_small_pull(is_small_pull && !self.has_recent_read());
         let more = self.arguments.partition.applied().borrow().is_some_and(|applied| applied > last.position.offset);
         while let Some(next) = entries.front() {
-            // Without room, the table is checkpointed and an empty one takes the entry, unless another checkpoint is under way.
+            // Without room, the table is checkpointed and an empty one takes the entry, unless another checkpoint is in
+            // flight.
             if !self.filling.has_room_for(next, &self.arguments) {
                 self.checkpoint(myself)?;
                 if !self.filling.has_room_for(next, &self.arguments) {
@@ -218,33 +222,33 @@ impl State {
                     break;
                 }
             }
-            entries = self.fold(entries).await?;
+            entries = self.aggregate(entries).await?;
             if self.filling.table.bytes() >= self.arguments.checkpoint_bytes() || self.filling.erasures.has_command() {
                 self.checkpoint(myself)?;
             }
         }
-        self.arguments.progress.folded(self.filling.folded);
+        self.arguments.progress.aggregated(self.filling.aggregated);
         self.arguments.progress.set_behind(more || self.waits_for_room);
         self.bound_lag();
-        self.answer_reads();
+        self.serve_reads();
         if more && !self.waits_for_room {
             myself.cast(AggregatorMessage::Wake)?;
         }
         Ok(())
     }
 
-    /// Folds the entries that the table has room for, and returns the others.
-    async fn fold(&mut self, mut entries: VecDeque<Committed>) -> Result<VecDeque<Committed>, Overtaken> {
+    /// Aggregates the entries that the table has room for, and returns the others.
+    async fn aggregate(&mut self, mut entries: VecDeque<Committed>) -> Result<VecDeque<Committed>, Overtaken> {
         let (entries_before, counted_before) = (self.filling.table.entries(), self.filling.table.tally().counted);
         let bytes: usize = entries.iter().map(payload_bytes).sum();
-        let under_way = self.under_way.as_ref().map(|under_way| under_way.table.clone());
+        let in_flight = self.in_flight.as_ref().map(|in_flight| in_flight.table.clone());
         if bytes <= INLINE_BYTES_MAX && !self.arguments.partition.store_may_wait() {
-            self.filling.fold(&mut entries, under_way.as_deref(), &self.arguments)?;
+            self.filling.aggregate(&mut entries, in_flight.as_deref(), &self.arguments)?;
         } else {
             let (mut filling, arguments) = (self.filling.take(), self.arguments.clone());
-            let fold =
-                move || filling.fold(&mut entries, under_way.as_deref(), &arguments).map(|()| (filling, entries));
-            (self.filling, entries) = self.arguments.environment.tasks.blocking(fold).await?;
+            let aggregate =
+                move || filling.aggregate(&mut entries, in_flight.as_deref(), &arguments).map(|()| (filling, entries));
+            (self.filling, entries) = self.arguments.environment.tasks.blocking(aggregate).await?;
         }
         if self.filling.table.entries() > entries_before {
             self.last_event = Instant::now();
@@ -253,7 +257,7 @@ impl State {
         Ok(entries)
     }
 
-    /// Makes a checkpoint if one is due, if idle time has sealed a window, or if one was asked for.
+    /// Makes a checkpoint if one is due, if idle time has sealed a window, or if one was requested.
     fn tick(&mut self, myself: &ActorRef<AggregatorMessage>) -> Result<(), ActorProcessingErr> {
         self.bound_lag();
         let settings = &self.arguments.settings;
@@ -267,7 +271,7 @@ impl State {
         let idle_after_ms = u64::try_from(settings.idle_after.as_millis()).unwrap_or(u64::MAX);
         let reached_ms = self.filling.watermark.reached_ms();
         // A checkpoint has to pass at least one entry.
-        let can_checkpoint = self.under_way.is_none() && self.filling.folded > self.base;
+        let can_checkpoint = self.in_flight.is_none() && self.filling.aggregated > self.base;
         let seals_by_idleness = is_idle
             && self.base.is_some()
             && can_checkpoint
@@ -275,18 +279,19 @@ impl State {
         if seals_by_idleness {
             self.before_idleness_ms = Some(reached_ms);
         }
-        let is_wanted = self.under_way.is_none() && self.arguments.progress.take_wanted_checkpoint() && can_checkpoint;
+        let is_wanted = self.in_flight.is_none() && self.arguments.progress.take_wanted_checkpoint() && can_checkpoint;
         if (has_entries && is_due) || seals_by_idleness || is_wanted {
             self.checkpoint(myself)?;
         }
         Ok(())
     }
 
-    /// Proposes a checkpoint of what has been folded since `base`, and begins a new table. Does nothing while one is under way.
+    /// Proposes a checkpoint of the entries since `base`, and begins a new table. Does nothing while another checkpoint
+    /// is in flight.
     fn checkpoint(&mut self, myself: &ActorRef<AggregatorMessage>) -> Result<(), ActorProcessingErr> {
-        let (None, Some(through)) = (&self.under_way, self.filling.folded) else { return Ok(()) };
+        let (None, Some(through)) = (&self.in_flight, self.filling.aggregated) else { return Ok(()) };
         assert!(self.base < Some(through), "a checkpoint from {:?} to {through} passes no entry", self.base);
-        // The full table no longer changes: it is encoded below, and read until the log has answered.
+        // The full table no longer changes: it is encoded below, and read until the log has responded.
         let table = Arc::new(std::mem::replace(&mut self.filling.table, self.arguments.empty_table(Some(through))));
         let head = Checkpoint {
             base: self.base.map(|base| base.0),
@@ -308,7 +313,7 @@ impl State {
             }
             Ok(entry)
         };
-        self.under_way = Some(InFlight { base: self.base, through, table, erasures: self.filling.erasures.take() });
+        self.in_flight = Some(InFlight { base: self.base, through, table, erasures: self.filling.erasures.take() });
         self.base = Some(through);
         self.filling.places.begin_table();
         self.arguments.progress.set_waits_for_log(true);
@@ -321,56 +326,58 @@ impl State {
         };
         let (aggregator, tasks) = (myself.clone(), self.arguments.environment.tasks.clone());
         self.arguments.environment.tasks.spawn(history::CHECKPOINT_TASK, async move {
-            // Encoding thousands of windows takes long. Entries are folded and reads are answered meanwhile.
+            // Encoding thousands of windows takes long. Entries are aggregated and reads are served meanwhile.
             let encoded = AssertUnwindSafe(tasks.background(encode)).catch_unwind().await;
-            let answer = match encoded {
-                Ok(Ok(entry)) => proposal.propose_until_answered(entry, &aggregator).await,
+            let result = match encoded {
+                Ok(Ok(entry)) => proposal.propose_with_retries(entry, &aggregator).await,
                 Ok(Err(unfit)) => Err(unfit),
                 Err(_) => Err(ProposeError::Unfit("building the checkpoint panicked".to_owned())),
             };
-            // An error means that the aggregator has ended, and needs no answer.
-            let _ = aggregator.cast(AggregatorMessage::CheckpointDone(answer));
+            // An error means that the aggregator has ended, and needs no result.
+            let _ = aggregator.cast(AggregatorMessage::CheckpointDone(result));
         });
         Ok(())
     }
 
-    /// Forgets the table that was checkpointed if it is in the stored rollups now. Any other answer ends the aggregator.
-    fn checkpoint_done(&mut self, answer: Result<CheckpointResult, ProposeError>) -> Result<(), ActorProcessingErr> {
-        let under_way = self.under_way.take().ok_or("received a result, but no checkpoint is in flight")?;
+    /// Forgets the table that was checkpointed if it is in the stored rollups now. Any other result ends the
+    /// aggregator.
+    fn checkpoint_done(&mut self, result: Result<CheckpointResult, ProposeError>) -> Result<(), ActorProcessingErr> {
+        let in_flight = self.in_flight.take().ok_or("received a result, but no checkpoint is in flight")?;
         self.before_idleness_ms = None;
         self.half_full_at = None;
         self.arguments.progress.set_waits_for_log(false);
         self.bound_lag();
         let metrics = &self.arguments.metrics;
-        if !matches!(answer, Ok(CheckpointResult::Applied) | Err(ProposeError::Unfit(_))) {
+        if !matches!(result, Ok(CheckpointResult::Applied) | Err(ProposeError::Unfit(_))) {
             metrics.checkpoints_failed.inc();
         }
-        if matches!(answer, Err(ProposeError::Unknown(_))) {
+        if matches!(result, Err(ProposeError::Unknown(_))) {
             history::record(Observation::CheckpointOutcomeUnknown);
         }
-        match answer? {
+        match result? {
             CheckpointResult::Applied => {
-                self.filling.places.trim(under_way.erasures.erases());
+                self.filling.places.trim(in_flight.erasures.erases());
                 metrics.checkpoints.inc();
-                metrics.quarantined.inc_by(under_way.table.quarantined().len() as u64);
-                metrics.late.inc_by(under_way.table.late());
+                metrics.quarantined.inc_by(in_flight.table.quarantined().len() as u64);
+                metrics.late.inc_by(in_flight.table.late());
                 Ok(())
             }
             CheckpointResult::Skipped => Err("another checkpoint was applied first".into()),
         }
     }
 
-    /// Tells the log how far folding has come, so that new events wait if it is far behind.
+    /// Tells the log how far aggregation has come, so that new events wait if it is far behind.
     ///
-    /// A read waits until all events before it are folded, and with both tables full it would wait for a whole checkpoint. So
-    /// while reads are expected, the log is held when the second table is half full. The other half is for what is on its way.
+    /// A read waits until all earlier events are aggregated. If both tables were full, it would have to wait for a
+    /// whole checkpoint. So while reads are expected, the log delays new entries once the second table is half full.
+    /// The other half is reserved for the entries that are already in flight.
     fn bound_lag(&mut self) {
         let is_half_full = self.filling.table.bytes() >= self.arguments.checkpoint_bytes() / 2;
-        if self.under_way.is_some() && is_half_full {
-            self.half_full_at = self.half_full_at.or(self.filling.folded);
+        if self.in_flight.is_some() && is_half_full {
+            self.half_full_at = self.half_full_at.or(self.filling.aggregated);
         }
         let is_awaited = self.has_recent_read();
-        let offset = self.half_full_at.filter(|_| is_awaited).or(self.filling.folded);
+        let offset = self.half_full_at.filter(|_| is_awaited).or(self.filling.aggregated);
         self.arguments.partition.bound_lag(ReaderPosition { offset, is_awaited });
     }
 
@@ -384,11 +391,11 @@ impl State {
         self.last_read.is_some_and(|last| last.elapsed() < READS_EXPECTED_FOR)
     }
 
-    /// Answers a read, or keeps it until that is possible.
+    /// Serves a read, or queues it until it can be served.
     fn read(&mut self, read: Read, myself: &ActorRef<AggregatorMessage>) -> Result<(), ActorProcessingErr> {
         self.expect_reads();
-        if self.can_answer(&read) {
-            self.answer(read);
+        if self.can_serve(&read) {
+            self.serve(read);
         } else {
             self.reads.push(read);
             if self.arguments.progress.take_wake_permit() {
@@ -398,30 +405,30 @@ impl State {
         Ok(())
     }
 
-    /// Whether its offset has been folded, and no erasure of what it asks for is under way.
-    fn can_answer(&self, read: &Read) -> bool {
-        let mut erasures = self.under_way.iter().map(|under_way| &under_way.erasures).chain([&self.filling.erasures]);
+    /// Returns whether the read's offset has been aggregated, and no erasure of the selected data is pending.
+    fn can_serve(&self, read: &Read) -> bool {
+        let mut erasures = self.in_flight.iter().map(|in_flight| &in_flight.erasures).chain([&self.filling.erasures]);
         let is_blocked = erasures.any(|erasures| match &read.wanted {
             Wanted::Windows(selection, _) => erasures.hold_up(selection),
             Wanted::Series(..) => erasures.erases(),
         });
-        self.filling.folded >= read.after && !is_blocked
+        self.filling.aggregated >= read.after && !is_blocked
     }
 
-    fn answer_reads(&mut self) {
-        let (ready, waiting) = std::mem::take(&mut self.reads).into_iter().partition(|read| self.can_answer(read));
+    fn serve_reads(&mut self) {
+        let (ready, waiting) = std::mem::take(&mut self.reads).into_iter().partition(|read| self.can_serve(read));
         self.reads = waiting;
         let ready: Vec<Read> = ready;
         for read in ready {
-            self.answer(read);
+            self.serve(read);
         }
     }
 
-    fn answer(&self, read: Read) {
+    fn serve(&self, read: Read) {
         let sketch = &self.arguments.settings.sketch;
-        let first = self.under_way.as_ref().map(|under_way| {
-            assert_eq!(self.base, Some(under_way.through), "the second table begins where the first ends");
-            (under_way.base, &*under_way.table, &under_way.erasures)
+        let first = self.in_flight.as_ref().map(|in_flight| {
+            assert_eq!(self.base, Some(in_flight.through), "the second table begins where the first ends");
+            (in_flight.base, &*in_flight.table, &in_flight.erasures)
         });
         let tables = first.into_iter().chain([(self.base, &self.filling.table, &self.filling.erasures)]);
         // An error of `send` means that the reader has given up.
@@ -441,7 +448,7 @@ impl State {
     }
 }
 
-/// A checkpoint on its way into the log.
+/// A checkpoint that is being proposed to the log.
 struct Proposal {
     partition: Arc<dyn Partition>,
     term: Term,
@@ -450,29 +457,30 @@ struct Proposal {
 }
 
 impl Proposal {
-    /// Proposes the same bytes until the log answers or the aggregator has ended. While the log refuses them, because its disk is
-    /// full or leadership is changing, or is slow to merge them, a fresh aggregator would fare no better.
-    async fn propose_until_answered(
+    /// Proposes the same bytes until the log returns a result or the aggregator has ended. The log may reject them
+    /// because its disk is full or leadership is changing, or it may be slow to merge them. Restarting the aggregator
+    /// would not help in these cases.
+    async fn propose_with_retries(
         &self,
         entry: Bytes,
         aggregator: &ActorRef<AggregatorMessage>,
     ) -> Result<CheckpointResult, ProposeError> {
         self.metrics.checkpoint_bytes.inc_by(entry.len() as u64);
-        let mut backoff = Backoff::new(REFUSED_PAUSE_MIN, REFUSED_PAUSE_MAX);
+        let mut backoff = Backoff::new(REJECTED_PAUSE_MIN, REJECTED_PAUSE_MAX);
         loop {
             match self.partition.propose(self.term, entry.clone(), Instant::now() + self.timeout).await {
                 Err(ProposeError::NotAppended(reason)) if !is_gone(aggregator) => {
                     self.metrics.checkpoints_failed.inc();
                     tracing::debug!(reason, "the log cannot accept a checkpoint at the moment");
                 }
-                answer => break answer,
+                result => break result,
             }
             sleep(backoff.next_wait()).await;
         }
     }
 }
 
-/// What a read wants of one table.
+/// Returns the part of a table that a read selects.
 fn select(base: Option<Offset>, table: &WindowTable, selection: &OpenSelection, sketch: &SketchConfig) -> OpenTable {
     match selection {
         OpenSelection::Hours(app, hours) => OpenTable {

@@ -24,14 +24,14 @@ pub struct Arguments {
     pub partition: Arc<dyn Partition>,
     /// Limits and intervals.
     pub settings: Settings,
-    /// Shared with the supervisor, which learns from it whether the aggregator stalls, and which entry was being folded when it
-    /// died.
+    /// Shared with the supervisor, which learns from it whether the aggregator stalls, and which entry was being
+    /// aggregated when it died.
     pub progress: Arc<Progress>,
-    /// Entries to set aside, because aggregators died folding them.
+    /// Entries to set aside, because aggregators died aggregating them.
     pub poisoned: BTreeSet<Offset>,
-    /// After a death: how far the log was applied then. Events up to there are recorded as soon as their entry is folded, so that
-    /// another death shows which entry causes it.
-    pub record_at_once_until: Option<Offset>,
+    /// The offset that was applied when the previous aggregator died, if it did. Events up to this offset are recorded
+    /// without buffering, so that another death shows which entry causes it.
+    pub record_immediately_until: Option<Offset>,
     /// Clock, tasks and random numbers of this node.
     pub environment: Environment,
     /// Counters.
@@ -59,8 +59,12 @@ impl Arguments {
         self.settings.checkpoint_bytes / if has_cells { CELLS_MEMORY_FACTOR } else { 1 }
     }
 
-    /// An empty table for the entries after `folded`.
-    pub fn empty_table(&self, folded: Option<Offset>) -> WindowTable {
-        if folded < self.record_at_once_until { WindowTable::recording_at_once() } else { WindowTable::default() }
+    /// An empty table for the entries after `aggregated`.
+    pub fn empty_table(&self, aggregated: Option<Offset>) -> WindowTable {
+        if aggregated < self.record_immediately_until {
+            WindowTable::recording_at_once()
+        } else {
+            WindowTable::default()
+        }
     }
 }

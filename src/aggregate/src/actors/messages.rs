@@ -13,7 +13,7 @@ use ractor::RpcReplyPort;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Reads that may wait for one aggregator at a time. Further ones are refused and may be retried.
+/// Reads that may wait for one aggregator at a time. Further ones are rejected and may be retried.
 pub const READS_WAITING_MAX: usize = 4096;
 
 /// To the node's supervisor.
@@ -21,7 +21,7 @@ pub const READS_WAITING_MAX: usize = 4096;
 pub enum NodeMessage {
     /// The partitions this node leads now, each with the term. Sent when that changes.
     Leaderships(BTreeMap<PartitionId, Term>),
-    /// Time to look again for partitions that are led here but were not found. At most one under way.
+    /// Looks again for partitions that this node leads but did not find. At most one such message is in flight.
     Retry,
 }
 
@@ -29,7 +29,7 @@ pub enum NodeMessage {
 pub enum PartitionMessage {
     /// This node leads the partition, or (`None`) does not. Sent whenever the leadership of any partition changes.
     Lead(Option<Leading>),
-    /// Time to start an aggregator after one died. At most one under way.
+    /// Starts a new aggregator after the previous one died. At most one such message is in flight.
     Restart(Term),
     /// Time to check that the aggregator makes progress.
     Check,
@@ -51,18 +51,18 @@ pub enum AggregatorMessage {
     Wake,
     /// Time to check whether a checkpoint is due.
     Tick,
-    /// The log has answered the proposed checkpoint.
+    /// The result of the proposed checkpoint.
     CheckpointDone(Result<CheckpointResult, ProposeError>),
     /// Reads open windows.
     Read(Read),
-    /// A read was refused, because it would have waited too long.
-    ReadRefused,
+    /// A read was rejected, because it would have waited too long.
+    ReadRejected,
 }
 
-/// A read of open windows, answered once the aggregator has folded everything up to `after`.
+/// A read of open windows, served once the aggregator has aggregated everything up to `after`.
 #[derive(Debug)]
 pub struct Read {
-    /// The offset that must have been folded; `None` to be answered at once.
+    /// The offset that must have been aggregated. With `None`, the read does not wait for any offset.
     pub after: Option<Offset>,
     /// What it selects.
     pub wanted: Wanted,

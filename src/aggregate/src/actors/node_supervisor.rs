@@ -37,7 +37,7 @@ pub struct State {
     arguments: NodeArguments,
     /// The partitions that this node leads, as last reported.
     leaderships: BTreeMap<PartitionId, Term>,
-    /// Whether a [`NodeMessage::Retry`] is under way.
+    /// Whether a [`NodeMessage::Retry`] is in flight.
     is_retrying: bool,
     /// Ordered, so that they are also stopped in order of partition.
     supervisors: BTreeMap<PartitionId, ActorRef<PartitionMessage>>,

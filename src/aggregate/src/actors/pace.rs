@@ -1,14 +1,14 @@
-//! How fast an aggregator folds while entries wait for it, and so how long a read would have to wait. Pure.
+//! Measures the speed of an aggregator that has a backlog, to estimate how long a read would have to wait. Pure.
 
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Folding stops at each checkpoint, so less time than this says nothing about its pace.
+/// Aggregation pauses at each checkpoint, so a shorter measurement is not meaningful.
 const OBSERVED_MIN: Duration = Duration::from_secs(2);
 /// The pace is that of the last one to two spans of this length.
 const SPAN: Duration = Duration::from_secs(10);
 
-/// How many entries were folded at a moment.
+/// How many entries were aggregated at a moment.
 type Mark = (Instant, u64);
 
 /// The pace of one aggregator.
@@ -19,21 +19,21 @@ pub struct Pace {
 }
 
 impl Pace {
-    /// Notes how many entries of the log are folded, and whether further ones wait.
-    pub fn note(&mut self, folded: u64, is_behind: bool, now: Instant) {
+    /// Notes how many entries of the log are aggregated, and whether further ones wait.
+    pub fn note(&mut self, aggregated: u64, is_behind: bool, now: Instant) {
         self.marks = match self.marks {
             _ if !is_behind => None,
-            None => Some([(now, folded); 2]),
-            Some([_, newer]) if now - newer.0 >= SPAN => Some([newer, (now, folded)]),
+            None => Some([(now, aggregated); 2]),
+            Some([_, newer]) if now - newer.0 >= SPAN => Some([newer, (now, aggregated)]),
             marks => marks,
         };
     }
 
-    /// How long it would take to come from `folded` entries to `wanted`; `None` if that is not known.
-    pub fn time_for(&self, folded: u64, wanted: u64, now: Instant) -> Option<Duration> {
+    /// Estimates the time to advance from `aggregated` entries to `wanted` entries; `None` if the pace is unknown.
+    pub fn time_for(&self, aggregated: u64, wanted: u64, now: Instant) -> Option<Duration> {
         let [(since, before), _] = self.marks.filter(|[(since, _), _]| now - *since >= OBSERVED_MIN)?;
-        // An aggregator that stands still is taken to be about to fold one entry, so the time grows as long as it stands.
-        let times = wanted.saturating_sub(folded) as f64 / folded.checked_sub(before)?.max(1) as f64;
+        // A stalled aggregator is treated as if it had processed one entry, so the estimate grows during the stall.
+        let times = wanted.saturating_sub(aggregated) as f64 / aggregated.checked_sub(before)?.max(1) as f64;
         Some((now - since).mul_f64(times))
     }
 }

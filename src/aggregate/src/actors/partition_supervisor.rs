@@ -1,9 +1,10 @@
 //! Actor, one per partition that this node leads or has led: keeps exactly one aggregator running while the node leads.
 //!
 //! - An aggregator that dies is replaced after a pause, which grows with each death. The new one starts from `consumed`.
-//! - An entry that was being folded at [`DEATHS_MAX`] deaths is set aside by the next aggregator (quarantine).
-//! - Aggregators record events in batches, long after they folded the entry, so the first death may point to the wrong entry. The
-//!   next aggregators therefore record at once what was in the log at that time, and their deaths point to the right one.
+//! - If [`DEATHS_MAX`] aggregators die while they process the same entry, the next aggregator quarantines that entry.
+//! - Aggregators buffer events and record them later, so the first death may be blamed on the wrong entry. The next
+//!   aggregators therefore do not buffer the events that were in the log at that time, and their deaths identify the
+//!   right entry.
 //! - An aggregator that makes no progress although entries wait is killed and replaced.
 
 use super::aggregator::Aggregator;
@@ -50,7 +51,7 @@ pub struct State {
     arguments: PartitionArguments,
     leading: Option<Leading>,
     running: Option<Running>,
-    /// How many aggregators died while they folded an entry.
+    /// How many aggregators died while they aggregated an entry.
     deaths: BTreeMap<Offset, u32>,
     /// Deaths since an aggregator last made progress.
     deaths_in_a_row: u32,
@@ -59,7 +60,7 @@ pub struct State {
 struct Running {
     aggregator: ActorRef<AggregatorMessage>,
     progress: Arc<Progress>,
-    /// What was folded at the last check that found progress, and when that was.
+    /// What was aggregated at the last check that found progress, and when that was.
     seen: Option<Offset>,
     seen_at: Instant,
 }
@@ -136,7 +137,7 @@ impl State {
         let poisoned: BTreeSet<Offset> =
             self.deaths.iter().filter(|(_, deaths)| **deaths >= DEATHS_MAX).map(|(offset, _)| *offset).collect();
         let progress = Arc::new(Progress::default());
-        progress.folded(consumed);
+        progress.aggregated(consumed);
         let is_careful = self.deaths_in_a_row > 0 || !self.deaths.is_empty();
         let applied = *partition.applied().borrow();
         let arguments = Arguments {
@@ -145,13 +146,14 @@ impl State {
             settings: self.arguments.settings.clone(),
             progress: progress.clone(),
             poisoned,
-            record_at_once_until: applied.filter(|_| is_careful),
+            record_immediately_until: applied.filter(|_| is_careful),
             environment: self.arguments.environment.clone(),
             metrics: self.arguments.metrics.clone(),
         };
         let (aggregator, _) = Actor::spawn_linked(None, Aggregator, arguments, myself.get_cell()).await?;
         self.arguments.registry.put(self.arguments.id, aggregator.clone(), progress.clone());
-        self.running = Some(Running { aggregator, seen: progress.last_folded(), progress, seen_at: Instant::now() });
+        self.running =
+            Some(Running { aggregator, seen: progress.last_aggregated(), progress, seen_at: Instant::now() });
         Ok(())
     }
 
@@ -173,7 +175,7 @@ impl State {
         let Some(term) = self.term() else { return };
         self.arguments.registry.remove(self.arguments.id);
         self.arguments.metrics.restarts.inc();
-        let entry = running.progress.take_folding();
+        let entry = running.progress.take_aggregating();
         if let Some(offset) = entry
             && (self.deaths.contains_key(&offset) || self.deaths.len() < SUSPECTS_MAX)
         {
@@ -193,17 +195,17 @@ impl State {
     /// Kills the aggregator if it makes no progress although entries wait. Its death is then handled like any other.
     fn check(&mut self) {
         let (Some(running), Some(leading)) = (&mut self.running, &self.leading) else { return };
-        let folded = running.progress.last_folded();
+        let aggregated = running.progress.last_aggregated();
         let applied = *leading.partition.applied().borrow();
         let is_waiting = running.progress.take_store_reads() || running.progress.waits_for_log();
-        if folded != running.seen || folded >= applied || is_waiting {
-            if folded != running.seen {
+        if aggregated != running.seen || aggregated >= applied || is_waiting {
+            if aggregated != running.seen {
                 self.deaths_in_a_row = 0;
             }
-            running.seen = folded;
+            running.seen = aggregated;
             running.seen_at = Instant::now();
         } else if running.seen_at.elapsed() >= self.arguments.settings.stall_after {
-            let [aggregated, applied] = [folded, applied].map(|offset| offset.map(|offset| offset.0));
+            let [aggregated, applied] = [aggregated, applied].map(|offset| offset.map(|offset| offset.0));
             tracing::error!(
                 partition = %self.arguments.id, aggregated, applied,
                 "the aggregator is not making progress; restarting it"

@@ -11,12 +11,12 @@ use tokio::time::Instant;
 /// Progress of one aggregator, shared with its waker and its supervisor.
 #[derive(Debug, Default)]
 pub struct Progress {
-    wake_is_under_way: AtomicBool,
+    wake_is_in_flight: AtomicBool,
     is_small_pull: AtomicBool,
-    /// The entry that is being folded.
-    folding: Mutex<Option<Offset>>,
-    /// The last folded offset plus one; 0 when nothing was folded.
-    folded_count: AtomicU64,
+    /// The entry that is being aggregated.
+    aggregating: Mutex<Option<Offset>>,
+    /// The last aggregated offset plus one; 0 when nothing was aggregated.
+    aggregated_count: AtomicU64,
     pace: Mutex<Pace>,
     waits_for_log: AtomicBool,
     is_reading_store: AtomicBool,
@@ -25,15 +25,15 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// Takes the only permit to send a wake; `false` if a wake is under way already.
+    /// Takes the only permit to send a wake; `false` if a wake is in flight already.
     pub fn take_wake_permit(&self) -> bool {
-        !self.wake_is_under_way.swap(true, AcqRel)
+        !self.wake_is_in_flight.swap(true, AcqRel)
     }
 
-    /// Gives the permit back. Must come before the aggregator looks for new entries: those applied before it are then found by
-    /// that look, and those applied after it send another wake.
+    /// Returns the permit. The aggregator must call this before it looks for new entries. It then finds the entries
+    /// that were applied before the call, and later entries cause another wake.
     pub fn return_wake_permit(&self) {
-        self.wake_is_under_way.swap(false, AcqRel);
+        self.wake_is_in_flight.swap(false, AcqRel);
     }
 
     /// Notes whether the last pull was small and no reads are expected, so that the next wake may come later.
@@ -46,17 +46,17 @@ impl Progress {
         self.is_small_pull.load(Relaxed)
     }
 
-    /// Notes whether a checkpoint is on its way. An aggregator that waits for it does not count as stalled.
+    /// Notes whether a checkpoint is in flight. An aggregator that waits for it does not count as stalled.
     pub fn set_waits_for_log(&self, waits: bool) {
         self.waits_for_log.store(waits, Relaxed);
     }
 
-    /// Whether a checkpoint is on its way.
+    /// Whether a checkpoint is in flight.
     pub fn waits_for_log(&self) -> bool {
         self.waits_for_log.load(Relaxed)
     }
 
-    /// Runs a read of the store. However slow that is, it is no stall, and no fault of the entry that is being folded.
+    /// Runs a read of the store. A slow read does not count as a stall, and is not blamed on the current entry.
     pub fn reading_store<T>(&self, read: impl FnOnce() -> T) -> T {
         self.is_reading_store.store(true, Relaxed);
         let read = read();
@@ -70,48 +70,49 @@ impl Progress {
         self.has_read_store.swap(false, Relaxed) || self.is_reading_store.load(Relaxed)
     }
 
-    /// Asks for a checkpoint soon, even if no events were folded.
+    /// Requests a checkpoint soon, even if no events were aggregated.
     pub fn want_checkpoint(&self) {
         self.checkpoint_is_wanted.store(true, Relaxed);
     }
 
-    /// Whether a checkpoint was asked for since the last call.
+    /// Whether a checkpoint was requested since the last call.
     pub fn take_wanted_checkpoint(&self) -> bool {
         self.checkpoint_is_wanted.swap(false, Relaxed)
     }
 
-    /// Notes that the entry at `offset` is about to be folded.
-    pub fn folding(&self, offset: Offset) {
-        *lock(&self.folding) = Some(offset);
+    /// Notes that the entry at `offset` is about to be aggregated.
+    pub fn aggregating(&self, offset: Offset) {
+        *lock(&self.aggregating) = Some(offset);
     }
 
-    /// Notes that the entry has been folded.
-    pub fn not_folding(&self) {
-        *lock(&self.folding) = None;
+    /// Notes that the entry has been aggregated.
+    pub fn not_aggregating(&self) {
+        *lock(&self.aggregating) = None;
     }
 
-    /// Takes the entry that was being folded when the aggregator died.
-    pub fn take_folding(&self) -> Option<Offset> {
-        lock(&self.folding).take()
+    /// Takes the entry that was being aggregated when the aggregator died.
+    pub fn take_aggregating(&self) -> Option<Offset> {
+        lock(&self.aggregating).take()
     }
 
-    /// Notes that everything up to `offset` has been folded.
-    pub fn folded(&self, offset: Option<Offset>) {
-        self.folded_count.store(offset.map_or(0, |offset| offset.0 + 1), Relaxed);
+    /// Notes that everything up to `offset` has been aggregated.
+    pub fn aggregated(&self, offset: Option<Offset>) {
+        self.aggregated_count.store(offset.map_or(0, |offset| offset.0 + 1), Relaxed);
     }
 
-    /// Notes whether entries wait to be folded.
+    /// Notes whether entries wait to be aggregated.
     pub fn set_behind(&self, is_behind: bool) {
-        lock(&self.pace).note(self.folded_count.load(Relaxed), is_behind, Instant::now());
+        lock(&self.pace).note(self.aggregated_count.load(Relaxed), is_behind, Instant::now());
     }
 
-    /// About how long it will take until `offset` is folded, if the aggregator has been behind for long enough to say.
-    pub fn time_to_fold(&self, offset: Offset) -> Option<Duration> {
-        lock(&self.pace).time_for(self.folded_count.load(Relaxed), offset.0 + 1, Instant::now())
+    /// Estimates the time until `offset` is aggregated; `None` unless the aggregator has been behind for long enough to
+    /// measure its pace.
+    pub fn time_to_aggregate(&self, offset: Offset) -> Option<Duration> {
+        lock(&self.pace).time_for(self.aggregated_count.load(Relaxed), offset.0 + 1, Instant::now())
     }
 
-    /// The last folded offset.
-    pub fn last_folded(&self) -> Option<Offset> {
-        self.folded_count.load(Relaxed).checked_sub(1).map(Offset)
+    /// The last aggregated offset.
+    pub fn last_aggregated(&self) -> Option<Offset> {
+        self.aggregated_count.load(Relaxed).checked_sub(1).map(Offset)
     }
 }

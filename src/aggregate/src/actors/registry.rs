@@ -20,7 +20,7 @@ pub struct Running {
     pub aggregator: ActorRef<AggregatorMessage>,
     /// Takes requests for checkpoints.
     pub progress: Arc<Progress>,
-    /// Permits for reads under way, at most [`READS_WAITING_MAX`].
+    /// Permits for reads in flight, at most [`READS_WAITING_MAX`].
     pub reads: Arc<Semaphore>,
 }
 

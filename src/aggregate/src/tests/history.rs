@@ -77,9 +77,9 @@ async fn reads_wait_for_no_slow_checkpoint_because_the_log_does() {
     let world = slow_world().await;
     let mut reader = world.script.lag_bound.subscribe();
     for _ in 0..200 {
-        let (last, asked) = (world.script.append_events("a", &[1]), Instant::now());
+        let (last, started) = (world.script.append_events("a", &[1]), Instant::now());
         world.open_windows("a", last).await.unwrap();
-        assert_eq!(asked.elapsed(), Duration::ZERO);
+        assert_eq!(started.elapsed(), Duration::ZERO);
         // As the log does, which lets a few entries pass.
         reader.wait_for(|reader| reader.offset.is_some_and(|read| read.0 + 3 >= last.0)).await.unwrap();
     }
@@ -87,21 +87,21 @@ async fn reads_wait_for_no_slow_checkpoint_because_the_log_does() {
     assert_eq!(
         (world.metrics.folded.get(), world.metrics.checkpoints_failed.get()),
         (201, 0),
-        "nothing is folded twice"
+        "nothing is aggregated twice"
     );
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_read_that_would_wait_too_long_is_refused_at_once() {
+async fn a_read_that_would_wait_too_long_is_rejected_immediately() {
     let world = slow_world().await;
     let offsets: Vec<_> = (0..1000).map(|_| world.script.append_events("a", &[1])).collect();
     world.script.consumed_through(offsets[100]).await;
-    let asked = Instant::now();
-    let refusal = world.open_windows("a", offsets[999]).await.unwrap_err();
-    let ReadError::Behind(expected) = refusal else { panic!("{refusal}") };
-    assert_eq!(asked.elapsed(), Duration::ZERO);
+    let started = Instant::now();
+    let error = world.open_windows("a", offsets[999]).await.unwrap_err();
+    let ReadError::Behind(expected) = error else { panic!("{error}") };
+    assert_eq!(started.elapsed(), Duration::ZERO);
     world.script.consumed_through(offsets[999]).await;
-    assert!((expected / 3..expected * 3).contains(&asked.elapsed()), "{expected:?}, {:?}", asked.elapsed());
+    assert!((expected / 3..expected * 3).contains(&started.elapsed()), "{expected:?}, {:?}", started.elapsed());
     world.open_windows("a", offsets[999]).await.unwrap();
 }
 

@@ -28,7 +28,7 @@ async fn world_at(clock_ms: u64) -> (World, Dial, WallClock, Offset) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn read_waits_until_the_entry_is_folded() {
+async fn read_waits_until_the_entry_is_aggregated() {
     let world = world().await;
     let last = world.script.append_events("a", &[5]);
     while world.open_sum("a", last).await == Err(ReadError::NotAggregating) {
@@ -39,11 +39,11 @@ async fn read_waits_until_the_entry_is_folded() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_log_keeps_near_to_what_is_folded_while_somebody_asks() {
+async fn the_log_keeps_near_to_what_is_aggregated_while_reads_are_expected() {
     let world = world().await;
     let first = world.script.append_events("a", &[5]);
     world.script.consumed_through(first).await;
-    assert!(!world.script.lag_bound.borrow().is_awaited, "nobody asks");
+    assert!(!world.script.lag_bound.borrow().is_awaited, "there are no reads");
     world.open_sum("a", first).await.unwrap();
     assert!(world.script.lag_bound.borrow().is_awaited && world.script.lag_bound.borrow().offset >= Some(first));
     let last = world.script.append_events("a", &[5]);
@@ -56,7 +56,7 @@ async fn the_log_keeps_near_to_what_is_folded_while_somebody_asks() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn little_is_folded_after_a_rest_and_at_once_where_somebody_asks() {
+async fn small_entries_are_aggregated_after_a_pause_unless_reads_are_expected() {
     let world = world().await;
     let ms = |ms| tokio::time::sleep(Duration::from_millis(ms));
     let first = world.script.append_events("a", &[5]);
@@ -68,15 +68,15 @@ async fn little_is_folded_after_a_rest_and_at_once_where_somebody_asks() {
     let last = world.script.append_events("a", &[5]);
     ms(1).await;
     assert_eq!(world.metrics.folded.get(), 2);
-    let asked = Instant::now();
+    let started = Instant::now();
     world.open_sum("a", last).await.unwrap();
-    assert_eq!((asked.elapsed(), world.metrics.folded.get()), (Duration::ZERO, 3));
+    assert_eq!((started.elapsed(), world.metrics.folded.get()), (Duration::ZERO, 3));
     ms(11_000).await;
     for _ in 0..3 {
         world.script.append_events("a", &[5]);
         ms(1).await;
     }
-    assert_eq!(world.metrics.folded.get(), 5, "nobody has asked for long");
+    assert_eq!(world.metrics.folded.get(), 5, "there was no recent read");
     ms(20).await;
     assert_eq!(world.metrics.folded.get(), 6);
 }
@@ -84,14 +84,14 @@ async fn little_is_folded_after_a_rest_and_at_once_where_somebody_asks() {
 #[tokio::test(start_paused = true)]
 async fn an_hour_is_over_by_idleness_once_the_log_says_so() {
     let (world, _, _, last) = world_at(4 * HOUR_MS).await;
-    world.script.proposals_refused.store(u32::MAX, Relaxed);
+    world.script.proposals_rejected.store(u32::MAX, Relaxed);
     tokio::time::sleep(Duration::from_secs(90)).await;
-    assert!(world.metrics.checkpoints_failed.get() > 0, "the log has refused to seal it");
-    let answered_ms = async || world.open_windows("a", last).await.unwrap().watermark_ms;
-    assert!(answered_ms().await < HOUR_MS, "the next leader would go on with it");
-    world.script.proposals_refused.store(0, Relaxed);
+    assert!(world.metrics.checkpoints_failed.get() > 0, "the log has rejected the checkpoint that seals it");
+    let watermark_ms = async || world.open_windows("a", last).await.unwrap().watermark_ms;
+    assert!(watermark_ms().await < HOUR_MS, "the next leader would go on with it");
+    world.script.proposals_rejected.store(0, Relaxed);
     tokio::time::sleep(Duration::from_secs(10)).await;
-    assert!(answered_ms().await >= 2 * HOUR_MS);
+    assert!(watermark_ms().await >= 2 * HOUR_MS);
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,4 +1,4 @@
-//! The table that an aggregator is filling, and how log entries are folded into it.
+//! The table that an aggregator is filling, and how log entries are aggregated into it.
 
 use super::erasures::Erasures;
 use super::imports::Imports;
@@ -21,21 +21,21 @@ use std::collections::VecDeque;
 /// Bytes of a checkpoint besides its deltas and the payloads it sets aside: its head, and the reason why one entry was set aside.
 const CHECKPOINT_HEAD_BYTES: usize = 256;
 
-/// Another aggregator's checkpoint already covers an entry that was to be folded: this aggregator has to start again from
-/// `consumed`.
+/// Another aggregator's checkpoint already covers an entry that was to be aggregated: this aggregator has to start
+/// again from `consumed`.
 #[derive(Debug, thiserror::Error)]
 #[error("a checkpoint from another aggregator was applied")]
 pub struct Overtaken;
 
-/// The table that is being filled, and how far the log has been folded.
+/// The table that is being filled, and how far the log has been aggregated.
 #[derive(Debug)]
 pub struct Filling {
     /// Deltas of the entries since the last checkpoint.
     pub table: WindowTable,
     /// Event time reached.
     pub watermark: Watermark,
-    /// The last entry that was folded.
-    pub folded: Option<Offset>,
+    /// The last entry that was aggregated.
+    pub aggregated: Option<Offset>,
     /// Which old events are not late.
     pub imports: Imports,
     /// Which routes have a place.
@@ -45,7 +45,7 @@ pub struct Filling {
 }
 
 impl Filling {
-    /// Takes everything, to fold on another thread, and leaves an empty table.
+    /// Moves the contents out, so that another thread can continue with them, and leaves an empty table.
     pub fn take(&mut self) -> Filling {
         Filling {
             table: std::mem::take(&mut self.table),
@@ -56,19 +56,19 @@ impl Filling {
         }
     }
 
-    /// Folds entries from the front of the queue until it is empty or the table has no room for the next one. `under_way`: the
-    /// table before this one, if it may not be in the stored rollups yet.
-    pub fn fold(
+    /// Aggregates entries from the front of the queue until the queue is empty or the table has no room for the next
+    /// entry. `in_flight` is the previous table, if it may not be in the stored rollups yet.
+    pub fn aggregate(
         &mut self,
         entries: &mut VecDeque<Committed>,
-        under_way: Option<&WindowTable>,
+        in_flight: Option<&WindowTable>,
         arguments: &Arguments,
     ) -> Result<(), Overtaken> {
         let earlier = |app: &AppId, hour: Hour| {
             // If the store cannot be read, the event is late. It is counted either way.
             let stored = arguments.progress.reading_store(|| arguments.partition.stored_hours_near(app, hour));
             let mut filled = stored.unwrap_or_else(|_| FilledHours { span: hour..Hour(hour.0 + 1), hours: vec![hour] });
-            filled.hours.extend(under_way.into_iter().flat_map(|table| table.filled_hours(app)));
+            filled.hours.extend(in_flight.into_iter().flat_map(|table| table.filled_hours(app)));
             filled
         };
         self.table.set_window(arguments.partition.window());
@@ -76,16 +76,20 @@ impl Filling {
         self.table.set_minutes_from(first_hour.map(|first| first.max(arguments.partition.minutes_from())));
         while let Some(entry) = entries.pop_front_if(|next| self.has_room_for(next, arguments)) {
             let offset = entry.position.offset;
-            assert_eq!(offset, self.folded.map_or(Offset(0), Offset::next), "entries are folded in order, each once");
+            assert_eq!(
+                offset,
+                self.aggregated.map_or(Offset(0), Offset::next),
+                "entries are folded in order, each once"
+            );
             if let Payload::Data(payload) = entry.payload {
-                self.fold_one(offset, payload, &earlier, arguments)?;
+                self.aggregate_one(offset, payload, &earlier, arguments)?;
             }
-            self.folded = Some(offset);
+            self.aggregated = Some(offset);
         }
         Ok(())
     }
 
-    /// Whether the table, with this entry folded into it, still fits into one checkpoint that the log accepts.
+    /// Whether the table, with this entry aggregated into it, still fits into one checkpoint that the log accepts.
     ///
     /// The table takes at most twice its own estimate, and the entry's deltas at most [`DELTA_RATIO`] times the entry's bytes, or
     /// [`DETAILED_DELTA_RATIO`] times if its events have details. A checkpoint entry adds nothing, or its own bytes if it cannot be read and is set aside. An empty table accepts any entry.
@@ -111,8 +115,8 @@ impl Filling {
         self.table.is_empty() || (!is_full && !is_new_command && has_room)
     }
 
-    /// Folds one entry. Sets it aside if it cannot be read, or if aggregators died folding it.
-    fn fold_one(
+    /// Aggregates one entry. Quarantines the entry if it cannot be read, or if it has caused aggregators to die.
+    fn aggregate_one(
         &mut self,
         offset: Offset,
         payload: Bytes,
@@ -147,7 +151,7 @@ impl Filling {
             self.quarantine(offset, events.events(), "the aggregator crashed repeatedly on this entry", payload);
             return Ok(());
         }
-        if let Err(error) = self.fold_events(offset, &payload, &events, earlier, arguments)? {
+        if let Err(error) = self.aggregate_events(offset, &payload, &events, earlier, arguments)? {
             self.quarantine(offset, events.events(), &error.to_string(), payload);
         }
         Ok(())
@@ -165,8 +169,9 @@ impl Filling {
         Ok(())
     }
 
-    /// Folds the parts of an entry that count. `progress` names the entry meanwhile; after a panic the supervisor reads it there.
-    fn fold_events(
+    /// Aggregates the accepted parts of an entry. Meanwhile `progress` holds the entry's offset, so that the supervisor
+    /// can identify the entry after a panic.
+    fn aggregate_events(
         &mut self,
         offset: Offset,
         payload: &[u8],
@@ -174,7 +179,7 @@ impl Filling {
         earlier: &EarlierHours<'_>,
         arguments: &Arguments,
     ) -> Result<Result<(), format::Error>, Overtaken> {
-        arguments.progress.folding(offset);
+        arguments.progress.aggregating(offset);
         tracing::debug!(target: HISTORY, offset = offset.0, hash = crc32c::crc32c(payload), "folding");
         if history::is_observed() {
             history::record(Observation::EntryConsuming { offset, checksum: crc32c::crc32c(payload) });
@@ -185,11 +190,11 @@ impl Filling {
             arguments.progress.reading_store(|| arguments.partition.stored_routes(app, day)).unwrap_or_default()
         };
         let history = History { imports: &mut self.imports, earlier, places: &mut self.places, stored_routes };
-        let folded = acceptance.map(|acceptance| {
-            self.table.fold_after(history, events, &acceptance, &mut self.watermark, &arguments.settings.sketch)
+        let result = acceptance.map(|acceptance| {
+            self.table.aggregate_after(history, events, &acceptance, &mut self.watermark, &arguments.settings.sketch)
         });
-        arguments.progress.not_folding();
-        folded
+        arguments.progress.not_aggregating();
+        result
     }
 
     fn quarantine(&mut self, offset: Offset, events: u64, reason: &str, payload: Bytes) {

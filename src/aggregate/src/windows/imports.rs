@@ -1,14 +1,14 @@
-//! Tells imported history from late events. Pure.
+//! Distinguishes imported history from late events. Pure.
 //!
-//! A late event corrects an hour that readers took for complete. History corrects nothing: it fills hours that had no events. So
-//! when an app gets events that are more than a day late, the hours around them are looked up. Those that have no events yet are the
-//! import's *gaps*, and what it then puts into them is not late.
+//! A late event corrects an hour that readers considered complete. Imported history only fills hours that had no
+//! events. So when an app receives events that are more than a day late, the aggregator looks up the surrounding hours.
+//! The hours without events are the import's *gaps*. Events that the import adds to its gaps are not late.
 //!
 //! A partition without live events has a second problem: the import itself advances the watermark, and its parallel requests overtake
 //! each other. Such an import is a *backfill*. For its requests, the hours that were open when it began stay open.
 //!
-//! Only the leader knows this, and only in memory. Its checkpoints carry the result, so replicas agree. A new leader finds the
-//! hours that were half imported filled, and calls the rest of their events late.
+//! Only the leader tracks imports, and only in memory. Its checkpoints contain the result, so replicas agree. A new
+//! leader sees that partly imported hours already have events, and marks their remaining events as late.
 
 use super::hour_set::HourSet;
 use super::watermark::Watermark;
@@ -17,22 +17,24 @@ use hourmark_model::format::Part;
 use hourmark_scan::FilledHours;
 use std::collections::BTreeMap;
 
-/// Events of hours that were sealed less long ago begin no import: their sender was held up, and readers should notice.
+/// Events for hours that were sealed more recently do not begin an import. Their sender was delayed, and readers should
+/// notice that.
 const HISTORY_AFTER_HOURS: u64 = 24;
 /// An app's import is over when it has had no old event for this long, by the stamps in the log.
 const IDLE_MS: u64 = 60_000;
-/// A request with this many events for the partition continues an import, whoever sends it. A smaller one does so only if it is of
-/// the producer that began the import.
+/// A request with this many events for the partition continues an import, regardless of its producer. A smaller request
+/// continues the import only if it comes from the producer that began it.
 const BULK_EVENTS: u32 = 64;
 /// A watermark that is further behind the clock shows that the partition has no live events. That of an idle partition moves once
 /// an hour, so it is never this far behind.
 const BEHIND_MS: u64 = 2 * MS_PER_HOUR;
-/// Imports look nothing more up while they remember this many runs of hours together, in some 32 MB. Old events elsewhere are late.
+/// The most runs of hours that all imports together remember, in about 32 MB. At this limit no further hours are looked
+/// up, and old events in those hours are late.
 const RUNS_MAX: usize = 1 << 21;
-/// Most apps whose import is remembered, in some 25 MB. Old events of further ones are late.
+/// The most apps whose imports are remembered, in about 25 MB. Old events of further apps are late.
 const APPS_MAX: usize = 1 << 17;
 
-/// The imports that are under way.
+/// The imports in progress.
 #[derive(Debug, Default)]
 pub struct Imports {
     apps: BTreeMap<AppId, Import>,
@@ -40,7 +42,7 @@ pub struct Imports {
     alone: Import,
     /// The runs of hours that `apps` remember.
     runs: usize,
-    /// When those that are over were last forgotten.
+    /// When finished imports were last removed.
     swept_ms: u64,
     /// The latest backfill, which may be over.
     backfill: Option<Backfill>,
@@ -61,7 +63,7 @@ struct Import {
     last_ms: u64,
     /// The hours that were looked up. Each is looked up once, before the import itself fills it.
     known: HourSet,
-    /// Those of them that had no events.
+    /// The hours that had no events when they were looked up.
     gaps: HourSet,
 }
 

@@ -2,8 +2,8 @@
 //!
 //! Events are first buffered beside their app's windows, and recorded once there are some hundred. An entry often has a few
 //! events of an app, each of another hour, and each window that is touched has to be loaded from memory. Recording many events at
-//! once touches each window once, which makes folding cheaper. The events of quiet routes and minutes stay in the buffer, and go from
-//! there into a checkpoint's runs.
+//! once touches each window once, which makes aggregating cheaper. The events of quiet routes and minutes stay in the
+//! buffer, and go from there into a checkpoint's runs.
 
 use super::cells::{CellKey, Cells, Pending, WindowKey};
 use super::routes::OpenRoutes;
@@ -37,8 +37,8 @@ pub struct OpenApps {
     /// Places in `apps`, by the hash of the name.
     index: HashTable<u32>,
     apps: Vec<OpenApp>,
-    /// Places in `apps`, ascending by name, as of the last time that somebody wanted them so. Without it each page of a question over all
-    /// apps would go through all of them.
+    /// Indexes into `apps`, ascending by name, as of the last time that this order was needed. Without them, each page
+    /// of a query over all apps would have to visit every app.
     by_name: Mutex<Vec<u32>>,
 }
 

@@ -1,10 +1,10 @@
 //! The watermark of a partition: how far event time has advanced, and so which events are late.
 //!
 //! Event time, watermark and allowed lateness are those of Akidau et al., "The Dataflow Model", VLDB 2015. The watermark is the
-//! highest event time folded so far. Wrong clocks must not seal other apps' hours, so no event moves it beyond the clock of the
-//! node that received the event, and an event far ahead of that clock does not move it at all.
+//! highest event time aggregated so far. Wrong clocks must not seal other apps' hours, so no event moves it beyond the
+//! clock of the node that received the event, and an event far ahead of that clock does not move it at all.
 //!
-//! Late events are labelled, not dropped: they are folded like all others and amend hours that were sealed.
+//! Late events are labelled, not dropped: they are aggregated like all others and amend hours that were sealed.
 
 use hourmark_model::domain::{CLOCK_AHEAD_MAX_MS, EventTime, MS_PER_HOUR};
 

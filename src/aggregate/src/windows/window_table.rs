@@ -1,7 +1,7 @@
 //! The open windows of a partition, by app and hour. Pure.
 //!
 //! A table holds *deltas*: what a stretch of the log adds to the stored rollups. Deltas may be merged in any order. What matters
-//! is that each entry is folded into exactly one table whose checkpoint is applied.
+//! is that each entry is aggregated into exactly one table whose checkpoint is applied.
 
 use super::cells::{CellKey, Pending, WindowKey};
 use super::hour_set::HourSet;
@@ -19,7 +19,7 @@ use hourmark_model::format::{Batch, Detail, EventsEntry, Quarantined, Tally};
 use hourmark_scan::{AppHours, AppSelection, FilledHours, ScanSelection, Scanned, SeriesPage, SeriesSelection};
 use std::ops::{Bound, Range};
 
-/// Deltas by app and hour, how many events they count, and the entries that could not be folded.
+/// Deltas by app and hour, how many events they count, and the entries that could not be aggregated.
 #[derive(Debug)]
 pub struct WindowTable {
     apps: OpenApps,
@@ -47,7 +47,7 @@ pub type EarlierHours<'a> = dyn Fn(&AppId, Hour) -> FilledHours + 'a;
 
 /// What came before a table, as far as it decides which events are late and which routes have a place.
 pub struct History<'a> {
-    /// The imports that are under way.
+    /// The imports in progress.
     pub imports: &'a mut Imports,
     /// The hours that had events.
     pub earlier: &'a EarlierHours<'a>,
@@ -75,13 +75,13 @@ impl Default for WindowTable {
 }
 
 impl WindowTable {
-    /// An empty table that does not buffer events. Slower, but a panic while an event is recorded happens while its own entry is
-    /// being folded, and so points to it.
+    /// Returns an empty table that does not buffer events. It is slower, but if recording an event panics, the entry
+    /// that is being aggregated is the cause.
     pub fn recording_at_once() -> WindowTable {
         WindowTable { pending_max: 1, ..WindowTable::default() }
     }
 
-    /// Sets the window of the events that are folded from now on.
+    /// Sets the window of the events that are aggregated from now on.
     pub fn set_window(&mut self, window: Window) {
         self.window = window;
     }
@@ -92,7 +92,7 @@ impl WindowTable {
         self.minutes_from = first;
     }
 
-    /// Folds an entry into a table that nothing came before, see [`WindowTable::fold_after`].
+    /// Aggregates an entry as if the partition had no earlier data, see [`WindowTable::aggregate_after`].
     pub fn fold(
         &mut self,
         entry: &EventsEntry,
@@ -107,14 +107,14 @@ impl WindowTable {
             places: &mut RoutePlaces::default(),
             stored_routes: &|_, _| Vec::new(),
         };
-        self.fold_after(history, entry, acceptance, watermark, config)
+        self.aggregate_after(history, entry, acceptance, watermark, config)
     }
 
-    /// Folds the parts of an entry that count, and advances the watermark by their events. An event is late if its window was
-    /// sealed before this entry, unless it is [imported](super::imports).
+    /// Aggregates the parts of an entry that count, and advances the watermark by their events. An event is late if its
+    /// window was sealed before this entry, unless it is [imported](super::imports).
     ///
-    /// An error leaves the table as it was: all batches are decoded and checked before the first event is folded.
-    pub(crate) fn fold_after(
+    /// An error leaves the table as it was: all batches are decoded and checked before the first event is aggregated.
+    pub(crate) fn aggregate_after(
         &mut self,
         mut history: History<'_>,
         entry: &EventsEntry,
@@ -122,7 +122,7 @@ impl WindowTable {
         watermark: &mut Watermark,
         config: &SketchConfig,
     ) -> Result<(), format::Error> {
-        // Nothing may be folded before all batches are known to be good.
+        // Nothing may be aggregated before all batches are known to be good.
         let mut batches = Vec::with_capacity(entry.parts.len());
         for (index, part) in entry.parts.iter().enumerate() {
             if !acceptance.counts(index) || part.events == 0 {
@@ -146,7 +146,7 @@ impl WindowTable {
             let routes = batch.routes().iter().map(|name| RouteName::new(name)).collect();
             let mut pass = Pass { arrival, watermark, config, minutes: minutes.clone(), routes, newest_ms: 0 };
             batch.for_each_app_with_details(|app_id, events, details| {
-                self.fold_app(app_id, events, details, &mut pass, &mut history);
+                self.aggregate_app(app_id, events, details, &mut pass, &mut history);
             });
             history.imports.extend_backfill(arrival, pass.newest_ms);
         }
@@ -156,7 +156,7 @@ impl WindowTable {
         Ok(())
     }
 
-    /// Sets an entry aside that cannot be folded.
+    /// Sets an entry aside that cannot be aggregated.
     pub fn quarantine(&mut self, entry: Quarantined) {
         self.tally.quarantined += entry.events;
         self.bytes += entry.payload.len() + entry.reason.len();
@@ -169,13 +169,13 @@ impl WindowTable {
         self.entries += 1;
     }
 
-    /// Whether no entry was folded into it, so that there is nothing to checkpoint. Entries without events need a checkpoint too:
-    /// the log and all replicas keep them until one has passed them.
+    /// Whether no entry was aggregated into it, so that there is nothing to checkpoint. Entries without events need a
+    /// checkpoint too: the log and all replicas keep them until one has passed them.
     pub fn is_empty(&self) -> bool {
         self.entries == 0
     }
 
-    /// How many entries were folded or set aside.
+    /// How many entries were aggregated or set aside.
     pub fn entries(&self) -> u64 {
         self.entries
     }
@@ -195,8 +195,8 @@ impl WindowTable {
         self.late
     }
 
-    /// An estimate of the bytes that its checkpoint takes, never less than half of them. A closer one, and so larger checkpoints,
-    /// were no faster.
+    /// Estimates the size of the table's checkpoint in bytes. The estimate is at least half of the actual size. A more
+    /// accurate estimate allowed larger checkpoints, but was no faster.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
@@ -258,9 +258,9 @@ impl WindowTable {
         scan::page(&self.apps, selection, config)
     }
 
-    /// Folds one app's events: buffers them, and records them in their cells whenever the buffer is full. `details`: one for each event,
-    /// or none.
-    fn fold_app(
+    /// Aggregates one app's events: buffers them, and records them in their cells whenever the buffer is full.
+    /// `details`: one for each event, or none.
+    fn aggregate_app(
         &mut self,
         app_id: &str,
         events: &[(EventTime, ResponseTime)],
@@ -357,7 +357,7 @@ fn is_late(hour: Hour, sealed_hours: u64, gaps: Option<&HourSet>) -> bool {
     u64::from(hour.0) < sealed_hours && !gaps.is_some_and(|gaps| gaps.contains(hour))
 }
 
-/// What is needed to fold the events of one part.
+/// What is needed to aggregate the events of one part.
 struct Pass<'a> {
     arrival: Arrival<'a>,
     watermark: &'a mut Watermark,

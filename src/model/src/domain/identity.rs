@@ -8,7 +8,7 @@ use xxhash_rust::xxh3::xxh3_128_with_seed;
 /// Longest producer id in bytes.
 pub const PRODUCER_ID_BYTES_MAX: usize = 256;
 
-// The IDs that `ProducerId::is_reserved` keeps from clients.
+// How an ID encodes its `ProducerKind`. Partitions store the IDs, so these must never change.
 const BODIES: &str = "  bodies";
 const KAFKA_PREFIX: &str = "   k";
 const REMAINDER_PREFIX: &str = "  remainder ";
@@ -33,7 +33,7 @@ impl ProducerId {
 
     /// Whether this is [`ProducerId::of_bodies`].
     pub fn is_of_bodies(&self) -> bool {
-        self.0 == BODIES
+        ProducerKind::of(self) == ProducerKind::Bodies
     }
 
     /// The producer of a Kafka client's batches for one topic partition. Its sequences are [`KafkaSequence`]s. Needs feature level 6.
@@ -43,17 +43,17 @@ impl ProducerId {
 
     /// Whether this is a [`ProducerId::of_kafka`].
     pub fn is_of_kafka(&self) -> bool {
-        self.0.starts_with(KAFKA_PREFIX)
+        ProducerKind::of(self) == ProducerKind::Kafka
     }
 
     /// Whether this is the producer of a [`SourceRange`](crate::format::SourceRange).
     pub fn is_of_source(&self) -> bool {
-        self.0.starts_with(SOURCE_PREFIX)
+        ProducerKind::of(self) == ProducerKind::Source
     }
 
     /// Whether replicas have special rules for this ID, so that a client must not choose it. All of these start with spaces.
     pub fn is_reserved(&self) -> bool {
-        self.is_of_bodies() || self.is_of_kafka() || self.is_of_source() || self.0.starts_with(REMAINDER_PREFIX)
+        ProducerKind::of(self) != ProducerKind::Client
     }
 
     /// The name.
@@ -64,6 +64,34 @@ impl ProducerId {
     /// The slot whose partition is the first to see this producer's requests.
     pub fn slot(&self) -> u16 {
         super::slot_of(&self.0)
+    }
+}
+
+/// The kind of a producer, which selects the rules that deduplicate its requests.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ProducerKind {
+    /// A client that chooses its own ID and numbers its requests.
+    Client,
+    /// All requests that are identified by the hash of their body, see [`ProducerId::of_bodies`].
+    Bodies,
+    /// An idempotent Kafka producer on one topic partition, see [`ProducerId::of_kafka`].
+    Kafka,
+    /// A topic partition that a source reads, or the fence of a source.
+    Source,
+    /// The events of one retried request that a restored backup lacks, see [`Identity::of_remainder`].
+    Remainder,
+}
+
+impl ProducerKind {
+    /// Parses the kind from a producer's ID.
+    pub fn of(producer: &ProducerId) -> ProducerKind {
+        match producer.as_str() {
+            BODIES => ProducerKind::Bodies,
+            id if id.starts_with(KAFKA_PREFIX) => ProducerKind::Kafka,
+            id if id.starts_with(SOURCE_PREFIX) => ProducerKind::Source,
+            id if id.starts_with(REMAINDER_PREFIX) => ProducerKind::Remainder,
+            _ => ProducerKind::Client,
+        }
     }
 }
 
@@ -126,9 +154,11 @@ impl Identity {
     /// Partitions store the name, so it must never change.
     pub fn of_remainder(&self) -> Identity {
         // The run of a Kafka batch differs between attempts.
-        let sequence = match self.producer.is_of_kafka() {
-            true => Sequence(KafkaSequence::from(self.sequence).first.into()),
-            false => self.sequence,
+        let sequence = match ProducerKind::of(&self.producer) {
+            ProducerKind::Kafka => Sequence(KafkaSequence::from(self.sequence).first.into()),
+            ProducerKind::Client | ProducerKind::Bodies | ProducerKind::Source | ProducerKind::Remainder => {
+                self.sequence
+            }
         };
         let hash = xxh3_128_with_seed(self.producer.0.as_bytes(), sequence.0);
         Identity { producer: ProducerId(format!("{REMAINDER_PREFIX}{hash:032x}")), sequence, ..*self }
@@ -155,12 +185,12 @@ pub enum DedupResult {
     TableFull,
 }
 
-/// What became of an entry of events. The answer to its append.
+/// What became of an entry of events. It is the response to the append.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DedupResults {
     /// The offset of this entry or, if this is a retry of an earlier entry, of that one. Reads from there on include the events.
     pub offset: u64,
-    /// One verdict for each part, in order.
+    /// One result for each part, in order.
     pub parts: Vec<DedupResult>,
 }
 
@@ -176,7 +206,7 @@ pub enum Acceptance {
 }
 
 impl Acceptance {
-    /// Those parts count whose verdict is [`DedupResult::Accepted`].
+    /// Those parts count whose result is [`DedupResult::Accepted`].
     pub fn of(results: &[DedupResult]) -> Acceptance {
         let is_accepted = |result: &DedupResult| *result == DedupResult::Accepted;
         if results.iter().all(is_accepted) {
@@ -217,7 +247,7 @@ mod tests {
     use crate::domain::EventTime;
 
     #[test]
-    fn names_outside_the_rule_are_refused() {
+    fn names_outside_the_rule_are_rejected() {
         for text in ["", &"x".repeat(257), "a\n", "\u{85}"] {
             assert_eq!(ProducerId::new(text), None, "{text:?}");
         }
@@ -225,7 +255,21 @@ mod tests {
     }
 
     #[test]
-    fn bytes_of_an_impossible_producer_are_refused() {
+    fn stored_ids_keep_their_kinds() {
+        for (text, kind) in [
+            ("shop", ProducerKind::Client),
+            ("  bodies2", ProducerKind::Client),
+            ("  bodies", ProducerKind::Bodies),
+            ("   k1.0.2.3", ProducerKind::Kafka),
+            ("  source 0000000000000007/0", ProducerKind::Source),
+            ("  remainder 1f", ProducerKind::Remainder),
+        ] {
+            assert_eq!(ProducerKind::of(&ProducerId::new(text).unwrap()), kind, "{text:?}");
+        }
+    }
+
+    #[test]
+    fn bytes_of_an_impossible_producer_are_rejected() {
         let identity = Identity {
             producer: ProducerId::new("ab").unwrap(),
             sequence: Sequence(u64::MAX),
@@ -252,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_of_verdicts_never_change() {
+    fn bytes_of_results_never_change() {
         // Nodes of different versions send it to each other.
         let parts = vec![
             DedupResult::Accepted,

@@ -18,7 +18,7 @@ const MINUTES_PER_QUARTER: u32 = 15;
 pub struct Minute(pub u32);
 
 /// The length of the windows that a result consists of.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, utoipa::ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, utoipa::ToSchema)]
 pub enum Resolution {
     /// One minute.
     #[serde(rename = "1m")]

@@ -33,7 +33,8 @@ pub use erasure::{Erased, Selection};
 pub use event::{Details, Event, Weight};
 pub(crate) use identity::SOURCE_PREFIX;
 pub use identity::{
-    Acceptance, DedupResult, DedupResults, Identity, KafkaSequence, PRODUCER_ID_BYTES_MAX, ProducerId, Sequence,
+    Acceptance, DedupResult, DedupResults, Identity, KafkaSequence, PRODUCER_ID_BYTES_MAX, ProducerId, ProducerKind,
+    Sequence,
 };
 pub use minute::{MINUTES, MS_PER_MINUTE, Minute, MinuteRetention, Resolution};
 pub use outcome::{Outcome, OutcomeKind, STATUS_MAX};

@@ -10,7 +10,7 @@
 //! | revision | varint | |
 //! | rollup | | as in a block |
 //!
-//! A client that asks for it gets routes and minutes as [chunks](crate::segment::chunk_record) instead, which [`RollupsRecord::decode`]
+//! A client that requests it gets routes and minutes as [chunks](crate::segment::chunk_record) instead, which [`RollupsRecord::decode`]
 //! rejects.
 
 use super::codec::{Error, Reader, put_varint};
@@ -181,7 +181,7 @@ impl Period {
     }
 
     /// Returns the number of its first window, and how many windows it has.
-    fn windows(self) -> (u32, u32) {
+    pub(crate) fn windows(self) -> (u32, u32) {
         match self {
             Period::Hours(first) => (first.0, PERIOD_HOURS),
             Period::RouteHours(day) => (day.0, 24),

@@ -1,14 +1,17 @@
-//! A chunk as a record of a backup.
+//! Routes and minutes as records of a backup: as chunks, or as rollups below feature level 8.
 //!
-//! The body of such a [`RollupsRecord`] is the byte 127, the series' labels other than its route (length, bytes), and the chunk. A body with
-//! rollups begins with a window, which is below 60.
+//! The body of a [`RollupsRecord`] with a chunk is the byte 127, the series' labels other than its route (length,
+//! bytes), and the chunk. A body with rollups begins with a window, which is below 60.
+//!
+//! The released methods of [`RollupsRecord`] use [`Hour`] for every window, even for a minute. [`rollup_records`] and
+//! [`record_rollups`] convert between that form and the number of a window within its [`Bucket`].
 
 use super::checksum::check_place;
 use super::chunk::{ALL_WINDOWS, Chunk, Decoder};
 use super::key::{Bucket, SeriesKey};
-use crate::domain::AppId;
+use crate::domain::{AppId, Hour, Route};
 use crate::format::codec::{Reader, put_bytes};
-use crate::format::{Error, Period, RecordTotals, RollupsRecord};
+use crate::format::{Error, Period, RecordTotals, RollupsRecord, StoredRollup};
 
 const HAS_CHUNK: u8 = 127;
 
@@ -17,10 +20,7 @@ type RecordEntry<'a> = (Bucket, Vec<u8>, Chunk<'a>);
 
 /// Returns the record of an entry with a valid key.
 pub fn chunk_record(bucket: Bucket, key: SeriesKey<'_>, chunk: Chunk<'_>) -> RollupsRecord {
-    let period = match bucket {
-        Bucket::Day(day) => Period::RouteHours(day),
-        Bucket::Minutes(hour) => Period::Minutes(hour),
-    };
+    let period = period_of(bucket);
     let mut body = vec![HAS_CHUNK];
     put_bytes(&mut body, key.labels().1);
     body.extend_from_slice(chunk.0);
@@ -44,6 +44,25 @@ pub fn record_chunk(record: &RollupsRecord) -> Result<Option<RecordEntry<'_>>, E
     Ok(Some((bucket, key, chunk)))
 }
 
+/// Encodes the rollups of a series as records. Each rollup comes with the number of its window in `bucket`, ascending.
+pub fn rollup_records(
+    bucket: Bucket,
+    app: &AppId,
+    route: Option<&Route>,
+    rollups: impl Iterator<Item = (usize, StoredRollup)>,
+) -> Vec<RollupsRecord> {
+    let period = period_of(bucket);
+    let (first, _) = period.windows();
+    let rollups: Vec<_> = rollups.map(|(window, stored)| (Hour(first + window as u32), stored)).collect();
+    RollupsRecord::encode_all(period, app, route, &rollups)
+}
+
+/// Checks a record without a chunk, and returns its rollups in the form that [`rollup_records`] takes.
+pub fn record_rollups(record: &RollupsRecord) -> Result<Vec<(usize, StoredRollup)>, Error> {
+    let (first, _) = record.period.windows();
+    Ok(record.decode()?.into_iter().map(|(window, stored)| ((window.0 - first) as usize, stored)).collect())
+}
+
 /// Checks a record of either kind completely, and returns its totals. Each cell of a chunk counts as a rollup.
 pub fn record_totals(record: &RollupsRecord) -> Result<RecordTotals, Error> {
     let Some((_, _, chunk)) = record_chunk(record)? else {
@@ -52,4 +71,11 @@ pub fn record_totals(record: &RollupsRecord) -> Result<RecordTotals, Error> {
     let mut totals = RecordTotals::default();
     Decoder::default().decode(chunk, ALL_WINDOWS, |_, _| totals.rollups += 1)?;
     Ok(totals)
+}
+
+fn period_of(bucket: Bucket) -> Period {
+    match bucket {
+        Bucket::Day(day) => Period::RouteHours(day),
+        Bucket::Minutes(hour) => Period::Minutes(hour),
+    }
 }

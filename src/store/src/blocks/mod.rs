@@ -18,7 +18,7 @@ use hourmark_model::format::{Block, StoredRollup, Unpacked};
 use std::ops::{ControlFlow, Range};
 
 /// A series and one of its windows. Ordered like the keys of their rows.
-pub type SeriesWindow = (Series, Hour);
+pub type SeriesHour = (Series, Hour);
 
 /// Rollups that [`Blocks::page`] reads at least, if there are so many.
 const PAGE_ROLLUPS: usize = 1024;
@@ -41,7 +41,7 @@ impl Blocks<'_> {
     }
 
     /// The first block of any series that ends after `place`; without one, the first of all.
-    pub fn first_after(&self, place: Option<&SeriesWindow>) -> Result<Option<(Series, Block)>, Error> {
+    pub fn first_after(&self, place: Option<&SeriesHour>) -> Result<Option<(Series, Block)>, Error> {
         let from = place.map_or(vec![RowKind::Rollup as u8], |(series, hour)| [series.suffix(*hour), vec![0]].concat());
         self.first_in(&from, &keys::APPS_END)
     }
@@ -100,7 +100,7 @@ impl Blocks<'_> {
     }
 
     /// The next rollups of all series after `place`, in order; none at the end.
-    pub fn page(&self, mut place: Option<SeriesWindow>) -> Result<Vec<(SeriesWindow, StoredRollup)>, Error> {
+    pub fn page(&self, mut place: Option<SeriesHour>) -> Result<Vec<(SeriesHour, StoredRollup)>, Error> {
         let mut page = Vec::new();
         while page.len() < PAGE_ROLLUPS
             && let Some((series, block)) = self.first_after(place.as_ref())?

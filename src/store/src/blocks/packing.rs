@@ -6,7 +6,7 @@
 //! A batch is right only for the blocks that it was made from. Until it is applied nobody else may change them, and they must be
 //! durable, so that a full disk cannot take them back.
 
-use super::{Blocks, SeriesWindow};
+use super::{Blocks, SeriesHour};
 use crate::error::Error;
 use crate::rows::RowBatch;
 use crate::rows::series::Series;
@@ -57,7 +57,7 @@ impl Packing<'_> {
     }
 
     /// Joins neighbours that are not full, among some blocks after `place`. Returns where to go on, `None` at the end.
-    pub fn join_some(&mut self, mut place: Option<SeriesWindow>) -> Result<Option<SeriesWindow>, Error> {
+    pub fn join_some(&mut self, mut place: Option<SeriesHour>) -> Result<Option<SeriesHour>, Error> {
         let mut read = Vec::new();
         while read.len() < STEP_BLOCKS
             && let Some((series, block)) = self.blocks.first_after(place.as_ref())?

@@ -4,9 +4,9 @@
 
 use crate::error::Error;
 use crate::read::Reader;
-use hourmark_model::domain::{AppId, Hour, Route, SketchConfig};
-use hourmark_model::format::{self, Period, Record, RollupsRecord, StoredRollup};
-use hourmark_model::segment::{ALL_WINDOWS, Bucket, CellSum, Chunk, Decoder, SeriesKey};
+use hourmark_model::domain::{AppId, Route, SketchConfig};
+use hourmark_model::format::{self, Record, StoredRollup};
+use hourmark_model::segment::{self, ALL_WINDOWS, Bucket, CellSum, Chunk, Decoder, SeriesKey, WindowSet};
 use std::collections::{BTreeMap, VecDeque};
 
 /// The sum of each window of a series.
@@ -45,19 +45,18 @@ impl Decoded {
     pub fn write(self, reader: &Reader, out: &mut VecDeque<Record>) -> Result<u64, Error> {
         let mut count = 0;
         for ((bucket, app), series) in self.apps {
-            let (period, first, with_minutes) = match bucket {
-                Bucket::Day(day) => (Period::RouteHours(day), day.0, hours_with_minutes(reader, &app, bucket)?),
-                Bucket::Minutes(hour) => (Period::Minutes(hour), 0, Vec::new()),
+            let with_minutes = match bucket {
+                Bucket::Day(_) => hours_with_minutes(reader, &app, bucket)?,
+                Bucket::Minutes(_) => 0,
             };
             for (route, windows) in series {
+                count += windows.len() as u64;
                 let rollups = windows.into_iter().map(|(window, mut sum)| {
-                    let (window, mut rollup) = (Hour(first + window as u32), sum.take_rollup(&reader.shared.sketch));
-                    rollup.set_has_minutes(with_minutes.contains(&window));
+                    let mut rollup = sum.take_rollup(&reader.shared.sketch);
+                    rollup.set_has_minutes(with_minutes & (1 << window) != 0);
                     (window, StoredRollup { revision: 1, rollup })
                 });
-                let rollups: Vec<_> = rollups.collect();
-                count += rollups.len() as u64;
-                let records = RollupsRecord::encode_all(period, &app, route.as_ref(), &rollups);
+                let records = segment::rollup_records(bucket, &app, route.as_ref(), rollups);
                 out.extend(records.into_iter().map(Record::Rollups));
             }
         }
@@ -66,7 +65,7 @@ impl Decoded {
 }
 
 /// Returns the hours of a day in which all events of an app have a minute. Segments do not store that for each route.
-fn hours_with_minutes(reader: &Reader, app: &AppId, day: Bucket) -> Result<Vec<Hour>, Error> {
+fn hours_with_minutes(reader: &Reader, app: &AppId, day: Bucket) -> Result<WindowSet, Error> {
     let rows = reader.range(app, day.hours(), 24)?.rows;
-    Ok(rows.into_iter().filter(|(_, stored)| stored.rollup.has_minutes()).map(|(hour, _)| hour).collect())
+    Ok(day.windows_of(|wanted| rows.iter().any(|(hour, stored)| *hour == wanted && stored.rollup.has_minutes())))
 }

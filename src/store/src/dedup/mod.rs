@@ -1,27 +1,30 @@
-//! Recognises retries: remembers the sequences of producers and of edges, and gives the verdict on each part of an entry. Pure.
+//! Recognises retries. It remembers the sequences of producers and ingest nodes, and decides which parts of an entry
+//! count. Pure.
 //!
-//! A *producer* numbers its requests. An *edge* is the node that made an entry out of them, and numbers its entries.
+//! A *producer* numbers its requests. An *ingest node* combines requests into log entries, and numbers these entries.
+//! The [`ProducerKind`] of a request selects the rules that apply to it.
 //!
-//! A verdict depends only on the entries before it in the log, not on `consumed`, restarts or snapshots. So deciding about an
-//! entry, forgetting included, is one operation. It runs when the entry is applied, and again, with the same outcome (checked),
-//! when `consumed` passes it.
+//! A result depends only on the earlier entries of the log, not on `consumed`, restarts or snapshots. Deciding on an
+//! entry and forgetting old sequences are therefore one operation. It runs when the entry is applied, and again when
+//! `consumed` passes the entry. A check ensures that both runs have the same result.
 //!
 //! What is forgotten:
 //! - Each producer's newest [`SEQUENCES_MIN`] sequences are remembered. Older ones are expired: they may be retries, and never
 //!   count.
 //! - When the table of producers is full, those that were silent for [`IDLE_HOURS`] hours are forgotten, longest silence first.
-//!   Time is the log's clock, the largest stamp of any entry. If none was silent for so long, new producers are refused, and
-//!   known ones once the table holds twice its limit. Producers are never forgotten earlier, because their retries would count
-//!   twice.
-//! - Each edge's newest [`EDGE_SPAN`] numbers are remembered, at least as many as it may have unanswered. When the table of edges
-//!   is full, those that were silent for [`EDGE_IDLE_HOURS`] hours are forgotten.
+//!   Time is the log's clock, the largest stamp of any entry. If none was silent for so long, new producers are
+//!   rejected, and known ones once the table holds twice its limit. Producers are never forgotten earlier, because
+//!   their retries would count twice.
+//! - Each ingest node's newest [`EDGE_SPAN`] numbers are remembered, which covers all entries that it may have in
+//!   flight. When the table of ingest nodes is full, the nodes that were silent for [`INGEST_NODE_IDLE_HOURS`] hours
+//!   are forgotten.
 //! - Requests that are identified by their body have rules of their own, see `bodies.rs`.
 //! - Of a Kafka producer, only a few batches are remembered, see `kafka.rs`.
 //! - The offsets of sources are never forgotten, see `sources.rs`.
 //!
 //! A restore adds the requests of a backup, see `restore.rs`.
 //!
-//! The limits are constants, because replicas with different limits would give different verdicts.
+//! The limits are constants, because replicas with different limits would give different results.
 
 mod bodies;
 mod kafka;
@@ -31,7 +34,9 @@ mod sources;
 
 pub use restore::{requests_records, source_offsets};
 
-use hourmark_model::domain::{Acceptance, DedupResult, DedupResults, Identity, KafkaSequence, MS_PER_HOUR, TimeLimits};
+use hourmark_model::domain::{
+    Acceptance, DedupResult, DedupResults, Identity, KafkaSequence, MS_PER_HOUR, ProducerKind, TimeLimits,
+};
 use hourmark_model::format::codec::{Reader, put_limits, put_varint, take_limits};
 use hourmark_model::format::{Envelope, Error, PARTS_MAX, RestorePhase, SourceId, SourceRange, TopicOffsets};
 use sequence_windows::{SequenceWindow, SequenceWindows, Slot};
@@ -45,13 +50,14 @@ pub const PRODUCER_WEIGHT: u64 = 16;
 /// Hours of silence after which a producer may be forgotten. One more than the 24 that are promised, because time is cut to whole
 /// hours.
 pub const IDLE_HOURS: u32 = 25;
-/// Numbers of an edge that are remembered. Exactly-once rests on this: the unanswered entries of an edge must span no more, or a
-/// retry is answered as expired although it may have counted. `src/node` checks it at compile time.
+/// How many entry numbers are remembered for each ingest node. Exactly-once counting requires that a node's entries in
+/// flight span no more numbers than this. Otherwise a retry would be reported as expired although it may have counted.
+/// `src/node` checks this at compile time.
 pub const EDGE_SPAN: u64 = 1024;
-/// Edges that are remembered. Every start of a node is a new one.
-pub const EDGES_MAX: usize = 4096;
-/// Hours of silence after which an edge may be forgotten. It stops retrying an entry within minutes.
-pub const EDGE_IDLE_HOURS: u32 = 2;
+/// How many ingest nodes are remembered. A node counts as a new ingest node each time it starts.
+pub const INGEST_NODES_MAX: usize = 4096;
+/// Hours of silence after which an ingest node may be forgotten. It stops retrying an entry within minutes.
+pub const INGEST_NODE_IDLE_HOURS: u32 = 2;
 
 /// The limits of the tables. Only tests use others than [`Limits::default`].
 #[derive(Debug, Clone)]
@@ -61,9 +67,9 @@ pub struct Limits {
     /// See [`REMEMBERED_MAX`].
     pub remembered_max: u64,
     /// See [`EDGE_SPAN`].
-    pub edge_span: u64,
-    /// See [`EDGES_MAX`].
-    pub edges_max: usize,
+    pub ingest_node_span: u64,
+    /// See [`INGEST_NODES_MAX`].
+    pub ingest_nodes_max: usize,
 }
 
 impl Default for Limits {
@@ -71,8 +77,8 @@ impl Default for Limits {
         Limits {
             sequences_min: SEQUENCES_MIN,
             remembered_max: REMEMBERED_MAX,
-            edge_span: EDGE_SPAN,
-            edges_max: EDGES_MAX,
+            ingest_node_span: EDGE_SPAN,
+            ingest_nodes_max: INGEST_NODES_MAX,
         }
     }
 }
@@ -88,7 +94,7 @@ pub struct ProducerSlot {
     pub limits: TimeLimits,
 }
 
-/// What is remembered of an edge's entry: the answer that it got.
+/// The remembered results of an ingest node's entry.
 ///
 /// The offsets of the first attempts, which [`DedupResult::Duplicate`] needs, are in the windows of the producers.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -119,8 +125,8 @@ pub enum Outcome {
 pub enum Decision {
     /// The entry is new.
     Fresh(DedupResults),
-    /// The entry is a retry, and gets the verdicts of the first one. None of its parts count again, not even those that were
-    /// accepted.
+    /// The entry is a retry, and gets the results of the first attempt. None of its parts count again, not even those
+    /// that were accepted.
     Repeated(DedupResults),
 }
 
@@ -128,19 +134,19 @@ impl Decision {
     /// Which of the entry's parts count.
     pub fn acceptance(&self) -> Acceptance {
         match self {
-            Decision::Fresh(verdicts) => Acceptance::of(&verdicts.parts),
+            Decision::Fresh(results) => Acceptance::of(&results.parts),
             Decision::Repeated(_) => Acceptance::Nothing,
         }
     }
 }
 
-/// What is remembered of producers and edges after one entry of the log.
+/// What is remembered of producers and ingest nodes after one entry of the log.
 #[derive(Debug, Clone)]
 pub struct Identities {
     /// The producers' sequences, by name of the producer.
     pub producers: SequenceWindows<ProducerSlot>,
-    /// The edges' entries, by number of the edge (big endian).
-    pub edges: SequenceWindows<IngestNodeSlot>,
+    /// The ingest nodes' entries, by number of the ingest node (big endian).
+    pub ingest_nodes: SequenceWindows<IngestNodeSlot>,
     /// The log's clock: the largest stamp of any entry, ms since the epoch.
     pub clock_ms: u64,
     /// How far the partition has been restored.
@@ -149,10 +155,10 @@ pub struct Identities {
 }
 
 impl Decision {
-    /// The answer to the append.
-    pub fn verdicts(&self) -> &DedupResults {
+    /// Returns the results for the response to the append.
+    pub fn results(&self) -> &DedupResults {
         match self {
-            Decision::Fresh(verdicts) | Decision::Repeated(verdicts) => verdicts,
+            Decision::Fresh(results) | Decision::Repeated(results) => results,
         }
     }
 }
@@ -164,10 +170,10 @@ impl ProducerSlot {
 }
 
 impl IngestNodeSlot {
-    fn of(verdicts: &DedupResults) -> IngestNodeSlot {
+    fn of(results: &DedupResults) -> IngestNodeSlot {
         let mut runs: Vec<(Outcome, u16)> = Vec::new();
-        for verdict in &verdicts.parts {
-            let outcome = match verdict {
+        for result in &results.parts {
+            let outcome = match result {
                 DedupResult::Accepted => Outcome::Accepted,
                 DedupResult::Duplicate { .. } => Outcome::Duplicate,
                 DedupResult::Reused => Outcome::Reused,
@@ -179,7 +185,7 @@ impl IngestNodeSlot {
                 _ => runs.push((outcome, 1)),
             }
         }
-        IngestNodeSlot { offset: verdicts.offset, runs }
+        IngestNodeSlot { offset: results.offset, runs }
     }
 
     fn outcomes(&self) -> impl Iterator<Item = Outcome> {
@@ -192,7 +198,7 @@ impl Identities {
     pub fn new(limits: Limits) -> Identities {
         Identities {
             producers: SequenceWindows::new(),
-            edges: SequenceWindows::new(),
+            ingest_nodes: SequenceWindows::new(),
             clock_ms: 0,
             restore_phase: RestorePhase::None,
             limits,
@@ -203,7 +209,7 @@ impl Identities {
     pub fn untracked(&self) -> Identities {
         Identities {
             producers: self.producers.untracked(),
-            edges: self.edges.untracked(),
+            ingest_nodes: self.ingest_nodes.untracked(),
             clock_ms: self.clock_ms,
             restore_phase: self.restore_phase,
             limits: self.limits.clone(),
@@ -217,7 +223,7 @@ impl Identities {
 
     /// XOR of the hashes of all that is remembered.
     pub fn digest(&self) -> u64 {
-        self.producers.digest() ^ self.edges.digest()
+        self.producers.digest() ^ self.ingest_nodes.digest()
     }
 
     /// Returns the next offset of each topic partition of which a source has committed a range.
@@ -233,39 +239,41 @@ impl Identities {
             return Decision::Fresh(DedupResults { offset, parts: vec![DedupResult::TableFull; parts] });
         }
         self.clock_ms = self.clock_ms.max(envelope.stamp_ms);
-        let edge = envelope.edge.to_be_bytes();
-        // Has this edge sent the entry before?
-        if let Some(window) = self.edges.window(&edge) {
+        let node = envelope.edge.to_be_bytes();
+        // Has this ingest node sent the entry before?
+        if let Some(window) = self.ingest_nodes.window(&node) {
             if let Some(first) = window.get(envelope.edge_sequence) {
                 return Decision::Repeated(self.recall(first, &envelope.identities));
             }
             if envelope.edge_sequence < window.floor() {
                 return Decision::Repeated(DedupResults { offset, parts: vec![DedupResult::Expired; parts] });
             }
-        } else if !self.admit_edge(&edge) {
+        } else if !self.admit_ingest_node(&node) {
             return Decision::Fresh(DedupResults { offset, parts: vec![DedupResult::TableFull; parts] });
         }
         // The entry is new: each part is decided by its producer's window.
-        let verdicts = envelope.identities.iter().map(|identity| match identity {
-            Some(identity) if identity.producer.is_of_bodies() => self.judge_by_body(offset, identity),
-            Some(identity) => match SourceRange::offsets_of(identity) {
-                Some(range) => sources::judge(&mut self.producers, identity, range, offset),
-                None => self.judge(offset, identity),
-            },
+        let results = envelope.identities.iter().map(|identity| match identity {
+            Some(identity) => self.judge(offset, identity),
             None => DedupResult::Accepted,
         });
-        let verdicts = DedupResults { offset, parts: verdicts.collect() };
-        // A retry of this entry will be recognised, as long as it is among the edge's newest `edge_span` numbers.
+        let results = DedupResults { offset, parts: results.collect() };
+        // A retry of this entry will be recognised, as long as it is among the ingest node's newest `ingest_node_span`
+        // numbers.
         let hour = self.hour();
-        self.edges.see(&edge, hour);
-        self.edges.insert(&edge, envelope.edge_sequence, IngestNodeSlot::of(&verdicts), offset);
-        self.edges.raise_floor(&edge, envelope.edge_sequence.saturating_sub(self.limits.edge_span - 1), offset);
-        Decision::Fresh(verdicts)
+        self.ingest_nodes.see(&node, hour);
+        self.ingest_nodes.insert(&node, envelope.edge_sequence, IngestNodeSlot::of(&results), offset);
+        self.ingest_nodes.raise_floor(
+            &node,
+            envelope.edge_sequence.saturating_sub(self.limits.ingest_node_span - 1),
+            offset,
+        );
+        Decision::Fresh(results)
     }
 
-    /// The verdicts on a retried entry: those of the first time. A duplicate whose first attempt was forgotten since is expired.
-    fn recall(&self, answer: &IngestNodeSlot, identities: &[Option<Identity>]) -> DedupResults {
-        let verdicts = answer.outcomes().zip(identities).map(|(outcome, identity)| match outcome {
+    /// Returns the results of a retried entry's first attempt. A duplicate request becomes expired if its own first
+    /// attempt has since been forgotten.
+    fn recall(&self, slot: &IngestNodeSlot, identities: &[Option<Identity>]) -> DedupResults {
+        let results = slot.outcomes().zip(identities).map(|(outcome, identity)| match outcome {
             Outcome::Accepted => DedupResult::Accepted,
             Outcome::Duplicate => {
                 identity.as_ref().and_then(|it| self.first(it)).map_or(DedupResult::Expired, ProducerSlot::repeat)
@@ -274,44 +282,64 @@ impl Identities {
             Outcome::Expired => DedupResult::Expired,
             Outcome::TableFull => DedupResult::TableFull,
         });
-        DedupResults { offset: answer.offset, parts: verdicts.collect() }
+        DedupResults { offset: slot.offset, parts: results.collect() }
     }
 
+    /// Returns the first attempt of a request, if it is remembered.
     fn first(&self, identity: &Identity) -> Option<&ProducerSlot> {
-        if identity.producer.is_of_bodies() {
+        let kind = ProducerKind::of(&identity.producer);
+        if kind == ProducerKind::Bodies {
             return bodies::find(&self.producers, identity.sequence.0, self.hour());
         }
         let window = self.producers.window(identity.producer.as_str().as_bytes())?;
-        let sequence = self.sequence(identity);
-        window.get(sequence).filter(|_| !is_forgotten(window, identity, sequence))
+        let sequence = self.sequence(identity, kind);
+        window.get(sequence).filter(|_| !is_forgotten(window, kind, sequence))
     }
 
-    /// The sequence under which a request is remembered. That of a Kafka producer is extended to 64 bits, so that it never wraps.
-    fn sequence(&self, identity: &Identity) -> u64 {
-        if !identity.producer.is_of_kafka() {
+    /// Returns the sequence under which a request is remembered. A Kafka producer's sequence is extended to 64 bits, so
+    /// that it never wraps.
+    fn sequence(&self, identity: &Identity, kind: ProducerKind) -> u64 {
+        if kind != ProducerKind::Kafka {
             return identity.sequence.0;
         }
         let window = self.producers.window(identity.producer.as_str().as_bytes());
         kafka::position(window, identity.sequence.into(), self.hour())
     }
 
-    /// Adds a new edge; false if the table is full and no edge may be forgotten.
-    fn admit_edge(&mut self, edge: &[u8]) -> bool {
-        while self.edges.owners().len() >= self.limits.edges_max {
-            match self.edges.oldest() {
-                Some((hour, idle)) if self.hour() >= hour.saturating_add(EDGE_IDLE_HOURS) => self.edges.evict(&idle),
+    /// Adds a new ingest node; false if the table is full and no ingest node may be forgotten.
+    fn admit_ingest_node(&mut self, node: &[u8]) -> bool {
+        while self.ingest_nodes.owners().len() >= self.limits.ingest_nodes_max {
+            match self.ingest_nodes.oldest() {
+                Some((hour, idle)) if self.hour() >= hour.saturating_add(INGEST_NODE_IDLE_HOURS) => {
+                    self.ingest_nodes.evict(&idle)
+                }
                 _ => return false,
             }
         }
         let hour = self.hour();
-        self.edges.admit(edge, hour);
+        self.ingest_nodes.admit(node, hour);
         true
     }
 
-    /// The verdict on a part with an identity, which is remembered if it is accepted.
+    /// Decides on a request by the rules for its kind of producer.
     fn judge(&mut self, offset: u64, identity: &Identity) -> DedupResult {
+        let kind = ProducerKind::of(&identity.producer);
+        match kind {
+            ProducerKind::Client | ProducerKind::Kafka | ProducerKind::Remainder => {
+                self.judge_by_sequence(offset, identity, kind)
+            }
+            ProducerKind::Bodies => self.judge_by_body(offset, identity),
+            ProducerKind::Source => {
+                let range = SourceRange::offsets_of(identity).expect("every identity of a source has offsets");
+                sources::judge(&mut self.producers, identity, range, offset)
+            }
+        }
+    }
+
+    /// Decides on a request with a sequence number, and remembers the request if it is accepted.
+    fn judge_by_sequence(&mut self, offset: u64, identity: &Identity, kind: ProducerKind) -> DedupResult {
         let producer = identity.producer.as_str().as_bytes();
-        let (sequence, hour) = (self.sequence(identity), self.hour());
+        let (sequence, hour) = (self.sequence(identity, kind), self.hour());
         let Some(window) = self.producers.window(producer) else {
             if !self.has_room() {
                 return DedupResult::TableFull;
@@ -320,25 +348,25 @@ impl Identities {
             self.remember(offset, identity, sequence);
             return DedupResult::Accepted;
         };
-        if is_forgotten(window, identity, sequence) {
+        if is_forgotten(window, kind, sequence) {
             return DedupResult::Expired;
         }
         let known = window.get(sequence).cloned();
         self.producers.see(producer, hour);
         match known {
-            Some(_) if cluster_base::planted::has("counts-kafka-retries") && identity.producer.is_of_kafka() => {
+            Some(_) if cluster_base::planted::has("counts-kafka-retries") && kind == ProducerKind::Kafka => {
                 DedupResult::Accepted
             }
             Some(first) if first.body_hash == identity.body_hash => first.repeat(),
             Some(_) => DedupResult::Reused,
-            None if identity.producer.is_of_kafka() => self.accept_batch(offset, identity, sequence),
+            None if kind == ProducerKind::Kafka => self.accept_batch(offset, identity, sequence),
             None => self.accept_known(offset, identity),
         }
     }
 
-    /// Like `judge`, for a request whose sequence is the hash of its body.
+    /// Like `judge_by_sequence`, for a request whose sequence is the hash of its body.
     fn judge_by_body(&mut self, offset: u64, identity: &Identity) -> DedupResult {
-        if let Some(first) = self.first(identity) {
+        if let Some(first) = bodies::find(&self.producers, identity.sequence.0, self.hour()) {
             return first.repeat();
         }
         let first = ProducerSlot { body_hash: identity.body_hash, offset, limits: identity.limits };
@@ -348,8 +376,8 @@ impl Identities {
     }
 
     /// Accepts a new sequence of a known producer. If the producer's window is full, its lowest sequence is forgotten. A new
-    /// sequence that would itself be the lowest is refused, because it would be forgotten at once and a retry of it would count
-    /// again.
+    /// sequence that would itself be the lowest is rejected, because it would be forgotten immediately and a retry of
+    /// it would count again.
     fn accept_known(&mut self, offset: u64, identity: &Identity) -> DedupResult {
         let producer = identity.producer.as_str().as_bytes();
         let window = self.producers.window(producer);
@@ -404,8 +432,8 @@ impl Identities {
 }
 
 /// Whether it is no longer known if a request has counted.
-fn is_forgotten(window: &SequenceWindow<ProducerSlot>, identity: &Identity, sequence: u64) -> bool {
-    if identity.producer.is_of_kafka() { kafka::is_forgotten(window, sequence) } else { sequence < window.floor() }
+fn is_forgotten(window: &SequenceWindow<ProducerSlot>, kind: ProducerKind, sequence: u64) -> bool {
+    if kind == ProducerKind::Kafka { kafka::is_forgotten(window, sequence) } else { sequence < window.floor() }
 }
 
 impl Slot for ProducerSlot {

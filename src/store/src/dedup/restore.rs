@@ -6,7 +6,7 @@
 use super::kafka::MARKER;
 use super::sequence_windows::{Owner, SequenceWindow, SequenceWindows};
 use super::{Identities, ProducerSlot, bodies};
-use hourmark_model::domain::{Coverage, KafkaSequence, ProducerId};
+use hourmark_model::domain::{Coverage, KafkaSequence, ProducerId, ProducerKind};
 use hourmark_model::format::{
     RECORD_REQUESTS_MAX, Record, RememberedRequest, RequestsRecord, RestoreAction, RestoreStep, SourceId, TopicOffsets,
 };
@@ -26,7 +26,10 @@ struct KafkaWindow {
 pub fn requests_records(owner: &[u8], window: &Window, hour: u32, own: Coverage) -> Vec<Record> {
     let producer = match bodies::is_generation(owner) {
         true => bodies::is_recent(window.seen_hour(), hour).then(ProducerId::of_bodies),
-        false => str::from_utf8(owner).ok().and_then(ProducerId::new).filter(|producer| !producer.is_of_source()),
+        false => str::from_utf8(owner)
+            .ok()
+            .and_then(ProducerId::new)
+            .filter(|producer| ProducerKind::of(producer) != ProducerKind::Source),
     };
     let Some(producer) = producer else { return Vec::new() };
     // The offset of a Kafka marker reads as a coverage, so markers pass through unchanged.
@@ -68,14 +71,8 @@ impl Identities {
         match &step.action {
             RestoreAction::Add { records, .. } => {
                 for record in records {
-                    match record {
-                        Record::Requests(record) if record.producer.is_of_kafka() => {
-                            merge_kafka(&mut self.producers, record, offset);
-                        }
-                        Record::Requests(record) if !record.producer.is_of_source() => {
-                            merge(&mut self.producers, record, offset);
-                        }
-                        Record::Requests(_) | Record::Rollups(_) => {}
+                    if let Record::Requests(record) = record {
+                        merge(&mut self.producers, record, offset);
                     }
                 }
             }
@@ -87,27 +84,43 @@ impl Identities {
 }
 
 fn merge(table: &mut SequenceWindows<ProducerSlot>, record: &RequestsRecord, offset: u64) {
-    // Generations are named for offsets of this log, so all restored bodies share the oldest name.
-    let (owner, floor) = match record.producer.is_of_bodies() {
-        true => (bodies::generation_name(0), 0),
-        false => (Owner::from(record.producer.as_str().as_bytes()), record.floor),
-    };
-    if table.window(&owner).is_none() {
-        table.admit(&owner, record.seen_hour);
+    match ProducerKind::of(&record.producer) {
+        ProducerKind::Client | ProducerKind::Remainder => {
+            let owner = Owner::from(record.producer.as_str().as_bytes());
+            merge_window(table, &owner, record.floor, record, offset);
+        }
+        // Generations are named for offsets of this log, so all restored bodies share the oldest name.
+        ProducerKind::Bodies => merge_window(table, &bodies::generation_name(0), 0, record, offset),
+        ProducerKind::Kafka => merge_kafka(table, record, offset),
+        // The offsets of a source are restored with its definition.
+        ProducerKind::Source => {}
     }
-    table.see(&owner, record.seen_hour);
-    table.raise_floor(&owner, floor, offset);
+}
+
+/// Adds the requests of a record to the window of `owner`, and raises the window's floor to `floor`.
+fn merge_window(
+    table: &mut SequenceWindows<ProducerSlot>,
+    owner: &[u8],
+    floor: u64,
+    record: &RequestsRecord,
+    offset: u64,
+) {
+    if table.window(owner).is_none() {
+        table.admit(owner, record.seen_hour);
+    }
+    table.see(owner, record.seen_hour);
+    table.raise_floor(owner, floor, offset);
     for request in &record.requests {
-        let window = table.window(&owner).expect("the owner was admitted");
+        let window = table.window(owner).expect("the owner was admitted");
         if request.sequence < window.floor() {
             continue;
         }
         let mut slot = slot_of(request);
         if let Some(known) = window.get(request.sequence) {
             slot = union(known, &slot);
-            table.remove(&owner, request.sequence, offset);
+            table.remove(owner, request.sequence, offset);
         }
-        table.insert(&owner, request.sequence, slot, offset);
+        table.insert(owner, request.sequence, slot, offset);
     }
 }
 
@@ -255,7 +268,7 @@ mod tests {
             let identity = Identity { producer: producer.clone(), sequence, body_hash: 7, limits: TimeLimits::NONE };
             let stamp_ms = u64::from(HOUR) * MS_PER_HOUR;
             let envelope = Envelope { edge: 1, edge_sequence: self.offset, stamp_ms, identities: vec![Some(identity)] };
-            self.identities.decide(self.offset, &envelope).verdicts().parts[0]
+            self.identities.decide(self.offset, &envelope).results().parts[0]
         }
     }
 

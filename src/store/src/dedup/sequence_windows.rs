@@ -1,4 +1,5 @@
-//! Windows of recent sequences, one for each owner. The tables of producers and of edges are both made of them. Pure.
+//! Windows of recent sequences, one for each owner. The tables of producers and of ingest nodes are both made of them.
+//! Pure.
 //!
 //! ```text
 //!   owner "checkout-7":   floor = 9,000          count = 4,096
@@ -20,7 +21,7 @@ use xxhash_rust::xxh3::xxh3_64;
 /// Version of both layouts: chunks, and heads of windows.
 const VERSION: u8 = 1;
 
-/// Whose sequences they are: a producer's name or an edge's number, as bytes.
+/// Whose sequences they are: a producer's name or an ingest node's number, as bytes.
 pub type Owner = Arc<[u8]>;
 
 /// What is remembered of one sequence.

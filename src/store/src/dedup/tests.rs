@@ -1,4 +1,4 @@
-//! Verdicts, and when producers, edges and sequences are forgotten.
+//! Results, and when producers, ingest nodes and sequences are forgotten.
 
 use super::*;
 use crate::dedup::sequence_windows::{Chunk, SequenceWindow};
@@ -10,10 +10,10 @@ use hourmark_model::format::golden;
 const HOUR_MS: u64 = MS_PER_HOUR;
 
 fn limits() -> Limits {
-    Limits { sequences_min: 4, remembered_max: 60, edge_span: 4, edges_max: 2 }
+    Limits { sequences_min: 4, remembered_max: 60, ingest_node_span: 4, ingest_nodes_max: 2 }
 }
 
-/// A log of entries with one part each, none of which is a retry of the edge.
+/// A log of entries with one part each, none of which is a retry of the ingest node.
 struct Log {
     identities: Identities,
     offset: u64,
@@ -22,13 +22,13 @@ struct Log {
 
 impl Log {
     fn new() -> Log {
-        let limits = Limits { edges_max: 1000, ..limits() };
+        let limits = Limits { ingest_nodes_max: 1000, ..limits() };
         Log { identities: Identities::new(limits), offset: 0, now_ms: 1000 * HOUR_MS }
     }
 
-    fn entry(&mut self, edge: u128, edge_sequence: u64, identities: Vec<Option<Identity>>) -> Decision {
+    fn entry(&mut self, node: u128, sequence: u64, identities: Vec<Option<Identity>>) -> Decision {
         self.offset += 1;
-        let header = Envelope { edge, edge_sequence, stamp_ms: self.now_ms, identities };
+        let header = Envelope { edge: node, edge_sequence: sequence, stamp_ms: self.now_ms, identities };
         self.identities.decide(self.offset, &header)
     }
 
@@ -36,7 +36,7 @@ impl Log {
         let identity = identity(producer, sequence, body_hash);
         let offset = self.offset;
         let decision = self.entry(7, offset, vec![Some(identity)]);
-        decision.verdicts().parts[0]
+        decision.results().parts[0]
     }
 }
 
@@ -51,7 +51,7 @@ fn identity(producer: &str, sequence: u64, body_hash: u64) -> Identity {
 }
 
 #[test]
-fn a_repeated_request_is_a_duplicate_and_another_body_is_refused() {
+fn a_repeated_request_is_a_duplicate_and_another_body_is_rejected() {
     let mut log = Log::new();
     assert_eq!(log.send("p", 10, 1), Accepted);
     assert_eq!(log.send("p", 10, 1), repeat(1));
@@ -88,7 +88,7 @@ fn a_sequence_that_comes_as_the_lowest_of_a_full_window_is_expired() {
 }
 
 #[test]
-fn a_full_table_refuses_new_producers_until_others_were_silent_for_a_day() {
+fn a_full_table_rejects_new_producers_until_others_were_silent_for_a_day() {
     let mut log = Log::new();
     for (producer, sequences) in [("a", 4), ("b", 4), ("c", 4)] {
         for sequence in 0..sequences {
@@ -109,13 +109,13 @@ fn a_full_table_refuses_new_producers_until_others_were_silent_for_a_day() {
 }
 
 #[test]
-fn a_known_producer_of_a_full_table_goes_on_and_is_refused_before_anything_is_forgotten() {
-    let limits = Limits { sequences_min: 1000, edges_max: 1000, ..limits() };
+fn a_known_producer_of_a_full_table_goes_on_and_is_rejected_before_anything_is_forgotten() {
+    let limits = Limits { sequences_min: 1000, ingest_nodes_max: 1000, ..limits() };
     let mut log = Log { identities: Identities::new(limits), ..Log::new() };
-    let verdicts: Vec<_> = (0..200).map(|sequence| log.send("a", sequence, 0)).collect();
-    let accepted = verdicts.iter().take_while(|verdict| **verdict == Accepted).count();
+    let results: Vec<_> = (0..200).map(|sequence| log.send("a", sequence, 0)).collect();
+    let accepted = results.iter().take_while(|result| **result == Accepted).count();
     assert!((60..120).contains(&accepted), "beyond a full table, not for ever: {accepted}");
-    assert!(verdicts[accepted..].iter().all(|verdict| *verdict == TableFull));
+    assert!(results[accepted..].iter().all(|result| *result == TableFull));
     assert_eq!(log.send("b", 0, 0), TableFull);
     for (sequence, offset) in (0..accepted as u64).zip(1..) {
         assert_eq!(log.send("a", sequence, 0), repeat(offset), "what was accepted stays remembered");
@@ -133,21 +133,21 @@ fn clocks_that_go_back_make_nobody_older() {
 }
 
 #[test]
-fn an_entry_that_is_appended_again_gets_the_first_answer() {
+fn an_entry_that_is_appended_again_gets_the_first_results() {
     let mut log = Log::new();
     let parts = || vec![None, Some(identity("p", 1, 1)), None];
     let first = log.entry(1, 50, parts());
     assert_eq!(first, Decision::Fresh(DedupResults { offset: 1, parts: vec![Accepted; 3] }));
-    assert_eq!(log.entry(1, 50, parts()), Decision::Repeated(first.verdicts().clone()));
+    assert_eq!(log.entry(1, 50, parts()), Decision::Repeated(first.results().clone()));
     let second = log.entry(1, 51, parts());
-    assert_eq!(second.verdicts().parts, [Accepted, repeat(1), Accepted]);
+    assert_eq!(second.results().parts, [Accepted, repeat(1), Accepted]);
     let again = log.entry(1, 51, parts());
     let told = DedupResults { offset: 3, parts: vec![Accepted, repeat(1), Accepted] };
     assert_eq!(again, Decision::Repeated(told), "told an offset that the first one lies before");
 }
 
 #[test]
-fn an_entry_that_comes_after_its_edge_has_moved_on_counts_nothing() {
+fn an_entry_that_comes_after_its_ingest_node_has_moved_on_counts_nothing() {
     let mut log = Log::new();
     log.entry(1, 10, vec![None]);
     log.entry(1, 14, vec![None]);
@@ -157,15 +157,15 @@ fn an_entry_that_comes_after_its_edge_has_moved_on_counts_nothing() {
 }
 
 #[test]
-fn edges_are_bounded_and_silent_ones_make_room() {
+fn ingest_nodes_are_bounded_and_silent_ones_make_room() {
     let mut log = Log::new();
     log.identities = Identities::new(limits());
     log.entry(1, 0, vec![None]);
     log.entry(2, 0, vec![None]);
-    assert_eq!(log.entry(3, 0, vec![None]).verdicts().parts, [TableFull]);
+    assert_eq!(log.entry(3, 0, vec![None]).results().parts, [TableFull]);
     log.now_ms += 2 * HOUR_MS;
-    assert_eq!(log.entry(2, 1, vec![None]).verdicts().parts, [Accepted]);
-    assert_eq!(log.entry(3, 0, vec![None]).verdicts().parts, [Accepted]);
+    assert_eq!(log.entry(2, 1, vec![None]).results().parts, [Accepted]);
+    assert_eq!(log.entry(3, 0, vec![None]).results().parts, [Accepted]);
     assert!(matches!(log.entry(2, 1, vec![None]), Decision::Repeated(_)), "it was not silent");
 }
 
@@ -176,9 +176,9 @@ fn the_digest_is_of_what_is_remembered_not_of_how_it_came_about() {
     log.send("a", 1, 1);
     assert_ne!(log.identities.digest(), empty);
     log.identities.producers.evict(b"a");
-    log.identities.edges.evict(&7u128.to_be_bytes());
+    log.identities.ingest_nodes.evict(&7u128.to_be_bytes());
     assert_eq!(log.identities.digest(), empty);
-    assert_eq!((log.identities.producers.remembered(), log.identities.edges.remembered()), (0, 0));
+    assert_eq!((log.identities.producers.remembered(), log.identities.ingest_nodes.remembered()), (0, 0));
 }
 
 #[test]
@@ -198,23 +198,23 @@ fn layouts_of_windows_never_change() {
 
     let mut parts = vec![Accepted; 300];
     parts.extend([repeat(5), Reused, Expired, TableFull]);
-    log.identities.edges.admit(b"edge", 5);
-    log.identities.edges.insert(
+    log.identities.ingest_nodes.admit(b"edge", 5);
+    log.identities.ingest_nodes.insert(
         b"edge",
         9,
         IngestNodeSlot::of(&DedupResults { offset: 70_000, parts: parts.clone() }),
         70_000,
     );
-    golden::check("edge-chunk-v1", &log.identities.edges.window(b"edge").unwrap().chunk(1).unwrap().encode());
+    golden::check("edge-chunk-v1", &log.identities.ingest_nodes.window(b"edge").unwrap().chunk(1).unwrap().encode());
     let slots = Chunk::<IngestNodeSlot>::decode(&golden::read("edge-chunk-v1")).unwrap();
     assert_eq!(slots, [(1, IngestNodeSlot::of(&DedupResults { offset: 70_000, parts }))]);
 }
 
 #[test]
 fn the_largest_rows_fit_a_chunk_of_a_snapshot() {
-    let verdicts = [Accepted, Reused].into_iter().cycle().take(PARTS_MAX).collect();
+    let results = [Accepted, Reused].into_iter().cycle().take(PARTS_MAX).collect();
     let mut bytes = Vec::new();
-    IngestNodeSlot::of(&DedupResults { offset: u64::MAX, parts: verdicts }).encode(&mut bytes);
+    IngestNodeSlot::of(&DedupResults { offset: u64::MAX, parts: results }).encode(&mut bytes);
     let largest = bytes.len() * usize::try_from(IngestNodeSlot::CHUNK_SEQUENCES).unwrap();
     assert!(largest + 1000 < cluster_base::SNAPSHOT_CHUNK_BYTES_MAX, "{largest}");
     let mut bytes = Vec::new();
@@ -232,8 +232,8 @@ fn a_repeat_of_what_is_forgotten_is_expired() {
     let mut log = Log::new();
     log.send("p", 1, 1);
     let twice = vec![Some(identity("p", 1, 1))];
-    assert_eq!(log.entry(1, 50, twice.clone()).verdicts().parts, [repeat(1)]);
-    assert_eq!(log.entry(1, 50, twice.clone()).verdicts().parts, [repeat(1)]);
+    assert_eq!(log.entry(1, 50, twice.clone()).results().parts, [repeat(1)]);
+    assert_eq!(log.entry(1, 50, twice.clone()).results().parts, [repeat(1)]);
     log.identities.producers.raise_floor(b"p", 2, 4);
     assert_eq!(log.entry(1, 50, twice), Decision::Repeated(DedupResults { offset: 2, parts: vec![Expired] }));
 }
@@ -296,7 +296,7 @@ fn a_flood_of_bodies_is_accepted_in_bounded_memory() {
 fn commit(log: &mut Log, source: u64, topic_partition: i32, offsets: std::ops::Range<u64>) -> DedupResult {
     let identity = SourceRange { source: SourceId(source), topic_partition, offsets }.identity();
     let sequence = log.offset;
-    log.entry(7, sequence, vec![Some(identity)]).verdicts().parts[0]
+    log.entry(7, sequence, vec![Some(identity)]).results().parts[0]
 }
 
 #[test]
@@ -332,7 +332,7 @@ fn a_fence_rejects_the_older_ranges_of_its_source_in_all_topic_partitions() {
         (range(1, 0, 15..17, 5), Accepted, "still resumed"),
     ] {
         let sequence = log.offset;
-        assert_eq!(log.entry(7, sequence, vec![Some(identity)]).verdicts().parts, [expected], "{what}");
+        assert_eq!(log.entry(7, sequence, vec![Some(identity)]).results().parts, [expected], "{what}");
     }
     let offsets = TopicOffsets::from([(0, 17)]);
     assert_eq!(log.identities.source_offsets(SourceId(1)), offsets);

@@ -1,4 +1,5 @@
-//! Reads of stored rollups. A row in memory replaces the one in the store, and all rows of an answer are as of one `consumed`.
+//! Reads of stored rollups. A row in memory replaces the one in the store, and all rows of a response are as of one
+//! `consumed`.
 //!
 //! Memory is read under the lock of `recent`, the store without it. Rows of the store can be newer than what was read from memory
 //! only if a flush, an erasure or a snapshot came in between. The read then starts again, and after a few attempts
@@ -73,7 +74,8 @@ impl Reader {
     /// An app's hours in a range, oldest first, at most `limit`.
     pub fn range(&self, app: &AppId, hours: Range<Hour>, limit: usize) -> Result<StoredHours, Error> {
         let add = |rows: &mut Vec<_>, hour, row| rows.push((hour, row));
-        let Folded { at, content: rows, has_more, is_known } = self.fold(&Series::of_app(app), hours, limit, add)?;
+        let Collected { at, content: rows, has_more, is_known } =
+            self.collect_hours(&Series::of_app(app), hours, limit, add)?;
         Ok(StoredHours { at, rows, has_more, is_known })
     }
 
@@ -83,19 +85,19 @@ impl Reader {
             hours.push(hour);
             rollup.merge_whole(&row.rollup, &self.shared.sketch);
         };
-        let Folded { at, content: (hours, rollup), has_more, is_known } =
-            self.fold(&Series::of_app(app), hours, limit, add)?;
+        let Collected { at, content: (hours, rollup), has_more, is_known } =
+            self.collect_hours(&Series::of_app(app), hours, limit, add)?;
         Ok(StoredSummary { at, hours, rollup, has_more, is_known })
     }
 
     /// Calls `add` for the windows of a series in a range, oldest first, at most `limit`.
-    fn fold<T: Default>(
+    fn collect_hours<T: Default>(
         &self,
         series: &Series,
         hours: Range<Hour>,
         limit: usize,
         add: impl Fn(&mut T, Hour, Arc<StoredRollup>),
-    ) -> Result<Folded<T>, Error> {
+    ) -> Result<Collected<T>, Error> {
         let (at, (content, has_more, is_known)) = self.consistently(
             |recent| {
                 let rows = recent.range(series, &hours).take(limit.saturating_add(1));
@@ -116,7 +118,7 @@ impl Reader {
                 Ok((content, has_more, is_known))
             },
         )?;
-        Ok(Folded { at, content, has_more, is_known })
+        Ok(Collected { at, content, has_more, is_known })
     }
 
     /// Apps whose names begin with `prefix` and come after `after`, at most `limit`.
@@ -360,8 +362,8 @@ impl Reader {
     }
 }
 
-/// What [`Reader::fold`] returns.
-struct Folded<T> {
+/// What [`Reader::collect_hours`] returns.
+struct Collected<T> {
     at: StoredAt,
     content: T,
     has_more: bool,

@@ -14,8 +14,8 @@
 //! | 2 | app id, 0x00, hour (4, big endian) | block of rollups that ends with this hour; an app's hours are one range, apps are in the order of their names |
 //! | 3 | producer | head of its window |
 //! | 4 | length of the producer (2, big endian), producer, chunk (8, big endian) | chunk of its window |
-//! | 5 | edge (16, big endian) | head of its window |
-//! | 6 | length of the edge (2, big endian), edge, chunk (8, big endian) | chunk of its window |
+//! | 5 | ingest node (16, big endian) | head of its window |
+//! | 6 | length of the ingest node (2, big endian), ingest node, chunk (8, big endian) | chunk of its window |
 //! | 7 | offset (8, big endian), piece (2, big endian) | piece of a quarantined entry |
 //! | 8 | offset of a command (8, big endian) | its tombstone |
 //! | 9, 10 | see [`crate::segments::convert`] | routes and minutes of format version 3, until they are converted |
@@ -43,10 +43,10 @@ pub enum RowKind {
     ProducerHead = 3,
     /// Chunk of a producer's window.
     ProducerChunk = 4,
-    /// Head of an edge's window.
-    EdgeHead = 5,
-    /// Chunk of an edge's window.
-    EdgeChunk = 6,
+    /// Head of an ingest node's window.
+    IngestNodeHead = 5,
+    /// Chunk of an ingest node's window.
+    IngestNodeChunk = 6,
     /// Piece of a quarantined entry.
     Quarantined = 7,
     /// What hides erased rollups.
@@ -194,8 +194,8 @@ pub fn kind(suffix: &[u8]) -> Option<RowKind> {
         RowKind::Rollup,
         RowKind::ProducerHead,
         RowKind::ProducerChunk,
-        RowKind::EdgeHead,
-        RowKind::EdgeChunk,
+        RowKind::IngestNodeHead,
+        RowKind::IngestNodeChunk,
         RowKind::Quarantined,
         RowKind::Tombstone,
         RowKind::LabelHours,

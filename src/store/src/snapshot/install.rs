@@ -172,7 +172,7 @@ impl Checker {
         self.identities.restore_phase = summary.restore.phase;
         self.identities.clock_ms = summary.clock_ms;
         self.identities.producers.take_dirty();
-        self.identities.edges.take_dirty();
+        self.identities.ingest_nodes.take_dirty();
         Ok((summary, self.identities))
     }
 }

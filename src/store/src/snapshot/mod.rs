@@ -8,9 +8,10 @@
 //! | 1 rows | number of rows (varint), then per row the suffix of its key ([`crate::rows::keys`]) and its value (length, bytes each) |
 //! | 2 end, the last chunk | number of rows in all (varint) |
 //!
-//! The rows are, in this order: windows of producers, windows of edges (the head of each before its chunks), hours of apps, chunks of
-//! routes and minutes, quarantined entries. Each group is in the order of its suffixes. The digests in the header cover these rows. Each hour
-//! is a row of its own here, and each bucket is one segment: how a replica divides them is its own matter.
+//! The rows are, in this order: windows of producers, windows of ingest nodes (the head of each before its chunks),
+//! hours of apps, chunks of routes and minutes, quarantined entries. Each group is in the order of its suffixes. The
+//! digests in the header cover these rows. Each hour is a row of its own here, and each bucket is one segment: how a
+//! replica divides them is its own matter.
 //!
 //! Capturing copies no rollups: they are read from the row store page by page, as the receiver takes them. If a flush
 //! overwrites a row before that, it keeps the old value in the snapshot's [`Overlay`].
@@ -19,7 +20,7 @@ pub mod install;
 pub mod overlay;
 pub mod totals;
 
-use super::blocks::SeriesWindow;
+use super::blocks::SeriesHour;
 use super::error::{Error, damaged};
 use super::rows::Row;
 use super::state::{Condition, PartitionState, Shared};
@@ -63,7 +64,7 @@ pub struct Capture {
     summary: StateSummary,
     overlay: Arc<Mutex<Overlay>>,
     producers: BTreeMap<Owner, Arc<SequenceWindow<ProducerSlot>>>,
-    edges: BTreeMap<Owner, Arc<SequenceWindow<IngestNodeSlot>>>,
+    ingest_nodes: BTreeMap<Owner, Arc<SequenceWindow<IngestNodeSlot>>>,
     /// Rows of quarantined entries that may not be in the row store.
     quarantined: BTreeMap<Vec<u8>, Vec<u8>>,
     /// Their offsets. The row store may have them as they were before an erasure.
@@ -83,7 +84,7 @@ pub struct Capture {
 enum Stage {
     Header,
     Producers,
-    Edges,
+    IngestNodes,
     Rollups,
     Segments,
     Quarantined(Vec<u8>),
@@ -115,7 +116,7 @@ impl PartitionState {
             summary: inner.summary.clone(),
             overlay,
             producers: inner.identities_at_consumed.producers.owners().clone(),
-            edges: inner.identities_at_consumed.edges.owners().clone(),
+            ingest_nodes: inner.identities_at_consumed.ingest_nodes.owners().clone(),
             quarantined: unwritten.quarantined.iter().flat_map(quarantine::rows).collect(),
             unwritten_entries: unwritten.quarantined.iter().map(|entry| entry.offset).collect(),
             quarantine_changes: inner.quarantine_changes,
@@ -178,7 +179,7 @@ impl Capture {
     }
 
     /// The next rollups, `None` after the last. Those that are taken here are in no chunk. Blocks.
-    pub fn next_rollups(&mut self) -> Result<Option<Vec<(SeriesWindow, StoredRollup)>>, Error> {
+    pub fn next_rollups(&mut self) -> Result<Option<Vec<(SeriesHour, StoredRollup)>>, Error> {
         if self.lock_overlay().is_over() {
             return Ok(None);
         }
@@ -245,10 +246,10 @@ impl Capture {
         let (rows, next) = match self.stage.clone() {
             Stage::Producers => match self.producers.pop_first() {
                 Some((owner, window)) => (window_rows(&owner, &window, PRODUCER_KINDS), Stage::Producers),
-                None => (Vec::new(), Stage::Edges),
+                None => (Vec::new(), Stage::IngestNodes),
             },
-            Stage::Edges => match self.edges.pop_first() {
-                Some((owner, window)) => (window_rows(&owner, &window, EDGE_KINDS), Stage::Edges),
+            Stage::IngestNodes => match self.ingest_nodes.pop_first() {
+                Some((owner, window)) => (window_rows(&owner, &window, INGEST_NODE_KINDS), Stage::IngestNodes),
                 None => (Vec::new(), Stage::Rollups),
             },
             Stage::Rollups => match self.next_rollups()? {
@@ -339,7 +340,7 @@ impl SnapshotChunks for Chunks {
 }
 
 const PRODUCER_KINDS: [RowKind; 2] = [RowKind::ProducerHead, RowKind::ProducerChunk];
-const EDGE_KINDS: [RowKind; 2] = [RowKind::EdgeHead, RowKind::EdgeChunk];
+const INGEST_NODE_KINDS: [RowKind; 2] = [RowKind::IngestNodeHead, RowKind::IngestNodeChunk];
 
 /// The rows of a window, its head first.
 fn window_rows<T: Slot>(owner: &Owner, window: &SequenceWindow<T>, [head, chunk]: [RowKind; 2]) -> Vec<Row> {

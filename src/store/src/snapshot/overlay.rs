@@ -1,6 +1,6 @@
 //! The rollups that a snapshot needs as they were when it was captured, although flushes change them in the row store. Pure.
 
-use crate::blocks::SeriesWindow;
+use crate::blocks::SeriesHour;
 use crate::rows::series::Series;
 use crate::state::recent::SeriesRows;
 use hourmark_model::domain::Hour;
@@ -15,9 +15,9 @@ const ENTRY_BYTES: usize = 64;
 #[derive(Debug, Default)]
 pub struct Overlay {
     /// `None` for an hour that had no rollup.
-    rollups: BTreeMap<SeriesWindow, Option<Arc<StoredRollup>>>,
+    rollups: BTreeMap<SeriesHour, Option<Arc<StoredRollup>>>,
     /// Rollups up to this one have been taken, and are not needed any more.
-    taken: Option<SeriesWindow>,
+    taken: Option<SeriesHour>,
     /// Whether all have been taken.
     is_over: bool,
     kept_bytes: usize,
@@ -64,7 +64,7 @@ impl Overlay {
     }
 
     /// The last rollup of the last page that was taken.
-    pub fn taken(&self) -> Option<SeriesWindow> {
+    pub fn taken(&self) -> Option<SeriesHour> {
         self.taken.clone()
     }
 
@@ -77,7 +77,7 @@ impl Overlay {
     ///
     /// The page must be read before this call. A flush keeps the old values here before it changes the store, so the values
     /// of all changes that the page may show are here by now.
-    pub fn take_page(&mut self, mut page: Vec<(SeriesWindow, StoredRollup)>) -> Vec<(SeriesWindow, StoredRollup)> {
+    pub fn take_page(&mut self, mut page: Vec<(SeriesHour, StoredRollup)>) -> Vec<(SeriesHour, StoredRollup)> {
         self.taken = page.last().map(|(place, _)| place.clone());
         self.is_over = page.is_empty();
         let mut kept = BTreeMap::new();

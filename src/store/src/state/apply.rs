@@ -1,4 +1,4 @@
-//! The partition as the log's state machine: gives verdicts on events, and merges checkpoints.
+//! The partition as the log's state machine, which deduplicates events and merges checkpoints.
 //!
 //! The outcome depends only on the state and the entry. Large checkpoints are merged in the background while entries of events
 //! are applied, so that no ack waits for them. The merged rows are put in place in one last step, so that reads see all of a
@@ -32,8 +32,9 @@ impl StateMachine for PartitionState {
         self.shared.lock().durable.clone()
     }
 
-    /// The answer is [`hourmark_model::domain::DedupResults`] in postcard for events and commands, a [`CheckpointResult`] for a checkpoint,
-    /// the resulting phase for a restore step, and empty for anything else. During a restore, events and commands get [`RESTORING_RESPONSE`].
+    /// The response is [`hourmark_model::domain::DedupResults`] in postcard for events and commands, a
+    /// [`CheckpointResult`] for a checkpoint, the resulting phase for a restore step, and empty for anything else.
+    /// During a restore, events and commands get [`RESTORING_RESPONSE`].
     ///
     /// An entry that only a newer build could read is an error. Damaged events or checkpoints are the same to every replica and build, so
     /// all of them count nothing of it, and the aggregator sets it aside.
@@ -41,10 +42,10 @@ impl StateMachine for PartitionState {
     /// [`CheckpointResult`]: format::CheckpointResult
     fn apply(&self, entry: Committed) -> io::Result<Bytes> {
         match self.shared.begin(entry)? {
-            Begun::Done(answer) => Ok(answer),
+            Begun::Done(response) => Ok(response),
             Begun::Deferred(mut rest) => loop {
-                if let Some(answer) = rest.step()? {
-                    return Ok(answer);
+                if let Some(response) = rest.step()? {
+                    return Ok(response);
                 }
             },
         }
@@ -62,14 +63,14 @@ impl StateMachine for PartitionState {
         }
     }
 
-    /// Decides at once whether a checkpoint is applied. The rest merges its rows and then moves `consumed`; the verdicts on
-    /// events do not depend on either.
+    /// Decides immediately whether a checkpoint is applied. The remaining steps merge its rows and then advance
+    /// `consumed`. Deduplication results depend on neither step.
     fn begin(&self, entry: Committed) -> io::Result<Begun> {
         Ok(self.shared.begin(entry)?)
     }
 
-    /// Refuses entries whose stamp is far ahead of this node's clock. Such a stamp would advance the log's clock for good, which
-    /// makes all replicas forget producers and seal hours too early.
+    /// Rejects entries whose stamp is far ahead of this node's clock. Such a stamp would advance the log's clock
+    /// permanently, which makes all replicas forget producers and seal hours too early.
     fn admits(&self, payload: &Bytes) -> bool {
         let latest = self.shared.environment.clock.now_ms().saturating_add(CLOCK_AHEAD_MAX_MS);
         let stamp = Entry::stamp_of(payload).filter(|stamp| *stamp > latest);
@@ -135,7 +136,7 @@ impl Shared {
         })
     }
 
-    /// The answer to an entry that cannot be read.
+    /// The response to an entry that cannot be read.
     fn unreadable(&self, position: LogPosition, error: &format::Error) -> Bytes {
         tracing::error!(partition = %self.id, %position, %error, "cannot decode a log entry");
         Bytes::new()
@@ -165,7 +166,7 @@ impl Shared {
             return Begun::Done(Bytes::from_static(RESTORING_RESPONSE));
         }
         drop(inner);
-        Begun::Done(postcard::to_allocvec(decision.verdicts()).expect("memory is there").into())
+        Begun::Done(postcard::to_allocvec(decision.results()).expect("memory is there").into())
     }
 
     /// Decides whether a restore step is accepted, and adds it to the tail.

@@ -1,6 +1,8 @@
-//! How long ago a replica last had every event in its rollups that was acked by then: the age of `local` answers. Pure.
+//! Tracks the age of `local` responses: the time since the replica's rollups last contained every acknowledged event.
+//! Pure.
 //!
-//! That is not when its rollups last changed: a quiet partition is complete for hours, and one that catches up changes all the time.
+//! This differs from the time since the rollups last changed. A quiet partition stays complete for hours without a
+//! change, while a replica that is catching up changes all the time.
 
 use cluster_base::Offset;
 use std::collections::VecDeque;
@@ -20,7 +22,7 @@ pub struct Freshness {
 }
 
 impl Freshness {
-    /// That of a replica which has not heard from a leader yet, and is at most so old.
+    /// Returns the state of a replica that has not heard from a leader yet, given an upper bound of its age.
     pub fn new(age: Duration) -> Freshness {
         Freshness { known: (Instant::now(), age), waiting: VecDeque::new() }
     }

@@ -29,7 +29,7 @@ pub struct Loaded {
     pub generation: Generation,
     /// The head of the state.
     pub summary: StateSummary,
-    /// What is remembered of producers and edges as of `consumed`.
+    /// What is remembered of producers and ingest nodes as of `consumed`.
     pub identities: Identities,
     /// What hides erased rollups.
     pub tombstones: Tombstones,
@@ -73,7 +73,7 @@ pub fn partition(id: PartitionId, rows: &dyn RowStore, limits: Limits) -> Result
     if !has_digest {
         summary.rows_digest = rows_digest(id, generation, rows)?;
     }
-    for kind in [RowKind::ProducerHead, RowKind::ProducerChunk, RowKind::EdgeHead, RowKind::EdgeChunk] {
+    for kind in [RowKind::ProducerHead, RowKind::ProducerChunk, RowKind::IngestNodeHead, RowKind::IngestNodeChunk] {
         let prefix = keys::key(id, generation, &[kind as u8]);
         for_each(rows, &prefix, &prefix_end(&prefix), |(key, value)| {
             let (_, suffix) = keys::split(&key).ok_or_else(|| damaged(id, &key, "key"))?;
@@ -91,7 +91,7 @@ pub fn partition(id: PartitionId, rows: &dyn RowStore, limits: Limits) -> Result
     }
     // Loading marked all of it as changed, but it is what the rows say.
     identities.producers.take_dirty();
-    identities.edges.take_dirty();
+    identities.ingest_nodes.take_dirty();
     let (prefix, mut tombstones) = (keys::key(id, generation, &[RowKind::Tombstone as u8]), Tombstones::default());
     for_each(rows, &prefix, &prefix_end(&prefix), |(key, value)| {
         tombstones.0.push(Tombstone::decode(&value).map_err(|error| damaged(id, &key, error))?.into());
@@ -151,8 +151,8 @@ pub fn window_row(identities: &mut Identities, suffix: &[u8], value: &[u8]) -> R
     match keys::kind(suffix) {
         Some(RowKind::ProducerHead) => head(&mut identities.producers, &suffix[1..], value),
         Some(RowKind::ProducerChunk) => chunk(&mut identities.producers, suffix, value),
-        Some(RowKind::EdgeHead) => head(&mut identities.edges, &suffix[1..], value),
-        Some(RowKind::EdgeChunk) => chunk(&mut identities.edges, suffix, value),
+        Some(RowKind::IngestNodeHead) => head(&mut identities.ingest_nodes, &suffix[1..], value),
+        Some(RowKind::IngestNodeChunk) => chunk(&mut identities.ingest_nodes, suffix, value),
         _ => Err("it is not a deduplication row".to_owned()),
     }
 }

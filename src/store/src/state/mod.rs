@@ -12,8 +12,8 @@
 //!   all as of `consumed`.
 //! - `identities_at_applied` is `identities_at_consumed` after the entries of the tail, which has all from `consumed` to `applied`.
 //! - A flush is one batch, as of one `consumed`.
-//! - Only [`crate::state::apply`] and [`crate::snapshot::install`] change the state, and the log calls them one at a time. Flushs, snapshots
-//!   and reads run at the same time.
+//! - Only [`crate::state::apply`] and [`crate::snapshot::install`] change the state, and the log calls them one at a
+//!   time. Flushes, snapshots and reads run at the same time.
 //! - `consumed` and `generation` change only under both locks. So neither changes while the lock of `recent` is held.
 //!
 //! The locks are mutexes. They are never held across an `.await` or while rows are written. If both are needed, that of `recent`
@@ -124,7 +124,7 @@ pub(crate) struct Inner {
     pub generation: Generation,
     /// How far the state reaches, its counters and its digests, as of `consumed`.
     pub summary: StateSummary,
-    /// What is remembered of producers and edges as of `consumed`.
+    /// What is remembered of producers and ingest nodes as of `consumed`.
     pub identities_at_consumed: Identities,
     /// The same as of `applied`.
     pub identities_at_applied: Identities,
@@ -151,7 +151,7 @@ pub(crate) struct Inner {
     pub condition: Condition,
     /// A checkpoint is being put in place, under the lock of `recent`. If that panics, this stays set, and nobody may use the state.
     pub is_changing: bool,
-    /// The age of local answers.
+    /// The age of local responses.
     pub freshness: Freshness,
     /// When `consumed` first moved after the last flush; `None` if it has not.
     pub behind_since: Option<Instant>,
@@ -178,7 +178,7 @@ pub struct Account {
     pub erased: u64,
 }
 
-/// Figures of a replica, for status and metrics.
+/// Statistics of a replica, for status and metrics.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Gauges {
     /// The newest offset in the stored rollups.
@@ -287,7 +287,8 @@ impl PartitionState {
         self.shared.id
     }
 
-    /// Notes that nothing after `committed` was acked `at` a moment, which local answers tell their age by.
+    /// Notes that no entry after `committed` had been acknowledged at the time `at`. The age of local responses is
+    /// derived from this.
     pub fn note_committed(&self, at: Instant, committed: Offset) {
         let mut inner = self.shared.lock();
         let is_complete = inner.tail.events() == 0 && !inner.tail.has_commands();
@@ -295,7 +296,7 @@ impl PartitionState {
         inner.freshness.note(at, committed, complete);
     }
 
-    /// How far applied checkpoints have folded the log.
+    /// How far applied checkpoints have aggregated the log.
     pub fn consumed(&self) -> Consumed {
         self.shared.lock().summary.reached()
     }
@@ -408,7 +409,7 @@ impl PartitionState {
         }
     }
 
-    /// Figures for status and metrics.
+    /// Returns statistics for status and metrics.
     pub fn figures(&self) -> Gauges {
         let inner = self.shared.lock();
         let oldest = inner.tail.oldest_events();
@@ -461,8 +462,8 @@ impl Shared {
         self.lock().tombstones.clone()
     }
 
-    /// Makes whole and durable what a failed batch has left, so that the next one can be made from the blocks that are there.
-    /// Blocks.
+    /// Completes what a failed batch has left and makes it durable, so that the next batch can build on the stored
+    /// blocks. Blocks.
     pub fn settle(&self) -> io::Result<()> {
         if self.lock().has_failed_write {
             let losses = self.rows.losses();
@@ -493,7 +494,7 @@ impl Inner {
     pub fn dirty_rows(&self) -> usize {
         self.recent_dirty.rows
             + self.identities_at_consumed.producers.dirty()
-            + self.identities_at_consumed.edges.dirty()
+            + self.identities_at_consumed.ingest_nodes.dirty()
     }
 
     /// The rollups that wait for a flush.

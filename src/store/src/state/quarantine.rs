@@ -1,4 +1,5 @@
-//! Rows of quarantined entries: log entries that could not be folded, kept whole so that operators can inspect them.
+//! Rows of quarantined entries: log entries that could not be aggregated, kept whole so that operators can inspect
+//! them.
 //!
 //! A sealed layout (version 1, CRC32C) of events (varint), reason and payload (length, bytes). It is cut into pieces of at most
 //! [`PIECE_BYTES`], each in a row of its own, because the row store is slow with large values.

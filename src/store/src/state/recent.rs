@@ -13,9 +13,10 @@ use std::ops::{Bound, Range};
 /// Rows in each of the two halves of the read cache: together some 2 MB for each partition, with sketches of 300 bins.
 const READ_ROWS_MAX: usize = 1024;
 
-/// With more rows than this for each series, they are history. That seldom changes again, so keeping it saves no writes.
+/// More rows than this per series indicate imported history. Such rows seldom change again, so keeping them in memory
+/// saves no writes.
 const HISTORY_ROWS: usize = 8;
-/// So its bytes count this many times, and it is flushed and forgotten sooner.
+/// The bytes of imported history count this many times, so that it is flushed and evicted sooner.
 const HISTORY_WEIGHT: usize = 3;
 
 /// Rows of one series, ascending by hour.
@@ -24,14 +25,14 @@ pub type SeriesRows = (Series, Vec<(Hour, RecentRow)>);
 /// An amount of rows in memory.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Amount {
-    /// How many.
+    /// The number of rows.
     pub rows: usize,
     /// About how many bytes they take.
     pub bytes: usize,
 }
 
 impl Amount {
-    /// Whether it is as much as `limit`, by rows or by bytes.
+    /// Returns whether the rows or the bytes have reached `limit`.
     pub fn reaches(self, limit: Amount) -> bool {
         self.rows >= limit.rows || self.bytes >= limit.bytes
     }
@@ -211,8 +212,8 @@ impl Recent {
         Changes { series: series.collect(), quarantined: self.quarantined.values().cloned().collect() }
     }
 
-    /// Takes the changed rows to write them out. [`Recent::written`] or [`Recent::not_written`] must follow before the next call
-    /// (asserted).
+    /// Takes the changed rows for a flush. [`Recent::written`] or [`Recent::not_written`] must follow before the next
+    /// call (asserted).
     pub fn take(&mut self) -> Changes {
         assert_eq!(self.writing.rows, 0, "one write-out at a time");
         for kept in self.series.values_mut().flatten() {
@@ -222,8 +223,8 @@ impl Recent {
         self.unwritten()
     }
 
-    /// The taken rows are in the row store now. Forgets all rows that have not changed since, except those of this flush if
-    /// they are less than `share`: they are likely to change again soon.
+    /// Notes that the taken rows are in the row store, and evicts all rows that have not changed since. The rows of
+    /// this flush stay if they take less than `share`, because they are likely to change again soon.
     pub fn written(&mut self, taken: &Changes, share: Option<Amount>) {
         let written = std::mem::take(&mut self.writing);
         let keeps_written = share.is_none_or(|share| !self.weighted(written).reaches(share));

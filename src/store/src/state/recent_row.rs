@@ -1,4 +1,4 @@
-//! A rollup in memory with its hash, which is updated with every merge instead of computed anew. Pure.
+//! A rollup in memory with its hash, which is updated with every merge instead of computed again. Pure.
 
 use hourmark_model::domain::{OutcomeKind, ResponseTime, Rollup, SketchConfig, Values};
 use hourmark_model::format::StoredRollup;

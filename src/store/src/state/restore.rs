@@ -119,9 +119,8 @@ impl Restoring {
         let (key, chunk) = match segment::record_chunk(record).ok()? {
             Some((_, key, chunk)) => (key, chunk),
             None => {
-                let first = if let Bucket::Day(day) = bucket { day.0 } else { 0 };
-                let rollups = record.decode().ok()?;
-                let windows = rollups.iter().map(|(window, stored)| ((window.0 - first) as usize, &stored.rollup));
+                let rollups = segment::record_rollups(record).ok()?;
+                let windows = rollups.iter().map(|(window, stored)| (*window, &stored.rollup));
                 (SeriesKey::encode(&record.app, record.route.as_ref()), merger.chunk_of(windows)?)
             }
         };

@@ -14,7 +14,7 @@
 //! | clock | varint | largest stamp of any entry up to `consumed`, ms since the epoch |
 //! | rollups | varint | how many rows |
 //! | digest of the rows | 8 | XOR of the hashes of all rollups and of the rows of quarantined entries |
-//! | digest of the identities | 8 | XOR of the hashes of all that is remembered of producers and edges |
+//! | digest of the identities | 8 | XOR of the hashes of all that is remembered of producers and ingest nodes |
 //!
 //! Version 3 has [`Erasures`] in postcard after these, and is written only once a command was carried out.
 //! Version 5 has [`Erasures`], optional [`RowTotals`] and [`RestoreProgress`], and is written without totals once a restore has begun.
@@ -64,7 +64,7 @@ pub struct StateSummary {
     pub rollups: u64,
     /// XOR of the hashes of these rollups and of the rows of quarantined entries.
     pub rows_digest: u64,
-    /// XOR of the hashes of all that is remembered of producers and edges.
+    /// XOR of the hashes of all that is remembered of producers and ingest nodes.
     pub identities_digest: u64,
     /// What commands have done.
     pub erasures: Erasures,
@@ -105,7 +105,7 @@ pub struct Digest {
     pub consumed: Option<Offset>,
     /// Hash of all rollups and quarantined entries.
     pub rollups: u64,
-    /// Hash of all that is remembered of producers and edges.
+    /// Hash of all that is remembered of producers and ingest nodes.
     pub identities: u64,
     /// Hash of counters, watermark and `consumed`.
     pub counters: u64,
@@ -126,7 +126,7 @@ impl StateSummary {
         self.consumed.map(|consumed| consumed.offset)
     }
 
-    /// How far checkpoints have folded the log.
+    /// How far checkpoints have aggregated the log.
     pub fn reached(&self) -> Consumed {
         Consumed { through: self.offset(), watermark_ms: self.watermark_ms }
     }
@@ -394,7 +394,7 @@ mod tests {
     }
 
     #[test]
-    fn any_flipped_bit_is_refused() {
+    fn any_flipped_bit_is_rejected() {
         let good = summary().encode();
         for bit in 0..good.len() * 8 {
             let mut bytes = good.clone();

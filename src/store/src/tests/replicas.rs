@@ -12,13 +12,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Clone)]
 enum Step {
-    /// A new entry of an edge, after some hours.
+    /// A new entry of an ingest node, after some hours.
     Events {
         edge: u128,
         hours: u64,
         parts: Vec<PlainPart>,
     },
-    /// An edge retries one of its entries.
+    /// An ingest node retries one of its entries.
     Again(prop::sample::Index),
     Membership,
     Blank,
@@ -68,16 +68,16 @@ fn step(sequences: u64, hours: u64) -> impl Strategy<Value = Step> {
 /// The rule of exactly-once without any forgetting.
 #[derive(Default)]
 struct PlainIdentities {
-    edges: BTreeMap<(u128, u64), u64>,
+    ingest_nodes: BTreeMap<(u128, u64), u64>,
     producers: BTreeMap<(String, u64), (u64, u64)>,
 }
 
 impl PlainIdentities {
     fn verdicts(&mut self, offset: u64, entry: &EventsEntry) -> Option<Vec<DedupResult>> {
-        if self.edges.contains_key(&(entry.edge, entry.edge_sequence)) {
+        if self.ingest_nodes.contains_key(&(entry.edge, entry.edge_sequence)) {
             return None;
         }
-        self.edges.insert((entry.edge, entry.edge_sequence), offset);
+        self.ingest_nodes.insert((entry.edge, entry.edge_sequence), offset);
         let judge = |identity: &hourmark_model::domain::Identity| {
             let key = (identity.producer.as_str().to_owned(), identity.sequence.0);
             match self.producers.get(&key) {
@@ -239,7 +239,7 @@ proptest! {
     #[test]
     fn forgetting_depends_on_the_log_alone(steps in prop::collection::vec(step(40, 30), 1..90)) {
         let limits =
-            Limits { sequences_min: 4, remembered_max: 44, edge_span: 3, edges_max: 2 };
+            Limits { sequences_min: 4, remembered_max: 44, ingest_node_span: 3, ingest_nodes_max: 2 };
         run(&limits, None, steps);
     }
 }

@@ -1,4 +1,4 @@
-//! Tests of folding entries into a table, and of reading it.
+//! Tests of aggregating entries into a table, and of reading it.
 
 use super::*;
 use crate::checkpoint_entry::{self, Format};
@@ -22,7 +22,7 @@ fn entry(parts: Vec<Part>) -> EventsEntry {
     EventsEntry { edge: 1, edge_sequence: 1, stamp_ms: u64::MAX, parts }
 }
 
-fn fold(
+fn aggregate(
     table: &mut WindowTable,
     entry: &EventsEntry,
     acceptance: &Acceptance,
@@ -55,7 +55,7 @@ fn table_of(events: &[Detailed], padding: usize, mut table: WindowTable) -> Wind
         }
         let part = Part { identity: None, events: events.len() as u32, batch: batch.finish() };
         let entry = EventsEntry { stamp_ms: 999 * HOUR, ..entry(vec![part]) };
-        fold(&mut table, &entry, &Acceptance::All, &mut Watermark::new(0, 999 * HOUR)).unwrap();
+        aggregate(&mut table, &entry, &Acceptance::All, &mut Watermark::new(0, 999 * HOUR)).unwrap();
     }
     table
 }
@@ -137,7 +137,7 @@ proptest! {
     fn both_versions_of_a_checkpoint_have_every_event_in_its_route_and_minute(
         events in detailed_events(),
         padding in prop_oneof![Just(0usize), Just(150)],
-        at_once: bool,
+        unbuffered: bool,
     ) {
         let (config, mut expected) = (SketchConfig::default(), Cells::new());
         for (app, route, minute, value, status, weight) in &events {
@@ -146,7 +146,7 @@ proptest! {
             let (app, route) = (AppId::new(&name(app + 1, padding)).unwrap(), Route::new(&name(*route, padding)));
             add_cell(&mut expected, &app, route.as_ref(), window, &Rollup::weighted(ResponseTime(*value), weight, outcome, false, &config));
         }
-        let table = table_of(&events, padding, if at_once { WindowTable::recording_at_once() } else { WindowTable::default() });
+        let table = table_of(&events, padding, if unbuffered { WindowTable::recording_at_once() } else { WindowTable::default() });
         for has_runs in [true, false] {
             let (_, entry) = checkpoint(&table, has_runs, usize::MAX);
             prop_assert_eq!(&cells_in(&entry), &expected);
@@ -159,7 +159,7 @@ proptest! {
 fn events_go_to_their_app_and_hour() {
     let (mut table, mut watermark) = (WindowTable::default(), Watermark::new(0, HOUR));
     let entry = entry(vec![part(&[("a", 5, 1), ("b", HOUR - 1, 2), ("a", HOUR, 3), ("a", 6, 4)])]);
-    fold(&mut table, &entry, &Acceptance::All, &mut watermark).unwrap();
+    aggregate(&mut table, &entry, &Acceptance::All, &mut watermark).unwrap();
     let deltas = table.deltas(&SketchConfig::default());
     let deltas: Vec<_> = deltas.iter().map(|(app, hour, delta)| (app.as_str(), hour.0, delta.count())).collect();
     assert_eq!(deltas, [("a", 0, 2), ("a", 1, 1), ("b", 0, 1)]);
@@ -184,7 +184,7 @@ fn routes_minutes_and_weights_reach_the_cells_and_scans() {
     // Hour 0 is too old for minutes, and hour 5 too far ahead.
     table.set_minutes_from(Some(Hour(1)));
     let entry = EventsEntry { stamp_ms: HOUR, ..entry(vec![part]) };
-    fold(&mut table, &entry, &Acceptance::All, &mut Watermark::new(0, HOUR)).unwrap();
+    aggregate(&mut table, &entry, &Acceptance::All, &mut Watermark::new(0, HOUR)).unwrap();
     let deltas = checkpoint(&table, true, usize::MAX).0.deltas;
     assert_eq!(deltas.iter().map(|delta| delta.2.events()).sum::<u64>(), table.tally().counted);
     let has_minutes: Vec<_> = deltas.iter().map(|delta| delta.2.has_minutes()).collect();
@@ -210,35 +210,35 @@ fn routes_minutes_and_weights_reach_the_cells_and_scans() {
 fn parts_that_do_not_count_are_only_tallied() {
     let (mut table, mut watermark) = (WindowTable::default(), Watermark::new(0, HOUR));
     let entry = entry(vec![part(&[("a", 5, 1)]), part(&[("b", 9, 2), ("b", 9, 2)])]);
-    fold(&mut table, &entry, &Acceptance::Some([true, false].into()), &mut watermark).unwrap();
-    fold(&mut table, &entry, &Acceptance::Nothing, &mut watermark).unwrap();
+    aggregate(&mut table, &entry, &Acceptance::Some([true, false].into()), &mut watermark).unwrap();
+    aggregate(&mut table, &entry, &Acceptance::Nothing, &mut watermark).unwrap();
     assert_eq!(table.tally(), Tally { counted: 1, duplicate: 5, quarantined: 0 });
     assert!(!table.knows(&AppId::new("b").unwrap()));
 }
 
 #[test]
-fn late_event_is_folded_and_marked() {
+fn late_event_is_aggregated_and_marked() {
     let (mut table, mut watermark) = (WindowTable::default(), Watermark::new(10 * HOUR, HOUR));
     let entry = entry(vec![part(&[("a", 0, 1), ("a", 9 * HOUR, 1)])]);
-    fold(&mut table, &entry, &Acceptance::All, &mut watermark).unwrap();
+    aggregate(&mut table, &entry, &Acceptance::All, &mut watermark).unwrap();
     let deltas = table.deltas(&SketchConfig::default());
     let late: Vec<_> = deltas.iter().map(|(_, hour, delta)| (hour.0, delta.late())).collect();
     assert_eq!((table.late(), late), (1, vec![(0, 1), (9, 0)]));
 }
 
 #[test]
-fn tables_that_record_at_once_and_others_hold_the_same() {
-    let (mut table, mut at_once) = (WindowTable::default(), WindowTable::recording_at_once());
+fn tables_that_record_immediately_and_others_hold_the_same() {
+    let (mut table, mut unbuffered) = (WindowTable::default(), WindowTable::recording_at_once());
     let events: Vec<_> = (0..2 * PENDING_MAX as u64 + 9).map(|i| ("a", i % 7 * HOUR, i)).collect();
     let entry = entry(vec![part(&events), part(&[("b", 5, 1)])]);
-    for table in [&mut table, &mut at_once] {
-        fold(table, &entry, &Acceptance::All, &mut Watermark::new(4 * HOUR, HOUR)).unwrap();
+    for table in [&mut table, &mut unbuffered] {
+        aggregate(table, &entry, &Acceptance::All, &mut Watermark::new(4 * HOUR, HOUR)).unwrap();
     }
     let config = SketchConfig::default();
-    assert_eq!(table.deltas(&config), at_once.deltas(&config));
-    assert_eq!(table.late(), at_once.late());
+    assert_eq!(table.deltas(&config), unbuffered.deltas(&config));
+    assert_eq!(table.late(), unbuffered.late());
     let waiting =
-        ["a", "b"].map(|app| [&table, &at_once].map(|table| table.apps.find(app).unwrap().contents().1.len()));
+        ["a", "b"].map(|app| [&table, &unbuffered].map(|table| table.apps.find(app).unwrap().contents().1.len()));
     assert_eq!(waiting, [[9, 0], [1, 0]]);
 }
 
@@ -248,7 +248,7 @@ fn damaged_batch_leaves_nothing_of_its_entry_behind() {
     let mut damaged = part(&[("b", 5, 1)]);
     damaged.batch = Bytes::from([&damaged.batch[..damaged.batch.len() - 1], &[0x55]].concat());
     let entry = entry(vec![part(&[("a", 5, 1)]), damaged]);
-    assert!(fold(&mut table, &entry, &Acceptance::All, &mut watermark).is_err());
+    assert!(aggregate(&mut table, &entry, &Acceptance::All, &mut watermark).is_err());
     assert!(table.is_empty() && table.deltas(&SketchConfig::default()).is_empty());
     assert_eq!(watermark.reached_ms(), 0);
 }
@@ -264,7 +264,7 @@ fn apps_are_listed_by_prefix_behind_a_cursor() {
         ("a", 0, 1),
         ("c", 0, 1),
     ])]);
-    fold(&mut table, &entry, &Acceptance::All, &mut watermark).unwrap();
+    aggregate(&mut table, &entry, &Acceptance::All, &mut watermark).unwrap();
     let names = |prefix: &str, after: Option<&str>, apps_max| -> Vec<String> {
         let selection = AppSelection { prefix: prefix.to_owned(), after: after.map(str::to_owned), apps_max };
         let apps = table.apps(&selection).into_iter();
@@ -281,12 +281,12 @@ proptest! {
     fn a_table_says_at_least_half_of_what_its_checkpoint_takes(
         apps in 1usize..4,
         hours in prop::collection::vec(0u64..500_000, 1..5),
-        at_once: bool,
+        unbuffered: bool,
         values_max in prop_oneof![Just(ResponseTime::MAX.0), Just(1_000_000_000), Just(1)],
         events in prop::collection::vec((any::<usize>(), any::<usize>(), any::<u64>()), 1..900),
     ) {
         const HEAD_BYTES: usize = 64;
-        let mut table = if at_once { WindowTable::recording_at_once() } else { WindowTable::default() };
+        let mut table = if unbuffered { WindowTable::recording_at_once() } else { WindowTable::default() };
         let events: Vec<_> = events
             .iter()
             .map(|(app, hour, value)| {
@@ -295,7 +295,7 @@ proptest! {
             .collect();
         for events in events.chunks(50) {
             let entry = entry(vec![part(events)]);
-            fold(&mut table, &entry, &Acceptance::All, &mut Watermark::new(0, HOUR)).unwrap();
+            aggregate(&mut table, &entry, &Acceptance::All, &mut Watermark::new(0, HOUR)).unwrap();
             let deltas = table.deltas(&SketchConfig::default());
             let checkpoint = format::Checkpoint { deltas, ..format::Checkpoint::default() };
             let bytes = checkpoint.encode().len();

@@ -3,8 +3,8 @@
 //! What is stored here can be rebuilt from the log or from other replicas. How the weaknesses of sled 0.34.7 are handled:
 //! - Its `flush` does not fsync, so we sync every file and directory of the store after it.
 //! - It may fail or panic while it opens files after a crash. Then the directory is moved aside and an empty store is opened.
-//! - Once a write finds the disk full, it refuses all later writes, and reads of rows that were not flushed. Then the database is
-//!   opened again, which keeps at least what was flushed. [`ReservedSpace`] is kept for that.
+//! - Once a write finds the disk full, it rejects all later writes, and reads of rows that were not flushed. Then the
+//!   database is opened again, which keeps at least what was flushed. [`ReservedSpace`] is kept for that.
 //! - `transaction` may panic, so it is not used. Nor is the flusher thread.
 //! - While it applies a batch, it blocks reads, and keeps each page that the batch has replaced in memory, some 4 KB for each
 //!   row. So large batches are applied in steps, unless they are indivisible, and [`Redo`] keeps them until all steps are
@@ -34,7 +34,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, MutexGuard, RwLock};
 
 /// Larger batches are applied in steps. This many rows take 16 MiB for replaced pages, and more if their neighbours are large.
-const ROWS_AT_ONCE_MAX: usize = 4 * STEP_ROWS;
+const DIRECT_ROWS_MAX: usize = 4 * STEP_ROWS;
 /// Attempts to read on a full disk.
 const READ_ATTEMPTS_MAX: u32 = 8;
 /// Rows in each step of a larger batch. A step takes some 40 ms.
@@ -171,8 +171,8 @@ impl SledRows {
         }
     }
 
-    /// Opens the database again if sled could not write something, because it then refuses to read it. The flush finds that out;
-    /// the thread that wrote may not know yet.
+    /// Opens the database again if sled could not write something, because sled then rejects reads of that data. The
+    /// flush finds that out; the thread that wrote may not know yet.
     fn recover_if_full(&self) -> io::Result<()> {
         self.write(|state| match self.flush_with(state) {
             Err(error) if is_exhausted(&error) => Ok(()),
@@ -313,7 +313,7 @@ impl RowStore for SledRows {
 
     fn apply(&self, batch: RowBatch) -> io::Result<()> {
         let rows: usize = batch.changes().iter().map(|(_, value)| weight(value.as_deref())).sum();
-        if rows > ROWS_AT_ONCE_MAX && !batch.is_indivisible() {
+        if rows > DIRECT_ROWS_MAX && !batch.is_indivisible() {
             let mut draft = self.draft()?;
             draft.add(&batch)?;
             drop(batch);

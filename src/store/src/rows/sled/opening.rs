@@ -1,7 +1,7 @@
 //! Opens sled's files after a crash, or on a full disk.
 //!
 //! sled writes a snapshot of its page table when it opens, which needs space. Without it, a node with a full disk could not
-//! answer reads, and would take its store for damaged. So [`ReservedSpace`] is kept for that.
+//! serve reads, and would consider its store damaged. So [`ReservedSpace`] is kept for that.
 
 use crate::rows::ASIDE_MAX;
 use cluster_base::environment::is_exhausted;

@@ -29,8 +29,8 @@ fn a_store_that_the_disk_does_not_give_is_left_alone() {
     rows.close().unwrap();
     // Reading it fails with EIO, as where a sector is bad.
     std::os::unix::fs::symlink("/proc/self/mem", path.join("snap.0000000000000001")).unwrap();
-    let refusal = SledRows::open(&path, 1, CACHE_BYTES).map(drop).unwrap_err();
-    assert!(refusal.to_string().contains("rebuilt from the log and from other nodes"), "{refusal}");
+    let error = SledRows::open(&path, 1, CACHE_BYTES).map(drop).unwrap_err();
+    assert!(error.to_string().contains("rebuilt from the log and from other nodes"), "{error}");
     fs::remove_file(path.join("snap.0000000000000001")).unwrap();
     let rows = SledRows::open(&path, 2, CACHE_BYTES).unwrap();
     assert!(rows.get(b"k").unwrap().is_some() && !rows.was_moved_aside());
@@ -65,7 +65,7 @@ fn a_snapshot_that_was_being_written_when_the_power_went_costs_no_row() {
     assert!(rows.get(b"k").unwrap().is_some() && !rows.was_moved_aside());
 }
 
-const MANY: usize = ROWS_AT_ONCE_MAX + 7;
+const MANY: usize = DIRECT_ROWS_MAX + 7;
 
 fn key(number: usize) -> Vec<u8> {
     (number as u32).to_be_bytes().to_vec()
@@ -171,7 +171,7 @@ fn a_writer_that_has_not_flushed_hears_that_another_found_the_disk_full() {
 }
 
 #[test]
-fn an_indivisible_batch_is_applied_at_once() {
+fn an_indivisible_batch_is_applied_in_one_step() {
     let parent = tempfile::tempdir().unwrap();
     let rows = SledRows::open(&parent.path().join("rollups"), 0, CACHE_BYTES).unwrap();
     let mut batch = many(b"old", b"old");
@@ -217,7 +217,7 @@ fn a_store_in_use_is_left_alone() {
 }
 
 #[test]
-fn a_closed_store_answers_nothing() {
+fn a_closed_store_rejects_requests() {
     let parent = tempfile::tempdir().unwrap();
     let rows = SledRows::open(&parent.path().join("rollups"), 0, CACHE_BYTES).unwrap();
     rows.close().unwrap();

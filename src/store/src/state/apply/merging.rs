@@ -101,8 +101,8 @@ impl DeferredWork for Merging {
         self.checkpoint.remaining() + self.runs.remaining()
     }
 
-    /// Waits for the flush of earlier checkpoints, unless that fails: the log takes nothing more then, and a leader that
-    /// waited here could not begin to answer.
+    /// Waits until earlier checkpoints are flushed, unless flushing fails. In that case the log accepts no more
+    /// entries, and a leader that waited here could not start to serve queries.
     fn is_ready(&self) -> bool {
         let inner = self.shared.lock();
         inner.used_up_share().is_none() || inner.has_failed_write || inner.condition != Condition::Sound
@@ -174,7 +174,7 @@ impl Merging {
 
     /// Merges the deltas of an app's hours with their rows. Holds the lock of `recent` only to look the rows up.
     fn merge_app(&mut self, app: &AppId, mut deltas: Vec<(Hour, Rollup)>) -> Result<(), Error> {
-        // They were on their way when their hours expired.
+        // These events were in flight when their hours expired.
         let horizon = self.expiry.horizon(app.as_str().as_bytes());
         let expired = deltas.drain(..deltas.partition_point(|(hour, _)| *hour < horizon));
         self.merged.expired_events += expired.map(|(_, delta)| delta.events()).sum::<u64>();
