@@ -7,7 +7,7 @@ use bytes::Bytes;
 use cluster::environment::{Environment, is_exhausted};
 use cluster::{Host, KeySource, PartitionId, StateMachine};
 use hourmark_metrics::StoreMetrics;
-use hourmark_query::LedPartitions;
+use hourmark_query::PartitionReader;
 use hourmark_recovery::Replicas;
 use hourmark_server::access::KeyGate;
 use hourmark_server::admin::Starting;
@@ -32,7 +32,7 @@ pub struct ProductHost {
     starting: Starting,
     gate: KeyGate,
     store: OnceCell<Store>,
-    led: OnceLock<LedPartitions>,
+    led: OnceLock<PartitionReader>,
     kafka_address: OnceLock<String>,
     sources: OnceLock<Arc<Supervisor>>,
     backups: OnceLock<Replicas>,
@@ -111,7 +111,7 @@ impl ProductHost {
     }
 
     /// Answers questions of other nodes from now on.
-    pub fn answer_by(&self, led: LedPartitions) {
+    pub fn answer_by(&self, led: PartitionReader) {
         // An error would mean a second call, but a node calls this once.
         let _ = self.led.set(led);
     }

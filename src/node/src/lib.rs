@@ -51,7 +51,7 @@ use hourmark_kafka::consumer::Writer;
 use hourmark_limits::Workers;
 use hourmark_metrics::{Level, Metrics, Resource};
 use hourmark_model::format::FEATURE_LEVEL;
-use hourmark_query::{LedPartitions, Query};
+use hourmark_query::{PartitionReader, Query};
 use hourmark_server::access::KeyGate;
 use hourmark_server::admin::{Eraser, Starting};
 use hourmark_server::http;
@@ -230,7 +230,13 @@ impl Node {
         let stored = planted::stored(stored);
         let open = OpenReads { cluster: cluster.clone(), aggregation: aggregation.clone(), store: store.clone() };
         let lateness = Duration::from_millis(settings.lateness_ms);
-        host.answer_by(LedPartitions::new(stored.clone(), Arc::new(open), settings.sketch(), lateness, scanners));
+        host.answer_by(PartitionReader::new(
+            stored.clone(),
+            Some(Arc::new(open)),
+            settings.sketch(),
+            lateness,
+            scanners,
+        ));
         let query_settings = hourmark_query::Settings {
             sketch: settings.sketch(),
             lateness,

@@ -3,8 +3,8 @@
 use crate::error::Error;
 use crate::execute::Query;
 use crate::leader::mismatch;
-use crate::read::led_partitions::merge_apps;
 use crate::read::message::{LeaderRequest, LeaderResponse};
+use crate::read::reader::merge_apps;
 use crate::read::replica::{AppsPage, ReadError};
 use crate::request::{APPS_MAX, Consistency};
 use crate::response::AsOf;
@@ -12,7 +12,7 @@ use cluster_base::PartitionId;
 use futures::future::try_join_all;
 use hourmark_auth::Scope;
 use hourmark_model::domain::{AppId, slot_of};
-use hourmark_scan::{AppSelection, StoredApps};
+use hourmark_scan::AppSelection;
 use tokio::time::Instant;
 
 /// Longer lists of apps are merged off the async threads.
@@ -91,17 +91,15 @@ impl Query {
         selection: &AppSelection,
         consistency: &Consistency,
     ) -> Result<(AppsPage, Option<AsOf>), Error> {
+        let deadline = Instant::now() + self.inner.settings.read_timeout;
         match consistency {
-            Consistency::Local(_) => match self.inner.stored.apps(partition, selection).await {
-                Ok(StoredApps { at, apps, has_more }) => {
-                    Ok((AppsPage { apps, has_more }, Some(AsOf::new(partition, &at))))
-                }
+            Consistency::Local(_) => match self.inner.local.apps(partition, selection, deadline).await {
+                Ok((page, at)) => Ok((page, Some(AsOf::new(partition, &at)))),
                 // In a large cluster each node has replicas of some partitions only.
                 Err(ReadError::NoReplica) => Ok((AppsPage::default(), None)),
                 Err(error) => Err(error.into()),
             },
             Consistency::Linearizable => {
-                let deadline = Instant::now() + self.inner.settings.read_timeout;
                 match self.call_leader(partition, LeaderRequest::Apps(selection.clone()), deadline).await? {
                     LeaderResponse::Apps(page) => Ok((page, None)),
                     other => Err(mismatch(&other)),

@@ -9,6 +9,7 @@ use crate::cache::responses::ResponseCache;
 use crate::cache::rollups::RollupCache;
 use crate::cache::single_flight::SharedReads;
 use crate::read::partitions::{Conditions, Partitions};
+use crate::read::reader::PartitionReader;
 use crate::read::replica::StoredReads;
 use crate::response::AsOf;
 use bytes::Bytes;
@@ -33,7 +34,9 @@ pub struct Query {
 
 pub(crate) struct Inner {
     pub(crate) partitions: Arc<dyn Partitions>,
-    pub(crate) stored: Arc<dyn StoredReads>,
+    stored: Arc<dyn StoredReads>,
+    /// Runs local reads.
+    pub(crate) local: PartitionReader,
     conditions: Arc<dyn Conditions>,
     pub(crate) settings: Settings,
     pub(crate) rollup_cache: RollupCache,
@@ -65,14 +68,17 @@ impl Query {
         metrics: &Metrics,
     ) -> Query {
         let responses_bytes_max = settings.cache_bytes_max / RESPONSES_SHARE;
+        let limits = Limits::new(&settings, tasks, metrics);
+        let sketch = settings.sketch.clone();
         let inner = Inner {
+            local: PartitionReader::new(stored.clone(), None, sketch, settings.lateness, limits.workers.clone()),
             partitions,
             stored,
             conditions,
             rollup_cache: RollupCache::new(settings.cache_bytes_max - responses_bytes_max, metrics.query.clone()),
             response_cache: ResponseCache::new(responses_bytes_max),
             shared_hours: SharedReads::default(),
-            limits: Limits::new(&settings, tasks, metrics),
+            limits,
             settings,
             metrics: metrics.query.clone(),
             overload: metrics.overload.clone(),
@@ -124,10 +130,6 @@ impl Query {
     /// Returns the timeouts, limits and sketch configuration that queries use.
     pub fn settings(&self) -> &Settings {
         &self.inner.settings
-    }
-
-    pub(crate) fn stored(&self) -> &dyn StoredReads {
-        &*self.inner.stored
     }
 
     /// Returns the node's clock and the cluster settings that can change at run time.

@@ -2,17 +2,17 @@
 //!
 //! The `as_of` that the methods return says how current this node's replica was. Linearizable results have none.
 
-use crate::cache::responses::SerializedResponse;
 use crate::error::Error;
 use crate::execute::{OneHour, Query};
 use crate::leader::mismatch;
-use crate::read::led_partitions::{HoursPage, Summary};
 use crate::read::message::{HoursRequest, LeaderRequest, LeaderResponse, RESPONSE_HOURS_MAX};
-use crate::read::serve::{ROWS_PER_TURN, SUMMARY_HOURS_PER_READ};
+use crate::read::reader::HoursPage;
+use crate::read::serve::ROWS_PER_TURN;
 use crate::request::Consistency;
 use crate::response::AsOf;
+use crate::response::body::Body;
 use crate::response::hours_writer::HoursWriter;
-use crate::state::{HourRow, Version};
+use crate::state::HourRow;
 use cluster_base::PartitionId;
 use hourmark_model::domain::{AppId, Hour};
 use hourmark_model::format::StoredRollup;
@@ -23,11 +23,11 @@ use std::sync::Arc;
 use tokio::time::Instant;
 
 /// Where an app's rows are read from, and until when.
-struct Source {
-    partition: PartitionId,
+pub(crate) struct Source {
+    pub(crate) partition: PartitionId,
     /// Whether from this node's replica, and not from the leader.
-    is_local: bool,
-    deadline: Instant,
+    pub(crate) is_local: bool,
+    pub(crate) deadline: Instant,
 }
 
 impl Query {
@@ -65,7 +65,7 @@ impl Query {
         selection: HourSelection,
         consistency: &Consistency,
         mut writer: HoursWriter,
-    ) -> Result<(SerializedResponse, Option<AsOf>), Error> {
+    ) -> Result<(Body, Option<AsOf>), Error> {
         let HourSelection { app, hours: Range { start: mut from, end }, hours_max } = selection;
         let source = self.source(&app, consistency).await?;
         self.admit(consistency, source.deadline).await?;
@@ -95,7 +95,7 @@ impl Query {
             found += page.rows.len();
             let is_short = page.rows.len() <= ROWS_PER_TURN;
             let write = move || {
-                page.rows.iter().for_each(|row| writer.add(row));
+                writer.add(&page.rows);
                 writer
             };
             writer = if is_short { write() } else { self.compute(write).await };
@@ -108,24 +108,8 @@ impl Query {
         }
     }
 
-    /// All hours of a range merged into one rollup, and whether the app has events in any hour.
-    pub(crate) async fn summary_of_hours(
-        &self,
-        app: &AppId,
-        range: Range<Hour>,
-        consistency: &Consistency,
-    ) -> Result<(Summary, bool, Option<AsOf>), Error> {
-        let source = self.source(app, consistency).await?;
-        self.admit(consistency, source.deadline).await?;
-        if source.is_local {
-            return self.read_local_summary(source.partition, app, range).await;
-        }
-        let (summary, is_known) = self.request_summary(&source, app, range).await?;
-        Ok((summary, is_known, None))
-    }
-
     /// Where to read an app. For a local question, waits first until this node's replica has the write that the token names.
-    async fn source(&self, app: &AppId, consistency: &Consistency) -> Result<Source, Error> {
+    pub(crate) async fn source(&self, app: &AppId, consistency: &Consistency) -> Result<Source, Error> {
         let partition = self.inner.partitions.of_slot(app.slot());
         if let Consistency::Local(token) = consistency {
             self.wait_consumed(partition, token.offset(partition)).await?;
@@ -135,25 +119,11 @@ impl Query {
     }
 
     async fn read_hours(&self, source: &Source, selection: HourSelection) -> Result<(HoursPage, Option<AsOf>), Error> {
-        match source.is_local {
-            true => self.read_local_hours(source.partition, &selection).await,
-            false => Ok((self.request_hours(source, selection).await?, None)),
+        if !source.is_local {
+            return Ok((self.request_hours(source, selection).await?, None));
         }
-    }
-
-    async fn read_local_hours(
-        &self,
-        partition: PartitionId,
-        selection: &HourSelection,
-    ) -> Result<(HoursPage, Option<AsOf>), Error> {
-        let stored = self.inner.stored.hours(partition, selection).await?;
-        let lateness = self.inner.settings.lateness;
-        let rows = stored.rows.into_iter().map(|(hour, row)| {
-            let version = Version::of(hour, &row, stored.at.watermark_ms, lateness);
-            HourRow { hour, version, stored: row }
-        });
-        let page = HoursPage { rows: rows.collect(), has_more: stored.has_more, is_known: stored.is_known };
-        Ok((page, Some(AsOf::new(partition, &stored.at))))
+        let (page, at) = self.inner.local.hours(source.partition, &selection, source.deadline).await?;
+        Ok((page, Some(AsOf::new(source.partition, &at))))
     }
 
     /// Asks the leader for hours. It leaves out rollups whose cached version is current; these come from the cache.
@@ -189,48 +159,5 @@ impl Query {
             page.rows.push(HourRow { hour: row.hour, version: row.version, stored });
         }
         Ok(page)
-    }
-
-    /// Returns the summary, and whether the app has events in any hour.
-    async fn request_summary(
-        &self,
-        source: &Source,
-        app: &AppId,
-        range: Range<Hour>,
-    ) -> Result<(Summary, bool), Error> {
-        let hours_max = self.inner.settings.summary_hours_max;
-        let question = LeaderRequest::Summary { app: app.clone(), from: range.start, to: range.end, hours_max };
-        match self.call_leader(source.partition, question, source.deadline).await? {
-            LeaderResponse::Summary { is_known, hours, row } => {
-                let rollup = StoredRollup::decode(&row).map_err(|error| Error::Failed(error.to_string()))?.rollup;
-                Ok((Summary { hours, rollup, has_overflow: false }, is_known))
-            }
-            LeaderResponse::TooManyHours => Err(Error::TooManyHours(hours_max)),
-            other => Err(mismatch(&other)),
-        }
-    }
-
-    /// Like [`Query::request_summary`], from this node's replica.
-    async fn read_local_summary(
-        &self,
-        partition: PartitionId,
-        app: &AppId,
-        range: Range<Hour>,
-    ) -> Result<(Summary, bool, Option<AsOf>), Error> {
-        let hours_max = self.inner.settings.summary_hours_max;
-        let mut selection = HourSelection { app: app.clone(), hours: range, hours_max: SUMMARY_HOURS_PER_READ };
-        let (mut summary, mut as_of) = (Summary::default(), None);
-        loop {
-            let page = self.inner.stored.summary(partition, &selection).await?;
-            as_of = as_of.or(Some(AsOf::new(partition, &page.at)));
-            summary.add(page.hours.len() as u64, &page.rollup, &self.inner.settings.sketch);
-            if summary.hours > hours_max {
-                return Err(Error::TooManyHours(hours_max));
-            }
-            match page.hours.last() {
-                Some(last) if page.has_more => selection.hours.start = Hour(last.0 + 1),
-                _ => return Ok((summary, page.is_known, as_of)),
-            }
-        }
     }
 }

@@ -17,7 +17,7 @@ const PROGRESS_TIMEOUT: Duration = Duration::from_secs(1);
 impl Query {
     /// How far a partition's events are aggregated: at this node's replica, or else at the leader's, if it answers soon.
     pub async fn progress(&self, partition: PartitionId) -> Option<Progress> {
-        if let Some(progress) = self.inner.stored.progress(partition) {
+        if let Some(progress) = self.inner.local.progress(partition) {
             return Some(progress);
         }
         match self.call_leader(partition, LeaderRequest::Progress, Instant::now() + PROGRESS_TIMEOUT).await {

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   node that receives the query                   leader of the partition
-//!   Query ───────────── read::message ───────────▶ LedPartitions: stored rows + open windows
+//!   Query ───────────── read::message ───────────▶ PartitionReader: stored rows + open windows
 //!     └─ consistency=local: this node's stored rows
 //! ```
 //!
@@ -20,6 +20,7 @@
 //! | [`request`], [`response`] | parse and validate parameters; define the JSON responses |
 //! | `execute` | [`Query`], the entry point, with its admission control |
 //! | `hours`, `apps` | look up the hours of one app, and list the names of apps |
+//! | `summary` | merges the events of one app in a time range |
 //! | `leader` | calls a partition's leader, and retries |
 //! | `read` | reads one partition: the messages between nodes, and the leader's side of them |
 //! | [`scan`] | reads many apps page by page, and keeps only totals or the top apps |
@@ -48,13 +49,14 @@ pub mod scan;
 mod settings;
 pub mod significance;
 mod state;
+mod summary;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 
 pub use execute::Query;
-pub use read::led_partitions::{HoursPage, LedPartitions};
 pub use read::message::VERSION as MESSAGE_VERSION;
 pub use read::partitions::{CallError, Conditions, Partitions};
+pub use read::reader::{HoursPage, PartitionReader};
 pub use read::replica::{AppsPage, LeaderReads, Progress, ReadError, StoredReads};
 pub use read::serve::answer_while_starting;
 pub use settings::Settings;

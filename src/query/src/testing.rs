@@ -1,7 +1,7 @@
 //! A cluster in memory for tests, which control its stored rows, open windows and leaders.
 
 use super::{CallError, Conditions, Partitions, Query, Settings};
-use crate::read::led_partitions::{LedPartitions, merge_apps};
+use crate::read::reader::{PartitionReader, merge_apps};
 use crate::read::replica::*;
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -15,7 +15,7 @@ use hourmark_model::domain::{
 use hourmark_model::format::StoredRollup;
 use hourmark_scan::{
     AppHours, AppSelection, Collector, Cursor, HourSelection, OpenSelection, OpenSeries, OpenTable, OpenWindows,
-    RouteFilter, SeriesPage, SeriesSelection, StoredApps, StoredAt, StoredHours, StoredSeries, StoredSummary,
+    RouteFilter, SeriesPage, SeriesSelection, StoredApps, StoredAt, StoredHours, StoredSeries,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -134,11 +134,11 @@ impl Fake {
     }
 
     /// Returns the leaders' side of reads, for tests that bypass the messages between nodes.
-    pub fn leader(&self) -> LedPartitions {
+    pub fn leader(&self) -> PartitionReader {
         let tasks = Tasks::new(Arc::new(ThreadPool::default()));
         let workers = Workers::new(&tasks, Resource::QueryCpu, &Overload::default());
         let sketch = self.settings.sketch.clone();
-        LedPartitions::new(Arc::new(self.clone()), Arc::new(self.clone()), sketch, LATENESS, Arc::new(workers))
+        PartitionReader::new(Arc::new(self.clone()), Some(Arc::new(self.clone())), sketch, LATENESS, Arc::new(workers))
     }
 
     /// Records an event in the open windows.
@@ -344,14 +344,6 @@ impl StoredReads for Fake {
         let has_more = rows.next().is_some();
         let is_known = state.stored.keys().any(|(other, _)| other == app);
         Ok(StoredHours { at: self.at(state.watermark_ms), rows: page, has_more, is_known })
-    }
-
-    async fn summary(&self, partition: PartitionId, selection: &HourSelection) -> Result<StoredSummary, ReadError> {
-        let StoredHours { at, rows, has_more, is_known } = self.hours(partition, selection).await?;
-        let mut rollup = Rollup::default();
-        rows.iter().for_each(|(_, row)| rollup.merge_whole(&row.rollup, &self.settings.sketch));
-        let hours = rows.into_iter().map(|(hour, _)| hour).collect();
-        Ok(StoredSummary { at, hours, rollup, has_more, is_known })
     }
 
     async fn apps(&self, partition: PartitionId, selection: &AppSelection) -> Result<StoredApps, ReadError> {

@@ -3,14 +3,12 @@
 use super::condition::Verdict;
 use super::document::{Document, Entry, Missing, Source};
 use hourmark_console::escape::escaped;
-use hourmark_console::output::Table;
-use hourmark_console::output::row::Row;
+use hourmark_console::output::row::{Context, Row};
 use hourmark_console::output::screen::Screen;
 use hourmark_console::output::statistics::{Statistic, decimals};
 use hourmark_console::output::table::{self, Cell, Color, Column, NEEDED};
-use hourmark_table::Comparison;
-use hourmark_table::csv::escape_formula;
-use serde::de::DeserializeOwned;
+use hourmark_table::csv::Dialect;
+use hourmark_table::{Comparison, Value, to_csv};
 
 const P95: Statistic = Statistic::Quantile(0.95);
 const P99: Statistic = Statistic::Quantile(0.99);
@@ -80,25 +78,27 @@ pub fn markdown(document: &Document<'_>) -> String {
 }
 
 /// Formats the report as CSV, with all digits. The column `scope` tells routes, apps and the total apart.
-pub fn csv(document: &Document<'_>) -> String {
+pub fn csv<'a>(document: &Document<'a>) -> String {
+    use hourmark_table::Cell;
     let is_compared = document.compared.is_some();
-    let columns = |line: &Line<'_>| {
+    let cells = |line: &Line<'a>| {
         let scope = line.route.map(|_| "route").or(line.app.map(|_| "app")).unwrap_or("total");
-        let mut columns = vec![
-            ("scope".to_owned(), scope.to_owned()),
-            ("app_id".to_owned(), escape_formula(line.app.unwrap_or_default())),
-            ("route".to_owned(), escape_formula(line.route.unwrap_or_default())),
-            ("rate_per_second".to_owned(), line.rate.map(|rate| rate.to_string()).unwrap_or_default()),
+        let keys = vec![
+            Cell::new("scope", Value::text(scope)),
+            Cell::nullable("app_id", line.app, Value::text),
+            Cell::nullable("route", line.route, Value::text),
+            Cell::nullable("rate_per_second", line.rate, Value::Ratio),
         ];
-        columns.extend(line.row.columns(is_compared));
+        let mut cells = line.row.cells(keys, is_compared);
         if is_compared {
             let significant = COMPARED.iter().filter(|(_, statistic)| change(*statistic, &line.row).1);
             let names: Vec<&str> = significant.map(|(name, _)| *name).collect();
-            columns.push(("beyond_chance".to_owned(), names.join(" ")));
+            cells.push(Cell::new("beyond_chance", Value::text(names.join(" "))));
         }
-        columns
+        cells
     };
-    Table::of(all_lines(document).iter().map(columns)).to_csv()
+    let lines = all_lines(document);
+    to_csv(Dialect::Unix, &cells(&lines[0]), lines.iter().map(cells))
 }
 
 /// The statistics whose changes are shown. The counts are compared per unit of time.
@@ -130,33 +130,31 @@ fn distinct_lines<'a>(document: &Document<'a>) -> Vec<Line<'a>> {
         route == app || (app.contains("://") && route.find('/').is_some_and(|path| app.ends_with(&route[path..])))
     };
     lines.dedup_by(|line, app| {
-        line.route.zip(app.app).is_some_and(repeats) && app.route.is_none() && line.row.count == app.row.count
+        line.route.zip(app.app).is_some_and(repeats)
+            && app.route.is_none()
+            && line.row.measured.numbers.count == app.row.measured.numbers.count
     });
     lines
 }
 
 impl<'a> Line<'a> {
     fn new(app: Option<&'a str>, route: Option<&'a str>, entry: &Entry, change: Option<&Comparison>) -> Line<'a> {
-        let row = Row { change: change.map(as_received), ..as_received(&entry.measured) };
+        let context = Context { change: change.cloned().map(Box::new), ..Context::default() };
+        let row = Row { measured: entry.measured.clone(), context };
         Line { app, route, rate: entry.rate_per_second, row }
     }
 }
 
-/// Converts a part of a response to the type in which the other commands receive it, so that it is formatted in the same way.
-fn as_received<T: DeserializeOwned>(part: &impl serde::Serialize) -> T {
-    let json = serde_json::to_string(part).expect("a response is valid JSON");
-    serde_json::from_str(&json).expect("the command line reads the responses of its own version")
-}
-
 fn statistics(lines: &[Line<'_>]) -> Vec<Cells> {
     let column = |title: &str, statistic: Statistic| -> Cells {
-        let decimals = decimals(lines.iter().filter_map(|line| statistic.of(&line.row)));
-        (title.to_owned(), lines.iter().map(|line| statistic.cell(Some(&line.row), decimals)).collect())
+        let decimals = decimals(lines.iter().filter_map(|line| statistic.of(&line.row.measured)));
+        (title.to_owned(), lines.iter().map(|line| statistic.cell(Some(&line.row.measured), decimals)).collect())
     };
     let rate_decimals = decimals(lines.iter().filter_map(|line| line.rate));
     let rate = |line: &Line<'_>| Cell::from(line.rate.map_or("-".to_owned(), |rate| format!("{rate:.rate_decimals$}")));
     let errors = |line: &Line<'_>| {
-        Cell::from(line.row.error_count.zip(line.row.error_rate).map_or("-".to_owned(), |(count, rate)| match count {
+        let numbers = &line.row.measured.numbers;
+        Cell::from(numbers.error_count.zip(numbers.error_rate).map_or("-".to_owned(), |(count, rate)| match count {
             0 => "0".to_owned(),
             _ => format!("{count} ({})", Statistic::ErrorRate.text(rate, 0)),
         }))
@@ -177,8 +175,7 @@ fn changes(lines: &[Line<'_>]) -> Vec<Cells> {
     let mut columns: Vec<Cells> = Vec::new();
     for (name, statistic) in COMPARED {
         if statistic == P95 {
-            let before: Vec<_> =
-                lines.iter().map(|line| line.row.change.as_ref().map(|change| &change.before)).collect();
+            let before: Vec<_> = lines.iter().map(|line| line.row.before()).collect();
             let decimals = decimals(before.iter().flatten().filter_map(|row| P95.of(row)));
             columns.push(("p95 before".to_owned(), before.iter().map(|row| P95.cell(*row, decimals)).collect()));
         }
@@ -195,8 +192,8 @@ fn changes(lines: &[Line<'_>]) -> Vec<Cells> {
 fn change(statistic: Statistic, row: &Row) -> (Cell, bool) {
     let cell = statistic.change(row);
     // More traffic is neither good nor bad, so it never has a color.
-    let count = row.change.as_ref().and_then(|change| change.count.as_ref()).filter(|_| statistic == Statistic::Count);
-    let is_significant = cell.tone != Color::Plain || count.is_some_and(|count| count.is_significant == Some(true));
+    let count = row.context.change.as_ref().map(|change| &change.count).filter(|_| statistic == Statistic::Count);
+    let is_significant = cell.tone != Color::Plain || count.is_some_and(|count| count.is_significant);
     (cell, is_significant)
 }
 

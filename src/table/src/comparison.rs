@@ -2,11 +2,11 @@
 
 use crate::measured::Measured;
 use hourmark_model::domain::Bounded;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// The statistics of an earlier time range, and the changes since then.
-#[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Comparison {
     /// The statistics of the earlier time range.
     pub before: Measured,
@@ -33,7 +33,7 @@ pub struct Comparison {
 }
 
 /// The change of one statistic.
-#[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Change {
     /// The current value divided by the earlier value, or null if the earlier value was zero.
     #[schema(example = 1.25)]
@@ -42,11 +42,14 @@ pub struct Change {
     /// significance: with few events, values vary a lot by chance.
     pub direction: Direction,
     /// Whether the difference exceeds both the error bounds and what chance explains.
+    // Older nodes do not report it.
+    #[serde(default)]
+    #[schema(required = true)]
     pub is_significant: bool,
 }
 
 /// The direction of a change. `within_bounds` means that the true values may be equal.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Direction {
     /// The lower bound of the new value is above the upper bound of the earlier value.

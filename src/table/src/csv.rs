@@ -20,7 +20,7 @@ pub enum Dialect {
 
 /// Writes CSV into memory. A row without any content is written as `""`, so that readers do not skip it.
 pub struct Writer {
-    dialect: Dialect,
+    pub(crate) dialect: Dialect,
     output: csv::Writer<Vec<u8>>,
 }
 

@@ -1,7 +1,7 @@
 //! The distribution of a rollup's response times, in buckets whose bounds are the same for all rollups.
 
 use hourmark_model::domain::{NS_PER_MS, ResponseTime, Rollup, SketchConfig};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 const BUCKETS_PER_DOUBLING: f64 = 4.0;
@@ -10,7 +10,7 @@ const BUCKETS_PER_DOUBLING: f64 = 4.0;
 const FIRST_BUCKET: i32 = -40;
 
 /// A bucket of a histogram. The bounds are 2^(i/4) ms for a whole number i, except that the lowest bucket begins at 0.
-#[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[schema(as = HistogramBucket)]
 pub struct Bucket {
     /// The lower bound, inclusive.

@@ -1,15 +1,27 @@
 //! The rows of query results, and their formats. The server and the command line share them. No I/O.
+//!
+//! ```text
+//!   Rollup ──▶ Numbers, Measured ──▶ Row ──▶ Table ──▶ JSON, NDJSON, CSV, Parquet
+//! ```
+//!
+//! A statistic is a field of [`Numbers`] or [`Measured`], and a [`Cell`] in the same file.
 
+mod cell;
+mod columnar;
 mod comparison;
 pub mod csv;
 pub mod histogram;
 mod measured;
 mod milliseconds;
 mod numbers;
+mod table;
 mod times;
 
+pub use cell::{Cell, Row, Value, with_reference};
+pub use columnar::GROUP_ROWS;
 pub use comparison::{Change, Comparison, Direction};
-pub use measured::{ApdexResponse, BelowResponse, Measured, SloResponse, SloState};
+pub use measured::{ApdexResponse, BelowResponse, Measured, SloResponse, SloState, unflatten};
 pub use milliseconds::Milliseconds;
 pub use numbers::{Numbers, QuantileResponse};
+pub use table::{Error, Format, Table, to_csv, write_json};
 pub use times::{Cut, Times};

@@ -1,9 +1,12 @@
 //! The optional statistics of a rollup: the share below a limit, Apdex and the error budget.
 
+use crate::cell::{Cell, Value, with_reference};
 use crate::histogram::Bucket;
 use crate::numbers::Numbers;
 use hourmark_model::domain::Below;
-use serde::Serialize;
+use serde::de::{DeserializeOwned, Error as _};
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
 /// The statistics of a rollup, with the optional statistics that the query requested.
@@ -31,7 +34,7 @@ pub struct Measured {
 }
 
 /// The events that took less than a limit. Only events within twice the relative accuracy of the limit are uncertain.
-#[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[schema(as = BelowAnswer)]
 pub struct BelowResponse {
     /// The limit, in milliseconds.
@@ -53,7 +56,7 @@ pub struct BelowResponse {
 
 /// The Apdex score: the fraction of events up to the target, plus half the fraction between the target and four times
 /// the target.
-#[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[schema(as = ApdexAnswer)]
 pub struct ApdexResponse {
     /// The target, in milliseconds.
@@ -69,7 +72,7 @@ pub struct ApdexResponse {
 
 /// The status of a service level objective (SLO) for the fraction of good events: those that are below the limit and
 /// did not fail.
-#[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[schema(as = SloAnswer)]
 pub struct SloResponse {
     /// The fraction of events that should be good.
@@ -88,7 +91,7 @@ pub struct SloResponse {
 }
 
 /// Whether an objective is met. `within_bounds` means that the estimate is not precise enough to decide.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum SloState {
     /// The objective is met even at the lower bound of the share.
@@ -97,6 +100,56 @@ pub enum SloState {
     Missed,
     /// The estimate is not precise enough to decide.
     WithinBounds,
+}
+
+impl Measured {
+    /// Returns the cells of a row that begins with `keys`.
+    pub fn cells<'a>(&self, keys: impl IntoIterator<Item = Cell<'a>>) -> Vec<Cell<'a>> {
+        let mut cells = Vec::from_iter(keys);
+        cells.append(&mut self.leading_cells());
+        cells.append(&mut self.numbers.trailing_cells());
+        cells
+    }
+
+    /// Like [`Measured::cells`], but the earlier statistics follow each group of columns.
+    pub fn compared_cells<'a>(&self, keys: Vec<Cell<'a>>, before: Option<&Measured>) -> Vec<Cell<'a>> {
+        let group = |cells: fn(&Measured) -> Vec<Cell<'a>>| with_reference(cells(self), "before_", before.map(cells));
+        [keys, group(Measured::leading_cells), group(|measured| measured.numbers.trailing_cells())].concat()
+    }
+
+    fn leading_cells(&self) -> Vec<Cell<'static>> {
+        let mut cells = self.numbers.leading_cells();
+        if let Some(below) = &self.below {
+            cells.push(Cell::new("below_count", Value::Count(below.count)));
+            cells.push(Cell::new("below_share", Value::Ratio(below.share)));
+        }
+        cells.extend(self.apdex.iter().map(|apdex| Cell::new("apdex_value", Value::Ratio(apdex.value))));
+        cells.extend(self.slo.iter().map(|slo| Cell::new("slo_spent", Value::Ratio(slo.spent))));
+        cells
+    }
+}
+
+impl<'de> Deserialize<'de> for Measured {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Measured, D::Error> {
+        #[derive(Deserialize)]
+        struct Optional {
+            below: Option<BelowResponse>,
+            apdex: Option<ApdexResponse>,
+            slo: Option<SloResponse>,
+            histogram: Option<Vec<Bucket>>,
+        }
+        let (numbers, Optional { below, apdex, slo, histogram }) = unflatten(deserializer)?;
+        Ok(Measured { numbers, below, apdex, slo, histogram })
+    }
+}
+
+/// Parses one JSON object as two types. `#[serde(flatten)]` would round its numbers to doubles.
+pub fn unflatten<'de, D: Deserializer<'de>, A: DeserializeOwned, B: DeserializeOwned>(
+    deserializer: D,
+) -> Result<(A, B), D::Error> {
+    let json = Box::<RawValue>::deserialize(deserializer)?;
+    let first = serde_json::from_str(json.get()).map_err(D::Error::custom)?;
+    Ok((first, serde_json::from_str(json.get()).map_err(D::Error::custom)?))
 }
 
 impl SloResponse {

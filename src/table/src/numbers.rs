@@ -1,13 +1,14 @@
 //! The statistics that every response reports for a rollup: exact values, and estimated quantiles with their bounds.
 
 use super::milliseconds::Milliseconds;
+use crate::cell::{Cell, Value};
 use hourmark_model::domain::{Estimate, Quantile, ResponseTime, Rollup, SketchConfig, table_quantiles};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use utoipa::ToSchema;
 
 /// The statistics of a rollup. Response times are in milliseconds.
-#[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Numbers {
     /// The exact number of events. A sampled event counts as many times as its weight.
     #[schema(example = 1234)]
@@ -59,7 +60,7 @@ pub struct Numbers {
 
 /// A quantile: the value at the zero-based rank `q * (count - 1)` in sorted order, interpolated between the adjacent
 /// values.
-#[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[schema(as = QuantileAnswer)]
 pub struct QuantileResponse {
     /// The requested quantile.
@@ -85,6 +86,38 @@ impl Numbers {
     /// The same numbers, for one of many rollups.
     pub fn in_table(rollup: &Rollup, quantiles: &[Quantile], sketch: &SketchConfig) -> Numbers {
         Numbers::estimated_by(table_quantiles, rollup, quantiles, sketch)
+    }
+
+    /// Returns its first cells, up to the quantiles.
+    pub fn leading_cells(&self) -> Vec<Cell<'static>> {
+        let fixed = [
+            Cell::new("count", Value::Count(self.count)),
+            Cell::new("late", Value::Count(self.late)),
+            Cell::new("average_ms", Value::Ms(self.average_ms)),
+            Cell::new("min_ms", Value::Ms(self.min_ms)),
+            Cell::new("max_ms", Value::Ms(self.max_ms)),
+            Cell::new("median_ms", Value::Ms(self.median_ms)),
+            Cell::new("sum_ms", Value::Ms(self.sum_ms)),
+        ];
+        let quantiles = self.quantiles.iter().map(|quantile| Cell::quantile(quantile.q, quantile.value_ms));
+        fixed.into_iter().chain(quantiles).collect()
+    }
+
+    /// Returns the cells that follow all optional statistics. New columns go last, because scripts may address columns by position.
+    pub fn trailing_cells(&self) -> Vec<Cell<'static>> {
+        vec![
+            Cell::nullable("error_count", self.error_count, Value::Count),
+            Cell::nullable("error_rate", self.error_rate, Value::Ratio),
+            Cell::nullable("outcome_count", self.outcome_count, Value::Count),
+            Cell::nullable("statuses", self.status_counts(), Value::text),
+            Cell::nullable("sample_count", self.sample_count, Value::Count),
+        ]
+    }
+
+    /// Formats the counts by status, as in `200=12 500=3`.
+    pub fn status_counts(&self) -> Option<String> {
+        let counts = self.statuses.as_ref()?.iter().map(|(status, count)| format!("{status}={count}"));
+        Some(counts.collect::<Vec<_>>().join(" "))
     }
 
     fn estimated_by(

@@ -1,13 +1,13 @@
 //! The time range that a result covers.
 
 use hourmark_model::domain::{Minute, Resolution};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::ops::Range;
 use utoipa::ToSchema;
 
 /// Reports that the time range was rounded, because it starts or ends inside a window. Also present if only the days of
 /// a series or the comparison range were rounded.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Cut {
     /// The requested time range, in UTC.
     pub asked: Times,
@@ -19,7 +19,7 @@ pub struct Cut {
 }
 
 /// A time range.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Times {
     /// The start of the range, inclusive.
     #[schema(format = DateTime, example = "2026-11-22T00:00:00Z")]
@@ -27,6 +27,13 @@ pub struct Times {
     /// The end of the range, exclusive.
     #[schema(format = DateTime, example = "2026-11-23T00:00:00Z")]
     pub to: String,
+}
+
+impl Cut {
+    /// Returns whether the result is in whole hours.
+    pub fn is_in_hours(&self) -> bool {
+        self.window == Resolution::Hour
+    }
 }
 
 impl From<&Range<Minute>> for Times {

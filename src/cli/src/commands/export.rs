@@ -5,10 +5,11 @@ use crate::queries::flags::{Filter, Measures, Parameters, Range, Selection, as_f
 use crate::queries::{hints, notes};
 use hourmark_client::Download;
 use hourmark_console::failure::{Exit, Failure, Outcome};
-use hourmark_console::output::times::{Cut, Step, Times};
+use hourmark_console::output::times::Step;
 use hourmark_console::process::{quoted, tell};
 use hourmark_console::runtime::block_on;
 use hourmark_console::signals::Signals;
+use hourmark_table::{Cut, Times};
 use parquet::file::reader::{FileReader as _, SerializedFileReader};
 use std::fs::File;
 use std::io::{ErrorKind, IsTerminal as _, Write};

@@ -67,12 +67,12 @@ async fn for_filter(asker: &QueryClient<'_>, app: &str, filter: &Filter, mut ran
     let ranking = [vec![("app_id", Some(app.to_owned())), ("group_by", Some("route".to_owned()))], range].concat();
     let size = vec![("by", Some("count".to_owned())), ("limit", Some("1000".to_owned()))];
     let found: Routes = asker.get("top", [ranking.clone(), size].concat()).await.ok()?;
-    if found.total?.outcome_count.is_none() && filter.outcome.is_some() {
+    if found.total?.measured.numbers.outcome_count.is_none() && filter.outcome.is_some() {
         return Some("\nThe app's events have neither a status nor an error field.".to_owned());
     }
     let mut route = String::new();
     Route::write_name("", filter.route.as_deref().unwrap_or_default(), &mut route);
-    let names: BTreeSet<String> = found.routes.into_iter().filter_map(|row| row.route).collect();
+    let names: BTreeSet<String> = found.routes.into_iter().filter_map(|row| row.context.route).collect();
     if route.is_empty() || names.contains(&route) {
         return Some(String::new());
     }

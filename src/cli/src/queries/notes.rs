@@ -5,9 +5,12 @@ use hourmark_model::domain::{ROUTES_MAX, Route};
 
 /// Returns the note that weights have contributed to these rows, if they have.
 pub fn estimates(rows: &[Row]) -> Option<String> {
-    let received: u128 = rows.iter().map(|row| u128::from(row.sample_count.unwrap_or(row.count))).sum();
+    let received: u128 = rows
+        .iter()
+        .map(|row| u128::from(row.measured.numbers.sample_count.unwrap_or(row.measured.numbers.count)))
+        .sum();
     let note = || format!("note: these numbers are estimates from weighted samples (events received: {received})");
-    rows.iter().any(|row| row.sample_count.is_some()).then(note)
+    rows.iter().any(|row| row.measured.numbers.sample_count.is_some()).then(note)
 }
 
 /// Returns the note that an app had too many routes, given the response's `overflowed`.

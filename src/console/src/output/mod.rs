@@ -57,17 +57,6 @@ impl Table {
         Table { header: header.map(str::to_owned).to_vec(), rows: Vec::new() }
     }
 
-    /// Creates a table of rows of names and values. All have the same names.
-    pub fn of(rows: impl Iterator<Item = Vec<(String, String)>>) -> Table {
-        let mut table = Table::new([]);
-        for row in rows {
-            let (names, values) = row.into_iter().unzip();
-            table.header = names;
-            table.rows.push(values);
-        }
-        table
-    }
-
     /// Like [`Table::to_text`]. Columns that a screen has no room for follow below, again beside the first `keys`, which name a row.
     pub fn fitted(&self, keys: usize) -> String {
         let screen = Screen::of_stdout();
@@ -108,7 +97,7 @@ impl Table {
 
     /// Formats it for programs: RFC 4180, but with line feeds.
     pub fn to_csv(&self) -> String {
-        // A table that is built from no rows has no columns. The writer would turn its empty header into `""`.
+        // The writer would turn an empty header into `""`.
         if self.header.is_empty() {
             return "\n".to_owned();
         }
@@ -189,6 +178,6 @@ mod tests {
     fn a_table_without_rows_is_its_header() {
         assert_eq!(Table::new(["app", "count"]).to_text(), "app  count\n");
         assert_eq!(Table::new(["app", "count"]).to_csv(), "app,count\n");
-        assert_eq!(Table::of(std::iter::empty()).to_csv(), "\n");
+        assert_eq!(Table::new([]).to_csv(), "\n");
     }
 }

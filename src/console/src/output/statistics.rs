@@ -1,9 +1,9 @@
 //! The figures of rollups as columns for people: rounded, and ranked by how much they would be missed. Pure.
 
 use super::table::{Cell, Color, Column, NEEDED};
-use crate::output::row::{Change, Row};
+use crate::output::row::Row;
 use crate::percentile::parse_percentile;
-use serde_json::value::RawValue;
+use hourmark_table::{Change, Direction, Measured, SloState};
 
 /// One number of a rollup. Columns are in the order of the variants.
 #[derive(Debug, Clone, Copy, PartialEq, PartialOrd)]
@@ -63,19 +63,20 @@ impl Statistic {
     pub fn all(rows: &[&Row]) -> Vec<Statistic> {
         let Some(first) = rows.first() else { return Vec::new() };
         let mut all = vec![Statistic::Count];
-        all.extend(rows.iter().any(|row| row.late > 0).then_some(Statistic::Late));
-        if rows.iter().any(|row| row.error_count.is_some()) {
+        all.extend(rows.iter().any(|row| row.measured.numbers.late > 0).then_some(Statistic::Late));
+        if rows.iter().any(|row| row.measured.numbers.error_count.is_some()) {
             all.extend([Statistic::Errors, Statistic::ErrorRate]);
         }
         all.extend([Statistic::Average, Statistic::Min]);
-        let mut quantiles: Vec<f64> = first.quantiles.iter().map(|quantile| quantile.q).chain([0.5]).collect();
+        let mut quantiles: Vec<f64> =
+            first.measured.numbers.quantiles.iter().map(|quantile| quantile.q).chain([0.5]).collect();
         quantiles.sort_by(f64::total_cmp);
         quantiles.dedup();
         all.extend(quantiles.into_iter().map(Statistic::quantile).chain([Statistic::Max]));
         all.extend(
             [Statistic::Below, Statistic::Budget, Statistic::Apdex]
                 .into_iter()
-                .filter(|share| share.of(first).is_some()),
+                .filter(|share| share.of(&first.measured).is_some()),
         );
         all
     }
@@ -84,7 +85,7 @@ impl Statistic {
     pub fn title(self, row: &Row) -> String {
         match self {
             Statistic::Quantile(q) => format!("p{}", format!("{q}e2").parse().unwrap_or(q)),
-            Statistic::Below => format!("<{}ms", row.below.as_ref().map_or(0.0, |below| below.limit_ms)),
+            Statistic::Below => format!("<{}ms", row.measured.below.as_ref().map_or(0.0, |below| below.limit_ms)),
             Statistic::ErrorRate => "error rate".to_owned(),
             Statistic::Budget => "budget spent".to_owned(),
             other => format!("{other:?}").to_lowercase(),
@@ -92,19 +93,19 @@ impl Statistic {
     }
 
     /// Its value in a row.
-    pub fn of(self, row: &Row) -> Option<f64> {
-        let ms = |raw: &RawValue| raw.get().parse().ok();
+    pub fn of(self, row: &Measured) -> Option<f64> {
+        let numbers = &row.numbers;
         match self {
-            Statistic::Count => Some(row.count as f64),
-            Statistic::Late => Some(row.late as f64),
-            Statistic::Errors => Some(row.error_count? as f64),
-            Statistic::ErrorRate => row.error_rate,
-            Statistic::Sum => ms(&row.sum_ms),
-            Statistic::Average => ms(&row.average_ms),
-            Statistic::Min => ms(&row.min_ms),
-            Statistic::Median => ms(&row.median_ms),
-            Statistic::Quantile(q) => ms(&row.quantiles.iter().find(|quantile| quantile.q == q)?.value_ms),
-            Statistic::Max => ms(&row.max_ms),
+            Statistic::Count => Some(numbers.count as f64),
+            Statistic::Late => Some(numbers.late as f64),
+            Statistic::Errors => Some(numbers.error_count? as f64),
+            Statistic::ErrorRate => numbers.error_rate,
+            Statistic::Sum => Some(numbers.sum_ms.as_f64()),
+            Statistic::Average => Some(numbers.average_ms.as_f64()),
+            Statistic::Min => Some(numbers.min_ms.as_f64()),
+            Statistic::Median => Some(numbers.median_ms.as_f64()),
+            Statistic::Quantile(q) => Some(numbers.quantiles.iter().find(|one| one.q == q)?.value_ms.as_f64()),
+            Statistic::Max => Some(numbers.max_ms.as_f64()),
             Statistic::Below => Some(row.below.as_ref()?.share),
             Statistic::Budget => Some(row.slo.as_ref()?.spent),
             Statistic::Apdex => Some(row.apdex.as_ref()?.value),
@@ -131,19 +132,19 @@ impl Statistic {
     }
 
     /// Its cell in a row; an empty one without a row.
-    pub fn cell(self, row: Option<&Row>, decimals: usize) -> Cell {
+    pub fn cell(self, row: Option<&Measured>, decimals: usize) -> Cell {
         let text = row.and_then(|row| self.of(row)).map(|value| self.text(value, decimals)).unwrap_or_default();
-        match row.and_then(|row| row.slo.as_ref()).filter(|_| self == Statistic::Budget).map(|slo| slo.state.as_str()) {
-            Some("met") => Cell { text, tone: Color::Good },
-            Some("missed") => Cell { text, tone: Color::Bad },
-            Some(_) => format!("about {text}").into(),
+        match row.and_then(|row| row.slo.as_ref()).filter(|_| self == Statistic::Budget).map(|slo| slo.state) {
+            Some(SloState::Met) => Cell { text, tone: Color::Good },
+            Some(SloState::Missed) => Cell { text, tone: Color::Bad },
+            Some(SloState::WithinBounds) => format!("about {text}").into(),
             None => text.into(),
         }
     }
 
     /// Its column. `is_asked`: whether quantiles were named, and must be there.
     pub fn column(self, rows: &[&Row], is_asked: bool) -> Column {
-        let decimals = decimals(rows.iter().filter_map(|row| self.of(row)));
+        let decimals = decimals(rows.iter().filter_map(|row| self.of(&row.measured)));
         let rank = match self {
             Statistic::Count | Statistic::Sum | Statistic::Below | Statistic::Budget | Statistic::Apdex => NEEDED,
             Statistic::ErrorRate => NEEDED,
@@ -156,25 +157,26 @@ impl Statistic {
             Statistic::Min => 7,
         };
         let title = rows.first().map(|row| self.title(row)).unwrap_or_default();
-        Column::right(title, rank, rows.iter().map(|row| self.cell(Some(row), decimals)))
+        Column::right(title, rank, rows.iter().map(|row| self.cell(Some(&row.measured), decimals)))
     }
 
     /// How it has changed in a row that is compared. It is the `same` if the difference is within the bounds of the estimates, and has
     /// a color only if it is significant.
     pub fn change(self, row: &Row) -> Cell {
-        let Some(change) = &row.change else { return "new".to_owned().into() };
+        let Some(change) = &row.context.change else { return "new".to_owned().into() };
+        let row = &row.measured;
         let (Some(now), Some(before)) = (self.of(row), self.of(&change.before)) else { return String::new().into() };
-        let before = match (self, change.count.as_ref().and_then(|count| count.ratio)) {
+        let before = match (self, change.count.ratio) {
             // The node's ratio of the counts compares equal spans. Whatever else grows with time is scaled in the same way.
             (Statistic::Count | Statistic::Late | Statistic::Errors | Statistic::Sum, Some(ratio)) => {
-                before * row.count as f64 / change.before.count as f64 / ratio
+                before * row.numbers.count as f64 / change.before.numbers.count as f64 / ratio
             }
             _ => before,
         };
         let estimated = match self {
             Statistic::Median => Some(&change.median),
             Statistic::Quantile(q) => {
-                row.quantiles.iter().position(|one| one.q == q).and_then(|at| change.quantiles.get(at))
+                row.numbers.quantiles.iter().position(|one| one.q == q).and_then(|at| change.quantiles.get(at))
             }
             Statistic::Below => change.below.as_ref(),
             Statistic::Apdex => change.apdex.as_ref(),
@@ -185,7 +187,7 @@ impl Statistic {
         let overlaps =
             budgets.is_some_and(|(one, other)| one.spent_low <= other.spent_high && other.spent_low <= one.spent_high);
         let is_equal = (now - before).abs() <= before * 1e-12;
-        if is_equal || overlaps || estimated.is_some_and(|change| change.direction == "within_bounds") {
+        if is_equal || overlaps || estimated.is_some_and(|change| change.direction == Direction::WithinBounds) {
             return "same".to_owned().into();
         }
         let text = match (now / before - 1.0) * 100.0 {
@@ -193,9 +195,9 @@ impl Statistic {
             percent if percent.abs() < 10.0 => format!("{percent:+.1}%"),
             percent => format!("{percent:+.0}%"),
         };
-        let is_significant = |test: Option<&Change>| test.is_some_and(|test| test.is_significant == Some(true));
+        let is_significant = |test: Option<&Change>| test.is_some_and(|test| test.is_significant);
         let is_colored = match self {
-            Statistic::Average => is_significant(change.average.as_ref()),
+            Statistic::Average => is_significant(Some(&change.average)),
             Statistic::Errors | Statistic::ErrorRate => is_significant(change.error_rate.as_ref()),
             Statistic::Budget => is_significant(change.below.as_ref()) || is_significant(change.error_rate.as_ref()),
             _ => is_significant(estimated),
@@ -211,7 +213,7 @@ impl Statistic {
 
 /// Returns the column of the counts by status, if any row has them. It is the first to be left out.
 pub fn status_column(rows: &[&Row]) -> Option<Column> {
-    let cells: Vec<_> = rows.iter().map(|row| row.status_counts()).collect();
+    let cells: Vec<_> = rows.iter().map(|row| row.measured.numbers.status_counts().unwrap_or_default()).collect();
     cells.iter().any(|cell| !cell.is_empty()).then(|| Column::left("statuses", 8, cells.into_iter()))
 }
 
@@ -248,12 +250,12 @@ mod tests {
     fn a_change_compares_equal_spans_and_has_a_color_only_if_it_is_significant() {
         let numbers = |count: u64, ms: f64| {
             serde_json::json!({"count": count, "average_ms": ms, "min_ms": ms, "max_ms": ms, "median_ms": ms, "sum_ms": ms,
-                "quantiles": []})
+                "late": 0, "quantiles": [], "relative_accuracy": 0.01})
         };
         for is_significant in [false, true] {
             let mut row = numbers(80, 30.0);
             row["change"] = serde_json::json!({"before": numbers(120, 10.0), "quantiles": [],
-                "count": {"ratio": 1.0, "direction": "within_bounds"},
+                "count": {"ratio": 1.0, "direction": "within_bounds"}, "average": {"direction": "higher"},
                 "median": {"direction": "higher", "is_significant": is_significant}});
             let row: Row = serde_json::from_str(&row.to_string()).unwrap();
             assert_eq!(Statistic::Count.change(&row).text, "same");

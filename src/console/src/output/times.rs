@@ -1,43 +1,10 @@
 //! Times of answers, as the clocks of a zone show them. Pure.
 
-use hourmark_model::domain::EventTime;
+use hourmark_model::domain::{EventTime, Resolution};
 use hourmark_model::zone::Zone;
+use hourmark_table::{Cut, Times};
 use jiff::civil::Date;
 use jiff::{Timestamp, ToSpan as _, Zoned};
-use serde::{Deserialize, Serialize};
-
-/// A range of an answer.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Times {
-    /// The start of the range, inclusive: RFC 3339, UTC.
-    pub from: String,
-    /// The end of the range, exclusive: RFC 3339, UTC.
-    pub to: String,
-}
-
-/// Says that an answer is of another range than was asked for.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Cut {
-    /// The range that was requested.
-    pub asked: Times,
-    /// The range that the result covers, in whole windows.
-    pub answered: Times,
-    /// The window length: `1h`, `15m`, `5m` or `1m`.
-    pub window: String,
-}
-
-impl Cut {
-    /// Whether the answer is in whole hours.
-    pub fn is_in_hours(&self) -> bool {
-        self.window == "1h"
-    }
-
-    /// Returns the step that is one window long.
-    fn step(&self) -> Step {
-        let steps = [Step::Minute, Step::FiveMinutes, Step::Quarter];
-        steps.into_iter().find(|step| step.name() == self.window).unwrap_or(Step::Hour)
-    }
-}
 
 /// What a row is of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -133,7 +100,13 @@ impl Clock {
     /// Formats the note that a range was rounded to whole windows.
     pub fn cut(&self, cut @ Cut { asked, answered, .. }: &Cut) -> String {
         let is_same = |one: &str, other: &str| self.at(one) == self.at(other);
-        let (step, window) = (cut.step(), cut.step().noun());
+        let step = match cut.window {
+            Resolution::Minute => Step::Minute,
+            Resolution::FiveMinutes => Step::FiveMinutes,
+            Resolution::Quarter => Step::Quarter,
+            Resolution::Hour => Step::Hour,
+        };
+        let window = step.noun();
         if is_same(&answered.from, &answered.to) {
             format!("note: no {window} starts in this range: use a wider range")
         } else if is_same(&asked.from, &answered.from) && is_same(&asked.to, &answered.to) {
@@ -229,15 +202,21 @@ mod tests {
 
     #[test]
     fn a_cut_names_its_window_or_the_missing_minutes() {
-        let note = |asked: &str, window: &str| {
+        let note = |asked: &str, window| {
             let times =
                 |from: &str| Times { from: format!("2026-11-22T{from}Z"), to: "2026-11-22T21:00:00Z".to_owned() };
-            Clock::new(None).cut(&Cut { asked: times(asked), answered: times("20:00:00"), window: window.to_owned() })
+            Clock::new(None).cut(&Cut { asked: times(asked), answered: times("20:00:00"), window })
         };
         let range = "from 2026-11-22 20:00 to 21:00 UTC";
-        assert_eq!(note("19:59:30", "1m"), format!("note: range rounded to whole minutes, {range}"));
-        assert_eq!(note("19:56:00", "5m"), format!("note: range rounded to whole 5-minute windows, {range}"));
-        assert_eq!(note("19:30:00", "1m"), format!("note: earlier hours have no minutes, so the result is {range}"));
+        assert_eq!(note("19:59:30", Resolution::Minute), format!("note: range rounded to whole minutes, {range}"));
+        assert_eq!(
+            note("19:56:00", Resolution::FiveMinutes),
+            format!("note: range rounded to whole 5-minute windows, {range}")
+        );
+        assert_eq!(
+            note("19:30:00", Resolution::Minute),
+            format!("note: earlier hours have no minutes, so the result is {range}")
+        );
     }
 
     #[test]

@@ -6,9 +6,7 @@ use cluster::planted::has;
 use cluster::{Offset, PartitionId};
 use hourmark_model::domain::{AppId, Hour, MINUTES, Minute, OutcomeKind, Rollup, Values};
 use hourmark_query::{Progress, ReadError, StoredReads};
-use hourmark_scan::{
-    AppSelection, HourSelection, SeriesSelection, StoredApps, StoredHours, StoredSeries, StoredSummary,
-};
+use hourmark_scan::{AppSelection, HourSelection, SeriesSelection, StoredApps, StoredHours, StoredSeries};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
@@ -43,14 +41,6 @@ impl StoredReads for Misread {
             if has("young-revisions") {
                 row.revision = self.young(&selection.app, *hour, row.revision);
             }
-        }
-        Ok(found)
-    }
-
-    async fn summary(&self, partition: PartitionId, selection: &HourSelection) -> Result<StoredSummary, ReadError> {
-        let mut found = self.stored.summary(partition, selection).await?;
-        if has("rounded-ranges") && is_range(selection) {
-            found.rollup = rounded(&found.rollup);
         }
         Ok(found)
     }

@@ -1,6 +1,8 @@
 //! The JSON response of `/v1/attention`.
 
 use crate::response::AsOf;
+use crate::response::body::{Csv, Tabular};
+use hourmark_table::{Cell, Milliseconds, Row, Value, with_reference};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -76,4 +78,40 @@ pub struct AttentionNumbers {
     /// The 95th percentile of the response times. Null without events.
     #[schema(required = true)]
     pub p95_ms: Option<f64>,
+}
+
+impl Tabular for AttentionResponse {
+    fn to_csv(&self) -> Csv {
+        let keys = "app_id,problem,since,began_earlier,route,of_route";
+        Csv::of(&self.apps, &[keys, "count,error_rate,p95_ms", "usual_count,usual_error_rate,usual_p95_ms"])
+    }
+}
+
+impl Row for AttentionApp {
+    fn cells(&self) -> Vec<Cell<'_>> {
+        let problem = match self.problem {
+            AttentionProblem::Failing => "failing",
+            AttentionProblem::Silent => "silent",
+            AttentionProblem::Slower => "slower",
+        };
+        let keys = vec![
+            Cell::new("app_id", Value::text(&self.app_id)),
+            Cell::new("problem", Value::text(problem)),
+            Cell::new("since", Value::TimeText(&self.since)),
+            Cell::new("began_earlier", Value::text(self.began_earlier.to_string())),
+            Cell::nullable("route", self.route.as_deref(), Value::text),
+            Cell::new("of_route", Value::text(self.of_route.to_string())),
+        ];
+        [keys, with_reference(self.current.cells(), "usual_", self.usual.as_ref().map(Row::cells))].concat()
+    }
+}
+
+impl Row for AttentionNumbers {
+    fn cells(&self) -> Vec<Cell<'_>> {
+        vec![
+            Cell::new("count", Value::Count(self.count)),
+            Cell::nullable("error_rate", self.error_rate, Value::Ratio),
+            Cell::nullable("p95_ms", self.p95_ms, |ms| Value::Ms(Milliseconds::Near(ms))),
+        ]
+    }
 }

@@ -73,11 +73,6 @@ fn json(answer: &impl Serialize) -> Vec<u8> {
     serde_json::to_vec(answer).expect("texts and finite numbers always serialize")
 }
 
-/// Appends a part of an answer to `body`.
-pub(crate) fn write_json(body: &mut Vec<u8>, part: &(impl Serialize + ?Sized)) {
-    serde_json::to_writer(body, part).expect("texts and finite numbers always serialize");
-}
-
 /// What a cached answer was asked for.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct HourKey {

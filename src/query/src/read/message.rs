@@ -8,13 +8,14 @@
 //! Rollups are sent in the layout of stored rows (`format::rollup`), checksum included. A rollup that the asking node has cached in its
 //! current version is not sent. The transport adds a checksum for the whole message.
 
+use super::compat::{ScanRequest, ScanResponse};
 use super::replica::{AppsPage, BEHIND_PREFIX, Progress, RESTORING_PREFIX, ReadError};
-use super::scan_message::{ScanResponse, SeriesResponse};
+use super::scan_message::SeriesResponse;
 use crate::scan::accumulator::Reduction;
 use crate::state::Version;
 use bytes::Bytes;
-use hourmark_model::domain::{AppId, Hour, Statistic};
-use hourmark_scan::{AppSelection, HourSelection, ScanSelection, SeriesSelection};
+use hourmark_model::domain::{AppId, Hour};
+use hourmark_scan::{AppSelection, HourSelection, SeriesSelection};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -58,7 +59,7 @@ pub enum LeaderRequest {
     /// How far the partition's events are aggregated.
     Progress,
     /// A page of a scan, at feature levels 3 and 4.
-    Scan(ScanSelection, Reduction<Statistic>),
+    Scan(ScanRequest),
     /// A page of a scan, from feature level 5 on.
     Series(SeriesSelection, Reduction),
 }
@@ -202,9 +203,9 @@ mod tests {
     use crate::scan::accumulator::{Criterion, Ranking};
     use crate::state::HourState;
     use cluster_base::Offset;
-    use hourmark_model::domain::{OutcomeKind, QuarterHour, Route};
+    use hourmark_model::domain::{OutcomeKind, QuarterHour, Route, Statistic};
     use hourmark_model::format::golden;
-    use hourmark_scan::{AppFilter, AppHours, Cursor, Periods, RouteFilter};
+    use hourmark_scan::{AppFilter, AppHours, Cursor, Periods, RouteFilter, ScanSelection};
     use proptest::prelude::*;
 
     fn app() -> AppId {
@@ -236,7 +237,7 @@ mod tests {
             ("read-summary-v1", LeaderRequest::Summary { app: app(), from: Hour(0), to: Hour(9), hours_max: 1_000 }),
             ("read-apps-v1", LeaderRequest::Apps(apps)),
             ("read-progress-v1", LeaderRequest::Progress),
-            ("read-scan-v1", LeaderRequest::Scan(scan, Reduction::TopK(ranking))),
+            ("read-scan-v1", LeaderRequest::Scan(ScanRequest(scan, Reduction::TopK(ranking)))),
         ]
         .into_iter()
         .map(|(name, question)| (name, Request { timeout_ms: 9_999, question }))

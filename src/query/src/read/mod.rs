@@ -1,8 +1,9 @@
 //! Reads of one partition: from this node's replica, or from the leader through a message.
 
-pub mod led_partitions;
+pub mod compat;
 pub mod message;
 pub mod partitions;
+pub mod reader;
 pub mod replica;
 pub mod scan_message;
 pub mod serve;

@@ -15,7 +15,7 @@ pub trait Partitions: Send + Sync + 'static {
     /// The partition that owns a slot.
     fn of_slot(&self, slot: u16) -> PartitionId;
 
-    /// Sends a request to the node that leads `partition`, which answers with [`crate::LedPartitions::serve`].
+    /// Sends a request to the node that leads `partition`, which answers with [`crate::PartitionReader::serve`].
     async fn ask_leader(&self, partition: PartitionId, request: Bytes, deadline: Instant) -> Result<Bytes, CallError>;
 }
 

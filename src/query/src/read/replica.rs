@@ -4,7 +4,7 @@
 //!   log:  ──────────────── consumed ─────────────────────── folded
 //!         stored rows           │ open windows                   │
 //!         (StoredReads)         │ (LeaderReads)                  │
-//!         └─────────────── LedPartitions: both ──────────────────┘
+//!         └────────────── PartitionReader: both ─────────────────┘
 //! ```
 
 use async_trait::async_trait;
@@ -13,7 +13,7 @@ use hourmark_model::domain::AppId;
 use hourmark_model::format::RESTORING_MESSAGE;
 use hourmark_scan::{
     AppHours, AppSelection, HourSelection, OpenSelection, OpenSeries, OpenWindows, SeriesSelection, StoredApps,
-    StoredHours, StoredSeries, StoredSummary,
+    StoredHours, StoredSeries,
 };
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -25,9 +25,6 @@ pub trait StoredReads: Send + Sync + 'static {
     /// The selected rows, oldest first, all of the same `consumed`. There may be fewer than `hours_max` although the range `has_more`,
     /// but at least one.
     async fn hours(&self, partition: PartitionId, selection: &HourSelection) -> Result<StoredHours, ReadError>;
-
-    /// The same rows as [`StoredReads::hours`], merged.
-    async fn summary(&self, partition: PartitionId, selection: &HourSelection) -> Result<StoredSummary, ReadError>;
 
     /// The selected apps in the order of their names, all of the same `consumed`.
     async fn apps(&self, partition: PartitionId, selection: &AppSelection) -> Result<StoredApps, ReadError>;

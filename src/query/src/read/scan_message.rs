@@ -23,19 +23,8 @@ pub struct SeriesResponse {
     pub has_overflow: bool,
     /// The next page begins here; `None` if there is none.
     pub through: Option<Cursor>,
-    /// See [`SeriesPage::undivided`](format::SeriesPage::undivided).
+    /// See [`SeriesPage::undivided`](hourmark_scan::SeriesPage::undivided).
     pub undivided: Option<Hour>,
-}
-
-/// The same at feature levels 3 and 4.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct ScanResponse {
-    /// What was wanted of it.
-    pub kept: EncodedAccumulator,
-    /// The next page begins after this name; `None` if there is none.
-    pub through: Option<AppId>,
-    /// See [`Scanned::is_undivided`](format::Scanned::is_undivided).
-    pub is_undivided: bool,
 }
 
 /// The fields of an [`Accumulator`] that both responses have.
@@ -89,26 +78,6 @@ impl SeriesResponse {
             route_events: self.route_events,
             has_overflow: self.has_overflow,
         })
-    }
-}
-
-impl From<SeriesResponse> for ScanResponse {
-    fn from(page: SeriesResponse) -> ScanResponse {
-        let through = page.through.map(|through| through.app);
-        ScanResponse { kept: page.kept, through, is_undivided: page.undivided.is_some() }
-    }
-}
-
-impl From<ScanResponse> for SeriesResponse {
-    fn from(page: ScanResponse) -> SeriesResponse {
-        SeriesResponse {
-            kept: page.kept,
-            routes: Vec::new(),
-            route_events: 0,
-            has_overflow: false,
-            through: page.through.map(Cursor::after_app),
-            undivided: page.is_undivided.then_some(Hour(0)),
-        }
     }
 }
 

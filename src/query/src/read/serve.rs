@@ -1,19 +1,19 @@
 //! Answers the questions of other nodes at a partition's leader.
 
-use super::led_partitions::{LedPartitions, Summary};
 use super::message::{
     HoursRequest, LeaderRequest, LeaderResponse, RESPONSE_BYTES_MAX, RESPONSE_HOURS_MAX, Request, ResponseRow,
     encode_response,
 };
+use super::reader::PartitionReader;
 use super::replica::ReadError;
 use super::scan_message::SeriesResponse;
-use crate::scan::accumulator::{Accumulator, Criterion, Reduction};
+use crate::scan::accumulator::{Accumulator, Reduction};
 use crate::state::{HourRow, Version};
 use bytes::Bytes;
 use cluster_base::PartitionId;
 use hourmark_model::domain::Hour;
 use hourmark_model::format::StoredRollup;
-use hourmark_scan::{HourSelection, SeriesSelection};
+use hourmark_scan::SeriesSelection;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -24,10 +24,7 @@ const TIMEOUT_MAX: Duration = Duration::from_secs(30);
 /// Rollups that are encoded or decoded before other tasks may run: at up to 20 µs each, they take half a millisecond.
 pub const ROWS_PER_TURN: usize = 24;
 
-/// Hours of a summary that are read at a time, all of the same state of the replica.
-pub const SUMMARY_HOURS_PER_READ: usize = 1000;
-
-impl LedPartitions {
+impl PartitionReader {
     /// Answers an encoded [`Request`] about a partition that this node leads. A failure is encoded as an answer too.
     pub async fn serve(&self, partition: PartitionId, request: &[u8]) -> Bytes {
         let answer = match Request::decode(request) {
@@ -53,19 +50,22 @@ impl LedPartitions {
         match question {
             LeaderRequest::Hours(question) => self.serve_hours(partition, question, deadline).await,
             LeaderRequest::Summary { app, from, to, hours_max } => {
-                let selection = HourSelection { app, hours: from..to, hours_max: SUMMARY_HOURS_PER_READ };
-                self.summarize(partition, selection, hours_max, deadline).await
+                let (summary, _) = self.summary(partition, app, from..to, hours_max, deadline).await?;
+                if summary.hours > hours_max {
+                    return Ok(LeaderResponse::TooManyHours);
+                }
+                let row = StoredRollup { revision: 0, rollup: summary.rollup }.encode();
+                Ok(LeaderResponse::Summary { is_known: summary.is_known, hours: summary.hours, row })
             }
             LeaderRequest::Apps(selection) => {
-                self.apps(partition, &selection, deadline).await.map(LeaderResponse::Apps)
+                self.apps(partition, &selection, deadline).await.map(|(page, _)| LeaderResponse::Apps(page))
             }
             LeaderRequest::Progress => {
                 self.progress(partition).map(LeaderResponse::Progress).ok_or(ReadError::NoReplica)
             }
-            LeaderRequest::Scan(selection, keep) => {
-                let keep = keep.map(|statistic| Some(Criterion::Latency(statistic))).expect("every statistic converts");
-                let page = self.serve_scan(partition, (&selection).into(), keep, deadline).await?;
-                Ok(LeaderResponse::Scan(page.into()))
+            LeaderRequest::Scan(request) => {
+                let (selection, keep) = request.into_series();
+                Ok(LeaderResponse::Scan(self.serve_scan(partition, selection, keep, deadline).await?.into()))
             }
             LeaderRequest::Series(selection, keep) => {
                 self.serve_scan(partition, selection, keep, deadline).await.map(LeaderResponse::Series)
@@ -80,11 +80,11 @@ impl LedPartitions {
         keep: Reduction,
         deadline: Instant,
     ) -> Result<SeriesResponse, ReadError> {
-        let page = self.scan(partition, &selection, &keep, deadline).await?;
+        let (page, _) = self.scan(partition, &selection, &keep, deadline).await?;
         let (through, undivided) = (page.through.clone(), page.undivided);
         // Only series in the order of their names can be left for the next page. A ranking has few.
         let bytes_max = if keep == Reduction::Apps { RESPONSE_BYTES_MAX } else { usize::MAX };
-        let sketch = self.sketch().clone();
+        let sketch = self.sketch.clone();
         let encode = move || {
             let kept = Accumulator::of(page, &selection.routes, &keep, &sketch);
             SeriesResponse::encode(kept, through, undivided, bytes_max)
@@ -100,35 +100,10 @@ impl LedPartitions {
     ) -> Result<LeaderResponse, ReadError> {
         let HoursRequest { mut selection, cached } = question;
         selection.hours_max = selection.hours_max.clamp(1, RESPONSE_HOURS_MAX);
-        let page = self.hours(partition, &selection, deadline).await?;
+        let (page, _) = self.hours(partition, &selection, deadline).await?;
         let cached: BTreeMap<Hour, Version> = cached.into_iter().collect();
         let (rows, is_cut) = encode_rows(page.rows, &cached).await;
         Ok(LeaderResponse::Hours { is_known: page.is_known, rows, has_more: page.has_more || is_cut })
-    }
-
-    /// Reads all selected hours, page by page, unless more than `hours_max` have events.
-    async fn summarize(
-        &self,
-        partition: PartitionId,
-        mut selection: HourSelection,
-        hours_max: u64,
-        deadline: Instant,
-    ) -> Result<LeaderResponse, ReadError> {
-        let mut summary = Summary::default();
-        loop {
-            let page = self.summary(partition, &selection, deadline).await?;
-            summary.add(page.summary.hours, &page.summary.rollup, self.sketch());
-            if summary.hours > hours_max {
-                return Ok(LeaderResponse::TooManyHours);
-            }
-            match page.next {
-                Some(next) => selection.hours.start = next,
-                None => {
-                    let row = StoredRollup { revision: 0, rollup: summary.rollup }.encode();
-                    return Ok(LeaderResponse::Summary { is_known: page.is_known, hours: summary.hours, row });
-                }
-            }
-        }
     }
 }
 

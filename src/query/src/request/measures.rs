@@ -7,9 +7,7 @@ use crate::significance::{averages_differ, counts_differ, quantiles_differ, shar
 use hourmark_model::domain::{
     Below, Bounded, NS_PER_MS, OutcomeKind, Quantile, ResponseTime, Rollup, SketchConfig, Statistic,
 };
-use hourmark_table::Numbers;
-use hourmark_table::histogram;
-use hourmark_table::{ApdexResponse, BelowResponse, Change, Comparison, Measured, SloResponse};
+use hourmark_table::{ApdexResponse, BelowResponse, Change, Comparison, Measured, Numbers, SloResponse, histogram};
 use utoipa::IntoParams;
 
 /// The parameters that request optional statistics, as the client wrote them. The comments on the fields are published in

@@ -1,12 +1,15 @@
 //! Serializes a page of hours piece by piece while the hours are read. The largest page has 40 MB and takes a second of a core.
 
 use super::HourResponse;
-use crate::cache::responses::{SerializedResponse, write_json};
+use super::body::{Body, Csv, Encoding, FIXED_COLUMNS};
+use crate::cache::responses::SerializedResponse;
 use crate::request::hour_cursor;
 use crate::state::HourRow;
 use hourmark_model::domain::{AppId, Hour, OutcomeKind, Quantile, SketchConfig};
-use hourmark_table::Cut;
+use hourmark_table::{Cut, Format, Table, write_json};
 use xxhash_rust::xxh3::Xxh3Default;
+
+const INFALLIBLE: &str = "JSON and CSV have no limits";
 
 /// The beginning of a serialized [`HoursResponse`](super::HoursResponse).
 pub struct HoursWriter {
@@ -15,6 +18,9 @@ pub struct HoursWriter {
     outcome: Option<OutcomeKind>,
     cut: Option<Cut>,
     sketch: SketchConfig,
+    encoding: Encoding,
+    /// `None` until the first hour gives it its columns.
+    table: Option<Table>,
     body: Vec<u8>,
     /// Has hashed the first `hashed_bytes` of `body`.
     hasher: Xxh3Default,
@@ -23,14 +29,21 @@ pub struct HoursWriter {
 
 impl HoursWriter {
     /// Begins a page.
-    pub fn new(app: &AppId, quantiles: Vec<Quantile>, cut: Option<Cut>, sketch: &SketchConfig) -> HoursWriter {
+    pub fn new(
+        encoding: Encoding,
+        app: &AppId,
+        quantiles: Vec<Quantile>,
+        cut: Option<Cut>,
+        sketch: &SketchConfig,
+    ) -> HoursWriter {
+        let mut body = Vec::new();
+        if encoding == Encoding::Json {
+            body.extend_from_slice(br#"{"app_id":"#);
+            write_json(&mut body, app.as_str());
+            body.extend_from_slice(br#","hours":["#);
+        }
         let (app, sketch, hasher) = (app.clone(), sketch.clone(), Xxh3Default::new());
-        let mut page =
-            HoursWriter { app, quantiles, outcome: None, cut, sketch, body: Vec::new(), hasher, hashed_bytes: 0 };
-        page.body.extend_from_slice(br#"{"app_id":"#);
-        write_json(&mut page.body, page.app.as_str());
-        page.body.extend_from_slice(br#","hours":["#);
-        page
+        HoursWriter { app, quantiles, outcome: None, cut, sketch, encoding, table: None, body, hasher, hashed_bytes: 0 }
     }
 
     /// Returns a page that reports only the successes or only the failures of each hour; with `None`, all its events.
@@ -43,15 +56,19 @@ impl HoursWriter {
         self.outcome
     }
 
-    /// Appends an hour, which must be later than those before and have events with the page's outcome.
-    pub fn add(&mut self, row: &HourRow) {
-        if self.body.ends_with(b"}") {
-            self.body.push(b',');
+    /// Appends hours, which must be later than those before and have events with the page's outcome.
+    pub fn add(&mut self, rows: &[HourRow]) {
+        let format = if self.encoding == Encoding::Json { Format::Json } else { Format::Csv };
+        for row in rows {
+            let only = self.outcome.map(|kind| row.stored.rollup.only(kind).unwrap_or_default());
+            let rollup = only.as_ref().unwrap_or(&row.stored.rollup);
+            let hour = HourResponse::new(&self.app, row.hour, row.version, rollup, &self.quantiles, &self.sketch);
+            let table = self.table.get_or_insert_with(|| Table::new(format, &hour).expect(INFALLIBLE));
+            table.add(&hour).expect(INFALLIBLE);
         }
-        let only = self.outcome.map(|kind| row.stored.rollup.only(kind).unwrap_or_default());
-        let rollup = only.as_ref().unwrap_or(&row.stored.rollup);
-        let answer = HourResponse::new(&self.app, row.hour, row.version, rollup, &self.quantiles, &self.sketch);
-        write_json(&mut self.body, &answer);
+        if let Some(table) = &mut self.table {
+            self.body.extend(table.take().expect(INFALLIBLE));
+        }
         self.hash();
     }
 
@@ -61,16 +78,24 @@ impl HoursWriter {
     }
 
     /// Completes the answer. `next`: the hour that the next page begins with, if there is one.
-    pub fn finish(mut self, next: Option<Hour>) -> SerializedResponse {
+    pub fn finish(mut self, next: Option<Hour>) -> Body {
+        let next = next.map(hour_cursor);
+        if self.encoding == Encoding::Csv {
+            let table = match self.table {
+                Some(_) => SerializedResponse::new(self.body, self.hasher.digest128()),
+                None => Csv::of(&[] as &[HourResponse], &["hour", "state", FIXED_COLUMNS]).table,
+            };
+            return Body::Csv(Csv { table, next, overflowed: None });
+        }
         self.body.extend_from_slice(br#"],"next":"#);
-        write_json(&mut self.body, &next.map(hour_cursor));
+        write_json(&mut self.body, &next);
         if let Some(cut) = &self.cut {
             self.body.extend_from_slice(br#","cut":"#);
             write_json(&mut self.body, cut);
         }
         self.body.push(b'}');
         self.hash();
-        SerializedResponse::new(self.body, self.hasher.digest128())
+        Body::Json(SerializedResponse::new(self.body, self.hasher.digest128()))
     }
 
     fn hash(&mut self) {
@@ -97,15 +122,15 @@ mod tests {
         rollup.record(ResponseTime(1_500_000), false, &sketch);
         for (count, next) in [(0, None), (1, None), (3, Some(Hour(498_719)))] {
             let hours: Vec<Hour> = (498_716..).take(count).map(Hour).collect();
-            let mut page = HoursWriter::new(&app, quantiles.clone(), None, &sketch);
+            let mut page = HoursWriter::new(Encoding::Json, &app, quantiles.clone(), None, &sketch);
             for hour in &hours {
                 let stored = Arc::new(StoredRollup { revision: 1, rollup: rollup.clone() });
-                page.add(&HourRow { hour: *hour, version, stored });
+                page.add(&[HourRow { hour: *hour, version, stored }]);
             }
             let hours = hours.iter().map(|hour| HourResponse::new(&app, *hour, version, &rollup, &quantiles, &sketch));
             let (app_id, hours, next_text) = (app.to_string(), hours.collect(), next.map(hour_cursor));
             let whole = HoursResponse { app_id, hours, next: next_text, cut: None, as_of: None };
-            assert_eq!(page.finish(next), SerializedResponse::of(&whole));
+            assert_eq!(page.finish(next), Body::Json(SerializedResponse::of(&whole)));
         }
     }
 }

@@ -4,17 +4,17 @@
 //! after it was serialized ([`crate::cache::responses`]).
 
 pub(crate) mod as_of;
+pub mod body;
 pub mod hours_writer;
 pub mod overview;
 
 pub use as_of::AsOf;
 
 use super::state::{HourState, Version};
+use body::{Csv, Tabular};
 use hourmark_model::domain::{AppId, Hour, Quantile, Rollup, SketchConfig};
 use hourmark_scan::AppHours;
-use hourmark_table::Numbers;
-use hourmark_table::{Comparison, Measured};
-use hourmark_table::{Cut, Times};
+use hourmark_table::{Cell, Comparison, Cut, Measured, Numbers, Row, Times, Value};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -163,6 +163,56 @@ impl From<&AppHours> for AppResponse {
             first_hour: app.first.to_string(),
             last_hour: app.last.to_string(),
         }
+    }
+}
+
+impl Row for HourResponse {
+    fn cells(&self) -> Vec<Cell<'_>> {
+        let state = match self.state {
+            HourState::Open => "open",
+            HourState::Sealed => "sealed",
+            HourState::Amended => "amended",
+        };
+        let keys = vec![Cell::new("hour", Value::TimeText(&self.hour)), Cell::new("state", Value::text(state))];
+        [keys, self.numbers.leading_cells(), self.numbers.trailing_cells()].concat()
+    }
+}
+
+impl Tabular for HourResponse {
+    fn to_csv(&self) -> Csv {
+        Csv::of(std::slice::from_ref(self), &[])
+    }
+}
+
+impl Row for SummaryResponse {
+    fn cells(&self) -> Vec<Cell<'_>> {
+        self.measured.cells([
+            Cell::new("from", Value::TimeText(&self.from)),
+            Cell::new("to", Value::TimeText(&self.to)),
+            Cell::new("hours", Value::Count(self.hours)),
+        ])
+    }
+}
+
+impl Tabular for SummaryResponse {
+    fn to_csv(&self) -> Csv {
+        Csv { overflowed: self.overflowed, ..Csv::of(std::slice::from_ref(self), &[]) }
+    }
+}
+
+impl Row for AppResponse {
+    fn cells(&self) -> Vec<Cell<'_>> {
+        vec![
+            Cell::new("app_id", Value::text(&self.app_id)),
+            Cell::new("first_hour", Value::TimeText(&self.first_hour)),
+            Cell::new("last_hour", Value::TimeText(&self.last_hour)),
+        ]
+    }
+}
+
+impl Tabular for AppsResponse {
+    fn to_csv(&self) -> Csv {
+        Csv { next: self.next.clone(), ..Csv::of(&self.apps, &["app_id", "first_hour", "last_hour"]) }
     }
 }
 

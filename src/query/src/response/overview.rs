@@ -1,8 +1,8 @@
 //! The JSON answers over many apps and over time.
 
 use super::AsOf;
-use hourmark_table::{Comparison, Measured};
-use hourmark_table::{Cut, Times};
+use super::body::{Csv, FIXED_COLUMNS, Tabular};
+use hourmark_table::{Cell, Comparison, Cut, Measured, Row, Times, Value};
 use serde::Serialize;
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
@@ -137,4 +137,35 @@ pub struct Point {
     /// The statistics of the step.
     #[serde(flatten)]
     pub measured: Measured,
+}
+
+impl Tabular for TopResponse {
+    fn to_csv(&self) -> Csv {
+        let rows = match &self.routes {
+            Some(routes) => Csv::of(routes, &["route", FIXED_COLUMNS]),
+            None => Csv::of(&self.apps, &["app_id", FIXED_COLUMNS]),
+        };
+        Csv { overflowed: self.overflowed, ..rows }
+    }
+}
+
+impl Row for TopApp {
+    fn cells(&self) -> Vec<Cell<'_>> {
+        self.measured.cells([Cell::new("app_id", Value::text(&self.app_id))])
+    }
+}
+
+impl Row for TopRoute {
+    fn cells(&self) -> Vec<Cell<'_>> {
+        self.measured.cells([Cell::new("route", Value::text(&self.route))])
+    }
+}
+
+impl Row for Point {
+    fn cells(&self) -> Vec<Cell<'_>> {
+        self.measured.cells([
+            Cell::new("from", Value::TimeText(&self.times.from)),
+            Cell::new("to", Value::TimeText(&self.times.to)),
+        ])
+    }
 }

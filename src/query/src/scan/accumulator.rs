@@ -124,23 +124,6 @@ impl Criterion {
     }
 }
 
-impl<By> Reduction<By> {
-    /// Converts what it ranks by; `None` if `convert` fails.
-    pub fn map<Other>(self, convert: impl FnOnce(By) -> Option<Other>) -> Option<Reduction<Other>> {
-        Some(match self {
-            Reduction::Apps => Reduction::Apps,
-            Reduction::Totals => Reduction::Totals,
-            Reduction::TopK(Ranking { period, figure, is_change, is_ascending, count_min, apps_max }) => {
-                let figure = match figure {
-                    Some(figure) => Some(convert(figure)?),
-                    None => None,
-                };
-                Reduction::TopK(Ranking { period, figure, is_change, is_ascending, count_min, apps_max })
-            }
-        })
-    }
-}
-
 impl Reduction {
     fn of(&self, apps: Vec<SeriesRollups>, sketch: &SketchConfig) -> Vec<SeriesRollups> {
         match self {

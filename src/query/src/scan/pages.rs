@@ -1,11 +1,11 @@
 //! Runs a [`Scan`]: reads its pages from the partitions, and merges them.
 
-use super::accumulator::{Accumulator, Criterion, Reduction};
-use super::{EventFilter, Scan};
+use super::Scan;
+use super::accumulator::{Accumulator, Reduction};
 use crate::error::Error;
 use crate::execute::Query;
 use crate::leader::mismatch;
-use crate::read::led_partitions::Summary;
+use crate::read::compat::ScanRequest;
 use crate::read::message::{LeaderRequest, LeaderResponse};
 use crate::read::scan_message::SeriesResponse;
 use crate::request::Consistency;
@@ -13,10 +13,9 @@ use crate::response::AsOf;
 use cluster_base::PartitionId;
 use futures::future::{BoxFuture, try_join_all};
 use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
-use hourmark_model::domain::{AppId, Minute, Route, slot_of};
-use hourmark_scan::{AppFilter, Cursor, RouteFilter, ScanSelection, SeriesSelection, Spans};
+use hourmark_model::domain::{Minute, Route, slot_of};
+use hourmark_scan::{Cursor, RouteFilter, SeriesSelection, Spans};
 use std::collections::{BTreeMap, VecDeque};
-use std::ops::Range;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
@@ -222,53 +221,6 @@ impl Query {
         Ok((page, through.map(rest)))
     }
 
-    /// Merges an app's events in a period that may begin and end within an hour. Also returns whether the app has any events.
-    ///
-    /// The summary counts the hours in which the app has events, whether they pass the filter or not. It has no hours if none do.
-    pub async fn summary(
-        &self,
-        app: &AppId,
-        period: Range<Minute>,
-        filter: &EventFilter,
-        consistency: &Consistency,
-    ) -> Result<(Summary, bool, Option<AsOf>), Error> {
-        let (mut summary, is_known, as_of) = self.summary_of_app(app, period.clone(), consistency).await?;
-        if filter.route.is_some() && summary.hours > 0 {
-            let scan = Scan::new(vec![AppFilter::named(app)], Spans(vec![period]), Reduction::Totals).filtered(filter);
-            let (mut found, _) = Box::pin(self.run_scan(scan, consistency)).await?;
-            summary.rollup = found.totals.pop().map(|(_, rollup)| rollup).unwrap_or_default();
-            summary.has_overflow = found.has_overflow;
-        } else if let Some(kind) = filter.outcome {
-            summary.rollup = summary.rollup.only(kind).unwrap_or_default();
-        }
-        if summary.rollup.count() == 0 {
-            summary.hours = 0;
-        }
-        Ok((summary, is_known, as_of))
-    }
-
-    /// Whole hours do not use a scan. A scan reports neither how many hours have events nor whether the app exists, and it needs
-    /// feature level 3.
-    async fn summary_of_app(
-        &self,
-        app: &AppId,
-        period: Range<Minute>,
-        consistency: &Consistency,
-    ) -> Result<(Summary, bool, Option<AsOf>), Error> {
-        let first = period.start.next_hour();
-        let hours = first..period.end.hour().max(first);
-        let head = period.start..Minute::of(hours.start).min(period.end);
-        let ends = [head, Minute::of(hours.end)..period.end].into_iter().filter(|end| !end.is_empty());
-        let periods = Spans(ends.collect());
-        let (mut summary, is_known, as_of) = self.summary_of_hours(app, hours, consistency).await?;
-        if !periods.0.is_empty() {
-            let scan = Scan::new(vec![AppFilter::named(app)], periods, Reduction::Totals);
-            let (ends, _) = Box::pin(self.run_scan(scan, consistency)).await?;
-            ends.totals.iter().for_each(|(_, rollup)| summary.add(1, rollup, &self.settings().sketch));
-        }
-        Ok((summary, is_known, as_of))
-    }
-
     /// Returns a page, and where the next one begins.
     async fn read_page(
         &self,
@@ -277,19 +229,20 @@ impl Query {
         keep: &Reduction,
         is_local: bool,
     ) -> Result<(Page, Option<Cursor>), Error> {
+        let deadline = Instant::now() + self.settings().read_timeout;
         if is_local {
-            let stored = match keep {
-                Reduction::Totals => self.stored().totals(partition, selection, None).await?,
-                _ => self.stored().scan(partition, selection).await?,
-            };
-            stored.page.undivided.map_or(Ok(()), |hour| Err(Error::Undivided(hour)))?;
-            let through = stored.page.through.clone();
+            let (page, at) = self.inner.local.scan(partition, selection, keep, deadline).await?;
+            page.undivided.map_or(Ok(()), |hour| Err(Error::Undivided(hour)))?;
+            let through = page.through.clone();
             let (routes, keep, sketch) = (selection.routes.clone(), keep.clone(), self.settings().sketch.clone());
-            let kept = self.compute(move || Accumulator::of(stored.page, &routes, &keep, &sketch)).await;
-            return Ok(((kept, Some(AsOf::new(partition, &stored.at))), through));
+            let kept = self.compute(move || Accumulator::of(page, &routes, &keep, &sketch)).await;
+            return Ok(((kept, Some(AsOf::new(partition, &at))), through));
         }
-        let request = self.scan_request(selection, keep).ok_or_else(old_nodes)?;
-        let page = match self.call_leader(partition, request, Instant::now() + self.settings().read_timeout).await? {
+        let request = match self.conditions().has_breakdowns() {
+            true => LeaderRequest::Series(selection.clone(), keep.clone()),
+            false => LeaderRequest::Scan(ScanRequest::of(selection, keep).ok_or_else(old_nodes)?),
+        };
+        let page = match self.call_leader(partition, request, deadline).await? {
             LeaderResponse::Series(page) => page,
             LeaderResponse::Scan(page) => SeriesResponse::from(page),
             other => return Err(mismatch(&other)),
@@ -298,15 +251,6 @@ impl Query {
         let through = page.through.clone();
         let kept = self.compute(move || page.decode()).await.map_err(|error| Error::Failed(error.to_string()))?;
         Ok(((kept, None), through))
-    }
-
-    /// Returns the request that all nodes understand; `None` if there is none.
-    fn scan_request(&self, selection: &SeriesSelection, keep: &Reduction) -> Option<LeaderRequest> {
-        if self.conditions().has_breakdowns() {
-            return Some(LeaderRequest::Series(selection.clone(), keep.clone()));
-        }
-        let keep = keep.clone().map(|by| if let Criterion::Latency(statistic) = by { Some(statistic) } else { None });
-        Some(LeaderRequest::Scan(ScanSelection::of(selection)?, keep?))
     }
 }
 

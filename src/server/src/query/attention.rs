@@ -1,7 +1,6 @@
 //! `GET /v1/attention`: lists the apps that are failing, silent, or slower than usual.
 
 use super::consistency;
-use super::csv::Shape;
 use super::limited::Limited;
 use super::respond::{Exchange, to_problem};
 use super::series::apps;
@@ -10,7 +9,6 @@ use crate::http::{Problem, read_parameters};
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use hourmark_query::attention::{APPS_MAX, AttentionResponse};
-use hourmark_query::cache::responses::SerializedResponse;
 use hourmark_query::request::time_range::TimeRange;
 use hourmark_query::request::{self, Consistency, ConsistencyName};
 use serde::Deserialize;
@@ -74,7 +72,7 @@ pub async fn attention(Limited(query): Limited, caller: Caller, uri: Uri, header
         let apps = apps(&caller, given.app_id, given.prefix, given.contains)?;
         let (list, as_of) = query.attention(apps, at, limit, &consistency).await.map_err(|error| to_problem(&error))?;
         let as_of = matches!(consistency, Consistency::Local(_)).then_some(as_of);
-        exchange.respond(SerializedResponse::of(&list), Shape::Attention, as_of.as_ref()).await
+        exchange.respond(exchange.encoding.write(&list), as_of.as_ref())
     };
     exchange.finish(response.await)
 }

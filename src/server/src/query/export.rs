@@ -3,9 +3,7 @@
 //! A page of the scan is read when the client has taken the one before. What can be refused is refused before the `200`. A failure after
 //! it breaks the body off, which HTTP tells from its end.
 
-mod columnar;
 mod file;
-mod row;
 #[cfg(test)]
 mod tests;
 
@@ -23,7 +21,7 @@ use axum::http::{HeaderMap, StatusCode, Uri, Version};
 use axum::response::Response;
 use axum::routing::get;
 use bytes::Bytes;
-use file::{File, Format};
+use file::{File, FileType};
 use futures::StreamExt as _;
 use futures::future::try_join;
 use futures::stream::{self, TryStreamExt as _};
@@ -87,7 +85,7 @@ struct ExportParameters {
 
 /// An export that was asked for.
 struct Export {
-    format: Format,
+    format: FileType,
     apps: Vec<AppFilter>,
     /// [`RouteFilter::Each`] if the rows are those of routes.
     routes: RouteFilter,
@@ -176,7 +174,7 @@ impl Export {
         let mut seen = BTreeSet::new();
         measures.quantiles.retain(|quantile| seen.insert(quantile.value().to_bits()));
         Ok(Export {
-            format: Format::parse(given.format.as_deref())?,
+            format: FileType::parse(given.format.as_deref())?,
             range: range.or_last(Duration::from_hours(24)).or_until_now(),
             step: step.map(|step| series::step(query, step)).transpose()?,
             measures,
@@ -226,8 +224,8 @@ impl Export {
         let parts = parts.inspect_err(|error| tracing::warn!(%error, "export aborted"));
         let is_local = matches!(self.consistency, Consistency::Local(_));
         let headers = [
-            ("content-type", Some(self.format.media_type().to_owned())),
-            ("content-disposition", Some(format!("attachment; filename=\"hourmark.{}\"", self.format.name()))),
+            ("content-type", Some(self.format.media_type.to_owned())),
+            ("content-disposition", Some(format!("attachment; filename=\"hourmark.{}\"", self.format.name))),
             ("cache-control", Some("no-store".to_owned())),
             ("hourmark-range", Some(json(&times))),
             ("hourmark-cut", cut.as_ref().map(json)),

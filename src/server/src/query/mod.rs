@@ -5,7 +5,6 @@
 //! all the time: its tag covers everything else, and is therefore weak.
 
 mod attention;
-mod csv;
 mod export;
 mod limited;
 mod prometheus;
@@ -25,16 +24,16 @@ use axum::extract::rejection::PathRejection;
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use axum::routing::get;
-use csv::Shape;
 use hourmark_model::domain::{AppId, Resolution};
 use hourmark_model::format::Token;
 use hourmark_query::Query;
-use hourmark_query::cache::responses::{HourKey, SerializedResponse};
+use hourmark_query::cache::responses::HourKey;
 use hourmark_query::error::{Error, InvalidParameter};
 use hourmark_query::request;
 use hourmark_query::request::measures::Measures;
 use hourmark_query::request::time_range::{RangeParameters, TimeRange};
 use hourmark_query::request::{AppsParameters, Consistency, HourParameters, HoursParameters, SummaryParameters};
+use hourmark_query::response::body::Encoding;
 use hourmark_query::response::hours_writer::HoursWriter;
 use hourmark_query::response::{AppResponse, AppsResponse, HourResponse, HoursResponse, SummaryResponse};
 use hourmark_scan::{AppSelection, HourSelection};
@@ -252,15 +251,16 @@ async fn hours(
             range.start = range.start.max(request::parse_hour_cursor(cursor)?);
         }
         // Who loads a table into a spreadsheet does not see the header that says there is more.
-        let usual = if exchange.wants_csv() { request::HOURS_MAX } else { request::HOURS_DEFAULT };
+        let usual = if exchange.encoding == Encoding::Csv { request::HOURS_MAX } else { request::HOURS_DEFAULT };
         let limit = request::parse_limit(parameters.limit.as_deref(), usual, request::HOURS_MAX)?;
         let quantiles = request::parse_quantiles(parameters.q.as_deref())?;
         let consistency = consistency(&query, parameters.consistency.as_deref(), parameters.after.as_deref())?;
-        let writer = HoursWriter::new(&app, quantiles, asked.cut(Resolution::Hour), &query.settings().sketch);
+        let writer =
+            HoursWriter::new(exchange.encoding, &app, quantiles, asked.cut(Resolution::Hour), &query.settings().sketch);
         let writer = writer.with_outcome(request::parse_outcome(parameters.outcome.as_deref())?);
         let selection = HourSelection { app: app.clone(), hours: range, hours_max: limit };
         match query.hours(selection, &consistency, writer).await {
-            Ok((answer, as_of)) => exchange.respond(answer, Shape::Hours, as_of.as_ref()).await,
+            Ok((answer, as_of)) => exchange.respond(answer, as_of.as_ref()),
             Err(error) => Ok(app_error_response(error, &app, Searched::default())),
         }
     };
@@ -301,11 +301,12 @@ async fn summary(
         let filter = shared.filter.parse()?;
         let consistency = consistency(&query, given.consistency.as_deref(), given.after.as_deref())?;
         let ask = async |window| {
-            let (summary, is_known, as_of) = query.summary(&app, range.period(window), &filter, &consistency).await?;
+            let (summary, as_of) = query.summary(&app, range.period(window), &filter, &consistency).await?;
             let mut has_overflow = summary.has_overflow;
             if summary.hours == 0 {
                 let searched = Searched { filter: filter.clone(), cut: range.cut(window), has_overflow };
-                return Ok(Err(app_error_response(Error::NoEvents { is_known, as_of }, &app, searched)));
+                let error = Error::NoEvents { is_known: summary.is_known, as_of };
+                return Ok(Err(app_error_response(error, &app, searched)));
             }
             let (compared, mut change) = (before.as_ref().map(|before| before.period(window)), None);
             if let Some(period) = compared.clone() {
@@ -334,7 +335,7 @@ async fn summary(
             Ok(found) => found,
             Err(no_events) => return Ok(no_events),
         };
-        exchange.respond(SerializedResponse::of(&answer), Shape::Summary, as_of.as_ref()).await
+        exchange.respond(exchange.encoding.write(&answer), as_of.as_ref())
     };
     exchange.finish(response.await)
 }
@@ -371,7 +372,7 @@ async fn apps(Limited(query): Limited, caller: Caller, uri: Uri, headers: Header
         let next = page.apps.last().filter(|_| page.has_more).map(|last| request::app_cursor(&last.app));
         let answer = AppsResponse { apps: page.apps.iter().map(AppResponse::from).collect(), next, as_of: None };
         let as_of = matches!(consistency, Consistency::Local(_)).then_some(as_of);
-        exchange.respond(SerializedResponse::of(&answer), Shape::Apps, as_of.as_ref()).await
+        exchange.respond(exchange.encoding.write(&answer), as_of.as_ref())
     };
     exchange.finish(response.await)
 }

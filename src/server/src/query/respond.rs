@@ -1,8 +1,6 @@
 //! Turns what a question has found into a response, and counts it.
 
-use super::csv::{Shape, Table};
 use crate::http::{Problem, weight};
-use axum::body::Body;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
@@ -13,13 +11,13 @@ use hourmark_query::cache::responses::{HourKey, SerializedResponse};
 use hourmark_query::error::{Error, InvalidParameter};
 use hourmark_query::promql::PromqlError;
 use hourmark_query::request::{Consistency, parse_quantiles};
+use hourmark_query::response::body::{Body, Csv, Encoding};
 use hourmark_query::response::{AsOf, HourResponse};
 use hourmark_query::scan::EventFilter;
 use hourmark_table::{Cut, Times};
 use serde::Serialize;
 use std::time::Duration;
 use tokio::time::Instant;
-use xxhash_rust::xxh3::xxh3_128;
 
 /// The `Retry-After` of a `503`.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
@@ -30,8 +28,8 @@ pub struct Exchange<'a> {
     begin: Instant,
     /// The tags in its `If-None-Match`: answers that the client has already.
     if_none_match: Vec<&'a str>,
-    /// Whether its `Accept` prefers CSV to JSON.
-    wants_csv: bool,
+    /// The format that its `Accept` prefers.
+    pub encoding: Encoding,
 }
 
 impl<'a> Exchange<'a> {
@@ -39,54 +37,33 @@ impl<'a> Exchange<'a> {
     pub fn begin(query: &'a Query, headers: &'a HeaderMap) -> Exchange<'a> {
         query.metrics().requests.inc();
         let tags = headers.get_all(header::IF_NONE_MATCH).into_iter().filter_map(|value| value.to_str().ok());
+        let prefers_csv = headers.contains_key(header::ACCEPT) && {
+            let [csv, json, any] =
+                ["text/csv", "application/json", "*/*"].map(|name| weight(headers, &header::ACCEPT, name));
+            csv > json && csv >= any
+        };
         Exchange {
             query,
             begin: Instant::now(),
             if_none_match: tags.flat_map(|tags| tags.split(',')).map(str::trim).collect(),
-            wants_csv: headers.contains_key(header::ACCEPT) && {
-                let csv = weight(headers, &header::ACCEPT, "text/csv");
-                let [json, any] = ["application/json", "*/*"].map(|name| weight(headers, &header::ACCEPT, name));
-                csv > json && csv >= any
-            },
+            encoding: if prefers_csv { Encoding::Csv } else { Encoding::Json },
         }
     }
 
-    /// Whether the answer will be CSV.
-    pub fn wants_csv(&self) -> bool {
-        self.wants_csv
-    }
-
-    /// `200` with the answer, or `304` if the client has it already. The tag does not cover `as_of`.
-    pub async fn respond(
-        &self,
-        answer: SerializedResponse,
-        shape: Shape,
-        as_of: Option<&(impl Serialize + Sync)>,
-    ) -> Result<Response, Problem> {
-        if self.wants_csv {
-            return Box::pin(self.respond_csv(answer.body(), shape, as_of)).await;
+    /// Returns `200` with the body, or `304` if the client has it already. The tag does not cover `as_of`.
+    pub fn respond(&self, body: Body, as_of: Option<&impl Serialize>) -> Result<Response, Problem> {
+        match body {
+            Body::Csv(csv) => self.respond_csv(csv, as_of),
+            Body::Json(json) => self.tagged(json, as_of.is_some(), "application/json", |json| match as_of {
+                Some(as_of) => json.body_with(as_of),
+                None => json.body(),
+            }),
         }
-        self.tagged(answer, as_of.is_some(), "application/json", |answer| match as_of {
-            Some(as_of) => answer.body_with(as_of),
-            None => answer.body(),
-        })
     }
 
-    /// A table has no place for `next`, `as_of` and `overflowed`, so they are headers.
-    async fn respond_csv(
-        &self,
-        json: Bytes,
-        shape: Shape,
-        as_of: Option<&(impl Serialize + Sync)>,
-    ) -> Result<Response, Problem> {
-        let json = self.query.count_response(json).map_err(|error| to_problem(&error))?;
-        let convert = move || {
-            let Table { bytes, next, overflowed } = Table::of(&json, shape).expect("answers have their shape");
-            let hash = xxh3_128(&bytes);
-            (SerializedResponse::new(bytes, hash), next, overflowed)
-        };
-        let (answer, next, overflowed) = self.query.compute(convert).await;
-        let mut response = self.tagged(answer, false, "text/csv; charset=utf-8", |answer| answer.body())?;
+    fn respond_csv(&self, csv: Csv, as_of: Option<&impl Serialize>) -> Result<Response, Problem> {
+        let Csv { table, next, overflowed } = csv;
+        let mut response = self.tagged(table, false, "text/csv; charset=utf-8", |table| table.body())?;
         let as_of = as_of.map(|as_of| serde_json::to_string(as_of).expect("numbers always serialize"));
         let headers = [
             ("vary", Some("accept".to_owned())),
@@ -114,7 +91,7 @@ impl<'a> Exchange<'a> {
         let is_known = self.if_none_match.iter().any(is_same);
         let tag = if is_weak { answer.weak_tag() } else { answer.tag() }.clone();
         let mut response = Response::new(match is_known {
-            true => Body::empty(),
+            true => axum::body::Body::empty(),
             false => self.query.count_response(body(answer)).map_err(|error| to_problem(&error))?.into(),
         });
         let headers = response.headers_mut();
@@ -155,25 +132,25 @@ pub async fn respond_with_hour(
             Ok(found) => found,
             Err(error) => return Ok(app_error_response(error, &key.app, Searched::default())),
         };
-        let answer = match query.response_cache().get(&key, row.version) {
-            Some(answer) => answer,
-            None => {
-                let only = key.outcome.map(|kind| row.stored.rollup.only(kind).unwrap_or_default());
-                let rollup = only.as_ref().unwrap_or(&row.stored.rollup);
-                if rollup.count() == 0 {
-                    let filter = EventFilter { route: None, outcome: key.outcome };
-                    let searched = Searched { filter, ..Searched::default() };
-                    return Ok(app_error_response(Error::NoEvents { is_known: true, as_of }, &key.app, searched));
-                }
-                let quantiles = parse_quantiles(key.quantiles.as_deref())?;
-                let answer =
-                    HourResponse::new(&key.app, key.hour, row.version, rollup, &quantiles, &query.settings().sketch);
-                let answer = SerializedResponse::of(&answer);
-                query.response_cache().put(key, row.version, &answer);
-                answer
-            }
-        };
-        exchange.respond(answer, Shape::Hour, as_of.as_ref()).await
+        if exchange.encoding == Encoding::Json
+            && let Some(json) = query.response_cache().get(&key, row.version)
+        {
+            return exchange.respond(Body::Json(json), as_of.as_ref());
+        }
+        let only = key.outcome.map(|kind| row.stored.rollup.only(kind).unwrap_or_default());
+        let rollup = only.as_ref().unwrap_or(&row.stored.rollup);
+        if rollup.count() == 0 {
+            let filter = EventFilter { route: None, outcome: key.outcome };
+            let searched = Searched { filter, ..Searched::default() };
+            return Ok(app_error_response(Error::NoEvents { is_known: true, as_of }, &key.app, searched));
+        }
+        let quantiles = parse_quantiles(key.quantiles.as_deref())?;
+        let hour = HourResponse::new(&key.app, key.hour, row.version, rollup, &quantiles, &query.settings().sketch);
+        let body = exchange.encoding.write(&hour);
+        if let Body::Json(json) = &body {
+            query.response_cache().put(key, row.version, json);
+        }
+        exchange.respond(body, as_of.as_ref())
     };
     exchange.finish(response.await)
 }

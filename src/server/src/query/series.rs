@@ -1,6 +1,5 @@
 //! `GET /v1/series`: an app, or several merged, step by step.
 
-use super::csv::Shape;
 use super::limited::Limited;
 use super::respond::{Exchange, to_problem};
 use super::shared::{Common, With};
@@ -18,13 +17,14 @@ use hourmark_query::request;
 use hourmark_query::request::measures::Measures;
 use hourmark_query::request::time_range::{Step, TimeRange};
 use hourmark_query::request::{Consistency, ConsistencyName};
+use hourmark_query::response::body::{Body, Csv, Encoding, FIXED_COLUMNS};
 use hourmark_query::response::overview::{Point, SeriesResponse};
 use hourmark_query::scan::accumulator::Reduction;
 use hourmark_query::scan::{Scan, filters};
 use hourmark_scan::{AppFilter, Spans};
 use hourmark_table::Times;
 use serde::Deserialize;
-use serde_json::value::{RawValue, to_raw_value};
+use serde_json::value::to_raw_value;
 use std::time::Duration;
 use utoipa::IntoParams;
 
@@ -104,21 +104,33 @@ pub async fn series(Limited(query): Limited, caller: Caller, uri: Uri, headers: 
         let ((found, as_of), periods, times, cut) =
             query.in_steps(&range, step, ask).await.map_err(|error| to_problem(&error))?;
         let overflowed = filter.route.is_some().then_some(found.has_overflow);
-        let points = write_points(&query, found.totals, &periods, &measures).await;
-        let write = move || SerializedResponse::of(&SeriesResponse { times, points, overflowed, cut, as_of: None });
+        let body = match exchange.encoding {
+            Encoding::Json => {
+                let to_json = |point| to_raw_value(&point).expect("strings and numbers always serialize");
+                let points = measure_points(&query, found.totals, &periods, &measures, to_json).await;
+                let series = SeriesResponse { times, points, overflowed, cut, as_of: None };
+                Body::Json(query.compute(move || SerializedResponse::of(&series)).await)
+            }
+            Encoding::Csv => {
+                let points = measure_points(&query, found.totals, &periods, &measures, |point| point).await;
+                let rows = query.compute(move || Csv::of(&points, &["from", "to", FIXED_COLUMNS])).await;
+                Body::Csv(Csv { overflowed, ..rows })
+            }
+        };
         let as_of = matches!(consistency, Consistency::Local(_)).then_some(as_of);
-        exchange.respond(query.compute(write).await, Shape::Series, as_of.as_ref()).await
+        exchange.respond(body, as_of.as_ref())
     };
     exchange.finish(response.await)
 }
 
-/// Returns the JSON of each point. For one app, this takes as long as the scan, so it is divided among the cores too.
-async fn write_points(
+/// Computes and converts each point. For one app, this takes as long as the scan, so it is divided among the cores too.
+async fn measure_points<T: Send + 'static>(
     query: &Query,
     totals: Vec<(usize, Rollup)>,
     periods: &Spans,
     measures: &Measures,
-) -> Vec<Box<RawValue>> {
+    convert: fn(Point) -> T,
+) -> Vec<T> {
     let share_points = totals.len().div_ceil(query.cores()).max(SHARE_POINTS_MIN);
     let share_count = totals.len().div_ceil(share_points);
     let mut steps = totals.into_iter().filter_map(|(place, rollup)| Some((periods.0.get(place)?.clone(), rollup)));
@@ -130,7 +142,7 @@ async fn write_points(
             let points = share
                 .iter()
                 .map(|(period, rollup)| Point { times: Times::from(period), measured: measures.of(rollup) });
-            points.map(|point| to_raw_value(&point).expect("strings and numbers always serialize")).collect::<Vec<_>>()
+            points.map(convert).collect::<Vec<_>>()
         }));
     }
     join_all(shares).await.into_iter().flatten().collect()

@@ -541,7 +541,7 @@ async fn a_checkpoint_between_the_two_reads_is_seen() {
     fake.checkpoint_between();
     let deadline = Instant::now() + Duration::from_secs(1);
     let selection = HourSelection { app: app("a"), hours: Hour(0)..Hour(u32::MAX), hours_max: 10 };
-    let page = fake.leader().hours(PartitionId(0), &selection, deadline).await.unwrap();
+    let (page, _) = fake.leader().hours(PartitionId(0), &selection, deadline).await.unwrap();
     assert_eq!((page.rows[0].version.count, page.rows[0].version.revision), (1, 1));
 }
 

@@ -1,7 +1,6 @@
 //! `GET /v1/top`: ranks the apps of a time range, or the routes of one app.
 
 use super::consistency;
-use super::csv::Shape;
 use super::limited::Limited;
 use super::respond::{Exchange, to_problem};
 use super::series::{self, apps};
@@ -13,13 +12,13 @@ use axum::response::Response;
 use futures::TryStreamExt as _;
 use hourmark_model::domain::{AppId, Resolution, Route, Statistic};
 use hourmark_query::Query;
-use hourmark_query::cache::responses::SerializedResponse;
 use hourmark_query::error::{Error, InvalidParameter};
 use hourmark_query::request;
 use hourmark_query::request::measures::Measures;
 use hourmark_query::request::time_range::{Step, TimeRange};
 use hourmark_query::request::{Consistency, ConsistencyName};
 use hourmark_query::response::AsOf;
+use hourmark_query::response::body::{Body, Encoding};
 use hourmark_query::response::overview::{TopApp, TopResponse, TopRoute};
 use hourmark_query::scan::accumulator::{Accumulator, Criterion, Ranking, Reduction};
 use hourmark_query::scan::{EventFilter, Scan};
@@ -138,11 +137,11 @@ pub async fn top(Limited(query): Limited, caller: Caller, uri: Uri, headers: Hea
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
         let top = Arc::new(Top::parse(&query, &caller, read_parameters(&uri)?)?);
-        let found = query.in_finest(&top.range, top.before.as_ref(), |window| top.execute(&query, window)).await;
+        let execute = |window| top.execute(&query, window, exchange.encoding);
+        let found = query.in_finest(&top.range, top.before.as_ref(), execute).await;
         let (answer, as_of) = found.map_err(|error| to_problem(&error))?;
-        let shape = if top.routes_of.is_some() { Shape::Routes } else { Shape::Top };
         let as_of = matches!(top.consistency, Consistency::Local(_)).then_some(as_of);
-        exchange.respond(answer, shape, as_of.as_ref()).await
+        exchange.respond(answer, as_of.as_ref())
     };
     exchange.finish(response.await)
 }
@@ -179,7 +178,8 @@ impl Top {
         self: &Arc<Self>,
         query: &Query,
         window: Resolution,
-    ) -> Result<(SerializedResponse, Vec<AsOf>), Error> {
+        encoding: Encoding,
+    ) -> Result<(Body, Vec<AsOf>), Error> {
         let periods = Spans(self.before.iter().chain([&self.range]).map(|range| range.period(window)).collect());
         let scan = self.scan(self.apps.clone(), periods, Reduction::TopK(self.ranking.clone()));
         let (found, as_of) = query.run_scan(scan, &self.consistency).await?;
@@ -188,7 +188,7 @@ impl Top {
         };
         let curves = curves?;
         let top = self.clone();
-        let serialize = move || SerializedResponse::of(&top.response(&found, curves, window));
+        let serialize = move || encoding.write(&top.response(&found, curves, window));
         Ok((query.compute(serialize).await, as_of))
     }
 

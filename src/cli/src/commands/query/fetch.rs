@@ -9,8 +9,9 @@ use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use hourmark_console::failure::unreadable;
 use hourmark_console::failure::{Exit, Failure};
 use hourmark_console::output::row::Row;
-use hourmark_console::output::times::{Cut, Step};
+use hourmark_console::output::times::Step;
 use hourmark_model::domain::Hour;
+use hourmark_table::Cut;
 use jiff::civil::Date;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -138,7 +139,7 @@ impl RangeQuery<'_> {
     async fn days(&self) -> Result<Found, Failure> {
         let (hours, mut days) = (self.hours(Some("0.5".to_owned())).await?, Vec::<Date>::new());
         for hour in &hours.rollups {
-            days.push(Row::read(hour)?.from.get(..10).unwrap_or_default().parse().map_err(unreadable)?);
+            days.push(Row::read(hour)?.context.from.get(..10).unwrap_or_default().parse().map_err(unreadable)?);
         }
         days.dedup();
         // The first and last day may be incomplete. They are of the hours that were listed, also where there are quarters.
@@ -164,7 +165,7 @@ impl RangeQuery<'_> {
         let parameters = [range.parameters(*compare), filter.parameters(), measures.parameters()];
         let total: Box<RawValue> = self.get("summary", parameters).await?;
         let row = Row::read(&total)?;
-        Ok(Found { cut: row.cut, rollups: vec![total], next: None, overflowed: row.overflowed })
+        Ok(Found { cut: row.context.cut, rollups: vec![total], next: None, overflowed: row.context.overflowed })
     }
 
     /// Whether the range as a whole is answered without a cut.
@@ -183,7 +184,7 @@ impl RangeQuery<'_> {
         // Without a range a series is of one day, and this command of all: from the app's first step to its last. Minutes
         // would be too many.
         if range.from().is_none() && range.last().is_none() && !matches!(step, Step::Minute | Step::FiveMinutes) {
-            given.push(("from", Some(clock.around(&Row::read(hour)?.from, step).0)));
+            given.push(("from", Some(clock.around(&Row::read(hour)?.context.from, step).0)));
             if range.to().is_none() {
                 given.push(("to", self.asker.app(app).await?.map(|app| clock.around(&app.last_hour, step).1)));
             }

@@ -11,10 +11,11 @@ use crate::queries::{hints, notes};
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::output;
 use hourmark_console::output::screen::Screen;
-use hourmark_console::output::times::{Cut, Step};
+use hourmark_console::output::times::Step;
 use hourmark_console::output::{Format, Output};
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
+use hourmark_table::Cut;
 use show::View;
 
 /// Show an app's response times and errors over time

@@ -3,12 +3,14 @@
 use super::fetch::Found;
 use crate::queries::flags::Filter;
 use hourmark_console::failure::Failure;
-use hourmark_console::output::row::Row;
+use hourmark_console::output::row::{Context, Row};
 use hourmark_console::output::screen::Screen;
 use hourmark_console::output::statistics::{Statistic, decimals, status_column};
 use hourmark_console::output::table::{Column, NEEDED};
-use hourmark_console::output::times::{Clock, Cut, Step, Times};
-use hourmark_console::output::{Format, Table, chart, json, table};
+use hourmark_console::output::times::{Clock, Step};
+use hourmark_console::output::{Format, chart, json, table};
+use hourmark_table::csv::Dialect;
+use hourmark_table::{Cell, Cut, Times, Value, to_csv};
 use serde::Serialize;
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;
@@ -47,7 +49,10 @@ impl View<'_> {
                 let rollups = BTreeMap::from([(step.json_field(), &found.rollups[..])]);
                 json(&Document { app_id: self.app, rollups, cut: found.cut.as_ref(), overflowed: found.overflowed })
             }
-            (Format::Csv, _) => Table::of(found.rows()?.iter().map(csv_columns)).to_csv(),
+            (Format::Csv, _) => {
+                let rows = found.rows()?;
+                to_csv(Dialect::Unix, &cells(&rows[0]), rows.iter().map(cells))
+            }
             (Format::Table, Step::Total) => self.total(&found.rows()?[0]),
             (Format::Table, _) => self.steps(&found.rows()?.iter().collect::<Vec<_>>()),
         })
@@ -56,10 +61,15 @@ impl View<'_> {
     /// A line for each step, and a curve below them, where it stays in sight.
     fn steps(&self, rows: &[&Row]) -> String {
         let View { app, step, clock, screen, .. } = self;
-        let labels: Vec<_> = rows.iter().map(|row| clock.label(&row.from, row.to.as_deref(), *step)).collect();
+        let labels: Vec<_> =
+            rows.iter().map(|row| clock.label(&row.context.from, row.context.to.as_deref(), *step)).collect();
         let mut columns = Vec::new();
-        if rows[0].state.is_some() {
-            columns.push(Column::left("state", 3, rows.iter().map(|row| row.state.clone().unwrap_or_default())));
+        if rows[0].context.state.is_some() {
+            columns.push(Column::left(
+                "state",
+                3,
+                rows.iter().map(|row| row.context.state.clone().unwrap_or_default()),
+            ));
         }
         columns.extend(Statistic::all(rows).into_iter().map(|figure| figure.column(rows, self.has_quantiles)));
         columns.extend(status_column(rows));
@@ -71,9 +81,11 @@ impl View<'_> {
         if !screen.has_charts {
             return table;
         }
-        let figure = Statistic::quantile(rows[0].quantiles.last().map_or(0.5, |quantile| quantile.q));
-        let points: Vec<_> =
-            rows.iter().filter_map(|row| Some((clock.place(&row.from, *step), figure.of(row)?))).collect();
+        let figure = Statistic::quantile(rows[0].measured.numbers.quantiles.last().map_or(0.5, |quantile| quantile.q));
+        let points: Vec<_> = rows
+            .iter()
+            .filter_map(|row| Some((clock.place(&row.context.from, *step), figure.of(&row.measured)?)))
+            .collect();
         let title = format!("{} in ms by {}", figure.title(rows[0]), step.noun());
         table + "\n" + &chart::curve(&title, &points, [first, last], screen)
     }
@@ -81,14 +93,15 @@ impl View<'_> {
     /// A line for each figure.
     fn total(&self, row: &Row) -> String {
         let View { app, clock, screen, .. } = self;
-        let (figures, before) = (Statistic::all(&[row]), row.change.as_ref().map(|change| &change.before));
-        let times: Vec<_> = figures.iter().map(|figure| figure.of(row).filter(|_| figure.is_time())).collect();
+        let (figures, before) = (Statistic::all(&[row]), row.before());
+        let times: Vec<_> =
+            figures.iter().map(|figure| figure.of(&row.measured).filter(|_| figure.is_time())).collect();
         let decimals = decimals(times.iter().flatten().copied());
         let values = |title, of| Column::right(title, NEEDED, figures.iter().map(|figure| figure.cell(of, decimals)));
-        let range = Times { from: row.from.clone(), to: row.to.clone().unwrap_or_default() };
+        let range = Times { from: row.context.from.clone(), to: row.context.to.clone().unwrap_or_default() };
         let mut title = screen.wrap(&format!("{app}{} {}, times in ms", self.filter.label(), clock.range(&range)));
-        let mut columns = vec![values("value", Some(row))];
-        if let Some(compared) = &row.compared {
+        let mut columns = vec![values("value", Some(&row.measured))];
+        if let Some(compared) = &row.context.compared {
             let none = if before.is_none() { "no events " } else { "" };
             title += &screen.wrap(&format!("before: {none}{}", clock.range(compared)));
         }
@@ -105,7 +118,7 @@ impl View<'_> {
         }
         let names = Column::left("statistic", NEEDED, figures.iter().map(|figure| figure.title(row)));
         let table = title + &table::text(&names, &columns, screen);
-        let statuses = row.status_counts();
+        let statuses = row.measured.numbers.status_counts().unwrap_or_default();
         if statuses.is_empty() { table } else { table + "\n" + &screen.wrap(&format!("statuses: {statuses}")) }
     }
 }
@@ -113,20 +126,20 @@ impl View<'_> {
 /// Between what a share is sure to be, unless it is exact.
 fn bounds(figure: Statistic, row: &Row) -> Option<String> {
     let (low, high) = match figure {
-        Statistic::Below => row.below.as_ref().map(|below| (below.share_low, below.share_high))?,
-        Statistic::Budget => row.slo.as_ref().map(|slo| (slo.spent_low, slo.spent_high))?,
-        Statistic::Apdex => row.apdex.as_ref().map(|apdex| (apdex.low, apdex.high))?,
+        Statistic::Below => row.measured.below.as_ref().map(|below| (below.share_low, below.share_high))?,
+        Statistic::Budget => row.measured.slo.as_ref().map(|slo| (slo.spent_low, slo.spent_high))?,
+        Statistic::Apdex => row.measured.apdex.as_ref().map(|apdex| (apdex.low, apdex.high))?,
         _ => return None,
     };
     let (low, high) = (figure.text(low, 0), figure.text(high, 0));
     (low != high).then(|| format!("{low} to {high}"))
 }
 
-fn csv_columns(row: &Row) -> Vec<(String, String)> {
-    let start = if row.state.is_some() { "hour" } else { "from" };
-    let hours = row.hours.map(|hours| hours.to_string());
-    let first =
-        [(start, Some(row.from.clone())), ("state", row.state.clone()), ("to", row.to.clone()), ("hours", hours)];
-    let first = first.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)));
-    first.chain(row.columns(row.compared.is_some())).collect()
+fn cells(row: &Row) -> Vec<Cell<'_>> {
+    let Context { from, to, state, hours, compared, .. } = &row.context;
+    let mut keys = vec![Cell::new(if state.is_some() { "hour" } else { "from" }, Value::TimeText(from))];
+    keys.extend(state.iter().map(|state| Cell::new("state", Value::text(state))));
+    keys.extend(to.iter().map(|to| Cell::new("to", Value::TimeText(to))));
+    keys.extend(hours.map(|hours| Cell::new("hours", Value::Count(hours))));
+    row.cells(keys, compared.is_some())
 }

@@ -16,7 +16,7 @@ fn render(heads: &[&str], step: Step, format: Format, has_charts: bool) -> Strin
     let rollup = |head: &&str| {
         let text = format!(
             r#"{{"app_id": "checkout", {head}, "count": 1234, "late": 0,
-                "average_ms": 18.400000000000002, "min_ms": 0.9, "max_ms": 812.003, "median_ms": 12.75, "sum_ms": 22705.600000000000001,
+                "average_ms": 18.400000000000002, "min_ms": 0.9, "max_ms": 812.003, "median_ms": 12.75, "sum_ms": 22705600000000.000001,
                 "quantiles": [{{"q": 0.5, "value_ms": 12.75, "low_ms": 12.62, "high_ms": 12.88}},
                               {{"q": 0.99, "value_ms": 700.0, "low_ms": 693.0, "high_ms": 707.0}}], "relative_accuracy": 0.01}}"#
         );
@@ -42,8 +42,8 @@ fn a_table_is_for_people_and_has_a_curve_where_that_works() {
 
 #[test]
 fn a_total_has_a_line_for_each_figure_and_the_bounds_of_shares() {
-    let below =
-        r#""below": {"limit_ms": 300.0, "count": 1200, "share": 0.9724, "share_low": 0.97, "share_high": 0.975}"#;
+    let below = r#""below": {"limit_ms": 300.0, "count": 1200, "count_low": 1197, "count_high": 1203,
+        "share": 0.9724, "share_low": 0.97, "share_high": 0.975}"#;
     let text = render(&[&format!("{DAY}, {below}")], Step::Total, Format::Table, false);
     assert!(
         text.starts_with("checkout from 2026-11-22 01:00 to 2026-11-23 01:00 Europe/Paris, times in ms\n"),
@@ -57,7 +57,7 @@ fn csv_has_every_digit_and_times_in_utc() {
     let (names, numbers) = (
         "count,late,average_ms,min_ms,max_ms,median_ms,sum_ms,q0.5,q0.99,\
          error_count,error_rate,outcome_count,statuses,sample_count",
-        "1234,0,18.400000000000002,0.9,812.003,12.75,22705.600000000000001,12.75,700.0,,,,,",
+        "1234,0,18.400000000000002,0.9,812.003,12.75,22705600000000.000001,12.75,700.0,,,,,",
     );
     assert_eq!(
         render(&HOURS[..1], Step::Hour, Format::Csv, true),
@@ -86,7 +86,7 @@ fn errors_are_shown_where_they_are_known() {
 #[test]
 fn json_is_what_the_server_sent() {
     let text = render(&HOURS, Step::Hour, Format::Json, true);
-    assert!(text.contains("22705.600000000000001"), "{text}");
+    assert!(text.contains("22705600000000.000001"), "{text}");
     let document: serde_json::Value = serde_json::from_str(&text).unwrap();
     assert_eq!(document["app_id"], "checkout");
     assert_eq!(document["hours"][1]["hour"], "2026-11-22T21:00:00Z");

@@ -1,13 +1,14 @@
 //! A ranking as CSV, or as a table with bars and curves. Pure.
 
 use crate::queries::flags::Filter;
-use hourmark_console::output::row::{Comparison, Row};
+use hourmark_console::output::row::{Context, Row};
 use hourmark_console::output::screen::Screen;
 use hourmark_console::output::statistics::{Statistic, decimals, status_column};
 use hourmark_console::output::table::{Column, NEEDED};
-use hourmark_console::output::times::{Clock, Cut, Times};
-use hourmark_console::output::{Table, chart, table};
-use hourmark_table::csv::escape_formula;
+use hourmark_console::output::times::Clock;
+use hourmark_console::output::{chart, table};
+use hourmark_table::csv::Dialect;
+use hourmark_table::{Cell, Comparison, Cut, Times, Value, to_csv};
 use serde::Deserialize;
 
 const BAR_WIDTH: usize = 8;
@@ -43,20 +44,16 @@ pub struct View<'a> {
 }
 
 /// A line for each app or route. The total has none: it would be counted with them.
-pub fn csv(top: &Top) -> String {
-    let named = |name: &str, text: Option<&str>| (name.to_owned(), escape_formula(text.unwrap_or_default()));
-    let columns = |row: &Row| {
-        let names = match top.routes {
-            Some(_) => vec![named("app_id", top.app_id.as_deref()), named("route", row.route.as_deref())],
-            None => vec![named("app_id", Some(row.app_id.as_str()))],
-        };
-        [names, row.columns(top.compared.is_some())].concat()
+pub fn csv<'a>(top: &'a Top) -> String {
+    let cells = |row: &'a Row| {
+        let app = top.app_id.as_ref().unwrap_or(&row.context.app_id);
+        let mut keys = vec![Cell::new("app_id", Value::text(app))];
+        keys.extend(top.routes.is_some().then(|| Cell::nullable("route", row.context.route.as_deref(), Value::text)));
+        row.cells(keys, top.compared.is_some())
     };
-    let ranked = top.routes.as_ref().unwrap_or(&top.apps);
-    // The total gives the header if nothing has enough events.
-    let mut table = Table::of(ranked.iter().chain(&top.total).map(columns));
-    table.rows.truncate(ranked.len());
-    table.to_csv()
+    // The total gives the header even if nothing has enough events.
+    let example = top.total.as_ref().map(cells).unwrap_or_default();
+    to_csv(Dialect::Unix, &example, top.routes.as_ref().unwrap_or(&top.apps).iter().map(cells))
 }
 
 impl View<'_> {
@@ -80,9 +77,12 @@ impl View<'_> {
             let none = if change.is_none() { "no events " } else { "" };
             title += &screen.wrap(&format!("before: {none}{}", clock.range(compared)));
         }
-        let total = total.map(|total| Row { app_id: whole.to_owned(), route: None, change, ..total });
+        let context = Context { app_id: whole.to_owned(), change, ..Context::default() };
+        let total = total.map(|total| Row { context, ..total });
         let rows: Vec<&Row> = ranked.iter().chain(&total).collect();
-        let name = |row: &&Row| row.route.as_ref().filter(|_| route_count.is_some()).unwrap_or(&row.app_id).clone();
+        let name = |row: &&Row| {
+            row.context.route.as_ref().filter(|_| route_count.is_some()).unwrap_or(&row.context.app_id).clone()
+        };
         let names = Column::left(noun, NEEDED, rows.iter().map(name));
         title + &table::text(&names, &self.columns(&rows, ranked.len(), compared.is_some()), screen)
     }
@@ -98,12 +98,13 @@ impl View<'_> {
             let position = figures.iter().take_while(|figure| **figure < ranked).count();
             figures.insert(position, ranked);
         }
-        let before: Vec<_> = rows.iter().map(|row| row.change.as_ref().map(|change| &change.before)).collect();
-        let decimals = decimals(rows.iter().chain(before.iter().flatten()).filter_map(|row| ranked.of(row)));
+        let before: Vec<_> = rows.iter().map(|row| row.before()).collect();
+        let shown = rows.iter().map(|row| &row.measured).chain(before.iter().flatten().copied());
+        let decimals = decimals(shown.filter_map(|row| ranked.of(row)));
         let title = rows.first().map(|row| ranked.title(row)).unwrap_or_default();
         let column = |figure: &Statistic| {
             if *figure == ranked {
-                Column::right(&title, NEEDED, rows.iter().map(|row| ranked.cell(Some(row), decimals)))
+                Column::right(&title, NEEDED, rows.iter().map(|row| ranked.cell(Some(&row.measured), decimals)))
             } else {
                 figure.column(rows, self.has_quantiles)
             }
@@ -116,7 +117,7 @@ impl View<'_> {
         }
         if self.screen.has_charts {
             let length = |(place, row): (usize, &&Row)| {
-                let now = ranked.of(row).filter(|_| place < apps)?;
+                let now = ranked.of(&row.measured).filter(|_| place < apps)?;
                 let growth = || {
                     Some(now / ranked.of(before[place]?)? - 1.0).filter(|growth| growth.is_finite() && *growth > 0.0)
                 };
@@ -125,8 +126,8 @@ impl View<'_> {
             let lengths: Vec<_> = rows.iter().enumerate().map(length).collect();
             columns.push(Column::charts("", 3, chart::bars(&lengths, BAR_WIDTH)));
         }
-        if rows.iter().any(|row| row.curve.is_some()) {
-            let curves = rows.iter().map(|row| chart::small_curve(row.curve.as_deref().unwrap_or_default()));
+        if rows.iter().any(|row| row.context.curve.is_some()) {
+            let curves = rows.iter().map(|row| chart::small_curve(row.context.curve.as_deref().unwrap_or_default()));
             columns.push(Column::charts(format!("{title} over 24 hours"), 1, curves));
         }
         columns.extend(status_column(rows));
@@ -141,11 +142,14 @@ mod tests {
 
     fn numbers(ms: f64) -> Value {
         json!({"count": 10, "average_ms": ms, "min_ms": ms, "max_ms": ms, "median_ms": ms, "sum_ms": ms,
-            "quantiles": [{"q": 0.95, "value_ms": ms}]})
+            "late": 0, "relative_accuracy": 0.01, "quantiles": [{"q": 0.95, "value_ms": ms, "low_ms": ms, "high_ms": ms}]})
     }
 
     fn top() -> Top {
-        let change = |before, direction| json!({"before": numbers(before), "median": {"direction": direction}, "quantiles": [{"direction": direction}]});
+        let change = |before, direction| {
+            let each = json!({"direction": direction});
+            json!({"before": numbers(before), "count": each, "average": each, "median": each, "quantiles": [each]})
+        };
         let app = |name: &str, ms, change: Value| {
             let mut app = numbers(ms);
             (app["app_id"], app["change"]) = (name.into(), change);

@@ -1,50 +1,37 @@
 //! Writes the rows of an export part by part, in any of its formats. Pure.
 
-use super::columnar::Parquet;
-use super::row::{Cell, Row};
 use crate::http::Problem;
 use hourmark_model::domain::{Minute, ResponseTime, Rollup, Route, SketchConfig};
 use hourmark_query::error::Error;
 use hourmark_query::request::measures::Measures;
-use hourmark_query::response::overview::Point;
 use hourmark_query::scan::Scan;
 use hourmark_scan::{RouteFilter, SeriesRollups, Spans};
-use hourmark_table::Times;
-use hourmark_table::csv;
-use serde::Serialize;
+use hourmark_table::{Cell, Format, Measured, Row, Table, Times, Value};
+use serde::{Serialize, Serializer};
+use std::ops::Range;
 
-/// The format of an export.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Format {
-    Csv,
-    Ndjson,
-    Parquet,
+/// A format of exports.
+#[derive(Debug, Clone, Copy)]
+pub struct FileType {
+    format: Format,
+    /// Its value in the parameter `format`, and its file name extension.
+    pub name: &'static str,
+    /// Its `Content-Type`.
+    pub media_type: &'static str,
 }
 
-impl Format {
+const FILE_TYPES: [FileType; 3] = [
+    FileType { format: Format::Csv, name: "csv", media_type: "text/csv; charset=utf-8" },
+    FileType { format: Format::Ndjson, name: "ndjson", media_type: "application/x-ndjson" },
+    FileType { format: Format::Parquet, name: "parquet", media_type: "application/vnd.apache.parquet" },
+];
+
+impl FileType {
     /// Reads the parameter `format`.
-    pub fn parse(text: Option<&str>) -> Result<Format, Problem> {
-        let Some(text) = text else { return Ok(Format::Csv) };
-        let named = [Format::Csv, Format::Ndjson, Format::Parquet].into_iter().find(|format| format.name() == text);
+    pub fn parse(text: Option<&str>) -> Result<FileType, Problem> {
+        let text = text.unwrap_or("csv");
+        let named = FILE_TYPES.into_iter().find(|file_type| file_type.name == text);
         named.ok_or_else(|| Problem::bad_parameter("format", format!("must be csv, ndjson or parquet, not {text:?}")))
-    }
-
-    /// Its name in the parameter, and at the end of files' names.
-    pub fn name(self) -> &'static str {
-        match self {
-            Format::Csv => "csv",
-            Format::Ndjson => "ndjson",
-            Format::Parquet => "parquet",
-        }
-    }
-
-    /// Its `Content-Type`.
-    pub fn media_type(self) -> &'static str {
-        match self {
-            Format::Csv => "text/csv; charset=utf-8",
-            Format::Ndjson => "application/x-ndjson",
-            Format::Parquet => "application/vnd.apache.parquet",
-        }
     }
 }
 
@@ -54,44 +41,37 @@ pub struct File {
     /// Whether the rows are those of routes.
     has_routes: bool,
     measures: Measures,
-    writer: Writer,
+    table: Table,
 }
 
-/// Each has what is written, but not taken yet.
-enum Writer {
-    Csv(Box<csv::Writer>),
-    Ndjson(Vec<u8>),
-    Parquet(Box<Parquet>),
-}
-
+/// The statistics of an app or route in a period.
 #[derive(Serialize)]
-struct Line<'a> {
+struct ExportRow<'a> {
     app_id: &'a str,
+    /// Set in all rows of an export, or in none.
     #[serde(skip_serializing_if = "Option::is_none")]
     route: Option<&'a str>,
+    #[serde(flatten, serialize_with = "as_times")]
+    period: Range<Minute>,
     #[serde(flatten)]
-    point: Point,
+    measured: Measured,
 }
 
 impl File {
     /// Begins a file for the pages of this scan.
-    pub fn new(format: Format, scan: &Scan, measures: Measures, sketch: &SketchConfig) -> Result<File, Error> {
+    pub fn new(file_type: FileType, scan: &Scan, measures: Measures, sketch: &SketchConfig) -> Result<File, Error> {
         // All rows have the same columns, and a file has them even if it gets no row.
         let mut any = Rollup::default();
         any.record(ResponseTime(1), false, sketch);
         let has_routes = scan.routes == RouteFilter::Each;
-        let any =
-            Row { app: "", route: has_routes.then_some(""), period: Minute(0)..Minute(1), measured: measures.of(&any) };
-        let writer = match format {
-            Format::Csv => {
-                let mut writer = csv::Writer::new(csv::Dialect::Spreadsheet);
-                writer.write_row(any.names());
-                Writer::Csv(Box::new(writer))
-            }
-            Format::Ndjson => Writer::Ndjson(Vec::new()),
-            Format::Parquet => Writer::Parquet(Box::new(Parquet::new(&any).map_err(failed)?)),
+        let any = ExportRow {
+            app_id: "",
+            route: has_routes.then_some(""),
+            period: Minute(0)..Minute(1),
+            measured: measures.of(&any),
         };
-        Ok(File { periods: scan.periods.clone(), has_routes, measures, writer })
+        let table = Table::new(file_type.format, &any).map_err(failed)?;
+        Ok(File { periods: scan.periods.clone(), has_routes, measures, table })
     }
 
     /// Adds the rows of a page, and returns the next bytes of the file, which may be none.
@@ -106,59 +86,38 @@ impl File {
                     .0
                     .get(*place)
                     .ok_or_else(|| failed("the result contains a period that was not requested"))?;
-                let row =
-                    Row { app: series.app.as_str(), route, period: period.clone(), measured: self.measures.of(rollup) };
-                match &mut self.writer {
-                    Writer::Csv(writer) => write_csv(writer, &row).map_err(failed)?,
-                    Writer::Ndjson(bytes) => write_line(bytes, row).map_err(failed)?,
-                    Writer::Parquet(parquet) => parquet.add(&row).map_err(failed)?,
-                }
+                let row = ExportRow {
+                    app_id: series.app.as_str(),
+                    route,
+                    period: period.clone(),
+                    measured: self.measures.of(rollup),
+                };
+                self.table.add(&row).map_err(failed)?;
             }
         }
-        Ok(match &mut self.writer {
-            Writer::Csv(writer) => writer.take(),
-            Writer::Ndjson(bytes) => std::mem::take(bytes),
-            Writer::Parquet(parquet) => parquet.end_page().map_err(failed)?,
-        })
+        self.table.take().map_err(failed)
     }
 
-    /// The last bytes of the file.
+    /// Returns the last bytes of the file.
     pub fn finish(self) -> Result<Vec<u8>, Error> {
-        match self.writer {
-            Writer::Csv(mut writer) => Ok(writer.take()),
-            Writer::Ndjson(bytes) => Ok(bytes),
-            Writer::Parquet(parquet) => parquet.finish().map_err(failed),
-        }
+        self.table.finish().map_err(failed)
     }
 }
 
-fn write_line(bytes: &mut Vec<u8>, Row { app, route, period, measured }: Row<'_>) -> serde_json::Result<()> {
-    serde_json::to_writer(
-        &mut *bytes,
-        &Line { app_id: app, route, point: Point { times: Times::from(&period), measured } },
-    )?;
-    bytes.push(b'\n');
-    Ok(())
+impl Row for ExportRow<'_> {
+    fn cells(&self) -> Vec<Cell<'_>> {
+        let mut cells = self.measured.cells([
+            Cell::new("app_id", Value::text(self.app_id)),
+            Cell::new("from", Value::Time(self.period.start)),
+            Cell::new("to", Value::Time(self.period.end)),
+        ]);
+        cells.extend(self.route.map(|route| Cell::new("route", Value::text(route))));
+        cells
+    }
 }
 
-/// Numbers are written as JSON has them, so both have the same digits.
-fn write_csv(writer: &mut csv::Writer, row: &Row<'_>) -> serde_json::Result<()> {
-    let mut field = Vec::new();
-    for cell in row.cells() {
-        field.clear();
-        match cell {
-            Cell::Text(text) => field.extend(csv::escape_formula(text).as_bytes()),
-            Cell::Time(time) => field.extend(csv::spreadsheet_time(&time.to_string()).as_bytes()),
-            Cell::Count(count) | Cell::OptionalCount(Some(count)) => serde_json::to_writer(&mut field, &count)?,
-            Cell::Ms(ms) => serde_json::to_writer(&mut field, &ms)?,
-            Cell::Share(share) | Cell::OptionalShare(Some(share)) => serde_json::to_writer(&mut field, &share)?,
-            Cell::OptionalText(Some(text)) => field.extend(text.as_bytes()),
-            Cell::OptionalCount(None) | Cell::OptionalShare(None) | Cell::OptionalText(None) => {}
-        }
-        writer.write_field(&field);
-    }
-    writer.end_row();
-    Ok(())
+fn as_times<S: Serializer>(period: &Range<Minute>, serializer: S) -> Result<S::Ok, S::Error> {
+    Times::from(period).serialize(serializer)
 }
 
 fn failed(why: impl std::fmt::Display) -> Error {

@@ -1,7 +1,6 @@
 //! Exports as clients see them, through the router.
 
 use super::EXPORTS_MAX;
-use super::columnar::GROUP_ROWS;
 use crate::http::Routes;
 use crate::http::testing::{Seen, ask, send};
 use crate::query::tests::Router as _;
@@ -9,6 +8,7 @@ use axum::body::Body;
 use axum::http::{Request, Response, Version};
 use hourmark_model::domain::{EventTime, Hour, QuarterHour, Window};
 use hourmark_query::testing::{Fake, Leaders};
+use hourmark_table::GROUP_ROWS;
 use http_body_util::BodyExt as _;
 use parquet::file::reader::{FileReader as _, SerializedFileReader};
 use parquet::record::RowAccessor as _;

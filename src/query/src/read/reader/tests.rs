@@ -38,7 +38,7 @@ proptest! {
             let selection = HourSelection { app: app("a"), hours: from..Hour(40), hours_max: page_hours };
             let leader = fake.leader();
             let page = leader.hours(PartitionId(0), &selection, deadline);
-            let page = runtime.block_on(page).unwrap();
+            let (page, _) = runtime.block_on(page).unwrap();
             prop_assert!(page.rows.len() <= page_hours);
             for row in &page.rows {
                 prop_assert!(pages.insert(row.hour, row.version.count).is_none());

@@ -1,8 +1,6 @@
 //! Writes rows as Parquet, group by group. Pure.
 
-use super::row::{Cell, Row};
-use hourmark_model::domain::ms_from_ns;
-use hourmark_table::Milliseconds;
+use crate::cell::{Cell, Value};
 use parquet::basic::{Compression, LogicalType, Repetition, TimeUnit, Type as Physical};
 use parquet::data_type::{ByteArray, ByteArrayType, DoubleType, Int64Type};
 use parquet::errors::Result;
@@ -41,23 +39,22 @@ enum Values {
 
 impl Parquet {
     /// A file for rows like this one.
-    pub fn new(any: &Row<'_>) -> Result<Parquet> {
+    pub fn new(example: &[Cell<'_>]) -> Result<Parquet> {
         let (mut fields, mut columns) = (Vec::new(), Vec::new());
-        for (name, cell) in any.names().iter().zip(any.cells()) {
+        for cell in example {
             let instant = LogicalType::timestamp(true, TimeUnit::MILLIS);
-            let (physical, logical, values) = match cell {
-                Cell::Text(_) | Cell::OptionalText(_) => {
+            let (physical, logical, values) = match cell.value {
+                Value::Text(_) | Value::TimeText(_) => {
                     (Physical::BYTE_ARRAY, Some(LogicalType::String), Values::Texts(Vec::new()))
                 }
-                Cell::Time(_) => (Physical::INT64, Some(instant), Values::Integers(Vec::new())),
-                Cell::Count(_) | Cell::OptionalCount(_) => (Physical::INT64, None, Values::Integers(Vec::new())),
-                Cell::Ms(_) | Cell::Share(_) | Cell::OptionalShare(_) => {
-                    (Physical::DOUBLE, None, Values::Doubles(Vec::new()))
-                }
+                Value::Time(_) => (Physical::INT64, Some(instant), Values::Integers(Vec::new())),
+                Value::Count(_) => (Physical::INT64, None, Values::Integers(Vec::new())),
+                Value::Ms(_) | Value::Ratio(_) => (Physical::DOUBLE, None, Values::Doubles(Vec::new())),
             };
-            let is_optional = cell.is_present().is_some();
+            let is_optional = cell.is_null.is_some();
+            let name = cell.name();
             let repetition = if is_optional { Repetition::OPTIONAL } else { Repetition::REQUIRED };
-            let field = Type::primitive_type_builder(name, physical).with_repetition(repetition);
+            let field = Type::primitive_type_builder(&name, physical).with_repetition(repetition);
             fields.push(Arc::new(field.with_logical_type(logical).build()?));
             columns.push(Column { values, levels: is_optional.then(Vec::new) });
         }
@@ -69,26 +66,23 @@ impl Parquet {
     }
 
     /// Adds a row.
-    pub fn add(&mut self, row: &Row<'_>) -> Result<()> {
-        for (column, cell) in self.columns.iter_mut().zip(row.cells()) {
-            let is_present = cell.is_present().unwrap_or(true);
+    pub fn add(&mut self, cells: Vec<Cell<'_>>) -> Result<()> {
+        for (column, cell) in self.columns.iter_mut().zip(cells) {
+            let is_present = cell.is_null != Some(true);
             if let Some(levels) = &mut column.levels {
                 levels.push(i16::from(is_present));
             }
             if !is_present {
                 continue;
             }
-            match (&mut column.values, cell) {
-                (Values::Texts(texts), Cell::Text(text)) => texts.push(text.into()),
-                (Values::Texts(texts), Cell::OptionalText(Some(text))) => texts.push(text.as_str().into()),
-                (Values::Integers(times), Cell::Time(time)) => times.push(time.start().0.cast_signed()),
-                (Values::Integers(counts), Cell::Count(count) | Cell::OptionalCount(Some(count))) => {
-                    counts.push(count.try_into().unwrap_or(i64::MAX))
-                }
-                (Values::Doubles(all), Cell::Ms(Milliseconds::Exact(ns))) => all.push(ms_from_ns(ns)),
-                (Values::Doubles(all), Cell::Ms(Milliseconds::Near(value)) | Cell::Share(value)) => all.push(value),
-                (Values::Doubles(all), Cell::OptionalShare(Some(value))) => all.push(value),
-                _ => unreachable!("all rows of an export have the same columns"),
+            match (&mut column.values, cell.value) {
+                (Values::Texts(all), Value::Text(text)) => all.push((*text).into()),
+                (Values::Texts(all), Value::TimeText(text)) => all.push(text.into()),
+                (Values::Integers(all), Value::Time(time)) => all.push(time.start().0.cast_signed()),
+                (Values::Integers(all), Value::Count(count)) => all.push(count.try_into().unwrap_or(i64::MAX)),
+                (Values::Doubles(all), Value::Ms(ms)) => all.push(ms.as_f64()),
+                (Values::Doubles(all), Value::Ratio(ratio)) => all.push(ratio),
+                _ => unreachable!("all rows of a table have the same columns"),
             }
         }
         self.rows += 1;

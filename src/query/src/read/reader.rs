@@ -1,0 +1,277 @@
+//! Reads one partition on this node: its stored rollups, and on the leader also its open windows.
+//!
+//! With the open windows, a result includes every event that was acknowledged before the read began.
+
+use super::replica::{AppsPage, LeaderReads, Progress, ReadError, StoredReads};
+use crate::scan::accumulator::Reduction;
+use crate::state::{HourRow, Version};
+use cluster_base::{Offset, PartitionId};
+use hourmark_limits::Workers;
+use hourmark_model::domain::{AppId, Hour, Rollup, SketchConfig};
+use hourmark_model::format::StoredRollup;
+use hourmark_scan::{
+    AppHours, AppSelection, HourSelection, OpenSelection, OpenWindows, SeriesPage, SeriesSelection, StoredAt,
+    StoredHours,
+};
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Hours of an app, oldest first.
+#[derive(Debug, Clone, PartialEq)]
+pub struct HoursPage {
+    /// Hours without events are left out.
+    pub rows: Vec<HourRow>,
+    /// Whether the range has further hours with events after the last row.
+    pub has_more: bool,
+    /// Whether the app has events at all, in the range or not.
+    pub is_known: bool,
+}
+
+/// Hours of an app, merged into one rollup.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Summary {
+    /// How many hours have events.
+    pub hours: u64,
+    /// Their merged rollup.
+    pub rollup: Rollup,
+    /// Whether a route was selected, and the app had too many routes in the range. Some events of the route may be missing then.
+    pub has_overflow: bool,
+    /// Whether the app has events at all, in the range or not.
+    pub is_known: bool,
+}
+
+impl Summary {
+    /// Adds the events of one more hour.
+    pub fn add(&mut self, rollup: &Rollup, sketch: &SketchConfig) {
+        self.hours += 1;
+        self.rollup.merge_whole(rollup, sketch);
+    }
+}
+
+/// Reads the partitions of this node. Cheap to clone.
+///
+/// Each read also returns the state of the stored rollups that it saw.
+#[derive(Clone)]
+pub struct PartitionReader {
+    stored: Arc<dyn StoredReads>,
+    /// `None` for local reads.
+    open: Option<Arc<dyn LeaderReads>>,
+    pub(super) sketch: SketchConfig,
+    lateness: Duration,
+    /// Reduce and encode the pages of scans.
+    pub(super) workers: Arc<Workers>,
+}
+
+/// Pause before both reads are repeated, because a checkpoint was applied between them.
+const REREAD_PAUSE: Duration = Duration::from_millis(1);
+
+/// Stored hours of a summary that are read at a time.
+const SUMMARY_HOURS_PER_READ: usize = 1000;
+
+/// Rollups that are merged before other tasks may run. Each takes a few microseconds at most.
+const MERGES_PER_TURN: usize = 128;
+
+impl PartitionReader {
+    /// Reads `stored`, and adds `open` if it is given. `lateness`: how long after its end an hour is sealed.
+    pub fn new(
+        stored: Arc<dyn StoredReads>,
+        open: Option<Arc<dyn LeaderReads>>,
+        sketch: SketchConfig,
+        lateness: Duration,
+        workers: Arc<Workers>,
+    ) -> PartitionReader {
+        PartitionReader { stored, open, sketch, lateness, workers }
+    }
+
+    /// Returns how far this node has aggregated a partition's events.
+    pub(crate) fn progress(&self, partition: PartitionId) -> Option<Progress> {
+        self.stored.progress(partition)
+    }
+
+    /// Returns a page of a scan, with at least what `reduction` needs of it.
+    pub(crate) async fn scan(
+        &self,
+        partition: PartitionId,
+        selection: &SeriesSelection,
+        reduction: &Reduction,
+        deadline: Instant,
+    ) -> Result<(SeriesPage, StoredAt), ReadError> {
+        loop {
+            let mut tables = match &self.open {
+                Some(open) => open.open_series(partition, selection.clone(), deadline).await?,
+                None => Vec::new(),
+            };
+            let last = tables.iter().filter_map(|table| Some(table.page.through.as_ref()?.app.clone())).min();
+            let stored = match reduction {
+                Reduction::Totals => self.stored.totals(partition, selection, last).await?,
+                _ => self.stored.scan(partition, selection).await?,
+            };
+            if self.align(&mut tables, |table| table.base, &stored.at, deadline).await? {
+                let page = tables.into_iter().fold(stored.page, |all, table| all.merge(table.page, &self.sketch));
+                return Ok((page, stored.at));
+            }
+        }
+    }
+
+    /// Returns the selected apps in the order of their names.
+    pub(crate) async fn apps(
+        &self,
+        partition: PartitionId,
+        selection: &AppSelection,
+        deadline: Instant,
+    ) -> Result<(AppsPage, StoredAt), ReadError> {
+        // One more than requested shows whether there are further apps.
+        let apps_max = selection.apps_max.saturating_add(1);
+        let select = || OpenSelection::Apps(AppSelection { apps_max, ..selection.clone() });
+        loop {
+            let mut open = self.open_windows(partition, select, deadline).await?;
+            let stored = self.stored.apps(partition, selection).await?;
+            if self.align(&mut open.tables, |table| table.base, &stored.at, deadline).await? {
+                let open_apps = open.tables.into_iter().flat_map(|table| table.apps);
+                let page = merge_apps(stored.apps.into_iter().chain(open_apps), selection.apps_max);
+                return Ok((AppsPage { has_more: page.has_more || stored.has_more, ..page }, stored.at));
+            }
+        }
+    }
+
+    /// Returns the selected hours with their versions, oldest first.
+    pub async fn hours(
+        &self,
+        partition: PartitionId,
+        selection: &HourSelection,
+        deadline: Instant,
+    ) -> Result<(HoursPage, StoredAt), ReadError> {
+        let StoredHours { at, rows, has_more, is_known } = self.merged_hours(partition, selection, deadline).await?;
+        let has_more = has_more || rows.len() > selection.hours_max;
+        let rows = rows.into_iter().take(selection.hours_max).map(|(hour, stored)| HourRow {
+            hour,
+            version: Version::of(hour, &stored, at.watermark_ms, self.lateness),
+            stored,
+        });
+        Ok((HoursPage { rows: rows.collect(), has_more, is_known }, at))
+    }
+
+    /// Merges the hours of a range into one rollup. Stops early once more than `hours_max` have events.
+    pub(crate) async fn summary(
+        &self,
+        partition: PartitionId,
+        app: AppId,
+        hours: Range<Hour>,
+        hours_max: u64,
+        deadline: Instant,
+    ) -> Result<(Summary, StoredAt), ReadError> {
+        let mut selection = HourSelection { app, hours, hours_max: SUMMARY_HOURS_PER_READ };
+        let mut summary = Summary::default();
+        let mut oldest_state = None;
+        loop {
+            let page = self.merged_hours(partition, &selection, deadline).await?;
+            let at = *oldest_state.get_or_insert(page.at);
+            summary.is_known = page.is_known;
+            for (index, (hour, stored)) in page.rows.into_iter().enumerate() {
+                if index % MERGES_PER_TURN == MERGES_PER_TURN - 1 {
+                    tokio::task::yield_now().await;
+                }
+                summary.add(&stored.rollup, &self.sketch);
+                selection.hours.start = Hour(hour.0 + 1);
+            }
+            if !page.has_more || summary.hours > hours_max {
+                return Ok((summary, at));
+            }
+        }
+    }
+
+    /// Adds the open windows to a page of stored hours. `hours_max` limits only those that are stored.
+    async fn merged_hours(
+        &self,
+        partition: PartitionId,
+        selection: &HourSelection,
+        deadline: Instant,
+    ) -> Result<StoredHours, ReadError> {
+        let select = || OpenSelection::Hours(selection.app.clone(), selection.hours.clone());
+        let (mut page, open) = loop {
+            let mut open = self.open_windows(partition, select, deadline).await?;
+            let stored = self.stored.hours(partition, selection).await?;
+            if self.align(&mut open.tables, |table| table.base, &stored.at, deadline).await? {
+                break (stored, open);
+            }
+        };
+        assert!(!page.has_more || !page.rows.is_empty(), "no stored row of {selection:?}, although there are more");
+        // If the store has further rows, later open windows are left for the next page. Without their stored rows, they would be
+        // mistaken for complete rollups.
+        let last = page.rows.last().filter(|_| page.has_more).map(|(hour, _)| *hour);
+        page.at.watermark_ms = page.at.watermark_ms.max(open.watermark_ms);
+        for table in open.tables {
+            page.is_known |= table.is_known;
+            let known = page.rows.len();
+            for (hour, delta) in table.deltas.iter().filter(|(hour, _)| last.is_none_or(|last| *hour <= last)) {
+                let index = page.rows[..known].binary_search_by_key(hour, |row| row.0).unwrap_or_else(|_| {
+                    let empty = StoredRollup { revision: page.at.revision_floor, rollup: Rollup::default() };
+                    page.rows.push((*hour, Arc::new(empty)));
+                    page.rows.len() - 1
+                });
+                Arc::make_mut(&mut page.rows[index].1).rollup.merge(delta, &self.sketch);
+            }
+            page.rows.sort_by_key(|row| row.0);
+        }
+        Ok(page)
+    }
+
+    async fn open_windows(
+        &self,
+        partition: PartitionId,
+        select: impl FnOnce() -> OpenSelection,
+        deadline: Instant,
+    ) -> Result<OpenWindows, ReadError> {
+        match &self.open {
+            Some(open) => open.open_windows(partition, select(), deadline).await,
+            None => Ok(OpenWindows { tables: Vec::new(), watermark_ms: 0 }),
+        }
+    }
+
+    /// Drops the tables of open windows that the stored rollups contain, so that the sum of both counts each event once.
+    ///
+    /// The tables must have been read first. If the stored rollups are past all of them, this pauses and returns `false`, and the
+    /// caller reads both again.
+    async fn align<T>(
+        &self,
+        tables: &mut Vec<T>,
+        base: fn(&T) -> Option<Offset>,
+        stored: &StoredAt,
+        deadline: Instant,
+    ) -> Result<bool, ReadError> {
+        if self.open.is_none() {
+            return Ok(true);
+        }
+        if let Some(first) = tables.iter().position(|table| base(table) == stored.consumed) {
+            tables.drain(..first);
+            return Ok(true);
+        }
+        if Instant::now() + REREAD_PAUSE >= deadline {
+            return Err(ReadError::Unavailable("checkpoints kept interrupting the read until the deadline".to_owned()));
+        }
+        tokio::time::sleep(REREAD_PAUSE).await;
+        Ok(false)
+    }
+}
+
+/// Merges lists of apps, in which an app may occur several times. Returns the first `apps_max` by name.
+pub fn merge_apps(apps: impl Iterator<Item = AppHours>, apps_max: usize) -> AppsPage {
+    let mut apps: Vec<AppHours> = apps.collect();
+    apps.sort_by(|one, other| one.app.cmp(&other.app));
+    apps.dedup_by(|later, earlier| {
+        let is_same = later.app == earlier.app;
+        if is_same {
+            earlier.first = earlier.first.min(later.first);
+            earlier.last = earlier.last.max(later.last);
+        }
+        is_same
+    });
+    let has_more = apps.len() > apps_max;
+    apps.truncate(apps_max);
+    AppsPage { apps, has_more }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,67 @@
+//! Writes a response as JSON, or its rows as CSV.
+
+use crate::cache::responses::SerializedResponse;
+use hourmark_table::csv::Dialect;
+use hourmark_table::{Row, to_csv};
+use serde::Serialize;
+use xxhash_rust::xxh3::xxh3_128;
+
+/// The format that a client accepts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Encoding {
+    /// The whole response.
+    Json,
+    /// Only its rows.
+    Csv,
+}
+
+/// A response that is ready to be sent.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Body {
+    /// A JSON object.
+    Json(SerializedResponse),
+    /// A table.
+    Csv(Csv),
+}
+
+/// The rows of a response, and the fields that are sent as headers because a table has no place for them.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Csv {
+    /// The header line and the rows.
+    pub table: SerializedResponse,
+    /// The `cursor` of the next page.
+    pub next: Option<String>,
+    /// The field `overflowed` of the response.
+    pub overflowed: Option<bool>,
+}
+
+/// A response that has rows.
+pub trait Tabular: Serialize {
+    /// Returns its rows.
+    fn to_csv(&self) -> Csv;
+}
+
+/// The statistics that the header of a table without rows names. The further columns depend on the request.
+pub const FIXED_COLUMNS: &str = "count,late,average_ms,min_ms,max_ms,median_ms,sum_ms";
+
+impl Encoding {
+    /// Writes a response in this format.
+    pub fn write(self, response: &impl Tabular) -> Body {
+        match self {
+            Encoding::Json => Body::Json(SerializedResponse::of(response)),
+            Encoding::Csv => Body::Csv(response.to_csv()),
+        }
+    }
+}
+
+impl Csv {
+    /// Writes these rows, or if there are none, a header of `empty_columns`.
+    pub fn of(rows: &[impl Row], empty_columns: &[&str]) -> Csv {
+        let text = match rows.first() {
+            Some(first) => to_csv(Dialect::Spreadsheet, &first.cells(), rows.iter().map(Row::cells)),
+            None => empty_columns.join(",") + "\r\n",
+        };
+        let hash = xxh3_128(text.as_bytes());
+        Csv { table: SerializedResponse::new(text.into_bytes(), hash), next: None, overflowed: None }
+    }
+}

@@ -1,0 +1,93 @@
+//! Merges the events of one app in a time range: looks up its whole hours, and scans whatever is finer.
+
+use crate::error::Error;
+use crate::execute::Query;
+use crate::hours::Source;
+use crate::leader::mismatch;
+use crate::read::message::{LeaderRequest, LeaderResponse};
+use crate::read::reader::Summary;
+use crate::request::Consistency;
+use crate::response::AsOf;
+use crate::scan::accumulator::Reduction;
+use crate::scan::{EventFilter, Scan};
+use hourmark_model::domain::{AppId, Hour, Minute};
+use hourmark_model::format::StoredRollup;
+use hourmark_scan::{AppFilter, Spans};
+use std::ops::Range;
+
+impl Query {
+    /// Merges an app's events in a period that may begin and end within an hour.
+    ///
+    /// The summary counts the hours in which the app has events, whether they pass the filter or not. It has no hours if none do.
+    pub async fn summary(
+        &self,
+        app: &AppId,
+        period: Range<Minute>,
+        filter: &EventFilter,
+        consistency: &Consistency,
+    ) -> Result<(Summary, Option<AsOf>), Error> {
+        let (mut summary, as_of) = self.summary_of_app(app, period.clone(), consistency).await?;
+        if filter.route.is_some() && summary.hours > 0 {
+            let scan = Scan::new(vec![AppFilter::named(app)], Spans(vec![period]), Reduction::Totals).filtered(filter);
+            let (mut found, _) = Box::pin(self.run_scan(scan, consistency)).await?;
+            summary.rollup = found.totals.pop().map(|(_, rollup)| rollup).unwrap_or_default();
+            summary.has_overflow = found.has_overflow;
+        } else if let Some(kind) = filter.outcome {
+            summary.rollup = summary.rollup.only(kind).unwrap_or_default();
+        }
+        if summary.rollup.count() == 0 {
+            summary.hours = 0;
+        }
+        Ok((summary, as_of))
+    }
+
+    /// Whole hours do not use a scan. A scan reports neither how many hours have events nor whether the app exists, and it needs
+    /// feature level 3.
+    async fn summary_of_app(
+        &self,
+        app: &AppId,
+        period: Range<Minute>,
+        consistency: &Consistency,
+    ) -> Result<(Summary, Option<AsOf>), Error> {
+        let first = period.start.next_hour();
+        let hours = first..period.end.hour().max(first);
+        let head = period.start..Minute::of(hours.start).min(period.end);
+        let ends = [head, Minute::of(hours.end)..period.end].into_iter().filter(|end| !end.is_empty());
+        let periods = Spans(ends.collect());
+        let (mut summary, as_of) = self.summary_of_hours(app, hours, consistency).await?;
+        if !periods.0.is_empty() {
+            let scan = Scan::new(vec![AppFilter::named(app)], periods, Reduction::Totals);
+            let (ends, _) = Box::pin(self.run_scan(scan, consistency)).await?;
+            ends.totals.iter().for_each(|(_, rollup)| summary.add(rollup, &self.settings().sketch));
+        }
+        Ok((summary, as_of))
+    }
+
+    /// Merges all events of an app in a range of whole hours.
+    pub(crate) async fn summary_of_hours(
+        &self,
+        app: &AppId,
+        range: Range<Hour>,
+        consistency: &Consistency,
+    ) -> Result<(Summary, Option<AsOf>), Error> {
+        let Source { partition, is_local, deadline } = self.source(app, consistency).await?;
+        self.admit(consistency, deadline).await?;
+        let hours_max = self.settings().summary_hours_max;
+        if is_local {
+            let (summary, at) = self.inner.local.summary(partition, app.clone(), range, hours_max, deadline).await?;
+            if summary.hours > hours_max {
+                return Err(Error::TooManyHours(hours_max));
+            }
+            return Ok((summary, Some(AsOf::new(partition, &at))));
+        }
+        let request = LeaderRequest::Summary { app: app.clone(), from: range.start, to: range.end, hours_max };
+        match self.call_leader(partition, request, deadline).await? {
+            LeaderResponse::Summary { is_known, hours, row } => {
+                let rollup = StoredRollup::decode(&row).map_err(|error| Error::Failed(error.to_string()))?.rollup;
+                Ok((Summary { hours, rollup, has_overflow: false, is_known }, None))
+            }
+            LeaderResponse::TooManyHours => Err(Error::TooManyHours(hours_max)),
+            other => Err(mismatch(&other)),
+        }
+    }
+}
