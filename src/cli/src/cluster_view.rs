@@ -1,4 +1,4 @@
-//! What `GET /v1/cluster` answers, and whether it describes a complete cluster.
+//! The response of `GET /v1/cluster`, and whether it describes a complete cluster.
 
 pub use hourmark_api::{ClusterResponse as ClusterView, NodeResponse as NodeView, PartitionResponse as PartitionView};
 use hourmark_client::{Client, Error};
@@ -40,7 +40,7 @@ impl NodeNames {
     }
 }
 
-/// Asks any of the client's servers, for up to `timeout`.
+/// Fetches the view from any of the client's servers, within `timeout`.
 pub async fn fetch(client: &Client, timeout: Duration) -> Result<ClusterView, Error> {
     client.ask("/v1/cluster", timeout).await
 }

@@ -1,4 +1,4 @@
-//! What commands that erase have in common: they show what would go, ask, and give each request a key.
+//! Shared steps of the commands that erase: showing what would be erased, prompting, and giving each request a key.
 
 use super::cluster_view::NodeNames;
 use cluster::environment::{Entropy as _, SystemEntropy};
@@ -26,7 +26,7 @@ pub struct Confirmation {
 }
 
 impl Confirmation {
-    /// Fails unless the user agrees that this goes.
+    /// Fails unless the user agrees to erase `what`.
     pub fn prompt(&self, what: &str) -> Outcome {
         if self.yes {
             return Ok(());
@@ -37,32 +37,32 @@ impl Confirmation {
                 format!("this would permanently erase {what}; add --yes to confirm"),
             ));
         }
-        ask(&format!("Permanently erase {what}?"))
+        require_yes(&format!("Permanently erase {what}?"))
     }
 }
 
-/// Fails unless the user answers this question with yes.
-pub fn ask(question: &str) -> Outcome {
-    let _ = write!(io::stderr(), "{} [y/N] ", escaped_lines(question));
-    let mut answer = String::new();
-    io::stdin().read_line(&mut answer).map_err(|error| Failure::io("reading the confirmation", &error))?;
-    match answer.trim().to_lowercase().as_str() {
+/// Prints the prompt, and fails unless the user enters yes.
+pub fn require_yes(prompt: &str) -> Outcome {
+    let _ = write!(io::stderr(), "{} [y/N] ", escaped_lines(prompt));
+    let mut input = String::new();
+    io::stdin().read_line(&mut input).map_err(|error| Failure::io("reading the confirmation", &error))?;
+    match input.trim().to_lowercase().as_str() {
         "y" | "yes" => Ok(()),
         _ => Err(Failure::new(Exit::Failed, "canceled; nothing was changed")),
     }
 }
 
-/// Says what went, or would.
-pub async fn tell_outcome(client: &Client, answer: &EraseResponse, what: &str) {
-    tell(format_args!("{} {what}", if answer.dry_run { "would erase" } else { "erased" }));
-    tell_pending(client, answer).await;
+/// Prints what was erased, or what a dry run would erase.
+pub async fn tell_outcome(client: &Client, response: &EraseResponse, what: &str) {
+    tell(format_args!("{} {what}", if response.dry_run { "would erase" } else { "erased" }));
+    tell_pending(client, response).await;
 }
 
 /// Names the nodes that may still have what is erased.
-pub async fn tell_pending(client: &Client, answer: &EraseResponse) {
+pub async fn tell_pending(client: &Client, response: &EraseResponse) {
     tell_of_nodes(
         client,
-        &answer.pending_nodes,
+        &response.pending_nodes,
         "has not confirmed the erasure yet; it will erase its copy when it catches up",
     )
     .await;
@@ -81,13 +81,13 @@ async fn tell_of_nodes(client: &Client, nodes: &[u64], what: &str) {
 }
 
 /// Returns how many events, hours and apps an erasure covers, in words.
-pub fn amount(answer: &EraseResponse) -> String {
+pub fn amount(response: &EraseResponse) -> String {
     let counted = |count: u64, what: &str| format!("{count} {what}{}", if count == 1 { "" } else { "s" });
     format!(
         "{} in {} of {}",
-        counted(answer.events, "event"),
-        counted(answer.hours, "hour"),
-        counted(answer.apps, "app")
+        counted(response.events, "event"),
+        counted(response.hours, "hour"),
+        counted(response.apps, "app")
     )
 }
 

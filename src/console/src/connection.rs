@@ -39,7 +39,7 @@ pub struct Connection {
     cert_key: Option<PathBuf>,
 }
 
-/// It refuses nothing, because clap would print the value.
+/// Accepts any text, because clap would print a rejected secret.
 fn secret(text: &str) -> Result<Secret, Infallible> {
     Ok(Secret::new(text.trim()))
 }
@@ -50,7 +50,7 @@ impl Connection {
         &self.servers
     }
 
-    /// What another command needs to ask the same servers, with a blank before it.
+    /// Returns the flags that connect another command to the same servers, with a leading space.
     pub fn flags(&self) -> String {
         let usual = std::env::var("HOURMARK_SERVER").unwrap_or_else(|_| DEFAULT_SERVER.to_owned());
         let shown: Vec<_> = self.servers.iter().map(|server| without_secret(server)).collect();

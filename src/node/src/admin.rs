@@ -1,4 +1,4 @@
-//! Answers what operators ask, from all parts of the node.
+//! Serves the requests of operators with data from all parts of the node.
 
 use super::exposure::Exposure;
 use async_trait::async_trait;
@@ -19,11 +19,11 @@ use tokio::time::Instant;
 /// How long the metadata group may take to decide about a node.
 const DECISION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Answers from the cluster, the store and the settings.
+/// Builds its responses from the cluster, the store and the settings.
 pub struct NodeSource {
     /// The cluster.
     pub cluster: Cluster,
-    /// Asks the leaders of partitions that this node does not hold.
+    /// Queries the leaders of partitions that this node does not hold.
     pub query: Query,
     /// This node's replicas.
     pub store: Store,
@@ -71,7 +71,7 @@ impl Source for NodeSource {
     }
 
     fn security(&self) -> SecurityResponse {
-        self.exposure.answer()
+        self.exposure.response()
     }
 
     fn notice(&self) -> Option<String> {
@@ -182,7 +182,7 @@ impl Source for NodeSource {
         let number = |offset: Option<Offset>| offset.map_or(0, |offset| offset.0);
         let partitions = status.partitions.iter().map(|partition| {
             let stored = self.store.find(partition.id).map(|state| state.figures()).unwrap_or_default();
-            let figures = PartitionGauges {
+            let partition_gauges = PartitionGauges {
                 is_leader: leaderships.contains_key(&partition.id),
                 term: partition.term.0,
                 commit_offset: number(partition.commit_offset),
@@ -191,9 +191,9 @@ impl Source for NodeSource {
                 lag_ms: u64::try_from(stored.lag.as_millis()).unwrap_or(u64::MAX),
                 quarantined: stored.quarantined_entries,
             };
-            (partition.id.0, figures)
+            (partition.id.0, partition_gauges)
         });
-        // The status has all partitions of the cluster, with their leaders' figures where this node has no replica.
+        // The status has all partitions of the cluster, with their leaders' statistics where this node has no replica.
         let held = status.partitions.iter().filter(|partition| self.cluster.replica(partition.id).is_some());
         let member = |node: &cluster::NodeStatus| MemberGauges { name: node.name.clone(), is_alive: node.alive };
         let replication = status.partitions.iter().map(|partition| {

@@ -68,7 +68,7 @@ impl ClusterAppend {
             }
             Ok(appended) => Ok(appended.answer),
             Err(cluster::AppendError::TooLarge) => Err(AppendError::TooLarge),
-            // A partition's state machine refuses entries for this reason only.
+            // A partition's state machine rejects entries for this reason only.
             Err(cluster::AppendError::NotAdmitted) => Err(AppendError::ClockSkew),
             Err(cluster::AppendError::DiskFull) => Err(AppendError::DiskFull),
             Err(error) => Err(AppendError::Unavailable(error.to_string())),

@@ -5,7 +5,7 @@ use hourmark_auth::AppList;
 use hourmark_model::domain::AppId;
 use hourmark_query::Query;
 
-/// Asks the leaders of partitions.
+/// Queries the leaders of partitions.
 pub struct ClusterApps(pub Query);
 
 #[async_trait]

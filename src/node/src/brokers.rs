@@ -1,4 +1,5 @@
-//! Finds the addresses at which the nodes accept Kafka producers. They are not in the cluster's metadata, so each node asks the others.
+//! Finds the addresses at which the nodes accept Kafka producers. They are not in the cluster's metadata, so each node requests them from
+//! the others.
 //!
 //! The request and the response are sealed layouts (version 130, CRC32C) of nothing and of an `Option` of `host:port` in postcard. The
 //! first byte tells them from other requests between nodes.
@@ -56,14 +57,14 @@ impl Brokers {
             if self.deduplicates() {
                 let nodes: Vec<NodeId> = self.cluster.status().nodes.iter().map(|node| node.id).collect();
                 lock(&self.known).retain(|node, _| nodes.contains(node));
-                let requests: Vec<_> = nodes.into_iter().map(|node| self.ask(node)).collect();
+                let requests: Vec<_> = nodes.into_iter().map(|node| self.request_address(node)).collect();
                 join_all(requests).await;
             }
             sleep(INTERVAL).await;
         }
     }
 
-    async fn ask(&self, node: NodeId) {
+    async fn request_address(&self, node: NodeId) {
         let mut partitions = self.cluster.partitions().into_iter();
         let held = partitions.find(|partition| self.cluster.holders(*partition).contains(&node));
         let Some(partition) = held.filter(|_| self.is_alive(node)) else {

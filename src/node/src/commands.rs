@@ -30,32 +30,32 @@ pub const APPEND_TIMEOUT: Duration = Duration::from_secs(10);
 const OUTCOME_TIMEOUT: Duration = Duration::from_secs(90);
 /// How much longer the other replicas are waited for.
 pub const REPLICAS_TIMEOUT: Duration = Duration::from_secs(5);
-// The client must get the outcome, or a refusal that says what is known of it, before the server gives its request up.
+// The client must get the outcome, or an error that says what is known about it, before the server's request timeout.
 const _: () = assert!(
     APPEND_TIMEOUT.as_secs() + OUTCOME_TIMEOUT.as_secs() + REPLICAS_TIMEOUT.as_secs() < http::REQUEST_TIMEOUT.as_secs()
 );
 /// The pause in which this node learns of newer settings.
 pub const CONFLICT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Gives this node's commands.
+/// Sends this node's commands to the partitions.
 pub struct Commands {
     cluster: Cluster,
     environment: Environment,
     settings: CurrentSettings,
     /// Identifies this process in its commands, which are numbered apart from its entries of events.
-    edge: u128,
+    ingest_node: u128,
     sequences: BTreeMap<PartitionId, AtomicU64>,
 }
 
 impl Commands {
-    /// Gives commands to the partitions of `cluster`.
+    /// Sends commands to the partitions of `cluster`.
     pub fn new(cluster: &Cluster, environment: &Environment, settings: CurrentSettings) -> Commands {
         let sequences = cluster.partitions().into_iter().map(|partition| (partition, AtomicU64::new(0))).collect();
-        let edge = environment.entropy.next_u128();
-        Commands { cluster: cluster.clone(), environment: environment.clone(), settings, edge, sequences }
+        let ingest_node = environment.entropy.next_u128();
+        Commands { cluster: cluster.clone(), environment: environment.clone(), settings, ingest_node, sequences }
     }
 
-    /// Has one partition carry a command out, for one route or for whole apps. The feature level must allow it.
+    /// Runs a command on one partition, for one route or for whole apps. The feature level must allow the command.
     pub async fn give_to(
         &self,
         partition: PartitionId,
@@ -68,8 +68,8 @@ impl Commands {
         let Some((offset, is_repeat)) = self.append_unless_restored(partition, command, route, identity).await? else {
             return Ok(Outcome { is_repeat: true, ..Outcome::default() });
         };
-        let (question, deadline) = (OutcomeRequest { offset, is_durable: false }, Instant::now() + OUTCOME_TIMEOUT);
-        let erased = outcomes::ask(&self.cluster, partition, Target::Leader, question, deadline).await;
+        let (request, deadline) = (OutcomeRequest { offset, is_durable: false }, Instant::now() + OUTCOME_TIMEOUT);
+        let erased = outcomes::fetch(&self.cluster, partition, Target::Leader, request, deadline).await;
         let erased = erased.ok_or_else(|| {
             CommandError::Unavailable(format!("partition {partition} has not finished the operation yet"))
         })?;
@@ -144,7 +144,7 @@ impl Commands {
         identity: Option<Identity>,
     ) -> Result<(Offset, bool), CommandError> {
         let envelope = Envelope {
-            edge: self.edge,
+            edge: self.ingest_node,
             edge_sequence: self.sequences[&partition].fetch_add(1, Ordering::Relaxed),
             stamp_ms: self.environment.clock.stamp_ms(),
             identities: vec![identity],
@@ -155,8 +155,8 @@ impl Commands {
         if appended.answer == RESTORING_RESPONSE {
             return Err(CommandError::Unavailable(RESTORING_MESSAGE.to_owned()));
         }
-        let verdicts: Option<DedupResults> = postcard::from_bytes(&appended.answer).ok();
-        match verdicts.as_ref().map(|verdicts| (verdicts.offset, &verdicts.parts[..])) {
+        let results: Option<DedupResults> = postcard::from_bytes(&appended.answer).ok();
+        match results.as_ref().map(|results| (results.offset, &results.parts[..])) {
             Some((offset, [DedupResult::Accepted])) => Ok((Offset(offset), false)),
             Some((_, [DedupResult::Duplicate { offset, .. }])) => Ok((Offset(*offset), true)),
             Some((_, [DedupResult::TableFull])) => {
@@ -170,13 +170,13 @@ impl Commands {
 
     /// Waits a little for all replicas, and returns the nodes that have not stored the command's effect by then.
     async fn pending_nodes(&self, partition: PartitionId, offset: Offset) -> Vec<NodeId> {
-        let (question, deadline) = (OutcomeRequest { offset, is_durable: true }, Instant::now() + REPLICAS_TIMEOUT);
-        let asked = self.cluster.holders(partition).into_iter().map(|node| async move {
+        let (request, deadline) = (OutcomeRequest { offset, is_durable: true }, Instant::now() + REPLICAS_TIMEOUT);
+        let checks = self.cluster.holders(partition).into_iter().map(|node| async move {
             let is_done = self.cluster.is_alive(node)
-                && outcomes::ask(&self.cluster, partition, Target::Node(node), question, deadline).await.is_some();
+                && outcomes::fetch(&self.cluster, partition, Target::Node(node), request, deadline).await.is_some();
             (!is_done).then_some(node)
         });
-        join_all(asked).await.into_iter().flatten().collect()
+        join_all(checks).await.into_iter().flatten().collect()
     }
 
     /// If a command applies new settings, waits a little for all nodes, which check events against their own copy. Returns those that lack it.
@@ -277,7 +277,8 @@ impl Eraser for Commands {
     }
 }
 
-/// What partitions recognise a repeated request by. Another request with the same key is a new one: only some partitions could refuse it.
+/// The identity by which partitions recognise a retry. A different request with the same key counts as a new request, because only some
+/// partitions could reject it.
 fn identity(producer: ProducerId, command: &Command, route: Option<&Route>) -> Identity {
     let request = match command.selection() {
         // A repeat may come in another hour.

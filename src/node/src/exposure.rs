@@ -63,7 +63,7 @@ impl Exposure {
     }
 
     /// What `/v1/cluster` says.
-    pub fn answer(&self) -> SecurityResponse {
+    pub fn response(&self) -> SecurityResponse {
         SecurityResponse {
             needs_key: self.gate.is_closed(),
             https: self.has_https,

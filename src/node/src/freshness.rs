@@ -1,4 +1,4 @@
-//! Tells the store's partitions how far their logs were committed lately, so that `local` answers know their age.
+//! Passes recent commit offsets to the store's partitions, so that `local` results can report their age.
 
 use cluster::Cluster;
 use cluster::environment::Environment;

@@ -1,4 +1,4 @@
-//! What the cluster needs from the product: state machines for partitions, and answers to other nodes.
+//! What the cluster needs from the product: state machines for partitions, and responses to other nodes.
 
 use super::brokers;
 use super::outcomes;
@@ -23,7 +23,7 @@ use tokio::time::sleep;
 /// How often to try again to open the store while the disk is full.
 const ROOM_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Opens partitions in the node's store, and answers questions of other nodes once the node can.
+/// Opens partitions in the node's store, and serves the requests of other nodes once the node is ready.
 pub struct ProductHost {
     environment: Environment,
     engine: Engine,
@@ -110,8 +110,8 @@ impl ProductHost {
         self.backups.get_or_init(|| replicas);
     }
 
-    /// Answers questions of other nodes from now on.
-    pub fn answer_by(&self, led: PartitionReader) {
+    /// Starts to serve the queries of other nodes.
+    pub fn serve_with(&self, led: PartitionReader) {
         // An error would mean a second call, but a node calls this once.
         let _ = self.led.set(led);
     }
@@ -152,7 +152,7 @@ impl Host for ProductHost {
             let Some(replicas) = self.backups.get() else { return Bytes::new() };
             return replicas.serve(partition, &request).await;
         }
-        if let Some(store) = self.store.get().filter(|_| outcomes::is_question(&request)) {
+        if let Some(store) = self.store.get().filter(|_| outcomes::is_request(&request)) {
             return outcomes::serve(store, partition, &request).await;
         }
         match self.led.get() {

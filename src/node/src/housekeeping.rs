@@ -1,4 +1,4 @@
-//! Keeps the log small: purges what is durable in the store, and asks for checkpoints and flushes if the log is too
+//! Keeps the log small: purges what is durable in the store, and requests checkpoints and flushes if the log is too
 //! large. If the disk has no space for flushes, the log must not take more entries either, as it could not be purged.
 
 use cluster::environment::Environment;
@@ -43,15 +43,15 @@ fn purge(cluster: &Cluster, store: &Store, seen: &DurableOffsets) -> DurableOffs
     durable
 }
 
-/// Asks for what allows to purge the entries that keep the log too large: a flush if they are in rollups already,
+/// Requests what is needed to purge the entries that keep the log too large: a flush if they are in rollups already,
 /// otherwise a checkpoint, which the leader writes.
 fn make_room(cluster: &Cluster, store: &Store, aggregation: &Aggregation) {
     for (partition, upto) in cluster.blocked_purges() {
         let Some(state) = store.find(partition) else { continue };
-        let figures = state.figures();
-        if figures.consumed < Some(upto) {
+        let statistics = state.figures();
+        if statistics.consumed < Some(upto) {
             aggregation.request_checkpoint(partition);
-        } else if figures.durable < Some(upto) {
+        } else if statistics.durable < Some(upto) {
             store.request_flush();
         }
     }

@@ -92,7 +92,7 @@ pub enum Error {
     Removed(String),
 }
 
-// Exactly-once rests on this: a replica must recognise a retry of any entry that an edge may still send again.
+// Exactly-once rests on this: a replica must recognise a retry of any entry that an ingest node may still send again.
 const _: () = assert!(hourmark_ingest::SEQUENCE_SPAN_MAX <= hourmark_store::EDGE_SPAN);
 // Apps are routed by their slot here, and partitions own slots there.
 const _: () = assert!(hourmark_model::domain::SLOTS as usize == cluster::SLOTS);
@@ -126,7 +126,7 @@ pub async fn run_with(
     tokio::pin!(shutdown);
     let started = tokio::select! {
         started = start(&config, &environment, engine, read_file) => started?,
-        // No clean stop is needed: nothing was acked yet, and the files on disk are valid at any time.
+        // No clean stop is needed: nothing was acknowledged yet, and the files on disk are valid at any time.
         () = &mut shutdown => {
             environment.tasks.shutdown();
             return Ok(());
@@ -199,7 +199,7 @@ impl Node {
     ) -> Result<Node, Error> {
         let config = &node_config.base;
         let metrics = Metrics::new();
-        // The HTTP server comes first: while the node starts, it answers what the node waits for.
+        // The HTTP server starts first, so that it can report what the starting node is waiting for.
         let starting = Starting::default();
         let (server, gate) = start_http(node_config, environment, &read_file, &starting, &metrics).await?;
         let mut kafka = Kafka::open(node_config, environment, &read_file, &metrics).await.map_err(kafka_error)?;
@@ -222,7 +222,7 @@ impl Node {
         let aggregation = start_aggregation(config, environment, &cluster, &store, settings, &metrics).await?;
         housekeeping::start(environment, &cluster, &store, &aggregation);
         freshness::start(environment, &cluster, &store);
-        // Reads: other nodes ask this one through the host, clients through `query`.
+        // Reads: other nodes query this node through the host, and clients through `query`.
         let scanners = Arc::new(Workers::new(&environment.tasks, Resource::QueryCpu, &metrics.overload));
         let stored: Arc<dyn hourmark_query::StoredReads> =
             Arc::new(StoreReads { store: store.clone(), tasks: environment.tasks.clone(), scanners: scanners.clone() });
@@ -230,7 +230,7 @@ impl Node {
         let stored = planted::stored(stored);
         let open = OpenReads { cluster: cluster.clone(), aggregation: aggregation.clone(), store: store.clone() };
         let lateness = Duration::from_millis(settings.lateness_ms);
-        host.answer_by(PartitionReader::new(
+        host.serve_with(PartitionReader::new(
             stored.clone(),
             Some(Arc::new(open)),
             settings.sketch(),
@@ -331,9 +331,9 @@ async fn start_http(
     let limits = Limits::default();
     let request_timeout = limits.request_timeout.max(2 * config.request_deadline);
     let limits = Limits { request_timeout, ..limits }.within(config.open_files_max);
-    let refuses_plain = tls.is_some() && !config.allow_plain_http;
+    let rejects_plain = tls.is_some() && !config.allow_plain_http;
     let (access, overload) = (metrics.access.clone(), metrics.overload.clone());
-    let gate = KeyGate::with_overload(environment, config.admin_key.as_ref(), refuses_plain, access, overload);
+    let gate = KeyGate::with_overload(environment, config.admin_key.as_ref(), rejects_plain, access, overload);
     let requests_max = ingest_settings(config).in_flight_requests_max.min(limits.connections_max as u64);
     gate.limit_requests_per_key(hourmark_ingest::key_share(requests_max));
     let guard = Guard { tls, origins: Origins(config.cors_origins.clone()), gate: Arc::new(gate.clone()) };

@@ -1,7 +1,7 @@
-//! Asks a replica what a command has done, and answers that.
+//! Requests the outcome of a command from a replica, and serves such requests.
 //!
-//! Question and answer are sealed layouts (version 128, CRC32C) of a [`OutcomeRequest`] and an `Option` of [`Erased`] in postcard. The first
-//! byte tells them from the questions of `query`.
+//! The request and the response are sealed layouts (version 128, CRC32C) of an [`OutcomeRequest`] and an `Option` of [`Erased`] in
+//! postcard. The first byte distinguishes them from the messages of `hourmark-query`.
 
 use bytes::Bytes;
 use cluster::{Cluster, Offset, PartitionId, Target};
@@ -15,15 +15,15 @@ use tokio::time::{Instant, sleep, timeout};
 
 const LAYOUT: &str = "outcome of a command";
 const VERSION: u8 = 128;
-// Both kinds of question come through one call, and only their first byte tells them apart.
+// Both kinds of request arrive through one call, and only their first byte distinguishes them.
 const _: () = assert!(VERSION != hourmark_query::MESSAGE_VERSION);
 
-/// How long a replica waits before it answers that it is not that far: less than an attempt at a call may take.
+/// How long a replica waits before it responds that it has not reached the offset. This is less than the timeout of one call attempt.
 const WAIT_MAX: Duration = Duration::from_secs(1);
-/// The pause before it is asked again.
+/// The pause before a retry.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-/// Asks for the outcome of a command.
+/// A request for the outcome of a command.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub struct OutcomeRequest {
     /// Where the command stands in the log.
@@ -32,17 +32,17 @@ pub struct OutcomeRequest {
     pub is_durable: bool,
 }
 
-/// Asks until the replica has carried the command out; `None` if it has not said so by the deadline.
-pub async fn ask(
+/// Polls until the replica has run the command. Returns `None` if the replica has not confirmed that by the deadline.
+pub async fn fetch(
     cluster: &Cluster,
     partition: PartitionId,
     target: Target,
-    question: OutcomeRequest,
+    request: OutcomeRequest,
     deadline: Instant,
 ) -> Option<Erased> {
     while Instant::now() < deadline {
-        let answer = cluster.call(partition, target, codec::seal_value(VERSION, &question), deadline).await.ok()?;
-        if let Ok(Some(erased)) = codec::open(LAYOUT, VERSION, &answer).and_then(Reader::last_value) {
+        let response = cluster.call(partition, target, codec::seal_value(VERSION, &request), deadline).await.ok()?;
+        if let Ok(Some(erased)) = codec::open(LAYOUT, VERSION, &response).and_then(Reader::last_value) {
             return Some(erased);
         }
         sleep(RETRY_PAUSE).await;
@@ -51,11 +51,11 @@ pub async fn ask(
 }
 
 /// Whether another node's request is for [`serve`].
-pub fn is_question(request: &[u8]) -> bool {
+pub fn is_request(request: &[u8]) -> bool {
     request.first() == Some(&VERSION)
 }
 
-/// Answers for this node's replica.
+/// Responds for this node's replica.
 pub async fn serve(store: &Store, partition: PartitionId, request: &[u8]) -> Bytes {
     let outcome = async {
         let OutcomeRequest { offset, is_durable } = codec::open(LAYOUT, VERSION, request).ok()?.last_value().ok()?;

@@ -36,8 +36,8 @@ impl hourmark_aggregate::Partition for LedPartition {
         self.replica.tail(from, bytes_max).await
     }
 
-    fn bound_lag(&self, folded: ReaderPosition) {
-        self.replica.bound_lag(folded);
+    fn bound_lag(&self, aggregated: ReaderPosition) {
+        self.replica.bound_lag(aggregated);
     }
 
     fn entry_bytes_max(&self) -> usize {

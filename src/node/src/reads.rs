@@ -31,8 +31,8 @@ impl Partitions for ClusterPartitions {
     }
 
     async fn ask_leader(&self, partition: PartitionId, request: Bytes, deadline: Instant) -> Result<Bytes, CallError> {
-        let answer = self.0.call(partition, Target::Leader, request, deadline).await;
-        answer.map_err(|error| CallError(error.to_string()))
+        let response = self.0.call(partition, Target::Leader, request, deadline).await;
+        response.map_err(|error| CallError(error.to_string()))
     }
 }
 
@@ -93,7 +93,7 @@ impl OpenReads {
     }
 }
 
-/// The offset up to which an answer must include all events.
+/// The offset up to which a result must include all events.
 async fn barrier(replica: &cluster::Replica, deadline: Instant) -> Result<Offset, cluster::ReadError> {
     if cluster::planted::has("no-read-barrier") {
         return replica.applied().borrow().ok_or(cluster::ReadError::NotLeader);
@@ -117,7 +117,7 @@ impl StoreReads {
     where
         F: Future<Output = Result<T, hourmark_store::Error>>,
     {
-        // Without its state yet, a replica would answer that there are no events.
+        // A replica that has no state yet would report that there are no events.
         let has_state = |state: &PartitionState| state.applied().is_some();
         let state = self.store.find(partition).filter(has_state).ok_or(ReadError::NoReplica)?;
         reject_restoring(&state)?;
@@ -186,8 +186,8 @@ impl StoredReads for StoreReads {
     }
 
     fn progress(&self, partition: PartitionId) -> Option<Progress> {
-        let figures = self.store.find(partition)?.figures();
-        Some(Progress { consumed: figures.consumed, lag_events: figures.lag_events })
+        let statistics = self.store.find(partition)?.figures();
+        Some(Progress { consumed: statistics.consumed, lag_events: statistics.lag_events })
     }
 }
 

@@ -19,7 +19,7 @@ use tokio::time::Instant;
 const APPS_MERGED_INLINE_MAX: usize = 256;
 
 impl Query {
-    /// The apps of all partitions, in the order of their names. A local answer has those of the partitions that this node has
+    /// The apps of all partitions, in the order of their names. A local result has those of the partitions that this node has
     /// replicas of, and an `as_of` for each.
     pub async fn apps(
         &self,
@@ -70,14 +70,14 @@ impl Query {
         Ok((all, as_of.unwrap_or_default()))
     }
 
-    /// The next names of all apps with acked events; none at the end.
+    /// The next names of all apps with acknowledged events; none at the end.
     pub async fn app_names(&self, after: Option<&AppId>) -> Result<Vec<AppId>, String> {
         let selection = AppSelection { prefix: String::new(), after: after.map(AppId::to_string), apps_max: APPS_MAX };
         let (page, _) = self.apps(&selection, &Consistency::Linearizable).await.map_err(|error| error.to_string())?;
         Ok(page.apps.into_iter().map(|found| found.app).collect())
     }
 
-    /// Whether an app has acked events.
+    /// Whether an app has acknowledged events.
     pub async fn has_app(&self, app: &str) -> Result<bool, String> {
         let selection = AppSelection { prefix: app.to_owned(), after: None, apps_max: 1 };
         let found = self.apps_of(self.partition_of(slot_of(app)), &selection, &Consistency::Linearizable).await;

@@ -1,4 +1,4 @@
-//! Why a question has no answer.
+//! The errors of queries.
 
 use crate::promql::PromqlError;
 use crate::read::replica::ReadError;
@@ -6,7 +6,7 @@ use crate::response::as_of::AsOf;
 use hourmark_model::domain::Hour;
 use std::time::Duration;
 
-/// Why a question has no answer.
+/// Why a query failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The app has no events in the hour or range.
@@ -23,7 +23,7 @@ pub enum Error {
     /// A period of a scan begins or ends within this hour, which has no windows that fine.
     #[error("the hour {0} has no minutes or 15-minute windows")]
     Undivided(Hour),
-    /// A parameter does not fit the windows that the question is answered in.
+    /// A parameter does not fit the windows that the query reads.
     #[error(transparent)]
     InvalidParameter(#[from] InvalidParameter),
     /// A PromQL query is invalid, or exceeds a limit.
@@ -32,10 +32,10 @@ pub enum Error {
     /// The query did not finish within this time.
     #[error("the query timed out after {} s: select fewer apps or a shorter time range", .0.as_secs())]
     TimedOut(Duration),
-    /// Temporary: the same question may be answered later.
+    /// A temporary failure: the same query may succeed later.
     #[error("{0}")]
     Unavailable(String),
-    /// A replica is damaged, or its answer makes no sense.
+    /// A replica is damaged, or its response is invalid.
     #[error("{0}")]
     Failed(String),
 }

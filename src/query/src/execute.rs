@@ -21,7 +21,7 @@ use hourmark_model::format::Token;
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// The share of the cache's bytes that serialized answers get: an answer takes a tenth of its rollup's bytes.
+/// The share of the cache's bytes that serialized responses get: a response takes a tenth of its rollup's bytes.
 const RESPONSES_SHARE: usize = 4;
 
 /// Runs queries at this node. Cheap to clone.
@@ -41,7 +41,7 @@ pub(crate) struct Inner {
     pub(crate) settings: Settings,
     pub(crate) rollup_cache: RollupCache,
     response_cache: ResponseCache,
-    /// Linearizable questions for the same hour share reads.
+    /// Linearizable queries for the same hour share reads.
     pub(crate) shared_hours: SharedReads<(AppId, Hour), OneHour>,
     limits: Limits,
     metrics: QueryMetrics,

@@ -80,7 +80,7 @@ impl Query {
             if !page.is_known {
                 return Err(Error::NoEvents { is_known: false, as_of: page_as_of });
             }
-            // Replicas only move forward, so the first page's state is the oldest: the whole answer is at least as new.
+            // Replicas only move forward, so the first page's state is the oldest: the whole result is at least as new.
             as_of = as_of.or(page_as_of);
             from = page.rows.last().map_or(from, |last| Hour(last.hour.0 + 1));
             let mut is_end = page.rows.is_empty() || !page.has_more;
@@ -108,7 +108,7 @@ impl Query {
         }
     }
 
-    /// Where to read an app. For a local question, waits first until this node's replica has the write that the token names.
+    /// Where to read an app. For a local query, waits first until this node's replica has the write that the token names.
     pub(crate) async fn source(&self, app: &AppId, consistency: &Consistency) -> Result<Source, Error> {
         let partition = self.inner.partitions.of_slot(app.slot());
         if let Consistency::Local(token) = consistency {
@@ -126,14 +126,14 @@ impl Query {
         Ok((page, Some(AsOf::new(source.partition, &at))))
     }
 
-    /// Asks the leader for hours. It leaves out rollups whose cached version is current; these come from the cache.
+    /// Requests hours from the leader. The leader omits rollups whose cached version is current, and those come from the cache.
     async fn request_hours(&self, source: &Source, selection: HourSelection) -> Result<HoursPage, Error> {
         let app = selection.app.clone();
         let cached = self.inner.rollup_cache.rows(&selection);
         let cached_versions = cached.iter().map(|row| (row.hour, row.version)).collect();
-        let question = LeaderRequest::Hours(HoursRequest { selection, cached: cached_versions });
-        let answer = self.call_leader(source.partition, question, source.deadline).await?;
-        let LeaderResponse::Hours { is_known, rows, has_more } = answer else { return Err(mismatch(&answer)) };
+        let request = LeaderRequest::Hours(HoursRequest { selection, cached: cached_versions });
+        let response = self.call_leader(source.partition, request, source.deadline).await?;
+        let LeaderResponse::Hours { is_known, rows, has_more } = response else { return Err(mismatch(&response)) };
         let cached: BTreeMap<Hour, Arc<StoredRollup>> = cached.into_iter().map(|row| (row.hour, row.stored)).collect();
         let mut page = HoursPage { rows: Vec::with_capacity(rows.len()), has_more, is_known };
         for (index, row) in rows.into_iter().enumerate() {

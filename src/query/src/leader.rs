@@ -8,14 +8,14 @@ use cluster_base::PartitionId;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Pause before a leader that could not answer is asked again.
+/// The pause before a failed call to a leader is retried.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-/// How long [`Query::progress`] waits for a leader. People ask for it when the cluster is in trouble, so it has to be short.
+/// How long [`Query::progress`] waits for a leader. Operators need the progress when the cluster is in trouble, so the wait is short.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Query {
-    /// How far a partition's events are aggregated: at this node's replica, or else at the leader's, if it answers soon.
+    /// How far a partition's events are aggregated: at this node's replica, or else at the leader's, if the leader responds in time.
     pub async fn progress(&self, partition: PartitionId) -> Option<Progress> {
         if let Some(progress) = self.inner.local.progress(partition) {
             return Some(progress);
@@ -26,21 +26,21 @@ impl Query {
         }
     }
 
-    /// Asks the partition's leader, again and again until it answers or the deadline comes: the leader may change, and a new one has
+    /// Calls the partition's leader, and retries until it responds or the deadline passes. The leader may change, and a new leader has
     /// to start its aggregator first.
     pub(crate) async fn call_leader(
         &self,
         partition: PartitionId,
-        question: LeaderRequest,
+        query: LeaderRequest,
         deadline: Instant,
     ) -> Result<LeaderResponse, Error> {
         loop {
             let timeout = deadline.saturating_duration_since(Instant::now());
             let timeout_ms = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
-            let request = Request { timeout_ms, question: question.clone() };
+            let request = Request { timeout_ms, query: query.clone() };
             let reason = match self.inner.partitions.ask_leader(partition, request.encode(), deadline).await {
                 Ok(bytes) => match decode_response(&bytes) {
-                    Ok(Ok(answer)) => return Ok(answer),
+                    Ok(Ok(response)) => return Ok(response),
                     Ok(Err(ReadError::Failed(reason))) => return Err(Error::Failed(reason)),
                     Ok(Err(ReadError::Behind(reason))) => return Err(Error::Unavailable(reason)),
                     Ok(Err(error)) => error.to_string(),
@@ -58,8 +58,8 @@ impl Query {
     }
 }
 
-pub(crate) fn mismatch(answer: &LeaderResponse) -> Error {
-    let kind = match answer {
+pub(crate) fn mismatch(response: &LeaderResponse) -> Error {
+    let kind = match response {
         LeaderResponse::Hours { .. } => "hours",
         LeaderResponse::Summary { .. } | LeaderResponse::TooManyHours => "a summary",
         LeaderResponse::Apps(_) => "apps",

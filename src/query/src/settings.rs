@@ -1,16 +1,16 @@
-//! Settings of questions and their limits.
+//! Settings of queries and their limits.
 
 use hourmark_model::domain::SketchConfig;
 use std::time::Duration;
 
-/// Settings of questions and their limits.
+/// Settings of queries and their limits.
 #[derive(Debug, Clone)]
 pub struct Settings {
     /// How sketches divide values. The same for the whole cluster, fixed when it was created.
     pub sketch: SketchConfig,
     /// How long an hour stays open after its end. Must be the aggregation's setting.
     pub lateness: Duration,
-    /// How long a question may wait for the leader before the client gets `503`. Default 5 s: longer than an election (2 s) and
+    /// How long a query may wait for the leader before the client gets `503`. Default 5 s: longer than an election (2 s) and
     /// the start of an aggregator together.
     pub read_timeout: Duration,
     /// How long `after` waits for the write. Default 10 s: five checkpoint intervals.
@@ -21,7 +21,7 @@ pub struct Settings {
     pub ranges_max: u32,
     /// The memory of these queries and of large responses that clients have not read yet. Default 256 MiB.
     pub memory_bytes_max: usize,
-    /// Bytes of cached rollups and cached answers. Default 64 MiB.
+    /// Bytes of cached rollups and cached responses. Default 64 MiB.
     pub cache_bytes_max: usize,
 }
 

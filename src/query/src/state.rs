@@ -29,10 +29,10 @@ pub enum HourState {
     Amended,
 }
 
-/// Identifies one state of an hour's numbers: answers with equal versions are equal.
+/// Identifies one state of an hour's numbers: responses with equal versions are equal.
 ///
-/// For one app and hour, revision and count say which events are included: a partition's events are folded in the order of the log,
-/// and an hour that was erased comes back with a higher revision. The other fields are there because answers show them too.
+/// For one app and hour, revision and count say which events are included: a partition's events are aggregated in the order of the log,
+/// and an hour that was erased comes back with a higher revision. The other fields are there because responses show them too.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Version {
     /// Grows with each checkpoint that changes the stored rollup.

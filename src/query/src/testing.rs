@@ -26,18 +26,18 @@ use tokio::time::Instant;
 pub use crate::read::message::{LeaderResponse, ResponseRow, encode_response};
 pub use crate::state::{HourState, Version};
 
-/// What leaders do when they are asked.
+/// How leaders handle requests.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Leaders {
-    /// They answer.
-    Answer,
-    /// They answer after this time.
-    AnswerAfter(Duration),
+    /// They respond.
+    Respond,
+    /// They respond after this time.
+    RespondAfter(Duration),
     /// There is no leader.
     Missing,
-    /// This many questions reach a node that does not lead. After those, leaders answer.
+    /// This many requests reach a node that is not the leader. After that, leaders respond.
     Moved(u32),
-    /// They answer these bytes.
+    /// They respond with these bytes.
     Send(Bytes),
 }
 
@@ -45,8 +45,8 @@ type Rows<T> = BTreeMap<(AppId, Hour), T>;
 
 struct State {
     stored: Rows<StoredRollup>,
-    /// The deltas of the checkpoint under way, if there is one.
-    under_way: Option<Rows<Rollup>>,
+    /// The deltas of the checkpoint in flight, if there is one.
+    in_flight: Option<Rows<Rollup>>,
     open: Rows<Rollup>,
     /// The events of [`Fake::record_event`] by route and minute. They are stored immediately.
     cells: Rows<BTreeMap<(Option<Route>, Minute), Rollup>>,
@@ -57,7 +57,7 @@ struct State {
     open_watermark_ms: u64,
     leaders: Leaders,
     has_replica: bool,
-    /// Bytes of the answers so far.
+    /// Bytes of the responses so far.
     response_bytes: Vec<usize>,
 }
 
@@ -67,7 +67,7 @@ pub struct Fake {
     state: Arc<Mutex<State>>,
     consumed: Arc<watch::Sender<Option<Offset>>>,
     partitions: u16,
-    /// How many stored rows one read returns at most, even if it is asked for more.
+    /// The maximum number of stored rows that one read returns, even if the caller requests more.
     pub stored_rows_max: usize,
     /// The time that the clock reports. It does not advance.
     pub now: EventTime,
@@ -100,13 +100,13 @@ impl Fake {
     pub fn new(partitions: u16) -> Fake {
         let state = State {
             stored: BTreeMap::new(),
-            under_way: None,
+            in_flight: None,
             open: BTreeMap::new(),
             cells: BTreeMap::new(),
             checkpoint_between: false,
             watermark_ms: 0,
             open_watermark_ms: 0,
-            leaders: Leaders::Answer,
+            leaders: Leaders::Respond,
             has_replica: true,
             response_bytes: Vec::new(),
         };
@@ -175,10 +175,10 @@ impl Fake {
     pub fn begin_checkpoint(&self) {
         let mut state = self.state();
         let open = std::mem::take(&mut state.open);
-        assert!(state.under_way.replace(open).is_none(), "one checkpoint at a time");
+        assert!(state.in_flight.replace(open).is_none(), "one checkpoint at a time");
     }
 
-    /// Applies the checkpoint under way, or if there is none, one of the open windows.
+    /// Applies the checkpoint in flight, or if there is none, one of the open windows.
     pub fn checkpoint(&self) {
         self.state().checkpoint(&self.settings.sketch);
         self.consumed.send_modify(|consumed| *consumed = Some(after(*consumed)));
@@ -216,7 +216,7 @@ impl Fake {
         self.state().checkpoint_between = true;
     }
 
-    /// How many bytes the newest answer of a leader has.
+    /// How many bytes the newest response of a leader has.
     pub fn response_bytes(&self) -> usize {
         *self.state().response_bytes.last().expect("a leader has responded")
     }
@@ -292,8 +292,8 @@ impl Fake {
     /// The tables of open windows, each with its base.
     fn tables<'a>(&self, state: &'a State) -> impl Iterator<Item = (Option<Offset>, &'a Rows<Rollup>)> + use<'a> {
         let base = *self.consumed.borrow();
-        let filling = (if state.under_way.is_some() { Some(after(base)) } else { base }, &state.open);
-        state.under_way.iter().map(move |rows| (base, rows)).chain([filling])
+        let filling = (if state.in_flight.is_some() { Some(after(base)) } else { base }, &state.open);
+        state.in_flight.iter().map(move |rows| (base, rows)).chain([filling])
     }
 
     fn apps_of<T>(&self, rows: &Rows<T>, partition: PartitionId, selection: &AppSelection) -> AppsPage {
@@ -314,7 +314,7 @@ fn after(consumed: Option<Offset>) -> Offset {
 
 impl State {
     fn checkpoint(&mut self, sketch: &SketchConfig) {
-        let deltas = self.under_way.take().unwrap_or_else(|| std::mem::take(&mut self.open));
+        let deltas = self.in_flight.take().unwrap_or_else(|| std::mem::take(&mut self.open));
         for (key, delta) in deltas {
             let row = self.stored.entry(key).or_default();
             row.rollup.merge(&delta, sketch);
@@ -450,23 +450,23 @@ impl Partitions for Fake {
 
     async fn ask_leader(&self, partition: PartitionId, request: Bytes, deadline: Instant) -> Result<Bytes, CallError> {
         let leaders = self.state().leaders.clone();
-        // Other questions may be asked meanwhile.
+        // Other queries may arrive in the meantime.
         match leaders {
-            Leaders::AnswerAfter(time) => tokio::time::sleep(time).await,
+            Leaders::RespondAfter(time) => tokio::time::sleep(time).await,
             _ => tokio::task::yield_now().await,
         }
         match leaders {
-            Leaders::Answer | Leaders::AnswerAfter(_) => {
-                let answer = self.leader().serve(partition, &request).await;
-                self.state().response_bytes.push(answer.len());
-                Ok(answer)
+            Leaders::Respond | Leaders::RespondAfter(_) => {
+                let response = self.leader().serve(partition, &request).await;
+                self.state().response_bytes.push(response.len());
+                Ok(response)
             }
             Leaders::Missing => {
                 tokio::time::sleep_until(deadline).await;
                 Err(CallError("no leader".to_owned()))
             }
             Leaders::Moved(times) => {
-                self.set_leaders(if times <= 1 { Leaders::Answer } else { Leaders::Moved(times - 1) });
+                self.set_leaders(if times <= 1 { Leaders::Respond } else { Leaders::Moved(times - 1) });
                 Ok(encode_response(&Err(ReadError::NotLeader)))
             }
             Leaders::Send(bytes) => Ok(bytes),

@@ -1,7 +1,7 @@
 //! Numbers the series of a run, and limits how many there are. A series is a route of an app, or the app's events without a route.
 //!
 //! As in a cluster, the first names get a place, and later ones count as `(other)`. A catalog only grows and a full limit stays full, so
-//! an older copy gives either the same answer or none.
+//! an older copy gives either the same result or none.
 
 use hashbrown::HashTable;
 use hourmark_model::domain::{NOT_FOUND_ROUTES_MAX, Outcome, ROUTES_MAX, Route, UNMATCHED};

@@ -52,7 +52,7 @@ enum Measure {
 
 /// The result of checking a condition.
 #[derive(Debug, Serialize)]
-pub struct Verdict {
+pub struct Evaluation {
     pub condition: String,
     pub failed: bool,
     /// Why the condition failed, with one sentence for each app or route.
@@ -159,27 +159,29 @@ impl Condition {
     }
 
     /// Checks a run. A relative condition needs the baseline.
-    pub fn check(&self, run: &Run, baseline: Option<&Run>, sketch: &SketchConfig) -> Verdict {
-        let mut verdict =
-            Verdict { condition: self.text.clone(), failed: false, reasons: Vec::new(), notes: Vec::new() };
+    pub fn check(&self, run: &Run, baseline: Option<&Run>, sketch: &SketchConfig) -> Evaluation {
+        let mut evaluation =
+            Evaluation { condition: self.text.clone(), failed: false, reasons: Vec::new(), notes: Vec::new() };
         let subjects = self.scope.subjects(run);
         match baseline.filter(|_| self.is_relative) {
-            _ if subjects.is_empty() => verdict.cannot_check("", self.scope.why_empty()),
+            _ if subjects.is_empty() => evaluation.cannot_check("", self.scope.why_empty()),
             Some(baseline) if mismatch(run, baseline).is_some() => {
-                verdict.cannot_check("", "too few requests match the baseline")
+                evaluation.cannot_check("", "too few requests match the baseline")
             }
-            Some(baseline) => self.check_changes(&subjects, [baseline, run], sketch, &mut verdict),
-            None => self.check_values(&subjects, run, sketch, &mut verdict),
+            Some(baseline) => self.check_changes(&subjects, [baseline, run], sketch, &mut evaluation),
+            None => self.check_values(&subjects, run, sketch, &mut evaluation),
         }
-        if verdict.reasons.is_empty() && matches!(self.measure, Measure::ErrorRate | Measure::ErrorCount) {
-            verdict.note_unknown_outcomes(run, &subjects);
+        if evaluation.reasons.is_empty() && matches!(self.measure, Measure::ErrorRate | Measure::ErrorCount) {
+            evaluation.note_unknown_outcomes(run, &subjects);
         }
-        for lines in [&mut verdict.reasons, &mut verdict.notes].into_iter().filter(|lines| lines.len() > REASONS_MAX) {
+        for lines in
+            [&mut evaluation.reasons, &mut evaluation.notes].into_iter().filter(|lines| lines.len() > REASONS_MAX)
+        {
             let more = lines.len() - REASONS_MAX;
             lines.truncate(REASONS_MAX);
             lines.push(format!("and {more} more"));
         }
-        Verdict { failed: !verdict.reasons.is_empty(), ..verdict }
+        Evaluation { failed: !evaluation.reasons.is_empty(), ..evaluation }
     }
 
     /// Returns whether there are too few requests to test a percentile, but the median meets the condition beyond chance.
@@ -193,14 +195,14 @@ impl Condition {
             && Measure::Time(median).differs(before, now, 1.0, sketch)
     }
 
-    fn check_values(&self, subjects: &Subjects<'_>, run: &Run, sketch: &SketchConfig, verdict: &mut Verdict) {
+    fn check_values(&self, subjects: &Subjects<'_>, run: &Run, sketch: &SketchConfig, evaluation: &mut Evaluation) {
         for (place, rollup) in subjects {
             match self.measure.of(rollup, run, sketch) {
                 Ok(value) if (self.is_true)(&value, &self.limit) => {
-                    verdict.reasons.push(format!("{} = {}{place}", self.name, self.measure.text(value)))
+                    evaluation.reasons.push(format!("{} = {}{place}", self.name, self.measure.text(value)))
                 }
                 Ok(_) => {}
-                Err(why) => verdict.cannot_check(place, why),
+                Err(why) => evaluation.cannot_check(place, why),
             }
         }
     }
@@ -210,21 +212,21 @@ impl Condition {
         subjects: &Subjects<'_>,
         [baseline, run]: [&Run; 2],
         sketch: &SketchConfig,
-        verdict: &mut Verdict,
+        evaluation: &mut Evaluation,
     ) {
         let earlier = BTreeMap::from_iter(self.scope.subjects(baseline));
         if subjects.iter().all(|(place, _)| !earlier.contains_key(place)) {
-            return verdict.cannot_check("", "the baseline has no such row");
+            return evaluation.cannot_check("", "the baseline has no such row");
         }
         for (place, now) in subjects {
             let Some(before) = earlier.get(place) else {
-                verdict.notes.push(format!("nothing to compare{place}"));
+                evaluation.notes.push(format!("nothing to compare{place}"));
                 continue;
             };
             let (from, to) = match (self.measure.of(before, baseline, sketch), self.measure.of(now, run, sketch)) {
                 (Ok(from), Ok(to)) => (from, to),
                 (Err(why), _) | (_, Err(why)) => {
-                    verdict.cannot_check(place, why);
+                    evaluation.cannot_check(place, why);
                     continue;
                 }
             };
@@ -238,8 +240,8 @@ impl Condition {
                 );
                 let differs = self.measure.differs(before, now, run.span_ratio(baseline), sketch);
                 match differs || self.is_confirmed_by_median(before, now, sketch) {
-                    true => verdict.reasons.push(change),
-                    false => verdict.notes.push(format!("{change}, but chance can explain that")),
+                    true => evaluation.reasons.push(change),
+                    false => evaluation.notes.push(format!("{change}, but chance can explain that")),
                 }
             }
         }
@@ -328,7 +330,7 @@ impl Measure {
     }
 }
 
-impl Verdict {
+impl Evaluation {
     /// Returns a line for each reason, or one line that says that the run has passed and one for each note.
     pub fn messages(&self) -> Vec<String> {
         let condition = &self.condition;

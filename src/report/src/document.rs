@@ -1,6 +1,6 @@
 //! The report as data. Its JSON has the fields of `/v1/top`, and all other outputs are made from it.
 
-use super::condition::Verdict;
+use super::condition::Evaluation;
 use super::matching::mismatch;
 use super::run::{App, Run};
 use hourmark_model::domain::{EventTime, Rollup, Route};
@@ -30,7 +30,7 @@ pub struct Document<'a> {
     /// The apps and routes that only the baseline has.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub missing: Vec<Missing<'a>>,
-    pub conditions: &'a [Verdict],
+    pub conditions: &'a [Evaluation],
 }
 
 /// Where and when the events of a run are from.
@@ -90,7 +90,7 @@ struct Meter<'a> {
 }
 
 impl<'a> Document<'a> {
-    pub fn new(run: &'a Run, baseline: Option<&'a Run>, conditions: &'a [Verdict], measures: &Measures) -> Self {
+    pub fn new(run: &'a Run, baseline: Option<&'a Run>, conditions: &'a [Evaluation], measures: &Measures) -> Self {
         let span_ratio = baseline.map_or(1.0, |baseline| run.span_ratio(baseline));
         let meter = Meter { run, measures, span_ratio };
         let mut apps = Vec::new();

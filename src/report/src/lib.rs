@@ -21,7 +21,7 @@ mod tally;
 mod timeline;
 mod window;
 
-use condition::{Condition, Verdict};
+use condition::{Condition, Evaluation};
 use document::Document;
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::output::{self, screen::Screen};
@@ -127,9 +127,9 @@ pub fn run(arguments: &Arguments) -> Outcome {
         _ => failure,
     })?;
 
-    let verdicts: Vec<Verdict> =
+    let evaluations: Vec<Evaluation> =
         arguments.fail_if.iter().map(|condition| condition.check(&run, baseline.as_ref(), &job.sketch)).collect();
-    let document = Document::new(&run, baseline.as_ref(), &verdicts, &run::measures(None, &job.sketch));
+    let document = Document::new(&run, baseline.as_ref(), &evaluations, &run::measures(None, &job.sketch));
     let screen = Screen::of_stdout();
     let format = arguments.format.unwrap_or(if screen.is_seen { Format::Table } else { Format::Json });
     if let (Some(mismatch), Format::Json | Format::Csv) = (&document.mismatch, format) {
@@ -143,12 +143,12 @@ pub fn run(arguments: &Arguments) -> Outcome {
     })?;
     if let Some(path) = &arguments.html {
         let mut file = Written::create(path, "--html", false, &inputs)?;
-        file.line(page::html(&run, baseline.as_ref(), &verdicts, &job.sketch).as_bytes())?;
+        file.line(page::html(&run, baseline.as_ref(), &evaluations, &job.sketch).as_bytes())?;
         file.flush()?;
         tell(format_args!("wrote {}", path.display()));
     }
-    verdicts.iter().flat_map(Verdict::messages).for_each(tell);
-    let has_failed = has_rejected || verdicts.iter().any(|verdict| verdict.failed);
+    evaluations.iter().flat_map(Evaluation::messages).for_each(tell);
+    let has_failed = has_rejected || evaluations.iter().any(|evaluation| evaluation.failed);
     if has_failed { Err(Failure::reported(Exit::Failed)) } else { Ok(()) }
 }
 

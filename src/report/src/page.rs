@@ -1,6 +1,6 @@
 //! The data of the HTML page. The dashboard's `report/main.js` shows it, and `report/types.d.ts` has the same types.
 
-use super::condition::Verdict;
+use super::condition::Evaluation;
 use super::document::Document;
 use super::run::{Run, measures};
 use super::timeline::CHARTED_APPS_MAX;
@@ -34,7 +34,7 @@ struct Charts {
 }
 
 /// Returns the page for a run that has a timeline.
-pub fn html(run: &Run, baseline: Option<&Run>, conditions: &[Verdict], sketch: &SketchConfig) -> String {
+pub fn html(run: &Run, baseline: Option<&Run>, conditions: &[Evaluation], sketch: &SketchConfig) -> String {
     let mut measures = measures(Some(QUANTILES), sketch);
     let mut report = Document::new(run, baseline, conditions, &measures);
     report.apps.truncate(ROWS_MAX);

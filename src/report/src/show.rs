@@ -1,6 +1,6 @@
 //! A report as a table, as Markdown or as CSV. Pure.
 
-use super::condition::Verdict;
+use super::condition::Evaluation;
 use super::document::{Document, Entry, Missing, Source};
 use hourmark_console::escape::escaped;
 use hourmark_console::output::row::{Context, Row};
@@ -72,7 +72,9 @@ pub fn markdown(document: &Document<'_>) -> String {
     }
     if !document.conditions.is_empty() {
         text += "\n";
-        text.extend(document.conditions.iter().flat_map(Verdict::messages).map(|line| format!("- {}\n", code(&line))));
+        text.extend(
+            document.conditions.iter().flat_map(Evaluation::messages).map(|line| format!("- {}\n", code(&line))),
+        );
     }
     text
 }

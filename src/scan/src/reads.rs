@@ -42,7 +42,7 @@ pub struct AppSelection {
 /// Stored hours of an app.
 #[derive(Debug, Clone, PartialEq)]
 pub struct StoredHours {
-    /// The state that the answer is of.
+    /// The state that the result was read from.
     pub at: StoredAt,
     /// Hours that have events, oldest first.
     pub rows: Vec<(Hour, Arc<StoredRollup>)>,
@@ -55,7 +55,7 @@ pub struct StoredHours {
 /// Stored hours of an app, merged into one rollup.
 #[derive(Debug, Clone, PartialEq)]
 pub struct StoredSummary {
-    /// The state that the answer is of.
+    /// The state that the result was read from.
     pub at: StoredAt,
     /// The hours that were merged, oldest first.
     pub hours: Vec<Hour>,
@@ -70,7 +70,7 @@ pub struct StoredSummary {
 /// Apps that have stored rollups.
 #[derive(Debug, Clone, PartialEq)]
 pub struct StoredApps {
-    /// The state that the answer is of.
+    /// The state that the result was read from.
     pub at: StoredAt,
     /// In the order of their names.
     pub apps: Vec<AppHours>,
@@ -106,7 +106,7 @@ pub enum OpenSelection {
 /// it. If `consumed` is the `base` of none, a checkpoint was applied between the two reads: read again.
 #[derive(Debug, Clone, PartialEq)]
 pub struct OpenWindows {
-    /// The table whose checkpoint is under way, if there is one, then the table that is being filled.
+    /// The table whose checkpoint is in flight, if there is one, then the table that is being filled.
     pub tables: Vec<OpenTable>,
     /// Event time reached, in ms since the Unix epoch.
     pub watermark_ms: u64,

@@ -10,7 +10,7 @@ pub struct StoredAt {
     pub consumed: Option<Offset>,
     /// Event time reached, in ms since the Unix epoch.
     pub watermark_ms: u64,
-    /// The rows have all events that were acked so long ago.
+    /// The rows have all events that were acknowledged at least this long ago.
     pub age: Duration,
     /// The revision of an hour that has no stored rollup: above that of all that were erased.
     pub revision_floor: u64,

@@ -1,35 +1,36 @@
-//! What `hourmark send` says at its end: how to take the import back, and how to count lines once they are mended.
+//! The advice that `hourmark send` prints last: how to undo the import, and how to send rejected lines after fixing them.
 
 use super::ledger::Totals;
 use hourmark_console::process::quoted;
 use std::path::Path;
 
-/// More runs of refused lines than this are too many for a command line that people copy.
+/// The maximum number of line ranges in a suggested `--lines` value. More would make the command too long to copy.
 pub const RUNS_MAX: usize = 100;
 
-/// A run that has come to its end.
+/// A finished run of `hourmark send`.
 pub struct Run<'a> {
-    /// `None` for input that cannot be read again by its name.
+    /// The input file, or `None` if the input cannot be opened again by name.
     pub file: Option<&'a Path>,
-    /// The flags with which another command reads the input alike, and asks the same servers.
+    /// The flags that make another command parse the input in the same way and connect to the same servers.
     pub flags: String,
-    /// The flags with which the same input is sent in the same requests, and so counts nothing twice; `None` if it was cut by time.
+    /// The flags that resend the input in identical requests, so that nothing counts twice.
+    /// `None` if the request boundaries depended on timing.
     pub same_requests: Option<String>,
-    /// Whether `--lines` left lines out.
+    /// Whether `--lines` selected only some of the lines.
     pub is_selected: bool,
-    /// Whether an earlier run has sent the first bodies, of which `totals` and `rejected_line_numbers` know nothing.
+    /// Whether an earlier run sent the first bodies. `totals` and `rejected_line_numbers` do not include those bodies.
     pub is_resumed: bool,
     pub totals: &'a Totals,
-    /// The refused lines as a value of `--lines`; `None` if they are too many, or not all known.
+    /// The rejected lines as a value for `--lines`, or `None` if there are too many or some are unknown.
     pub rejected_line_numbers: Option<String>,
-    /// The file of `--rejected-lines`, and the flags with which it is read like the whole input.
-    pub as_they_were: Option<(&'a Path, String)>,
-    /// Whether the clock or the retention has refused a line.
+    /// The `--rejected-lines` file, and the flags that parse it in the same way as the original input.
+    pub rejected_lines_file: Option<(&'a Path, String)>,
+    /// Whether a line was rejected because its time is in the future or outside the retention period.
     pub is_any_rejected_for_time: bool,
 }
 
 impl Run<'_> {
-    /// The messages that say how to undo or repeat the import.
+    /// Returns the messages that explain how to undo or repeat the import.
     pub fn advice(&self) -> Vec<String> {
         let Totals { accepted, duplicate, .. } = *self.totals;
         let (pipe, file, yes) = match self.file {
@@ -57,17 +58,17 @@ impl Run<'_> {
         advice
     }
 
-    /// The message that says how to count the rejected lines.
+    /// Returns the message that explains how to resend the rejected lines.
     pub fn how_to_fix(&self) -> Option<String> {
         let Totals { accepted, duplicate, rejected, .. } = *self.totals;
         let (counted, is_partial) = (accepted + duplicate, self.is_selected || self.is_resumed);
         let send = self.send_command();
-        // The cluster judges the same lines of the same file as it did the first time, also if their time has come since.
+        // Without `--again`, the cluster repeats its first result for these lines, even if their times are valid by now.
         let again = if self.is_selected && self.is_any_rejected_for_time { " --again" } else { "" };
         let warning = "Do not send the whole input again after editing it, or the other lines will count twice.";
         match (&self.rejected_line_numbers, &self.same_requests) {
             _ if rejected == 0 => None,
-            _ if let Some((path, flags)) = &self.as_they_were => Some(format!(
+            _ if let Some((path, flags)) = &self.rejected_lines_file => Some(format!(
                 "{warning} Fix the rejected lines in their own file, then run:\n  hourmark send {}{flags}",
                 quoted(&path.to_string_lossy()),
             )),
@@ -93,7 +94,7 @@ impl Run<'_> {
         }
     }
 
-    /// A name for a file of rejected lines. One of an earlier round is still read by `--lines`, and must stay.
+    /// Returns an unused name for a `--rejects` file. An earlier file must not be overwritten, because `--lines` may read it.
     fn unused_name(&self) -> String {
         let input = self.file.map_or("input".into(), Path::to_string_lossy);
         let mut names = (1u64..).map(|round| format!("{input}.rejected-{round}"));
@@ -116,7 +117,7 @@ mod tests {
                 is_resumed: false,
                 totals: &Totals { accepted, duplicate, ..Totals::default() },
                 rejected_line_numbers: None,
-                as_they_were: None,
+                rejected_lines_file: None,
                 is_any_rejected_for_time: false,
             };
             let advice = run.advice().join("\n");

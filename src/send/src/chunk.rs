@@ -18,7 +18,7 @@ use tokio::time::Instant;
 /// Bytes within which a line of the longest kind has ended, with CR and LF.
 const LINE_END_MAX: usize = LINE_BYTES_MAX + 2;
 
-/// Limit for the lines of a body: an answer can list so many rejected ones. A body of 1 MiB reaches it only if lines have
+/// The maximum lines in a body, so that a receipt can list them all as rejected. A body of 1 MiB reaches it only if lines have
 /// less than 64 bytes, and an event needs more.
 pub const LINES_MAX: usize = REJECTIONS_LISTED_MAX;
 
@@ -115,7 +115,7 @@ impl<R: Read> Chunker<R> {
         self.next_line
     }
 
-    /// Whether any cut so far cannot be told from the content.
+    /// Whether any cut so far depended on timing instead of the content.
     pub fn is_cut_by_time(&self) -> bool {
         self.is_cut_by_time
     }
@@ -340,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn a_body_has_no_more_lines_than_an_answer_can_list() {
+    fn a_body_has_no_more_lines_than_a_receipt_can_list() {
         let input = b"x\n".repeat(2 * LINES_MAX + 1);
         let bodies = pieces(&input, 1 << 20, 100_000);
         let lines: Vec<_> = bodies

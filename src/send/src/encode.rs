@@ -1,7 +1,7 @@
-//! Encodes lines as a batch, and translates the answer for the batch back to the lines.
+//! Encodes lines as a batch, and translates the receipt for the batch back to the lines.
 //!
-//! The lines are parsed by the node's own code, so they are refused here for the same reasons as there. Checks that depend
-//! on the node's clock and limits are left to the node, which names a refused event by its place in the batch.
+//! The lines are parsed by the node's own code, so they are rejected here for the same reasons as there. Checks that depend
+//! on the node's clock and limits are left to the node, which names a rejected event by its place in the batch.
 
 use bytes::Bytes;
 use hourmark_client::{LineError, Receipt};
@@ -10,7 +10,7 @@ use hourmark_readers::{Layout, LeftOut, Rejections};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-/// So many bytes of lines always fit into one batch, because an event's line is longer than its bytes in a batch.
+/// Lines of up to this total size fit into one batch, because an event is longer as a line than in a batch.
 pub const LINES_BYTES_MAX: usize = hourmark_model::format::BATCH_BYTES_MAX;
 
 /// The events of a body's lines.
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_about_something_else_is_none() {
+    fn a_receipt_for_another_batch_is_not_translated() {
         let encoded = || encode(line("a", 5).into());
         let receipt = |accepted, rejected, lines: &[u64]| {
             let error = |line: &u64| LineError { line: *line, code: "invalid_batch".into(), message: String::new() };

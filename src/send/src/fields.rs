@@ -1,4 +1,4 @@
-//! The flags that say which fields of an input are meant. `send` and `erase --file` must be given the same.
+//! The flags that select the fields of an input. `send` and `erase --file` must be given the same flags.
 
 use hourmark_console::failure::Failure;
 use hourmark_console::openapi;
@@ -118,13 +118,13 @@ impl Fields {
             .collect()
     }
 
-    /// These, and what the input has shown of its dates and numbers.
+    /// Returns these flags, completed with the date and number formats that were detected in the input.
     pub fn with_learned(&self, layout: &Layout) -> Fields {
         let (date_order, decimal) = layout.spelling();
         Fields { date_order: self.date_order.or(date_order), decimal: self.decimal.or(decimal), ..self.clone() }
     }
 
-    /// What another command needs to read the input alike, with a blank before it.
+    /// Returns the flags that make another command parse the input in the same way, with a leading space.
     ///
     /// `--follow` stores this text and compares it after a restart, so the text for the same flags must not change.
     pub fn flags(&self) -> String {

@@ -58,7 +58,7 @@ type Lines = Chunker<Box<dyn Read + Send>>;
 /// The chunker and the piece that it has cut. The chunker moves to a thread that may block, and back.
 type Cut = (Lines, io::Result<Option<Piece>>);
 
-/// A body and the answer to it.
+/// A body and its response.
 struct Done {
     piece: u64,
     body: Body,
@@ -93,7 +93,7 @@ pub struct Flow<'a> {
 }
 
 impl Flow<'_> {
-    /// Reads and sends until the end of the input or the first failure, and then waits for the requests in progress.
+    /// Reads and sends until the end of the input or the first failure, and then waits for the requests in flight.
     pub async fn run(
         &self,
         input: Input,
@@ -205,7 +205,7 @@ impl Flow<'_> {
         Failure::new(Exit::Failed, message).into()
     }
 
-    /// Whether this is the first of large bodies that the user has not asked for. See [`Abort::NeedsSmallBodies`].
+    /// Whether this is the first large body, and the user did not choose that size. See [`Abort::NeedsSmallBodies`].
     fn may_fall_back(&self, piece: u64) -> bool {
         piece == 0 && self.body_bytes == LARGE_BODY_BYTES && self.arguments.body_bytes.is_none()
     }
@@ -271,7 +271,7 @@ impl Flow<'_> {
     ) -> Result<Option<(u64, Body)>, Failure> {
         let Arguments { cuts, resume_at, lines, .. } = self.arguments;
         if let Some(first) = cuts.first() {
-            // Nobody knows any more where the bodies before these were cut.
+            // The boundaries of the earlier bodies are no longer known.
             if piece.first_line() < *first {
                 return Ok(None);
             }
@@ -296,7 +296,7 @@ impl Flow<'_> {
         Ok(None)
     }
 
-    /// Handles the answer to a body.
+    /// Handles the response to a body.
     fn end(
         &self,
         Done { piece, body, position, result }: Done,
@@ -307,7 +307,7 @@ impl Flow<'_> {
             None => return Ok(()),
             Some(Ok((receipt, contents))) => {
                 report.contents.add(contents);
-                return Ok(report.answered(piece, &body, receipt, position, ledger)?);
+                return Ok(report.acknowledge(piece, &body, receipt, position, ledger)?);
             }
             Some(Err(error)) => error,
         };
@@ -355,7 +355,7 @@ impl Flow<'_> {
         )
     }
 
-    /// The flags with which the same input makes the same requests. `resume`: those that say from which one on.
+    /// Returns the flags that reproduce the same requests from the same input. `resume` has the flags that select the first request.
     pub fn same_requests(&self, resume: &str) -> String {
         let format = if self.arguments.body_format == Some(BodyFormat::Binary) { " --format binary" } else { "" };
         let lines =

@@ -1,4 +1,4 @@
-//! Opens an input, finds out what it is, and gives it as one record a line.
+//! Opens an input, detects its format, and converts it to one record per line.
 
 use super::fields::Fields;
 use super::parquet::Rows;
@@ -13,15 +13,15 @@ use std::path::Path;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 
-/// Lines of a live input after which it is given up if none is an event. Programs print other lines when they start.
+/// A live input fails after this many lines without an event. Programs print other lines when they start.
 pub const LINES_WITHOUT_EVENT_MAX: usize = 100;
 
-/// Parquet is read from its end, so a pipe of it is held in memory.
+/// Parquet is read from its end, so Parquet from a pipe is held in memory.
 const PIPED_PARQUET_BYTES_MAX: u64 = 256 << 20;
 
-/// An input that is recognised.
+/// An input whose format has been detected.
 pub struct Input {
-    /// One record a line.
+    /// The content, with one record per line.
     pub lines: Box<dyn Read + Send>,
     /// The detected format. Its layout parses `lines`.
     pub plan: Plan,
@@ -48,12 +48,12 @@ impl Read for UntilChange {
     }
 }
 
-/// What messages call an input.
+/// Returns the name of an input for messages.
 pub fn name_of(path: Option<&Path>) -> String {
     path.filter(|path| *path != Path::new("-")).map_or("stdin".into(), |path| path.display().to_string())
 }
 
-/// The plan for an input, or the one message about it. `has_more`: it is text that goes on after the lines that were judged.
+/// Returns the plan for an input, or a single error. `has_more` means that more text follows the examined lines.
 pub fn plan_or_failure(
     recognised: Result<Plan, DetectError>,
     name: &str,
@@ -74,7 +74,7 @@ pub fn plan_or_failure(
     }
 }
 
-/// Why a live input of so many lines is not read yet, if that is worth saying.
+/// Explains why a live input is not being read yet, if the user needs to know.
 pub fn waiting(recognised: &Result<Plan, DetectError>, name: &str, lines: usize) -> Option<String> {
     match recognised {
         Ok(plan) => plan.vague.as_ref().map(|field| {
@@ -88,7 +88,7 @@ pub fn waiting(recognised: &Result<Plan, DetectError>, name: &str, lines: usize)
 }
 
 impl Input {
-    /// Opens a file, or stdin for `None` and `-`, and says what it is taken for. A pipe is live if there is a `stop`.
+    /// Opens a file, or stdin for `None` and `-`, and prints the detected format. A pipe is live if there is a `stop`.
     pub fn open(path: Option<&Path>, fields: &Fields, stop: Option<Stop>) -> Result<Input, Failure> {
         let input = Input::open_quietly(path, fields, stop)?;
         input.plan.describe().into_iter().for_each(|what| tell(format_args!("reading {} as {what}", name_of(path))));
@@ -139,7 +139,7 @@ impl Input {
     }
 }
 
-/// Reads the head of an input. That of a live one ends with its first event whose fields are clear.
+/// Reads the head of an input. The head of a live input ends with the first event whose fields are unambiguous.
 fn read_head(reader: &mut dyn Read, name: &str, fields: &Fields) -> io::Result<(Vec<u8>, Result<Plan, DetectError>)> {
     let (options, mut head, mut tried, mut has_told) = (fields.options(), Vec::new(), 0, false);
     loop {

@@ -1,4 +1,4 @@
-//! Keeps track of the pieces of the input: which are answered, and which lines were refused, in input order.
+//! Tracks which pieces of the input are acknowledged, and which lines were rejected, in input order.
 
 use hourmark_client::{LineError, Receipt, join_tokens};
 use hourmark_store::SEQUENCES_MIN;
@@ -6,7 +6,7 @@ use serde::Serialize;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-/// How many pieces may be started beyond the oldest one without an answer. Limits the memory for refused lines, and stays
+/// How many pieces may be started beyond the oldest unacknowledged one. Limits the memory for rejected lines, and stays
 /// far below the number of sequences that a cluster remembers of a producer, so that a body that is retried for long is still
 /// recognised.
 const AHEAD_MAX: u64 = 256;
@@ -19,11 +19,11 @@ pub struct Totals {
     pub accepted: u64,
     /// Events that had been counted before.
     pub duplicate: u64,
-    /// Lines that were refused.
+    /// Lines that were rejected.
     pub rejected: u64,
-    /// Bytes of the lines that have an answer.
+    /// Bytes of the acknowledged bodies.
     pub bytes: u64,
-    /// Bodies that have an answer.
+    /// Bodies that were acknowledged.
     pub requests: u64,
 }
 
@@ -34,18 +34,18 @@ pub struct Ledger {
     pub totals: Totals,
     /// Rejected lines for which the server gave no reason.
     pub unlisted: u64,
-    /// The oldest piece without an answer.
+    /// The oldest unacknowledged piece.
     first_open: u64,
-    /// Answered pieces after that, with their refused lines.
-    answered: BTreeMap<u64, Vec<LineError>>,
+    /// The finished pieces after `first_open`, with their rejected lines.
+    finished: BTreeMap<u64, Vec<LineError>>,
     token: String,
-    /// The first lines of the pieces from the oldest one without an answer on, and of the next one.
+    /// The first line number of each piece from `first_open` on, and of the next piece.
     starts: BTreeMap<u64, u64>,
     is_cut_by_time: bool,
 }
 
 impl Ledger {
-    /// The oldest piece without an answer.
+    /// Returns the oldest unacknowledged piece.
     pub fn first_open(&self) -> u64 {
         self.first_open
     }
@@ -62,7 +62,8 @@ impl Ledger {
         self.is_cut_by_time = is_by_time;
     }
 
-    /// The lines at which the input must be cut to give the pieces without an answer again; `None` if its content tells that.
+    /// Returns the lines at which to cut the input to reproduce the unacknowledged pieces, or `None` if the content
+    /// determines the cuts.
     pub fn open_cuts(&self) -> Option<Vec<u64>> {
         self.is_cut_by_time.then(|| self.starts.range(self.first_open..).map(|(_, line)| *line).collect())
     }
@@ -84,9 +85,9 @@ impl Ledger {
         if self.token.is_empty() { "-" } else { &self.token }
     }
 
-    /// Notes the answer for a body of `bytes` that starts at `first_line`. Returns the refused lines that can be printed
-    /// now: those of all pieces up to the oldest one without an answer, with their line numbers in the input.
-    pub fn answer(&mut self, piece: u64, first_line: u64, bytes: u64, receipt: Receipt) -> Vec<LineError> {
+    /// Records the receipt for a body of `bytes` that starts at `first_line`. Returns the rejected lines that can be printed
+    /// now: those of all pieces before the oldest unacknowledged one, with their line numbers in the input.
+    pub fn acknowledge(&mut self, piece: u64, first_line: u64, bytes: u64, receipt: Receipt) -> Vec<LineError> {
         self.totals.accepted += receipt.accepted;
         self.totals.duplicate += receipt.duplicate;
         self.totals.rejected += receipt.rejected;
@@ -100,7 +101,7 @@ impl Ledger {
         self.close(piece, receipt.errors.into_iter().map(in_input).collect())
     }
 
-    /// Notes a line that is refused without asking a server.
+    /// Records a line that is rejected without a request to a server.
     pub fn reject(&mut self, piece: u64, error: LineError) -> Vec<LineError> {
         self.totals.rejected += 1;
         self.close(piece, vec![error])
@@ -112,18 +113,18 @@ impl Ledger {
     }
 
     fn close(&mut self, piece: u64, errors: Vec<LineError>) -> Vec<LineError> {
-        self.answered.insert(piece, errors);
-        let mut tellable = Vec::new();
-        while let Some(errors) = self.answered.remove(&self.first_open) {
-            tellable.extend(errors);
+        self.finished.insert(piece, errors);
+        let mut printable = Vec::new();
+        while let Some(errors) = self.finished.remove(&self.first_open) {
+            printable.extend(errors);
             self.first_open += 1;
         }
-        tellable
+        printable
     }
 
-    /// The refused lines that were held back for older pieces, once it is clear that those get no answer.
+    /// Returns the rejected lines that were held back for older pieces. Call it once those pieces can no longer get a response.
     pub fn remaining(&mut self) -> Vec<LineError> {
-        std::mem::take(&mut self.answered).into_values().flatten().collect()
+        std::mem::take(&mut self.finished).into_values().flatten().collect()
     }
 }
 
@@ -141,12 +142,13 @@ mod tests {
     }
 
     #[test]
-    fn refused_lines_are_told_in_order_with_the_inputs_numbers() {
+    fn rejected_lines_are_reported_in_order_with_their_input_line_numbers() {
         let mut ledger = Ledger::default();
         assert_eq!(ledger.token(), "-");
-        assert_eq!(ledger.answer(1, 101, 10, receipt(5, 2, &[1, 3], "0.2")), []);
+        assert_eq!(ledger.acknowledge(1, 101, 10, receipt(5, 2, &[1, 3], "0.2")), []);
         assert_eq!(ledger.reject(2, error(150)), []);
-        let lines: Vec<_> = ledger.answer(0, 1, 20, receipt(7, 3, &[100], "0.1-1.4")).iter().map(|e| e.line).collect();
+        let lines: Vec<_> =
+            ledger.acknowledge(0, 1, 20, receipt(7, 3, &[100], "0.1-1.4")).iter().map(|e| e.line).collect();
         assert_eq!(lines, [100, 101, 103, 150]);
         assert_eq!(ledger.totals, Totals { accepted: 12, duplicate: 2, rejected: 6, bytes: 30, requests: 2 });
         assert_eq!(ledger.unlisted, 2);
@@ -165,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn what_waits_for_an_unanswered_body_can_still_be_told() {
+    fn lines_held_back_for_an_unacknowledged_body_can_still_be_reported() {
         let mut ledger = Ledger::default();
         ledger.reject(3, error(9));
         assert_eq!(ledger.remaining(), [error(9)]);

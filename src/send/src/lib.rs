@@ -4,9 +4,9 @@
 //!   Source ── Input ── Chunker ── bodies ── (batches) ──▶ up to `--connections` requests at a time ──▶ Ledger ──▶ Report
 //! ```
 //!
-//! All requests for an input have the same producer, and the position of their body in it as sequence. So a request whose answer
+//! All requests for an input have the same producer, and the position of their body as sequence number. So a request whose response
 //! was lost can be sent again, to any server, and counts once. The same holds for a whole run that is repeated with the same
-//! `--producer`. That of a file comes from its content, so a file that is sent twice counts once.
+//! `--producer`. A file's default producer is derived from its content, so a file that is sent twice counts once.
 //!
 //! The same flags must therefore cut the same input into the same bodies in every version. A large file is the exception: it goes in
 //! large bodies, unless the cluster rejects the first one because it knows the file in small bodies.
@@ -246,7 +246,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
 }
 
 impl Arguments {
-    /// Refuses what clap cannot.
+    /// Rejects the invalid arguments that clap cannot detect.
     fn check(&self) -> Outcome {
         let max = encode::LINES_BYTES_MAX;
         if self.body_format == Some(BodyFormat::Binary) && self.is_body_too_large_for_batch() {
@@ -269,7 +269,7 @@ impl Arguments {
         if !self.cuts.is_sorted_by(|one, next| one < next) {
             return Err(Failure::new(Exit::Usage, "the numbers in --cuts must be in ascending order"));
         }
-        // Before any is sent: a misspelt name must not leave half of an import.
+        // Check all files before sending any, so that a misspelled name does not leave a partial import.
         let named = self.files.iter().filter(|path| *path != Path::new("-"));
         match named.filter_map(|path| Some((path, path.metadata().err()?))).next() {
             Some((path, error)) if !self.follow => {
@@ -344,9 +344,9 @@ struct Run<'a> {
     /// The sums of all inputs so far, and the producer of the last.
     all: Ledger,
     producer: String,
-    /// What is said after the totals.
+    /// The messages that are printed after the totals.
     advice: Vec<String>,
-    /// What the user has to do to count the remaining lines. It is said last.
+    /// What the user has to do to count the remaining lines. It is printed last.
     next_steps: Vec<String>,
 }
 
@@ -465,7 +465,7 @@ impl Run<'_> {
         }
         if let Some(producer) = whole.filter(|whole| *whole != self.producer && ledger.totals.accepted > 0) {
             // Uses up the first sequence of the file's own producer, so that the file is recognised although it came under another one.
-            // A refusal means that it is used already.
+            // A rejection means that the sequence number is already used.
             let sender = arguments.sender(self.client, producer, BODY_BYTES);
             tokio::select! {
                 _ = sender.request(0, Bytes::new(), BodyFormat::Ndjson) => {}
@@ -497,7 +497,7 @@ impl Run<'_> {
             is_resumed: arguments.resume_at > 0,
             totals: &ledger.totals,
             rejected_line_numbers: rejected_line_numbers.filter(|_| ledger.unlisted == 0 && arguments.resume_at == 0),
-            as_they_were: arguments
+            rejected_lines_file: arguments
                 .rejected_lines
                 .as_deref()
                 .map(|path| (path, learned.flags() + &learned.template_flags() + &arguments.connection.flags())),

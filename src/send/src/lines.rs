@@ -38,12 +38,12 @@ impl Lines {
         Ok(Lines::of(errors.map(|error| error.map(|error| error.line..=error.line)).collect::<Result<_, _>>()?))
     }
 
-    /// How many numbers and ranges it takes to write them.
+    /// Returns the number of ranges, counting a single line as a range.
     pub fn runs(&self) -> usize {
         self.0.len()
     }
 
-    /// The piece with all other lines left blank, so that these keep their numbers; `None` if it has none of them.
+    /// Blanks the unselected lines of a piece, so that line numbers are preserved. Returns `None` if no line is selected.
     pub fn select(&self, piece: Piece) -> Option<Piece> {
         let has = |line: u64| {
             self.0.get(self.0.partition_point(|run| *run.end() < line)).is_some_and(|run| run.contains(&line))
@@ -61,7 +61,7 @@ impl Lines {
 /// The value of `--lines`.
 #[derive(Debug, Clone)]
 pub struct Selected {
-    /// As it was written: the numbers in a file may be too many for a command line.
+    /// The argument as the user wrote it, because the numbers in a file may be too many for a command line.
     pub text: String,
     pub lines: Lines,
 }

@@ -1,4 +1,4 @@
-//! Reads a pipe or a terminal without waiting long, so that what has come can be sent, and reading can stop between two reads.
+//! Reads a pipe or a terminal with a short timeout, so that the caller can send the lines so far, or stop between reads.
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::fs::File;
@@ -11,7 +11,7 @@ use tokio::time::Instant;
 /// How often a reader is told that it has to wait.
 const TICK: Duration = Duration::from_millis(50);
 
-/// Tells a [`Pipe`] to read no more. Clones are the same switch.
+/// Stops a [`Pipe`]. Clones share their state.
 #[derive(Debug, Clone, Default)]
 pub struct Stop(Arc<AtomicBool>);
 
@@ -25,7 +25,7 @@ impl Stop {
     }
 }
 
-/// The error of a pipe that was stopped. Unlike at its end, its last line may be cut short.
+/// The error of a stopped pipe. Unlike at the end of the input, the last line may be incomplete.
 #[derive(Debug, thiserror::Error)]
 #[error("interrupted")]
 struct Stopped;

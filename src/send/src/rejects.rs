@@ -1,4 +1,4 @@
-//! The files for refused lines: one with their numbers and reasons, one with the lines as they were.
+//! The files for rejected lines: `--rejects` has their numbers and reasons, and `--rejected-lines` has unchanged copies.
 
 use super::chunk::Body;
 use hourmark_client::LineError;
@@ -11,7 +11,7 @@ use std::io::{self, BufWriter, Write as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-/// A file that is written.
+/// An output file.
 pub struct Written {
     file: BufWriter<File>,
     flag: &'static str,
@@ -19,7 +19,7 @@ pub struct Written {
 }
 
 impl Written {
-    /// Creates the file of a flag, or with `appends` goes on in it. It must be none of the `inputs`.
+    /// Creates the file that a flag names, or appends to it if `appends` is set. The file must not be one of the `inputs`.
     pub fn create(path: &Path, flag: &'static str, appends: bool, inputs: &[PathBuf]) -> Result<Written, Failure> {
         let identity =
             |path: &Path| path.metadata().ok().filter(|file| file.is_file()).map(|file| (file.dev(), file.ino()));
@@ -37,7 +37,7 @@ impl Written {
         Ok(Written { file: BufWriter::new(file), flag, is_empty })
     }
 
-    /// Writes a reason as a line of JSON. `file`: its input, if there are several.
+    /// Writes a reason as a line of JSON. `file` names the input if there are several.
     pub fn reason(&mut self, error: &LineError, file: Option<&str>) -> Outcome {
         #[derive(Serialize)]
         struct Reason<'a> {
@@ -66,11 +66,11 @@ impl Written {
     }
 }
 
-/// Writes refused lines as they were, below the header of their table, so that the file can be mended and sent alone.
+/// Copies rejected lines below the header of their table, so that the file can be fixed and sent separately.
 pub struct RejectedLines {
     pub file: Written,
     pub layout: Layout,
-    /// Refused lines that wait for the answers to earlier ones.
+    /// Rejected lines that are held back until earlier requests have a response.
     waiting: BTreeMap<u64, Vec<u8>>,
 }
 

@@ -30,16 +30,16 @@ pub struct Report {
     bar: ProgressBar,
     is_terminal: bool,
     started: Instant,
-    /// Takes the reasons instead of stderr.
+    /// The `--rejects` file, which receives the reasons instead of stderr.
     reasons: Option<Written>,
-    as_they_were: Option<RejectedLines>,
-    /// Refused lines for stderr so far. On a terminal only the first few are shown.
+    rejected_lines_file: Option<RejectedLines>,
+    /// Rejected lines for stderr so far. On a terminal only the first few are shown.
     shown: u64,
     /// The kinds of warnings that were printed.
     warned: Vec<String>,
     /// The name of the current input, if there are several.
     input: Option<String>,
-    /// Of the current input; `None` once they are too many.
+    /// The rejected line numbers of the current input, or `None` once there are too many.
     rejected: Option<Lines>,
     is_any_rejected_for_time: bool,
 }
@@ -57,14 +57,14 @@ struct Summary<'a> {
 
 impl Report {
     /// Starts the report, with the files of `--rejects` and `--rejected-lines`.
-    pub fn new(reasons: Option<Written>, as_they_were: Option<Written>) -> Report {
+    pub fn new(reasons: Option<Written>, rejected_lines_file: Option<Written>) -> Report {
         Report {
             contents: Contents::default(),
             bar: ProgressBar::hidden(),
             is_terminal: std::io::stderr().is_terminal(),
             started: Instant::now(),
             reasons,
-            as_they_were: as_they_were.map(RejectedLines::new),
+            rejected_lines_file: rejected_lines_file.map(RejectedLines::new),
             shown: 0,
             warned: Vec::new(),
             input: None,
@@ -73,18 +73,19 @@ impl Report {
         }
     }
 
-    /// Begins an input. `name`: if there are several; `length`: its bytes, if known.
+    /// Begins an input. `name` is given if there are several inputs. `length` is the size in bytes, if known.
     pub fn begin(&mut self, name: Option<String>, layout: &Layout, length: Option<u64>) {
         if self.is_terminal && (self.bar.is_hidden() || name.is_some()) {
             self.bar.finish_and_clear();
             self.bar = bar(length);
         }
-        self.as_they_were.iter_mut().for_each(|file| file.layout = layout.clone());
+        self.rejected_lines_file.iter_mut().for_each(|file| file.layout = layout.clone());
         (self.input, self.rejected, self.is_any_rejected_for_time) = (name, Some(Lines::default()), false);
     }
 
-    /// Notes the receipt for a body in the ledger, and prints what there is to say. `position`: bytes of the input that were sent.
-    pub fn answered(
+    /// Records a body's receipt in the ledger, and prints its warnings and rejected lines.
+    /// `position` is the number of input bytes that were sent.
+    pub fn acknowledge(
         &mut self,
         piece: u64,
         body: &Body,
@@ -99,8 +100,8 @@ impl Report {
                 self.warned.push(kind);
             }
         }
-        self.as_they_were.iter_mut().for_each(|file| file.keep(body, &receipt.errors));
-        let rejected = ledger.answer(piece, body.first_line, body.bytes.len() as u64, receipt);
+        self.rejected_lines_file.iter_mut().for_each(|file| file.keep(body, &receipt.errors));
+        let rejected = ledger.acknowledge(piece, body.first_line, body.bytes.len() as u64, receipt);
         self.progress(position, &ledger.totals);
         self.rejected(&rejected)
     }
@@ -127,7 +128,7 @@ impl Report {
             self.rejected.iter_mut().for_each(|lines| lines.push(*line));
             self.rejected.take_if(|lines| lines.runs() > RUNS_MAX);
             self.is_any_rejected_for_time |= FOR_TIME.iter().any(|reason| reason.code() == code);
-            self.as_they_were.iter_mut().try_for_each(|file| file.write(*line))?;
+            self.rejected_lines_file.iter_mut().try_for_each(|file| file.write(*line))?;
             if let Some(file) = &mut self.reasons {
                 file.reason(error, self.input.as_deref())?;
                 continue;
@@ -140,7 +141,7 @@ impl Report {
         // Live input has no end at which files would be closed.
         self.reasons
             .iter_mut()
-            .chain(self.as_they_were.iter_mut().map(|lines| &mut lines.file))
+            .chain(self.rejected_lines_file.iter_mut().map(|lines| &mut lines.file))
             .try_for_each(Written::flush)
     }
 
@@ -211,7 +212,7 @@ mod tests {
             token: Some("0.7".into()),
             warnings: Vec::new(),
         };
-        ledger.answer(0, 1, 100_000, receipt);
+        ledger.acknowledge(0, 1, 100_000, receipt);
         ledger
     }
 

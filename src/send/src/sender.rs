@@ -1,4 +1,4 @@
-//! Makes a request of some lines, sends it, and gives the receipt for the lines.
+//! Builds a request from lines, sends it, and returns the receipt for those lines.
 
 use super::chunk::LINES_MAX;
 use super::contents::Contents;
@@ -15,7 +15,7 @@ use std::io::{self, Write as _};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How the readers' warnings about left-out records go on after the name of the record.
+/// The text that follows the record's name in the readers' warnings about left-out records.
 const LEFT_OUT_WARNING: &str = "s are left out: ";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -30,11 +30,11 @@ pub enum Compression {
 pub struct Sender<'a> {
     pub client: &'a Client,
     pub producer: String,
-    /// Of the native format without weights. All other lines go as batches.
+    /// The request format for native input without weights. All other input is sent as batches.
     pub format: BodyFormat,
     pub compression: Compression,
     pub timeout: Duration,
-    /// When a body was last answered, or when the first one was sent after a time without any. The timeout counts from here.
+    /// When the last response arrived, or when the first body after an idle period was sent. The timeout counts from here.
     pub progressed_at: Cell<Instant>,
     /// Whether the user was told that a server is too old for the optional fields.
     pub has_warned: Cell<bool>,
@@ -62,7 +62,7 @@ impl Prepared {
         Prepared { bytes: encoded.batch.clone(), format: BodyFormat::Binary, encoded: Some(encoded) }
     }
 
-    /// The receipt for the lines, of that for the request.
+    /// Translates the receipt for the request into a receipt for the lines.
     pub fn receipt(self, receipt: Receipt) -> Result<Receipt, Error> {
         let Some(encoded) = self.encoded else { return Ok(receipt) };
         encoded.receipt(receipt).ok_or_else(|| Error::Foreign {

@@ -1,4 +1,4 @@
-//! Opens the events to send: a file or stdin, plain or compressed, which the first bytes tell.
+//! Opens the events to send, from a file or stdin. Compression is detected from the first bytes.
 
 use super::pipe::{Pipe, Stop, is_stop};
 use hourmark_readers::{Encoding, compression_of};
@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use xxhash_rust::xxh3::Xxh3Default;
 
-/// The bytes that tell a compression.
+/// The number of bytes needed to detect compression.
 const MAGIC_BYTES: usize = 4;
 
 /// The bytes that a thread reads and then hashes at a time. They fit into the cache of its core.

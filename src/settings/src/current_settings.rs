@@ -36,7 +36,7 @@ pub struct Revision {
 pub struct CurrentSettings {
     cluster: Cluster,
     environment: Environment,
-    /// Each request asks, so they are decoded only when something has changed.
+    /// Every request reads the settings, so they are decoded only after a change.
     last: Arc<Mutex<Revision>>,
 }
 

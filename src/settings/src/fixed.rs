@@ -32,16 +32,16 @@ impl ClusterSettings {
 
     /// Decodes the settings.
     pub fn decode(bytes: &[u8]) -> io::Result<ClusterSettings> {
-        let refused = || {
+        let unsupported = || {
             io::Error::new(
                 io::ErrorKind::InvalidData,
                 "the cluster settings have a format that this version does not support; upgrade this node",
             )
         };
-        let (version, rest) = bytes.split_first().ok_or_else(refused)?;
-        let settings: ClusterSettings = postcard::from_bytes(rest).map_err(|_| refused())?;
+        let (version, rest) = bytes.split_first().ok_or_else(unsupported)?;
+        let settings: ClusterSettings = postcard::from_bytes(rest).map_err(|_| unsupported())?;
         let is_known = *version == VERSION && SketchConfig::new(settings.relative_accuracy).is_some();
-        is_known.then_some(settings).ok_or_else(refused)
+        is_known.then_some(settings).ok_or_else(unsupported)
     }
 
     /// The sketch's parameters for this accuracy.

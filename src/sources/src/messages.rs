@@ -49,15 +49,15 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
 
 /// Returns where the reader of a source runs and how far it is; `None` if the leader of `home` does not report one soon.
 pub async fn progress(cluster: &Cluster, home: PartitionId, source: SourceId) -> Option<(NodeId, Progress)> {
-    ask_reader(cluster, home, Request::Progress(source)).await
+    call_reader(cluster, home, Request::Progress(source)).await
 }
 
 /// Like [`progress`] for the reader's counts.
 pub async fn counts(cluster: &Cluster, home: PartitionId, source: SourceId) -> Option<RecordCounts> {
-    ask_reader(cluster, home, Request::Counts(source)).await
+    call_reader(cluster, home, Request::Counts(source)).await
 }
 
-async fn ask_reader<T: DeserializeOwned>(cluster: &Cluster, home: PartitionId, request: Request) -> Option<T> {
+async fn call_reader<T: DeserializeOwned>(cluster: &Cluster, home: PartitionId, request: Request) -> Option<T> {
     let request = encode(&request);
     let response = cluster.call(home, Target::Leader, request, Instant::now() + PROGRESS_TIMEOUT).await.ok()?;
     decode::<Option<T>>(&response).flatten()

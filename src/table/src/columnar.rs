@@ -12,7 +12,8 @@ use std::sync::Arc;
 /// Rows of a group, which is in memory until it is full: some 10 MB. Smaller ones would make the list of groups long, which stays there.
 pub const GROUP_ROWS: usize = 50_000;
 
-/// Pages of a group: some seconds of reading. Over a long range a page has few rows, and clients give up on an answer that pauses.
+/// The number of pages in a group, which take a few seconds to read. Over a long range a page has few rows, and clients time out if a
+/// response pauses.
 const GROUP_PAGES: usize = 256;
 
 /// A file that is being written.

@@ -1,4 +1,4 @@
-//! Milliseconds in answers, with every digit where they are exact.
+//! Milliseconds in responses, with every digit where they are exact.
 
 use hourmark_model::domain::{NS_PER_MS, ResponseTime, ms_from_ns};
 use serde::ser::Error as _;

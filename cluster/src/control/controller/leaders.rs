@@ -17,13 +17,13 @@ use tokio::time::Instant;
 /// stand still.
 const HANDOVERS_MAX: usize = 8;
 
-/// Asks a leader to hand a partition over.
+/// A request to a leader to hand a partition over.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 struct HandOver {
     to: NodeId,
 }
 
-/// Asks leaders to hand over, to balance the number of led partitions, or because a leader's disk is full or it should hold
+/// Requests handovers, to balance the number of led partitions, or because a leader's disk is full or it should hold
 /// nothing.
 pub(super) async fn balance(node: &Arc<Node>, reports: &BTreeMap<NodeId, Report>, readiness: &Readiness) {
     let state = node.state();
@@ -34,10 +34,10 @@ pub(super) async fn balance(node: &Arc<Node>, reports: &BTreeMap<NodeId, Report>
         readiness.has_lasted(partition, id, ready_for, now) || cluster_base::planted::has("hands-over-blindly")
     };
     let handovers = handovers(reports, takes, keeps_up);
-    join_all(handovers.into_iter().map(|(partition, from, to)| ask(node, partition, from, to))).await;
+    join_all(handovers.into_iter().map(|(partition, from, to)| request_handover(node, partition, from, to))).await;
 }
 
-async fn ask(node: &Arc<Node>, partition: PartitionId, from: NodeId, to: NodeId) {
+async fn request_handover(node: &Arc<Node>, partition: PartitionId, from: NodeId, to: NodeId) {
     tracing::info!(%partition, from = %node.label(from), to = %node.label(to), "requesting a leadership transfer");
     if from == node.id() {
         node.hand_over(partition, to).await;
@@ -80,8 +80,10 @@ pub(super) fn handovers(
 impl Node {
     /// Serves the controller's request to hand a partition over.
     pub async fn serve_hand_over(self: Arc<Self>, request: Request, reply: Reply) {
-        if let (Ok(ask), Some(partition)) = (envelope::decode::<HandOver>(&request.header), request.group.partition()) {
-            self.hand_over(partition, ask.to).await;
+        if let (Ok(handover), Some(partition)) =
+            (envelope::decode::<HandOver>(&request.header), request.group.partition())
+        {
+            self.hand_over(partition, handover.to).await;
             reply.send(Response::default());
         }
     }

@@ -23,12 +23,12 @@ pub(super) async fn replace(
     let state = node.state();
     let is_there = |member| node.is_alive(member) && node.is_reached(member);
     silence.update(Instant::now(), state.members().into_iter().filter(|member| !is_there(*member)));
-    // A node that has only just entered may not have answered yet, and is waited for as long as any other.
+    // A node that has just joined may not have responded yet. It gets as much time as any other node.
     let missed = silence.longer_than(node.config().alive_timeout, Instant::now());
     let is_expected =
         |member| is_there(member) || (!missed.contains(&member) && node.transport().last_answered(member).is_none());
     let has_successor = has_newcomer(&state, is_expected) && !cluster_base::planted::has("replaces-the-living");
-    // Each node that enters begins the wait anew: an answer from before it came does not show that the sender still lives.
+    // Each node that joins restarts the wait, because an earlier response does not prove that its sender is still alive.
     let entered = state.nodes.len();
     let waiting = newcomer_since.filter(|(then, _)| *then == entered);
     *newcomer_since = has_successor.then(|| waiting.unwrap_or_else(|| (entered, Instant::now())));
@@ -45,7 +45,7 @@ pub(super) async fn replace(
         }
         propose(node, &Command::SetStanding { id, from, to }).await;
     }
-    // A node that has died a moment ago still counts as alive. So each that could be replaced has to answer once more.
+    // A node that died a moment ago still counts as alive, so each node that could be replaced must respond once more.
     let state = node.state();
     let is_unsure = |id: &NodeId| *id != node.id() && node.transport().last_answered(*id) < since;
     let may_go = |id: NodeId| {

@@ -20,8 +20,8 @@ use tokio::time::Instant;
 /// How long a report of a leadership change is delayed to batch further ones: after an election one node may lead many partitions.
 const REPORT_DEBOUNCE: Duration = Duration::from_millis(20);
 
-/// Reports to the other nodes at each interval what this one leads, and soon after that has changed: nodes without a replica of a
-/// partition learn only so who leads it. Their answers say what their clocks show.
+/// Reports the partitions that this node leads to the other nodes, at each interval and soon after a change. Nodes without a
+/// replica of a partition have no other way to learn its leader. Each response has the time on the responding node's clock.
 pub async fn report(node: Arc<Node>) {
     let mut ticks = ticks(node.config().report_interval);
     let mut replies = FuturesUnordered::new();

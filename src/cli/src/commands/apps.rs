@@ -36,20 +36,20 @@ pub struct Arguments {
     #[command(flatten)]
     selection: Selection,
     #[command(flatten)]
-    asking: QueryFlags,
+    query_flags: QueryFlags,
 }
 
-/// Asks and prints the answer.
+/// Fetches and prints the apps.
 pub fn run(arguments: &Arguments) -> Outcome {
     block_on(execute(arguments))
 }
 
 async fn execute(arguments: &Arguments) -> Outcome {
-    let (asker, selection) = (QueryClient::new(&arguments.asking)?, &arguments.selection);
+    let (client, selection) = (QueryClient::new(&arguments.query_flags)?, &arguments.selection);
     let limit = arguments.limit.map_or(usize::MAX, NonZeroUsize::get);
     let (mut apps, mut cursor) = (Vec::new(), None);
     loop {
-        let page = asker.apps(selection.prefix.as_deref(), cursor).await?;
+        let page = client.apps(selection.prefix.as_deref(), cursor).await?;
         apps.extend(page.apps.into_iter().filter(|app| selection.is_contained_in(&app.app_id)));
         cursor = page.next;
         if cursor.is_none() || apps.len() >= limit {
@@ -63,7 +63,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
         Format::Table => table(&apps, &Clock::new(arguments.tz.clone()), &Screen::of_stdout()),
     })?;
     if apps.is_empty() && selection.prefix.is_none() && selection.contains.is_none() {
-        tell(format_args!("The cluster has no events yet. To send a file:\n  {}", asker.command("send FILE")));
+        tell(format_args!("The cluster has no events yet. To send a file:\n  {}", client.command("send FILE")));
     }
     Ok(())
 }

@@ -42,7 +42,7 @@ pub struct Arguments {
     timeout: Duration,
 }
 
-/// Asks and prints the answer.
+/// Fetches and prints the audit log.
 pub fn run(arguments: &Arguments) -> Outcome {
     block_on(execute(arguments))
 }

@@ -53,11 +53,11 @@ pub struct Arguments {
     #[command(flatten)]
     measures: Measures,
     #[command(flatten)]
-    asking: QueryFlags,
+    query_flags: QueryFlags,
 }
 
 impl Arguments {
-    /// What is asked, apart from the range.
+    /// Returns the query parameters, except for the range.
     fn parameters(&self, format: Option<&str>) -> Parameters {
         let step = Some(self.step.name().to_owned()).filter(|_| self.step != Step::Total);
         let own = vec![
@@ -70,7 +70,7 @@ impl Arguments {
     }
 }
 
-/// Asks, and writes the answer as it comes.
+/// Requests the export, and writes the response as it arrives.
 pub fn run(arguments: &Arguments) -> Outcome {
     block_on(execute(arguments))
 }
@@ -82,13 +82,13 @@ async fn execute(arguments: &Arguments) -> Outcome {
     if format == "parquet" && path.is_none() && std::io::stdout().is_terminal() {
         return Err(Failure::new(Exit::Usage, "cannot write Parquet to a terminal; give an output file"));
     }
-    let (asker, clock) = (QueryClient::new(&arguments.asking)?, range.clock());
+    let (client, clock) = (QueryClient::new(&arguments.query_flags)?, range.clock());
     let mut download =
-        asker.download("export", [arguments.parameters(Some(format)), range.parameters(None)].concat()).await?;
+        client.download("export", [arguments.parameters(Some(format)), range.parameters(None)].concat()).await?;
     let times: Times = download.required_header("hourmark-range")?;
     download.header::<Cut>("hourmark-cut").iter().for_each(|cut| tell(clock.cut(cut)));
     notes::overflow(download.header("hourmark-overflowed")).into_iter().for_each(tell);
-    let answered = vec![("from", Some(times.from.clone())), ("to", Some(times.to.clone()))];
+    let covered_range = vec![("from", Some(times.from.clone())), ("to", Some(times.to.clone()))];
     let lines = match path {
         Some(path) => save(&mut download, path).await?,
         None => copy(&mut download, &mut std::io::stdout(), "stdout").await?,
@@ -103,9 +103,9 @@ async fn execute(arguments: &Arguments) -> Outcome {
         let kept = [arguments.parameters(arguments.format.as_deref()), vec![("tz", range.zone())]].concat();
         let again = format!("export {}{}", name.as_deref().unwrap_or("-"), as_flags(&kept));
         let hint = match app {
-            Some(app) => hints::for_events(&asker, app, filter, answered, &clock).await,
+            Some(app) => hints::for_events(&client, app, filter, covered_range, &clock).await,
             None if filter.is_empty() && arguments.group_by.is_none() => {
-                hints::for_range(&asker, selection, &clock, None, &again).await
+                hints::for_range(&client, selection, &clock, None, &again).await
             }
             None => String::new(),
         };

@@ -57,7 +57,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
         tell(format_args!("revoked {revoked} join token{}", if revoked == 1 { "" } else { "s" }));
         return Ok(());
     }
-    // A token whose answer is lost does no harm: nobody knows it.
+    // If a response is lost, its token does no harm, because nobody knows the token.
     let request = json(&JoinTokenRequest { expires: arguments.expires.clone(), uses: arguments.uses });
     let JoinTokenResponse { token, id, expires } =
         client.change_once(Method::Post, path, &request, &new_key(), arguments.timeout).await?;

@@ -93,14 +93,14 @@ struct Create {
     #[arg(long, value_name = "SIZE", help_heading = "Quotas", value_parser = size)]
     bytes_in_flight: Option<u64>,
     #[command(flatten)]
-    asking: ConnectionFlags,
+    cluster: ConnectionFlags,
 }
 
 /// List API keys, without their secrets
 #[derive(Debug, clap::Args)]
 struct List {
     #[command(flatten)]
-    asking: ConnectionFlags,
+    cluster: ConnectionFlags,
     #[command(flatten)]
     output: Output,
 }
@@ -114,7 +114,7 @@ struct Remove {
     #[arg(long)]
     open: bool,
     #[command(flatten)]
-    asking: ConnectionFlags,
+    cluster: ConnectionFlags,
 }
 
 fn right(text: &str) -> Result<Right, &'static str> {
@@ -140,10 +140,10 @@ async fn execute(arguments: &Arguments) -> Outcome {
 }
 
 impl Create {
-    /// The secret is drawn here, so that a lost answer does not close the cluster with a key that nobody has.
+    /// The secret is generated here, so that a lost response does not lock the cluster with a key that nobody has.
     async fn run(&self) -> Outcome {
         let (secret, name) = (Secret::draw(KEY_PREFIX, &SystemEntropy), checked(&self.name)?);
-        let mut credentials = self.asking.connection.credentials()?;
+        let mut credentials = self.cluster.connection.credentials()?;
         let created = self.send(&secret, credentials.clone()).await;
         let print = || output::print(&format!("{}\n", secret.reveal()));
         if let Err(Error::Unavailable { was_reached: true, .. }) = created {
@@ -158,7 +158,7 @@ impl Create {
         if credentials.key.is_none() && self.can.contains(&Right::Admin) {
             credentials.key = Some(secret.clone());
         }
-        let client = Client::with(self.asking.connection.servers(), &credentials)?;
+        let client = Client::with(self.cluster.connection.servers(), &credentials)?;
         tell_pending(&client, &change).await;
         if change.closed {
             tell_exposure(&client).await;
@@ -178,14 +178,14 @@ impl Create {
             secret_sha256: Some(secret.hash().to_string()),
         });
         let post = async |client: Client| {
-            client.change_once(Method::Post, "/v1/keys", &request, &new_key(), self.asking.timeout).await
+            client.change_once(Method::Post, "/v1/keys", &request, &new_key(), self.cluster.timeout).await
         };
-        let servers = self.asking.connection.servers();
+        let servers = self.cluster.connection.servers();
         match post(Client::with(servers, &credentials)?.notifying(|line| tell(line))).await {
-            // An attempt without an answer may have closed the cluster, with this very key.
-            Err(Error::Refused(refusal)) if refusal.status == 401 && self.can.contains(&Right::Admin) => {
+            // An attempt whose response was lost may have created this key, and so enabled authentication.
+            Err(Error::Refused(response)) if response.status == 401 && self.can.contains(&Right::Admin) => {
                 credentials.key = Some(secret.clone());
-                post(Client::with(servers, &credentials)?).await.map_err(|_| Error::Refused(refusal))
+                post(Client::with(servers, &credentials)?).await.map_err(|_| Error::Refused(response))
             }
             created => created,
         }
@@ -194,7 +194,7 @@ impl Create {
 
 impl List {
     async fn run(&self) -> Outcome {
-        let all: KeysResponse = self.asking.connection.client()?.ask("/v1/keys", self.asking.timeout).await?;
+        let all: KeysResponse = self.cluster.connection.client()?.ask("/v1/keys", self.cluster.timeout).await?;
         let header =
             ["name", "can", "apps", "created", "expires", "events_per_second", "new_apps_per_hour", "bytes_in_flight"];
         let mut table = Table::new(header);
@@ -223,9 +223,9 @@ impl List {
 
 impl Remove {
     async fn run(&self) -> Outcome {
-        let (client, name) = (self.asking.connection.client()?, checked(&self.name)?);
+        let (client, name) = (self.cluster.connection.client()?, checked(&self.name)?);
         let path = format!("/v1/keys/{name}?open={}", self.open);
-        let change: KeyChange = client.change(Method::Delete, &path, self.asking.timeout).await?;
+        let change: KeyChange = client.change(Method::Delete, &path, self.cluster.timeout).await?;
         tell(format_args!("removed API key {name}"));
         tell_state(&change);
         tell_pending(&client, &change).await;

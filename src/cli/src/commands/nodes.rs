@@ -13,11 +13,11 @@ use std::io::IsTerminal as _;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// How often to ask how far the draining is.
+/// How often to poll the progress of a drain.
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// How long to wait for the answer to one request.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
+/// How long to wait for the response to one request.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Move all replicas off a node
 ///
@@ -89,10 +89,10 @@ pub fn drain(arguments: &DrainArguments) -> Outcome {
 
 async fn drain_node(arguments: &DrainArguments) -> Outcome {
     let client = arguments.connection.client()?;
-    let view = cluster_view::fetch(&client, ANSWER_TIMEOUT).await?;
+    let view = cluster_view::fetch(&client, RESPONSE_TIMEOUT).await?;
     let node = find(&view, &arguments.node)?;
     let method = if arguments.undo { Method::Delete } else { Method::Put };
-    let _: NodeChange = client.change(method, &format!("/v1/nodes/{}/drain", node.id), ANSWER_TIMEOUT).await?;
+    let _: NodeChange = client.change(method, &format!("/v1/nodes/{}/drain", node.id), RESPONSE_TIMEOUT).await?;
     if arguments.undo {
         tell(format_args!("canceled draining; {} can receive replicas again", NodeNames::of(&view).name(node.id)));
         return Ok(());
@@ -107,11 +107,11 @@ pub fn remove(arguments: &RemoveArguments) -> Outcome {
 
 async fn remove_node(arguments: &RemoveArguments) -> Outcome {
     let client = arguments.connection.client()?;
-    let view = cluster_view::fetch(&client, ANSWER_TIMEOUT).await?;
+    let view = cluster_view::fetch(&client, RESPONSE_TIMEOUT).await?;
     let node = find_replaced(&view, &arguments.node).map_or_else(|| find(&view, &arguments.node), Ok)?;
     let name = NodeNames::of(&view).name_and_number(node.id);
     if arguments.force && node.alive && !arguments.yes && std::io::stdin().is_terminal() {
-        confirm::ask(&format!("{name} is running. Remove it permanently?"))?;
+        confirm::require_yes(&format!("{name} is running. Remove it permanently?"))?;
     }
     let path = format!("/v1/nodes/{}?force={}", node.id, arguments.force);
     request_until_removed(&client, &path, Instant::now() + arguments.timeout).await?;
@@ -123,7 +123,7 @@ async fn remove_node(arguments: &RemoveArguments) -> Outcome {
 async fn request_until_removed(client: &Client, path: &str, give_up: Instant) -> Outcome {
     let mut printed = None;
     loop {
-        let pending = match client.change::<NodeChange>(Method::Delete, path, ANSWER_TIMEOUT).await {
+        let pending = match client.change::<NodeChange>(Method::Delete, path, RESPONSE_TIMEOUT).await {
             Ok(_) => return Ok(()),
             Err(Error::Refused(response)) if response.code == "removal_pending" => response.detail,
             // The removal has begun, so the node's "nothing was changed" would mislead.
@@ -148,7 +148,7 @@ async fn wait_until_empty(client: &Client, view: &ClusterView, node: &NodeView, 
     let name = NodeNames::of(view).name(node.id);
     let mut printed = None;
     loop {
-        let view = cluster_view::fetch(client, ANSWER_TIMEOUT).await?;
+        let view = cluster_view::fetch(client, RESPONSE_TIMEOUT).await?;
         let held = held(&view, node.id);
         if held == 0 {
             let (node, flags) = (argument_for(&view, node), arguments.connection.flags());

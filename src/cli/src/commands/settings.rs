@@ -1,6 +1,6 @@
 //! `hourmark settings`: shows and changes how long hours and minutes are kept, and whether hours have quarters.
 
-use crate::confirm::{Confirmation, amount, ask, new_key, tell_outcome, tell_pending_settings};
+use crate::confirm::{Confirmation, amount, new_key, require_yes, tell_outcome, tell_pending_settings};
 use clap::ArgGroup;
 use hourmark_api::{ChangeableSettings, SettingsUpdate};
 use hourmark_client::Method;
@@ -71,7 +71,7 @@ pub struct Arguments {
     output: Output,
 }
 
-/// Changes the settings if that is asked for, and prints them.
+/// Applies the requested changes, if any, and prints the settings.
 pub fn run(arguments: &Arguments) -> Outcome {
     block_on(execute(arguments))
 }
@@ -149,7 +149,7 @@ fn prompt_for_minutes() -> Outcome {
     if !std::io::stdin().is_terminal() {
         return Err(Failure::new(Exit::Usage, format!("this would {MINUTES_DELETED}; add --yes to confirm")));
     }
-    ask(&format!("This will {MINUTES_DELETED}. Continue?"))
+    require_yes(&format!("This will {MINUTES_DELETED}. Continue?"))
 }
 
 fn show(settings: &ChangeableSettings, format: Format) -> Outcome {

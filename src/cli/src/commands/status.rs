@@ -57,7 +57,7 @@ pub struct Arguments {
     timeout: Duration,
 }
 
-/// Asks and prints the answer.
+/// Fetches and prints the cluster's status.
 pub fn run(arguments: &Arguments) -> Outcome {
     block_on(execute(arguments))
 }
@@ -95,7 +95,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
     Err(Failure::new(Exit::Unavailable, message))
 }
 
-/// What each node reports about itself, by node id. Answers that name another node are left out: a loopback address or
+/// What each node reports about itself, by node id. Responses that name another node are left out: a loopback address or
 /// 0.0.0.0 may lead to one. Nodes of older versions do not tell their id.
 async fn own_views(client: &Client, view: &ClusterView) -> BTreeMap<u64, ClusterView> {
     let views = view.nodes.iter().filter(|node| node.alive).map(|node| async move {

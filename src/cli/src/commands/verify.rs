@@ -21,7 +21,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How often to ask again while replicas are at different offsets.
+/// How often to poll while replicas are at different offsets.
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
 /// Check the replicas of a cluster, or a backup
@@ -68,12 +68,12 @@ pub struct Arguments {
     timeout: Duration,
 }
 
-/// Digests and counters of all replicas, and the verdict on each partition.
+/// The digests and counters of all replicas, and the result of comparing them.
 #[derive(Debug, Serialize)]
 struct Comparison {
     verdict: Finding,
     replicas: Vec<Replica>,
-    /// Names of nodes that did not answer.
+    /// Names of nodes that did not respond.
     not_compared: Vec<String>,
 }
 
@@ -97,7 +97,7 @@ enum Finding {
     Moving,
 }
 
-/// Asks every node until all replicas of each partition are at the same offset, and prints the verdicts. With a
+/// Polls every node until all replicas of each partition are at the same offset, and prints the results. With a
 /// target, checks a backup instead.
 pub fn run(arguments: &Arguments) -> Outcome {
     block_on(execute(arguments))
@@ -156,7 +156,7 @@ fn time_left(give_up: Instant) -> Duration {
     give_up.saturating_duration_since(Instant::now()).max(POLL_INTERVAL)
 }
 
-/// Digests of all nodes' replicas, and the names of nodes that did not answer. Leaves out what a node still has of
+/// Digests of all nodes' replicas, and the names of nodes that did not respond. Leaves out what a node still has of
 /// partitions that moved away.
 async fn fetch_digests(
     client: &Client,
@@ -164,11 +164,11 @@ async fn fetch_digests(
     give_up: Instant,
 ) -> Result<(Vec<Replica>, Vec<String>), Failure> {
     let holders = view.nodes.iter().filter(|node| view.partitions.iter().any(|known| may_hold(known, node.id)));
-    let answers = holders.map(|node| async move { (node, fetch_digest(client, view, node, give_up).await) });
+    let requests = holders.map(|node| async move { (node, fetch_digest(client, view, node, give_up).await) });
     let (mut replicas, mut silent) = (Vec::new(), Vec::new());
-    for (node, answer) in join_all(answers).await {
-        let answer = match answer {
-            Ok(answer) => answer,
+    for (node, result) in join_all(requests).await {
+        let response = match result {
+            Ok(response) => response,
             Err(error @ (Error::Unavailable { .. } | Error::Unreachable { .. })) => {
                 // Waiting does not help with these, so the user has to know why.
                 if matches!(error, Error::Unreachable { .. }) {
@@ -179,18 +179,19 @@ async fn fetch_digests(
             }
             Err(error) => return Err(error.into()),
         };
-        if answer.node_id != node.id {
-            return Err(mistaken(&NodeNames::of(view), node, answer.node_id));
+        if response.node_id != node.id {
+            return Err(mistaken(&NodeNames::of(view), node, response.node_id));
         }
         let is_held = |digest: &Digest| {
             view.partitions.iter().any(|known| known.id == digest.partition && may_hold(known, node.id))
         };
-        replicas.extend(answer.partitions.into_iter().filter(is_held).map(|digest| Replica { node: node.id, digest }));
+        replicas
+            .extend(response.partitions.into_iter().filter(is_held).map(|digest| Replica { node: node.id, digest }));
     }
     Ok((replicas, silent))
 }
 
-/// Asks one node. Takes at most half of the time that is left, so that a silent node does not prevent another round.
+/// Fetches one node's digests. Uses at most half of the remaining time, so that a silent node does not prevent another round.
 async fn fetch_digest(
     client: &Client,
     view: &ClusterView,
@@ -202,14 +203,14 @@ async fn fetch_digest(
     client.ask("/v1/digest", timeout).await
 }
 
-/// The failure when another node than expected has answered: a loopback address or 0.0.0.0 leads to the machine that asks.
-fn mistaken(names: &NodeNames, node: &NodeView, answered: u64) -> Failure {
+/// Returns the failure for a response from the wrong node. A loopback address or 0.0.0.0 leads to the client's own machine.
+fn mistaken(names: &NodeNames, node: &NodeView, responder: u64) -> Failure {
     let message = format!(
         "nothing was compared: {} is the address of {}, but {} responded there; start each node with an --http-addr or \
          --advertise-http-addr that is reachable from this machine",
         node.http_addr,
         names.name_and_number(node.id),
-        names.name_and_number(answered)
+        names.name_and_number(responder)
     );
     Failure::new(Exit::Failed, message)
 }
@@ -225,7 +226,7 @@ fn compare(mut replicas: Vec<Replica>) -> Comparison {
     for Replica { digest, .. } in &replicas {
         at.entry(digest.partition).or_default().entry(digest.consumed_offset).or_default().insert(&digest.digest);
     }
-    let verdict = if !replicas.iter().all(|replica| is_balanced(&replica.digest)) {
+    let finding = if !replicas.iter().all(|replica| is_balanced(&replica.digest)) {
         Finding::Unbalanced
     } else if at.values().flat_map(BTreeMap::values).any(|digests| digests.len() > 1) {
         Finding::Different
@@ -235,7 +236,7 @@ fn compare(mut replicas: Vec<Replica>) -> Comparison {
         Finding::Identical
     };
     replicas.sort_by_key(|replica| (replica.digest.partition, replica.node));
-    Comparison { verdict, replicas, not_compared: Vec::new() }
+    Comparison { verdict: finding, replicas, not_compared: Vec::new() }
 }
 
 /// Whether every event of the log is accounted for.
@@ -320,17 +321,17 @@ mod tests {
         Replica { node, digest }
     }
 
-    fn verdict(replicas: &[(u64, u16, u64, &str)]) -> Finding {
+    fn finding(replicas: &[(u64, u16, u64, &str)]) -> Finding {
         compare(replicas.iter().copied().map(replica).collect()).verdict
     }
 
     #[test]
     fn digests_are_compared_at_equal_offsets_only() {
-        assert_eq!(verdict(&[]), Finding::Identical);
-        assert_eq!(verdict(&[(1, 0, 5, "a"), (2, 0, 5, "a"), (1, 1, 9, "b"), (2, 1, 9, "b")]), Finding::Identical);
-        assert_eq!(verdict(&[(1, 0, 5, "a"), (2, 0, 6, "b")]), Finding::Moving);
-        assert_eq!(verdict(&[(1, 0, 5, "a"), (2, 0, 5, "b")]), Finding::Different);
-        assert_eq!(verdict(&[(1, 0, 5, "a"), (2, 0, 6, "c"), (3, 0, 5, "b")]), Finding::Different);
+        assert_eq!(finding(&[]), Finding::Identical);
+        assert_eq!(finding(&[(1, 0, 5, "a"), (2, 0, 5, "a"), (1, 1, 9, "b"), (2, 1, 9, "b")]), Finding::Identical);
+        assert_eq!(finding(&[(1, 0, 5, "a"), (2, 0, 6, "b")]), Finding::Moving);
+        assert_eq!(finding(&[(1, 0, 5, "a"), (2, 0, 5, "b")]), Finding::Different);
+        assert_eq!(finding(&[(1, 0, 5, "a"), (2, 0, 6, "c"), (3, 0, 5, "b")]), Finding::Different);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Asks a cluster about its rollups, and puts refusals in the words of the command line.
+//! Queries a cluster's rollups, and rewords errors so that they name command-line flags.
 
 use super::flags::{Parameters, flag};
 use hourmark_client::{Client, Download, Error, encode};
@@ -31,10 +31,10 @@ enum Consistency {
     Local,
 }
 
-/// A client that asks as the flags say.
+/// A client that runs queries with the given [`QueryFlags`].
 pub struct QueryClient<'a> {
     client: Client,
-    asking: &'a QueryFlags,
+    flags: &'a QueryFlags,
 }
 
 /// A page of `/v1/apps`.
@@ -54,18 +54,18 @@ pub struct App {
 
 impl<'a> QueryClient<'a> {
     /// Reads the files that the flags name.
-    pub fn new(asking: &'a QueryFlags) -> Result<QueryClient<'a>, Failure> {
-        Ok(QueryClient { client: asking.connection.client()?, asking })
+    pub fn new(flags: &'a QueryFlags) -> Result<QueryClient<'a>, Failure> {
+        Ok(QueryClient { client: flags.connection.client()?, flags })
     }
 
-    /// Asks `/v1/{what}`.
+    /// Requests `/v1/{what}`.
     pub async fn get<T: DeserializeOwned>(&self, what: &str, parameters: Parameters) -> Result<T, Failure> {
-        self.client.ask(&self.path(what, parameters), self.asking.timeout).await.map_err(failure)
+        self.client.ask(&self.path(what, parameters), self.flags.timeout).await.map_err(failure)
     }
 
-    /// Asks `/v1/{what}` for a file.
+    /// Downloads a file from `/v1/{what}`.
     pub async fn download(&self, what: &str, parameters: Parameters) -> Result<Download, Failure> {
-        self.client.download(&self.path(what, parameters), self.asking.timeout).await.map_err(failure)
+        self.client.download(&self.path(what, parameters), self.flags.timeout).await.map_err(failure)
     }
 
     /// A page of the apps that begin with `prefix`.
@@ -73,21 +73,21 @@ impl<'a> QueryClient<'a> {
         self.get("apps", vec![("prefix", prefix.map(str::to_owned)), ("cursor", cursor)]).await
     }
 
-    /// The app of this name, if it has events. It is the first of those that begin so.
+    /// Returns the app with this name, if it has events. It sorts first among the apps that have the name as a prefix.
     pub async fn app(&self, name: &str) -> Result<Option<App>, Failure> {
         let parameters = vec![("prefix", Some(name.to_owned())), ("limit", Some("1".to_owned()))];
         Ok(self.get::<AppsPage>("apps", parameters).await?.apps.pop().filter(|app| app.app_id == name))
     }
 
-    /// A command of this program that asks the same cluster.
+    /// Returns a command line of this program that connects to the same cluster.
     pub fn command(&self, words: &str) -> String {
-        format!("{} {words}{}", hourmark_console::process::program(), self.asking.connection.flags())
+        format!("{} {words}{}", hourmark_console::process::program(), self.flags.connection.flags())
     }
 
     /// Apps are never in the path: URL libraries resolve `.` and `..` there, and proxies decode `%2F`.
     fn path(&self, what: &str, mut parameters: Parameters) -> String {
-        let consistency = (self.asking.consistency == Consistency::Local).then(|| "local".to_owned());
-        parameters.extend([("consistency", consistency), ("after", self.asking.after.clone())]);
+        let consistency = (self.flags.consistency == Consistency::Local).then(|| "local".to_owned());
+        parameters.extend([("consistency", consistency), ("after", self.flags.after.clone())]);
         let given = parameters.into_iter().filter_map(|(name, value)| Some(format!("{name}={}", encode(&value?))));
         format!("/v1/{what}?{}", given.collect::<Vec<_>>().join("&"))
     }
@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_refusal_names_flags() {
+    fn a_parameter_error_names_flags() {
         assert_eq!(in_flags("parameter by: a change needs `compare`").unwrap(), "--by: a change needs --compare");
         assert_eq!(in_flags("parameter q: no").unwrap(), "--quantiles: no");
         assert!(

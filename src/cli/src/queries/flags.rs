@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use jiff::civil::Time;
 use std::convert::Infallible;
 
-/// Parameters of a question by name; those without a value are not sent.
+/// The parameters of a query, by name. Parameters without a value are not sent.
 pub type Parameters = Vec<(&'static str, Option<String>)>;
 
 /// The time range of a query.
@@ -152,7 +152,7 @@ impl Selection {
         vec![("prefix", self.prefix.clone()), ("contains", self.contains.clone())]
     }
 
-    /// Whether a name has what `--contains` asks for. `/v1/apps` selects by prefix only.
+    /// Whether a name matches `--contains`. `/v1/apps` selects by prefix only.
     pub fn is_contained_in(&self, name: &str) -> bool {
         self.contains.as_ref().is_none_or(|part| name.to_ascii_lowercase().contains(&part.to_ascii_lowercase()))
     }
@@ -183,7 +183,7 @@ impl Measures {
         vec![("q", quantiles.clone()), ("below", below.clone()), ("slo", slo.clone()), ("apdex", apdex.clone())]
     }
 
-    /// Whether more than quantiles is asked for.
+    /// Whether more than quantiles is requested.
     pub fn has_shares(&self) -> bool {
         self.below.is_some() || self.apdex.is_some()
     }

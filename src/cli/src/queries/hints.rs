@@ -1,4 +1,4 @@
-//! What to type next when a question finds nothing. The work is bounded, and a hint that cannot be had is left out.
+//! Suggests what to type next when a query finds nothing. The work is bounded, and a hint is omitted if its lookup fails.
 
 use super::client::{App, QueryClient};
 use super::flags::{Compare, Filter, Parameters, Selection, as_flags};
@@ -22,32 +22,32 @@ const PAGES_MAX: usize = 5;
 const NEIGHBOURS_MAX: usize = 3;
 
 /// Lines for an app that has no events in a range: when it has some, or which apps have names like it. Each begins with its line break.
-pub async fn for_app(asker: &QueryClient<'_>, name: &str, clock: &Clock) -> String {
+pub async fn for_app(client: &QueryClient<'_>, name: &str, clock: &Clock) -> String {
     let hint = async {
-        if let Some(App { first_hour, last_hour, .. }) = asker.app(name).await.ok()? {
+        if let Some(App { first_hour, last_hour, .. }) = client.app(name).await.ok()? {
             let (first, last) = (clock.minute(&first_hour), clock.minute(&last_hour));
             return Some(format!("\nThe app has events in the hours from {first} to {last} {}.", clock.zone()));
         }
-        let near = suggestion(name, &candidates(asker, name).await);
-        Some(near.unwrap_or_else(|| format!("\nTo list all apps:\n  {}", asker.command("apps"))))
+        let near = suggestion(name, &candidates(client, name).await);
+        Some(near.unwrap_or_else(|| format!("\nTo list all apps:\n  {}", client.command("apps"))))
     };
     tokio::time::timeout(TIME_MAX, hint).await.ok().flatten().unwrap_or_default()
 }
 
 /// Like [`for_app`], for a query with a filter. If the app has events in the range, the lines say why none of them passed the filter.
 pub async fn for_events(
-    asker: &QueryClient<'_>,
+    client: &QueryClient<'_>,
     app: &str,
     filter: &Filter,
     range: Parameters,
     clock: &Clock,
 ) -> String {
     if !filter.is_empty()
-        && let Ok(Some(hint)) = tokio::time::timeout(TIME_MAX, for_filter(asker, app, filter, range)).await
+        && let Ok(Some(hint)) = tokio::time::timeout(TIME_MAX, for_filter(client, app, filter, range)).await
     {
         return hint;
     }
-    for_app(asker, app, clock).await
+    for_app(client, app, clock).await
 }
 
 #[derive(Deserialize)]
@@ -59,14 +59,14 @@ struct Routes {
 }
 
 /// Returns `None` if the app has no events in the range at all.
-async fn for_filter(asker: &QueryClient<'_>, app: &str, filter: &Filter, mut range: Parameters) -> Option<String> {
+async fn for_filter(client: &QueryClient<'_>, app: &str, filter: &Filter, mut range: Parameters) -> Option<String> {
     // Ranking the routes of all time would be slow.
     if range.iter().all(|(name, value)| *name == "tz" || value.is_none()) {
-        range = vec![("from", Some(asker.app(app).await.ok()??.last_hour))];
+        range = vec![("from", Some(client.app(app).await.ok()??.last_hour))];
     }
     let ranking = [vec![("app_id", Some(app.to_owned())), ("group_by", Some("route".to_owned()))], range].concat();
     let size = vec![("by", Some("count".to_owned())), ("limit", Some("1000".to_owned()))];
-    let found: Routes = asker.get("top", [ranking.clone(), size].concat()).await.ok()?;
+    let found: Routes = client.get("top", [ranking.clone(), size].concat()).await.ok()?;
     if found.total?.measured.numbers.outcome_count.is_none() && filter.outcome.is_some() {
         return Some("\nThe app's events have neither a status nor an error field.".to_owned());
     }
@@ -81,43 +81,43 @@ async fn for_filter(asker: &QueryClient<'_>, app: &str, filter: &Filter, mut ran
     }
     let near = suggestion(&route, &names).unwrap_or_default();
     let overflow = notes::overflow(found.overflowed).map(|note| format!("\n{note}")).unwrap_or_default();
-    let command = asker.command(&format!("top{}", as_flags(&ranking)));
+    let command = client.command(&format!("top{}", as_flags(&ranking)));
     Some(format!("{near}{overflow}\nTo list the app's routes:\n  {command}"))
 }
 
 /// Lines for a range in which no selected app has events: when the newest are, and the command `words` for that day, or week if it
 /// compares weeks. Each begins with its line break.
 pub async fn for_range(
-    asker: &QueryClient<'_>,
+    client: &QueryClient<'_>,
     selection: &Selection,
     clock: &Clock,
     compare: Option<Compare>,
     words: &str,
 ) -> String {
-    let Ok(Some((newest, is_sure))) = tokio::time::timeout(TIME_MAX, newest(asker, selection)).await else {
+    let Ok(Some((newest, is_sure))) = tokio::time::timeout(TIME_MAX, newest(client, selection)).await else {
         return String::new();
     };
     let Some(hour) = newest else {
         return match (is_sure, selection.prefix.is_some() || selection.contains.is_some()) {
             (true, false) => {
-                format!("\nThe cluster has no events yet. To send a file:\n  {}", asker.command("send FILE"))
+                format!("\nThe cluster has no events yet. To send a file:\n  {}", client.command("send FILE"))
             }
-            _ => format!("\nTo list all apps:\n  {}", asker.command("apps")),
+            _ => format!("\nTo list all apps:\n  {}", client.command("apps")),
         };
     };
     let end = clock.at(&hour).date().saturating_add(1.day());
     let start = end.saturating_sub(if compare == Some(Compare::Week) { 7.days() } else { 1.day() });
     let range: Parameters = vec![("from", Some(start.to_string())), ("to", Some(end.to_string()))];
     let which = if is_sure { "The newest events are" } else { "There are events" };
-    let command = asker.command(&format!("{words}{}", as_flags(&range)));
+    let command = client.command(&format!("{words}{}", as_flags(&range)));
     format!("\n{which} in the hour starting {} {}. To show them:\n  {command}", clock.minute(&hour), clock.zone())
 }
 
 /// The last hour of the selected apps, and whether all of them were looked at.
-async fn newest(asker: &QueryClient<'_>, selection: &Selection) -> Option<(Option<String>, bool)> {
+async fn newest(client: &QueryClient<'_>, selection: &Selection) -> Option<(Option<String>, bool)> {
     let (mut newest, mut cursor) = (None, None);
     for _ in 0..PAGES_MAX {
-        let page = asker.apps(selection.prefix.as_deref(), cursor).await.ok()?;
+        let page = client.apps(selection.prefix.as_deref(), cursor).await.ok()?;
         let selected = page.apps.into_iter().filter(|app| selection.is_contained_in(&app.app_id));
         (newest, cursor) = (newest.max(selected.map(|app| app.last_hour).max()), page.next);
         if cursor.is_none() {
@@ -140,23 +140,23 @@ struct Name {
 
 /// All apps if they are one page. Else also pages of those that begin as the name does, for a slip after that, and of those with events
 /// in the last day that end as it does, for a slip before.
-async fn candidates(asker: &QueryClient<'_>, name: &str) -> BTreeSet<String> {
-    let Ok(first) = asker.get::<Names>("apps", Vec::new()).await else { return BTreeSet::new() };
-    let (letters, mut questions) = (name.chars().collect::<Vec<_>>(), Vec::<(&str, Parameters)>::new());
+async fn candidates(client: &QueryClient<'_>, name: &str) -> BTreeSet<String> {
+    let Ok(first) = client.get::<Names>("apps", Vec::new()).await else { return BTreeSet::new() };
+    let (letters, mut queries) = (name.chars().collect::<Vec<_>>(), Vec::<(&str, Parameters)>::new());
     if first.next.is_some() {
         let all = letters.len();
         let lengths =
             BTreeSet::from([all - 1, all.saturating_sub(2), all.saturating_sub(3), all * 3 / 4, all / 2, all / 4, 1]);
         let beginnings =
             lengths.into_iter().filter(|length| *length > 0).map(|length| letters[..length].iter().collect());
-        questions.extend(beginnings.map(|prefix| ("apps", vec![("prefix", Some(prefix))])));
+        queries.extend(beginnings.map(|prefix| ("apps", vec![("prefix", Some(prefix))])));
         let ending = [("by", "name"), ("limit", "1000"), ("last", "24h"), ("q", "1")];
         let ending = ending.into_iter().map(|(name, value)| (name, Some(value.to_owned())));
-        questions.push(("top", ending.chain([("contains", Some(letters[all / 2..].iter().collect()))]).collect()));
+        queries.push(("top", ending.chain([("contains", Some(letters[all / 2..].iter().collect()))]).collect()));
     }
     // One that is slow must not cost the others' names.
-    let ask = |(what, parameters)| tokio::time::timeout(TIME_MAX / 2, asker.get::<Names>(what, parameters));
-    let pages = join_all(questions.into_iter().map(ask)).await.into_iter().flatten().flatten();
+    let fetch = |(what, parameters)| tokio::time::timeout(TIME_MAX / 2, client.get::<Names>(what, parameters));
+    let pages = join_all(queries.into_iter().map(fetch)).await.into_iter().flatten().flatten();
     pages.chain([first]).flat_map(|page| page.apps).map(|app| app.app_id).collect()
 }
 

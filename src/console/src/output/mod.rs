@@ -1,4 +1,4 @@
-//! Prints answers to stdout: a table for people, JSON or CSV for programs.
+//! Prints results to stdout: a table for people, JSON or CSV for programs.
 
 pub mod chart;
 pub mod row;
@@ -16,7 +16,7 @@ use std::io::{ErrorKind, Write};
 use std::ops::Range;
 use unicode_width::UnicodeWidthStr as _;
 
-/// The format of an answer.
+/// The format of a result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Format {
     /// Aligned columns
@@ -36,7 +36,7 @@ pub struct Output {
 }
 
 impl Output {
-    /// The format that was asked for, or the default for where stdout goes.
+    /// Returns the requested format, or a default that depends on where stdout goes.
     pub fn format(&self) -> Format {
         self.format.unwrap_or_else(|| if Screen::of_stdout().is_seen { Format::Table } else { Format::Json })
     }
@@ -110,9 +110,9 @@ impl Table {
     }
 }
 
-/// Formats an answer as one indented JSON document.
-pub fn json(answer: &impl serde::Serialize) -> String {
-    serde_json::to_string_pretty(answer).expect("answers hold nothing that JSON cannot") + "\n"
+/// Formats a result as one indented JSON document.
+pub fn json(result: &impl serde::Serialize) -> String {
+    serde_json::to_string_pretty(result).expect("answers hold nothing that JSON cannot") + "\n"
 }
 
 /// Adds a row with the name and the value of a measured quantity.

@@ -1,4 +1,4 @@
-//! The figures of rollups as columns for people: rounded, and ranked by how much they would be missed. Pure.
+//! Formats the statistics of rollups as table columns, which are rounded and ranked by importance. Does no I/O.
 
 use super::table::{Cell, Color, Column, NEEDED};
 use crate::output::row::Row;
@@ -142,13 +142,13 @@ impl Statistic {
         }
     }
 
-    /// Its column. `is_asked`: whether quantiles were named, and must be there.
-    pub fn column(self, rows: &[&Row], is_asked: bool) -> Column {
+    /// Returns the column for this statistic. `is_requested` means that the user named quantiles, so they must be shown.
+    pub fn column(self, rows: &[&Row], is_requested: bool) -> Column {
         let decimals = decimals(rows.iter().filter_map(|row| self.of(&row.measured)));
         let rank = match self {
             Statistic::Count | Statistic::Sum | Statistic::Below | Statistic::Budget | Statistic::Apdex => NEEDED,
             Statistic::ErrorRate => NEEDED,
-            Statistic::Quantile(_) | Statistic::Median if is_asked => NEEDED,
+            Statistic::Quantile(_) | Statistic::Median if is_requested => NEEDED,
             Statistic::Median | Statistic::Quantile(0.99) => 1,
             Statistic::Quantile(0.95) | Statistic::Average => 2,
             Statistic::Errors => 4,
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn percentiles_are_the_quantiles_that_nodes_answer() {
+    fn percentiles_are_the_quantiles_that_nodes_return() {
         assert_eq!(
             ["p99.9", "p50", "name"].map(Statistic::named),
             [Some(Statistic::Quantile(0.999)), Some(Statistic::Median), None]

@@ -1,4 +1,4 @@
-//! Times of answers, as the clocks of a zone show them. Pure.
+//! Formats the times of results in a time zone. Does no I/O.
 
 use hourmark_model::domain::{EventTime, Resolution};
 use hourmark_model::zone::Zone;
@@ -72,7 +72,7 @@ impl Clock {
         &self.0
     }
 
-    /// A time of an answer. Nodes send none that cannot be read.
+    /// Parses a time of a response. Nodes send only valid times.
     pub fn at(&self, time: &str) -> Zoned {
         time.parse::<Timestamp>().unwrap_or_default().to_zoned(self.0.rules.clone())
     }
@@ -98,7 +98,7 @@ impl Clock {
     }
 
     /// Formats the note that a range was rounded to whole windows.
-    pub fn cut(&self, cut @ Cut { asked, answered, .. }: &Cut) -> String {
+    pub fn cut(&self, cut @ Cut { asked: requested, answered: covered, .. }: &Cut) -> String {
         let is_same = |one: &str, other: &str| self.at(one) == self.at(other);
         let step = match cut.window {
             Resolution::Minute => Step::Minute,
@@ -107,14 +107,14 @@ impl Clock {
             Resolution::Hour => Step::Hour,
         };
         let window = step.noun();
-        if is_same(&answered.from, &answered.to) {
+        if is_same(&covered.from, &covered.to) {
             format!("note: no {window} starts in this range: use a wider range")
-        } else if is_same(&asked.from, &answered.from) && is_same(&asked.to, &answered.to) {
+        } else if is_same(&requested.from, &covered.from) && is_same(&requested.to, &covered.to) {
             format!("note: each step starts with the first {window} after midnight in {}", self.0)
-        } else if self.place(&answered.from, step) > self.place(&asked.from, step) + 1 {
-            format!("note: earlier hours have no minutes, so the result is {}", self.range(answered))
+        } else if self.place(&covered.from, step) > self.place(&requested.from, step) + 1 {
+            format!("note: earlier hours have no minutes, so the result is {}", self.range(covered))
         } else {
-            format!("note: range rounded to whole {window}s, {}", self.range(answered))
+            format!("note: range rounded to whole {window}s, {}", self.range(covered))
         }
     }
 
@@ -202,10 +202,10 @@ mod tests {
 
     #[test]
     fn a_cut_names_its_window_or_the_missing_minutes() {
-        let note = |asked: &str, window| {
+        let note = |requested: &str, window| {
             let times =
                 |from: &str| Times { from: format!("2026-11-22T{from}Z"), to: "2026-11-22T21:00:00Z".to_owned() };
-            Clock::new(None).cut(&Cut { asked: times(asked), answered: times("20:00:00"), window })
+            Clock::new(None).cut(&Cut { asked: times(requested), answered: times("20:00:00"), window })
         };
         let range = "from 2026-11-22 20:00 to 21:00 UTC";
         assert_eq!(note("19:59:30", Resolution::Minute), format!("note: range rounded to whole minutes, {range}"));

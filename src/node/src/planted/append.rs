@@ -45,17 +45,17 @@ impl Append for AckBeforeCommit {
     }
 
     async fn append(&self, partition: PartitionId, entry: Bytes, _: Instant) -> Result<Bytes, AppendError> {
-        let answer = accepted(&entry);
+        let response = accepted(&entry);
         let append = self.append.clone();
         self.tasks.spawn("planted append", async move {
             // Ignoring the outcome is the bug.
             let _ = append.append(partition, entry, Instant::now() + Duration::from_millis(100)).await;
         });
-        Ok(answer)
+        Ok(response)
     }
 }
 
-/// The answer to an entry of which all parts are counted.
+/// The response to an entry of which all parts are counted.
 fn accepted(entry: &Bytes) -> Bytes {
     let parts = match Entry::decode(entry) {
         Ok(Entry::Events(events)) => events.parts.len(),
@@ -64,7 +64,7 @@ fn accepted(entry: &Bytes) -> Bytes {
     encode(&DedupResults { offset: 0, parts: vec![DedupResult::Accepted; parts] })
 }
 
-/// Appends again under another identity when the first attempt has no answer, as a careless proxy would.
+/// Appends again under another identity when the first attempt has no response, as a careless proxy would.
 struct AppendTwice(Arc<ClusterAppend>);
 
 #[async_trait]
@@ -112,7 +112,7 @@ impl Append for LostAcks {
     }
 }
 
-/// Answers a repeated request as if it was counted again.
+/// Responds to a repeated request as if it was counted again.
 struct ForgetfulReceipt(Arc<ClusterAppend>);
 
 #[async_trait]
@@ -126,14 +126,14 @@ impl Append for ForgetfulReceipt {
     }
 
     async fn append(&self, partition: PartitionId, entry: Bytes, deadline: Instant) -> Result<Bytes, AppendError> {
-        let answer = self.0.append(partition, entry, deadline).await?;
-        let Ok(mut verdicts) = postcard::from_bytes::<DedupResults>(&answer) else { return Ok(answer) };
-        for verdict in &mut verdicts.parts {
-            if matches!(verdict, DedupResult::Duplicate { .. }) {
-                *verdict = DedupResult::Accepted;
+        let response = self.0.append(partition, entry, deadline).await?;
+        let Ok(mut results) = postcard::from_bytes::<DedupResults>(&response) else { return Ok(response) };
+        for result in &mut results.parts {
+            if matches!(result, DedupResult::Duplicate { .. }) {
+                *result = DedupResult::Accepted;
             }
         }
-        Ok(encode(&verdicts))
+        Ok(encode(&results))
     }
 }
 
@@ -168,8 +168,8 @@ impl Append for IgnoresCoverage {
     }
 }
 
-fn encode(verdicts: &DedupResults) -> Bytes {
-    postcard::to_allocvec(verdicts).expect("memory is there").into()
+fn encode(results: &DedupResults) -> Bytes {
+    postcard::to_allocvec(results).expect("memory is there").into()
 }
 
 /// Does not say what has expired.

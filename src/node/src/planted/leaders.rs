@@ -1,4 +1,4 @@
-//! Planted bugs in asking leaders.
+//! Planted bugs in calls to leaders.
 
 use crate::reads::ClusterPartitions;
 use async_trait::async_trait;
@@ -15,25 +15,25 @@ use tokio::time::Instant;
 /// Adds the planted bug, if there is one here.
 pub fn leaders(partitions: ClusterPartitions) -> Arc<dyn Partitions> {
     match has("answers-again") {
-        true => Arc::new(AnswersAgain { partitions, last: Mutex::default() }),
+        true => Arc::new(ReusedResponses { partitions, last: Mutex::default() }),
         false => Arc::new(partitions),
     }
 }
 
-/// Answers a repeated question with the leader's last answer for a moment, although that is older than the question.
-struct AnswersAgain {
+/// Briefly reuses the leader's last response for a repeated query, although that response is older than the query.
+struct ReusedResponses {
     partitions: ClusterPartitions,
     last: Mutex<BTreeMap<(PartitionId, Bytes), (Instant, Bytes)>>,
 }
 
-/// How long an answer is used again.
+/// How long a response is used again.
 const MOMENT: Duration = Duration::from_millis(100);
 
-/// Offset of the question in a request: behind the version and the time limit, which take 3 bytes.
-const QUESTION_AT: usize = 3;
+/// Offset of the query in a request: behind the version and the time limit, which take 3 bytes.
+const QUERY_AT: usize = 3;
 
 #[async_trait]
-impl Partitions for AnswersAgain {
+impl Partitions for ReusedResponses {
     fn all(&self) -> Vec<PartitionId> {
         self.partitions.all()
     }
@@ -43,15 +43,15 @@ impl Partitions for AnswersAgain {
     }
 
     async fn ask_leader(&self, partition: PartitionId, request: Bytes, deadline: Instant) -> Result<Bytes, CallError> {
-        let question = (partition, request.slice(QUESTION_AT..));
-        let last = lock(&self.last).get(&question).cloned();
-        if let Some((at, answer)) = last
+        let query = (partition, request.slice(QUERY_AT..));
+        let last = lock(&self.last).get(&query).cloned();
+        if let Some((at, response)) = last
             && at.elapsed() < MOMENT
         {
-            return Ok(answer);
+            return Ok(response);
         }
-        let answer = self.partitions.ask_leader(partition, request, deadline).await?;
-        lock(&self.last).insert(question, (Instant::now(), answer.clone()));
-        Ok(answer)
+        let response = self.partitions.ask_leader(partition, request, deadline).await?;
+        lock(&self.last).insert(query, (Instant::now(), response.clone()));
+        Ok(response)
     }
 }

@@ -43,9 +43,9 @@ impl StateMachine for PurgeTooFar {
 
     fn apply(&self, entry: Committed) -> io::Result<Bytes> {
         let position = entry.position;
-        let answer = self.machine.apply(entry)?;
+        let response = self.machine.apply(entry)?;
         *lock(&self.applied) = Some(position);
-        Ok(answer)
+        Ok(response)
     }
 
     fn admits(&self, payload: &Bytes) -> bool {

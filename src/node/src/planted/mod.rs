@@ -1,7 +1,7 @@
 //! Bugs that are planted on purpose, to prove that the simulator finds them. They need the cargo feature `planted-bugs`.
 //!
 //! Most bugs replace a part where `node` connects it, so that the part itself has no code for them. Those within `cluster`
-//! and the list of segments ask [`has`] where they are, as does `no-read-barrier` in `src/node/src/reads.rs` and
+//! and the list of segments call [`has`] in place, as does `no-read-barrier` in `src/node/src/reads.rs` and
 //! `src/recovery/src/replicas.rs`. `HOURMARK_PLANT` names the bug of a process.
 //! `tests/sim/planted_bugs.rs` lists which invariant finds which bug, and proves it.
 
@@ -24,7 +24,7 @@ pub use stored::stored;
 use cluster::planted::has;
 use hourmark_settings::ClusterSettings;
 
-/// Bug `coarse-sketch`: builds sketches with ten times the error that answers state.
+/// Bug `coarse-sketch`: builds sketches with ten times the error that responses state.
 pub fn sketches(settings: ClusterSettings) -> ClusterSettings {
     match has("coarse-sketch") {
         true => ClusterSettings { relative_accuracy: 0.1, ..settings },

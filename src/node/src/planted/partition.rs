@@ -41,8 +41,8 @@ impl Partition for Wrong {
         self.0.propose(term, entry, deadline).await
     }
 
-    fn bound_lag(&self, folded: ReaderPosition) {
-        self.0.bound_lag(folded);
+    fn bound_lag(&self, aggregated: ReaderPosition) {
+        self.0.bound_lag(aggregated);
     }
 
     fn entry_bytes_max(&self) -> usize {

@@ -1,7 +1,7 @@
-//! Caches decoded rollups of hours that were asked for before.
+//! Caches decoded rollups of hours that were requested before.
 //!
-//! A cached rollup is never assumed to be current. Each question tells the leader which versions are cached here, and a cached
-//! rollup is used only if the leader confirms its version. So no answer is ever stale. What the cache saves is sending and
+//! A cached rollup is never assumed to be current. Each query tells the leader which versions are cached here, and a cached
+//! rollup is used only if the leader confirms its version. So no response is ever stale. What the cache saves is sending and
 //! decoding the rollup.
 
 use crate::state::{HourRow, Version};

@@ -1,10 +1,10 @@
-//! Concurrent questions with the same key share reads.
+//! Concurrent queries with the same key share reads.
 //!
-//! A linearizable answer must come from a read that began after the question was asked. So a question that arrives during a read
+//! A linearizable result must come from a read that began after the query arrived. So a query that arrives during a read
 //! waits for the next one, and shares it with all others that have arrived by then. One of them does that read:
 //!
 //! ```text
-//!   questions:  a     b   c           d
+//!   queries:    a     b   c           d
 //!               │     │   │           │
 //!   reads:      ├── a ────┼──┤        │
 //!                            ├── b, c ┼──┤
@@ -19,11 +19,11 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-/// How long a question waits for the reads of others before it reads on its own. Otherwise one read that hangs would hold up all
-/// questions with its key. A read takes milliseconds, tens of them under full load.
+/// How long a query waits for the reads of others before it reads on its own. Otherwise one read that hangs would hold up all
+/// queries with its key. A read takes milliseconds, tens of them under full load.
 const WAIT_MAX: Duration = Duration::from_millis(100);
 
-/// For each key, at most one read at a time that others wait for. Questions that have waited for [`WAIT_MAX`] read beside it.
+/// For each key, at most one read at a time that others wait for. Queries that have waited for [`WAIT_MAX`] read beside it.
 ///
 /// Invariant: a key is in the map exactly while one of its callers reads or has been told to read.
 pub struct SharedReads<K: Ord + Clone, V: Clone> {
@@ -36,7 +36,7 @@ type Queue<V> = VecDeque<oneshot::Sender<Turn<V>>>;
 /// What a waiting caller is told.
 enum Turn<V> {
     /// Another caller has read this.
-    Answer(V),
+    Value(V),
     /// To do the next read.
     Read,
 }
@@ -58,7 +58,7 @@ impl<K: Ord + Clone, V: Clone> SharedReads<K, V> {
     {
         if let Some(mut waiter) = self.join_queue(key) {
             match timeout(WAIT_MAX, waiter.turn()).await {
-                Ok(Turn::Answer(value)) => return Ok(value),
+                Ok(Turn::Value(value)) => return Ok(value),
                 Ok(Turn::Read) => {}
                 Err(_) => {
                     // Leaves the queue before it reads.
@@ -75,7 +75,7 @@ impl<K: Ord + Clone, V: Clone> SharedReads<K, V> {
         Ok(value)
     }
 
-    /// Joins the queue if a read of `key` is under way. If none is, returns `None`, and the caller has to read.
+    /// Joins the queue if a read of `key` is in flight. If none is, returns `None`, and the caller has to read.
     fn join_queue<'r>(&'r self, key: &'r K) -> Option<Waiter<'r, K, V>> {
         let mut queues = self.lock();
         let Some(queue) = queues.get_mut(key) else {
@@ -87,13 +87,13 @@ impl<K: Ord + Clone, V: Clone> SharedReads<K, V> {
         Some(Waiter { reads: self, key, turn })
     }
 
-    /// Tells the next caller to read: the first of `unanswered`, which go back to the head of the queue, or else of the queue.
+    /// Tells the next caller to read: the first of `unserved`, which go back to the head of the queue, or else the first of the queue.
     /// Runs in destructors, so it takes a missing key for an empty queue instead of panicking.
-    fn pass_on(&self, key: &K, mut unanswered: Queue<V>) {
+    fn pass_on(&self, key: &K, mut unserved: Queue<V>) {
         let mut queues = self.lock();
         let queue = queues.entry(key.clone()).or_default();
-        unanswered.append(queue);
-        *queue = unanswered;
+        unserved.append(queue);
+        *queue = unserved;
         while let Some(next) = queue.pop_front() {
             // Sending fails if that caller is gone. Then the one after it is told.
             if next.send(Turn::Read).is_ok() {
@@ -130,11 +130,11 @@ impl<K: Ord + Clone, V: Clone> Drop for Waiter<'_, K, V> {
     }
 }
 
-/// The caller that reads. When it is dropped, with or without an answer, the next one is told to read.
+/// The caller that reads. When it is dropped, with or without a result, the next caller is told to read.
 struct Reader<'r, K: Ord + Clone, V: Clone> {
     reads: &'r SharedReads<K, V>,
     key: &'r K,
-    /// Callers that arrived before this read began, and are not answered yet.
+    /// Callers that arrived before this read began, and have no result yet.
     sharing: Queue<V>,
 }
 
@@ -153,15 +153,15 @@ impl<'r, K: Ord + Clone, V: Clone> Reader<'r, K, V> {
         }
         for caller in self.sharing.drain(..) {
             // An error means that the caller is gone.
-            let _ = caller.send(Turn::Answer(value.clone()));
+            let _ = caller.send(Turn::Value(value.clone()));
         }
     }
 }
 
 impl<K: Ord + Clone, V: Clone> Drop for Reader<'_, K, V> {
     fn drop(&mut self) {
-        let unanswered = std::mem::take(&mut self.sharing);
-        self.reads.pass_on(self.key, unanswered);
+        let unserved = std::mem::take(&mut self.sharing);
+        self.reads.pass_on(self.key, unserved);
     }
 }
 
@@ -185,21 +185,21 @@ mod tests {
     type Reads = SharedReads<u8, u32>;
     type LeaderRequest<'r> = BoxFuture<'r, Result<u32, &'static str>>;
 
-    /// A question. If it has to read, it finds what is sent by `sender`.
+    /// A query. If it has to read, it finds what is sent by `sender`.
     fn request(reads: &Reads) -> (oneshot::Sender<Result<u32, &'static str>>, LeaderRequest<'_>) {
         let (sender, receiver) = oneshot::channel();
         (sender, reads.get(&7, || async { receiver.await.unwrap() }).boxed())
     }
 
-    /// A question that reads, and two that arrived meanwhile.
+    /// A query that reads, and two that arrived meanwhile.
     fn request_three(reads: &Reads) -> [(oneshot::Sender<Result<u32, &'static str>>, LeaderRequest<'_>); 3] {
         let mut three = [request(reads), request(reads), request(reads)];
-        assert!(three.iter_mut().all(|(_, question)| question.now_or_never().is_none()));
+        assert!(three.iter_mut().all(|(_, query)| query.now_or_never().is_none()));
         three
     }
 
     #[tokio::test]
-    async fn questions_that_arrive_during_a_read_share_the_next_one() {
+    async fn queries_that_arrive_during_a_read_share_the_next_one() {
         let reads = Reads::default();
         let [(finish_first, first), (finish_second, mut second), (_, mut third)] = request_three(&reads);
         finish_first.send(Ok(1)).unwrap();
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn questions_with_other_keys_do_not_wait() {
+    async fn queries_with_other_keys_do_not_wait() {
         let reads = Reads::default();
         let (_finish, mut first) = request(&reads);
         assert!((&mut first).now_or_never().is_none());
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_question_that_has_waited_too_long_reads_on_its_own() {
+    async fn a_query_that_has_waited_too_long_reads_on_its_own() {
         let reads = Reads::default();
         let (finish_first, mut hanging) = request(&reads);
         assert!((&mut hanging).now_or_never().is_none());
@@ -257,27 +257,27 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-    async fn on_many_threads_every_question_is_answered_by_a_later_read() {
+    async fn on_many_threads_every_query_is_served_by_a_later_read() {
         let (reads, time) = (Arc::new(SharedReads::default()), Arc::new(AtomicU64::new(0)));
         let run_caller = async |reads: Arc<SharedReads<u64, u64>>, time: Arc<AtomicU64>, caller: u64| {
             let mut shared = 0;
-            for question in 0..1000 {
+            for query in 0..1000 {
                 let since = time.fetch_add(1, Ordering::SeqCst) + 1;
                 let has_read = AtomicBool::new(false);
-                let key = question % 2;
-                let answer = reads.get(&key, || async {
+                let key = query % 2;
+                let result = reads.get(&key, || async {
                     has_read.store(true, Ordering::Relaxed);
                     let began = time.load(Ordering::SeqCst);
                     yield_now().await;
                     if began.is_multiple_of(11) { Err(()) } else { Ok(began) }
                 });
                 let gives_up = async {
-                    match (question + caller) % 5 {
+                    match (query + caller) % 5 {
                         0 => yield_now().await,
                         _ => pending().await,
                     }
                 };
-                match select(pin!(answer), pin!(gives_up)).await {
+                match select(pin!(result), pin!(gives_up)).await {
                     Either::Left((Ok(began), _)) => {
                         assert!(began >= since);
                         shared += u32::from(!has_read.load(Ordering::Relaxed));
@@ -296,7 +296,7 @@ mod tests {
         assert!(reads.lock().is_empty());
     }
 
-    /// A clock that ticks when a question is asked or a read begins, and the reads that may end.
+    /// A clock that ticks when a query arrives or a read begins, and the reads that may end.
     #[derive(Default)]
     struct Script {
         time: Cell<u32>,
@@ -309,21 +309,21 @@ mod tests {
             self.time.get()
         }
 
-        /// The read of a question. Returns when it began.
-        async fn read(&self, question: usize) -> Result<u32, &'static str> {
+        /// The read of a query. Returns when it began.
+        async fn read(&self, query: usize) -> Result<u32, &'static str> {
             let began = self.tick();
-            poll_fn(|_| if self.may_end.borrow().contains(&question) { Poll::Ready(()) } else { Poll::Pending }).await;
+            poll_fn(|_| if self.may_end.borrow().contains(&query) { Poll::Ready(()) } else { Poll::Pending }).await;
             Ok(began)
         }
     }
 
-    /// Polls all questions. An answer must come from a read that began after its question.
+    /// Polls all queries. A result must come from a read that began after its query.
     fn poll_all<F: Future<Output = Result<u32, &'static str>> + Unpin>(
-        asked: &mut [Option<(u32, F)>],
+        queries: &mut [Option<(u32, F)>],
     ) -> Result<(), TestCaseError> {
-        for entry in asked {
-            if let Some((since, question)) = entry
-                && let Some(result) = question.now_or_never()
+        for entry in queries {
+            if let Some((since, query)) = entry
+                && let Some(result) = query.now_or_never()
             {
                 prop_assert!(
                     result.is_ok_and(|began| began > *since),
@@ -338,37 +338,37 @@ mod tests {
     proptest! {
         /// Whichever callers give up, and whenever they do.
         #[test]
-        fn every_question_is_answered_by_a_later_read(
+        fn every_query_is_served_by_a_later_read(
             steps in prop::collection::vec((0..5_u8, 0..8_usize), 0..60),
         ) {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
             let _entered = runtime.enter();
             let (script, reads) = (Script::default(), Reads::default());
-            let mut asked = Vec::new();
+            let mut queries = Vec::new();
             for (step, number) in steps {
                 match step {
                     0 | 1 => {
-                        let read = script.read(asked.len());
-                        asked.push(Some((script.tick(), reads.get(&7, || read).boxed_local())));
-                        let newest = asked.len() - 1;
-                        poll_all(&mut asked[newest..])?;
+                        let read = script.read(queries.len());
+                        queries.push(Some((script.tick(), reads.get(&7, || read).boxed_local())));
+                        let newest = queries.len() - 1;
+                        poll_all(&mut queries[newest..])?;
                     }
                     // Gives up, perhaps after it was told to read.
-                    2 if number < asked.len() => asked[number] = None,
-                    3 if number < asked.len() => {
+                    2 if number < queries.len() => queries[number] = None,
+                    3 if number < queries.len() => {
                         script.may_end.borrow_mut().insert(number);
-                        poll_all(&mut asked[number..=number])?;
+                        poll_all(&mut queries[number..=number])?;
                     }
-                    4 => poll_all(&mut asked)?,
+                    4 => poll_all(&mut queries)?,
                     _ => {}
                 }
             }
-            script.may_end.borrow_mut().extend(0..asked.len());
-            for _ in 0..=asked.len() {
-                poll_all(&mut asked)?;
+            script.may_end.borrow_mut().extend(0..queries.len());
+            for _ in 0..=queries.len() {
+                poll_all(&mut queries)?;
             }
-            prop_assert!(asked.iter().all(Option::is_none), "a question is never answered");
-            drop(asked);
+            prop_assert!(queries.iter().all(Option::is_none), "a question is never answered");
+            drop(queries);
             prop_assert!(reads.lock().is_empty());
         }
     }

@@ -1,4 +1,4 @@
-//! The metrics, and which figure of a rollup each of their series is.
+//! The metrics, and the statistic of a rollup that each of their series reports.
 
 use super::series::{LIMIT, Labels, NAME, QUANTILE};
 use hourmark_model::domain::{Quantile, Rollup, SketchConfig, Statistic};
@@ -13,10 +13,10 @@ pub struct Metric {
     pub name: &'static str,
     /// What it is.
     pub help: &'static str,
-    /// The label that chooses among its figures, and the values that are there without being asked for.
+    /// The label that selects one of the metric's statistics, and the default values of that label.
     pub choice: Option<(&'static str, &'static [&'static str])>,
-    /// Its figure for the number in that label, if there is one for it.
-    figure: fn(f64) -> Option<Statistic>,
+    /// Returns the statistic for the number in that label, if the number is valid.
+    statistic: fn(f64) -> Option<Statistic>,
 }
 
 const LIMITS: &[&str] = &["0.1", "0.3", "1"];
@@ -27,49 +27,49 @@ pub static METRICS: [Metric; 8] = [
         name: "hourmark_apdex_ratio",
         help: "Apdex score in the window, for a target of `limit` seconds.",
         choice: Some((LIMIT, LIMITS)),
-        figure: |seconds| ns(seconds).map(Statistic::Apdex),
+        statistic: |seconds| ns(seconds).map(Statistic::Apdex),
     },
     Metric {
         name: "hourmark_response_time_average_seconds",
         help: "Average response time in the window.",
         choice: None,
-        figure: |_| Some(Statistic::Average),
+        statistic: |_| Some(Statistic::Average),
     },
     Metric {
         name: "hourmark_response_time_max_seconds",
         help: "Maximum response time in the window.",
         choice: None,
-        figure: |_| Quantile::new(1.0).map(Statistic::Quantile),
+        statistic: |_| Quantile::new(1.0).map(Statistic::Quantile),
     },
     Metric {
         name: "hourmark_response_time_min_seconds",
         help: "Minimum response time in the window.",
         choice: None,
-        figure: |_| Quantile::new(0.0).map(Statistic::Quantile),
+        statistic: |_| Quantile::new(0.0).map(Statistic::Quantile),
     },
     Metric {
         name: "hourmark_response_time_quantile_seconds",
         help: "Quantiles of the response times in the window.",
         choice: Some((QUANTILE, &["0.5", "0.9", "0.95", "0.99"])),
-        figure: |quantile| Quantile::new(quantile).map(Statistic::Quantile),
+        statistic: |quantile| Quantile::new(quantile).map(Statistic::Quantile),
     },
     Metric {
         name: "hourmark_response_time_sum_seconds",
         help: "Sum of the response times in the window.",
         choice: None,
-        figure: |_| Some(Statistic::Sum),
+        statistic: |_| Some(Statistic::Sum),
     },
     Metric {
         name: "hourmark_responses",
         help: "Number of events in the window.",
         choice: None,
-        figure: |_| Some(Statistic::Count),
+        statistic: |_| Some(Statistic::Count),
     },
     Metric {
         name: "hourmark_responses_below_ratio",
         help: "Fraction of the events in the window that took less than `limit` seconds.",
         choice: Some((LIMIT, LIMITS)),
-        figure: |seconds| ns(seconds).map(Statistic::Below),
+        statistic: |seconds| ns(seconds).map(Statistic::Below),
     },
 ];
 
@@ -84,7 +84,7 @@ pub struct Kind {
     /// Its labels, but for the app.
     pub labels: Labels,
     /// What its samples are.
-    pub figure: Statistic,
+    pub statistic: Statistic,
 }
 
 impl Metric {
@@ -92,12 +92,14 @@ impl Metric {
     pub fn kind(&self, value: &str) -> Option<Kind> {
         let labels = Labels::default().with(NAME, self.name);
         Some(match self.choice {
-            Some((label, _)) => Kind { labels: labels.with(label, value), figure: (self.figure)(value.parse().ok()?)? },
-            None => Kind { labels, figure: (self.figure)(0.0)? },
+            Some((label, _)) => {
+                Kind { labels: labels.with(label, value), statistic: (self.statistic)(value.parse().ok()?)? }
+            }
+            None => Kind { labels, statistic: (self.statistic)(0.0)? },
         })
     }
 
-    /// The values of the label of its choice that are there without being asked for.
+    /// The default values of the label that selects the statistic.
     pub fn usual(&self) -> &'static [&'static str] {
         self.choice.map_or(&[""], |(_, values)| values)
     }
@@ -111,16 +113,16 @@ impl Metric {
 impl Kind {
     /// Its sample in a rollup. Times are in seconds, as Prometheus wants them.
     pub fn of(&self, rollup: &Rollup, sketch: &SketchConfig) -> f64 {
-        let value = self.figure.of(rollup, sketch).value;
-        if matches!(self.figure, Statistic::Sum | Statistic::Average | Statistic::Quantile(_)) {
+        let value = self.statistic.of(rollup, sketch).value;
+        if matches!(self.statistic, Statistic::Sum | Statistic::Average | Statistic::Quantile(_)) {
             value / 1e3
         } else {
             value
         }
     }
 
-    /// Whether the figure of merged rollups is the sum of their figures.
+    /// Whether the statistic of merged rollups is the sum of their statistics.
     pub fn adds_up(&self) -> bool {
-        matches!(self.figure, Statistic::Count | Statistic::Sum)
+        matches!(self.statistic, Statistic::Count | Statistic::Sum)
     }
 }

@@ -10,7 +10,7 @@ use promql_parser::util::display_duration;
 use std::ops::Range;
 use std::time::Duration;
 
-/// The moments that a query is asked for, in ms since the epoch.
+/// The evaluation times of a query, in ms since the epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Steps {
     start: i64,
@@ -21,12 +21,12 @@ pub struct Steps {
 /// The steps of a query, with those joined that must have the same values.
 #[derive(Debug)]
 pub struct Columns {
-    asked: Steps,
+    requested: Steps,
     window: Resolution,
     minutes: Minutes,
     /// The first moment of each column.
     pub(super) times: Vec<i64>,
-    /// The moments of the answer, each with its column.
+    /// The evaluation times of the result, each with its column.
     pub(super) steps: Vec<(i64, usize)>,
 }
 
@@ -52,22 +52,24 @@ impl Steps {
 impl Columns {
     /// Returns the columns of a plan. Request metrics use `minutes`, or hours if the minutes would be too many. The other metrics use
     /// `window`.
-    pub fn new(plan: &Plan, asked: Steps, window: Resolution, minutes: Minutes) -> Result<Columns, PromqlError> {
-        let columns = Columns::with(plan, asked, window, minutes)?;
+    pub fn new(plan: &Plan, requested: Steps, window: Resolution, minutes: Minutes) -> Result<Columns, PromqlError> {
+        let columns = Columns::with(plan, requested, window, minutes)?;
         let mut requests = plan.reads.iter().filter(|read| read.requests.is_some());
         if requests.all(|read| columns.periods(read).is_ok_and(|(periods, _)| cut_hours(&periods) <= MINUTE_HOURS_MAX))
         {
             return Ok(columns);
         }
-        Columns::with(plan, asked, window, minutes.of_current_hour())
+        Columns::with(plan, requested, window, minutes.of_current_hour())
     }
 
-    fn with(plan: &Plan, asked: Steps, window: Resolution, minutes: Minutes) -> Result<Columns, PromqlError> {
-        let mut columns = Columns { asked, window, minutes, times: Vec::new(), steps: Vec::new() };
+    fn with(plan: &Plan, requested: Steps, window: Resolution, minutes: Minutes) -> Result<Columns, PromqlError> {
+        let mut columns = Columns { requested, window, minutes, times: Vec::new(), steps: Vec::new() };
         if let ResultType::Windows(range_ms) = plan.yields {
             return columns.of_windows(&plan.reads[0], range_ms);
         }
-        for time in (0..=(asked.end - asked.start) / asked.step).map(|step| asked.start + step * asked.step) {
+        for time in
+            (0..=(requested.end - requested.start) / requested.step).map(|step| requested.start + step * requested.step)
+        {
             let is_like =
                 |last: &i64| plan.reads.iter().all(|read| columns.windows(read, *last) == columns.windows(read, time));
             if plan.tells_time || !columns.times.last().is_some_and(is_like) {
@@ -83,7 +85,7 @@ impl Columns {
         if read.moment != Moment::Step {
             return bad("@ is not supported on a top-level range selector: use the time parameter instead");
         }
-        let windows = self.windows_before(self.asked.start - read.offset_ms, range_ms);
+        let windows = self.windows_before(self.requested.start - read.offset_ms, range_ms);
         if windows.end - windows.start > PERIODS_MAX as i64 {
             return Err(too_many_windows());
         }
@@ -102,8 +104,8 @@ impl Columns {
     fn time(&self, read: &Read, step: i64) -> i64 {
         let time = match read.moment {
             Moment::Step => step,
-            Moment::Start => self.asked.start,
-            Moment::End => self.asked.end,
+            Moment::Start => self.requested.start,
+            Moment::End => self.requested.end,
             Moment::At(time) => time,
         };
         time - read.offset_ms
@@ -134,7 +136,7 @@ impl Columns {
     /// Whether ranges of this length follow each other without gaps, as `[$__interval]` does in Grafana. Each window then belongs to
     /// the step in which it begins: rounding the ranges up would count some windows twice.
     fn is_tiled(&self, range_ms: i64) -> bool {
-        range_ms == self.asked.step && range_ms > self.window_ms()
+        range_ms == self.requested.step && range_ms > self.window_ms()
     }
 
     /// The windows of a range: as many as cover its length.

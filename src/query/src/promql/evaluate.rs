@@ -8,7 +8,7 @@ use super::series::{Labels, Names, Series};
 /// Pairing or grouping a series costs about as much as looking at so many samples.
 const SERIES_WORK: usize = 20;
 
-/// A computation that is under way.
+/// An evaluation in progress.
 pub struct Evaluation<'a> {
     /// The series of each read.
     pub read: Vec<Vec<Series>>,

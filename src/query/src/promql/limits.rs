@@ -1,4 +1,4 @@
-//! What one query may take, and why it is refused. `docs/guides/grafana.md` names these numbers.
+//! The limits of one query, and the reasons to reject it. `docs/guides/grafana.md` lists these numbers.
 
 /// Bytes of a query.
 pub const QUERY_BYTES_MAX: usize = 16 * 1024;
@@ -22,7 +22,7 @@ pub const MINUTE_HOURS_MAX: usize = 50;
 /// Times and durations stay below this, so that their sums cannot overflow: some 30,000 years.
 pub const TIME_MS_MAX: i64 = 1_000_000_000_000_000;
 
-/// Series that the selectors of a query hold: two figures of 100,000 apps, some 50 MB.
+/// Series that the selectors of a query hold: two statistics of 100,000 apps, some 50 MB.
 const SERIES_MAX: usize = 250_000;
 
 /// Series times columns that they hold, with 16 bytes each.
@@ -31,7 +31,7 @@ const SAMPLES_MAX: usize = 2_000_000;
 /// Samples that a query looks at: about a second of computing.
 const WORK_MAX: usize = 100_000_000;
 
-/// Bytes of an answer.
+/// Bytes of a response.
 pub const RESPONSE_BYTES_MAX: usize = 32 << 20;
 
 /// Memory of a series besides its samples, and of a sample.
@@ -45,7 +45,7 @@ const SAMPLE_TEXT_BYTES: usize = 30;
 /// Series or values of a label in a list.
 pub const LISTED_MAX: usize = 100_000;
 
-/// Why a query has no answer, in the two kinds that Prometheus has for it.
+/// Why a query failed, as one of two Prometheus error types.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PromqlError {
     /// It is wrong, or not supported, whatever the data.
@@ -56,12 +56,12 @@ pub enum PromqlError {
     Execution(String),
 }
 
-/// Refuses a query whatever the data.
+/// Rejects a query regardless of the data.
 pub fn bad<T>(why: impl Into<String>) -> Result<T, PromqlError> {
     Err(PromqlError::BadData(why.into()))
 }
 
-/// Refuses a query that takes more than `limit` of `what`.
+/// Rejects a query that takes more than `limit` of `what`.
 pub fn too_much(limit: usize, what: &str) -> PromqlError {
     PromqlError::Execution(format!(
         "the query exceeds the limit of {limit} {what}: select fewer apps with app_id, wrap the selector directly in \

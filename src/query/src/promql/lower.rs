@@ -1,4 +1,4 @@
-//! Turns the parser's tree into a plan, and refuses what is not supported with what to write instead.
+//! Turns the parser's tree into a plan. Rejects unsupported expressions with an error that suggests an alternative.
 
 mod functions;
 mod requests;
@@ -202,8 +202,8 @@ impl Lowering {
         Ok(within)
     }
 
-    /// Refuses sums and averages of quantiles, averages and shares: they look like the figure of all events, and are not. `merged`: the
-    /// distribution that has the true one.
+    /// Rejects sums and averages of quantiles, averages and shares, because they look like the statistic of all events but are not.
+    /// `merged` is the distribution that gives the correct statistic.
     fn check_adding(&self, reduce: Reduce, within: &Node, merged: &str) -> Result<(), PromqlError> {
         let read = match within {
             _ if !matches!(reduce, Reduce::Sum | Reduce::Average) => return Ok(()),
@@ -216,13 +216,13 @@ impl Lowering {
         let counts = |reduce| matches!(reduce, Reduce::Count | Reduce::One);
         let is_counted = read.over_time.is_some_and(counts)
             || read.aggregation.is_some_and(|done| matches!(done.outcome, Outcome::Reduced(reduce) if counts(reduce)));
-        let Some(Kind { figure, .. }) = read.kinds.iter().find(|kind| !kind.adds_up() && !is_counted) else {
+        let Some(Kind { statistic, .. }) = read.kinds.iter().find(|kind| !kind.adds_up() && !is_counted) else {
             return Ok(());
         };
         let of_requests = read.requests.as_ref().map(|_| format!("sum(rate({DURATION}{{...}}[5m]))"));
         let merged = of_requests.as_deref().unwrap_or(merged);
         let share = |ns: u64| format!("histogram_fraction(0, {}, {merged})", ns as f64 / 1e9);
-        let instead = match *figure {
+        let instead = match *statistic {
             Statistic::Quantile(quantile) => format!("histogram_quantile({}, {merged})", quantile.value()),
             Statistic::Below(ns) => share(ns),
             Statistic::Apdex(ns) => format!("({} + {}) / 2", share(ns), share(ns.saturating_mul(4))),
@@ -252,7 +252,7 @@ fn grouping(modifier: Option<&LabelModifier>) -> Names {
     }
 }
 
-/// The labels of what `absent` answers for this.
+/// The labels that `absent` returns for this expression.
 fn absent_labels(tree: &Expr) -> Result<Labels, PromqlError> {
     match bare(tree) {
         Expr::VectorSelector(selector) => Selector::of(selector)?.absent_labels(),

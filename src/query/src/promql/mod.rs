@@ -1,10 +1,10 @@
-//! PromQL over the rollups. Pure: `http::prometheus` does the reading.
+//! PromQL over the rollups. No I/O: `query::prometheus` in `hourmark-server` does the reading.
 //!
 //! ```text
-//!   text ──▶ syntax ──▶ lower ──▶ Plan ──▶ Columns ──▶ a Reading for each selector ──▶ evaluate ──▶ answer
+//!   text ──▶ syntax ──▶ lower ──▶ Plan ──▶ Columns ──▶ a Reading for each selector ──▶ evaluate ──▶ result
 //! ```
 //!
-//! A sample is the figure of the window that holds its moment, so a series is a staircase. A range ends at its evaluation time, so
+//! A sample is the statistic of the window that holds its moment, so a series is a staircase. A range ends at its evaluation time, so
 //! it does not include a window that begins there. Steps that stand on the same stair in all
 //! selectors are one *column*, which is computed once.
 //!

@@ -50,7 +50,7 @@ pub struct Read {
     pub offset_ms: i64,
     /// How long the windows of a sample are together; 0 for one window.
     pub range_ms: i64,
-    /// What is made of the figures of these windows. `None`: the windows are merged, and the figure is of that.
+    /// How the statistics of these windows are combined. With `None`, the windows are merged before the statistic is computed.
     pub over_time: Option<Reduce>,
     /// The series of a request metric. A counter has these instead of `kinds`.
     pub requests: Option<Requests>,

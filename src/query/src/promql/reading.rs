@@ -21,7 +21,7 @@ const MERGE_WORK: usize = 50;
 /// Samples that gather before they are aggregated.
 const FRESH_SAMPLES_MAX: usize = 16 * 1024;
 
-/// A read that is under way.
+/// A read that is in flight.
 pub struct Reading {
     read: Read,
     sketch: SketchConfig,
@@ -51,11 +51,11 @@ impl Reading {
     ) -> Result<(Reading, Option<Scan>), PromqlError> {
         let ((periods, places), apps) = (columns.periods(read)?, read.apps.narrow(scope));
         let is_total = read.merge_by.is_some_and(|by| !by.has(APP)) && !reads_each_route(read);
-        let keep = if is_total && apps.is_exact { Reduction::Totals } else { Reduction::Apps };
+        let reduction = if is_total && apps.is_exact { Reduction::Totals } else { Reduction::Apps };
         let scan = match &read.requests {
             _ if periods.0.is_empty() || read.kinds.is_empty() => None,
-            Some(requests) => requests.scan(apps.filters, periods, keep),
-            None => Some(Scan::new(apps.filters, periods, keep)),
+            Some(requests) => requests.scan(apps.filters, periods, reduction),
+            None => Some(Scan::new(apps.filters, periods, reduction)),
         };
         let reading = Reading {
             read: read.clone(),
@@ -187,9 +187,9 @@ impl Reading {
         values.iter_mut().for_each(|values| values.reserve_exact(columns));
         if let Some(reduce) = self.read.over_time {
             for (kind, values) in kinds.iter().zip(&mut values) {
-                let figures: Vec<_> = rollups.iter().map(|(_, rollup)| kind.of(rollup, &self.sketch)).collect();
+                let statistics: Vec<_> = rollups.iter().map(|(_, rollup)| kind.of(rollup, &self.sketch)).collect();
                 for run in runs() {
-                    values.resize(values.len() + run.len(), reduce.of(&mut figures[run[0].clone()].to_vec()));
+                    values.resize(values.len() + run.len(), reduce.of(&mut statistics[run[0].clone()].to_vec()));
                 }
             }
         } else {

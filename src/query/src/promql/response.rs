@@ -7,7 +7,7 @@ use super::plan::{Plan, ResultType};
 use super::series::{Collector, Series};
 use std::collections::BTreeSet;
 
-/// What was asked for.
+/// The requested form of the result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Shape {
     /// One moment.
@@ -17,7 +17,7 @@ pub enum Shape {
 }
 
 impl Shape {
-    /// Refuses a query that cannot have this shape.
+    /// Rejects a query that cannot have this shape.
     pub fn check(self, plan: &Plan) -> Result<(), PromqlError> {
         match (self, plan.yields) {
             (Shape::Range, ResultType::Windows(_)) => {
@@ -28,7 +28,7 @@ impl Shape {
     }
 }
 
-/// The body of the answer, from the series of each read. `more_warnings` are added to those of the query itself.
+/// The body of the response, from the series of each read. `more_warnings` are added to those of the query itself.
 pub fn render(
     plan: &Plan,
     columns: &Columns,

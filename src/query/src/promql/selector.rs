@@ -1,4 +1,4 @@
-//! Turns the matchers of a selector into apps and figures.
+//! Turns the matchers of a selector into apps and statistics.
 
 use super::apps::Apps;
 use super::catalog::{DISTRIBUTION, Kind, METRICS, Metric};
@@ -87,7 +87,7 @@ impl Selector {
         Ok(self.kinds()?.into_iter().map(|kind| kind.labels).chain(distribution).collect())
     }
 
-    /// The labels of what `absent` answers: those that one matcher, and no other, sets equal to a value.
+    /// The labels that `absent` returns: those that one matcher, and no other, sets equal to a value.
     pub(super) fn absent_labels(&self) -> Result<Labels, PromqlError> {
         let all = || self.apps.0.iter().chain(&self.others).filter(|matcher| matcher.name != NAME);
         let mut labels = Labels::default();

@@ -22,7 +22,7 @@ pub fn parse(text: &str) -> Result<Expr, PromqlError> {
     parsed.unwrap_or_else(|_| Err("invalid query".to_owned())).or_else(|why| bad(format!("parse error: {why}")))
 }
 
-/// Refuses what the parser must not see.
+/// Rejects what the parser must not see.
 pub fn check(text: &str) -> Result<(), PromqlError> {
     if text.len() > QUERY_BYTES_MAX {
         return bad(format!(

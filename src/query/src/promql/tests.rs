@@ -1,4 +1,5 @@
-//! What holds for any query and any selector. Answers are tested in `http::prometheus`, and against Prometheus in `tests/clients`.
+//! Properties of all queries and selectors. Results are tested in `query::prometheus` of `hourmark-server`, and against Prometheus in
+//! `tests/clients`.
 
 use super::apps::Apps;
 use super::limits::{OPERATORS_MAX, QUERY_BYTES_MAX};
@@ -29,7 +30,7 @@ const PIECES: &[&str] = &[
     "inf", "NaN", "1e+30", "99999999999999999999", "999999999y", "ms", " offset ", " or ", " bool ", "[1e30]", "[1h:1m]", "ln(0)",
 ];
 
-fn refusal(query: &str) -> String {
+fn rejection(query: &str) -> String {
     match Plan::parse(query) {
         Err(PromqlError::BadData(why)) => why,
         _ => panic!("{query} is not refused"),
@@ -86,7 +87,7 @@ fn what_is_not_supported_says_what_to_write() {
         (r#"histogram_avg(rate(hourmark_request_duration_seconds{status="500"}[5m]))"#, r#"outcome="error""#),
         ("sin(x)", "the supported functions are abs"),
     ] {
-        assert!(refusal(query).contains(instead), "{query}: {}", refusal(query));
+        assert!(rejection(query).contains(instead), "{query}: {}", rejection(query));
     }
 }
 
@@ -95,11 +96,11 @@ fn the_parser_is_spared_what_it_cannot_take() {
     for query in
         ["x[1e30]", "x offset Inf", "x OFFSET -nan", "x[1h:1e+30]", "x[4294967296s1ms]", "x offset # a\n .1e99"]
     {
-        assert!(refusal(query).contains("duration"), "{query}");
+        assert!(rejection(query).contains("duration"), "{query}");
     }
-    assert!(refusal(&"1".repeat(QUERY_BYTES_MAX + 1)).contains("bytes"));
-    assert!(refusal(&["x"; 17].join("+")).contains("selectors"));
-    assert!(refusal(&format!("x{{{}}}", ["a=~'b'"; 17].join(","))).contains("regular expressions"));
+    assert!(rejection(&"1".repeat(QUERY_BYTES_MAX + 1)).contains("bytes"));
+    assert!(rejection(&["x"; 17].join("+")).contains("selectors"));
+    assert!(rejection(&format!("x{{{}}}", ["a=~'b'"; 17].join(","))).contains("regular expressions"));
     assert!(Plan::parse(&format!("x{{a='[1e30 {}'}}", "(~".repeat(500))).is_ok());
 }
 
@@ -119,10 +120,10 @@ fn regular_expressions_are_rejected_by_their_cost_before_they_are_compiled() {
         r"{x}\w{999}".to_owned(),
         "(.{4294967295}){4294967295}".to_owned(),
     ] {
-        assert!(refusal(&query(&expensive)).contains("too expensive"), "{expensive}");
+        assert!(rejection(&query(&expensive)).contains("too expensive"), "{expensive}");
     }
     let two = [query(r"\w{200}"), query(r"\w{200}")];
-    assert!(refusal(&two.join("+")).contains("too expensive"));
+    assert!(rejection(&two.join("+")).contains("too expensive"));
     assert!(check_regexes(two.iter().map(String::as_str)).is_err());
 }
 
@@ -131,7 +132,7 @@ fn the_deepest_queries_fit_the_stack() {
     for (before, after) in [("(", ")"), ("abs(", ")"), ("-", ""), ("topk(1,", ")"), ("", "*2"), ("2^", "")] {
         let nested = |depth: usize| format!("{}hourmark_responses{}", before.repeat(depth), after.repeat(depth));
         run(&Plan::parse(&nested(OPERATORS_MAX)).unwrap(), Steps::instant(0), Shape::Instant).unwrap();
-        assert!(refusal(&nested(OPERATORS_MAX + 1)).contains("operators"));
+        assert!(rejection(&nested(OPERATORS_MAX + 1)).contains("operators"));
     }
 }
 
@@ -190,7 +191,7 @@ proptest! {
     #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), cases: 2000, ..ProptestConfig::default() })]
 
     #[test]
-    fn a_mutated_query_is_refused_or_answered_with_json(
+    fn a_mutated_query_is_rejected_or_served_with_json(
         query in select(QUERIES),
         changes in prop::collection::vec((any::<Index>(), 0..3_usize, select(PIECES)), 0..3),
         start in select(&[-TIME_MS_MAX, -1, 0, 1_800_000_000_000, TIME_MS_MAX][..]),

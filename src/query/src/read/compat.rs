@@ -23,15 +23,16 @@ pub struct ScanResponse {
 
 impl ScanRequest {
     /// Returns the same request in this form; `None` if it needs a later level.
-    pub fn of(selection: &SeriesSelection, keep: &Reduction) -> Option<ScanRequest> {
-        let keep = keep.clone().map(|by| if let Criterion::Latency(statistic) = by { Some(statistic) } else { None });
-        Some(ScanRequest(ScanSelection::of(selection)?, keep?))
+    pub fn of(selection: &SeriesSelection, reduction: &Reduction) -> Option<ScanRequest> {
+        let reduction =
+            reduction.clone().map(|by| if let Criterion::Latency(statistic) = by { Some(statistic) } else { None });
+        Some(ScanRequest(ScanSelection::of(selection)?, reduction?))
     }
 
     /// Returns the same request in the current form.
     pub fn into_series(self) -> (SeriesSelection, Reduction) {
-        let keep = self.1.map(|statistic| Some(Criterion::Latency(statistic))).expect("every statistic converts");
-        ((&self.0).into(), keep)
+        let reduction = self.1.map(|statistic| Some(Criterion::Latency(statistic))).expect("every statistic converts");
+        ((&self.0).into(), reduction)
     }
 }
 
@@ -61,12 +62,12 @@ impl<By> Reduction<By> {
         Some(match self {
             Reduction::Apps => Reduction::Apps,
             Reduction::Totals => Reduction::Totals,
-            Reduction::TopK(Ranking { period, figure, is_change, is_ascending, count_min, apps_max }) => {
-                let figure = match figure {
-                    Some(figure) => Some(convert(figure)?),
+            Reduction::TopK(Ranking { period, criterion, is_change, is_ascending, count_min, apps_max }) => {
+                let criterion = match criterion {
+                    Some(criterion) => Some(convert(criterion)?),
                     None => None,
                 };
-                Reduction::TopK(Ranking { period, figure, is_change, is_ascending, count_min, apps_max })
+                Reduction::TopK(Ranking { period, criterion, is_change, is_ascending, count_min, apps_max })
             }
         })
     }

@@ -1,11 +1,11 @@
-//! Questions that nodes send to the leaders of partitions, and the answers.
+//! The requests that nodes send to the leaders of partitions, and the responses.
 //!
 //! | message | bytes |
 //! |---|---|
 //! | request | version (1), then a [`Request`] in postcard |
-//! | answer | version (1), then a `Result` of [`LeaderResponse`] or [`WireError`] in postcard |
+//! | response | version (1), then a `Result` of [`LeaderResponse`] or [`WireError`] in postcard |
 //!
-//! Rollups are sent in the layout of stored rows (`format::rollup`), checksum included. A rollup that the asking node has cached in its
+//! Rollups are sent in the layout of stored rows (`format::rollup`), checksum included. A rollup that the requesting node has cached in its
 //! current version is not sent. The transport adds a checksum for the whole message.
 
 use super::compat::{ScanRequest, ScanResponse};
@@ -22,23 +22,23 @@ use serde::{Deserialize, Serialize};
 /// The version of both layouts.
 pub const VERSION: u8 = 1;
 
-/// Hours that one answer has at most.
+/// The maximum number of hours in one response.
 pub const RESPONSE_HOURS_MAX: usize = 1000;
 
-/// An answer ends when its rollups have this many bytes, and the rest must be asked for. Answers share a connection with heartbeats,
+/// A response ends when its rollups have this many bytes, and the rest needs another request. Responses share a connection with heartbeats,
 /// and 1 MiB delays these by some 10 ms at 1 Gbit/s.
 pub const RESPONSE_BYTES_MAX: usize = 1024 * 1024;
 
-/// A question to the leader of a partition.
+/// A request to the leader of a partition.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Request {
-    /// How long the asking node waits for the answer, in ms.
+    /// How long the requesting node waits for the response, in ms.
     pub timeout_ms: u64,
-    /// The question.
-    pub question: LeaderRequest,
+    /// The query.
+    pub query: LeaderRequest,
 }
 
-/// What a node may ask a leader.
+/// What a node can request from a leader.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum LeaderRequest {
     /// Hours of an app.
@@ -51,7 +51,7 @@ pub enum LeaderRequest {
         from: Hour,
         /// The end of the range, which is not in it.
         to: Hour,
-        /// If more hours have events, the answer is [`LeaderResponse::TooManyHours`].
+        /// If more hours have events, the response is [`LeaderResponse::TooManyHours`].
         hours_max: u64,
     },
     /// The apps that have events.
@@ -64,16 +64,16 @@ pub enum LeaderRequest {
     Series(SeriesSelection, Reduction),
 }
 
-/// Asks for hours of an app.
+/// A request for hours of an app.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct HoursRequest {
-    /// The hours. More than [`RESPONSE_HOURS_MAX`] are never answered.
+    /// The hours. A response never has more than [`RESPONSE_HOURS_MAX`].
     pub selection: HourSelection,
-    /// Versions that the asking node has cached, oldest hour first. Those that are still current are not sent again.
+    /// Versions that the requesting node has cached, oldest hour first. Those that are still current are not sent again.
     pub cached: Vec<(Hour, Version)>,
 }
 
-/// A leader's answer.
+/// A leader's response.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum LeaderResponse {
     /// To [`LeaderRequest::Hours`].
@@ -106,14 +106,14 @@ pub enum LeaderResponse {
     Series(SeriesResponse),
 }
 
-/// An hour in an answer.
+/// An hour in a response.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ResponseRow {
     /// The hour.
     pub hour: Hour,
     /// The version of its rollup.
     pub version: Version,
-    /// The rollup in the layout of a stored row; `None` if the asking node has cached this version.
+    /// The rollup in the layout of a stored row; `None` if the requesting node has cached this version.
     pub row: Option<Bytes>,
 }
 
@@ -221,8 +221,9 @@ mod tests {
         let apps = AppSelection { prefix: "ch".to_owned(), after: Some("checkin".to_owned()), apps_max: 100 };
         let periods = Periods(vec![QuarterHour(4)..QuarterHour(8), QuarterHour(100)..QuarterHour(103)]);
         let scan = ScanSelection { apps: AppFilter::named(&app()), after: Some(app()), periods, reads_max: 4096 };
-        let figure = Some(Statistic::Apdex(300_000_000));
-        let ranking = Ranking { period: 1, figure, is_change: true, is_ascending: false, count_min: 5, apps_max: 10 };
+        let criterion = Some(Statistic::Apdex(300_000_000));
+        let ranking =
+            Ranking { period: 1, criterion, is_change: true, is_ascending: false, count_min: 5, apps_max: 10 };
         let route = Route::new("GET /cart").unwrap();
         let series = SeriesSelection {
             routes: RouteFilter::One(route.clone()),
@@ -240,7 +241,7 @@ mod tests {
             ("read-scan-v1", LeaderRequest::Scan(ScanRequest(scan, Reduction::TopK(ranking)))),
         ]
         .into_iter()
-        .map(|(name, question)| (name, Request { timeout_ms: 9_999, question }))
+        .map(|(name, query)| (name, Request { timeout_ms: 9_999, query }))
         .collect()
     }
 
@@ -287,9 +288,9 @@ mod tests {
             golden::check(name, &request.encode());
             assert_eq!(Request::decode(&golden::read(name)), Ok(request));
         }
-        for (name, answer) in responses() {
-            golden::check(name, &encode_response(&answer));
-            assert_eq!(decode_response(&golden::read(name)), Ok(answer));
+        for (name, response) in responses() {
+            golden::check(name, &encode_response(&response));
+            assert_eq!(decode_response(&golden::read(name)), Ok(response));
         }
     }
 
@@ -309,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn a_newer_version_and_trailing_bytes_are_refused() {
+    fn a_newer_version_and_trailing_bytes_are_rejected() {
         let mut bytes = requests()[0].1.encode().to_vec();
         bytes.push(0);
         assert!(Request::decode(&bytes).is_err());
@@ -330,8 +331,8 @@ mod tests {
         fn requests_round_trip(name in "[^\\x00-\\x1f\\x7f]{1,20}", from: u32, to: u32, hours_max in 0usize..5000, revision: u64, count: u64, late: u64) {
             let version = Version { revision, count, late, state: HourState::Open };
             let selection = HourSelection { app: AppId::new(&name).unwrap(), hours: Hour(from)..Hour(to), hours_max };
-            let question = HoursRequest { selection, cached: vec![(Hour(from), version); 3] };
-            let request = Request { timeout_ms: count, question: LeaderRequest::Hours(question) };
+            let query = HoursRequest { selection, cached: vec![(Hour(from), version); 3] };
+            let request = Request { timeout_ms: count, query: LeaderRequest::Hours(query) };
             prop_assert_eq!(Request::decode(&request.encode()), Ok(request));
         }
     }

@@ -1,4 +1,4 @@
-//! What questions need to know of the cluster.
+//! What queries need to know about the cluster.
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -6,7 +6,7 @@ use cluster_base::PartitionId;
 use hourmark_model::domain::{EventTime, Hour, Window};
 use tokio::time::Instant;
 
-/// Finds partitions and asks their leaders. `src/node` implements it with the cluster.
+/// Finds partitions and calls their leaders. `hourmark-node` implements it with the cluster.
 #[async_trait]
 pub trait Partitions: Send + Sync + 'static {
     /// All partitions of the cluster, ascending.
@@ -15,7 +15,7 @@ pub trait Partitions: Send + Sync + 'static {
     /// The partition that owns a slot.
     fn of_slot(&self, slot: u16) -> PartitionId;
 
-    /// Sends a request to the node that leads `partition`, which answers with [`crate::PartitionReader::serve`].
+    /// Sends a request to the node that leads `partition`, which responds with [`crate::PartitionReader::serve`].
     async fn ask_leader(&self, partition: PartitionId, request: Bytes, deadline: Instant) -> Result<Bytes, CallError>;
 }
 
@@ -37,7 +37,7 @@ pub trait Conditions: Send + Sync + 'static {
     fn minutes_from(&self) -> Option<Hour>;
 }
 
-/// No leader has answered. Asking again is always safe.
+/// No leader has responded. A retry is always safe.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct CallError(pub String);

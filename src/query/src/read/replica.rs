@@ -1,7 +1,7 @@
-//! What questions need of a replica. `src/node` implements it with the stored rollups and the aggregation.
+//! What queries need from a replica. `hourmark-node` implements it with the stored rollups and the aggregation.
 //!
 //! ```text
-//!   log:  ──────────────── consumed ─────────────────────── folded
+//!   log:  ──────────────── consumed ─────────────────────── aggregated
 //!         stored rows           │ open windows                   │
 //!         (StoredReads)         │ (LeaderReads)                  │
 //!         └────────────── PartitionReader: both ─────────────────┘
@@ -54,8 +54,8 @@ pub trait StoredReads: Send + Sync + 'static {
 /// Reads what is not in the stored rows yet. Only the leader has that.
 #[async_trait]
 pub trait LeaderReads: Send + Sync + 'static {
-    /// Confirms that this node leads `partition`, waits until every event that was acknowledged before the call is folded, and
-    /// returns the selected open windows. Added to stored rows that are read after them, they make a linearizable answer.
+    /// Confirms that this node leads `partition`, waits until every event that was acknowledged before the call is aggregated, and
+    /// returns the selected open windows. Added to stored rows that are read after them, they make a linearizable result.
     async fn open_windows(
         &self,
         partition: PartitionId,
@@ -90,10 +90,10 @@ pub struct AppsPage {
     pub has_more: bool,
 }
 
-/// Why a replica does not answer.
+/// Why a read of a replica failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
-    /// This node does not lead the partition. The leader may be asked at once.
+    /// This node does not lead the partition. The caller can retry at the leader immediately.
     #[error("this node is not the partition's leader")]
     NotLeader,
     /// This node holds no replica of the partition.

@@ -1,4 +1,4 @@
-//! Answers the questions of other nodes at a partition's leader.
+//! Serves the requests of other nodes at a partition's leader.
 
 use super::message::{
     HoursRequest, LeaderRequest, LeaderResponse, RESPONSE_BYTES_MAX, RESPONSE_HOURS_MAX, Request, ResponseRow,
@@ -18,19 +18,19 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long this node works on a question at most, even if the asking node would wait longer.
+/// How long this node works on a query at most, even if the requesting node would wait longer.
 const TIMEOUT_MAX: Duration = Duration::from_secs(30);
 
 /// Rollups that are encoded or decoded before other tasks may run: at up to 20 µs each, they take half a millisecond.
 pub const ROWS_PER_TURN: usize = 24;
 
 impl PartitionReader {
-    /// Answers an encoded [`Request`] about a partition that this node leads. A failure is encoded as an answer too.
+    /// Serves an encoded [`Request`] for a partition that this node leads. A failure is also encoded as a response.
     pub async fn serve(&self, partition: PartitionId, request: &[u8]) -> Bytes {
-        let answer = match Request::decode(request) {
+        let response = match Request::decode(request) {
             Ok(request) => {
                 let deadline = Instant::now() + Duration::from_millis(request.timeout_ms).min(TIMEOUT_MAX);
-                self.dispatch(partition, request.question, deadline).await.map_err(|error| match error {
+                self.dispatch(partition, request.query, deadline).await.map_err(|error| match error {
                     // A retry can succeed: a read error may pass, and a leader with damaged data stops and is replaced.
                     ReadError::Failed(_) => ReadError::Unavailable(error.to_string()),
                     other => other,
@@ -38,17 +38,17 @@ impl PartitionReader {
             }
             Err(unreadable) => Err(ReadError::Failed(unreadable.to_string())),
         };
-        encode_response(&answer)
+        encode_response(&response)
     }
 
     async fn dispatch(
         &self,
         partition: PartitionId,
-        question: LeaderRequest,
+        query: LeaderRequest,
         deadline: Instant,
     ) -> Result<LeaderResponse, ReadError> {
-        match question {
-            LeaderRequest::Hours(question) => self.serve_hours(partition, question, deadline).await,
+        match query {
+            LeaderRequest::Hours(query) => self.serve_hours(partition, query, deadline).await,
             LeaderRequest::Summary { app, from, to, hours_max } => {
                 let (summary, _) = self.summary(partition, app, from..to, hours_max, deadline).await?;
                 if summary.hours > hours_max {
@@ -64,11 +64,11 @@ impl PartitionReader {
                 self.progress(partition).map(LeaderResponse::Progress).ok_or(ReadError::NoReplica)
             }
             LeaderRequest::Scan(request) => {
-                let (selection, keep) = request.into_series();
-                Ok(LeaderResponse::Scan(self.serve_scan(partition, selection, keep, deadline).await?.into()))
+                let (selection, reduction) = request.into_series();
+                Ok(LeaderResponse::Scan(self.serve_scan(partition, selection, reduction, deadline).await?.into()))
             }
-            LeaderRequest::Series(selection, keep) => {
-                self.serve_scan(partition, selection, keep, deadline).await.map(LeaderResponse::Series)
+            LeaderRequest::Series(selection, reduction) => {
+                self.serve_scan(partition, selection, reduction, deadline).await.map(LeaderResponse::Series)
             }
         }
     }
@@ -77,16 +77,16 @@ impl PartitionReader {
         &self,
         partition: PartitionId,
         selection: SeriesSelection,
-        keep: Reduction,
+        reduction: Reduction,
         deadline: Instant,
     ) -> Result<SeriesResponse, ReadError> {
-        let (page, _) = self.scan(partition, &selection, &keep, deadline).await?;
+        let (page, _) = self.scan(partition, &selection, &reduction, deadline).await?;
         let (through, undivided) = (page.through.clone(), page.undivided);
         // Only series in the order of their names can be left for the next page. A ranking has few.
-        let bytes_max = if keep == Reduction::Apps { RESPONSE_BYTES_MAX } else { usize::MAX };
+        let bytes_max = if reduction == Reduction::Apps { RESPONSE_BYTES_MAX } else { usize::MAX };
         let sketch = self.sketch.clone();
         let encode = move || {
-            let kept = Accumulator::of(page, &selection.routes, &keep, &sketch);
+            let kept = Accumulator::of(page, &selection.routes, &reduction, &sketch);
             SeriesResponse::encode(kept, through, undivided, bytes_max)
         };
         Ok(self.workers.run(None, encode).await)
@@ -95,10 +95,10 @@ impl PartitionReader {
     async fn serve_hours(
         &self,
         partition: PartitionId,
-        question: HoursRequest,
+        query: HoursRequest,
         deadline: Instant,
     ) -> Result<LeaderResponse, ReadError> {
-        let HoursRequest { mut selection, cached } = question;
+        let HoursRequest { mut selection, cached } = query;
         selection.hours_max = selection.hours_max.clamp(1, RESPONSE_HOURS_MAX);
         let (page, _) = self.hours(partition, &selection, deadline).await?;
         let cached: BTreeMap<Hour, Version> = cached.into_iter().collect();
@@ -107,19 +107,19 @@ impl PartitionReader {
     }
 }
 
-/// The answer of a node that is still starting. The asking node tries again.
+/// The response of a node that is still starting. The requesting node tries again.
 pub fn answer_while_starting() -> Bytes {
     encode_response(&Err(ReadError::Unavailable("the node is starting".to_owned())))
 }
 
-/// Encodes rows, without the rollups that the asking node has cached in the same version. Returns whether the last rows were left out
-/// because the answer was full.
+/// Encodes rows, without the rollups that the requesting node has cached in the same version. Returns whether the last rows were left out
+/// because the response was full.
 async fn encode_rows(rows: Vec<HourRow>, cached: &BTreeMap<Hour, Version>) -> (Vec<ResponseRow>, bool) {
     let total = rows.len();
     let mut bytes = 0;
-    let mut answer = Vec::with_capacity(total);
+    let mut response_rows = Vec::with_capacity(total);
     for HourRow { hour, version, stored } in rows {
-        if answer.len() % ROWS_PER_TURN == ROWS_PER_TURN - 1 {
+        if response_rows.len() % ROWS_PER_TURN == ROWS_PER_TURN - 1 {
             tokio::task::yield_now().await;
         }
         if bytes >= RESPONSE_BYTES_MAX {
@@ -128,8 +128,8 @@ async fn encode_rows(rows: Vec<HourRow>, cached: &BTreeMap<Hour, Version>) -> (V
         let is_cached = cached.get(&hour) == Some(&version);
         let row = (!is_cached).then(|| stored.encode());
         bytes += row.as_ref().map_or(0, Bytes::len);
-        answer.push(ResponseRow { hour, version, row });
+        response_rows.push(ResponseRow { hour, version, row });
     }
-    let is_cut = answer.len() < total;
-    (answer, is_cut)
+    let is_cut = response_rows.len() < total;
+    (response_rows, is_cut)
 }

@@ -1,4 +1,4 @@
-//! What a question wants to know of each rollup besides its numbers: shares below a limit, Apdex, an error budget, and changes. Pure.
+//! The optional statistics that a query can request for each rollup: shares below a limit, Apdex, an error budget, and changes. No I/O.
 
 use super::parse_quantiles;
 use crate::error::InvalidParameter;
@@ -73,7 +73,7 @@ impl Measures {
     /// Parses the name of a statistic, such as `p99`. An error names `parameter`.
     pub fn parse_criterion(&self, parameter: &'static str, name: &str) -> Result<Criterion, InvalidParameter> {
         let quantile = |q: Option<f64>| q.and_then(Quantile::new).map(Statistic::Quantile);
-        let figure = match name {
+        let statistic = match name {
             "error_rate" => return Ok(Criterion::ErrorRate),
             "error_count" => return Ok(Criterion::ErrorCount),
             "count" => Some(Statistic::Count),
@@ -88,7 +88,7 @@ impl Measures {
         };
         let names = "error_rate, error_count, count, sum, average, min, max, median or a percentile such as p99; below \
                      and apdex also work if the parameter of the same name is set";
-        figure
+        statistic
             .map(Criterion::Latency)
             .ok_or_else(|| InvalidParameter::new(parameter, format!("{name:?} is not a known statistic: use {names}")))
     }
@@ -198,17 +198,17 @@ fn limit(name: &'static str, text: &str) -> Result<ResponseTime, InvalidParamete
     };
     let ns = number.parse::<f64>().ok().map(|number| (number * unit_ns as f64).round());
     let ns = ns.filter(|ns| (1.0..=ResponseTime::MAX.0 as f64).contains(ns));
-    let refusal =
+    let invalid =
         || InvalidParameter::new(name, format!("{text:?} is not a response time such as 300 (ms), 300ms or 0.3s"));
-    ns.map(|ns| ResponseTime(ns as u64)).ok_or_else(refusal)
+    ns.map(|ns| ResponseTime(ns as u64)).ok_or_else(invalid)
 }
 
 /// `0.999`, `99.9` or `99.9%`.
 fn objective(text: &str) -> Result<f64, InvalidParameter> {
     let share = text.parse().ok().filter(|share| *share <= 1.0).or_else(|| percent(text.trim_end_matches('%')));
-    let refusal =
+    let invalid =
         || InvalidParameter::new("slo", format!("{text:?} is not an objective below 100%, such as 0.999 or 99.9"));
-    share.filter(|share| *share > 0.0 && *share <= 0.999_999_999).ok_or_else(refusal)
+    share.filter(|share| *share > 0.0 && *share <= 0.999_999_999).ok_or_else(invalid)
 }
 
 /// Moves the point in the text: 99.9 / 100 is not the double that 0.999 is.

@@ -1,4 +1,4 @@
-//! Reads and checks the parameters of questions. Each refusal names the parameter.
+//! Parses and validates the parameters of queries. Each error names the parameter.
 
 pub mod measures;
 pub mod time_range;
@@ -11,20 +11,20 @@ use hourmark_scan::RouteFilter;
 use serde::Deserialize;
 use utoipa::IntoParams;
 
-/// Quantiles that one question may ask for.
+/// The maximum number of quantiles in one query.
 pub(crate) const QUANTILES_MAX: usize = 32;
 
-/// The quantiles if the question names none.
+/// The quantiles if the query names none.
 pub(crate) const QUANTILES_DEFAULT: [f64; 4] = [0.5, 0.9, 0.95, 0.99];
 
 /// Hours that one page may have.
 pub const HOURS_MAX: usize = 10_000;
-/// Hours of a page if the question has no `limit`.
+/// Hours of a page if the query has no `limit`.
 pub const HOURS_DEFAULT: usize = 1_000;
 
 /// Apps that one page may have.
 pub const APPS_MAX: usize = 1_000;
-/// Apps of a page if the question has no `limit`.
+/// Apps of a page if the query has no `limit`.
 pub const APPS_DEFAULT: usize = 1_000;
 
 // The descriptions of the parameters below are published in `/openapi.json`, and name these numbers.
@@ -152,17 +152,17 @@ pub enum ConsistencyName {
     Local,
 }
 
-/// Which events an answer must include.
+/// Which events a result must include.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Consistency {
-    /// Every event acknowledged before the question.
+    /// Every event acknowledged before the query.
     Linearizable,
     /// Those that this node's replica has, but at least the writes that the token names.
     Local(Token),
 }
 
 impl Consistency {
-    /// Reads `consistency` and `after`. A linearizable answer includes every acknowledged write anyway, so its token is only
+    /// Reads `consistency` and `after`. A linearizable result includes every acknowledged write anyway, so its token is only
     /// checked.
     pub fn parse(consistency: Option<&str>, after: Option<&str>) -> Result<Consistency, InvalidParameter> {
         let token: Token = match after {
@@ -236,7 +236,7 @@ pub fn parse_part(text: Option<String>) -> Result<String, InvalidParameter> {
     }
 }
 
-/// Reads an hour: `2026-11-22T20`, or as answers have it, `2026-11-22T20:00:00Z`.
+/// Parses an hour: `2026-11-22T20`, or in the format of responses, `2026-11-22T20:00:00Z`.
 pub fn parse_hour(text: &str) -> Result<Hour, InvalidParameter> {
     let border = Hour::parse_border(text).filter(|time| time.hour().start() == *time && text.contains(['T', 't']));
     let hour = border.filter(|time| *time < EventTime::end()).map(EventTime::hour);
@@ -283,14 +283,14 @@ pub fn app_cursor(app: &AppId) -> String {
 
 /// Reads a cursor that [`app_cursor`] made.
 pub fn parse_app_cursor(text: &str) -> Result<String, InvalidParameter> {
-    let refusal = || InvalidParameter::new("cursor", "must be the value of `next` from the previous page");
+    let invalid = || InvalidParameter::new("cursor", "must be the value of `next` from the previous page");
     let digits = text.as_bytes().chunks(2).map(|pair| {
         let pair = std::str::from_utf8(pair).ok().filter(|pair| pair.len() == 2 && !pair.starts_with('+'));
         pair.and_then(|pair| u8::from_str_radix(pair, 16).ok())
     });
-    let bytes: Vec<u8> = digits.collect::<Option<_>>().ok_or_else(refusal)?;
-    let app = String::from_utf8(bytes).map_err(|_| refusal())?;
-    AppId::check(&app).map_err(|_| refusal())?;
+    let bytes: Vec<u8> = digits.collect::<Option<_>>().ok_or_else(invalid)?;
+    let app = String::from_utf8(bytes).map_err(|_| invalid())?;
+    AppId::check(&app).map_err(|_| invalid())?;
     Ok(app)
 }
 
@@ -299,8 +299,8 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    /// The parameter that a refusal names.
-    fn refused<T: std::fmt::Debug>(result: Result<T, InvalidParameter>) -> String {
+    /// The parameter that an error names.
+    fn rejected<T: std::fmt::Debug>(result: Result<T, InvalidParameter>) -> String {
         result.unwrap_err().name.to_owned()
     }
 
@@ -312,7 +312,7 @@ mod tests {
         for text in
             ["2026-11-22T24", "2026-11-22T20:30:00Z", "2026-11-22", "2026-11-22T2", "now", "", "2300-01-01T00:00:00Z"]
         {
-            assert_eq!(refused(parse_hour(text)), "hour", "{text}");
+            assert_eq!(rejected(parse_hour(text)), "hour", "{text}");
         }
     }
 
@@ -322,18 +322,18 @@ mod tests {
         assert_eq!(values(None), QUANTILES_DEFAULT);
         assert_eq!(values(Some("0,1,0.5,0.5")), [0.0, 1.0, 0.5, 0.5]);
         for text in ["", "1.5", "-0.1", "NaN", "inf", "0.5,", "half", "0.5;0.9"] {
-            assert_eq!(refused(parse_quantiles(Some(text))), "q", "{text}");
+            assert_eq!(rejected(parse_quantiles(Some(text))), "q", "{text}");
         }
         assert_eq!(values(Some(&["0.5"; QUANTILES_MAX].join(","))).len(), QUANTILES_MAX);
-        assert_eq!(refused(parse_quantiles(Some(&["0.5"; QUANTILES_MAX + 1].join(",")))), "q");
+        assert_eq!(rejected(parse_quantiles(Some(&["0.5"; QUANTILES_MAX + 1].join(",")))), "q");
     }
 
     #[test]
     fn consistency_and_token_are_checked() {
         assert_eq!(Consistency::parse(None, Some("0.3")).unwrap(), Consistency::Linearizable);
         assert_eq!(Consistency::parse(Some("local"), Some("0.3")).unwrap(), Consistency::Local("0.3".parse().unwrap()));
-        assert_eq!(refused(Consistency::parse(Some("eventual"), None)), "consistency");
-        assert_eq!(refused(Consistency::parse(None, Some("zzz"))), "after");
+        assert_eq!(rejected(Consistency::parse(Some("eventual"), None)), "consistency");
+        assert_eq!(rejected(Consistency::parse(None, Some("zzz"))), "after");
     }
 
     #[test]
@@ -341,7 +341,7 @@ mod tests {
         assert_eq!(parse_limit(None, 7, 9).unwrap(), 7);
         assert_eq!(parse_limit(Some("9"), 7, 9).unwrap(), 9);
         for text in ["0", "10", "-1", "1.0", "many", ""] {
-            assert_eq!(refused(parse_limit(Some(text), 7, 9)), "limit", "{text}");
+            assert_eq!(rejected(parse_limit(Some(text), 7, 9)), "limit", "{text}");
         }
     }
 
@@ -350,9 +350,9 @@ mod tests {
         let hour = Hour::parse("2026-11-22T20").unwrap();
         assert_eq!(parse_hour_cursor(&hour_cursor(hour)).unwrap(), hour);
         for text in ["", "zz", "+1", "0", "ff", "00", "0a"] {
-            assert_eq!(refused(parse_app_cursor(text)), "cursor", "{text}");
+            assert_eq!(rejected(parse_app_cursor(text)), "cursor", "{text}");
         }
-        assert_eq!(refused(parse_hour_cursor("next")), "cursor");
+        assert_eq!(rejected(parse_hour_cursor("next")), "cursor");
     }
 
     proptest! {
@@ -363,7 +363,7 @@ mod tests {
         }
 
         #[test]
-        fn any_text_is_read_or_refused(text: String) {
+        fn any_text_is_read_or_rejected(text: String) {
             let _ = (parse_hour(&text), parse_quantiles(Some(&text)), parse_route(&text));
             let _ = (parse_hour_cursor(&text), parse_app_cursor(&text), Consistency::parse(Some(&text), Some(&text)));
         }

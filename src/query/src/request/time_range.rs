@@ -1,6 +1,6 @@
-//! Ranges of time as people write them, and the windows that answer them. Pure.
+//! Time ranges as users write them, and the windows that they select. No I/O.
 //!
-//! An answer has the windows that begin in its range. One that is counted back from now (`last=1h`, `from=-1h`) also has the window
+//! A result has the windows that begin in its range. A range that is relative to now (`last=1h`, `from=-1h`) also has the window
 //! that it begins in: just after the full hour it would else have next to nothing. It leaves that window to a range that it is compared
 //! with and follows directly: the same events on both sides would hide a change.
 
@@ -44,7 +44,7 @@ pub struct TimeRange {
     is_relative: bool,
     /// Whether `to` is now, or lies as far before it as this range before the one that it is compared with.
     ends_now: bool,
-    /// Where the range ends that it is compared with, unless the two were asked to overlap.
+    /// The end of the range that this range is compared with, unless the request makes the two overlap.
     follows: EventTime,
     /// Whether it stands for as many windows directly before `from` as lie between `from` and `to`.
     is_previous: bool,
@@ -96,9 +96,9 @@ impl TimeRange {
             if from.or(to).is_some() {
                 return Err(InvalidParameter::new("last", "cannot be combined with `from` or `to`"));
             }
-            let refusal =
+            let invalid =
                 || InvalidParameter::new("last", format!("{last:?} is not a duration such as 30m, 24h, 7d or 2w"));
-            return Ok(range.or_last(duration(last).filter(|last| !last.is_zero()).ok_or_else(refusal)?));
+            return Ok(range.or_last(duration(last).filter(|last| !last.is_zero()).ok_or_else(invalid)?));
         }
         range.from = from.map(|from| range.border("from", from)).transpose()?;
         range.to = to.map(|to| range.border("to", to)).transpose()?;
@@ -170,7 +170,7 @@ impl TimeRange {
         Ok((Some(before), TimeRange { follows, ..range }))
     }
 
-    /// The windows that answer it.
+    /// The windows that the range selects.
     pub fn period(&self, window: Resolution) -> Range<Minute> {
         let (from, to) = self.ends();
         let start =

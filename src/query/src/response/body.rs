@@ -57,10 +57,18 @@ impl Encoding {
 impl Csv {
     /// Writes these rows, or if there are none, a header of `empty_columns`.
     pub fn of(rows: &[impl Row], empty_columns: &[&str]) -> Csv {
-        let text = match rows.first() {
-            Some(first) => to_csv(Dialect::Spreadsheet, &first.cells(), rows.iter().map(Row::cells)),
-            None => empty_columns.join(",") + "\r\n",
-        };
+        match rows.first() {
+            Some(first) => Csv::from_text(to_csv(Dialect::Spreadsheet, &first.cells(), rows.iter().map(Row::cells))),
+            None => Csv::empty(empty_columns),
+        }
+    }
+
+    /// Writes a table that has a header of `columns` and no rows.
+    pub fn empty(columns: &[&str]) -> Csv {
+        Csv::from_text(columns.join(",") + "\r\n")
+    }
+
+    fn from_text(text: String) -> Csv {
         let hash = xxh3_128(text.as_bytes());
         Csv { table: SerializedResponse::new(text.into_bytes(), hash), next: None, overflowed: None }
     }

@@ -77,13 +77,13 @@ impl HoursWriter {
         self.body.len()
     }
 
-    /// Completes the answer. `next`: the hour that the next page begins with, if there is one.
+    /// Completes the response. `next`: the hour that the next page begins with, if there is one.
     pub fn finish(mut self, next: Option<Hour>) -> Body {
         let next = next.map(hour_cursor);
         if self.encoding == Encoding::Csv {
             let table = match self.table {
                 Some(_) => SerializedResponse::new(self.body, self.hasher.digest128()),
-                None => Csv::of(&[] as &[HourResponse], &["hour", "state", FIXED_COLUMNS]).table,
+                None => Csv::empty(&["hour", "state", FIXED_COLUMNS]).table,
             };
             return Body::Csv(Csv { table, next, overflowed: None });
         }
@@ -114,7 +114,7 @@ mod tests {
     use std::sync::Arc;
 
     #[test]
-    fn a_page_written_hour_by_hour_is_the_answer_written_as_a_whole() {
+    fn a_page_written_hour_by_hour_is_the_response_written_as_a_whole() {
         let (app, sketch) = (AppId::new("a\"}[").unwrap(), SketchConfig::default());
         let quantiles = vec![Quantile::MEDIAN];
         let version = Version { revision: 1, count: 1, late: 0, state: HourState::Open };

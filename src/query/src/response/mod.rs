@@ -1,6 +1,6 @@
-//! The JSON answers to clients: exact numbers, and estimates with their bounds.
+//! The JSON responses to clients: exact numbers, and estimates with their bounds.
 //!
-//! The fields `as_of` are here for the description of the interface only. They are always `None`: `as_of` is appended to an answer
+//! The fields `as_of` are here for the description of the interface only. They are always `None`: `as_of` is appended to a response
 //! after it was serialized ([`crate::cache::responses`]).
 
 pub(crate) mod as_of;
@@ -136,7 +136,7 @@ pub struct AppResponse {
 }
 
 impl HourResponse {
-    /// The answer for an hour with events.
+    /// The response for an hour with events.
     pub fn new(
         app: &AppId,
         hour: Hour,
@@ -231,10 +231,10 @@ mod tests {
         let version = Version { revision: 7, count: 4, late: 1, state: HourState::Amended };
         let app = AppId::new("checkout").unwrap();
         let quantiles = [Quantile::new(1.0).unwrap()];
-        let answer =
+        let response =
             HourResponse::new(&app, Hour::parse("2026-11-22T20").unwrap(), version, &rollup, &quantiles, &sketch);
         assert_eq!(
-            serde_json::to_string(&answer).unwrap(),
+            serde_json::to_string(&response).unwrap(),
             r#"{"app_id":"checkout","hour":"2026-11-22T20:00:00Z","state":"amended","revision":7,"count":4,"late":1,"#
                 .to_owned()
                 + r#""average_ms":207.0,"min_ms":0.9,"max_ms":812.003,"median_ms":7.5485,"sum_ms":828.0,"#

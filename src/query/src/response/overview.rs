@@ -1,4 +1,4 @@
-//! The JSON answers over many apps and over time.
+//! The JSON responses over many apps and over time.
 
 use super::AsOf;
 use super::body::{Csv, FIXED_COLUMNS, Tabular};

@@ -1,4 +1,5 @@
-//! What is kept of the pages of a scan. A leader keeps it of each page, so that little is sent, and the node that was asked of all. Pure.
+//! Reduces the pages of a scan. A leader reduces each page, so that it sends little data. The node that received the query then combines
+//! all pages. No I/O.
 
 use hourmark_model::domain::{Rollup, SketchConfig, Statistic};
 use hourmark_scan::{RouteFilter, SeriesPage, SeriesRollups, add_to};
@@ -27,14 +28,14 @@ pub enum Criterion {
     ErrorCount,
 }
 
-/// An order of the apps that have events in a period. Equal ones go by their names.
+/// An order of the apps that have events in a period. Ties are ordered by name.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Ranking<By = Criterion> {
-    /// The place of the period.
+    /// The index of the period.
     pub period: usize,
-    /// What they are ordered by; `None` for their names. Apps without this number come last.
-    pub figure: Option<By>,
-    /// Whether by the ratio of the figure to that of the first period. Apps without such a ratio come last.
+    /// What the apps are ordered by, or `None` to order them by name. Apps without this statistic come last.
+    pub criterion: Option<By>,
+    /// Whether to order by the ratio of the statistic to its value in the first period. Apps without such a ratio come last.
     pub is_change: bool,
     /// Whether the smallest comes first.
     pub is_ascending: bool,
@@ -49,7 +50,7 @@ pub struct Ranking<By = Criterion> {
 pub struct Accumulator {
     /// In the order of the ranking, if there is one.
     pub series: Vec<SeriesRollups>,
-    /// How many series there were to keep.
+    /// The number of series before the reduction.
     pub series_count: u64,
     /// All apps merged, as in [`SeriesRollups::rollups`].
     pub totals: Vec<(usize, Rollup)>,
@@ -60,17 +61,17 @@ pub struct Accumulator {
 }
 
 impl Accumulator {
-    /// What to keep of a page.
-    pub fn of(page: SeriesPage, routes: &RouteFilter, keep: &Reduction, sketch: &SketchConfig) -> Accumulator {
+    /// Reduces one page.
+    pub fn of(page: SeriesPage, routes: &RouteFilter, reduction: &Reduction, sketch: &SketchConfig) -> Accumulator {
         let (mut series, mut totals, mut route_events) = (page.series, Vec::new(), 0);
-        if *keep == Reduction::Totals {
+        if *reduction == Reduction::Totals {
             let apps = series.iter_mut().filter(|series| series.route.is_none());
             apps.for_each(|app| merge_into(&mut totals, std::mem::take(&mut app.rollups), sketch));
-        } else if *keep != Reduction::Apps {
+        } else if *reduction != Reduction::Apps {
             let apps = series.iter().filter(|series| series.route.is_none());
             apps.flat_map(|app| &app.rollups).for_each(|(place, rollup)| add_to(&mut totals, *place, rollup, sketch));
         }
-        if let Reduction::TopK(ranking) = keep {
+        if let Reduction::TopK(ranking) = reduction {
             let count = |series: &SeriesRollups| series.of(ranking.period).map_or(0, Rollup::count);
             if *routes == RouteFilter::Each {
                 series.retain(|series| series.route.is_some());
@@ -79,17 +80,17 @@ impl Accumulator {
             series.retain(|series| count(series) >= ranking.count_min.max(1));
         }
         let (series_count, has_overflow) = (series.len() as u64, page.has_overflow);
-        Accumulator { series: keep.of(series, sketch), series_count, totals, route_events, has_overflow }
+        Accumulator { series: reduction.of(series, sketch), series_count, totals, route_events, has_overflow }
     }
 
     /// Adds what was kept of other series.
-    pub fn add(&mut self, other: Accumulator, keep: &Reduction, sketch: &SketchConfig) {
+    pub fn add(&mut self, other: Accumulator, reduction: &Reduction, sketch: &SketchConfig) {
         merge_into(&mut self.totals, other.totals, sketch);
         self.series_count += other.series_count;
         self.route_events += other.route_events;
         self.has_overflow |= other.has_overflow;
         self.series.extend(other.series);
-        self.series = keep.of(std::mem::take(&mut self.series), sketch);
+        self.series = reduction.of(std::mem::take(&mut self.series), sketch);
     }
 
     /// The total of the period at `place`, if that has events.
@@ -141,7 +142,7 @@ impl Ranking {
         let order = |(score, one): &(Option<f64>, SeriesRollups), (others, other): &(Option<f64>, SeriesRollups)| {
             let by_name = || one.name().cmp(&other.name());
             match (score, others) {
-                _ if self.figure.is_none() => directed(by_name()),
+                _ if self.criterion.is_none() => directed(by_name()),
                 (Some(score), Some(others)) => directed(score.total_cmp(others)).then_with(by_name),
                 _ => score.is_none().cmp(&others.is_none()).then_with(by_name),
             }
@@ -155,7 +156,7 @@ impl Ranking {
     }
 
     fn score(&self, app: &SeriesRollups, sketch: &SketchConfig) -> Option<f64> {
-        let value = |place| self.figure?.of(app.of(place)?, sketch);
+        let value = |place| self.criterion?.of(app.of(place)?, sketch);
         let now = value(self.period)?;
         if self.is_change { Some(now / value(0)?).filter(|ratio| !ratio.is_nan()) } else { Some(now) }
     }

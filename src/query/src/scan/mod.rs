@@ -1,7 +1,7 @@
-//! Questions over many apps at the node that was asked: it reads the partitions page by page, and keeps little of each page.
+//! Queries over many apps. The node that receives the query reads the partitions page by page, and reduces each page.
 //!
-//! Each page is read like any other question, so the whole has every event that was acked before it began, and none twice. It is no
-//! snapshot: a later page may have events that were acked meanwhile.
+//! Each page is read like any other query, so the result has every event that was acknowledged before the scan began, exactly once.
+//! A scan is not a snapshot: a later page may have events that were acknowledged during the scan.
 
 pub mod accumulator;
 mod pages;
@@ -15,10 +15,10 @@ use hourmark_auth::Scope;
 use hourmark_model::domain::{OutcomeKind, Route};
 use hourmark_scan::{AppFilter, RouteFilter, Spans};
 
-/// The most periods of a scan. An answer between nodes has all of them for at least one app.
+/// The maximum number of periods in a scan. A response between nodes has all periods of at least one app.
 pub const PERIODS_MAX: usize = 2500;
 
-/// A question over many apps.
+/// A query over many apps.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Scan {
     /// The apps. None fits two of the filters.
@@ -32,7 +32,7 @@ pub struct Scan {
     /// At most [`PERIODS_MAX`].
     pub periods: Spans,
     /// What is wanted of them.
-    pub keep: Reduction,
+    pub reduction: Reduction,
 }
 
 /// Which events of an app a query is about.
@@ -46,8 +46,8 @@ pub struct EventFilter {
 
 impl Scan {
     /// Returns a scan of all events of these apps, each as a whole.
-    pub fn new(apps: Vec<AppFilter>, periods: Spans, keep: Reduction) -> Scan {
-        Scan { apps, routes: RouteFilter::Merged, may_be_path: false, outcome: None, periods, keep }
+    pub fn new(apps: Vec<AppFilter>, periods: Spans, reduction: Reduction) -> Scan {
+        Scan { apps, routes: RouteFilter::Merged, may_be_path: false, outcome: None, periods, reduction }
     }
 
     /// Returns the same scan of only some events.

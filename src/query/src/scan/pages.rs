@@ -34,7 +34,7 @@ const ROUND_PAGES: usize = 2;
 /// The periods of a scan are divided among cores only if each gets this many. Each share passes a read barrier of its own.
 const SHARE_PERIODS_MIN: usize = 256;
 
-/// A question that is not answered after this long is given up. It has then read some ten million hours.
+/// A query that has not finished after this time is cancelled. By then it has read about ten million hours.
 const SCAN_TIME_MAX: Duration = Duration::from_secs(30);
 
 /// What was kept of a page, and how far this node's replica was if that was read.
@@ -58,7 +58,7 @@ impl Part {
 impl Query {
     /// What a scan keeps of all its pages. `as_of` has the oldest state of each partition that was read at this node.
     pub async fn run_scan(&self, scan: Scan, consistency: &Consistency) -> Result<(Accumulator, Vec<AsOf>), Error> {
-        let (keep, begin) = (scan.keep.clone(), Instant::now());
+        let (reduction, begin) = (scan.reduction.clone(), Instant::now());
         let mut pages = self.pages(scan, consistency).await?;
         let (mut all, mut as_of) = (Accumulator::default(), BTreeMap::new());
         let too_long = |_| {
@@ -68,9 +68,9 @@ impl Query {
             ))
         };
         while let Some((page, at)) = timeout_at(begin + SCAN_TIME_MAX, pages.try_next()).await.map_err(too_long)?? {
-            let (keep, sketch) = (keep.clone(), self.settings().sketch.clone());
+            let (reduction, sketch) = (reduction.clone(), self.settings().sketch.clone());
             let add = move || {
-                all.add(page, &keep, &sketch);
+                all.add(page, &reduction, &sketch);
                 all
             };
             all = self.compute(add).await;
@@ -87,15 +87,18 @@ impl Query {
         scan: Scan,
         consistency: &Consistency,
     ) -> Result<BoxStream<'static, Result<Page, Error>>, Error> {
-        let (query, keep, is_local) = (self.clone(), scan.keep.clone(), matches!(consistency, Consistency::Local(_)));
-        let at_once = self.pages_at_once(&scan.keep);
+        let (query, reduction, is_local) =
+            (self.clone(), scan.reduction.clone(), matches!(consistency, Consistency::Local(_)));
+        let at_once = self.pages_at_once(&scan.reduction);
         let of_parts = stream::iter(self.parts(scan, consistency).await?).map(move |part| {
-            let pages =
-                stream::try_unfold((query.clone(), keep.clone(), Some(part)), move |(query, keep, part)| async move {
+            let pages = stream::try_unfold(
+                (query.clone(), reduction.clone(), Some(part)),
+                move |(query, reduction, part)| async move {
                     let Some(part) = part else { return Ok(None) };
-                    let (page, rest) = query.read_part(&part, &keep, is_local).await?;
-                    Ok(Some((page, (query, keep, rest))))
-                });
+                    let (page, rest) = query.read_part(&part, &reduction, is_local).await?;
+                    Ok(Some((page, (query, reduction, rest))))
+                },
+            );
             pages.boxed()
         });
         Ok(of_parts.flatten_unordered(at_once).boxed())
@@ -108,13 +111,14 @@ impl Query {
         scan: Scan,
         consistency: &Consistency,
     ) -> Result<BoxStream<'static, Result<Vec<Page>, Error>>, Error> {
-        let (query, keep, is_local) = (self.clone(), scan.keep.clone(), matches!(consistency, Consistency::Local(_)));
+        let (query, reduction, is_local) =
+            (self.clone(), scan.reduction.clone(), matches!(consistency, Consistency::Local(_)));
         let parts = VecDeque::from(self.parts(scan, consistency).await?);
-        let rounds = stream::try_unfold((query, keep, parts), move |(query, keep, mut parts)| async move {
+        let rounds = stream::try_unfold((query, reduction, parts), move |(query, reduction, mut parts)| async move {
             let Some(first) = parts.front() else { return Ok(None) };
             let round: Vec<Part> =
                 parts.drain(..if first.is_within_app() { 1 } else { ROUND_PAGES.min(parts.len()) }).collect();
-            let read = try_join_all(round.iter().map(|part| query.read_part(part, &keep, is_local))).await?;
+            let read = try_join_all(round.iter().map(|part| query.read_part(part, &reduction, is_local))).await?;
             let (mut pages, mut unfinished) = (Vec::new(), None);
             for (part, (page, rest)) in round.into_iter().zip(read) {
                 match rest {
@@ -131,20 +135,20 @@ impl Query {
                 }
             }
             pages.extend(unfinished);
-            Ok(Some((pages, (query, keep, parts))))
+            Ok(Some((pages, (query, reduction, parts))))
         });
         Ok(rounds.boxed())
     }
 
     /// Totals use every core, because dividing them by time makes their pages smaller.
-    fn pages_at_once(&self, keep: &Reduction) -> usize {
-        if *keep == Reduction::Totals { PAGES_AT_ONCE.max(self.cores()) } else { PAGES_AT_ONCE }
+    fn pages_at_once(&self, reduction: &Reduction) -> usize {
+        if *reduction == Reduction::Totals { PAGES_AT_ONCE.max(self.cores()) } else { PAGES_AT_ONCE }
     }
 
     /// Admits a scan, and divides it by partition. Totals of few partitions are also divided by time, so that they use several cores.
     async fn parts(&self, scan: Scan, consistency: &Consistency) -> Result<Vec<Part>, Error> {
         let routes = self.resolve_routes(&scan, consistency).await?;
-        let Scan { apps, outcome, periods, keep, .. } = scan;
+        let Scan { apps, outcome, periods, reduction, .. } = scan;
         let is_local = matches!(consistency, Consistency::Local(_));
         if !is_local && !self.conditions().can_scan() {
             return Err(old_nodes());
@@ -159,9 +163,9 @@ impl Query {
             try_join_all(parts.iter().map(|(id, _)| self.wait_consumed(*id, token.offset(*id)))).await?;
         }
         self.admit(consistency, Instant::now() + self.settings().read_timeout).await?;
-        let is_totals = keep == Reduction::Totals;
+        let is_totals = reduction == Reduction::Totals;
         let shares = if is_totals {
-            (self.pages_at_once(&keep) / parts.len().max(1)).min(periods.0.len() / SHARE_PERIODS_MIN)
+            (self.pages_at_once(&reduction) / parts.len().max(1)).min(periods.0.len() / SHARE_PERIODS_MIN)
         } else {
             1
         };
@@ -213,8 +217,13 @@ impl Query {
     }
 
     /// Returns the next page of a part, and the rest of the part.
-    async fn read_part(&self, part: &Part, keep: &Reduction, is_local: bool) -> Result<(Page, Option<Part>), Error> {
-        let (mut page, through) = self.read_page(part.partition, &part.selection, keep, is_local).await?;
+    async fn read_part(
+        &self,
+        part: &Part,
+        reduction: &Reduction,
+        is_local: bool,
+    ) -> Result<(Page, Option<Part>), Error> {
+        let (mut page, through) = self.read_page(part.partition, &part.selection, reduction, is_local).await?;
         page.0.totals.iter_mut().for_each(|(place, _)| *place += part.first_place);
         let rest =
             |through| Part { selection: SeriesSelection { after: Some(through), ..part.selection.clone() }, ..*part };
@@ -226,21 +235,22 @@ impl Query {
         &self,
         partition: PartitionId,
         selection: &SeriesSelection,
-        keep: &Reduction,
+        reduction: &Reduction,
         is_local: bool,
     ) -> Result<(Page, Option<Cursor>), Error> {
         let deadline = Instant::now() + self.settings().read_timeout;
         if is_local {
-            let (page, at) = self.inner.local.scan(partition, selection, keep, deadline).await?;
+            let (page, at) = self.inner.local.scan(partition, selection, reduction, deadline).await?;
             page.undivided.map_or(Ok(()), |hour| Err(Error::Undivided(hour)))?;
             let through = page.through.clone();
-            let (routes, keep, sketch) = (selection.routes.clone(), keep.clone(), self.settings().sketch.clone());
-            let kept = self.compute(move || Accumulator::of(page, &routes, &keep, &sketch)).await;
+            let (routes, reduction, sketch) =
+                (selection.routes.clone(), reduction.clone(), self.settings().sketch.clone());
+            let kept = self.compute(move || Accumulator::of(page, &routes, &reduction, &sketch)).await;
             return Ok(((kept, Some(AsOf::new(partition, &at))), through));
         }
         let request = match self.conditions().has_breakdowns() {
-            true => LeaderRequest::Series(selection.clone(), keep.clone()),
-            false => LeaderRequest::Scan(ScanRequest::of(selection, keep).ok_or_else(old_nodes)?),
+            true => LeaderRequest::Series(selection.clone(), reduction.clone()),
+            false => LeaderRequest::Scan(ScanRequest::of(selection, reduction).ok_or_else(old_nodes)?),
         };
         let page = match self.call_leader(partition, request, deadline).await? {
             LeaderResponse::Series(page) => page,

@@ -1,4 +1,4 @@
-//! The figures of the busiest apps, for `/metrics`.
+//! The statistics of the busiest apps, for `/metrics`.
 
 use crate::execute::Query;
 use crate::promql::exposition;
@@ -14,15 +14,16 @@ const SCRAPE_TIMEOUT: Duration = Duration::from_secs(4);
 
 impl Query {
     /// The metrics of the `apps_max` apps with this prefix that have the most events in the running window, as the text of a scrape.
-    /// If the leaders do not answer in time, it says so in `hourmark_apps_up`.
+    /// If the leaders do not respond in time, `hourmark_apps_up` reports that.
     pub async fn scrape(&self, prefix: &str, apps_max: usize) -> String {
         // All scrapes together count as one API key, under a name that no key can have.
         let query = self.for_request(Some("/metrics"));
         let now = self.conditions().now();
         let busiest = |window: Resolution| {
             let running = window.floor(now)..window.ceil(EventTime(now.0 + 1));
-            let figure = Some(Criterion::Latency(Statistic::Count));
-            let ranking = Ranking { period: 0, figure, is_change: false, is_ascending: false, count_min: 1, apps_max };
+            let criterion = Some(Criterion::Latency(Statistic::Count));
+            let ranking =
+                Ranking { period: 0, criterion, is_change: false, is_ascending: false, count_min: 1, apps_max };
             let (apps, periods) = (filters(None, prefix, ""), Spans(vec![running]));
             query.run_scan(Scan::new(apps, periods, Reduction::TopK(ranking)), &Consistency::Linearizable)
         };

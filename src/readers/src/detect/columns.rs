@@ -320,7 +320,7 @@ impl Fields<'_> {
         if let Some(date) = only(self.free(chosen).filter(is_pair)) {
             return (Some(date), Some(date + 1));
         }
-        // A large number alone may be anything. A name without a fitting value is taken, so that the refusal says what is wrong.
+        // A large number alone may be anything. A matching name is accepted even with an invalid value, so that the error names the problem.
         let spelled = only(self.free(chosen).filter(|column| sample(*column).contains(':') && is_time(*column)));
         (spelled.or_else(|| self.likeliest(TIME_NAMES, chosen, |column| self.keys[column].unit.is_none())), None)
     }

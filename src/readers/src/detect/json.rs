@@ -14,7 +14,8 @@ use serde::de::IgnoredAny;
 use std::borrow::Cow;
 use std::io::{BufRead, BufReader, Read};
 
-/// So many usual lines are refused one by one even if none is an event: that is no flood, and says more than one message.
+/// Up to this many lines in the native format are rejected individually, even if none is an event. A few specific errors
+/// help more than one general message.
 const FEW: usize = 20;
 
 impl<'a> Head<'a> {

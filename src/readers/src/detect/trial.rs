@@ -30,7 +30,7 @@ impl Head<'_> {
         })
     }
 
-    /// The plan, unless it refuses lines of the head and finds no event in it.
+    /// Returns the plan, unless the plan rejects lines of the head and finds no event there.
     pub(super) fn tried(&self, mut plan: Plan) -> Result<Plan, DetectError> {
         // As if it ended here: an open quote in the first row must not hide the events below it.
         let records = plan.records(self.whole_lines(), true).lines;

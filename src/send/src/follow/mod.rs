@@ -243,7 +243,7 @@ impl Follower<'_> {
             }
         };
         self.report.begin(None, &plan.layout, None);
-        self.report.answered(self.ledger.first_open(), &body, receipt, self.ledger.totals.bytes, self.ledger)
+        self.report.acknowledge(self.ledger.first_open(), &body, receipt, self.ledger.totals.bytes, self.ledger)
     }
 
     /// Sends the request that an earlier run has left. Its line numbers are not known any more, so skipped lines are reported by app.
@@ -258,7 +258,7 @@ impl Follower<'_> {
             tell(format_args!("{count} {lines} of the previous run: {code}: {message}"));
             self.ledger.totals.rejected += count;
         }
-        self.ledger.answer(0, 1, 0, Receipt { errors: Vec::new(), ..receipt });
+        self.ledger.acknowledge(0, 1, 0, Receipt { errors: Vec::new(), ..receipt });
         Ok(())
     }
 
@@ -394,7 +394,7 @@ fn records(plan: &Plan, bytes: &[u8], is_over: bool) -> Records {
             Records { used: 0, .. } if is_full => plan.records(&bytes[..=end], true),
             records => records,
         },
-        // It is refused as too long.
+        // It is rejected as too long.
         None if is_full => Records { lines: bytes.to_vec(), used: bytes.len(), is_before_header: false },
         None => Records::default(),
     }

@@ -1,7 +1,7 @@
 //! `GET /v1/export`: a row for each app or route, or for each of its steps, as a file of any size.
 //!
-//! A page of the scan is read when the client has taken the one before. What can be refused is refused before the `200`. A failure after
-//! it breaks the body off, which HTTP tells from its end.
+//! The next page of the scan is read when the client has received the previous page. All possible checks run before the `200` is sent.
+//! A later failure aborts the body, which an HTTP client can distinguish from a complete body.
 
 mod file;
 #[cfg(test)]
@@ -83,7 +83,7 @@ struct ExportParameters {
     group_by: Option<String>,
 }
 
-/// An export that was asked for.
+/// A requested export.
 struct Export {
     format: FileType,
     apps: Vec<AppFilter>,
@@ -104,7 +104,7 @@ struct Plan {
     cut: Option<Cut>,
 }
 
-/// Its description, apart from that of the other questions: it has no `ETag`.
+/// The description of the export route. It is separate from the other queries because an export has no `ETag`.
 #[derive(OpenApi)]
 #[openapi(paths(export))]
 pub struct Api;
@@ -170,7 +170,7 @@ impl Export {
         let step = given.step.as_deref().filter(|step| *step != "total");
         let filter = shared.filter.parse()?;
         let mut measures = Measures::parse(given.q.as_deref(), &shared.measures, &query.settings().sketch)?;
-        // Readers of Parquet refuse two columns of one name.
+        // Parquet readers reject two columns with the same name.
         let mut seen = BTreeSet::new();
         measures.quantiles.retain(|quantile| seen.insert(quantile.value().to_bits()));
         Ok(Export {
@@ -239,11 +239,11 @@ impl Export {
         Ok(response)
     }
 
-    fn scan(&self, periods: Spans, keep: Reduction) -> Scan {
-        Scan { routes: self.routes.clone(), ..Scan::new(self.apps.clone(), periods, keep) }.filtered(&self.filter)
+    fn scan(&self, periods: Spans, reduction: Reduction) -> Scan {
+        Scan { routes: self.routes.clone(), ..Scan::new(self.apps.clone(), periods, reduction) }.filtered(&self.filter)
     }
 
-    /// Asks each partition that will be read for next to nothing, so that one that cannot answer is a refusal.
+    /// Sends a minimal query to each partition that will be read, so that the request is rejected if a partition is unavailable.
     async fn reach(&self, query: &Query) -> Result<Vec<AsOf>, Error> {
         let apps = match self.apps.iter().any(|apps| apps.is_prefix) {
             true => vec![AppFilter { text: char::MAX.to_string(), is_prefix: true, part: String::new() }],

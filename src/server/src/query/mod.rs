@@ -1,7 +1,7 @@
 //! The routes below `/v1/apps`, `/v1/hours`, `/v1/summary`, `/v1/top`, `/v1/attention`, `/v1/series` and `/v1/export`.
 //!
-//! Every answer but an export has an `ETag`, and a client that sends it back in `If-None-Match` gets `304` while it is the same. The
-//! tag is a hash of the answer, so it changes exactly when a number does. A local answer says in `as_of` how old it is, which changes
+//! Every response but an export has an `ETag`, and a client that sends it back in `If-None-Match` gets `304` while it is the same. The
+//! tag is a hash of the response, so it changes exactly when a number does. A local result says in `as_of` how old it is, which changes
 //! all the time: its tag covers everything else, and is therefore weak.
 
 mod attention;
@@ -121,12 +121,12 @@ fn describe_headers(openapi: &mut utoipa::openapi::OpenApi) {
         let parameters = operation.parameters.get_or_insert_default();
         let index = shared::position(parameters, "after") + 1;
         parameters.insert(index, RefOr::T(if_none_match.clone()));
-        for answer in description::answers(operation, &["200", "304"]) {
-            answer.headers.insert("ETag".to_owned(), tag.clone());
-            answer.headers.insert("Cache-Control".to_owned(), cache.clone());
+        for response in description::answers(operation, &["200", "304"]) {
+            response.headers.insert("ETag".to_owned(), tag.clone());
+            response.headers.insert("Cache-Control".to_owned(), cache.clone());
         }
-        for answer in description::answers(operation, &["200"]) {
-            answer.description += ". With `Accept: text/csv`, the response is CSV, and `next`, `as_of` and \
+        for response in description::answers(operation, &["200"]) {
+            response.description += ". With `Accept: text/csv`, the response is CSV, and `next`, `as_of` and \
                                    `overflowed` are in the headers `Hourmark-Next`, `Hourmark-As-Of` and \
                                    `Hourmark-Overflowed`";
         }
@@ -245,8 +245,8 @@ async fn hours(
     let response = async {
         let With::<RangeParameters, HoursParameters> { shared: range, others: parameters } = read_parameters(&uri)?;
         let app = app(&caller, app_path(path)?, parameters.app_id)?;
-        let asked = TimeRange::parse(&range, query.conditions().now())?;
-        let mut range = asked.hours();
+        let requested = TimeRange::parse(&range, query.conditions().now())?;
+        let mut range = requested.hours();
         if let Some(cursor) = &parameters.cursor {
             range.start = range.start.max(request::parse_hour_cursor(cursor)?);
         }
@@ -255,12 +255,17 @@ async fn hours(
         let limit = request::parse_limit(parameters.limit.as_deref(), usual, request::HOURS_MAX)?;
         let quantiles = request::parse_quantiles(parameters.q.as_deref())?;
         let consistency = consistency(&query, parameters.consistency.as_deref(), parameters.after.as_deref())?;
-        let writer =
-            HoursWriter::new(exchange.encoding, &app, quantiles, asked.cut(Resolution::Hour), &query.settings().sketch);
+        let writer = HoursWriter::new(
+            exchange.encoding,
+            &app,
+            quantiles,
+            requested.cut(Resolution::Hour),
+            &query.settings().sketch,
+        );
         let writer = writer.with_outcome(request::parse_outcome(parameters.outcome.as_deref())?);
         let selection = HourSelection { app: app.clone(), hours: range, hours_max: limit };
         match query.hours(selection, &consistency, writer).await {
-            Ok((answer, as_of)) => exchange.respond(answer, as_of.as_ref()),
+            Ok((result, as_of)) => exchange.respond(result, as_of.as_ref()),
             Err(error) => Ok(app_error_response(error, &app, Searched::default())),
         }
     };
@@ -300,7 +305,7 @@ async fn summary(
         let measures = measures.with_histogram(given.histogram.as_deref())?;
         let filter = shared.filter.parse()?;
         let consistency = consistency(&query, given.consistency.as_deref(), given.after.as_deref())?;
-        let ask = async |window| {
+        let read_summary = async |window| {
             let (summary, as_of) = query.summary(&app, range.period(window), &filter, &consistency).await?;
             let mut has_overflow = summary.has_overflow;
             if summary.hours == 0 {
@@ -316,7 +321,7 @@ async fn summary(
                 has_overflow |= earlier.has_overflow;
             }
             let Times { from, to } = Times::from(&range.period(window));
-            let answer = SummaryResponse {
+            let result = SummaryResponse {
                 app_id: app.to_string(),
                 from,
                 to,
@@ -328,14 +333,14 @@ async fn summary(
                 cut: range.cut_with(before.as_ref(), window),
                 as_of: None,
             };
-            Ok(Ok((answer, as_of)))
+            Ok(Ok((result, as_of)))
         };
-        let found = query.in_finest(&range, before.as_ref(), ask).await;
-        let (answer, as_of) = match found.map_err(|error| to_problem(&error))? {
+        let found = query.in_finest(&range, before.as_ref(), read_summary).await;
+        let (result, as_of) = match found.map_err(|error| to_problem(&error))? {
             Ok(found) => found,
             Err(no_events) => return Ok(no_events),
         };
-        exchange.respond(exchange.encoding.write(&answer), as_of.as_ref())
+        exchange.respond(exchange.encoding.write(&result), as_of.as_ref())
     };
     exchange.finish(response.await)
 }
@@ -370,14 +375,14 @@ async fn apps(Limited(query): Limited, caller: Caller, uri: Uri, headers: Header
         };
         let (page, as_of) = found.map_err(|error| to_problem(&error))?;
         let next = page.apps.last().filter(|_| page.has_more).map(|last| request::app_cursor(&last.app));
-        let answer = AppsResponse { apps: page.apps.iter().map(AppResponse::from).collect(), next, as_of: None };
+        let result = AppsResponse { apps: page.apps.iter().map(AppResponse::from).collect(), next, as_of: None };
         let as_of = matches!(consistency, Consistency::Local(_)).then_some(as_of);
-        exchange.respond(exchange.encoding.write(&answer), as_of.as_ref())
+        exchange.respond(exchange.encoding.write(&result), as_of.as_ref())
     };
     exchange.finish(response.await)
 }
 
-/// Reads `consistency` and `after`. Refuses a token of another cluster.
+/// Reads `consistency` and `after`. Rejects a token of another cluster.
 fn consistency(query: &Query, consistency: Option<&str>, after: Option<&str>) -> Result<Consistency, InvalidParameter> {
     let parsed = Consistency::parse(consistency, after)?;
     let token: Option<Token> = after.and_then(|text| text.parse().ok());

@@ -1,6 +1,6 @@
 //! Prometheus' query API below `/api/v1`, which Grafana, promtool and evaluators of alerts speak.
 //!
-//! Prometheus describes these routes, and their refusals are its own and no [`Problem`]s, so `/openapi.json` leaves them out.
+//! Prometheus defines these routes, and their errors use its format instead of [`Problem`], so `/openapi.json` omits them.
 
 mod form;
 mod lists;
@@ -66,7 +66,7 @@ pub fn routes(query: Query) -> Router {
         .route("/api/v1/labels", route(lists::labels))
         .route("/api/v1/label/{name}/values", on(methods(), label_values))
         .route("/api/v1/series", route(lists::series))
-        .route("/api/v1/metadata", route(|asked| async move { metadata(&asked.form) }))
+        .route("/api/v1/metadata", route(|api_request| async move { metadata(&api_request.form) }))
         .route("/api/v1/status/buildinfo", always(about))
         .route("/api/v1/query_exemplars", always(json!([])))
         .route("/api/v1/rules", always(json!({"groups": []})))
@@ -79,9 +79,9 @@ fn methods() -> MethodFilter {
 }
 
 fn route<F: Future<Output = Result<String, Error>> + Send + 'static>(
-    answer: fn(ApiRequest) -> F,
+    handler: fn(ApiRequest) -> F,
 ) -> MethodRouter<Query> {
-    on(methods(), move |Limited(query): Limited, request: Request| serve(query, request, answer))
+    on(methods(), move |Limited(query): Limited, request: Request| serve(query, request, handler))
 }
 
 fn always(data: Value) -> MethodRouter<Query> {
@@ -94,7 +94,7 @@ async fn label_values(
     request: Request,
 ) -> Response {
     let name = name.map(|Path(name)| name).unwrap_or_default();
-    serve(query, request, move |asked| lists::values(asked, name)).await
+    serve(query, request, move |api_request| lists::values(api_request, name)).await
 }
 
 fn metadata(form: &Form) -> Result<String, Error> {
@@ -112,7 +112,7 @@ fn metadata(form: &Form) -> Result<String, Error> {
 async fn serve<F: Future<Output = Result<String, Error>>>(
     query: Query,
     request: Request,
-    answer: impl FnOnce(ApiRequest) -> F,
+    handler: impl FnOnce(ApiRequest) -> F,
 ) -> Response {
     let no_headers = HeaderMap::new();
     let exchange = Exchange::begin(&query, &no_headers);
@@ -122,7 +122,7 @@ async fn serve<F: Future<Output = Result<String, Error>>>(
         let form = Form::read(request).await?;
         let consistency = super::consistency(&query, form.get("consistency"), form.get("after"))?;
         query.admit(&consistency, start + ADMISSION_WAIT_MAX).await?;
-        let body = answer(ApiRequest { query: query.clone(), form, scope, consistency, alive: Arc::new(()) }).await?;
+        let body = handler(ApiRequest { query: query.clone(), form, scope, consistency, alive: Arc::new(()) }).await?;
         query.count_response(body.into())
     };
     let response = match timeout_at(start + TIME_MAX, body).await.unwrap_or_else(|_| Err(too_long())) {
@@ -136,7 +136,7 @@ fn too_long() -> Error {
     Error::TimedOut(TIME_MAX)
 }
 
-/// A refusal as Prometheus writes it.
+/// An error in the format of Prometheus.
 fn failure(problem: &Problem) -> Response {
     let status = StatusCode::from_u16(problem.status).expect("it was made of a status");
     let kind = if status == StatusCode::BAD_REQUEST { "bad_data" } else { &problem.code };

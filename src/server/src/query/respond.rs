@@ -1,4 +1,4 @@
-//! Turns what a question has found into a response, and counts it.
+//! Turns the result of a query into a response, and records metrics for it.
 
 use crate::http::{Problem, weight};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
@@ -22,11 +22,11 @@ use tokio::time::Instant;
 /// The `Retry-After` of a `503`.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
-/// A request that is being answered.
+/// A request in flight.
 pub struct Exchange<'a> {
     query: &'a Query,
     begin: Instant,
-    /// The tags in its `If-None-Match`: answers that the client has already.
+    /// The tags in its `If-None-Match`: responses that the client has already.
     if_none_match: Vec<&'a str>,
     /// The format that its `Accept` prefers.
     pub encoding: Encoding,
@@ -79,20 +79,20 @@ impl<'a> Exchange<'a> {
         Ok(response)
     }
 
-    /// An answer with its `ETag`, and with a body unless the client has that tag.
+    /// A response with its `ETag`, and with a body unless the client has that tag.
     fn tagged(
         &self,
-        answer: SerializedResponse,
+        serialized: SerializedResponse,
         is_weak: bool,
         media_type: &'static str,
         body: impl FnOnce(SerializedResponse) -> Bytes,
     ) -> Result<Response, Problem> {
-        let is_same = |tag: &&str| *tag == "*" || tag.strip_prefix("W/").unwrap_or(tag).as_bytes() == answer.tag();
+        let is_same = |tag: &&str| *tag == "*" || tag.strip_prefix("W/").unwrap_or(tag).as_bytes() == serialized.tag();
         let is_known = self.if_none_match.iter().any(is_same);
-        let tag = if is_weak { answer.weak_tag() } else { answer.tag() }.clone();
+        let tag = if is_weak { serialized.weak_tag() } else { serialized.tag() }.clone();
         let mut response = Response::new(match is_known {
             true => axum::body::Body::empty(),
-            false => self.query.count_response(body(answer)).map_err(|error| to_problem(&error))?.into(),
+            false => self.query.count_response(body(serialized)).map_err(|error| to_problem(&error))?.into(),
         });
         let headers = response.headers_mut();
         // Three here, and `Date`, which the server adds.
@@ -108,10 +108,10 @@ impl<'a> Exchange<'a> {
         Ok(response)
     }
 
-    /// Measures the answer and returns it.
-    pub fn finish(&self, answer: Result<Response, Problem>) -> Response {
+    /// Records the metrics of the response and returns it.
+    pub fn finish(&self, result: Result<Response, Problem>) -> Response {
         self.query.metrics().answer_seconds.observe(self.begin.elapsed().as_secs_f64());
-        let response = answer.unwrap_or_else(Problem::into_response);
+        let response = result.unwrap_or_else(Problem::into_response);
         if response.status() == StatusCode::SERVICE_UNAVAILABLE {
             self.query.metrics().unavailable.inc();
         }
@@ -205,7 +205,7 @@ pub fn app_error_response(error: Error, app: &AppId, searched: Searched) -> Resp
     Problem::with_more(StatusCode::NOT_FOUND, &NotFound { problem, as_of })
 }
 
-/// The refusal of any question.
+/// The error response for a failed query.
 pub fn to_problem(error: &Error) -> Problem {
     match error {
         Error::TooManyHours(_) => Problem::bad_parameter("to", format!("{error}: use a shorter range")),

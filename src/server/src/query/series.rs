@@ -96,13 +96,13 @@ pub async fn series(Limited(query): Limited, caller: Caller, uri: Uri, headers: 
         let filter = shared.filter.parse()?;
         let consistency = consistency(&query, given.consistency.as_deref(), given.after.as_deref())?;
         let apps = apps(&caller, given.app_id, given.prefix, given.contains)?;
-        let ask = async |covered: TimeRange, window: Resolution| {
+        let read_steps = async |covered: TimeRange, window: Resolution| {
             let (periods, cut) = covered.steps(step, window)?;
             let scan = Scan::new(apps.clone(), periods.clone(), Reduction::Totals).filtered(&filter);
             Ok((query.run_scan(scan, &consistency).await?, periods, Times::from(&covered.period(window)), cut))
         };
         let ((found, as_of), periods, times, cut) =
-            query.in_steps(&range, step, ask).await.map_err(|error| to_problem(&error))?;
+            query.in_steps(&range, step, read_steps).await.map_err(|error| to_problem(&error))?;
         let overflowed = filter.route.is_some().then_some(found.has_overflow);
         let body = match exchange.encoding {
             Encoding::Json => {

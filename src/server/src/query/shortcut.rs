@@ -1,5 +1,5 @@
-//! The most frequent question, for one hour of one app, without the router: for an hour in memory, finding the route costs more than the
-//! answer.
+//! Serves the most frequent query, for one hour of one app, without the router. For an hour in memory, finding the route costs more
+//! than building the response.
 
 use super::respond::respond_with_hour;
 use crate::access::Caller;
@@ -22,7 +22,7 @@ impl Shortcut for HourShortcut {
     fn answer(&self, request: &mut Request) -> Option<BoxFuture<'static, Response>> {
         let (path, parameters) = (request.uri().path(), request.uri().query());
         let (app, hour, consistency) = (request.method() == Method::GET).then(|| parse(path, parameters))??;
-        // The router words the refusal.
+        // The router produces the error response.
         Caller::of(request.extensions()).0.check_app(app.as_str()).ok()?;
         let (query, headers) = (self.0.clone(), std::mem::take(request.headers_mut()));
         let key = HourKey { app, hour, quantiles: None, outcome: None };
@@ -81,7 +81,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(512))]
 
         #[test]
-        fn a_shortcut_answers_as_the_router_does(
+        fn a_shortcut_responds_as_the_router_does(
             app in prop_oneof![Just("a".to_owned()), Just("b".to_owned()), Just("silent".to_owned()), "[a-b.%~+ -]{0,3}"],
             hour in prop_oneof![Just("2026-11-22T20".to_owned()), Just("2026-11-22T21".to_owned()), "20[0-9T:Z-]{5,12}"],
             parameters in prop_oneof![

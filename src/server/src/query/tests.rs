@@ -1,4 +1,4 @@
-//! Answers and refusals as clients see them, through the router.
+//! Responses and errors as clients see them, through the router.
 
 mod attention;
 mod breakdowns;
@@ -43,7 +43,7 @@ impl Router for Fake {
 const HOUR: u32 = 498_716;
 const MS: u64 = 1_000_000;
 
-async fn ask_with_tag(router: &Routes, path: &str, tag: &str) -> Seen {
+async fn get_with_tag(router: &Routes, path: &str, tag: &str) -> Seen {
     let request = Request::get(path).header(header::IF_NONE_MATCH, tag).body(Body::empty()).unwrap();
     send(router, request).await
 }
@@ -53,7 +53,7 @@ fn tag(seen: &Seen) -> String {
 }
 
 #[tokio::test]
-async fn an_open_hours_answer_includes_stored_and_open_events() {
+async fn an_open_hours_response_includes_stored_and_open_events() {
     let fake = Fake::new(3);
     fake.record("checkout", HOUR, 12 * MS);
     fake.record("checkout", HOUR, 750_000);
@@ -114,7 +114,7 @@ async fn an_unknown_app_and_an_empty_hour_are_told_apart() {
 }
 
 #[tokio::test]
-async fn every_bad_parameter_is_refused_by_name() {
+async fn every_bad_parameter_is_rejected_by_name() {
     let fake = Fake::new(3);
     fake.record("a", HOUR, MS);
     let router = fake.router();
@@ -197,12 +197,12 @@ async fn a_tag_stays_the_same_until_a_number_changes() {
     for path in ["/v1/apps/a/hours/2026-11-22T20", "/v1/apps/a/hours", "/v1/apps/a/summary"] {
         let first = tag(&ask(&router, path).await);
         for shown in [first.clone(), format!("\"other\", {first}"), format!("W/{first}"), "*".to_owned()] {
-            let seen = ask_with_tag(&router, path, &shown).await;
+            let seen = get_with_tag(&router, path, &shown).await;
             assert_eq!((seen.status.as_u16(), seen.body.len()), (304, 0), "{path} {shown}");
             assert_eq!(tag(&seen), first);
         }
         fake.record("a", HOUR, MS);
-        let seen = ask_with_tag(&router, path, &first).await;
+        let seen = get_with_tag(&router, path, &first).await;
         assert_eq!(seen.status, 200);
         assert_ne!(tag(&seen), first);
     }
@@ -286,7 +286,7 @@ async fn more_than_a_days_hours_are_written_off_the_async_threads() {
 }
 
 #[tokio::test]
-async fn an_answer_that_would_be_too_large_is_fetched_in_parts() {
+async fn a_response_that_would_be_too_large_is_fetched_in_parts() {
     let fake = Fake::new(1);
     let sketch = SketchConfig::default();
     let mut wide = Rollup::default();
@@ -325,7 +325,7 @@ async fn a_summary_is_the_rollup_of_all_events_in_the_range() {
 }
 
 #[tokio::test]
-async fn a_summary_of_too_many_hours_is_refused() {
+async fn a_summary_of_too_many_hours_is_rejected() {
     let mut fake = Fake::new(1);
     fake.settings.summary_hours_max = 9;
     (0..10).for_each(|hour| fake.record("a", HOUR + hour, MS));
@@ -367,7 +367,7 @@ async fn apps_of_all_partitions_come_sorted_in_pages() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_local_answer_is_what_is_stored_and_needs_no_leader() {
+async fn a_local_response_is_what_is_stored_and_needs_no_leader() {
     let fake = Fake::new(1);
     fake.record("a", HOUR, MS);
     fake.checkpoint();
@@ -379,7 +379,7 @@ async fn a_local_answer_is_what_is_stored_and_needs_no_leader() {
         let seen = ask(&router, &format!("{path}?consistency=local")).await;
         assert_eq!((&seen.json()["count"], &seen.json()["as_of"]), (&json!(1), &as_of), "{path}");
         assert!(tag(&seen).starts_with("W/"));
-        assert_eq!(ask_with_tag(&router, &format!("{path}?consistency=local"), &tag(&seen)).await.status, 304);
+        assert_eq!(get_with_tag(&router, &format!("{path}?consistency=local"), &tag(&seen)).await.status, 304);
     }
     let hours = ask(&router, "/v1/apps/a/hours?consistency=local").await.json();
     assert_eq!((hours["hours"].as_array().unwrap().len(), &hours["as_of"]), (1, &as_of));
@@ -392,7 +392,7 @@ async fn a_local_answer_is_what_is_stored_and_needs_no_leader() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn after_waits_until_the_write_is_in_the_answer() {
+async fn after_waits_until_the_write_is_in_the_response() {
     let fake = Fake::new(1);
     fake.record("a", HOUR, MS);
     let router = fake.router();
@@ -415,7 +415,7 @@ async fn after_waits_until_the_write_is_in_the_answer() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_a_leader_the_refusal_comes_in_bounded_time() {
+async fn without_a_leader_the_error_comes_in_bounded_time() {
     let fake = Fake::new(2);
     fake.set_leaders(Leaders::Missing);
     let router = fake.router();
@@ -431,7 +431,7 @@ async fn without_a_leader_the_refusal_comes_in_bounded_time() {
 }
 
 #[tokio::test]
-async fn concurrent_questions_for_an_hour_share_a_read() {
+async fn concurrent_queries_for_an_hour_share_a_read() {
     let fake = Fake::new(1);
     fake.record("a", HOUR, MS);
     let router = fake.router();
@@ -447,31 +447,31 @@ async fn concurrent_questions_for_an_hour_share_a_read() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn questions_that_wait_for_others_keep_to_the_timeout_and_recover_with_the_leader() {
+async fn queries_that_wait_for_others_keep_to_the_timeout_and_recover_with_the_leader() {
     let fake = Fake::new(1);
     fake.record("a", HOUR, MS);
     fake.set_leaders(Leaders::Missing);
     let (router, timeout) = (fake.router(), fake.settings.read_timeout);
     let leader_returns = Duration::from_secs(6);
-    let asked_at = async |after: Duration| {
+    let query_at = async |after: Duration| {
         tokio::time::sleep(after).await;
         let begin = Instant::now();
         let seen = ask(&router, "/v1/apps/a/hours/2026-11-22T20").await;
-        let (is_answered, waited) = (seen.status == 200, begin.elapsed());
+        let (is_served, waited) = (seen.status == 200, begin.elapsed());
         if after > leader_returns {
-            assert!(is_answered && waited < timeout / 10, "asked after {after:?}: {}, {waited:?}", seen.status);
+            assert!(is_served && waited < timeout / 10, "asked after {after:?}: {}, {waited:?}", seen.status);
         }
         assert!(waited <= timeout, "asked after {after:?}: {waited:?}");
-        is_answered
+        is_served
     };
     let returns = async {
         tokio::time::sleep(leader_returns).await;
-        // Longer than the time between two questions: if the oldest question always read first, no read would ever end in time.
-        fake.set_leaders(Leaders::AnswerAfter(Duration::from_millis(30)));
+        // Longer than the time between two queries: if the oldest query always read first, no read would ever end in time.
+        fake.set_leaders(Leaders::RespondAfter(Duration::from_millis(30)));
     };
-    let asks = (0..400).map(|ask| asked_at(Duration::from_millis(25 * ask + 7)));
-    let ((), answered) = tokio::join!(returns, join_all(asks));
-    assert!(!answered[0]);
+    let queries = (0..400).map(|index| query_at(Duration::from_millis(25 * index + 7)));
+    let ((), served) = tokio::join!(returns, join_all(queries));
+    assert!(!served[0]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -493,7 +493,7 @@ async fn a_node_without_the_replica_says_so() {
 }
 
 #[tokio::test]
-async fn an_answer_that_makes_no_sense_is_not_passed_on() {
+async fn a_response_that_makes_no_sense_is_not_passed_on() {
     let fake = Fake::new(1);
     let row = ResponseRow { hour: Hour(HOUR), version: version(), row: None };
     let damaged = ResponseRow { row: Some(Bytes::from_static(b"no row")), ..row.clone() };
@@ -512,21 +512,21 @@ async fn an_answer_that_makes_no_sense_is_not_passed_on() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_that_is_far_behind_is_not_asked_again() {
-    let (fake, asked) = (Fake::new(1), tokio::time::Instant::now());
+async fn a_leader_that_is_far_behind_is_not_called_again() {
+    let (fake, begin) = (Fake::new(1), tokio::time::Instant::now());
     let behind = ReadError::behind(PartitionId(0), 7_000_000, std::time::Duration::from_secs(40));
     fake.set_leaders(Leaders::Send(encode_response(&Err(behind))));
     let seen = ask(&fake.router(), "/v1/apps/a/hours/2026-11-22T20").await;
-    assert_eq!((seen.refusal().0, asked.elapsed().as_millis()), (503, 0));
+    assert_eq!((seen.refusal().0, begin.elapsed().as_millis()), (503, 0));
     assert!(seen.json().to_string().contains("needs about 40 s to aggregate 7000000 more events"));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_query_fails_immediately_during_a_restore() {
-    let (fake, asked) = (Fake::new(1), tokio::time::Instant::now());
+    let (fake, begin) = (Fake::new(1), tokio::time::Instant::now());
     fake.set_leaders(Leaders::Send(encode_response(&Err(ReadError::restoring()))));
     let seen = ask(&fake.router(), "/v1/apps/a/hours/2026-11-22T20").await;
-    assert_eq!((seen.refusal().0, asked.elapsed().as_millis()), (503, 0));
+    assert_eq!((seen.refusal().0, begin.elapsed().as_millis()), (503, 0));
     assert!(seen.json().to_string().contains("is being restored"));
 }
 
@@ -546,7 +546,7 @@ async fn a_checkpoint_between_the_two_reads_is_seen() {
 }
 
 #[tokio::test]
-async fn every_answer_is_described() {
+async fn every_response_is_described() {
     let api = ask(&Fake::new(1).router(), "/openapi.json").await.json();
     for (path, schema) in [
         ("/v1/apps/{app_id}/hours/{hour}", "HourAnswer"),

@@ -102,7 +102,7 @@ pub struct TopParameters {
     pub histogram: Option<String>,
 }
 
-/// A ranking that was asked for.
+/// A requested ranking.
 struct Top {
     apps: Vec<AppFilter>,
     /// The app, if its routes are ranked.
@@ -139,9 +139,9 @@ pub async fn top(Limited(query): Limited, caller: Caller, uri: Uri, headers: Hea
         let top = Arc::new(Top::parse(&query, &caller, read_parameters(&uri)?)?);
         let execute = |window| top.execute(&query, window, exchange.encoding);
         let found = query.in_finest(&top.range, top.before.as_ref(), execute).await;
-        let (answer, as_of) = found.map_err(|error| to_problem(&error))?;
+        let (body, as_of) = found.map_err(|error| to_problem(&error))?;
         let as_of = matches!(top.consistency, Consistency::Local(_)).then_some(as_of);
-        exchange.respond(answer, as_of.as_ref())
+        exchange.respond(body, as_of.as_ref())
     };
     exchange.finish(response.await)
 }
@@ -155,7 +155,7 @@ impl Top {
         let mut measures = measures.with_histogram(given.histogram.as_deref())?;
         let ranking = ranking(&given, &measures)?;
         // What the apps are ordered by is to be seen.
-        if let Some(Criterion::Latency(Statistic::Quantile(quantile))) = ranking.figure
+        if let Some(Criterion::Latency(Statistic::Quantile(quantile))) = ranking.criterion
             && given.by.as_deref().is_none_or(|by| by.starts_with('p'))
             && !measures.quantiles.contains(&quantile)
         {
@@ -192,9 +192,9 @@ impl Top {
         Ok((query.compute(serialize).await, as_of))
     }
 
-    fn scan(&self, apps: Vec<AppFilter>, periods: Spans, keep: Reduction) -> Scan {
+    fn scan(&self, apps: Vec<AppFilter>, periods: Spans, reduction: Reduction) -> Scan {
         let routes = if self.routes_of.is_some() { RouteFilter::Each } else { RouteFilter::Merged };
-        Scan { routes, ..Scan::new(apps, periods, keep) }.filtered(&self.filter)
+        Scan { routes, ..Scan::new(apps, periods, reduction) }.filtered(&self.filter)
     }
 
     fn response(&self, found: &Accumulator, mut curves: Curves, window: Resolution) -> TopResponse {
@@ -311,9 +311,9 @@ fn ranking(given: &TopParameters, measures: &Measures) -> Result<Ranking, Proble
     if changed.is_some() && given.compare.is_none() {
         return Err(Problem::bad_parameter("by", "ranking by change requires `compare`: previous, hour, day or week"));
     }
-    let figure = (by != "name").then(|| measures.parse_criterion("by", changed.unwrap_or(by))).transpose()?;
+    let criterion = (by != "name").then(|| measures.parse_criterion("by", changed.unwrap_or(by))).transpose()?;
     let is_ascending = match given.order.as_deref() {
-        None => matches!(figure, None | Some(Criterion::Latency(Statistic::Below(_) | Statistic::Apdex(_)))),
+        None => matches!(criterion, None | Some(Criterion::Latency(Statistic::Below(_) | Statistic::Apdex(_)))),
         Some(order @ ("asc" | "desc")) => order == "asc",
         Some(other) => return Err(Problem::bad_parameter("order", format!("must be asc or desc, not {other:?}"))),
     };
@@ -322,7 +322,7 @@ fn ranking(given: &TopParameters, measures: &Measures) -> Result<Ranking, Proble
     let apps_max = if given.curve.is_some() || measures.has_histogram { DETAILED_APPS_MAX } else { APPS_MAX };
     Ok(Ranking {
         period: usize::from(given.compare.is_some()),
-        figure,
+        criterion,
         is_change: changed.is_some(),
         is_ascending,
         count_min: count_min

@@ -17,11 +17,11 @@ use tokio::time::Instant;
 /// How long a node may take to shut down before it is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How often to ask whether the cluster is complete.
+/// How often to check whether the cluster is complete.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// How long a node that the user may have started again can take to answer.
-const ANSWER_TIMEOUT: Duration = Duration::from_millis(300);
+/// How long to wait for a response from a node that the user may have restarted.
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// How often to print what the cluster still lacks.
 const EXPLAIN_INTERVAL: Duration = Duration::from_secs(10);
@@ -69,7 +69,7 @@ impl Fleet {
     pub async fn present(&self, plans: &[Plan]) -> usize {
         let is_there = plans.iter().map(|plan| async move {
             let is_ours = self.children.iter().any(|child| child.plan.name == plan.name && child.is_running());
-            is_ours || answers(plan).await
+            is_ours || responds(plan).await
         });
         join_all(is_there).await.into_iter().filter(|is_there| *is_there).count()
     }
@@ -211,10 +211,10 @@ impl Fleet {
     }
 }
 
-/// Whether something answers at this node's address.
-async fn answers(plan: &Plan) -> bool {
+/// Whether a server responds at this node's address.
+async fn responds(plan: &Plan) -> bool {
     let Ok(client) = Client::new(&[plan.url()]) else { return false };
-    match cluster_view::fetch(&client, ANSWER_TIMEOUT).await {
+    match cluster_view::fetch(&client, RESPONSE_TIMEOUT).await {
         Err(Error::Unavailable { was_reached, .. }) => was_reached,
         _ => true,
     }

@@ -19,7 +19,7 @@ use jiff::Timestamp;
 use jiff::civil::DateTime;
 use std::path::PathBuf;
 
-/// Apps that are listed before the question.
+/// How many apps are listed before the confirmation prompt.
 const NAMED_MAX: usize = 20;
 
 /// Permanently delete apps, time ranges or routes
@@ -94,7 +94,7 @@ enum Request {
     Apps(String),
 }
 
-/// Counts, asks, erases, and prints how much went.
+/// Counts the events, prompts for confirmation, erases them, and prints how much was erased.
 pub fn run(arguments: &Arguments) -> Outcome {
     block_on(execute(arguments))
 }
@@ -187,16 +187,16 @@ impl Arguments {
         }
     }
 
-    async fn show(&self, client: &Client, answer: &EraseResponse) -> Outcome {
+    async fn show(&self, client: &Client, response: &EraseResponse) -> Outcome {
         let mut table = Table::new(["apps", "hours", "events"]);
-        table.rows.push([answer.apps, answer.hours, answer.events].map(|count| count.to_string()).into());
+        table.rows.push([response.apps, response.hours, response.events].map(|count| count.to_string()).into());
         match self.output.format() {
-            Format::Json => output::print(&json(answer))?,
+            Format::Json => output::print(&json(response))?,
             Format::Csv => output::print(&table.to_csv())?,
             Format::Table => {}
         }
-        if answer.events == 0 {
-            tell_pending(client, answer).await;
+        if response.events == 0 {
+            tell_pending(client, response).await;
             let has_star = self.app.iter().chain(&self.prefix).any(|name| name.contains('*'));
             let hint = match self.route {
                 _ if has_star => "; * is not a wildcard, so use --prefix without it",
@@ -207,12 +207,12 @@ impl Arguments {
             };
             return Err(Failure::new(Exit::NotFound, format!("no matching events to erase{hint}")));
         }
-        tell_outcome(client, answer, &self.what(answer)).await;
+        tell_outcome(client, response, &self.what(response)).await;
         Ok(())
     }
 }
 
-/// Sends all requests, and adds up their answers.
+/// Sends all requests, and adds up their responses.
 async fn send(
     client: &Client,
     requests: &[Request],
@@ -229,13 +229,13 @@ async fn send(
             Request::Ranges(ranges) => (Method::Post, format!("/v1/erase?dry_run={dry_run}"), json(ranges)),
             Request::Apps(query) => (Method::Delete, format!("/v1/apps?dry_run={dry_run}&{query}"), String::new()),
         };
-        let answer: EraseResponse =
+        let response: EraseResponse =
             client.change_once(method, &(path + &route), &body, &new_key(), arguments.confirmation.timeout).await?;
-        all.apps += answer.apps;
-        all.hours += answer.hours;
-        all.events += answer.events;
-        all.token = join_tokens([all.token.as_str(), &answer.token].into_iter());
-        all.pending_nodes.extend(answer.pending_nodes);
+        all.apps += response.apps;
+        all.hours += response.hours;
+        all.events += response.events;
+        all.token = join_tokens([all.token.as_str(), &response.token].into_iter());
+        all.pending_nodes.extend(response.pending_nodes);
     }
     all.pending_nodes.sort_unstable();
     all.pending_nodes.dedup();

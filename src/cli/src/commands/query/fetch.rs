@@ -1,6 +1,6 @@
-//! Gets the rollups that `hourmark query` is asked for.
+//! Fetches the rollups for `hourmark query`.
 //!
-//! Hours, totals and days of UTC are asked for in ways that every version of a node knows. All else is a series.
+//! Hours, totals and UTC days use requests that every node version supports. Everything else is requested as a series.
 
 use super::Arguments;
 use crate::queries::client::QueryClient;
@@ -17,7 +17,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 
-/// How many days to ask for at the same time.
+/// How many days to request concurrently.
 const DAYS_AT_ONCE: usize = 8;
 
 /// Rollups, oldest first, as the node wrote them.
@@ -58,20 +58,20 @@ fn is_last_hour(range: &Range, step: Step) -> bool {
 }
 
 /// At least one rollup.
-pub async fn rollups(asker: &QueryClient<'_>, arguments: &Arguments, step: Step) -> Result<Found, Failure> {
-    let question = RangeQuery { asker, arguments };
+pub async fn rollups(client: &QueryClient<'_>, arguments: &Arguments, step: Step) -> Result<Found, Failure> {
+    let query = RangeQuery { client, arguments };
     let range = &arguments.range;
     let (from, to, last) = (range.from(), range.to(), range.last().or(is_last_hour(range, step).then_some("1h")));
     // An empty time, as of a variable that is not set, counts as not given.
     let is_fixed = from.iter().chain(&to).all(|time| time.is_empty() || Hour::parse_border(time).is_some());
     let found = match step {
-        Step::Total => question.total().await?,
-        _ if arguments.measures.has_shares() || arguments.filter.route.is_some() => question.series(step).await?,
-        Step::Hour => question.hours(arguments.measures.quantiles.clone()).await?,
+        Step::Total => query.total().await?,
+        _ if arguments.measures.has_shares() || arguments.filter.route.is_some() => query.series(step).await?,
+        Step::Hour => query.hours(arguments.measures.quantiles.clone()).await?,
         Step::Day if is_fixed && last.is_none() && range.tz.is_none() && arguments.filter.is_empty() => {
-            question.days().await?
+            query.days().await?
         }
-        _ => question.series(step).await?,
+        _ => query.series(step).await?,
     };
     if !found.rollups.is_empty() {
         return Ok(found);
@@ -82,7 +82,7 @@ pub async fn rollups(asker: &QueryClient<'_>, arguments: &Arguments, step: Step)
     let Some(cut) = found.cut else {
         return Err(Failure::new(Exit::NotFound, format!("no events for {app}{range}")));
     };
-    let note = note(asker, arguments, step, &cut).await;
+    let note = note(client, arguments, step, &cut).await;
     let what = if cut.answered.from == cut.answered.to { "whole window" } else { "events" };
     Err(Failure::new(Exit::NotFound, format!("no {what} for {app}{range}\n{note}")))
 }
@@ -91,7 +91,7 @@ pub async fn rollups(asker: &QueryClient<'_>, arguments: &Arguments, step: Step)
 const HINTED_MINUTES_MAX: i64 = 120;
 
 /// Returns the note about a rounded range, with a hint if a smaller step avoids the rounding.
-pub async fn note(asker: &QueryClient<'_>, arguments: &Arguments, step: Step, cut: &Cut) -> String {
+pub async fn note(client: &QueryClient<'_>, arguments: &Arguments, step: Step, cut: &Cut) -> String {
     let clock = arguments.range.clock();
     let note = clock.cut(cut);
     let is_relative = arguments.range.last().is_some();
@@ -102,7 +102,7 @@ pub async fn note(asker: &QueryClient<'_>, arguments: &Arguments, step: Step, cu
             "note: some of these hours have no 15-minute windows, so the result is in whole hours, {}",
             clock.range(&cut.answered)
         ),
-        Step::Hour if needs_hint && (RangeQuery { asker, arguments }).has_whole_total().await => {
+        Step::Hour if needs_hint && (RangeQuery { client, arguments }).has_whole_total().await => {
             let is_in_quarters = [&cut.asked.from, &cut.asked.to].iter().all(|time| clock.at(time).minute() % 15 == 0);
             let finer = if is_in_quarters && !is_relative { Step::Quarter } else { Step::Minute };
             format!("{note}\nFor exactly this range, use --step {} or --step total.", finer.name())
@@ -112,7 +112,7 @@ pub async fn note(asker: &QueryClient<'_>, arguments: &Arguments, step: Step, cu
 }
 
 struct RangeQuery<'a> {
-    asker: &'a QueryClient<'a>,
+    client: &'a QueryClient<'a>,
     arguments: &'a Arguments,
 }
 
@@ -168,7 +168,7 @@ impl RangeQuery<'_> {
         Ok(Found { cut: row.context.cut, rollups: vec![total], next: None, overflowed: row.context.overflowed })
     }
 
-    /// Whether the range as a whole is answered without a cut.
+    /// Whether the total for the range is available without rounding the range.
     async fn has_whole_total(&self) -> bool {
         self.total().await.is_ok_and(|total| total.cut.is_none())
     }
@@ -186,7 +186,7 @@ impl RangeQuery<'_> {
         if range.from().is_none() && range.last().is_none() && !matches!(step, Step::Minute | Step::FiveMinutes) {
             given.push(("from", Some(clock.around(&Row::read(hour)?.context.from, step).0)));
             if range.to().is_none() {
-                given.push(("to", self.asker.app(app).await?.map(|app| clock.around(&app.last_hour, step).1)));
+                given.push(("to", self.client.app(app).await?.map(|app| clock.around(&app.last_hour, step).1)));
             }
         }
         given.push(("step", Some(step.name().to_owned())));
@@ -200,6 +200,6 @@ impl RangeQuery<'_> {
     ) -> Result<T, Failure> {
         let mut parameters = parameters.concat();
         parameters.push(("app_id", Some(self.arguments.app.clone())));
-        self.asker.get(what, parameters).await
+        self.client.get(what, parameters).await
     }
 }

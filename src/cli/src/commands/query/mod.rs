@@ -65,10 +65,10 @@ pub struct Arguments {
     #[command(flatten)]
     measures: Measures,
     #[command(flatten)]
-    asking: QueryFlags,
+    query_flags: QueryFlags,
 }
 
-/// Asks and prints the answer.
+/// Runs the query and prints the result.
 pub fn run(arguments: &Arguments) -> Outcome {
     block_on(execute(arguments))
 }
@@ -83,10 +83,10 @@ async fn execute(arguments: &Arguments) -> Outcome {
         (Some(_), Some(_)) => return Err(Failure::new(Exit::Usage, "--compare only compares totals; remove --step")),
         (step, None) => step.unwrap_or(Step::Hour),
     };
-    let (asker, clock) = (QueryClient::new(&arguments.asking)?, range.clock());
-    let found = match fetch::rollups(&asker, arguments, step).await {
+    let (client, clock) = (QueryClient::new(&arguments.query_flags)?, range.clock());
+    let found = match fetch::rollups(&client, arguments, step).await {
         Err(Failure { exit: exit @ Exit::NotFound, message }) => {
-            let hint = hints::for_events(&asker, app, filter, fetch::time_range(arguments, step), &clock).await;
+            let hint = hints::for_events(&client, app, filter, fetch::time_range(arguments, step), &clock).await;
             return Err(Failure::new(exit, message + &hint));
         }
         Err(Failure { exit: exit @ Exit::Usage, message })
@@ -99,14 +99,14 @@ async fn execute(arguments: &Arguments) -> Outcome {
     };
     let has_quantiles = arguments.measures.quantiles.is_some();
     let format = arguments.output.format();
-    // Programs find the rollups under the name of the step that they asked for.
+    // Programs find the rollups under the name of the step that they requested.
     let is_in_hours =
         step == Step::Quarter && format == Format::Table && found.cut.as_ref().is_some_and(Cut::is_in_hours);
     let shown = if is_in_hours { Step::Hour } else { step };
     let view = View { app, filter, step: shown, has_quantiles, clock: &clock, screen: Screen::of_stdout() };
     output::print(&view.render(&found, format)?)?;
     if let Some(cut) = &found.cut {
-        tell(fetch::note(&asker, arguments, step, cut).await);
+        tell(fetch::note(&client, arguments, step, cut).await);
     }
     // JSON output passes on rollups that this version cannot parse.
     let rows = found.rows().unwrap_or_default();

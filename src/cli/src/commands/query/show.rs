@@ -71,7 +71,7 @@ impl View<'_> {
                 rows.iter().map(|row| row.context.state.clone().unwrap_or_default()),
             ));
         }
-        columns.extend(Statistic::all(rows).into_iter().map(|figure| figure.column(rows, self.has_quantiles)));
+        columns.extend(Statistic::all(rows).into_iter().map(|statistic| statistic.column(rows, self.has_quantiles)));
         columns.extend(status_column(rows));
         let names = Column::left(step.noun(), NEEDED, labels.iter().cloned());
         let title =
@@ -81,23 +81,25 @@ impl View<'_> {
         if !screen.has_charts {
             return table;
         }
-        let figure = Statistic::quantile(rows[0].measured.numbers.quantiles.last().map_or(0.5, |quantile| quantile.q));
+        let statistic =
+            Statistic::quantile(rows[0].measured.numbers.quantiles.last().map_or(0.5, |quantile| quantile.q));
         let points: Vec<_> = rows
             .iter()
-            .filter_map(|row| Some((clock.place(&row.context.from, *step), figure.of(&row.measured)?)))
+            .filter_map(|row| Some((clock.place(&row.context.from, *step), statistic.of(&row.measured)?)))
             .collect();
-        let title = format!("{} in ms by {}", figure.title(rows[0]), step.noun());
+        let title = format!("{} in ms by {}", statistic.title(rows[0]), step.noun());
         table + "\n" + &chart::curve(&title, &points, [first, last], screen)
     }
 
-    /// A line for each figure.
+    /// Formats one line for each statistic.
     fn total(&self, row: &Row) -> String {
         let View { app, clock, screen, .. } = self;
-        let (figures, before) = (Statistic::all(&[row]), row.before());
+        let (statistics, before) = (Statistic::all(&[row]), row.before());
         let times: Vec<_> =
-            figures.iter().map(|figure| figure.of(&row.measured).filter(|_| figure.is_time())).collect();
+            statistics.iter().map(|statistic| statistic.of(&row.measured).filter(|_| statistic.is_time())).collect();
         let decimals = decimals(times.iter().flatten().copied());
-        let values = |title, of| Column::right(title, NEEDED, figures.iter().map(|figure| figure.cell(of, decimals)));
+        let values =
+            |title, of| Column::right(title, NEEDED, statistics.iter().map(|statistic| statistic.cell(of, decimals)));
         let range = Times { from: row.context.from.clone(), to: row.context.to.clone().unwrap_or_default() };
         let mut title = screen.wrap(&format!("{app}{} {}, times in ms", self.filter.label(), clock.range(&range)));
         let mut columns = vec![values("value", Some(&row.measured))];
@@ -107,16 +109,16 @@ impl View<'_> {
         }
         if before.is_some() {
             columns.push(values("before", before));
-            columns.push(Column::right("change", NEEDED, figures.iter().map(|figure| figure.change(row))));
+            columns.push(Column::right("change", NEEDED, statistics.iter().map(|statistic| statistic.change(row))));
         }
-        let bounds: Vec<_> = figures.iter().map(|figure| bounds(*figure, row).unwrap_or_default()).collect();
+        let bounds: Vec<_> = statistics.iter().map(|statistic| bounds(*statistic, row).unwrap_or_default()).collect();
         if bounds.iter().any(|bounds| !bounds.is_empty()) {
             columns.push(Column::left("error bounds", 1, bounds.into_iter()));
         }
         if screen.has_charts {
             columns.push(Column::charts("", 2, chart::bars(&times, BAR_WIDTH)));
         }
-        let names = Column::left("statistic", NEEDED, figures.iter().map(|figure| figure.title(row)));
+        let names = Column::left("statistic", NEEDED, statistics.iter().map(|statistic| statistic.title(row)));
         let table = title + &table::text(&names, &columns, screen);
         let statuses = row.measured.numbers.status_counts().unwrap_or_default();
         if statuses.is_empty() { table } else { table + "\n" + &screen.wrap(&format!("statuses: {statuses}")) }
@@ -124,14 +126,14 @@ impl View<'_> {
 }
 
 /// Between what a share is sure to be, unless it is exact.
-fn bounds(figure: Statistic, row: &Row) -> Option<String> {
-    let (low, high) = match figure {
+fn bounds(statistic: Statistic, row: &Row) -> Option<String> {
+    let (low, high) = match statistic {
         Statistic::Below => row.measured.below.as_ref().map(|below| (below.share_low, below.share_high))?,
         Statistic::Budget => row.measured.slo.as_ref().map(|slo| (slo.spent_low, slo.spent_high))?,
         Statistic::Apdex => row.measured.apdex.as_ref().map(|apdex| (apdex.low, apdex.high))?,
         _ => return None,
     };
-    let (low, high) = (figure.text(low, 0), figure.text(high, 0));
+    let (low, high) = (statistic.text(low, 0), statistic.text(high, 0));
     (low != high).then(|| format!("{low} to {high}"))
 }
 

@@ -1,4 +1,4 @@
-//! What `hourmark query` prints of an answer.
+//! Tests how `hourmark query` prints a result.
 
 use super::fetch::Found;
 use super::show::View;
@@ -41,7 +41,7 @@ fn a_table_is_for_people_and_has_a_curve_where_that_works() {
 }
 
 #[test]
-fn a_total_has_a_line_for_each_figure_and_the_bounds_of_shares() {
+fn a_total_has_a_line_for_each_statistic_and_the_bounds_of_shares() {
     let below = r#""below": {"limit_ms": 300.0, "count": 1200, "count_low": 1197, "count_high": 1203,
         "share": 0.9724, "share_low": 0.97, "share_high": 0.975}"#;
     let text = render(&[&format!("{DAY}, {below}")], Step::Total, Format::Table, false);

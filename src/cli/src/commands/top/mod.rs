@@ -88,7 +88,7 @@ pub struct Arguments {
     #[command(flatten)]
     measures: Measures,
     #[command(flatten)]
-    asking: QueryFlags,
+    query_flags: QueryFlags,
 }
 
 /// Translates other spellings of `average`. The node validates the name.
@@ -101,7 +101,7 @@ fn statistic(name: &str) -> Result<String, Infallible> {
 }
 
 impl Arguments {
-    /// What is asked, apart from the range and how many apps.
+    /// Returns the query parameters, except for the range and the number of apps.
     fn ranking(&self) -> Parameters {
         let own = vec![
             ("by", Some(self.by.clone()).filter(|by| by != "p99")),
@@ -114,37 +114,37 @@ impl Arguments {
     }
 }
 
-/// Asks and prints the answer.
+/// Runs the query and prints the result.
 pub fn run(arguments: &Arguments) -> Outcome {
     block_on(execute(arguments))
 }
 
 async fn execute(arguments: &Arguments) -> Outcome {
     let Arguments { by, compare, limit, range, selection, app, filter, .. } = arguments;
-    let (asker, clock) = (QueryClient::new(&arguments.asking)?, range.clock());
+    let (client, clock) = (QueryClient::new(&arguments.query_flags)?, range.clock());
     let (format, screen) = (arguments.output.format(), Screen::of_stdout());
     if arguments.attention {
         let own =
             vec![("app_id", app.clone()), ("at", range.to()), ("tz", range.zone()), ("limit", Some(limit.to_string()))];
-        return attention::run(&asker, [own, selection.parameters()].concat(), format, &clock).await;
+        return attention::run(&client, [own, selection.parameters()].concat(), format, &clock).await;
     }
     let shown = by.strip_suffix("_change").unwrap_or(by);
     let shown = if Statistic::named(shown).is_some() { shown } else { "p99" };
     let has_curves = format == Format::Table && screen.has_charts && *limit <= CURVES_MAX && compare.is_none();
     let size = vec![("limit", Some(limit.to_string())), ("curve", has_curves.then(|| shown.to_owned()))];
-    let answer: Box<RawValue> =
-        asker.get("top", [arguments.ranking(), range.parameters(*compare), size].concat()).await?;
-    let top: Top = serde_json::from_str(answer.get()).map_err(unreadable)?;
+    let response: Box<RawValue> =
+        client.get("top", [arguments.ranking(), range.parameters(*compare), size].concat()).await?;
+    let top: Top = serde_json::from_str(response.get()).map_err(unreadable)?;
     if top.total.is_none() {
         if let Some(cut) = top.cut.as_ref().filter(|_| top.from == top.to) {
             return Err(Failure::new(Exit::NotFound, format!("the range is empty\n{}", clock.cut(cut))));
         }
         let kept = vec![("compare", compare.map(|compare| compare.name().to_owned())), ("tz", range.zone())];
         let again = format!("top{}{}", as_flags(&kept), as_flags(&arguments.ranking()));
-        let answered = vec![("from", Some(top.from.clone())), ("to", Some(top.to.clone()))];
+        let covered_range = vec![("from", Some(top.from.clone())), ("to", Some(top.to.clone()))];
         let hint = match app {
-            Some(app) => hints::for_events(&asker, app, filter, answered, &clock).await,
-            None if filter.is_empty() => hints::for_range(&asker, selection, &clock, *compare, &again).await,
+            Some(app) => hints::for_events(&client, app, filter, covered_range, &clock).await,
+            None if filter.is_empty() => hints::for_range(&client, selection, &clock, *compare, &again).await,
             None => String::new(),
         };
         let range = clock.range(&Times { from: top.from, to: top.to });
@@ -165,14 +165,14 @@ async fn execute(arguments: &Arguments) -> Outcome {
     ];
     let has_quantiles = arguments.measures.quantiles.is_some();
     output::print(&match format {
-        Format::Json => json(&answer),
+        Format::Json => json(&response),
         Format::Csv => show::csv(&top),
         Format::Table => View { by, filter, has_quantiles, clock: &clock, screen }.table(top),
     })?;
     remarks.into_iter().flatten().for_each(tell);
-    // Who has not chosen a question yet may not know what can be asked.
+    // A user who has not chosen a ranking may not know which ones exist.
     if screen.is_seen && format == Format::Table && compare.is_none() && as_flags(&arguments.ranking()).is_empty() {
-        tell(format_args!("To find apps that got slower:\n  {}", asker.command("top --compare week --by p95_change")));
+        tell(format_args!("To find apps that got slower:\n  {}", client.command("top --compare week --by p95_change")));
     }
     Ok(())
 }

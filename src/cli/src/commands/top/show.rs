@@ -13,7 +13,7 @@ use serde::Deserialize;
 
 const BAR_WIDTH: usize = 8;
 
-/// The answer of `/v1/top`.
+/// The response of `/v1/top`.
 #[derive(Deserialize)]
 pub struct Top {
     pub from: String,
@@ -90,26 +90,28 @@ impl View<'_> {
     /// The statistics always have the same order. The comparison and the charts of the ranked statistic follow them. The first `apps`
     /// rows are ranked.
     fn columns(&self, rows: &[&Row], apps: usize, is_compared: bool) -> Vec<Column> {
-        let (mut figures, changed) = (Statistic::all(rows), self.by.strip_suffix("_change"));
-        let highest =
-            figures.iter().copied().rfind(|figure| matches!(figure, Statistic::Median | Statistic::Quantile(_)));
+        let (mut statistics, changed) = (Statistic::all(rows), self.by.strip_suffix("_change"));
+        let highest = statistics
+            .iter()
+            .copied()
+            .rfind(|statistic| matches!(statistic, Statistic::Median | Statistic::Quantile(_)));
         let ranked = Statistic::named(changed.unwrap_or(self.by)).or(highest).unwrap_or(Statistic::Median);
-        if !figures.contains(&ranked) {
-            let position = figures.iter().take_while(|figure| **figure < ranked).count();
-            figures.insert(position, ranked);
+        if !statistics.contains(&ranked) {
+            let position = statistics.iter().take_while(|statistic| **statistic < ranked).count();
+            statistics.insert(position, ranked);
         }
         let before: Vec<_> = rows.iter().map(|row| row.before()).collect();
         let shown = rows.iter().map(|row| &row.measured).chain(before.iter().flatten().copied());
         let decimals = decimals(shown.filter_map(|row| ranked.of(row)));
         let title = rows.first().map(|row| ranked.title(row)).unwrap_or_default();
-        let column = |figure: &Statistic| {
-            if *figure == ranked {
+        let column = |statistic: &Statistic| {
+            if *statistic == ranked {
                 Column::right(&title, NEEDED, rows.iter().map(|row| ranked.cell(Some(&row.measured), decimals)))
             } else {
-                figure.column(rows, self.has_quantiles)
+                statistic.column(rows, self.has_quantiles)
             }
         };
-        let mut columns: Vec<_> = figures.iter().map(column).collect();
+        let mut columns: Vec<_> = statistics.iter().map(column).collect();
         if is_compared {
             let cells = before.iter().map(|row| ranked.cell(*row, decimals));
             columns.push(Column::right(format!("{title} before"), NEEDED, cells));

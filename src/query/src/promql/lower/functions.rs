@@ -48,8 +48,8 @@ impl Lowering {
                 self.over_time(reduce, range)
             }
             (_, [parameters @ .., distribution]) if name.starts_with("histogram_") => {
-                let figure = self.parse_statistic(name, parameters)?;
-                self.distribution(figure, distribution)
+                let statistic = self.parse_statistic(name, parameters)?;
+                self.distribution(statistic, distribution)
             }
             _ => self.of_each_sample(name, &arguments),
         }
@@ -80,7 +80,7 @@ impl Lowering {
         Ok(node)
     }
 
-    /// The figure that a function of histograms stands for.
+    /// The statistic that a function of histograms stands for.
     fn parse_statistic(&mut self, name: &str, parameters: &[&Expr]) -> Result<Statistic, PromqlError> {
         match (name, parameters) {
             ("histogram_count", []) => Ok(Statistic::Count),
@@ -99,8 +99,8 @@ impl Lowering {
         }
     }
 
-    /// A figure of the distribution, which `sum` merges over apps and `sum_over_time` over windows.
-    fn distribution(&mut self, figure: Statistic, tree: &Expr) -> Result<Node, PromqlError> {
+    /// A statistic of the distribution, which `sum` merges over apps and `sum_over_time` over windows.
+    fn distribution(&mut self, statistic: Statistic, tree: &Expr) -> Result<Node, PromqlError> {
         let otherwise = || {
             bad(format!(
                 "histogram_* functions require one of Hourmark's histograms, which have no buckets: use \
@@ -115,7 +115,7 @@ impl Lowering {
             tree => (tree, None),
         };
         if let Some(range) = RequestRange::of_call(tree) {
-            return self.histogram(figure, range, sum);
+            return self.histogram(statistic, range, sum);
         }
         let (written, range_ms) = match tree {
             Expr::VectorSelector(selector) => (selector, 0),
@@ -131,7 +131,7 @@ impl Lowering {
         if selector.name() != Some(DISTRIBUTION) {
             return otherwise();
         }
-        let kinds = selector.has_distribution().then(|| Kind { labels: Labels::default(), figure });
+        let kinds = selector.has_distribution().then(|| Kind { labels: Labels::default(), statistic });
         let place = self.read(written, selector, kinds.into_iter().collect())?;
         self.reads[place].range_ms = range_ms;
         self.reads[place].merge_by = sum.map(|(by, _)| by);

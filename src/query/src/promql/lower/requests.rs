@@ -53,7 +53,7 @@ impl Lowering {
     /// Reads a statistic of a histogram. `sum`: the grouping of a `sum` around the range, and how it was written.
     pub(super) fn histogram(
         &mut self,
-        figure: Statistic,
+        statistic: Statistic,
         range: RequestRange<'_>,
         sum: Option<(Names, Option<&LabelModifier>)>,
     ) -> Result<Node, PromqlError> {
@@ -69,7 +69,7 @@ impl Lowering {
             return bad("response times cannot be grouped by outcome, or selected by status: use the matcher \
                         outcome=\"ok\" or outcome=\"error\"");
         }
-        let place = self.read_requests(range, selector, requests, figure)?;
+        let place = self.read_requests(range, selector, requests, statistic)?;
         self.reads[place].merge_by = sum.map(|(by, _)| by);
         Ok(Node::Read(place))
     }
@@ -79,9 +79,9 @@ impl Lowering {
         range: RequestRange<'_>,
         selector: Selector,
         requests: Requests,
-        figure: Statistic,
+        statistic: Statistic,
     ) -> Result<usize, PromqlError> {
-        let place = self.read(&range.matrix.vs, selector, vec![Kind { labels: Labels::default(), figure }])?;
+        let place = self.read(&range.matrix.vs, selector, vec![Kind { labels: Labels::default(), statistic }])?;
         let read = &mut self.reads[place];
         read.range_ms = ms(range.matrix.range)?;
         read.requests = Some(requests);

@@ -54,7 +54,7 @@ proptest! {
     #[test]
     fn a_summary_read_in_pages_of_any_size_is_complete(
         stored in prop::collection::vec((0u32..40, 1u64..1000), 0..60),
-        under_way in prop::collection::vec((0u32..40, 1u64..1000), 0..60),
+        in_flight in prop::collection::vec((0u32..40, 1u64..1000), 0..60),
         open in prop::collection::vec((0u32..40, 1u64..1000), 0..60),
         stored_rows_max in 1usize..12,
         is_stored_meanwhile: bool,
@@ -63,7 +63,7 @@ proptest! {
         fake.stored_rows_max = stored_rows_max;
         stored.iter().for_each(|(hour, ns)| fake.record("a", *hour, *ns));
         fake.checkpoint();
-        under_way.iter().for_each(|(hour, ns)| fake.record("a", *hour, *ns));
+        in_flight.iter().for_each(|(hour, ns)| fake.record("a", *hour, *ns));
         fake.begin_checkpoint();
         open.iter().for_each(|(hour, ns)| fake.record("a", *hour, *ns));
         let whole = |events: Vec<&(u32, u64)>| {
@@ -76,13 +76,13 @@ proptest! {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
         for (consistency, (hours, rollup)) in [
             (Consistency::Local(Token::default()), whole(stored.iter().collect())),
-            (Consistency::Linearizable, whole(stored.iter().chain(&under_way).chain(&open).collect())),
+            (Consistency::Linearizable, whole(stored.iter().chain(&in_flight).chain(&open).collect())),
         ] {
             if is_stored_meanwhile && consistency == Consistency::Linearizable {
                 fake.checkpoint_between();
             }
-            let answer = runtime.block_on(query.summary_of_hours(&name, Hour(0)..Hour(40), &consistency));
-            let (summary, ..) = answer.unwrap();
+            let result = runtime.block_on(query.summary_of_hours(&name, Hour(0)..Hour(40), &consistency));
+            let (summary, ..) = result.unwrap();
             prop_assert_eq!((summary.hours, summary.rollup), (hours, rollup));
         }
     }

@@ -21,7 +21,7 @@ fn parse_range(from: Option<&str>, to: Option<&str>) -> Result<Range<Hour>, Inva
     TimeRange::parse(&parameters, EventTime(0)).map(|range| range.hours())
 }
 
-fn refused<T: std::fmt::Debug>(result: Result<T, InvalidParameter>) -> String {
+fn rejected<T: std::fmt::Debug>(result: Result<T, InvalidParameter>) -> String {
     result.unwrap_err().name.to_owned()
 }
 
@@ -44,11 +44,11 @@ fn a_range_holds_the_hours_that_begin_in_it() {
 }
 
 #[test]
-fn a_bad_border_is_refused() {
-    assert_eq!(refused(parse_range(Some("soon"), None)), "from");
-    assert_eq!(refused(parse_range(None, Some("2026-13-01"))), "to");
-    assert_eq!(refused(parse_range(Some("2026-11-23"), Some("2026-11-22"))), "to");
-    assert_eq!(refused(parse_range(Some("1969-12-31T00:00:00Z"), None)), "from");
+fn a_bad_border_is_rejected() {
+    assert_eq!(rejected(parse_range(Some("soon"), None)), "from");
+    assert_eq!(rejected(parse_range(None, Some("2026-13-01"))), "to");
+    assert_eq!(rejected(parse_range(Some("2026-11-23"), Some("2026-11-22"))), "to");
+    assert_eq!(rejected(parse_range(Some("1969-12-31T00:00:00Z"), None)), "from");
 }
 
 #[test]
@@ -75,7 +75,7 @@ fn times_are_read_as_people_mean_them_and_a_cut_is_told() {
         assert_eq!((short(&range.period(window)).as_str(), range.cut(window).is_some()), (period, is_cut), "{query}");
     }
     for (query, name) in [("tz=Paris", "tz"), ("last=0", "last"), ("last=1y", "last"), ("last=1h&to=now", "last")] {
-        assert_eq!(refused(range(query)), name);
+        assert_eq!(rejected(range(query)), name);
     }
 }
 
@@ -93,7 +93,7 @@ fn local_days_have_23_24_and_25_hours() {
         hours("from=2026-01-01T00:00:00Z&to=2026-01-02T00:00:00Z&tz=Asia/Kolkata", Step::Day),
         (vec![19, 5], true)
     );
-    assert_eq!(refused(range("last=200d").unwrap().steps(Step::Hour, Resolution::Hour)), "step");
+    assert_eq!(rejected(range("last=200d").unwrap().steps(Step::Hour, Resolution::Hour)), "step");
 }
 
 #[test]
@@ -101,7 +101,7 @@ fn the_week_before_has_the_same_local_times() {
     let (before, now) = range("from=today&tz=Europe/Paris").unwrap().with_earlier(Some("week")).unwrap();
     assert_eq!(short(&now.period(Resolution::Hour)), "10-28T23:00 10-29T00:00");
     assert_eq!(short(&before.unwrap().period(Resolution::Hour)), "10-21T22:00 10-21T23:00");
-    assert_eq!(refused(range("").unwrap().with_earlier(Some("week"))), "compare");
+    assert_eq!(rejected(range("").unwrap().with_earlier(Some("week"))), "compare");
 }
 
 #[test]
@@ -149,7 +149,7 @@ fn a_cut_of_the_earlier_range_alone_is_told() {
 proptest! {
     #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
     #[test]
-    fn any_range_is_refused_or_divided_without_gaps(
+    fn any_range_is_rejected_or_divided_without_gaps(
         from in "(1970|2026|2261|9999)-(01|03|10|12)-(01|25|29|31)(T[012][02](:[03]0)?)?|-[0-9]{1,6}[mhdw]|.{0,16}",
         tz in "UTC|Pacific/Apia|Australia/Lord_Howe|America/Sao_Paulo|-23:59",
         step in prop::sample::select(&[Step::Quarter, Step::Hour, Step::Day, Step::Week, Step::Month]),

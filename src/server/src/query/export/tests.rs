@@ -115,7 +115,7 @@ async fn one_hour_without_quarters_makes_it_one_of_whole_hours_from_the_start() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_can_be_known_is_refused_before_the_first_byte() {
+async fn what_can_be_known_is_rejected_before_the_first_byte() {
     let fake = fake();
     for parameters in ["format=xml", "step=15m", "step=hour&from=2020-01-01", "app_id=a&prefix=b", "slo=99", "by=p99"] {
         let seen = ask(&fake.router(), &format!("/v1/export?{parameters}")).await;

@@ -36,16 +36,16 @@ enum Detail {
 }
 
 /// `/api/v1/series`.
-pub async fn series(asked: ApiRequest) -> Result<String, Error> {
-    if asked.form.get("match[]").is_none() {
+pub async fn series(request: ApiRequest) -> Result<String, Error> {
+    if request.form.get("match[]").is_none() {
         return Err(PromqlError::BadData("parameter match[]: is missing".to_owned()).into());
     }
-    asked.list(Detail::Series, |kinds, app| kinds.iter().map(|kind| kind.clone().with(APP, app)).collect()).await
+    request.list(Detail::Series, |kinds, app| kinds.iter().map(|kind| kind.clone().with(APP, app)).collect()).await
 }
 
 /// `/api/v1/labels`.
-pub async fn labels(asked: ApiRequest) -> Result<String, Error> {
-    asked
+pub async fn labels(request: ApiRequest) -> Result<String, Error> {
+    request
         .list(Detail::Metrics, |kinds, _| {
             kinds.iter().flat_map(Labels::pairs).map(|pair| pair.0).chain([APP]).collect()
         })
@@ -53,16 +53,16 @@ pub async fn labels(asked: ApiRequest) -> Result<String, Error> {
 }
 
 /// `/api/v1/label/{name}/values`.
-pub async fn values(asked: ApiRequest, name: String) -> Result<String, Error> {
+pub async fn values(request: ApiRequest, name: String) -> Result<String, Error> {
     if name == APP {
-        return asked.list(Detail::Apps, |_, app| vec![app.to_owned()]).await;
+        return request.list(Detail::Apps, |_, app| vec![app.to_owned()]).await;
     }
     let detail =
         [OUTCOME, ROUTE, STATUS].into_iter().find(|label| *label == name).map_or(Detail::Metrics, Detail::Values);
     let values = move |kinds: &[Labels], _: &str| {
         kinds.iter().map(|kind| kind.get(&name).to_owned()).filter(|value| !value.is_empty()).collect()
     };
-    asked.list(detail, values).await
+    request.list(detail, values).await
 }
 
 #[derive(Serialize)]

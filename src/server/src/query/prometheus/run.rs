@@ -19,17 +19,17 @@ const OVERFLOWED: &str = "an app has too many routes, so some of its events coun
 const IN_HOURS: &str = "some hours in this time range have no 15-minute windows, so all samples cover whole hours";
 
 /// `/api/v1/query`.
-pub async fn instant(asked: ApiRequest) -> Result<String, Error> {
-    let time = asked.form.time("time")?.unwrap_or_else(|| asked.query.conditions().now().0 as i64);
-    asked.run(Steps::instant(time), Shape::Instant).await
+pub async fn instant(request: ApiRequest) -> Result<String, Error> {
+    let time = request.form.time("time")?.unwrap_or_else(|| request.query.conditions().now().0 as i64);
+    request.run(Steps::instant(time), Shape::Instant).await
 }
 
 /// `/api/v1/query_range`.
-pub async fn range(asked: ApiRequest) -> Result<String, Error> {
-    let start = asked.form.time("start")?.ok_or_else(|| missing("start"))?;
-    let end = asked.form.time("end")?.ok_or_else(|| missing("end"))?;
-    let step = asked.form.duration("step")?.ok_or_else(|| missing("step"))?;
-    asked.run(Steps::range(start, end, step)?, Shape::Range).await
+pub async fn range(request: ApiRequest) -> Result<String, Error> {
+    let start = request.form.time("start")?.ok_or_else(|| missing("start"))?;
+    let end = request.form.time("end")?.ok_or_else(|| missing("end"))?;
+    let step = request.form.duration("step")?.ok_or_else(|| missing("step"))?;
+    request.run(Steps::range(start, end, step)?, Shape::Range).await
 }
 
 fn missing(name: &'static str) -> InvalidParameter {

@@ -1,4 +1,4 @@
-//! Prometheus' API, asked of a cluster in memory.
+//! Tests the Prometheus API against a cluster in memory.
 
 mod requests;
 
@@ -40,7 +40,7 @@ async fn post(fake: &Fake, path: &str, query: &str) -> Seen {
     send(&fake.router(), request.body(Body::from(body)).unwrap()).await
 }
 
-/// The series of an answer, each as the values of its labels but the name, and its samples.
+/// The series of a response, each as the values of its labels but the name, and its samples.
 fn short(seen: &Seen) -> String {
     assert_eq!(seen.status, 200, "{seen:?}");
     let of_series = |series: &Value| {
@@ -59,14 +59,14 @@ async fn check(fake: &Fake, path: &str, cases: &[(&str, &str)]) {
     }
 }
 
-fn refused(seen: &Seen, status: u16, kind: &str, words: &str) {
+fn rejected(seen: &Seen, status: u16, kind: &str, words: &str) {
     let body = seen.json();
     assert_eq!((seen.status.as_u16(), &body["status"], &body["errorType"]), (status, &json!("error"), &json!(kind)));
     assert!(body["error"].as_str().unwrap().contains(words), "{body}");
 }
 
 #[tokio::test]
-async fn answers_have_the_shapes_of_prometheus() {
+async fn responses_have_the_shapes_of_prometheus() {
     let (router, b) = (fake().router(), json!({"__name__": "hourmark_responses", "app_id": "b"}));
     let only_b = "query=hourmark_responses%7Bapp_id=%22b%22%7D";
     for (path, kind, result) in [
@@ -89,7 +89,7 @@ async fn answers_have_the_shapes_of_prometheus() {
 }
 
 #[tokio::test]
-async fn a_sample_is_the_figure_of_its_window() {
+async fn a_sample_is_the_statistic_of_its_window() {
     let cases = [
         ("hourmark_responses", "a=3 b=1"),
         ("hourmark_responses offset 30m", "a=3 b=1"),
@@ -124,7 +124,7 @@ async fn distributions_merge_over_apps_and_windows() {
 }
 
 #[tokio::test]
-async fn each_step_of_a_range_is_answered_by_itself() {
+async fn each_step_of_a_range_is_evaluated_by_itself() {
     let cases = [
         (r#"hourmark_responses{app_id="a"}"#, "a=1,1,2,2,3,3"),
         ("sum(hourmark_responses)", "=1,1,3,3,4,4"),
@@ -186,7 +186,7 @@ async fn what_is_read_otherwise_than_written_has_a_warning() {
 }
 
 #[tokio::test]
-async fn refusals_have_the_kinds_of_prometheus() {
+async fn errors_have_the_kinds_of_prometheus() {
     let fake = fake();
     for (path, query, words) in [
         ("query", "", "query: is missing"),
@@ -201,7 +201,7 @@ async fn refusals_have_the_kinds_of_prometheus() {
         ("series", "", "match[]"),
         ("series?match[]=1", "", "selector"),
     ] {
-        refused(&post(&fake, path, query).await, 400, "bad_data", words);
+        rejected(&post(&fake, path, query).await, 400, "bad_data", words);
     }
     for (query, words) in [
         ("rt_quantile_seconds / ignoring (quantile) hourmark_responses", "multiple series match"),
@@ -209,15 +209,15 @@ async fn refusals_have_the_kinds_of_prometheus() {
         (r#"abs({__name__=~"rt_m.*"})"#, "multiple series have"),
         ("max_over_time(hourmark_responses[1y] offset -1y)", "2500 separate windows"),
     ] {
-        refused(&post(&fake, "query", query).await, 422, "execution", words);
+        rejected(&post(&fake, "query", query).await, 422, "execution", words);
     }
     let as_json = Request::post("/api/v1/query").body(Body::from(r#"{"query": "1"}"#)).unwrap();
-    refused(&send(&fake.router(), as_json).await, 400, "bad_data", "urlencoded");
-    refused(&post(&fake, "query", &" ".repeat(30_000)).await, 400, "bad_data", "64 KiB");
+    rejected(&send(&fake.router(), as_json).await, 400, "bad_data", "urlencoded");
+    rejected(&post(&fake, "query", &" ".repeat(30_000)).await, 400, "bad_data", "64 KiB");
 }
 
 #[tokio::test]
-async fn many_apps_are_aggregated_as_they_come_and_otherwise_refused() {
+async fn many_apps_are_aggregated_as_they_come_and_otherwise_rejected() {
     let (fake, mut rollup) = (Fake::new(2), Rollup::default());
     for app in 0..900 {
         rollup.record(ResponseTime(1), false, &fake.settings.sketch);
@@ -227,7 +227,7 @@ async fn many_apps_are_aggregated_as_they_come_and_otherwise_refused() {
     let path = "query_range?start=0&end=8636400&step=1h";
     let cases = [("topk(2, hourmark_responses)", "898=899 899=900"), ("count(hourmark_responses)", "=900")];
     check(&fake, path, &cases).await;
-    refused(&post(&fake, path, "hourmark_responses").await, 422, "execution", "2000000 samples");
+    rejected(&post(&fake, path, "hourmark_responses").await, 422, "execution", "2000000 samples");
 }
 
 #[tokio::test]
@@ -291,12 +291,12 @@ async fn a_scrape_does_without_leaders() {
 }
 
 #[tokio::test]
-async fn without_leaders_only_local_queries_are_answered() {
+async fn without_leaders_only_local_queries_are_served() {
     let mut fake = fake();
     fake.settings.read_timeout = std::time::Duration::from_millis(10);
     fake.set_leaders(Leaders::Missing);
     let seen = post(&fake, "query", "hourmark_responses").await;
-    refused(&seen, 503, "unavailable", "");
+    rejected(&seen, 503, "unavailable", "");
     assert_eq!(seen.headers[header::RETRY_AFTER], "1");
     check(&fake, "query?consistency=local", &[("hourmark_responses offset 1h", "a=2 c.d=1")]).await;
 }
@@ -305,7 +305,7 @@ proptest! {
     #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), cases: 2000, ..ProptestConfig::default() })]
 
     #[test]
-    fn any_form_is_read_or_refused(text in "t=(t=|&|=|%|%FF|%2B|[+]|-|[.]|0|9|9999|e|inf|nan|ms|h|w|y|2026-11-22T20:00:00|Z){0,6}") {
+    fn any_form_is_read_or_rejected(text in "t=(t=|&|=|%|%FF|%2B|[+]|-|[.]|0|9|9999|e|inf|nan|ms|h|w|y|2026-11-22T20:00:00|Z){0,6}") {
         if let Ok(form) = Form::parse(text.as_bytes()) {
             for ms in [form.time("t"), form.duration("t")].into_iter().flatten().flatten() {
                 prop_assert!(ms.abs() <= hourmark_query::promql::TIME_MS_MAX);

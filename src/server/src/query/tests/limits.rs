@@ -34,7 +34,7 @@ async fn local_ranges_wait_neither_for_a_leader_nor_for_others_writes() {
 }
 
 #[tokio::test]
-async fn large_answers_that_nobody_reads_leave_room_for_small_ones_alone() {
+async fn large_responses_that_nobody_reads_leave_room_for_small_ones_alone() {
     let mut fake = Fake::new(1);
     (0..200).for_each(|hour| fake.record("a", hour, 1));
     let page = "/v1/apps/a/hours";
@@ -43,12 +43,12 @@ async fn large_answers_that_nobody_reads_leave_room_for_small_ones_alone() {
     // Large responses may use three quarters of this.
     fake.settings.memory_bytes_max = 3 * bytes;
     let router = fake.router();
-    // An answer counts as unread as long as its bytes are held.
+    // A response counts as unread as long as its bytes are held.
     let (first, second) = (ask(&router, page).await, ask(&router, page).await);
     assert_eq!((first.status.as_u16(), second.status.as_u16()), (200, 200));
-    let refused = ask(&router, page).await;
-    assert_eq!(refused.refusal(), (503, "unavailable".to_owned()));
-    assert_eq!(refused.headers["retry-after"], "1");
+    let rejected = ask(&router, page).await;
+    assert_eq!(rejected.refusal(), (503, "unavailable".to_owned()));
+    assert_eq!(rejected.headers["retry-after"], "1");
     for small in ["/v1/apps/a/hours?limit=10", "/v1/apps/a/summary", "/v1/apps/a/hours/1970-01-01T00"] {
         assert_eq!(ask(&router, small).await.status, 200, "{small}");
     }
@@ -60,7 +60,7 @@ fn get(key: &str, path: &str) -> Request<Body> {
     with_key(key, Request::get(path).body(Body::empty()).unwrap())
 }
 
-async fn ask_as(router: &Routes, key: &str, path: &str) -> Seen {
+async fn get_as(router: &Routes, key: &str, path: &str) -> Seen {
     send(router, get(key, path)).await
 }
 
@@ -86,11 +86,11 @@ async fn queries_of_one_key_leave_slots_for_other_keys() {
         fake.set_leaders(Leaders::Missing);
         let mut stuck: Vec<_> = (0..4).map(|_| router.answer(get("greedy", greedy))).collect();
         stuck.iter_mut().for_each(|request| assert!(request.now_or_never().is_none(), "{greedy}"));
-        fake.set_leaders(Leaders::Answer);
+        fake.set_leaders(Leaders::Respond);
         for path in LARGE {
-            assert_eq!(ask_as(&router, "other", path).await.status, 200, "{path} beside {greedy}");
+            assert_eq!(get_as(&router, "other", path).await.status, 200, "{path} beside {greedy}");
         }
-        assert_eq!(ask_as(&router, "greedy", "/v1/apps").await.refusal(), (503, "unavailable".to_owned()), "{greedy}");
+        assert_eq!(get_as(&router, "greedy", "/v1/apps").await.refusal(), (503, "unavailable".to_owned()), "{greedy}");
         assert_eq!(fake.metrics.overload.count(Resource::Queries), 1, "{greedy}");
     }
 }
@@ -105,7 +105,7 @@ async fn slow_exports_of_one_key_leave_room_for_those_of_others() {
         unread.push(router.answer(get("greedy", "/v1/export")).await);
     }
     assert_eq!(unread.iter().filter(|response| response.status() == 200).count(), 4);
-    assert_eq!(ask_as(&router, "other", "/v1/export").await.status, 200);
+    assert_eq!(get_as(&router, "other", "/v1/export").await.status, 200);
     assert_eq!(fake.metrics.overload.count(Resource::Exports), 4);
 }
 
@@ -117,12 +117,12 @@ async fn promql_and_other_queries_share_one_memory_budget_of_which_a_key_gets_ha
     let page = "/v1/apps/a/hours";
     fake.settings.memory_bytes_max = 5 * ask(&fake.router(), page).await.body.len();
     let router = fake.router();
-    let unread = [ask_as(&router, "greedy", page).await, ask_as(&router, "greedy", page).await];
+    let unread = [get_as(&router, "greedy", page).await, get_as(&router, "greedy", page).await];
     assert!(unread.iter().all(|seen| seen.status == 200));
-    assert_eq!(ask_as(&router, "greedy", promql).await.status, 503);
+    assert_eq!(get_as(&router, "greedy", promql).await.status, 503);
     assert_eq!(fake.metrics.overload.count(Resource::QueryMemory), 1);
-    assert_eq!(ask_as(&router, "other", page).await.status, 200);
+    assert_eq!(get_as(&router, "other", page).await.status, 200);
     drop(unread);
-    assert_eq!(ask_as(&router, "greedy", promql).await.status, 200);
+    assert_eq!(get_as(&router, "greedy", promql).await.status, 200);
     assert_eq!(fake.metrics.query_memory_bytes.get(), 0);
 }

@@ -1,4 +1,4 @@
-//! Questions over many apps, shares, changes and quarters as clients see them, through the router.
+//! Queries over many apps, shares, changes and 15-minute windows as clients see them, through the router.
 
 use super::Router as _;
 use crate::http::testing::{ask, send};
@@ -23,14 +23,14 @@ fn fake() -> Fake {
     fake
 }
 
-async fn answer(fake: &Fake, path: &str) -> Value {
+async fn get_json(fake: &Fake, path: &str) -> Value {
     let seen = ask(&fake.router(), path).await;
     assert_eq!(seen.status, 200, "{path}: {}", seen.json());
     seen.json()
 }
 
 async fn names(fake: &Fake, parameters: &str) -> String {
-    let top = answer(fake, &format!("/v1/top?{parameters}")).await;
+    let top = get_json(fake, &format!("/v1/top?{parameters}")).await;
     top["apps"].as_array().unwrap().iter().map(|app| app["app_id"].as_str().unwrap()).collect::<Vec<_>>().join(" ")
 }
 
@@ -39,7 +39,7 @@ fn record(fake: &Fake, hour: u32, apps: &[(&str, &[u64])]) {
 }
 
 #[tokio::test]
-async fn apps_are_ranked_by_any_figure_and_the_worst_comes_first() {
+async fn apps_are_ranked_by_any_statistic_and_the_worst_comes_first() {
     let fake = fake();
     record(&fake, HOUR - 1, &[("cart", &[1, 1, 1, 400]), ("Checkout", &[90, 100])]);
     record(&fake, HOUR - 2, &[("old", &[9000])]);
@@ -59,7 +59,7 @@ async fn apps_are_ranked_by_any_figure_and_the_worst_comes_first() {
     ] {
         assert_eq!(names(&fake, parameters).await, expected, "{parameters}");
     }
-    let top = answer(&fake, "/v1/top?limit=1&by=p75&q=0.5&curve=max").await;
+    let top = get_json(&fake, "/v1/top?limit=1&by=p75&q=0.5&curve=max").await;
     assert_eq!(
         (&top["app_count"], &top["total"]["count"], &top["total"]["median_ms"]),
         (&json!(3), &json!(8), &json!(45.5))
@@ -80,14 +80,14 @@ async fn a_change_is_told_from_what_lies_within_the_bounds() {
     record(&fake, HOUR, &[("slower", &[30]), ("faster", &[5]), ("alike", &many(1010)), ("new", &[999])]);
     let parameters = "last=1d&compare=week&by=median_change";
     assert_eq!(names(&fake, parameters).await, "slower alike faster new");
-    let top = answer(&fake, &format!("/v1/top?{parameters}")).await;
+    let top = get_json(&fake, &format!("/v1/top?{parameters}")).await;
     let of = |place: usize, field: &str| top["apps"][place]["change"][field]["direction"].clone();
     assert_eq!(
         [0, 1, 2, 3].map(|place| of(place, "median")),
         [json!("higher"), json!("within_bounds"), json!("lower"), Value::Null]
     );
     assert_eq!(of(1, "average"), "higher", "the average is exact");
-    let summary = answer(&fake, "/v1/apps/slower/summary?last=1d&compare=week").await;
+    let summary = get_json(&fake, "/v1/apps/slower/summary?last=1d&compare=week").await;
     assert_eq!((&summary["change"], &summary["compared"]), (&top["apps"][0]["change"], &top["compared"]));
     assert_eq!(summary["change"]["median"]["ratio"], 3.0);
 }
@@ -101,9 +101,9 @@ async fn steady_traffic_and_few_events_are_no_significant_change() {
     record(&fake, HOUR - 1, &[("steady", &[10; 400]), ("worse", &[60; 100]), ("rare", &[60])]);
     record(&fake, HOUR, &[("steady", &[10; 200]), ("worse", &[60; 50])]);
     for compare in ["week", "previous"] {
-        let top = answer(&fake, &format!("/v1/top?last=1h&by=name&compare={compare}")).await;
+        let top = get_json(&fake, &format!("/v1/top?last=1h&by=name&compare={compare}")).await;
         for (place, (app, is_significant)) in [("rare", false), ("steady", false), ("worse", true)].iter().enumerate() {
-            let summary = answer(&fake, &format!("/v1/apps/{app}/summary?last=1h&compare={compare}")).await;
+            let summary = get_json(&fake, &format!("/v1/apps/{app}/summary?last=1h&compare={compare}")).await;
             assert_eq!(summary["change"], top["apps"][place]["change"]);
             for statistic in ["count", "median"] {
                 assert_eq!(summary["change"][statistic]["is_significant"], *is_significant, "{app} {statistic}");
@@ -124,7 +124,7 @@ async fn shares_apdex_and_the_error_budget_are_those_of_the_events() {
             ("b", &[[10; 999].as_slice(), &[500]].concat()),
         ],
     );
-    let few = answer(&fake, "/v1/apps/a/summary?last=30d&below=300&apdex=300&slo=90").await;
+    let few = get_json(&fake, "/v1/apps/a/summary?last=30d&below=300&apdex=300&slo=90").await;
     assert_eq!(
         (&few["below"]["count"], &few["below"]["share_low"], &few["apdex"]["value"]),
         (&json!(7), &json!(0.7), &json!(0.85))
@@ -134,7 +134,10 @@ async fn shares_apdex_and_the_error_budget_are_those_of_the_events() {
         json!({"objective": 0.9, "state": "missed", "budget": 1.0, "spent": 3.0, "spent_low": 3.0, "spent_high": 3.0})
     );
     for (below, state) in [("300", "met"), ("10.001", "within_bounds"), ("10", "missed")] {
-        assert_eq!(answer(&fake, &format!("/v1/apps/b/summary?below={below}&slo=0.999")).await["slo"]["state"], state);
+        assert_eq!(
+            get_json(&fake, &format!("/v1/apps/b/summary?below={below}&slo=0.999")).await["slo"]["state"],
+            state
+        );
     }
     let request = Request::get("/v1/top?q=1&below=300&by=name&limit=1").header(header::ACCEPT, "text/csv");
     let csv = send(&fake.router(), request.body(Body::empty()).unwrap()).await.body;
@@ -145,7 +148,7 @@ async fn shares_apdex_and_the_error_budget_are_those_of_the_events() {
 }
 
 #[tokio::test]
-async fn quarters_answer_parts_of_hours_and_hours_without_them_say_so() {
+async fn quarters_cover_parts_of_hours_and_hours_without_them_say_so() {
     let mut fake = fake();
     fake.window = Window::Quarter;
     fake.record("a", HOUR - 2, MS);
@@ -158,7 +161,7 @@ async fn quarters_answer_parts_of_hours_and_hours_without_them_say_so() {
             ("from=2026-11-22T19:20&to=2026-11-22T20", 12.0, true),
             ("from=2026-11-22T18:30&to=2026-11-22T19:30", 15.0, true),
         ] {
-            let found = answer(&fake, &format!("{path}{range}")).await;
+            let found = get_json(&fake, &format!("{path}{range}")).await;
             let numbers =
                 [&found, &found["total"], &found["points"][0]].into_iter().find(|at| at["sum_ms"].is_number());
             assert_eq!(
@@ -169,7 +172,7 @@ async fn quarters_answer_parts_of_hours_and_hours_without_them_say_so() {
         }
         fake.checkpoint();
     }
-    let series = answer(&fake, "/v1/series?step=15m&last=45m").await;
+    let series = get_json(&fake, "/v1/series?step=15m&last=45m").await;
     assert_eq!(
         series["points"].as_array().unwrap().iter().map(|point| &point["max_ms"]).collect::<Vec<_>>(),
         [8.0, 16.0, 32.0]
@@ -177,7 +180,7 @@ async fn quarters_answer_parts_of_hours_and_hours_without_them_say_so() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_cannot_be_answered_whole_is_refused() {
+async fn what_cannot_be_served_whole_is_rejected() {
     let mut fake = fake();
     for (path, parameter) in [
         ("top?by=p101", "by"),
@@ -228,7 +231,7 @@ proptest! {
         }
         fake.set_leaders(Leaders::Moved(2));
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
-        let top = runtime.block_on(answer(&fake, "/v1/top?by=sum&limit=5"));
+        let top = runtime.block_on(get_json(&fake, "/v1/top?by=sum&limit=5"));
         prop_assert_eq!((&top["app_count"], top["total"]["sum_ms"].as_f64().unwrap_or(0.0)), (&json!(sums.len()), sums.values().sum::<u64>() as f64));
         let mut expected: Vec<_> = sums.into_iter().map(|(app, sum)| (app, sum as f64)).collect();
         expected.sort_by(|one, other| other.1.total_cmp(&one.1));

@@ -19,7 +19,7 @@ pub struct Route {
     pub share: f64,
     /// The median of the requests that are not served from a cache.
     pub median_ms: f64,
-    /// The share of requests that a cache answers.
+    /// The share of requests that are served from a cache.
     pub cached: f64,
     /// The status of a success.
     pub status: u16,
