@@ -54,16 +54,19 @@ impl AsyncRuntime for Runtime {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
+        // Boxed, because tokio compiles its task machinery again for each type of future.
+        let future = future.boxed();
         if GENERATOR.with_borrow(Option::is_none) {
             return tokio::spawn(future);
         }
         // The simulator has noted the panic and ends the run. If the task ended with the panic, the node's runtime would end, too,
         // and what it drops might panic once more, which aborts the process without a report.
         let future = AssertUnwindSafe(future).catch_unwind();
-        tokio::spawn(future.then(async |ended| match ended {
+        let ended = future.then(async |ended| match ended {
             Ok(output) => output,
             Err(_) => std::future::pending().await,
-        }))
+        });
+        tokio::spawn(ended.boxed())
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {

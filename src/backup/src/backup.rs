@@ -16,6 +16,7 @@ use crate::target::CHUNKS;
 use crate::verify::check_chunk;
 use cluster_base::environment::lock;
 use futures::channel::mpsc::{self, Sender};
+use futures::future::BoxFuture;
 use futures::future::try_join;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, SinkExt as _, StreamExt as _, TryStreamExt as _};
@@ -55,12 +56,14 @@ pub struct Written {
 }
 
 /// Writes a backup of everything that `source` has acknowledged before the call. After an error, the next backup reuses the chunks.
-pub async fn back_up(context: &Context, source: &dyn Source) -> Result<Written, Error> {
-    let lock = Lock::new(context, Purpose::Backup);
-    let written = lock.hold(write(context, source, &lock)).await?;
-    let began_ms = written.manifest.began_ms;
-    let unreported = context.call(|| source.complete(began_ms)).await.err();
-    Ok(Written { unreported, ..written })
+pub fn back_up<'a>(context: &'a Context, source: &'a dyn Source) -> BoxFuture<'a, Result<Written, Error>> {
+    Box::pin(async move {
+        let lock = Lock::new(context, Purpose::Backup);
+        let written = lock.hold(write(context, source, &lock)).await?;
+        let began_ms = written.manifest.began_ms;
+        let unreported = context.call(|| source.complete(began_ms)).await.err();
+        Ok(Written { unreported, ..written })
+    })
 }
 
 async fn write(context: &Context, source: &dyn Source, lock: &Lock<'_>) -> Result<Written, Error> {

@@ -5,7 +5,7 @@
 //! ```
 //!
 //! The command line runs the procedures, so nodes have no credentials for the storage. This crate does no I/O of its own, so the
-//! simulator runs the same code.
+//! simulator runs the same code. The procedures return boxed futures, so that they are compiled here and not in each caller.
 //!
 //! Invariants:
 //! - A backup exists once its manifest does, and a manifest is written after all its chunks.

@@ -11,6 +11,7 @@ use crate::name;
 use crate::run::{Context, TRANSFERS_MAX};
 use crate::target::CHUNKS;
 use crate::verify::check_chunk;
+use futures::future::BoxFuture;
 use futures::future::{join_all, try_join_all};
 use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
@@ -30,14 +31,16 @@ pub struct Pruned {
 ///
 /// It also keeps the backup that was written last, which is not the newest if two backups have overlapped. `checked`: the chunks that
 /// the caller has just found intact, which are not read again. [`Error::Damaged`] if the newest backup is damaged.
-pub async fn prune(
-    context: &Context,
-    cluster_id: &str,
+pub fn prune<'a>(
+    context: &'a Context,
+    cluster_id: &'a str,
     keep: NonZeroUsize,
-    checked: &BTreeSet<Sha256>,
-) -> Result<Pruned, Error> {
-    let lock = Lock::new(context, Purpose::Prune);
-    lock.hold(delete_unneeded(context, &lock, cluster_id, keep, checked)).await
+    checked: &'a BTreeSet<Sha256>,
+) -> BoxFuture<'a, Result<Pruned, Error>> {
+    Box::pin(async move {
+        let lock = Lock::new(context, Purpose::Prune);
+        lock.hold(delete_unneeded(context, &lock, cluster_id, keep, checked)).await
+    })
 }
 
 async fn delete_unneeded(

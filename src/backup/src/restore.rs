@@ -10,6 +10,7 @@ use crate::run::{Context, Progress, Stage, TRANSFERS_MAX};
 use crate::verify::Inspection;
 use cluster_base::PartitionId;
 use futures::channel::mpsc::{self, Receiver, Sender};
+use futures::future::BoxFuture;
 use futures::future::{try_join, try_join_all};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, SinkExt as _, StreamExt as _, TryStreamExt as _};
@@ -43,29 +44,35 @@ pub enum Loaded {
 }
 
 /// Restores a backup that was verified or inspected.
-pub async fn restore(context: &Context, backup: &Inspection, destination: &dyn Destination) -> Result<Loaded, Error> {
-    let plan = backup.intact.plan(backup.id);
-    let steps = Steps { context, destination, plan: &plan, in_flight: Semaphore::new(STEPS_MAX) };
-    let mut previous = Vec::new();
-    loop {
-        let statuses = context.call(|| destination.begin(&plan)).await?;
-        if statuses.iter().all(|status| status.phase == RestorePhase::Restored(plan.id)) {
-            return Ok(Loaded::Earlier);
-        }
-        if statuses == previous {
-            return Err(Error::Unusable(
+pub fn restore<'a>(
+    context: &'a Context,
+    backup: &'a Inspection,
+    destination: &'a dyn Destination,
+) -> BoxFuture<'a, Result<Loaded, Error>> {
+    Box::pin(async move {
+        let plan = backup.intact.plan(backup.id);
+        let steps = Steps { context, destination, plan: &plan, in_flight: Semaphore::new(STEPS_MAX) };
+        let mut previous = Vec::new();
+        loop {
+            let statuses = context.call(|| destination.begin(&plan)).await?;
+            if statuses.iter().all(|status| status.phase == RestorePhase::Restored(plan.id)) {
+                return Ok(Loaded::Earlier);
+            }
+            if statuses == previous {
+                return Err(Error::Unusable(
                 "the cluster does not accept the records of the backup; stop other restores, and run the command again"
                     .to_owned(),
             ));
+            }
+            match steps.send_all(backup, &statuses).await {
+                Ok(()) => break,
+                Err(Stop::Failed(error)) => return Err(error),
+                Err(Stop::Overtaken) => previous = statuses,
+            }
         }
-        match steps.send_all(backup, &statuses).await {
-            Ok(()) => break,
-            Err(Stop::Failed(error)) => return Err(error),
-            Err(Stop::Overtaken) => previous = statuses,
-        }
-    }
-    context.call(|| destination.finish(&plan)).await?;
-    Ok(Loaded::Now)
+        context.call(|| destination.finish(&plan)).await?;
+        Ok(Loaded::Now)
+    })
 }
 
 /// Sends the steps of all partitions.

@@ -7,6 +7,7 @@ use crate::inventory::Inventory;
 use crate::manifest::Manifest;
 use crate::run::{Context, Progress, Stage, TRANSFERS_MAX};
 use crate::{name, orphans};
+use futures::future::BoxFuture;
 use futures::future::join_all;
 use hourmark_model::domain::Expiry;
 use hourmark_model::format::{self, Period, Record, RecordTotals, RestoreId, RollupsRecord};
@@ -51,64 +52,72 @@ pub async fn verify(context: &Context, name: Option<&str>) -> Result<Inspection,
 }
 
 /// Decodes all chunks of a backup. Only damage to the manifest is an error.
-pub async fn inspect(
-    context: &Context,
-    manifest: &Manifest,
+pub fn inspect<'a>(
+    context: &'a Context,
+    manifest: &'a Manifest,
     id: RestoreId,
     expiry: Expiry,
-) -> Result<Inspection, Error> {
-    let path = name::manifest_path(&manifest.name);
-    let damaged = |problem: &str| Error::Damaged { path: path.clone(), problem: problem.to_owned() };
-    let is_ascending =
-        manifest.partitions.iter().enumerate().all(|(index, head)| usize::from(head.partition.0) == index);
-    if manifest.partitions.is_empty() || !is_ascending {
-        return Err(damaged("does not list all partitions"));
-    }
-    let intact = Manifest {
-        chunks: Vec::new(),
-        totals: RecordTotals::default(),
-        inventory: Inventory::default(),
-        ..manifest.clone()
-    };
-    let mut found =
-        Inspection { intact, orphans: BTreeSet::new(), id, damage: Vec::new(), events_missing: 0, events_expired: 0 };
-    let mut progress = Progress { stage: Stage::Verifying, bytes: 0, bytes_total: Some(manifest.bytes()) };
-    let expiry = Arc::new(expiry);
-    let mut periods = Vec::new();
-    for batch in manifest.chunks.chunks(TRANSFERS_MAX) {
-        let counts: Vec<_> = batch.iter().map(|chunk| count_chunk(context, *chunk, expiry.clone())).collect();
-        for (counted, chunk) in join_all(counts).await.into_iter().zip(batch) {
-            match counted {
-                Ok(Counted { period, totals, expired }) => {
-                    periods.push(period);
-                    found.intact.chunks.push(*chunk);
-                    found.intact.totals += totals;
-                    found.events_expired = found.events_expired.saturating_add(expired.events);
-                }
-                Err(Error::Damaged { path, problem }) => {
-                    let contents = manifest.inventory.describe(found.intact.chunks.len() + found.damage.len());
-                    found.damage.push((path, format!("{problem}; it had {contents}")));
-                }
-                Err(error) => return Err(error),
-            }
+) -> BoxFuture<'a, Result<Inspection, Error>> {
+    Box::pin(async move {
+        let path = name::manifest_path(&manifest.name);
+        let damaged = |problem: &str| Error::Damaged { path: path.clone(), problem: problem.to_owned() };
+        let is_ascending =
+            manifest.partitions.iter().enumerate().all(|(index, head)| usize::from(head.partition.0) == index);
+        if manifest.partitions.is_empty() || !is_ascending {
+            return Err(damaged("does not list all partitions"));
         }
-        progress.advance(batch);
-        (context.report)(progress);
-    }
-    if !found.damage.is_empty() {
-        found.id = Manifest::decode(&path, &found.intact.encode())?.1;
-        found.events_missing = manifest.totals.events.saturating_sub(found.intact.totals.events);
-    } else if found.intact.totals != manifest.totals {
-        return Err(damaged("has other totals than its chunks"));
-    } else {
-        found.intact.inventory = manifest.inventory.clone();
-    }
-    if found.events_missing > 0 {
-        let orphans = orphans::find(context, &found.intact.chunks, &periods).await?;
-        found.intact.totals.rollups -= orphans.rollups;
-        found.orphans = orphans.numbers;
-    }
-    Ok(found)
+        let intact = Manifest {
+            chunks: Vec::new(),
+            totals: RecordTotals::default(),
+            inventory: Inventory::default(),
+            ..manifest.clone()
+        };
+        let mut found = Inspection {
+            intact,
+            orphans: BTreeSet::new(),
+            id,
+            damage: Vec::new(),
+            events_missing: 0,
+            events_expired: 0,
+        };
+        let mut progress = Progress { stage: Stage::Verifying, bytes: 0, bytes_total: Some(manifest.bytes()) };
+        let expiry = Arc::new(expiry);
+        let mut periods = Vec::new();
+        for batch in manifest.chunks.chunks(TRANSFERS_MAX) {
+            let counts: Vec<_> = batch.iter().map(|chunk| count_chunk(context, *chunk, expiry.clone())).collect();
+            for (counted, chunk) in join_all(counts).await.into_iter().zip(batch) {
+                match counted {
+                    Ok(Counted { period, totals, expired }) => {
+                        periods.push(period);
+                        found.intact.chunks.push(*chunk);
+                        found.intact.totals += totals;
+                        found.events_expired = found.events_expired.saturating_add(expired.events);
+                    }
+                    Err(Error::Damaged { path, problem }) => {
+                        let contents = manifest.inventory.describe(found.intact.chunks.len() + found.damage.len());
+                        found.damage.push((path, format!("{problem}; it had {contents}")));
+                    }
+                    Err(error) => return Err(error),
+                }
+            }
+            progress.advance(batch);
+            (context.report)(progress);
+        }
+        if !found.damage.is_empty() {
+            found.id = Manifest::decode(&path, &found.intact.encode())?.1;
+            found.events_missing = manifest.totals.events.saturating_sub(found.intact.totals.events);
+        } else if found.intact.totals != manifest.totals {
+            return Err(damaged("has other totals than its chunks"));
+        } else {
+            found.intact.inventory = manifest.inventory.clone();
+        }
+        if found.events_missing > 0 {
+            let orphans = orphans::find(context, &found.intact.chunks, &periods).await?;
+            found.intact.totals.rollups -= orphans.rollups;
+            found.orphans = orphans.numbers;
+        }
+        Ok(found)
+    })
 }
 
 /// Reads a chunk's file, and compares it with its hash.

@@ -5,7 +5,9 @@
 
 use crate::shared_limit::{Reservation, SharedLimit};
 use cluster_base::environment::Tasks;
+use futures::future::BoxFuture;
 use hourmark_metrics::{Overload, Resource};
+use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,6 +16,9 @@ use tokio::time::Instant;
 
 /// A longer wait for a worker is reported as an overload. Usual computations take milliseconds.
 const WAIT_REPORTED: Duration = Duration::from_secs(1);
+
+type Output = Box<dyn Any + Send>;
+type Work = Box<dyn FnOnce() -> Output + Send>;
 
 /// The workers for one kind of computation.
 pub struct Workers {
@@ -55,6 +60,12 @@ impl Workers {
         key: Option<&str>,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> T {
+        let result = self.start(key, Box::new(move || Box::new(work()))).await;
+        *result.downcast().expect("the work returns this type")
+    }
+
+    /// Not generic, so that its task and its channel are compiled once.
+    fn start(self: &Arc<Self>, key: Option<&str>, work: Work) -> BoxFuture<'static, Output> {
         let workers = self.clone();
         let key = key.map(str::to_owned);
         let (mut sender, receiver) = oneshot::channel();
@@ -68,11 +79,13 @@ impl Workers {
             let outcome = worker.run(move || catch_unwind(AssertUnwindSafe(work))).await;
             let _ = sender.send(outcome);
         });
-        match receiver.await {
-            Ok(outcome) => outcome.unwrap_or_else(|panic| resume_unwind(panic)),
-            // The node is stopping its tasks, including the caller.
-            Err(_) => std::future::pending().await,
-        }
+        Box::pin(async {
+            match receiver.await {
+                Ok(outcome) => outcome.unwrap_or_else(|panic| resume_unwind(panic)),
+                // The node is stopping its tasks, including the caller.
+                Err(_) => std::future::pending().await,
+            }
+        })
     }
 }
 

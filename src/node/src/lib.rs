@@ -141,7 +141,7 @@ pub async fn run_with(
         },
     };
     match &outcome {
-        Ok(()) => started.stop().await,
+        Ok(()) => stop(started).await,
         // The request that has removed this node may be waiting for its response here.
         Err(Error::Removed(_)) => _ = started.server.shutdown(HTTP_GRACE).await,
         Err(_) => {}
@@ -178,6 +178,11 @@ fn start<'a>(
     read_file: ReadFile,
 ) -> BoxFuture<'a, Result<Node, Error>> {
     Box::pin(Node::start(config, environment, engine, read_file))
+}
+
+/// Boxed for the same reason as [`start`].
+fn stop(node: Node) -> BoxFuture<'static, ()> {
+    Box::pin(node.stop())
 }
 
 /// The parts of a node that serves.

@@ -170,11 +170,16 @@ impl Tasks {
 
     /// Spawns a task that runs until it ends, its handle is aborted or the node shuts down. A panic in it stops the node with
     /// `name` in the message.
-    #[allow(clippy::disallowed_methods, reason = "the only place that spawns tasks")]
     pub fn spawn<F>(&self, name: &'static str, future: F) -> JoinHandle<()>
     where
         F: Future<Output = ()> + Send + 'static,
     {
+        self.spawn_boxed(name, Box::pin(future))
+    }
+
+    /// Not generic, because tokio compiles its task machinery again for each type of future.
+    #[allow(clippy::disallowed_methods, reason = "the only place that spawns tasks")]
+    fn spawn_boxed(&self, name: &'static str, future: BoxFuture<'static, ()>) -> JoinHandle<()> {
         let tasks = self.clone();
         let hold = self.runner.hold(name);
         let handle = tokio::spawn(async move {

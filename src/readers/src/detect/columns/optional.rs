@@ -149,7 +149,7 @@ impl Fields<'_> {
         // An application's log can have the IDs of spans too.
         let are_spans = self.span_kind(chosen).is_some() || (self.has_span_ids() && !self.has_messages());
         let names = ["otelstatuscode", "statuscode", "statusstatuscode", "spanstatus", "status"];
-        self.common(chosen, &names, |text| are_spans && span_has_failed(text.as_bytes()).is_some())
+        self.common(chosen, &names, |text| span_has_failed(text.as_bytes()).is_some()).filter(|_| are_spans)
     }
 
     fn has_span_ids(&self) -> bool {
@@ -161,7 +161,7 @@ impl Fields<'_> {
     }
 
     /// Returns the free column with the likeliest of these names whose sample fits.
-    fn common(&self, chosen: &Chosen, names: &[&str], fits: impl Fn(&str) -> bool) -> Option<usize> {
+    fn common(&self, chosen: &Chosen, names: &[&str], fits: fn(&str) -> bool) -> Option<usize> {
         // Loggers put the fields of a request into one object, as in `Properties.Elapsed` and `Properties.StatusCode`.
         let object = |column: usize| self.columns[column].name.rsplit_once('.').map(|(object, _)| object);
         let is_beside_value = |column: usize| chosen[VALUE].is_some_and(|value| object(value) == object(column));
