@@ -8,6 +8,7 @@ const DATA_CRATES: &[&str] = &[
     "hourmark-model",
     "hourmark-readers",
     "hourmark-scan",
+    "hourmark-table",
     "hourmark-limits",
     "hourmark-auth",
     "hourmark-ingest",
