@@ -471,7 +471,7 @@ fn every_crash_state_recovers_to_what_was_called() {
     let some = || {
         let (mut states, mut recycled) = (0, 0);
         while let Some(seed) = next() {
-            let runtime = Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();
+            let runtime = Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
             let (more, recycled_more) = runtime.block_on(enumerate(seed, 80));
             states += more;
             recycled += recycled_more;

@@ -90,7 +90,8 @@ impl<R: Read> Read for Staged<R> {
                 return Err(invalid("a record is larger than 64 MiB; split it into smaller records"));
             }
             let end = self.held + BLOCK_BYTES;
-            self.input.resize(end.max(self.input.len()), 0);
+            // Unlike `resize`, this is also fast without optimization.
+            self.input.append(&mut vec![0; end.saturating_sub(self.input.len())]);
             let read = self.source.read(&mut self.input[self.held..end]);
             self.held += *read.as_ref().unwrap_or(&0);
             self.output.clear();
