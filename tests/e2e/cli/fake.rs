@@ -162,7 +162,8 @@ async fn take(
 
 fn rollup(extra: &[(&str, Value)]) -> Value {
     let mut rollup = json!({"app_id": "a", "revision": 1, "count": 1, "late": 0, "average_ms": 1.0, "min_ms": 1.0, "max_ms": 1.0,
-        "median_ms": 1.0, "sum_ms": 1.0, "quantiles": [{"q": 0.5, "value_ms": 1.0, "low_ms": 1.0, "high_ms": 1.0}]});
+        "median_ms": 1.0, "sum_ms": 1.0, "quantiles": [{"q": 0.5, "value_ms": 1.0, "low_ms": 1.0, "high_ms": 1.0}],
+        "relative_accuracy": 0.01});
     for (name, value) in extra {
         rollup[*name] = value.clone();
     }
