@@ -67,11 +67,8 @@ pub struct PartitionReader {
 /// Pause before both reads are repeated, because a checkpoint was applied between them.
 const REREAD_PAUSE: Duration = Duration::from_millis(1);
 
-/// Stored hours of a summary that are read at a time.
-const SUMMARY_HOURS_PER_READ: usize = 1000;
-
-/// Rollups that are merged before other tasks may run. Each takes a few microseconds at most.
-const MERGES_PER_TURN: usize = 128;
+/// Stored hours of a summary that are read at a time. Few enough to keep in memory, and to merge without delaying other tasks.
+const SUMMARY_HOURS_PER_READ: usize = 256;
 
 impl PartitionReader {
     /// Reads `stored`, and adds `open` if it is given. `lateness`: how long after its end an hour is sealed.
@@ -169,10 +166,7 @@ impl PartitionReader {
             let page = self.merged_hours(partition, &selection, deadline).await?;
             let at = *oldest_state.get_or_insert(page.at);
             summary.is_known = page.is_known;
-            for (index, (hour, stored)) in page.rows.into_iter().enumerate() {
-                if index % MERGES_PER_TURN == MERGES_PER_TURN - 1 {
-                    tokio::task::yield_now().await;
-                }
+            for (hour, stored) in page.rows {
                 summary.add(&stored.rollup, &self.sketch);
                 selection.hours.start = Hour(hour.0 + 1);
             }
