@@ -59,10 +59,8 @@ pub fn restore<'a>(
                 return Ok(Loaded::Earlier);
             }
             if statuses == previous {
-                return Err(Error::Unusable(
-                "the cluster does not accept the records of the backup; stop other restores, and run the command again"
-                    .to_owned(),
-            ));
+                let problem = "the cluster does not accept the records of the backup";
+                return Err(Error::Unusable(format!("{problem}; stop other restores, and run the command again")));
             }
             match steps.send_all(backup, &statuses).await {
                 Ok(()) => break,

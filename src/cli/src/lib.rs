@@ -12,3 +12,5 @@ mod node_failure;
 mod queries;
 mod record_view;
 mod source_view;
+
+pub use queries::client::{App, AppsPage};

@@ -28,7 +28,7 @@ use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
-use prometheus_client::registry::{Registry, Unit};
+use prometheus_client::registry::{Metric, Registry, Unit};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
@@ -167,7 +167,8 @@ impl Metrics {
         let store = StoreMetrics::register(registry.sub_registry_with_prefix("store"));
         let queries = registry.sub_registry_with_prefix("query");
         let query = QueryMetrics::register(queries);
-        let query_memory_bytes = byte_level(queries, "memory", "Memory reserved by queries and their unread responses");
+        let query_memory_bytes =
+            byte_metric(queries, "memory", "Memory reserved by queries and their unread responses");
         let access = AccessMetrics::register(registry.sub_registry_with_prefix("access"));
         let http = HttpMetrics::register(registry.sub_registry_with_prefix("http"), &overload);
         registry.register_collector(Box::new(overload.clone()));
@@ -211,28 +212,16 @@ fn seconds() -> Histogram {
     Histogram::new(exponential_buckets(0.0005, 2.0, 16))
 }
 
-fn counter(registry: &mut Registry, name: &str, help: &str) -> Counter {
-    let counter = Counter::default();
-    registry.register(name, help, counter.clone());
-    counter
+fn metric<M: Metric + Clone + Default>(registry: &mut Registry, name: &str, help: &str) -> M {
+    let metric = M::default();
+    registry.register(name, help, metric.clone());
+    metric
 }
 
-fn byte_counter(registry: &mut Registry, name: &str, help: &str) -> Counter {
-    let counter = Counter::default();
-    registry.register_with_unit(name, help, Unit::Bytes, counter.clone());
-    counter
-}
-
-fn level(registry: &mut Registry, name: &str, help: &str) -> Level {
-    let level = Level::default();
-    registry.register(name, help, level.clone());
-    level
-}
-
-fn byte_level(registry: &mut Registry, name: &str, help: &str) -> Level {
-    let level = Level::default();
-    registry.register_with_unit(name, help, Unit::Bytes, level.clone());
-    level
+fn byte_metric<M: Metric + Clone + Default>(registry: &mut Registry, name: &str, help: &str) -> M {
+    let metric = M::default();
+    registry.register_with_unit(name, help, Unit::Bytes, metric.clone());
+    metric
 }
 
 fn timing(registry: &mut Registry, name: &str, help: &str) -> Histogram {
@@ -244,19 +233,19 @@ fn timing(registry: &mut Registry, name: &str, help: &str) -> Histogram {
 impl IngestMetrics {
     fn register(registry: &mut Registry) -> IngestMetrics {
         IngestMetrics {
-            requests: counter(registry, "requests", "Ingest requests that received a response, with any status"),
-            refused: counter(
+            requests: metric(registry, "requests", "Ingest requests that received a response, with any status"),
+            refused: metric(
                 registry,
                 "refused",
                 "Ingest requests rejected with status 429 or 503, or with a retriable Kafka error",
             ),
-            accepted: counter(registry, "events_accepted", "Events stored durably and counted"),
-            duplicate: counter(registry, "events_duplicate", "Events in retried requests that were already counted"),
-            rejected: counter(registry, "events_rejected", "Rejected lines"),
+            accepted: metric(registry, "events_accepted", "Events stored durably and counted"),
+            duplicate: metric(registry, "events_duplicate", "Events in retried requests that were already counted"),
+            rejected: metric(registry, "events_rejected", "Rejected lines"),
             rejections: RejectionCounts::register(registry),
-            bytes: byte_counter(registry, "received", "Bytes of events received, after decompression"),
-            in_flight_bytes: byte_level(registry, "in_flight", "Bytes of events received but not yet durable"),
-            clock_skew: counter(
+            bytes: byte_metric(registry, "received", "Bytes of events received, after decompression"),
+            in_flight_bytes: byte_metric(registry, "in_flight", "Bytes of events received but not yet durable"),
+            clock_skew: metric(
                 registry,
                 "clock_skew",
                 "Log entries rejected because this node's clock is far ahead of the leader's",
@@ -273,21 +262,21 @@ impl IngestMetrics {
 impl AggregateMetrics {
     fn register(registry: &mut Registry) -> AggregateMetrics {
         AggregateMetrics {
-            folded: counter(registry, "events_folded", "Events aggregated by this node"),
-            late: counter(registry, "events_late", "Events aggregated after their window was sealed"),
-            checkpoints: counter(registry, "checkpoints", "Committed checkpoints"),
-            checkpoints_failed: counter(
+            folded: metric(registry, "events_folded", "Events aggregated by this node"),
+            late: metric(registry, "events_late", "Events aggregated after their window was sealed"),
+            checkpoints: metric(registry, "checkpoints", "Committed checkpoints"),
+            checkpoints_failed: metric(
                 registry,
                 "checkpoints_failed",
                 "Checkpoints that failed or whose outcome is unknown",
             ),
-            checkpoint_bytes: byte_counter(registry, "checkpoint", "Bytes of proposed checkpoints"),
-            restarts: counter(
+            checkpoint_bytes: byte_metric(registry, "checkpoint", "Bytes of proposed checkpoints"),
+            restarts: metric(
                 registry,
                 "restarts",
                 "Aggregator restarts after a panic, a stall or a checkpoint with an unknown outcome",
             ),
-            quarantined: counter(
+            quarantined: metric(
                 registry,
                 "entries_quarantined",
                 "Log entries that this node quarantined because they are unreadable or made the aggregator fail \
@@ -300,10 +289,10 @@ impl AggregateMetrics {
 impl StoreMetrics {
     fn register(registry: &mut Registry) -> StoreMetrics {
         StoreMetrics {
-            dirty_rows: level(registry, "dirty_rows", "Rows changed since the last flush"),
-            rows_written: counter(registry, "rows_written", "Rows flushed to the store"),
+            dirty_rows: metric(registry, "dirty_rows", "Rows changed since the last flush"),
+            rows_written: metric(registry, "rows_written", "Rows flushed to the store"),
             write_out_seconds: timing(registry, "write_out", "Time until a flush is durable"),
-            rebuilds: counter(registry, "rebuilds", "Stores and partitions rebuilt after corruption"),
+            rebuilds: metric(registry, "rebuilds", "Stores and partitions rebuilt after corruption"),
         }
     }
 }
@@ -311,16 +300,16 @@ impl StoreMetrics {
 impl QueryMetrics {
     fn register(registry: &mut Registry) -> QueryMetrics {
         QueryMetrics {
-            requests: counter(registry, "requests", "Queries received"),
-            unavailable: counter(registry, "unavailable", "Queries that returned status 503"),
-            not_modified: counter(registry, "not_modified", "Queries that returned status 304 (not modified)"),
-            cache_hits: counter(registry, "cache_hits", "Rollups whose cached copy was current"),
-            cache_misses: counter(
+            requests: metric(registry, "requests", "Queries received"),
+            unavailable: metric(registry, "unavailable", "Queries that returned status 503"),
+            not_modified: metric(registry, "not_modified", "Queries that returned status 304 (not modified)"),
+            cache_hits: metric(registry, "cache_hits", "Rollups whose cached copy was current"),
+            cache_misses: metric(
                 registry,
                 "cache_misses",
                 "Rollups that were not cached, or whose cached copy was outdated",
             ),
-            cache_bytes: byte_level(registry, "cache", "Bytes of cached rollups"),
+            cache_bytes: byte_metric(registry, "cache", "Bytes of cached rollups"),
             answer_seconds: timing(registry, "answer", "Query latency"),
         }
     }
@@ -329,8 +318,8 @@ impl QueryMetrics {
 impl HttpMetrics {
     fn register(registry: &mut Registry, overload: &Overload) -> HttpMetrics {
         HttpMetrics {
-            connections: level(registry, "connections", "Open HTTP connections"),
-            connections_max: level(registry, "connections_max", "Limit of open HTTP connections"),
+            connections: metric(registry, "connections", "Open HTTP connections"),
+            connections_max: metric(registry, "connections_max", "Limit of open HTTP connections"),
             overload: overload.clone(),
         }
     }

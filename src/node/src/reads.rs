@@ -76,7 +76,7 @@ impl OpenReads {
         let replica = self.cluster.replica(partition).ok_or(ReadError::NoReplica)?;
         // The stored rollups would reject the read too, but only after it has waited for the aggregator.
         self.store.find(partition).as_ref().map_or(Ok(()), reject_restoring)?;
-        barrier(&replica, deadline).await.map_err(|error| match error {
+        hourmark_recovery::read_barrier(&replica, deadline).await.map_err(|error| match error {
             cluster::ReadError::NotLeader => ReadError::NotLeader,
             error => ReadError::Unavailable(error.to_string()),
         })
@@ -91,14 +91,6 @@ impl OpenReads {
             error => ReadError::Unavailable(error.to_string()),
         }
     }
-}
-
-/// The offset up to which a result must include all events.
-async fn barrier(replica: &cluster::Replica, deadline: Instant) -> Result<Offset, cluster::ReadError> {
-    if cluster::planted::has("no-read-barrier") {
-        return replica.applied().borrow().ok_or(cluster::ReadError::NotLeader);
-    }
-    replica.read_barrier(deadline).await
 }
 
 /// Reads this node's stored rollups.

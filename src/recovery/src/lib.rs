@@ -19,7 +19,7 @@ mod restore;
 
 pub use messages::is_request;
 pub use offline::{Error, MissingPartitions, open_data_directories, open_stopped_nodes};
-pub use replicas::Replicas;
+pub use replicas::{Replicas, read_barrier};
 
 use cluster::Cluster;
 use cluster::environment::Environment;

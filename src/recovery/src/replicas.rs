@@ -90,11 +90,16 @@ impl Replicas {
     }
 }
 
+/// Returns the offset up to which a result must include all events.
+pub async fn read_barrier(replica: &Replica, deadline: Instant) -> Result<Offset, cluster::ReadError> {
+    if cluster::planted::has("no-read-barrier") {
+        return replica.applied().borrow().ok_or(cluster::ReadError::NotLeader);
+    }
+    replica.read_barrier(deadline).await
+}
+
 async fn pass_barrier(replica: &Replica) -> Result<Offset, ClusterError> {
-    let passed = match cluster::planted::has("no-read-barrier") {
-        true => replica.applied().borrow().ok_or(cluster::ReadError::NotLeader),
-        false => replica.read_barrier(Instant::now() + TIMEOUT).await,
-    };
+    let passed = read_barrier(replica, Instant::now() + TIMEOUT).await;
     passed.map_err(|error| ClusterError::Unavailable(format!("cannot read partition {}: {error}", replica.partition())))
 }
 

@@ -40,15 +40,20 @@ pub struct QueryClient<'a> {
 /// A page of `/v1/apps`.
 #[derive(Deserialize)]
 pub struct AppsPage {
+    /// The apps, sorted by name.
     pub apps: Vec<App>,
+    /// The cursor of the next page, if there is one.
     pub next: Option<String>,
 }
 
 /// An app that has events.
 #[derive(Serialize, Deserialize)]
 pub struct App {
+    /// The app's name.
     pub app_id: String,
+    /// The first hour with events.
     pub first_hour: String,
+    /// The last hour with events.
     pub last_hour: String,
 }
 

@@ -17,41 +17,77 @@ use tokio::time::Instant;
 /// Adds the planted bug, if there is one here.
 pub fn append(append: ClusterAppend, tasks: Tasks) -> Arc<dyn Append> {
     let append = Arc::new(append);
-    match () {
-        () if has("ack-before-commit") => Arc::new(AckBeforeCommit { append, tasks }),
-        () if has("append-twice") => Arc::new(AppendTwice(append)),
-        () if has("lost-acks") => Arc::new(LostAcks { append, entries: AtomicU64::new(0) }),
-        () if has("forgetful-receipt") => Arc::new(ForgetfulReceipt(append)),
-        () if has("expired-returns") => Arc::new(TakesExpired(append)),
-        () if has("ignores-coverage") => Arc::new(IgnoresCoverage(append)),
-        () => append,
-    }
+    let bug = match () {
+        () if has("ack-before-commit") => Bug::AckBeforeCommit(tasks),
+        () if has("append-twice") => Bug::AppendTwice,
+        () if has("lost-acks") => Bug::LostAcks { entries: AtomicU64::new(0) },
+        () if has("forgetful-receipt") => Bug::ForgetfulReceipt,
+        () if has("expired-returns") => Bug::TakesExpired,
+        () if has("ignores-coverage") => Bug::IgnoresCoverage,
+        () => return append,
+    };
+    Arc::new(Faulty { append, bug })
 }
 
-/// Acks every entry at once and then appends it only once, so that any failure loses it.
-struct AckBeforeCommit {
+enum Bug {
+    /// Acks every entry at once and then appends it only once, so that any failure loses it.
+    AckBeforeCommit(Tasks),
+    /// Appends again under another identity when the first attempt has no response, as a careless proxy would.
+    AppendTwice,
+    /// Acks one entry in so many without appending it.
+    LostAcks { entries: AtomicU64 },
+    /// Responds to a repeated request as if it was counted again.
+    ForgetfulReceipt,
+    /// Treats a restored request like one of this cluster's log, whichever of its parts the backup had.
+    IgnoresCoverage,
+    /// Does not say what has expired. This relies on the default of [`Append::expiry`].
+    TakesExpired,
+}
+
+struct Faulty {
     append: Arc<ClusterAppend>,
-    tasks: Tasks,
+    bug: Bug,
 }
 
 #[async_trait]
-impl Append for AckBeforeCommit {
+impl Append for Faulty {
     fn slots(&self) -> Arc<[PartitionId]> {
         self.append.slots()
+    }
+
+    fn identifies_bodies(&self) -> bool {
+        matches!(self.bug, Bug::IgnoresCoverage) && self.append.identifies_bodies()
     }
 
     fn stores_details(&self) -> bool {
         self.append.stores_details()
     }
 
-    async fn append(&self, partition: PartitionId, entry: Bytes, _: Instant) -> Result<Bytes, AppendError> {
-        let response = accepted(&entry);
-        let append = self.append.clone();
-        self.tasks.spawn("planted append", async move {
-            // Ignoring the outcome is the bug.
-            let _ = append.append(partition, entry, Instant::now() + Duration::from_millis(100)).await;
-        });
-        Ok(response)
+    async fn append(&self, partition: PartitionId, entry: Bytes, deadline: Instant) -> Result<Bytes, AppendError> {
+        let log = self.append.clone();
+        match &self.bug {
+            Bug::AckBeforeCommit(tasks) => {
+                let response = accepted(&entry);
+                tasks.spawn("planted append", async move {
+                    // Ignoring the outcome is the bug.
+                    let _ = log.append(partition, entry, Instant::now() + Duration::from_millis(100)).await;
+                });
+                Ok(response)
+            }
+            Bug::AppendTwice => {
+                let first = log.append(partition, entry.clone(), Instant::now() + Duration::from_millis(30)).await;
+                if first.is_ok() {
+                    return first;
+                }
+                let Ok(Entry::Events(mut events)) = Entry::decode(&entry) else { return first };
+                events.edge ^= u128::from(events.edge_sequence + 1) << 64;
+                log.append(partition, Entry::Events(events).encode(), deadline).await
+            }
+            Bug::LostAcks { entries } if entries.fetch_add(1, Ordering::Relaxed) % 301 == 300 => Ok(accepted(&entry)),
+            Bug::ForgetfulReceipt => Ok(changed(log.append(partition, entry, deadline).await?, forget_duplicate)),
+            Bug::IgnoresCoverage => Ok(changed(log.append(partition, entry, deadline).await?, forget_coverage)),
+            Bug::LostAcks { .. } | Bug::TakesExpired => log.append(partition, entry, deadline).await,
+        }
     }
 }
 
@@ -64,128 +100,26 @@ fn accepted(entry: &Bytes) -> Bytes {
     encode(&DedupResults { offset: 0, parts: vec![DedupResult::Accepted; parts] })
 }
 
-/// Appends again under another identity when the first attempt has no response, as a careless proxy would.
-struct AppendTwice(Arc<ClusterAppend>);
+fn changed(response: Bytes, change: fn(&mut DedupResult)) -> Bytes {
+    let Ok(mut results) = postcard::from_bytes::<DedupResults>(&response) else { return response };
+    results.parts.iter_mut().for_each(change);
+    encode(&results)
+}
 
-#[async_trait]
-impl Append for AppendTwice {
-    fn slots(&self) -> Arc<[PartitionId]> {
-        self.0.slots()
-    }
-
-    fn stores_details(&self) -> bool {
-        self.0.stores_details()
-    }
-
-    async fn append(&self, partition: PartitionId, entry: Bytes, deadline: Instant) -> Result<Bytes, AppendError> {
-        let first = self.0.append(partition, entry.clone(), Instant::now() + Duration::from_millis(30)).await;
-        if first.is_ok() {
-            return first;
-        }
-        let Ok(Entry::Events(mut events)) = Entry::decode(&entry) else { return first };
-        events.edge ^= u128::from(events.edge_sequence + 1) << 64;
-        self.0.append(partition, Entry::Events(events).encode(), deadline).await
+fn forget_duplicate(result: &mut DedupResult) {
+    if matches!(result, DedupResult::Duplicate { .. }) {
+        *result = DedupResult::Accepted;
     }
 }
 
-/// Acks one entry in so many without appending it.
-struct LostAcks {
-    append: Arc<ClusterAppend>,
-    entries: AtomicU64,
-}
-
-#[async_trait]
-impl Append for LostAcks {
-    fn slots(&self) -> Arc<[PartitionId]> {
-        self.append.slots()
-    }
-
-    fn stores_details(&self) -> bool {
-        self.append.stores_details()
-    }
-
-    async fn append(&self, partition: PartitionId, entry: Bytes, deadline: Instant) -> Result<Bytes, AppendError> {
-        if self.entries.fetch_add(1, Ordering::Relaxed) % 301 == 300 {
-            return Ok(accepted(&entry));
-        }
-        self.append.append(partition, entry, deadline).await
-    }
-}
-
-/// Responds to a repeated request as if it was counted again.
-struct ForgetfulReceipt(Arc<ClusterAppend>);
-
-#[async_trait]
-impl Append for ForgetfulReceipt {
-    fn slots(&self) -> Arc<[PartitionId]> {
-        self.0.slots()
-    }
-
-    fn stores_details(&self) -> bool {
-        self.0.stores_details()
-    }
-
-    async fn append(&self, partition: PartitionId, entry: Bytes, deadline: Instant) -> Result<Bytes, AppendError> {
-        let response = self.0.append(partition, entry, deadline).await?;
-        let Ok(mut results) = postcard::from_bytes::<DedupResults>(&response) else { return Ok(response) };
-        for result in &mut results.parts {
-            if matches!(result, DedupResult::Duplicate { .. }) {
-                *result = DedupResult::Accepted;
-            }
-        }
-        Ok(encode(&results))
-    }
-}
-
-/// Treats a restored request like one of this cluster's log, whichever of its parts the backup had.
-struct IgnoresCoverage(Arc<ClusterAppend>);
-
-#[async_trait]
-impl Append for IgnoresCoverage {
-    fn slots(&self) -> Arc<[PartitionId]> {
-        self.0.slots()
-    }
-
-    fn identifies_bodies(&self) -> bool {
-        self.0.identifies_bodies()
-    }
-
-    fn stores_details(&self) -> bool {
-        self.0.stores_details()
-    }
-
-    async fn append(&self, partition: PartitionId, entry: Bytes, deadline: Instant) -> Result<Bytes, AppendError> {
-        let response = self.0.append(partition, entry, deadline).await?;
-        let Ok(mut results) = postcard::from_bytes::<DedupResults>(&response) else { return Ok(response) };
-        for result in &mut results.parts {
-            if let DedupResult::Duplicate { offset, .. } = result
-                && Coverage::from_offset(*offset).is_some()
-            {
-                *offset = 0;
-            }
-        }
-        Ok(encode(&results))
+fn forget_coverage(result: &mut DedupResult) {
+    if let DedupResult::Duplicate { offset, .. } = result
+        && Coverage::from_offset(*offset).is_some()
+    {
+        *offset = 0;
     }
 }
 
 fn encode(results: &DedupResults) -> Bytes {
     postcard::to_allocvec(results).expect("memory is there").into()
-}
-
-/// Does not say what has expired.
-struct TakesExpired(Arc<ClusterAppend>);
-
-#[async_trait]
-impl Append for TakesExpired {
-    fn slots(&self) -> Arc<[PartitionId]> {
-        self.0.slots()
-    }
-
-    fn stores_details(&self) -> bool {
-        self.0.stores_details()
-    }
-
-    async fn append(&self, partition: PartitionId, entry: Bytes, deadline: Instant) -> Result<Bytes, AppendError> {
-        self.0.append(partition, entry, deadline).await
-    }
 }

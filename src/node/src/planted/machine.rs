@@ -13,38 +13,59 @@ use std::sync::{Arc, Mutex};
 
 /// Adds the planted bug, if there is one here. `seed` differs between nodes.
 pub fn machine(machine: Arc<dyn StateMachine>, seed: u64) -> Arc<dyn StateMachine> {
-    match () {
-        () if has("purge-too-far") => Arc::new(PurgeTooFar { machine, applied: Mutex::default() }),
-        () if has("never-purges") => Arc::new(NeverPurges { opened: Mutex::new(machine.durable()), machine }),
-        () if has("diverging-replica") => {
-            Arc::new(Changed { machine, change: diverge, is_hit: seed.is_multiple_of(2) })
-        }
-        () if has("skips-erasure") => Arc::new(Changed { machine, change: only_count, is_hit: seed.is_multiple_of(3) }),
-        () if has("lost-quarantine") => Arc::new(Changed { machine, change: lose_quarantine, is_hit: true }),
-        () if has("early-week") => Arc::new(Changed { machine, change: early_week, is_hit: true }),
-        () if has("shifted-hour") => Arc::new(Changed { machine, change: shift_hour, is_hit: true }),
-        () => machine,
-    }
+    let bug = match () {
+        () if has("purge-too-far") => Bug::PurgeTooFar { applied: Mutex::default() },
+        () if has("never-purges") => Bug::NeverPurges { opened: Mutex::new(machine.durable()) },
+        () if has("diverging-replica") => Bug::Changed { change: diverge, is_hit: seed.is_multiple_of(2) },
+        () if has("skips-erasure") => Bug::Changed { change: only_count, is_hit: seed.is_multiple_of(3) },
+        () if has("lost-quarantine") => Bug::Changed { change: lose_quarantine, is_hit: true },
+        () if has("early-week") => Bug::Changed { change: early_week, is_hit: true },
+        () if has("shifted-hour") => Bug::Changed { change: shift_hour, is_hit: true },
+        () => return machine,
+    };
+    Arc::new(Faulty { machine, bug })
 }
 
-/// Reports everything that was applied as durable.
-struct PurgeTooFar {
+enum Bug {
+    /// Reports everything that was applied as durable.
+    PurgeTooFar { applied: Mutex<Option<LogPosition>> },
+    /// Reports for ever what was durable when it was opened.
+    NeverPurges { opened: Mutex<Durable> },
+    /// Applies other entries than the log holds.
+    Changed { change: fn(Entry) -> Entry, is_hit: bool },
+}
+
+struct Faulty {
     machine: Arc<dyn StateMachine>,
-    applied: Mutex<Option<LogPosition>>,
+    bug: Bug,
 }
 
 #[async_trait]
-impl StateMachine for PurgeTooFar {
+impl StateMachine for Faulty {
     fn durable(&self) -> Durable {
-        let durable = self.machine.durable();
-        let applied = *lock(&self.applied);
-        Durable { position: durable.position.and(applied.or(durable.position)), ..durable }
+        match &self.bug {
+            Bug::PurgeTooFar { applied } => {
+                let durable = self.machine.durable();
+                let applied = *lock(applied);
+                Durable { position: durable.position.and(applied.or(durable.position)), ..durable }
+            }
+            Bug::NeverPurges { opened } => lock(opened).clone(),
+            Bug::Changed { .. } => self.machine.durable(),
+        }
     }
 
-    fn apply(&self, entry: Committed) -> io::Result<Bytes> {
+    fn apply(&self, mut entry: Committed) -> io::Result<Bytes> {
+        if let Bug::Changed { change, is_hit: true } = &self.bug
+            && let Payload::Data(payload) = &entry.payload
+            && let Some(changed) = changed(payload, *change)
+        {
+            entry.payload = Payload::Data(changed);
+        }
         let position = entry.position;
         let response = self.machine.apply(entry)?;
-        *lock(&self.applied) = Some(position);
+        if let Bug::PurgeTooFar { applied } = &self.bug {
+            *lock(applied) = Some(position);
+        }
         Ok(response)
     }
 
@@ -57,74 +78,11 @@ impl StateMachine for PurgeTooFar {
     }
 
     async fn install(&self, durable: Durable, chunks: Box<dyn SnapshotChunks>) -> io::Result<()> {
-        self.machine.install(durable, chunks).await
-    }
-}
-
-/// Reports for ever what was durable when it was opened.
-struct NeverPurges {
-    machine: Arc<dyn StateMachine>,
-    opened: Mutex<Durable>,
-}
-
-#[async_trait]
-impl StateMachine for NeverPurges {
-    fn durable(&self) -> Durable {
-        lock(&self.opened).clone()
-    }
-
-    fn apply(&self, entry: Committed) -> io::Result<Bytes> {
-        self.machine.apply(entry)
-    }
-
-    fn admits(&self, payload: &Bytes) -> bool {
-        self.machine.admits(payload)
-    }
-
-    async fn snapshot(&self) -> io::Result<Snapshot> {
-        self.machine.snapshot().await
-    }
-
-    async fn install(&self, durable: Durable, chunks: Box<dyn SnapshotChunks>) -> io::Result<()> {
         self.machine.install(durable, chunks).await?;
-        *lock(&self.opened) = self.machine.durable();
-        Ok(())
-    }
-}
-
-/// Applies other entries than the log holds.
-struct Changed {
-    machine: Arc<dyn StateMachine>,
-    change: fn(Entry) -> Entry,
-    is_hit: bool,
-}
-
-#[async_trait]
-impl StateMachine for Changed {
-    fn durable(&self) -> Durable {
-        self.machine.durable()
-    }
-
-    fn apply(&self, mut entry: Committed) -> io::Result<Bytes> {
-        if let Payload::Data(payload) = &entry.payload
-            && self.is_hit
-            && let Some(changed) = changed(payload, self.change)
-        {
-            entry.payload = Payload::Data(changed);
+        if let Bug::NeverPurges { opened } = &self.bug {
+            *lock(opened) = self.machine.durable();
         }
-        self.machine.apply(entry)
-    }
-
-    fn admits(&self, payload: &Bytes) -> bool {
-        self.machine.admits(payload)
-    }
-
-    async fn snapshot(&self) -> io::Result<Snapshot> {
-        self.machine.snapshot().await
-    }
-
-    async fn install(&self, durable: Durable, chunks: Box<dyn SnapshotChunks>) -> io::Result<()> {
-        self.machine.install(durable, chunks).await
+        Ok(())
     }
 }
 

@@ -10,6 +10,7 @@ use super::wire::Response;
 use super::workload::{Workload, rate};
 use bytes::Bytes;
 use cluster::environment::{Entropy as _, SystemEntropy};
+use hourmark_cli::{App, AppsPage};
 use hourmark_client::{Client, encode};
 use hourmark_console::body_format::BodyFormat;
 use hourmark_console::connection::Connection;
@@ -17,7 +18,7 @@ use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::output;
 use hourmark_console::output::{Format, Output, measures};
 use hourmark_model::domain::{Hour, parse_duration};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use std::cell::RefCell;
 use std::time::Duration;
 
@@ -111,20 +112,6 @@ fn duration(text: &str) -> Result<Duration, String> {
     parse_duration(text)
         .filter(|duration| !duration.is_zero())
         .ok_or_else(|| "expected a duration above zero, such as 10s or 1m".into())
-}
-
-/// An app, and the first and last hour with events.
-#[derive(Debug, Deserialize)]
-struct App {
-    app_id: String,
-    first_hour: String,
-    last_hour: String,
-}
-
-#[derive(Debug, Deserialize)]
-struct AppsPage {
-    apps: Vec<App>,
-    next: Option<String>,
 }
 
 /// Measures and prints the result.
