@@ -34,7 +34,7 @@ use actors::registry::Registry;
 use cluster_base::environment::Environment;
 use cluster_base::{Offset, PartitionId, Term};
 use hourmark_metrics::AggregateMetrics;
-use hourmark_scan::{OpenSelection, OpenSeries, OpenWindows, SeriesSelection};
+use hourmark_scan::{OpenSelection, OpenSeries, OpenWindows, PageSelection, SeriesSelection};
 use ractor::{Actor, ActorRef, RpcReplyPort};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -111,7 +111,19 @@ impl Aggregation {
         selection: SeriesSelection,
         deadline: Instant,
     ) -> Result<Vec<OpenSeries>, ReadError> {
-        self.read(partition, after, |reply| Wanted::Series(selection, reply), deadline).await
+        self.open_pages(partition, after, selection.into(), deadline).await
+    }
+
+    /// Like [`Aggregation::open_series`], with labels. Not part of the stable interface.
+    #[doc(hidden)]
+    pub async fn open_pages(
+        &self,
+        partition: PartitionId,
+        after: Option<Offset>,
+        selection: PageSelection,
+        deadline: Instant,
+    ) -> Result<Vec<OpenSeries>, ReadError> {
+        self.read(partition, after, |reply| Wanted::Series(Box::new(selection), reply), deadline).await
     }
 
     async fn read<T: Send + 'static>(

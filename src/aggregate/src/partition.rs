@@ -5,9 +5,11 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::{Committed, Offset, PartitionId, ReaderPosition, Term};
-use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, MinuteRetention, Route, Window};
+use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, Label, MinuteRetention, Route, Window};
 use hourmark_model::format::{Checkpoint, CheckpointResult, Consumed, MinuteLimits};
+use hourmark_model::segment::WindowSet;
 use hourmark_scan::FilledHours;
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -73,6 +75,12 @@ pub trait Partition: Send + Sync + 'static {
     /// Returns the routes of the app that have stored rollups on the UTC day that begins with `day`. May read the disk.
     fn stored_routes(&self, _app: &AppId, _day: Hour) -> io::Result<Vec<Route>> {
         Ok(Vec::new())
+    }
+
+    /// Like [`Partition::stored_routes`] for labels, each with its hours. Not part of the stable interface.
+    #[doc(hidden)]
+    fn stored_labels(&self, _app: &AppId, _day: Hour) -> io::Result<BTreeMap<Label, WindowSet>> {
+        Ok(BTreeMap::new())
     }
 
     /// Which hours of the app have a stored rollup, in a span that contains `hour` and the next such hour, or all later ones. May read the

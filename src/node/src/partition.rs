@@ -4,12 +4,14 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::{AppendError, Committed, Offset, ReaderPosition, Replica, Term};
 use hourmark_aggregate::ProposeError;
-use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, MinuteRetention, Route, Window};
+use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, Label, MinuteRetention, Route, Window};
 use hourmark_model::format::{Checkpoint, CheckpointResult, Consumed, MinuteLimits};
+use hourmark_model::segment::WindowSet;
 use hourmark_query::Conditions as _;
 use hourmark_scan::FilledHours;
 use hourmark_settings::current_settings::CurrentSettings;
 use hourmark_store::PartitionState;
+use std::collections::BTreeMap;
 use std::io;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -89,6 +91,10 @@ impl hourmark_aggregate::Partition for LedPartition {
 
     fn stored_routes(&self, app: &AppId, day: Hour) -> io::Result<Vec<Route>> {
         Ok(self.state.reader().routes(app, day)?)
+    }
+
+    fn stored_labels(&self, app: &AppId, day: Hour) -> io::Result<BTreeMap<Label, WindowSet>> {
+        Ok(hourmark_store::stored_labels(&self.state.reader(), app, day)?)
     }
 
     fn stored_hours_near(&self, app: &AppId, hour: Hour) -> io::Result<FilledHours> {

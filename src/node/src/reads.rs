@@ -9,7 +9,7 @@ use hourmark_limits::Workers;
 use hourmark_model::domain::{AppId, Hour};
 use hourmark_query::{CallError, LeaderReads, Partitions, Progress, ReadError, StoredReads};
 use hourmark_scan::{
-    AppSelection, HourSelection, OpenSelection, OpenSeries, OpenWindows, SeriesSelection, StoredApps, StoredHours,
+    AppSelection, HourSelection, OpenSelection, OpenSeries, OpenWindows, PageSelection, StoredApps, StoredHours,
     StoredSeries,
 };
 use hourmark_store::{PartitionState, Reader, Store};
@@ -62,11 +62,11 @@ impl LeaderReads for OpenReads {
     async fn open_series(
         &self,
         partition: PartitionId,
-        selection: SeriesSelection,
+        selection: PageSelection,
         deadline: Instant,
     ) -> Result<Vec<OpenSeries>, ReadError> {
         let after = self.pass_barrier(partition, deadline).await?;
-        let pages = self.aggregation.open_series(partition, Some(after), selection, deadline).await;
+        let pages = self.aggregation.open_pages(partition, Some(after), selection, deadline).await;
         pages.map_err(|error| self.read_error(partition, error))
     }
 }
@@ -148,15 +148,16 @@ impl StoredReads for StoreReads {
         .await
     }
 
-    async fn scan(&self, partition: PartitionId, selection: &SeriesSelection) -> Result<StoredSeries, ReadError> {
+    async fn scan(&self, partition: PartitionId, selection: &PageSelection) -> Result<StoredSeries, ReadError> {
         let selection = selection.clone();
-        self.read(partition, |reader| self.scanners.run(None, move || reader.series(&selection))).await
+        self.read(partition, |reader| self.scanners.run(None, move || hourmark_store::scan_series(&reader, &selection)))
+            .await
     }
 
     async fn totals(
         &self,
         partition: PartitionId,
-        selection: &SeriesSelection,
+        selection: &PageSelection,
         last: Option<AppId>,
     ) -> Result<StoredSeries, ReadError> {
         let selection = selection.clone();

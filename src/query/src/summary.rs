@@ -27,7 +27,7 @@ impl Query {
         consistency: &Consistency,
     ) -> Result<(Summary, Option<AsOf>), Error> {
         let (mut summary, as_of) = self.summary_of_app(app, period.clone(), consistency).await?;
-        if filter.route.is_some() && summary.hours > 0 {
+        if filter.has_series() && summary.hours > 0 {
             let scan = Scan::new(vec![AppFilter::named(app)], Spans(vec![period]), Reduction::Totals).filtered(filter);
             let (mut found, _) = Box::pin(self.run_scan(scan, consistency)).await?;
             summary.rollup = found.totals.pop().map(|(_, rollup)| rollup).unwrap_or_default();

@@ -7,7 +7,7 @@ use cluster::Cluster;
 use cluster::environment::{Environment, lock};
 use hourmark_model::domain::{EventTime, Expiry, Hour, MinuteRetention, Retention, RouteTemplates, Window};
 use hourmark_model::format;
-use hourmark_model::format::{LEVEL_BREAKDOWNS, LEVEL_SCANS, codec};
+use hourmark_model::format::{LEVEL_BREAKDOWNS, LEVEL_LABELS, LEVEL_SCANS, codec};
 use hourmark_model::segment::LEVEL_SEGMENTS;
 use hourmark_query::Conditions;
 use std::sync::{Arc, Mutex};
@@ -98,6 +98,10 @@ impl Conditions for CurrentSettings {
 
     fn has_breakdowns(&self) -> bool {
         self.cluster.feature_level() >= LEVEL_BREAKDOWNS
+    }
+
+    fn has_labels(&self) -> bool {
+        self.cluster.feature_level() >= LEVEL_LABELS
     }
 
     fn minutes_from(&self) -> Option<Hour> {

@@ -48,7 +48,7 @@ pub use error::Error;
 pub use export::{Exporter, SeriesLayout};
 pub use flush::{Backlog, Policy};
 pub use read::Reader;
-pub use read::scan::scan_totals;
+pub use read::scan::{scan_series, scan_totals, stored_labels};
 pub use segments::file::SEGMENTS_DIRECTORY;
 pub use state::breakdowns::StoredMinutes;
 pub use state::recent_row::RecentRow;

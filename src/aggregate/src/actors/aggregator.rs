@@ -14,6 +14,7 @@ use crate::windows::checkpoint_entry;
 use crate::windows::erasures::Erasures;
 use crate::windows::filling::{Filling, Overtaken};
 use crate::windows::imports::Imports;
+use crate::windows::labels::LabelPlaces;
 use crate::windows::routes::RoutePlaces;
 use crate::windows::watermark::Watermark;
 use crate::windows::window_table::WindowTable;
@@ -117,6 +118,7 @@ impl Actor for Aggregator {
                 aggregated: through,
                 imports: Imports::default(),
                 places: RoutePlaces::default(),
+                label_places: LabelPlaces::default(),
                 erasures: Erasures::new(arguments.partition.expiry()),
             },
             in_flight: None,
@@ -316,6 +318,7 @@ impl State {
         self.in_flight = Some(InFlight { base: self.base, through, table, erasures: self.filling.erasures.take() });
         self.base = Some(through);
         self.filling.places.begin_table();
+        self.filling.label_places.begin_table();
         self.arguments.progress.set_waits_for_log(true);
         self.last_checkpoint = Instant::now();
         let proposal = Proposal {
@@ -357,6 +360,7 @@ impl State {
         match result? {
             CheckpointResult::Applied => {
                 self.filling.places.trim(in_flight.erasures.erases());
+                self.filling.label_places.trim(in_flight.erasures.erases());
                 metrics.checkpoints.inc();
                 metrics.quarantined.inc_by(in_flight.table.quarantined().len() as u64);
                 metrics.late.inc_by(in_flight.table.late());
@@ -441,7 +445,7 @@ impl State {
                 let _ = reply.send(OpenWindows { tables: tables.collect(), watermark_ms });
             }
             Wanted::Series(selection, reply) => {
-                let pages = tables.map(|(base, table, _)| OpenSeries { base, page: table.series(&selection, sketch) });
+                let pages = tables.map(|(base, table, _)| OpenSeries { base, page: table.page(&selection, sketch) });
                 let _ = reply.send(pages.collect());
             }
         }

@@ -8,7 +8,7 @@
 use crate::partition::{Partition, ProposeError};
 use cluster_base::{Offset, PartitionId, Term};
 use hourmark_model::format::CheckpointResult;
-use hourmark_scan::{OpenSelection, OpenSeries, OpenWindows, SeriesSelection};
+use hourmark_scan::{OpenSelection, OpenSeries, OpenWindows, PageSelection};
 use ractor::RpcReplyPort;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -74,5 +74,5 @@ pub enum Wanted {
     /// Hours or apps.
     Windows(OpenSelection, RpcReplyPort<OpenWindows>),
     /// A page of a scan.
-    Series(SeriesSelection, RpcReplyPort<Vec<OpenSeries>>),
+    Series(Box<PageSelection>, RpcReplyPort<Vec<OpenSeries>>),
 }

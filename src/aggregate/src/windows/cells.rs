@@ -1,4 +1,4 @@
-//! The open cells of one app: its events by window and route. Pure.
+//! The open cells of one app: its events by window and series. Pure.
 
 use hashbrown::HashTable;
 use hourmark_model::domain::{
@@ -8,8 +8,8 @@ use hourmark_model::domain::{
 use hourmark_model::segment::Sample;
 use std::ops::Range;
 
-/// The highest number of a route within an app and a table.
-pub const ROUTE_NUMBER_MAX: u32 = (1 << 19) - 1;
+/// The highest number of a series within an app and a table.
+pub const SERIES_NUMBER_MAX: u32 = (1 << 19) - 1;
 
 /// What a cell counts in a checkpoint's estimate besides its values. That is far more than it takes there, so that many small cells, as
 /// history has them, do not fill the memory of the replicas.
@@ -19,13 +19,13 @@ const CELL_BYTES: usize = 64;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct WindowKey(u32);
 
-/// A window, and the number of a route (0 for none). Ordered by time first.
+/// A window, and the number of a series (0 for none). Ordered by time first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct CellKey(u64);
 
-/// The place of a cell's route in some order of routes, and its window. Ordered by route first.
+/// The place of a cell's series in some order of series, and its window. Ordered by series first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct RouteWindow(u64);
+pub struct SeriesWindow(u64);
 
 /// A buffered event.
 #[derive(Debug, Clone, Copy)]
@@ -98,10 +98,10 @@ impl WindowKey {
 }
 
 impl CellKey {
-    /// `route` is at most [`ROUTE_NUMBER_MAX`].
+    /// `series` is at most [`SERIES_NUMBER_MAX`].
     #[inline]
-    pub fn new(window: WindowKey, route: u32) -> CellKey {
-        CellKey(u64::from(window.0) << 19 | u64::from(route))
+    pub fn new(window: WindowKey, series: u32) -> CellKey {
+        CellKey(u64::from(window.0) << 19 | u64::from(series))
     }
 
     /// Returns its window.
@@ -110,24 +110,24 @@ impl CellKey {
         WindowKey((self.0 >> 19) as u32)
     }
 
-    /// Returns the number of its route.
-    pub fn route(self) -> u32 {
-        self.0 as u32 & ROUTE_NUMBER_MAX
+    /// Returns the number of its series.
+    pub fn series(self) -> u32 {
+        self.0 as u32 & SERIES_NUMBER_MAX
     }
 
-    /// Returns its position among cells that are ordered by route, if its route has this place.
+    /// Returns its position among cells that are ordered by series, if its series has this place.
     #[inline]
-    pub fn by_route(self, route_place: u32) -> RouteWindow {
-        RouteWindow(u64::from(route_place) << 32 | u64::from(self.window().0))
+    pub fn by_series(self, series_place: u32) -> SeriesWindow {
+        SeriesWindow(u64::from(series_place) << 32 | u64::from(self.window().0))
     }
 
-    /// Returns whether it has a route or a minute.
+    /// Returns whether it has a route, a label or a minute.
     #[inline]
     pub fn is_breakdown(self) -> bool {
-        self.route() != 0 || self.window().0 & WindowKey::HAS_MINUTE != 0
+        self.series() != 0 || self.window().0 & WindowKey::HAS_MINUTE != 0
     }
 
-    /// Returns a hash whose high and low bits both depend on the window and the route.
+    /// Returns a hash whose high and low bits both depend on the window and the series.
     #[inline]
     fn hash(self) -> u64 {
         let product = self.0.wrapping_mul(0x9e37_79b9_7f4a_7c15);
@@ -135,10 +135,10 @@ impl CellKey {
     }
 }
 
-impl RouteWindow {
-    /// Returns the place of its route.
+impl SeriesWindow {
+    /// Returns the place of its series.
     #[inline]
-    pub fn route_place(self) -> usize {
+    pub fn series_place(self) -> usize {
         (self.0 >> 32) as usize
     }
 }
@@ -179,7 +179,7 @@ impl Cells {
         self.record(events, 0, config)
     }
 
-    /// Like [`Cells::record_all`], but leaves the events of a route or minute that has too few for a sketch. Most of these never get
+    /// Like [`Cells::record_all`], but leaves the events of a series or minute that has too few for a sketch. Most of these never get
     /// more, and a rollup would only list them at a higher cost.
     pub fn record_dense(&mut self, events: &mut Vec<Pending>, config: &SketchConfig) -> usize {
         self.record(events, EXACT_VALUES_MAX, config)
@@ -265,8 +265,8 @@ fn encoded_bytes(key: CellKey, cell: &Rollup) -> usize {
     let failures = cell.part(OutcomeKind::Error).filter(|part| part.count() < cell.count()).map_or(0, own);
     // A value may stand in its quarter and in the sketch of its hour.
     let copies = 1 + usize::from(key.window().quarter().is_some());
-    // It stands again in the hour of its route.
-    (copies + usize::from(key.route() != 0)) * (own(cell) + failures + 3 * cell.statuses().len())
+    // It stands again in the hour of its series.
+    (copies + usize::from(key.series() != 0)) * (own(cell) + failures + 3 * cell.statuses().len())
 }
 
 #[cfg(test)]
@@ -284,10 +284,10 @@ mod tests {
                 (Window::Hour, &all, (None, Some(minute), 1)),
                 (Window::Quarter, &all, (Some(quarter), Some(minute), 1)),
             ] {
-                let cell = CellKey::new(WindowKey::at(time, window, minutes), ROUTE_NUMBER_MAX);
+                let cell = CellKey::new(WindowKey::at(time, window, minutes), SERIES_NUMBER_MAX);
                 let event = Pending::new(cell, Outcome::new(Some(999), None), true, ResponseTime(1));
                 let (key, span) = (event.cell().window(), cell.window().minutes());
-                assert_eq!((key.hour(), event.cell().route()), (time.hour(), ROUTE_NUMBER_MAX));
+                assert_eq!((key.hour(), event.cell().series()), (time.hour(), SERIES_NUMBER_MAX));
                 assert_eq!((key.quarter(), key.minute(), span.end.0 - span.start.0), expected);
                 assert!(span.contains(&Minute::at(time)) && event.outcome().status() == Some(999));
             }

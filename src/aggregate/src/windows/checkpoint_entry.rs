@@ -4,11 +4,11 @@
 //! minute and a route of its own. Tables end early enough for any real traffic, but one entry cannot be divided. For the few million bytes
 //! of events that it takes to exceed the limit, less detail is better than a partition that never aggregates again.
 
+use super::breakdown::Breakdown;
 use super::cells::{CellKey, WindowKey};
-use super::open_apps::OpenApp;
 use super::window_table::{ALL_HOURS, WindowTable};
 use bytes::Bytes;
-use hourmark_model::domain::SketchConfig;
+use hourmark_model::domain::{AppId, SketchConfig};
 use hourmark_model::format::{Breakdowns, Cell, Checkpoint, Entry, MinuteLimits};
 use hourmark_model::segment::{self, RunsWriter};
 
@@ -24,25 +24,27 @@ pub struct Format {
 }
 
 /// What a checkpoint has besides the hours of apps.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Detail {
-    RoutesAndMinutes,
-    Routes,
     Nothing,
+    Routes,
+    RoutesAndMinutes,
+    All,
 }
 
 /// Returns the checkpoint, and its entry with as much detail as fits. The entry is too large only if the hours alone are.
 ///
 /// `head`: the checkpoint without deltas and quarantined entries.
 pub fn encode(head: &Checkpoint, table: &WindowTable, format: Format, sketch: &SketchConfig) -> (Checkpoint, Bytes) {
-    let mut encoded = encode_with(head, table, format, Detail::RoutesAndMinutes, sketch);
-    if encoded.1.len() > format.bytes_max {
-        tracing::warn!(through = head.through, "a checkpoint is too large; its hours will have no minutes");
-        encoded = encode_with(head, table, format, Detail::Routes, sketch);
-    }
-    if encoded.1.len() > format.bytes_max {
-        tracing::warn!(through = head.through, "a checkpoint is still too large; its events will have no routes");
-        encoded = encode_with(head, table, format, Detail::Nothing, sketch);
+    // Labels in the log prove that all nodes can apply runs, even if this node has not heard of that yet.
+    let format = Format { has_runs: format.has_runs || table.has_labels(), ..format };
+    let mut encoded = encode_with(head, table, format, Detail::All, sketch);
+    let fallbacks = [(Detail::RoutesAndMinutes, "labels"), (Detail::Routes, "minutes"), (Detail::Nothing, "routes")];
+    for (detail, lost) in fallbacks.into_iter().skip(usize::from(!table.has_labels())) {
+        if encoded.1.len() > format.bytes_max {
+            tracing::warn!(through = head.through, "a checkpoint is too large; its events will lose {lost}");
+            encoded = encode_with(head, table, format, detail, sketch);
+        }
     }
     encoded
 }
@@ -58,10 +60,17 @@ fn encode_with(
     let (mut runs, mut cells) = (RunsWriter::new(sketch), Vec::new());
     for app in table.sorted_apps() {
         for (hour, mut delta, has_minutes) in app.deltas(&ALL_HOURS, sketch) {
-            delta.set_has_minutes(has_minutes && format.has_runs && detail == Detail::RoutesAndMinutes);
+            delta.set_has_minutes(has_minutes && format.has_runs && detail >= Detail::RoutesAndMinutes);
             checkpoint.deltas.push((app.id.clone(), hour, delta));
         }
-        if format.has_runs { add_runs(app, detail, &mut runs) } else { add_cells(app, detail, &mut cells, sketch) }
+        if !format.has_runs {
+            add_cells(&app.by_route, detail, &mut cells, sketch);
+            continue;
+        }
+        add_runs(&app.id, &app.by_route, detail, &mut runs);
+        if let Some(by_label) = app.by_label.as_deref().filter(|_| detail == Detail::All) {
+            add_runs(&app.id, by_label, detail, &mut runs);
+        }
     }
     if format.has_runs {
         let entry = segment::checkpoint_entry(&checkpoint, format.limits, &runs.finish());
@@ -74,15 +83,15 @@ fn encode_with(
     (checkpoint, entry)
 }
 
-fn add_runs(app: &OpenApp, detail: Detail, runs: &mut RunsWriter) {
-    let (cells, pending) = app.contents();
-    if !app.keys().any(|key| detail.has(key)) {
+fn add_runs(app: &AppId, breakdown: &Breakdown, detail: Detail, runs: &mut RunsWriter) {
+    let (cells, pending) = breakdown.contents();
+    if !breakdown.keys().any(|key| detail.has(key)) {
         return;
     }
-    let routes = app.routes.by_name();
-    let mut places = vec![0; routes.len()];
-    (0..).zip(&routes).for_each(|(place, number)| places[*number as usize] = place);
-    let position = |key: CellKey| detail.has(key).then(|| key.by_route(places[key.route() as usize]));
+    let numbers = breakdown.series.by_key();
+    let mut places = vec![0; numbers.len()];
+    (0..).zip(&numbers).for_each(|(place, number)| places[*number as usize] = place);
+    let position = |key: CellKey| detail.has(key).then(|| key.by_series(places[key.series() as usize]));
 
     let mut cells: Vec<_> =
         cells.iter().filter_map(|(key, cell)| Some((position(*key)?, key.window(), cell))).collect();
@@ -91,11 +100,12 @@ fn add_runs(app: &OpenApp, detail: Detail, runs: &mut RunsWriter) {
     events.sort_unstable_by_key(|(position, _)| *position);
 
     let (mut cells, mut events) = (cells.into_iter().peekable(), &events[..]);
-    let (mut route, mut samples) = (None, Vec::new());
+    let (mut series, mut samples) = (None, Vec::new());
     while let Some(next) = cells.peek().map(|cell| cell.0).into_iter().chain(events.first().map(|event| event.0)).min()
     {
-        if route.replace(next.route_place()) != Some(next.route_place()) {
-            runs.begin_series(&app.id, app.routes.get(routes[next.route_place()]));
+        if series.replace(next.series_place()) != Some(next.series_place()) {
+            let (route, label) = breakdown.series.get(numbers[next.series_place()]);
+            runs.begin_series(app, route, label);
         }
         if let Some((_, window, cell)) = cells.next_if(|cell| cell.0 == next) {
             runs.add_rollup(window.hour(), detail.minute(window), cell).expect("the rollup was recorded here");
@@ -110,17 +120,20 @@ fn add_runs(app: &OpenApp, detail: Detail, runs: &mut RunsWriter) {
 }
 
 /// Adds the cells of each of the app's hours.
-fn add_cells(app: &OpenApp, detail: Detail, cells: &mut Vec<Vec<Cell>>, sketch: &SketchConfig) {
+fn add_cells(breakdown: &Breakdown, detail: Detail, cells: &mut Vec<Vec<Cell>>, sketch: &SketchConfig) {
     let window_of =
-        |key: CellKey| if detail == Detail::RoutesAndMinutes { key.window() } else { key.window().at_start() };
+        |key: CellKey| if detail >= Detail::RoutesAndMinutes { key.window() } else { key.window().at_start() };
     let mut last_hour = None;
-    for (key, rollup) in app.cells(|key| Some(CellKey::new(window_of(key), key.route())), sketch) {
+    for (key, rollup) in breakdown.cells(|key| Some(CellKey::new(window_of(key), key.series())), sketch) {
         if last_hour.replace(key.window().hour()) != Some(key.window().hour()) {
             cells.push(Vec::new());
         }
         if detail.has(key) {
-            let cell =
-                Cell { route: app.routes.get(key.route()).cloned(), minute: detail.minute(key.window()), rollup };
+            let cell = Cell {
+                route: breakdown.series.get(key.series()).0.cloned(),
+                minute: detail.minute(key.window()),
+                rollup,
+            };
             cells.last_mut().expect("it was just added").push(cell);
         }
     }
@@ -130,14 +143,14 @@ impl Detail {
     #[inline]
     fn has(self, key: CellKey) -> bool {
         match self {
-            Detail::RoutesAndMinutes => key.is_breakdown(),
-            Detail::Routes => key.route() != 0,
+            Detail::All | Detail::RoutesAndMinutes => key.is_breakdown(),
+            Detail::Routes => key.series() != 0,
             Detail::Nothing => false,
         }
     }
 
     #[inline]
     fn minute(self, window: WindowKey) -> Option<u8> {
-        window.minute().filter(|_| self == Detail::RoutesAndMinutes)
+        window.minute().filter(|_| self >= Detail::RoutesAndMinutes)
     }
 }

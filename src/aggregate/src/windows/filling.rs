@@ -2,7 +2,9 @@
 
 use super::erasures::Erasures;
 use super::imports::Imports;
+use super::labels::LabelPlaces;
 use super::routes::RoutePlaces;
+use super::series::Admission;
 use super::watermark::Watermark;
 use super::window_table::{EarlierHours, History, WindowTable};
 use crate::actors::arguments::Arguments;
@@ -20,6 +22,9 @@ use std::collections::VecDeque;
 
 /// Bytes of a checkpoint besides its deltas and the payloads it sets aside: its head, and the reason why one entry was set aside.
 const CHECKPOINT_HEAD_BYTES: usize = 256;
+
+/// Like [`DETAILED_DELTA_RATIO`] for a batch with labels. Each label repeats an event in a minute and in an hour.
+const LABELED_DELTA_RATIO: usize = 2 * DETAILED_DELTA_RATIO;
 
 /// Another aggregator's checkpoint already covers an entry that was to be aggregated: this aggregator has to start
 /// again from `consumed`.
@@ -40,6 +45,8 @@ pub struct Filling {
     pub imports: Imports,
     /// Which routes have a place.
     pub places: RoutePlaces,
+    /// Which labels have a place.
+    pub label_places: LabelPlaces,
     /// What commands mean for reads of the table.
     pub erasures: Erasures,
 }
@@ -51,6 +58,7 @@ impl Filling {
             table: std::mem::take(&mut self.table),
             imports: std::mem::take(&mut self.imports),
             places: std::mem::take(&mut self.places),
+            label_places: std::mem::take(&mut self.label_places),
             erasures: self.erasures.clone(),
             ..*self
         }
@@ -106,11 +114,12 @@ impl Filling {
         let ratio = if Entry::checkpoint(payload).is_some() { 1 } else { DELTA_RATIO };
         let fits =
             |ratio| CHECKPOINT_HEAD_BYTES + 2 * bytes + ratio * payload.len() <= arguments.partition.entry_bytes_max();
-        let has_details = || {
-            EventsEntry::decode(payload)
-                .is_ok_and(|entry| entry.parts.iter().any(|part| Batch::has_details(&part.batch)))
+        let any_batch = |has: fn(&[u8]) -> bool| {
+            EventsEntry::decode(payload).is_ok_and(|entry| entry.parts.iter().any(|part| has(&part.batch)))
         };
-        let has_room = fits(DETAILED_DELTA_RATIO) || (fits(ratio) && !has_details());
+        let has_room = fits(LABELED_DELTA_RATIO)
+            || (fits(DETAILED_DELTA_RATIO) && !any_batch(Batch::has_labels))
+            || (fits(ratio) && !any_batch(Batch::has_details));
         let is_new_command = Entry::is_command(payload) && counts();
         self.table.is_empty() || (!is_full && !is_new_command && has_room)
     }
@@ -185,11 +194,16 @@ impl Filling {
             history::record(Observation::EntryConsuming { offset, checksum: crc32c::crc32c(payload) });
         }
         let acceptance = arguments.partition.acceptance(offset).ok_or(Overtaken);
-        // If the store cannot be read, the routes of that day get new places. Their number stays bounded.
+        // If the store cannot be read, the routes and labels of that day get new places. Their number stays bounded.
         let stored_routes = &|app: &AppId, day: Hour| {
             arguments.progress.reading_store(|| arguments.partition.stored_routes(app, day)).unwrap_or_default()
         };
-        let history = History { imports: &mut self.imports, earlier, places: &mut self.places, stored_routes };
+        let stored_labels = &|app: &AppId, day: Hour| {
+            arguments.progress.reading_store(|| arguments.partition.stored_labels(app, day)).unwrap_or_default()
+        };
+        let admission =
+            Admission { routes: &mut self.places, stored_routes, labels: &mut self.label_places, stored_labels };
+        let history = History { imports: &mut self.imports, earlier, admission };
         let result = acceptance.map(|acceptance| {
             self.table.aggregate_after(history, events, &acceptance, &mut self.watermark, &arguments.settings.sketch)
         });

@@ -1,13 +1,16 @@
 //! The open hour windows of a partition. Pure data structures, which the actors own.
 
+pub mod breakdown;
 pub mod cells;
 pub mod checkpoint_entry;
 pub mod erasures;
 pub mod filling;
 pub mod hour_set;
 pub mod imports;
+pub mod labels;
 pub mod open_apps;
 pub mod routes;
 pub mod scan;
+pub mod series;
 pub mod watermark;
 pub mod window_table;

@@ -7,8 +7,6 @@
 //! Only the leader decides this, in log order, and its checkpoints carry the result. What it remembers is a cache of the stored rows and
 //! the open tables, so a new leader continues where the old one has stopped.
 
-use super::cells::ROUTE_NUMBER_MAX;
-use hashbrown::HashTable;
 use hourmark_model::domain::{AppId, Hour, NOT_FOUND_ROUTES_MAX, ROUTES_MAX, Route, UNMATCHED};
 use std::collections::BTreeMap;
 use xxhash_rust::xxh3::xxh3_64;
@@ -18,17 +16,14 @@ const CACHED_MAX: usize = 1 << 20;
 /// An entry of the cache takes as much memory as this many routes.
 const DAY_ROUTES: usize = 16;
 
-/// An estimate of the bytes that an entry of a run takes besides its key and its values.
-const ENTRY_BYTES: usize = 12;
-
 /// Returns the stored routes of an app on the UTC day that begins with an hour.
 pub type StoredRoutes<'a> = dyn Fn(&AppId, Hour) -> Vec<Route> + 'a;
 
 /// The name of a route with its hash, which is computed once for each batch.
 #[derive(Debug, Clone, Copy)]
 pub struct RouteName<'a> {
-    name: &'a str,
-    hash: u64,
+    pub name: &'a str,
+    pub hash: u64,
 }
 
 /// Which routes have a place, for the apps and days that had events lately.
@@ -52,24 +47,6 @@ struct Day {
     is_full: bool,
     /// The last table that has used it.
     table: u64,
-}
-
-/// The routes of one app in one table, numbered from 1.
-#[derive(Debug, Clone, Default)]
-pub struct OpenRoutes {
-    index: HashTable<u32>,
-    routes: Vec<OpenRoute>,
-    /// The last hour in which a route had its first event.
-    last_hour: Option<Hour>,
-    bytes: usize,
-}
-
-#[derive(Debug, Clone)]
-struct OpenRoute {
-    route: Route,
-    hash: u64,
-    /// The hour of its last event. It has a place on that day.
-    hour: Hour,
 }
 
 impl<'a> RouteName<'a> {
@@ -162,60 +139,6 @@ impl RoutePlaces {
 
 fn day_before(day: Hour) -> Hour {
     Hour(day.0.checked_sub(24).unwrap_or(u32::MAX))
-}
-
-impl OpenRoutes {
-    /// Returns the number of a route of `app` in an hour: its own if `admit` finds a place for it on that day, otherwise that of
-    /// [`Route::OTHER`].
-    #[inline]
-    pub fn number(&mut self, app: &AppId, route: RouteName<'_>, hour: Hour, admit: impl FnOnce() -> bool) -> u32 {
-        let last = self.find(route).map(|number| (number, self.routes[number as usize - 1].hour));
-        match last {
-            Some((number, last)) if last == hour => number,
-            Some((_, last)) if last.day() == hour.day() => self.insert(app, route, hour),
-            // The last number is kept for the overflow.
-            _ if self.routes.len() + 1 < ROUTE_NUMBER_MAX as usize && admit() => self.insert(app, route, hour),
-            _ => self.insert(app, RouteName::new(Route::OTHER), hour),
-        }
-    }
-
-    /// Returns all numbers, ascending by the names of their routes, and with 0 first.
-    pub fn by_name(&self) -> Vec<u32> {
-        let mut numbers: Vec<u32> = (0..=self.routes.len() as u32).collect();
-        numbers.sort_unstable_by_key(|number| self.get(*number));
-        numbers
-    }
-
-    /// Returns the route with this number; `None` for 0.
-    pub fn get(&self, number: u32) -> Option<&Route> {
-        Some(&self.routes[number.checked_sub(1)? as usize].route)
-    }
-
-    /// Returns an estimate of the bytes that the names take in a checkpoint, never less than half of them.
-    pub fn bytes(&self) -> usize {
-        self.bytes
-    }
-
-    #[inline]
-    fn find(&self, route: RouteName<'_>) -> Option<u32> {
-        self.index.find(route.hash, |number| self.routes[*number as usize - 1].route.as_str() == route.name).copied()
-    }
-
-    fn insert(&mut self, app: &AppId, RouteName { name, hash }: RouteName<'_>, hour: Hour) -> u32 {
-        // Each hour can add an entry to two runs. Within an hour, only the first route repeats the name of the app.
-        let is_first = self.last_hour.replace(hour) != Some(hour);
-        let entry_bytes = ENTRY_BYTES + name.len() + if is_first { app.as_str().len() } else { 0 };
-        if let Some(number) = self.find(RouteName { name, hash }) {
-            let last = std::mem::replace(&mut self.routes[number as usize - 1].hour, hour);
-            self.bytes += if last == hour { 0 } else { entry_bytes };
-            return number;
-        }
-        self.routes.push(OpenRoute { route: Route::new(name).expect("a checked batch has valid routes"), hash, hour });
-        self.bytes += entry_bytes;
-        let number = u32::try_from(self.routes.len()).expect("the number of routes is limited");
-        self.index.insert_unique(hash, number, |number| self.routes[*number as usize - 1].hash);
-        number
-    }
 }
 
 #[cfg(test)]

@@ -2,21 +2,21 @@
 
 use super::cells::{CellKey, WindowKey};
 use super::open_apps::{OpenApp, OpenApps};
-use hourmark_model::domain::{Route, SketchConfig};
-use hourmark_scan::{Collector, Cursor, RouteFilter, SeriesPage, SeriesSelection};
+use hourmark_model::domain::SketchConfig;
+use hourmark_scan::{Collector, Cursor, PageSelection, SeriesPage, group_name};
 use std::ops::{Bound, RangeBounds};
 
-/// Returns the selected page. It ends between apps: a table is small enough for all routes of one.
-pub fn page(apps: &OpenApps, selection: &SeriesSelection, config: &SketchConfig) -> SeriesPage {
-    let filter = &selection.apps;
-    let names = (selection.first_name(), Bound::Unbounded);
+/// Returns the selected page. It ends between apps: a table is small enough for all groups of one.
+pub fn page(apps: &OpenApps, selection: &PageSelection, config: &SketchConfig) -> SeriesPage {
+    let filter = &selection.series.apps;
+    let names = (selection.series.first_name(), Bound::Unbounded);
     let is_on_page = |app: &&OpenApp| RangeBounds::<str>::contains(&names, app.id.as_str());
     let apps = match filter.is_prefix {
-        true => apps.first(names.0, &filter.text, selection.reads_max.saturating_add(1)),
+        true => apps.first(names.0, &filter.text, selection.series.reads_max.saturating_add(1)),
         false => apps.find(&filter.text).filter(is_on_page).into_iter().collect(),
     };
-    let mut collector = Collector::new(selection, config);
-    let needs_minutes = selection.periods.cut_hours();
+    let mut collector = Collector::new(&selection.series, config);
+    let needs_minutes = selection.series.periods.cut_hours();
     let window_of = |key: CellKey| if needs_minutes { key.window() } else { key.window().at_start() };
     for (place, app) in apps.iter().enumerate() {
         // Apps that are not wanted count towards the limit too: aggregation waits for this.
@@ -35,31 +35,42 @@ pub fn page(apps: &OpenApps, selection: &SeriesSelection, config: &SketchConfig)
 fn add_app(
     collector: &mut Collector<'_>,
     app: &OpenApp,
-    selection: &SeriesSelection,
+    selection: &PageSelection,
     window_of: impl Fn(CellKey) -> WindowKey,
     config: &SketchConfig,
 ) {
-    let route_of = |key: CellKey| app.routes.get(key.route());
-    let is_in_time = |key: CellKey| selection.periods.has_hour(key.window().hour());
-    let is_overflow = |key| route_of(key).is_some_and(|route| route.as_str() == Route::OTHER) && is_in_time(key);
-    if selection.routes != RouteFilter::Merged && app.keys().any(is_overflow) {
-        collector.note_overflow();
-    }
-    let is_wanted = |key| match &selection.routes {
-        RouteFilter::One(route) => route_of(key) == Some(route) && is_in_time(key),
-        RouteFilter::Merged | RouteFilter::Each => is_in_time(key),
-    };
-    let last_route = selection.last_route(&app.id);
-    if last_route.is_none() {
-        let cells = app.cells(|key| is_wanted(key).then(|| CellKey::new(window_of(key), 0)), config);
-        cells.iter().for_each(|(key, rollup)| collector.add_window(&app.id, None, &key.window().minutes(), rollup));
-    }
-    if selection.routes == RouteFilter::Each {
-        let is_on_page = |key| is_wanted(key) && route_of(key) > last_route;
-        let mut cells = app.cells(|key| is_on_page(key).then(|| CellKey::new(window_of(key), key.route())), config);
-        cells.sort_by_key(|(key, _)| route_of(*key));
-        for (key, rollup) in &cells {
-            collector.add_window(&app.id, route_of(*key), &key.window().minutes(), rollup);
+    let is_in_time = |key: CellKey| selection.series.periods.has_hour(key.window().hour());
+    let last_group = selection.series.last_route(&app.id).map(|group| group.as_str().as_bytes());
+    let mut grouped = Vec::new();
+    for (index, breakdown) in app.breakdowns().enumerate() {
+        let parts = |key: CellKey| breakdown.series.parts(key.series());
+        if selection.needs_breakdowns()
+            && breakdown.keys().any(|key| selection.is_overflow(parts(key)) && is_in_time(key))
+        {
+            collector.note_overflow();
         }
+        // The first breakdown alone has all events of the app.
+        let is_filtered = selection.is_filtered();
+        if last_group.is_none() && (index == 0 || is_filtered) {
+            let is_wanted = |key| (!is_filtered || selection.selects(parts(key))) && is_in_time(key);
+            for (key, rollup) in breakdown.cells(|key| is_wanted(key).then(|| CellKey::new(window_of(key), 0)), config)
+            {
+                collector.add_window(&app.id, None, &key.window().minutes(), &rollup);
+            }
+        }
+        if selection.has_groups() {
+            let is_on_page = |key| selection.group_of(parts(key)) > last_group && is_in_time(key);
+            let cells =
+                breakdown.cells(|key| is_on_page(key).then(|| CellKey::new(window_of(key), key.series())), config);
+            grouped
+                .extend(cells.into_iter().map(|(key, rollup)| (selection.group_of(parts(key)), key.window(), rollup)));
+        }
+    }
+    grouped.sort_by_key(|(group, ..)| *group);
+    for cells in grouped.chunk_by(|one, next| one.0 == next.0) {
+        let group = cells[0].0.map(group_name);
+        cells
+            .iter()
+            .for_each(|(_, window, rollup)| collector.add_window(&app.id, group.as_ref(), &window.minutes(), rollup));
     }
 }

@@ -3,20 +3,25 @@
 //! A table holds *deltas*: what a stretch of the log adds to the stored rollups. Deltas may be merged in any order. What matters
 //! is that each entry is aggregated into exactly one table whose checkpoint is applied.
 
+use super::breakdown::PENDING_MAX;
 use super::cells::{CellKey, Pending, WindowKey};
 use super::hour_set::HourSet;
 use super::imports::{Arrival, Imports};
-use super::open_apps::{OpenApp, OpenApps, PENDING_MAX};
-use super::routes::{RouteName, RoutePlaces, StoredRoutes};
+use super::labels::{HashedLabel, LabelPlaces};
+use super::open_apps::{OpenApp, OpenApps};
+use super::routes::{RouteName, RoutePlaces};
 use super::scan;
+use super::series::{Admission, SeriesName};
 use super::watermark::Watermark;
 use hourmark_model::domain::{
-    Acceptance, AppId, EventTime, Hour, MS_PER_HOUR, Minute, Outcome, ResponseTime, Rollup, SketchConfig, Weight,
-    Window,
+    Acceptance, AppId, EventTime, Hour, MS_PER_HOUR, Minute, Outcome, ResponseTime, Rollup, SketchConfig, Window,
 };
 use hourmark_model::format;
-use hourmark_model::format::{Batch, Detail, EventsEntry, Quarantined, Tally};
-use hourmark_scan::{AppHours, AppSelection, FilledHours, ScanSelection, Scanned, SeriesPage, SeriesSelection};
+use hourmark_model::format::{Batch, Detail, EventsEntry, LabelSet, LabelTable, Quarantined, Tally};
+use hourmark_scan::{
+    AppHours, AppSelection, FilledHours, PageSelection, ScanSelection, Scanned, SeriesPage, SeriesSelection,
+};
+use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
 
 /// Deltas by app and hour, how many events they count, and the entries that could not be aggregated.
@@ -35,6 +40,8 @@ pub struct WindowTable {
     minutes_from: Option<Hour>,
     /// Whether any batch had routes, outcomes or weights.
     has_details: bool,
+    /// Whether any batch had labels.
+    has_labels: bool,
     /// See [`WindowTable::bytes`].
     bytes: usize,
 }
@@ -45,16 +52,14 @@ pub const ALL_HOURS: Range<Hour> = Hour(0)..Hour(u32::MAX);
 /// Says which hours of an app, around an hour, got events before a table began.
 pub type EarlierHours<'a> = dyn Fn(&AppId, Hour) -> FilledHours + 'a;
 
-/// What came before a table, as far as it decides which events are late and which routes have a place.
+/// What came before a table, as far as it decides which events are late and which series have a place.
 pub struct History<'a> {
     /// The imports in progress.
     pub imports: &'a mut Imports,
     /// The hours that had events.
     pub earlier: &'a EarlierHours<'a>,
-    /// The routes that have a place.
-    pub places: &'a mut RoutePlaces,
-    /// The routes that have stored rollups.
-    pub stored_routes: &'a StoredRoutes<'a>,
+    /// The routes and labels that have a place.
+    pub admission: Admission<'a>,
 }
 
 impl Default for WindowTable {
@@ -69,6 +74,7 @@ impl Default for WindowTable {
             window: Window::Hour,
             minutes_from: None,
             has_details: false,
+            has_labels: false,
             bytes: 0,
         }
     }
@@ -104,8 +110,12 @@ impl WindowTable {
         let history = History {
             imports: &mut Imports::default(),
             earlier: &|_, _| none.clone(),
-            places: &mut RoutePlaces::default(),
-            stored_routes: &|_, _| Vec::new(),
+            admission: Admission {
+                routes: &mut RoutePlaces::default(),
+                stored_routes: &|_, _| Vec::new(),
+                labels: &mut LabelPlaces::default(),
+                stored_labels: &|_, _| BTreeMap::new(),
+            },
         };
         self.aggregate_after(history, entry, acceptance, watermark, config)
     }
@@ -142,11 +152,23 @@ impl WindowTable {
         let minutes = self.minutes_from.map_or(minutes_end, Minute::of)..minutes_end;
         for (part, batch) in batches {
             self.has_details |= Batch::has_details(&part.batch);
+            self.has_labels |= Batch::has_labels(&part.batch);
             let arrival = history.imports.arrive(part, stamp_ms, watermark_before);
             let routes = batch.routes().iter().map(|name| RouteName::new(name)).collect();
-            let mut pass = Pass { arrival, watermark, config, minutes: minutes.clone(), routes, newest_ms: 0 };
-            batch.for_each_app_with_details(|app_id, events, details| {
-                self.aggregate_app(app_id, events, details, &mut pass, &mut history);
+            let label_table = batch.labels();
+            let labels = label_table.labels().iter().map(|(name, value)| HashedLabel::new(name, value)).collect();
+            let mut pass = Pass {
+                arrival,
+                watermark,
+                config,
+                minutes: minutes.clone(),
+                routes,
+                labels,
+                label_table,
+                newest_ms: 0,
+            };
+            batch.for_each_app_with_labels(|app_id, events, details, labels| {
+                self.aggregate_app(app_id, events, details, labels, &mut pass, &mut history);
             });
             history.imports.extend_backfill(arrival, pass.newest_ms);
         }
@@ -219,6 +241,11 @@ impl WindowTable {
         self.has_details
     }
 
+    /// Returns whether any of its events came with labels.
+    pub(crate) fn has_labels(&self) -> bool {
+        self.has_labels
+    }
+
     /// The deltas of one app's hours.
     pub fn hours(&self, app: &AppId, hours: &Range<Hour>, config: &SketchConfig) -> Vec<(Hour, Rollup)> {
         let deltas = self.apps.find(app.as_str()).map_or_else(Vec::new, |app| app.deltas(hours, config));
@@ -255,16 +282,22 @@ impl WindowTable {
 
     /// Returns a page of a scan of series.
     pub fn series(&self, selection: &SeriesSelection, config: &SketchConfig) -> SeriesPage {
+        self.page(&selection.clone().into(), config)
+    }
+
+    /// Like [`WindowTable::series`], with labels.
+    pub(crate) fn page(&self, selection: &PageSelection, config: &SketchConfig) -> SeriesPage {
         scan::page(&self.apps, selection, config)
     }
 
     /// Aggregates one app's events: buffers them, and records them in their cells whenever the buffer is full.
-    /// `details`: one for each event, or none.
+    /// `details` and `labels`: one for each event, or none.
     fn aggregate_app(
         &mut self,
         app_id: &str,
         events: &[(EventTime, ResponseTime)],
         details: &[Detail],
+        labels: &[LabelSet],
         pass: &mut Pass<'_>,
         history: &mut History<'_>,
     ) {
@@ -304,47 +337,31 @@ impl WindowTable {
         let mut done = 0;
         self.bytes -= app.pending_bytes();
         if !details.is_empty() {
-            app.expect_details();
+            app.by_route.expect_details();
         }
         while done < events.len() {
-            let next = done..events.len().min(done + app.room(self.pending_max));
+            let next = done..events.len().min(done + app.by_route.room(self.pending_max));
             done = next.end;
             if is_one_window {
                 let (window, is_late) = place(EventTime(oldest), next.len());
-                app.add_to_window(window, is_late, events[next].iter().map(|(_, value)| *value));
+                app.by_route.add_to_window(window, is_late, events[next].iter().map(|(_, value)| *value));
             } else if details.is_empty() {
                 for (time, value) in &events[next] {
                     let (window, is_late) = place(*time, 1);
-                    app.add(Pending::new(CellKey::new(window, 0), Outcome::UNKNOWN, is_late, *value));
+                    app.by_route.add(Pending::new(CellKey::new(window, 0), Outcome::UNKNOWN, is_late, *value));
                 }
             } else {
-                for ((time, value), detail) in events[next.clone()].iter().zip(&details[next]) {
+                for ((index, (time, value)), detail) in next.clone().zip(&events[next.clone()]).zip(&details[next]) {
                     let (window, is_late) = place(*time, 1);
-                    let route = (detail.route as usize).checked_sub(1).map_or(0, |place| {
-                        let mut route = pass.routes[place];
-                        if detail.outcome.status() == Some(404) {
-                            route = history.places.name_of_not_found(
-                                &app.id,
-                                window.hour().day(),
-                                route,
-                                history.stored_routes,
-                            );
-                        }
-                        let admit = || history.places.admit(&app.id, window.hour().day(), route, history.stored_routes);
-                        app.routes.number(&app.id, route, window.hour(), admit)
-                    });
-                    let cell = CellKey::new(window, route);
-                    if detail.weight == Weight::ONE {
-                        app.add(Pending::new(cell, detail.outcome, is_late, *value));
-                    } else {
-                        let event = Rollup::weighted(*value, detail.weight, detail.outcome, is_late, config);
-                        self.bytes += app.add_weighted(cell, &event, config);
+                    let labels = labels.get(index).copied().unwrap_or_default();
+                    let event = Placed { window, is_late, value: *value, detail: *detail, labels };
+                    self.bytes += pass.add_to_route(app, event, &mut history.admission);
+                    if labels != LabelSet::EMPTY {
+                        self.bytes += pass.add_to_labels(app, event, &mut history.admission, self.pending_max);
                     }
                 }
             }
-            if app.room(self.pending_max) == 0 {
-                self.bytes += if self.pending_max == 1 { app.record_all(config) } else { app.record_dense(config) };
-            }
+            self.bytes += app.by_route.record_if_full(self.pending_max, config);
         }
         self.bytes += app.pending_bytes();
         self.late += late;
@@ -366,8 +383,72 @@ struct Pass<'a> {
     minutes: Range<Minute>,
     /// The routes of its batch.
     routes: Vec<RouteName<'a>>,
+    /// The labels of its batch, and the sets that refer to them.
+    labels: Vec<HashedLabel<'a>>,
+    label_table: &'a LabelTable<'a>,
     /// The time of its newest event so far.
     newest_ms: u64,
+}
+
+impl Pass<'_> {
+    #[inline]
+    fn labels_of(&self, set: LabelSet) -> impl DoubleEndedIterator<Item = &HashedLabel<'_>> {
+        self.label_table.members(set).iter().map(|label| &self.labels[*label as usize])
+    }
+
+    /// Adds an event to the series of its route and version. Returns about how many more bytes its cell takes in a checkpoint.
+    #[inline(always)]
+    fn add_to_route(&self, app: &mut OpenApp, event: Placed, admission: &mut Admission<'_>) -> usize {
+        let hour = event.window.hour();
+        let mut series = 0;
+        if let Some(index) = event.detail.route.checked_sub(1) {
+            let mut route = self.routes[index as usize];
+            if event.detail.outcome.status() == Some(404) {
+                route = admission.routes.name_of_not_found(&app.id, hour.day(), route, admission.stored_routes);
+            }
+            let label = self.labels_of(event.labels).rfind(|label| label.is_version());
+            series = app.by_route.series.number(&app.id, SeriesName { route: Some(&route), label }, hour, admission);
+        }
+        app.by_route.add_detailed(
+            CellKey::new(event.window, series),
+            event.value,
+            event.detail,
+            event.is_late,
+            self.config,
+        )
+    }
+
+    /// Like [`Pass::add_to_route`], for the series of its other labels.
+    fn add_to_labels(
+        &self,
+        app: &mut OpenApp,
+        event: Placed,
+        admission: &mut Admission<'_>,
+        pending_max: usize,
+    ) -> usize {
+        let by_label = app.by_label.get_or_insert_default();
+        by_label.expect_details();
+        let mut bytes = 0;
+        for label in self.labels_of(event.labels).filter(|label| event.detail.route == 0 || !label.is_version()) {
+            let name = SeriesName { route: None, label: Some(label) };
+            let series = by_label.series.number(&app.id, name, event.window.hour(), admission);
+            if series != 0 {
+                let cell = CellKey::new(event.window, series);
+                bytes += by_label.add_detailed(cell, event.value, event.detail, event.is_late, self.config);
+            }
+        }
+        bytes + by_label.record_if_full(pending_max, self.config)
+    }
+}
+
+/// An event with optional fields, whose window is known.
+#[derive(Clone, Copy)]
+struct Placed {
+    window: WindowKey,
+    is_late: bool,
+    value: ResponseTime,
+    detail: Detail,
+    labels: LabelSet,
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ mod distribution;
 mod erasure;
 mod event;
 mod identity;
+mod label;
 mod minute;
 mod outcome;
 mod quantile;
@@ -35,6 +36,10 @@ pub(crate) use identity::SOURCE_PREFIX;
 pub use identity::{
     Acceptance, DedupResult, DedupResults, Identity, KafkaSequence, PRODUCER_ID_BYTES_MAX, ProducerId, ProducerKind,
     Sequence,
+};
+pub use label::{
+    EVENT_LABELS_MAX, LABEL_NAME_BYTES_MAX, LABEL_NAMES_MAX, LABEL_VALUES_MAX, Label, LabelError, LabelName,
+    LabelValue, VERSIONS_MAX,
 };
 pub use minute::{MINUTES, MS_PER_MINUTE, Minute, MinuteRetention, Resolution};
 pub use outcome::{Outcome, OutcomeKind, STATUS_MAX};

@@ -30,6 +30,9 @@ pub const LEVEL_TEMPLATES: u16 = 8;
 /// Commands that apply to one route.
 pub const LEVEL_ROUTE_ERASURES: u16 = 8;
 
+/// Labels: their column in batches, their series in runs and backups, and scans and erasures of them.
+pub const LEVEL_LABELS: u16 = 9;
+
 const _: () = assert!(cluster_base::PROTECTION_LEVEL <= FEATURE_LEVEL);
 
 /// The highest level that this build understands.

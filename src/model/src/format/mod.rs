@@ -26,7 +26,9 @@ pub use backup::{
     Baseline, PartitionHead, Period, RECORD_REQUESTS_MAX, Record, RecordTotals, RememberedRequest, RequestsRecord,
     RollupsRecord,
 };
-pub use batch::{BATCH_BYTES_MAX, Batch, BatchBuilder, Detail, WEIGHTED_BATCH_BYTES_MAX};
+pub use batch::{
+    BATCH_BYTES_MAX, Batch, BatchBuilder, Detail, LabelSet, LabelSets, LabelTable, WEIGHTED_BATCH_BYTES_MAX,
+};
 pub use block::{Block, Encoded, Unpacked};
 pub use cell::{Breakdowns, Cell, MinuteLimits};
 pub use checkpoint::{
@@ -40,7 +42,7 @@ pub use entry::{
 };
 pub use level::{
     FEATURE_LEVEL, LEVEL_BACKUPS, LEVEL_BODY_IDENTITIES, LEVEL_BREAKDOWNS, LEVEL_COMMANDS, LEVEL_FENCES, LEVEL_KAFKA,
-    LEVEL_ROUTE_ERASURES, LEVEL_SCANS, LEVEL_TEMPLATES,
+    LEVEL_LABELS, LEVEL_ROUTE_ERASURES, LEVEL_SCANS, LEVEL_TEMPLATES,
 };
 pub use record_counts::RecordCounts;
 pub use restore::{

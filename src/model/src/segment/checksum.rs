@@ -111,7 +111,7 @@ impl SubAssign for Checksum {
 pub(super) fn check_place(bucket: Bucket, key: SeriesKey<'_>, chunk: Chunk<'_>) -> Result<(), Error> {
     let is_valid = key.is_valid()
         && match bucket {
-            Bucket::Minutes(_) => !chunk.counts_in_app() || key.is_route(),
+            Bucket::Minutes(_) => !chunk.counts_in_app() || key.has_route(),
             // The hours of apps are rows of the store.
             Bucket::Day(_) => !chunk.counts_in_app() && key != key.whole_app() && chunk.windows()? <= bucket.windows(),
         };

@@ -1,7 +1,7 @@
 //! Which series, and which span of time.
 
 use super::chunk::WindowSet;
-use crate::domain::{APP_ID_BYTES_MAX, AppId, Hour, MINUTES, ROUTE_BYTES_MAX, Route};
+use crate::domain::{APP_ID_BYTES_MAX, AppId, Hour, Label, LabelName, LabelValue, MINUTES, ROUTE_BYTES_MAX, Route};
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 
@@ -23,8 +23,35 @@ pub enum Bucket {
 /// It is the app and a zero byte, and then for each label, ascending by name: the name, the byte 1, the value and a zero byte. The route is
 /// the label with the empty name. Names and values contain no control characters. So keys are ordered by app; the app as a whole comes
 /// first, then its routes by name, and then the series without a route.
+///
+/// For its route and for each of its labels, an event is in exactly one series that has it. If it has a route and a version, that is the
+/// same series, so versions take hardly any space. A route or a version is therefore the sum of all series that have it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SeriesKey<'a>(pub &'a [u8]);
+
+/// What distinguishes a series from the others of its app. The texts are bytes, so that a scan need not validate them.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SeriesParts<'a> {
+    /// Its route.
+    pub route: Option<&'a [u8]>,
+    /// The name and the value of its label.
+    pub label: Option<(&'a [u8], &'a [u8])>,
+}
+
+impl<'a> SeriesParts<'a> {
+    /// Returns those of a series with this route and label.
+    pub fn new(route: Option<&'a Route>, label: Option<&'a Label>) -> SeriesParts<'a> {
+        SeriesParts {
+            route: route.map(|route| route.as_str().as_bytes()),
+            label: label.map(|label| (label.name.as_str().as_bytes(), label.value.as_str().as_bytes())),
+        }
+    }
+
+    /// Returns the value of its label, if that has this name.
+    pub fn value_of(self, name: &LabelName) -> Option<&'a [u8]> {
+        self.label.filter(|label| label.0 == name.as_str().as_bytes()).map(|(_, value)| value)
+    }
+}
 
 impl Bucket {
     /// The length of [`Bucket::to_bytes`].
@@ -98,6 +125,19 @@ impl<'a> SeriesKey<'a> {
         }
     }
 
+    /// Appends a label to the key of an app or a route.
+    pub fn push_label(name: &LabelName, value: &LabelValue, key: &mut Vec<u8>) {
+        SeriesKey::push_name(name, key);
+        key.extend_from_slice(value.as_str().as_bytes());
+        key.push(END);
+    }
+
+    /// Appends what all values of a label begin with.
+    pub fn push_name(name: &LabelName, key: &mut Vec<u8>) {
+        key.extend_from_slice(name.as_str().as_bytes());
+        key.push(EQUALS);
+    }
+
     /// Returns what the keys of an app's series that have a route begin with.
     pub fn routes_prefix(app: &AppId) -> Vec<u8> {
         [app.as_str().as_bytes(), &[END, EQUALS]].concat()
@@ -137,9 +177,22 @@ impl<'a> SeriesKey<'a> {
         (route, &labels[route.map_or(0, |route| route.len() + 2)..])
     }
 
-    /// Returns whether a route is its only label.
-    pub fn is_route(self) -> bool {
-        matches!(self.labels(), (Some(_), []))
+    /// Returns its route and its first other label. No release writes a second one.
+    pub fn parts(self) -> SeriesParts<'a> {
+        let (route, others) = self.labels();
+        let mut texts = others.split(|byte| matches!(*byte, EQUALS | END));
+        SeriesParts { route, label: texts.next().zip(texts.next()) }
+    }
+
+    /// Returns whether it has a route.
+    pub fn has_route(self) -> bool {
+        self.0.get(self.whole_app().0.len()) == Some(&EQUALS)
+    }
+
+    /// Returns its label besides the route.
+    pub fn label(self) -> Option<Label> {
+        let (name, value) = self.parts().label?;
+        Label::new(str::from_utf8(name).ok()?, str::from_utf8(value).ok()?).ok()
     }
 
     /// Returns its route.

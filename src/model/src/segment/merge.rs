@@ -201,7 +201,7 @@ fn routes_may_count_in_app(all: &Entries, labelled: &[Entry]) -> Result<bool, Er
             let (own_windows, own_events) = all.chunk(entry).size()?;
             windows |= own_windows;
             events += own_events;
-        } else if all.key(entry).is_route() {
+        } else if all.key(entry).has_route() {
             return Ok(false);
         }
     }

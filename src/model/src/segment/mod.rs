@@ -31,7 +31,7 @@ mod tests;
 pub use cell::{CellSum, CellView};
 pub use checksum::{Checksum, Checksummer};
 pub use chunk::{ALL_WINDOWS, Chunk, Decoder, WindowSet};
-pub use key::{Bucket, SeriesKey};
+pub use key::{Bucket, SeriesKey, SeriesParts};
 pub use merge::{Entries, Merger};
 pub use page::{PageReader, PageWriter};
 pub use record::{chunk_record, record_chunk, record_rollups, record_totals, rollup_records};

@@ -9,7 +9,7 @@ use super::key::{Bucket, SeriesKey};
 use super::merge::WindowSums;
 use super::page::PageWriter;
 use super::sample::Sample;
-use crate::domain::{AppId, Hour, Rollup, Route, SketchConfig};
+use crate::domain::{AppId, Hour, Label, Rollup, Route, SketchConfig};
 use crate::format::codec::{Reader, put_bytes, put_varint};
 use crate::format::{Checkpoint, CheckpointReader, Entry, Error, MinuteLimits};
 use bytes::Bytes;
@@ -20,12 +20,15 @@ pub type Runs = BTreeMap<Bucket, Vec<Bytes>>;
 
 /// Builds runs from events by series, hour and minute.
 ///
-/// An event with a minute counts in the minutes of its series, and of its app. An event of a route counts in the route's hour.
+/// An event with a minute counts in the minutes of its series, and those of a route also in its app. An event of a route or a label counts
+/// in the hour of its series.
 #[derive(Debug)]
 pub struct RunsWriter {
     runs: BTreeMap<Bucket, PageWriter>,
     key: Vec<u8>,
     has_route: bool,
+    /// False for an app as a whole, whose hours are rows of the store.
+    has_hours: bool,
     /// The hour of the last events. The sums are of this hour, and of its day.
     hour: Hour,
     minutes: WindowSums,
@@ -40,6 +43,7 @@ impl RunsWriter {
             runs: BTreeMap::new(),
             key: Vec::new(),
             has_route: false,
+            has_hours: false,
             hour: Hour(0),
             minutes: WindowSums::new(config),
             hours: WindowSums::new(config),
@@ -47,12 +51,17 @@ impl RunsWriter {
         }
     }
 
-    /// Begins the events of a route, or those of an app that have none. Series must be ascending by app and route.
-    pub fn begin_series(&mut self, app: &AppId, route: Option<&Route>) {
+    /// Begins the events of a series. With neither route nor label, these are the app's events without a route. [Keys](SeriesKey) must
+    /// be ascending.
+    pub fn begin_series(&mut self, app: &AppId, route: Option<&Route>, label: Option<&Label>) {
         self.end_hour();
         self.end_day();
         SeriesKey::write(app, route, &mut self.key);
+        if let Some(label) = label {
+            SeriesKey::push_label(&label.name, &label.value, &mut self.key);
+        }
         self.has_route = route.is_some();
+        self.has_hours = route.is_some() || label.is_some();
     }
 
     /// Adds one or more events to the series. Its hours must be ascending.
@@ -62,7 +71,7 @@ impl RunsWriter {
         if let Some(minute) = minute {
             self.minutes.add(minute.into(), CellView::Samples(samples));
         }
-        if self.has_route {
+        if self.has_hours {
             self.hours.add((hour.0 - hour.day().0) as usize, CellView::Samples(samples));
         }
     }
@@ -73,7 +82,7 @@ impl RunsWriter {
         if let Some(minute) = minute {
             self.minutes.add_rollup(minute.into(), rollup)?;
         }
-        if self.has_route {
+        if self.has_hours {
             self.hours.add_rollup((hour.0 - hour.day().0) as usize, rollup)?;
         }
         Some(())

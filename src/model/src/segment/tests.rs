@@ -57,7 +57,7 @@ fn runs(events: &[Event], as_rollups: bool, config: &SketchConfig) -> Runs {
     events.sort_by_key(|event| (event.route, event.hour, event.minute));
     let mut writer = RunsWriter::new(config);
     for series in events.chunk_by(|one, next| one.route == next.route) {
-        writer.begin_series(&app(), route(series[0].route).as_ref());
+        writer.begin_series(&app(), route(series[0].route).as_ref(), None);
         for cell in series.chunk_by(|one, next| (one.hour, one.minute) == (next.hour, next.minute)) {
             let mut rollup = Rollup::default();
             for event in cell {

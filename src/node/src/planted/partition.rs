@@ -5,10 +5,12 @@ use bytes::Bytes;
 use cluster::planted::has;
 use cluster::{Committed, Offset, ReaderPosition, Term};
 use hourmark_aggregate::{Partition, ProposeError};
-use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, MinuteRetention, Route, Window};
+use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, Label, MinuteRetention, Route, Window};
 use hourmark_model::format::{Checkpoint, CheckpointReader, CheckpointResult, Consumed, EntryBody, MinuteLimits};
+use hourmark_model::segment::WindowSet;
 use hourmark_model::segment::{self, Bucket};
 use hourmark_scan::FilledHours;
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -83,6 +85,10 @@ impl Partition for Wrong {
 
     fn stored_routes(&self, app: &AppId, day: Hour) -> io::Result<Vec<Route>> {
         self.0.stored_routes(app, day)
+    }
+
+    fn stored_labels(&self, app: &AppId, day: Hour) -> io::Result<BTreeMap<Label, WindowSet>> {
+        self.0.stored_labels(app, day)
     }
 
     fn store_may_wait(&self) -> bool {

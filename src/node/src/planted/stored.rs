@@ -6,7 +6,7 @@ use cluster::planted::has;
 use cluster::{Offset, PartitionId};
 use hourmark_model::domain::{AppId, Hour, MINUTES, Minute, OutcomeKind, Rollup, Values};
 use hourmark_query::{Progress, ReadError, StoredReads};
-use hourmark_scan::{AppSelection, HourSelection, SeriesSelection, StoredApps, StoredHours, StoredSeries};
+use hourmark_scan::{AppSelection, HourSelection, PageSelection, StoredApps, StoredHours, StoredSeries};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
@@ -49,15 +49,15 @@ impl StoredReads for Misread {
         self.stored.apps(partition, selection).await
     }
 
-    async fn scan(&self, partition: PartitionId, selection: &SeriesSelection) -> Result<StoredSeries, ReadError> {
+    async fn scan(&self, partition: PartitionId, selection: &PageSelection) -> Result<StoredSeries, ReadError> {
         let mut selection = selection.clone();
-        if has("all-succeed") && selection.outcome == Some(OutcomeKind::Ok) {
-            selection.outcome = None;
+        if has("all-succeed") && selection.series.outcome == Some(OutcomeKind::Ok) {
+            selection.series.outcome = None;
         }
         let mut found = self.stored.scan(partition, &selection).await?;
         if has("skips-last-minute") {
             for series in &mut found.page.series {
-                series.rollups.retain(|(place, _)| !is_last_minute(&selection.periods.0[*place]));
+                series.rollups.retain(|(place, _)| !is_last_minute(&selection.series.periods.0[*place]));
             }
             found.page.series.retain(|series| !series.rollups.is_empty());
         }

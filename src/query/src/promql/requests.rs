@@ -140,7 +140,7 @@ impl Requests {
 
     /// Returns the scan that finds its series; `None` if there are none.
     pub fn scan(&self, apps: Vec<AppFilter>, periods: Spans, reduction: Reduction) -> Option<Scan> {
-        Some(Scan { apps, routes: self.routes.clone()?, may_be_path: false, outcome: self.outcome, periods, reduction })
+        Some(Scan { routes: self.routes.clone()?, outcome: self.outcome, ..Scan::new(apps, periods, reduction) })
     }
 
     /// Returns labels with the metric's name and each of its label names. The other values mean nothing.

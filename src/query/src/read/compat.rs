@@ -48,7 +48,7 @@ impl From<ScanResponse> for SeriesResponse {
         SeriesResponse {
             kept: page.kept,
             routes: Vec::new(),
-            route_events: 0,
+            group_events: 0,
             has_overflow: false,
             through: page.through.map(Cursor::after_app),
             undivided: page.is_undivided.then_some(Hour(0)),

@@ -15,7 +15,7 @@ use crate::scan::accumulator::Reduction;
 use crate::state::Version;
 use bytes::Bytes;
 use hourmark_model::domain::{AppId, Hour};
-use hourmark_scan::{AppSelection, HourSelection, SeriesSelection};
+use hourmark_scan::{AppSelection, HourSelection, PageSelection, SeriesSelection};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -60,8 +60,10 @@ pub enum LeaderRequest {
     Progress,
     /// A page of a scan, at feature levels 3 and 4.
     Scan(ScanRequest),
-    /// A page of a scan, from feature level 5 on.
+    /// A page of a scan, at feature levels 5 to 8.
     Series(SeriesSelection, Reduction),
+    /// A page of a scan, from feature level 9 on.
+    Page(PageSelection, Reduction),
 }
 
 /// A request for hours of an app.
@@ -102,7 +104,7 @@ pub enum LeaderResponse {
     Progress(Progress),
     /// To [`LeaderRequest::Scan`].
     Scan(ScanResponse),
-    /// To [`LeaderRequest::Series`].
+    /// To [`LeaderRequest::Series`] and [`LeaderRequest::Page`].
     Series(SeriesResponse),
 }
 
@@ -255,7 +257,7 @@ mod tests {
         let series = SeriesResponse {
             kept: kept.clone(),
             routes: vec![route.clone()],
-            route_events: 5,
+            group_events: 5,
             has_overflow: true,
             through: Some(Cursor { app: app(), route }),
             undivided: Some(Hour(3)),

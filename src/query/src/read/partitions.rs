@@ -33,6 +33,9 @@ pub trait Conditions: Send + Sync + 'static {
     /// Whether all nodes understand routes, outcomes and minutes.
     fn has_breakdowns(&self) -> bool;
 
+    /// Whether all nodes understand labels.
+    fn has_labels(&self) -> bool;
+
     /// The first hour that the retention of minutes covers now; `None` if the cluster keeps no minutes. Later hours may lack them too.
     fn minutes_from(&self) -> Option<Hour>;
 }

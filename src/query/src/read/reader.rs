@@ -10,8 +10,7 @@ use hourmark_limits::Workers;
 use hourmark_model::domain::{AppId, Hour, Rollup, SketchConfig};
 use hourmark_model::format::StoredRollup;
 use hourmark_scan::{
-    AppHours, AppSelection, HourSelection, OpenSelection, OpenWindows, SeriesPage, SeriesSelection, StoredAt,
-    StoredHours,
+    AppHours, AppSelection, HourSelection, OpenSelection, OpenWindows, PageSelection, SeriesPage, StoredAt, StoredHours,
 };
 use std::ops::Range;
 use std::sync::Arc;
@@ -91,7 +90,7 @@ impl PartitionReader {
     pub(crate) async fn scan(
         &self,
         partition: PartitionId,
-        selection: &SeriesSelection,
+        selection: &PageSelection,
         reduction: &Reduction,
         deadline: Instant,
     ) -> Result<(SeriesPage, StoredAt), ReadError> {

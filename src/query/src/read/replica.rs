@@ -12,7 +12,7 @@ use cluster_base::{Offset, PartitionId};
 use hourmark_model::domain::AppId;
 use hourmark_model::format::RESTORING_MESSAGE;
 use hourmark_scan::{
-    AppHours, AppSelection, HourSelection, OpenSelection, OpenSeries, OpenWindows, SeriesSelection, StoredApps,
+    AppHours, AppSelection, HourSelection, OpenSelection, OpenSeries, OpenWindows, PageSelection, StoredApps,
     StoredHours, StoredSeries,
 };
 use serde::{Deserialize, Serialize};
@@ -30,14 +30,14 @@ pub trait StoredReads: Send + Sync + 'static {
     async fn apps(&self, partition: PartitionId, selection: &AppSelection) -> Result<StoredApps, ReadError>;
 
     /// A page of a scan, all of the same `consumed`.
-    async fn scan(&self, partition: PartitionId, selection: &SeriesSelection) -> Result<StoredSeries, ReadError>;
+    async fn scan(&self, partition: PartitionId, selection: &PageSelection) -> Result<StoredSeries, ReadError>;
 
     /// A page of a scan of which only the totals are needed. It may merge apps under the name of the first one, if it ends with the app
     /// `last` at the latest.
     async fn totals(
         &self,
         partition: PartitionId,
-        selection: &SeriesSelection,
+        selection: &PageSelection,
         _last: Option<AppId>,
     ) -> Result<StoredSeries, ReadError> {
         self.scan(partition, selection).await
@@ -67,7 +67,7 @@ pub trait LeaderReads: Send + Sync + 'static {
     async fn open_series(
         &self,
         partition: PartitionId,
-        selection: SeriesSelection,
+        selection: PageSelection,
         deadline: Instant,
     ) -> Result<Vec<OpenSeries>, ReadError>;
 }

@@ -17,8 +17,8 @@ pub struct SeriesResponse {
     pub kept: EncodedAccumulator,
     /// The route of each series in `kept`. Series beyond the end have none.
     pub routes: Vec<Option<Route>>,
-    /// See [`Accumulator::route_events`].
-    pub route_events: u64,
+    /// See [`Accumulator::group_events`].
+    pub group_events: u64,
     /// See [`Accumulator::has_overflow`].
     pub has_overflow: bool,
     /// The next page begins here; `None` if there is none.
@@ -43,9 +43,9 @@ impl SeriesResponse {
         undivided: Option<Hour>,
         bytes_max: usize,
     ) -> SeriesResponse {
-        let Accumulator { series, series_count, totals, route_events, has_overflow } = found;
+        let Accumulator { series, series_count, totals, group_events, has_overflow } = found;
         let kept = EncodedAccumulator { apps: Vec::new(), app_count: series_count, totals: encode(totals) };
-        let mut page = SeriesResponse { kept, routes: Vec::new(), route_events, has_overflow, through, undivided };
+        let mut page = SeriesResponse { kept, routes: Vec::new(), group_events, has_overflow, through, undivided };
         let mut bytes = 0;
         for SeriesRollups { app, route, rollups } in series {
             // No cursor stands between an app as a whole and its first route.
@@ -75,7 +75,7 @@ impl SeriesResponse {
             series: series.collect::<Result<_, _>>()?,
             series_count: self.kept.app_count,
             totals: decode(self.kept.totals)?,
-            route_events: self.route_events,
+            group_events: self.group_events,
             has_overflow: self.has_overflow,
         })
     }

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use cluster_base::PartitionId;
 use hourmark_model::domain::Hour;
 use hourmark_model::format::StoredRollup;
-use hourmark_scan::SeriesSelection;
+use hourmark_scan::PageSelection;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -65,9 +65,14 @@ impl PartitionReader {
             }
             LeaderRequest::Scan(request) => {
                 let (selection, reduction) = request.into_series();
-                Ok(LeaderResponse::Scan(self.serve_scan(partition, selection, reduction, deadline).await?.into()))
+                Ok(LeaderResponse::Scan(
+                    self.serve_scan(partition, selection.into(), reduction, deadline).await?.into(),
+                ))
             }
             LeaderRequest::Series(selection, reduction) => {
+                self.serve_scan(partition, selection.into(), reduction, deadline).await.map(LeaderResponse::Series)
+            }
+            LeaderRequest::Page(selection, reduction) => {
                 self.serve_scan(partition, selection, reduction, deadline).await.map(LeaderResponse::Series)
             }
         }
@@ -76,7 +81,7 @@ impl PartitionReader {
     async fn serve_scan(
         &self,
         partition: PartitionId,
-        selection: SeriesSelection,
+        selection: PageSelection,
         reduction: Reduction,
         deadline: Instant,
     ) -> Result<SeriesResponse, ReadError> {
@@ -86,7 +91,7 @@ impl PartitionReader {
         let bytes_max = if reduction == Reduction::Apps { RESPONSE_BYTES_MAX } else { usize::MAX };
         let sketch = self.sketch.clone();
         let encode = move || {
-            let kept = Accumulator::of(page, &selection.routes, &reduction, &sketch);
+            let kept = Accumulator::of(page, &selection, &reduction, &sketch);
             SeriesResponse::encode(kept, through, undivided, bytes_max)
         };
         Ok(self.workers.run(None, encode).await)

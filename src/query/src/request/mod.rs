@@ -183,7 +183,7 @@ impl FilterParameters {
     /// Reads `route` and `outcome`.
     pub fn parse(&self) -> Result<EventFilter, InvalidParameter> {
         let route = self.route.as_deref().map(parse_route).transpose()?;
-        Ok(EventFilter { route, outcome: parse_outcome(self.outcome.as_deref())? })
+        Ok(EventFilter { route, label: None, outcome: parse_outcome(self.outcome.as_deref())? })
     }
 }
 

@@ -2,7 +2,7 @@
 //! all pages. No I/O.
 
 use hourmark_model::domain::{Rollup, SketchConfig, Statistic};
-use hourmark_scan::{RouteFilter, SeriesPage, SeriesRollups, add_to};
+use hourmark_scan::{PageSelection, SeriesPage, SeriesRollups, add_to};
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 
@@ -13,7 +13,7 @@ pub enum Reduction<By = Criterion> {
     Apps,
     /// All apps merged.
     Totals,
-    /// The totals, and the first apps in an order. With [`RouteFilter::Each`], routes take the place of the apps.
+    /// The totals, and the first apps in an order. If the scan has groups, they take the place of the apps.
     TopK(Ranking<By>),
 }
 
@@ -54,16 +54,21 @@ pub struct Accumulator {
     pub series_count: u64,
     /// All apps merged, as in [`SeriesRollups::rollups`].
     pub totals: Vec<(usize, Rollup)>,
-    /// In a ranking of routes, the count of all routes in its period. The rest of the total has no route.
-    pub route_events: u64,
+    /// In a ranking of groups, the count of all groups in its period. The rest of the total has no route, or lacks the label.
+    pub group_events: u64,
     /// See [`SeriesPage::has_overflow`].
     pub has_overflow: bool,
 }
 
 impl Accumulator {
     /// Reduces one page.
-    pub fn of(page: SeriesPage, routes: &RouteFilter, reduction: &Reduction, sketch: &SketchConfig) -> Accumulator {
-        let (mut series, mut totals, mut route_events) = (page.series, Vec::new(), 0);
+    pub fn of(
+        page: SeriesPage,
+        selection: &PageSelection,
+        reduction: &Reduction,
+        sketch: &SketchConfig,
+    ) -> Accumulator {
+        let (mut series, mut totals, mut group_events) = (page.series, Vec::new(), 0);
         if *reduction == Reduction::Totals {
             let apps = series.iter_mut().filter(|series| series.route.is_none());
             apps.for_each(|app| merge_into(&mut totals, std::mem::take(&mut app.rollups), sketch));
@@ -73,21 +78,21 @@ impl Accumulator {
         }
         if let Reduction::TopK(ranking) = reduction {
             let count = |series: &SeriesRollups| series.of(ranking.period).map_or(0, Rollup::count);
-            if *routes == RouteFilter::Each {
+            if selection.has_groups() {
                 series.retain(|series| series.route.is_some());
-                route_events = series.iter().map(count).sum();
+                group_events = series.iter().map(count).sum();
             }
             series.retain(|series| count(series) >= ranking.count_min.max(1));
         }
         let (series_count, has_overflow) = (series.len() as u64, page.has_overflow);
-        Accumulator { series: reduction.of(series, sketch), series_count, totals, route_events, has_overflow }
+        Accumulator { series: reduction.of(series, sketch), series_count, totals, group_events, has_overflow }
     }
 
     /// Adds what was kept of other series.
     pub fn add(&mut self, other: Accumulator, reduction: &Reduction, sketch: &SketchConfig) {
         merge_into(&mut self.totals, other.totals, sketch);
         self.series_count += other.series_count;
-        self.route_events += other.route_events;
+        self.group_events += other.group_events;
         self.has_overflow |= other.has_overflow;
         self.series.extend(other.series);
         self.series = reduction.of(std::mem::take(&mut self.series), sketch);

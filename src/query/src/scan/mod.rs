@@ -10,10 +10,11 @@ mod scrape;
 
 pub use pages::Page;
 
+use crate::error::InvalidParameter;
 use accumulator::Reduction;
 use hourmark_auth::Scope;
-use hourmark_model::domain::{OutcomeKind, Route};
-use hourmark_scan::{AppFilter, RouteFilter, Spans};
+use hourmark_model::domain::{Label, OutcomeKind, Route};
+use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, Spans};
 
 /// The maximum number of periods in a scan. A response between nodes has all periods of at least one app.
 pub const PERIODS_MAX: usize = 2500;
@@ -25,6 +26,8 @@ pub struct Scan {
     pub apps: Vec<AppFilter>,
     /// Their series.
     pub routes: RouteFilter,
+    /// Their labels. A combination with `routes` that is not stored fails the scan.
+    pub labels: LabelFilter,
     /// Whether the one route that is selected may be a raw path. If no route has exactly this name, its IDs are then replaced.
     pub may_be_path: bool,
     /// Only the successes or only the failures; `None` for all events.
@@ -40,20 +43,44 @@ pub struct Scan {
 pub struct EventFilter {
     /// Only those of this route.
     pub route: Option<Route>,
+    /// Only those with this label.
+    pub label: Option<Label>,
     /// Only the successes or only the failures.
     pub outcome: Option<OutcomeKind>,
+}
+
+impl EventFilter {
+    /// Returns whether it selects a route or a label.
+    pub fn has_series(&self) -> bool {
+        self.route.is_some() || self.label.is_some()
+    }
+}
+
+/// Returns the error for a combination of routes and labels that is not stored.
+pub fn not_stored(parameter: &'static str) -> InvalidParameter {
+    let stored = "each label by itself, the route by itself, and the route together with the label `version`";
+    InvalidParameter::new(parameter, format!("this combination is not stored. The stored ones are: {stored}"))
 }
 
 impl Scan {
     /// Returns a scan of all events of these apps, each as a whole.
     pub fn new(apps: Vec<AppFilter>, periods: Spans, reduction: Reduction) -> Scan {
-        Scan { apps, routes: RouteFilter::Merged, may_be_path: false, outcome: None, periods, reduction }
+        Scan {
+            apps,
+            routes: RouteFilter::Merged,
+            labels: LabelFilter::Merged,
+            may_be_path: false,
+            outcome: None,
+            periods,
+            reduction,
+        }
     }
 
     /// Returns the same scan of only some events.
     pub fn filtered(self, filter: &EventFilter) -> Scan {
         Scan {
             routes: filter.route.clone().map_or(self.routes, RouteFilter::One),
+            labels: filter.label.clone().map_or(self.labels, LabelFilter::One),
             may_be_path: filter.route.is_some(),
             outcome: filter.outcome,
             ..self

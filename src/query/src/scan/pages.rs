@@ -1,7 +1,7 @@
 //! Runs a [`Scan`]: reads its pages from the partitions, and merges them.
 
-use super::Scan;
 use super::accumulator::{Accumulator, Reduction};
+use super::{Scan, not_stored};
 use crate::error::Error;
 use crate::execute::Query;
 use crate::leader::mismatch;
@@ -14,7 +14,7 @@ use cluster_base::PartitionId;
 use futures::future::{BoxFuture, try_join_all};
 use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
 use hourmark_model::domain::{Minute, Route, slot_of};
-use hourmark_scan::{Cursor, RouteFilter, SeriesSelection, Spans};
+use hourmark_scan::{Cursor, LabelFilter, PageSelection, RouteFilter, SeriesSelection, Spans};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
@@ -44,14 +44,14 @@ pub type Page = (Accumulator, Option<AsOf>);
 struct Part {
     partition: PartitionId,
     /// Selects its next page.
-    selection: SeriesSelection,
+    selection: PageSelection,
     /// The place of its first period among those of the scan.
     first_place: usize,
 }
 
 impl Part {
     fn is_within_app(&self) -> bool {
-        self.selection.after.as_ref().is_some_and(|after| after.route.is_some())
+        self.selection.series.after.as_ref().is_some_and(|after| after.route.is_some())
     }
 }
 
@@ -147,8 +147,11 @@ impl Query {
 
     /// Admits a scan, and divides it by partition. Totals of few partitions are also divided by time, so that they use several cores.
     async fn parts(&self, scan: Scan, consistency: &Consistency) -> Result<Vec<Part>, Error> {
+        if !scan.labels.is_stored_with(&scan.routes) {
+            return Err(not_stored("label").into());
+        }
         let routes = self.resolve_routes(&scan, consistency).await?;
-        let Scan { apps, outcome, periods, reduction, .. } = scan;
+        let Scan { apps, labels, outcome, periods, reduction, .. } = scan;
         let is_local = matches!(consistency, Consistency::Local(_));
         if !is_local && !self.conditions().can_scan() {
             return Err(old_nodes());
@@ -175,7 +178,7 @@ impl Query {
         for (partition, apps) in parts {
             for first_place in (0..periods.0.len().max(1)).step_by(share_periods) {
                 let periods = Spans(periods.0.iter().skip(first_place).take(share_periods).cloned().collect());
-                let selection = SeriesSelection {
+                let series = SeriesSelection {
                     apps: apps.clone(),
                     routes: routes.clone(),
                     outcome,
@@ -183,6 +186,7 @@ impl Query {
                     periods,
                     reads_max,
                 };
+                let selection = PageSelection { series, labels: labels.clone() };
                 divided.push(Part { partition, selection, first_place });
             }
         }
@@ -225,8 +229,11 @@ impl Query {
     ) -> Result<(Page, Option<Part>), Error> {
         let (mut page, through) = self.read_page(part.partition, &part.selection, reduction, is_local).await?;
         page.0.totals.iter_mut().for_each(|(place, _)| *place += part.first_place);
-        let rest =
-            |through| Part { selection: SeriesSelection { after: Some(through), ..part.selection.clone() }, ..*part };
+        let rest = |through| {
+            let mut selection = part.selection.clone();
+            selection.series.after = Some(through);
+            Part { selection, ..*part }
+        };
         Ok((page, through.map(rest)))
     }
 
@@ -234,7 +241,7 @@ impl Query {
     async fn read_page(
         &self,
         partition: PartitionId,
-        selection: &SeriesSelection,
+        selection: &PageSelection,
         reduction: &Reduction,
         is_local: bool,
     ) -> Result<(Page, Option<Cursor>), Error> {
@@ -243,14 +250,18 @@ impl Query {
             let (page, at) = self.inner.local.scan(partition, selection, reduction, deadline).await?;
             page.undivided.map_or(Ok(()), |hour| Err(Error::Undivided(hour)))?;
             let through = page.through.clone();
-            let (routes, reduction, sketch) =
-                (selection.routes.clone(), reduction.clone(), self.settings().sketch.clone());
-            let kept = self.compute(move || Accumulator::of(page, &routes, &reduction, &sketch)).await;
+            let (selection, reduction, sketch) = (selection.clone(), reduction.clone(), self.settings().sketch.clone());
+            let kept = self.compute(move || Accumulator::of(page, &selection, &reduction, &sketch)).await;
             return Ok(((kept, Some(AsOf::new(partition, &at))), through));
         }
-        let request = match self.conditions().has_breakdowns() {
-            true => LeaderRequest::Series(selection.clone(), reduction.clone()),
-            false => LeaderRequest::Scan(ScanRequest::of(selection, reduction).ok_or_else(old_nodes)?),
+        let request = if self.conditions().has_labels() {
+            LeaderRequest::Page(selection.clone(), reduction.clone())
+        } else if selection.labels != LabelFilter::Merged {
+            return Err(old_nodes());
+        } else if self.conditions().has_breakdowns() {
+            LeaderRequest::Series(selection.series.clone(), reduction.clone())
+        } else {
+            LeaderRequest::Scan(ScanRequest::of(&selection.series, reduction).ok_or_else(old_nodes)?)
         };
         let page = match self.call_leader(partition, request, deadline).await? {
             LeaderResponse::Series(page) => page,

@@ -279,7 +279,7 @@ impl Export {
             return Ok(Some(false));
         }
         let period = Minute::of(hours.start)..Minute::of(hours.end);
-        let filter = EventFilter { route: Some(Route::other()), outcome: None };
+        let filter = EventFilter { route: Some(Route::other()), ..EventFilter::default() };
         let scan = Scan::new(self.apps.clone(), Spans(vec![period]), Reduction::Totals).filtered(&filter);
         Ok(Some(query.run_scan(scan, &self.consistency).await?.0.has_overflow))
     }

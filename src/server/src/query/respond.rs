@@ -140,7 +140,7 @@ pub async fn respond_with_hour(
         let only = key.outcome.map(|kind| row.stored.rollup.only(kind).unwrap_or_default());
         let rollup = only.as_ref().unwrap_or(&row.stored.rollup);
         if rollup.count() == 0 {
-            let filter = EventFilter { route: None, outcome: key.outcome };
+            let filter = EventFilter { outcome: key.outcome, ..EventFilter::default() };
             let searched = Searched { filter, ..Searched::default() };
             return Ok(app_error_response(Error::NoEvents { is_known: true, as_of }, &key.app, searched));
         }

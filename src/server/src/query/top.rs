@@ -215,7 +215,7 @@ impl Top {
         }
         let is_by_route = self.routes_of.is_some();
         // The routes on later pages of the scan may have events that arrived after the total was read.
-        let count_without_route = found.total(now).map_or(0, |total| total.count().saturating_sub(found.route_events));
+        let count_without_route = found.total(now).map_or(0, |total| total.count().saturating_sub(found.group_events));
         TopResponse {
             times: Times::from(&self.range.period(window)),
             app_count: if is_by_route { 0 } else { found.series_count },

@@ -20,7 +20,7 @@ pub struct Decoded {
 }
 
 impl Decoded {
-    /// Adds an entry with a valid key. These records have no place for other labels than the route.
+    /// Adds an entry with a valid key. These records have no place for labels, so the versions of a route are merged.
     pub fn add(
         &mut self,
         bucket: Bucket,
@@ -28,7 +28,7 @@ impl Decoded {
         chunk: Chunk<'_>,
         sketch: &SketchConfig,
     ) -> Result<(), format::Error> {
-        if !key.labels().1.is_empty() {
+        if matches!(key.labels(), (None, [_, ..])) {
             return Ok(());
         }
         let app = AppId::new(key.app_name()).expect("a valid key has a valid app");

@@ -10,11 +10,11 @@ use crate::rows::series::Series;
 use crate::rows::{keys, prefix_end};
 use crate::segments::cursor::Cursors;
 use crate::state::recent::Recent;
-use hourmark_model::domain::{AppId, Hour, Route};
+use hourmark_model::domain::{AppId, Hour, Label, Route};
 use hourmark_model::format::StoredRollup;
-use hourmark_model::segment::{Bucket, SeriesKey};
-use hourmark_scan::{Cursor, RouteFilter, SeriesPage, SeriesSelection, StoredSeries};
-use std::collections::BTreeSet;
+use hourmark_model::segment::{Bucket, SeriesKey, WindowSet};
+use hourmark_scan::{Cursor, PageSelection, SeriesPage, SeriesSelection, StoredSeries};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 type Rows = Vec<(Hour, Arc<StoredRollup>)>;
@@ -30,46 +30,47 @@ struct InMemory {
 impl Reader {
     /// Returns a page of a scan of series.
     pub fn series(&self, selection: &SeriesSelection) -> Result<StoredSeries, Error> {
-        self.page(selection, Grouping::BySeries, None)
+        scan_series(self, &selection.clone().into())
     }
 
     /// Returns the routes of an app that have rollups on the UTC day that begins with `day`.
     pub fn routes(&self, app: &AppId, day: Hour) -> Result<Vec<Route>, Error> {
-        let (bucket, prefix) = (Bucket::Day(day), SeriesKey::routes_prefix(app));
-        let (_, routes) = self.consistently(
+        Ok(self.names_in_day(&SeriesKey::routes_prefix(app), day, |key| key.route())?.into_keys().collect())
+    }
+
+    /// Returns what `name_of` finds in the keys with a prefix, each with the hours of the day in which it has events.
+    fn names_in_day<T: Ord>(
+        &self,
+        prefix: &[u8],
+        day: Hour,
+        name_of: fn(SeriesKey<'_>) -> Option<T>,
+    ) -> Result<BTreeMap<T, WindowSet>, Error> {
+        let bucket = Bucket::Day(day);
+        let (_, names) = self.consistently(
             |_| self.segments().0,
             |_, mut cursors| {
-                let (mut routes, is_route) = (BTreeSet::new(), |key: SeriesKey<'_>| key.0.starts_with(&prefix));
-                cursors.visit(
-                    (bucket, bucket.windows()),
-                    &prefix,
-                    |key, _| is_route(key),
-                    &mut |key, chunk, windows| {
-                        if windows == bucket.windows() || chunk.windows()? & windows != 0 {
-                            routes.extend(key.route());
-                        }
-                        Ok(())
-                    },
-                )?;
-                Ok(routes)
+                let mut names = BTreeMap::new();
+                cursors.visit_prefix((bucket, bucket.windows()), prefix, &mut |key, chunk, windows| {
+                    let hours = chunk.windows()? & windows;
+                    if let Some(name) = name_of(key).filter(|_| hours != 0) {
+                        *names.entry(name).or_default() |= hours;
+                    }
+                    Ok(())
+                })?;
+                Ok(names)
             },
         )?;
-        Ok(routes.into_iter().collect())
+        Ok(names)
     }
 
     /// Returns a page that ends with the app `last` at the latest.
-    fn page(
-        &self,
-        selection: &SeriesSelection,
-        grouping: Grouping,
-        last: Option<&AppId>,
-    ) -> Result<StoredSeries, Error> {
+    fn page(&self, selection: &PageSelection, grouping: Grouping, last: Option<&AppId>) -> Result<StoredSeries, Error> {
         let (at, page) = self.consistently(
-            |recent| (in_memory(recent, selection), self.segments()),
+            |recent| (in_memory(recent, &selection.series), self.segments()),
             |generation, (mut memory, segments)| {
                 memory.through = memory.through.into_iter().chain(last.cloned()).min();
                 let page = Page::new(selection, grouping, segments, &self.shared.sketch);
-                self.scan_store(generation, selection, memory, page)
+                self.scan_store(generation, &selection.series, memory, page)
             },
         )?;
         Ok(StoredSeries { at, page })
@@ -130,13 +131,24 @@ impl Reader {
     }
 }
 
+/// Returns the labels that an app has on the UTC day that begins with `day`, each with its hours.
+pub fn stored_labels(reader: &Reader, app: &AppId, day: Hour) -> Result<BTreeMap<Label, WindowSet>, Error> {
+    reader.names_in_day(&SeriesKey::encode(app, None), day, |key| key.label())
+}
+
+/// Returns a page of a scan.
+pub fn scan_series(reader: &Reader, selection: &PageSelection) -> Result<StoredSeries, Error> {
+    reader.page(selection, Grouping::BySeries, None)
+}
+
 /// Returns a page of a scan in which the apps may be merged under the name of the first one, which saves a rollup for each app and period.
 ///
 /// Such a page cannot be shortened afterwards, so it ends with the app `last` at the latest.
-pub fn scan_totals(reader: &Reader, selection: &SeriesSelection, last: Option<&AppId>) -> Result<StoredSeries, Error> {
-    match selection.routes {
-        RouteFilter::Merged => reader.page(selection, Grouping::Total, last),
-        _ => reader.series(selection),
+pub fn scan_totals(reader: &Reader, selection: &PageSelection, last: Option<&AppId>) -> Result<StoredSeries, Error> {
+    if selection.needs_breakdowns() {
+        scan_series(reader, selection)
+    } else {
+        reader.page(selection, Grouping::Total, last)
     }
 }
 

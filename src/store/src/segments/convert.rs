@@ -55,7 +55,8 @@ impl<'a> OldKey<'a> {
         let (names, window) = rest.split_last_chunk::<4>()?;
         let (hour, window) = (Hour(u32::from_be_bytes(*hour)), u32::from_be_bytes(*window));
         let whole_app = names.strip_suffix(&[0, 0]).map(SeriesKey).filter(|series| *series == series.whole_app());
-        let route = Some(SeriesKey(names)).filter(|series| series.is_valid() && series.is_route());
+        let route =
+            Some(SeriesKey(names)).filter(|series| series.is_valid() && matches!(series.labels(), (Some(_), [])));
         let (bucket, series, window) = match keys::kind(&[*kind])? {
             RowKind::LabelHours if Hour(window).day() == hour => (Bucket::Day(hour), route?, window - hour.0),
             RowKind::Minutes => (Bucket::Minutes(hour), whole_app.or(route)?, window),

@@ -116,6 +116,16 @@ impl Cursors {
             .or_insert_with(|| all.iter().map(|listed| Cursor::new(bucket, listed.clone())).collect())
     }
 
+    /// Visits the entries whose keys have a prefix, in each segment of a bucket.
+    pub fn visit_prefix(
+        &mut self,
+        windows: (Bucket, WindowSet),
+        prefix: &[u8],
+        each: &mut Visit<'_>,
+    ) -> Result<(), Error> {
+        self.visit(windows, prefix, |key, _| key.0.starts_with(prefix), each)
+    }
+
     /// Visits the entries from the key `from` on, in each segment of a bucket, as long as `is_wanted` holds.
     pub fn visit(
         &mut self,

@@ -35,7 +35,7 @@ impl NewRuns {
                 routes_count_in_app = None;
             }
             let is_uniform =
-                !key.is_route() || *routes_count_in_app.get_or_insert(chunk.counts_in_app()) == chunk.counts_in_app();
+                !key.has_route() || *routes_count_in_app.get_or_insert(chunk.counts_in_app()) == chunk.counts_in_app();
             if *key.0 <= *last_key || !is_uniform {
                 return Err(Error::Invalid("checkpoint", "run"));
             }
@@ -82,7 +82,7 @@ pub fn of_cells(mut cells: Vec<(AppId, Hour, Cell)>, sketch: &SketchConfig) -> R
     cells.sort_by(|one, other| (&one.0, &one.2.route, one.1).cmp(&(&other.0, &other.2.route, other.1)));
     let mut runs = RunsWriter::new(sketch);
     for series in cells.chunk_by(|one, next| (&one.0, &one.2.route) == (&next.0, &next.2.route)) {
-        runs.begin_series(&series[0].0, series[0].2.route.as_ref());
+        runs.begin_series(&series[0].0, series[0].2.route.as_ref(), None);
         for (_, hour, cell) in series {
             runs.add_rollup(*hour, cell.minute, &cell.rollup).ok_or(Error::Invalid("checkpoint", "cell"))?;
         }

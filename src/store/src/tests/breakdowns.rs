@@ -200,7 +200,7 @@ fn totals(replica: &Replica, mut selection: SeriesSelection) -> BTreeMap<usize, 
     loop {
         // As if the open windows ended the first page early.
         let last = selection.after.is_none().then(|| name(0));
-        let page = scan_totals(&replica.state.reader(), &selection, last.as_ref()).unwrap().page;
+        let page = scan_totals(&replica.state.reader(), &selection.clone().into(), last.as_ref()).unwrap().page;
         rollups.extend(page.series.into_iter().flat_map(|series| series.rollups));
         let Some(through) = page.through else { return by_period(rollups.into_iter()) };
         selection.after = Some(through);

@@ -3,7 +3,7 @@
 use super::*;
 use crate::checkpoint_entry::{self, Format};
 use bytes::Bytes;
-use hourmark_model::domain::{Details, Event, MS_PER_HOUR, ROUTES_MAX, Route};
+use hourmark_model::domain::{Details, Event, MS_PER_HOUR, ROUTES_MAX, Route, Weight};
 use hourmark_model::format::{BatchBuilder, Part};
 use hourmark_model::segment::{self, ALL_WINDOWS, Bucket, CellSum, Decoder, PageReader};
 use hourmark_scan::{AppFilter, RouteFilter, Spans};
@@ -42,8 +42,18 @@ fn name(number: usize, padding: usize) -> String {
     if number == 0 { String::new() } else { format!("/{}{}", char::from(b'a' + number as u8), "x".repeat(padding)) }
 }
 
-/// The first day is too old for minutes.
-fn table_of(events: &[Detailed], padding: usize, mut table: WindowTable) -> WindowTable {
+fn table_of(events: &[Detailed], padding: usize, table: WindowTable) -> WindowTable {
+    labeled_table_of(events, &[], padding, table)
+}
+
+/// The first day is too old for minutes. `labels`: names, each with its number of values. An event's response time selects one of the
+/// values, or none.
+fn labeled_table_of(
+    events: &[Detailed],
+    labels: &[(&str, u64)],
+    padding: usize,
+    mut table: WindowTable,
+) -> WindowTable {
     table.set_minutes_from(Some(Hour(24)));
     for events in events.chunks(100) {
         let mut batch = BatchBuilder::default();
@@ -52,6 +62,11 @@ fn table_of(events: &[Detailed], padding: usize, mut table: WindowTable) -> Wind
             let details = Details { method: "", route: &name(*route, padding), outcome, weight };
             let (time, response_time) = (Minute(*minute).start(), ResponseTime(*value));
             batch.add_event(&Event { app_id: &name(app + 1, padding), time, response_time, details });
+            let values: Vec<_> =
+                labels.iter().map(|(_, count)| name((value % (count + 1)) as usize, padding)).collect();
+            let set =
+                batch.label_sets().number(labels.iter().zip(&values).map(|(label, value)| (label.0, value.as_str())));
+            batch.label_last(set);
         }
         let part = Part { identity: None, events: events.len() as u32, batch: batch.finish() };
         let entry = EventsEntry { stamp_ms: 999 * HOUR, ..entry(vec![part]) };
@@ -122,6 +137,25 @@ fn minutes_and_then_routes_give_way_to_the_size_limit_but_the_hour_stays_whole()
     }
 }
 
+#[test]
+fn labels_give_way_to_the_size_limit_before_minutes_and_routes() {
+    // Odd response times select the only value of each label.
+    let events: Vec<_> = (0..60).map(|minute| (0, 1, 1440 + minute, u64::from(2 * minute + 1), 200, 1)).collect();
+    let table = labeled_table_of(&events, &[("version", 1), ("instance", 1)], 0, WindowTable::default());
+    let mut bytes_max = usize::MAX;
+    // The version shares its series with the route. A series has 60 minutes and an hour.
+    for (route_cells, instance_cells) in [(61, 61), (61, 0), (1, 0), (0, 0)] {
+        let (_, entry) = checkpoint(&table, true, bytes_max);
+        let cells = cells_in(&entry);
+        let with_route = cells.keys().filter(|(key, ..)| segment::SeriesKey(key).has_route()).count();
+        assert_eq!((with_route, cells.len() - with_route), (route_cells, instance_cells));
+        let deltas = format::Checkpoint::decode(&entry[1..]).unwrap().deltas;
+        assert_eq!((deltas[0].2.count(), deltas[0].2.has_minutes()), (60, route_cells == 61));
+        assert!(entry.len() <= bytes_max);
+        bytes_max = entry.len() - 1;
+    }
+}
+
 /// Events that are scattered over days, and others in a few cells, which fill up.
 fn detailed_events() -> impl Strategy<Value = Vec<Detailed>> {
     let minute = prop_oneof![0u32..7000, 1439u32..1441, Just(1500)];
@@ -152,6 +186,22 @@ proptest! {
             prop_assert_eq!(&cells_in(&entry), &expected);
             prop_assert!(2 * table.bytes() + 64 >= entry.len(), "{} said, {} taken", table.bytes(), entry.len());
         }
+    }
+
+    #[test]
+    fn the_size_estimate_is_at_least_half_of_a_checkpoint_with_labels(
+        events in detailed_events(),
+        events_max in prop_oneof![1usize..10, 10usize..900],
+        values in 1u64..25,
+        padding in prop_oneof![Just(0usize), Just(150)],
+        unbuffered: bool,
+    ) {
+        let long_name = "n".repeat(1 + padding / 2);
+        let labels = [("version", 2), ("instance", values), (long_name.as_str(), 3)];
+        let empty = if unbuffered { WindowTable::recording_at_once() } else { WindowTable::default() };
+        let table = labeled_table_of(&events[..events.len().min(events_max)], &labels, padding, empty);
+        let (_, entry) = checkpoint(&table, true, usize::MAX);
+        prop_assert!(2 * table.bytes() + 64 >= entry.len(), "estimated {} of {}", table.bytes(), entry.len());
     }
 }
 
@@ -237,8 +287,8 @@ fn tables_that_record_immediately_and_others_hold_the_same() {
     let config = SketchConfig::default();
     assert_eq!(table.deltas(&config), unbuffered.deltas(&config));
     assert_eq!(table.late(), unbuffered.late());
-    let waiting =
-        ["a", "b"].map(|app| [&table, &unbuffered].map(|table| table.apps.find(app).unwrap().contents().1.len()));
+    let waiting = ["a", "b"]
+        .map(|app| [&table, &unbuffered].map(|table| table.apps.find(app).unwrap().by_route.contents().1.len()));
     assert_eq!(waiting, [[9, 0], [1, 0]]);
 }
 

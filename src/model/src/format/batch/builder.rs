@@ -1,9 +1,11 @@
 //! Builds batches: numbers the apps, groups the events by these numbers with a counting sort, and writes them column by column.
 
 use super::details::{self, Detail};
+use super::label_sets::{LabelSet, LabelSets, LabelTable};
+use super::labels;
 use super::names::Names;
 use super::routes::Routes;
-use super::{Batch, SCALES, VERSION, VERSION_WITH_DETAILS};
+use super::{Batch, SCALE_AT, SCALES, VERSION, VERSION_WITH_DETAILS};
 use crate::domain::{self, Details, EventTime, ResponseTime, RouteKind, RouteTemplates};
 use crate::format::codec::{self, VARINT_BYTES_MAX, put_bytes, put_varint, write_varint, zigzag};
 use bytes::Bytes;
@@ -19,10 +21,15 @@ pub struct BatchBuilder {
     /// The details of the events, up to the last one that has any.
     details: Vec<Detail>,
     routes: Routes,
+    /// The labels of the events, up to the last one that has any.
+    labels: Vec<LabelSet>,
+    label_sets: LabelSets,
     /// Scratch memory: the events, grouped by app. Like the following fields it is kept only to save allocations.
     grouped: Vec<Grouped>,
     /// Scratch memory: their details, if any event has some.
     grouped_details: Vec<Detail>,
+    /// Scratch memory: their labels, if any event has some.
+    grouped_labels: Vec<LabelSet>,
     /// Scratch memory: share and number of each app, in the order in which apps are written.
     order: Vec<(u16, u32)>,
     /// Scratch memory: where the next event of each app goes.
@@ -39,6 +46,16 @@ struct Event {
 
 /// Time and response time of an event; its place tells the app.
 pub(super) type Grouped = (EventTime, ResponseTime);
+
+/// The optional columns of a batch. Each has an entry for each event, or none.
+#[derive(Clone, Copy)]
+pub(super) struct Optional<'a> {
+    pub details: &'a [Detail],
+    /// The names that the details refer to.
+    pub routes: &'a [&'a [u8]],
+    pub labels: &'a [LabelSet],
+    pub label_table: &'a LabelTable<'a>,
+}
 
 impl BatchBuilder {
     /// Adds an event. `app_id` must be valid ([`crate::domain::AppId::check`]).
@@ -90,10 +107,27 @@ impl BatchBuilder {
         }
     }
 
-    /// Forgets the routes, outcomes and weights of the events so far, for a cluster that cannot store them yet.
+    /// Returns what numbers the sets of labels. The numbers are valid until the builder is emptied. Not part of the stable interface.
+    #[doc(hidden)]
+    #[inline]
+    pub fn label_sets(&mut self) -> &mut LabelSets {
+        &mut self.label_sets
+    }
+
+    /// Sets the labels of the event that was added last. There must be one (asserted). Not part of the stable interface.
+    #[doc(hidden)]
+    #[inline]
+    pub fn label_last(&mut self, set: LabelSet) {
+        self.labels.resize(self.events.len(), LabelSet::EMPTY);
+        *self.labels.last_mut().expect("an event was added") = set;
+    }
+
+    /// Forgets the routes, outcomes, weights and labels of the events so far, for a cluster that cannot store them yet.
     pub fn drop_details(&mut self) {
         self.details.clear();
         self.routes.clear();
+        self.labels.clear();
+        self.label_sets.clear();
     }
 
     /// How many events it holds.
@@ -112,6 +146,8 @@ impl BatchBuilder {
             + self.counts.capacity() * size_of::<u32>()
             + self.events.capacity() * size_of::<Event>()
             + self.routes.memory_bytes()
+            + self.label_sets.memory_bytes()
+            + (self.labels.capacity() + self.grouped_labels.capacity()) * size_of::<LabelSet>()
             + (self.details.capacity() + self.grouped_details.capacity()) * size_of::<Detail>()
             + self.grouped.capacity() * size_of::<Grouped>()
             + self.order.capacity() * size_of::<(u16, u32)>()
@@ -121,7 +157,8 @@ impl BatchBuilder {
     /// Encodes all events and leaves the builder empty.
     pub fn finish(&mut self) -> Bytes {
         let mut batches = self.finish_by(|_| 0);
-        batches.pop().map_or_else(|| encode(std::iter::empty(), &[], 0, &[], &[]), |(_, _, batch)| batch)
+        let none = Optional { details: &[], routes: &[], labels: &[], label_table: &LabelTable::default() };
+        batches.pop().map_or_else(|| encode(std::iter::empty(), &[], 0, none), |(_, _, batch)| batch)
     }
 
     /// Encodes a batch for each share that has events, and leaves the builder empty. `share_of` tells the share of an app.
@@ -134,14 +171,20 @@ impl BatchBuilder {
         self.order.sort_unstable();
         self.group();
         let routes = self.routes.names();
+        let label_table = self.label_sets.table();
         let (mut batches, mut start) = (Vec::new(), 0);
         for apps in self.order.chunk_by(|one, other| one.0 == other.0) {
             let directory = apps.iter().map(|(_, app)| (self.names.name(*app), self.counts[*app as usize]));
             let count: u32 = directory.clone().map(|(_, count)| count).sum();
             let places = start..start + count as usize;
             start = places.end;
-            let details = self.grouped_details.get(places.clone()).unwrap_or_default();
-            let batch = encode(directory, &self.grouped[places], self.names.total_bytes(), details, &routes);
+            let optional = Optional {
+                details: self.grouped_details.get(places.clone()).unwrap_or_default(),
+                routes: &routes,
+                labels: self.grouped_labels.get(places.clone()).unwrap_or_default(),
+                label_table: &label_table,
+            };
+            let batch = encode(directory, &self.grouped[places], self.names.total_bytes(), optional);
             batches.push((apps[0].0, count, batch));
         }
         self.clear();
@@ -176,6 +219,16 @@ impl BatchBuilder {
         if self.grouped.len() < self.events.len() {
             self.grouped.resize(self.events.len(), (EventTime(0), ResponseTime(0)));
         }
+        self.grouped_labels.clear();
+        if !self.labels.is_empty() {
+            self.grouped_labels.resize(self.events.len(), LabelSet::EMPTY);
+            let mut places = self.places.clone();
+            for (event, set) in self.events.iter().zip(&self.labels) {
+                let place = &mut places[event.app as usize];
+                self.grouped_labels[*place as usize] = *set;
+                *place += 1;
+            }
+        }
         self.grouped_details.clear();
         if !self.details.is_empty() {
             self.grouped_details.resize(self.events.len(), Detail::default());
@@ -192,16 +245,17 @@ impl BatchBuilder {
 }
 
 /// Encodes a batch. `directory`: apps with the number of their events; `events`: all events, app by app; `names_bytes`: at least
-/// the bytes of all names; `details`: one for each event, or none; `routes`: the names that they refer to.
+/// the bytes of all names.
 pub(super) fn encode<'a>(
-    directory: impl ExactSizeIterator<Item = (&'a [u8], u32)>,
+    directory: impl ExactSizeIterator<Item = (&'a [u8], u32)> + Clone,
     events: &[Grouped],
     names_bytes: usize,
-    details: &[Detail],
-    routes: &[&[u8]],
+    optional: Optional<'_>,
 ) -> Bytes {
     /// Scale, number of apps, and the first time, which is longer than the others because it is no difference.
     const HEAD_BYTES: usize = 2 * VARINT_BYTES_MAX;
+    let details = optional.details;
+    let counts = directory.clone().map(|(_, count)| count);
     let scale = scale_of(events);
     let columns = details::columns(details);
     let version = if columns == 0 { VERSION } else { VERSION_WITH_DETAILS };
@@ -222,7 +276,16 @@ pub(super) fn encode<'a>(
     });
     put_values(&mut out, events, scale);
     let bytes_max = Batch::bytes_max(&out);
-    details::put(&mut out, details, columns, routes, bytes_max);
+    // The URLs of a scanner must leave room for the labels.
+    let reserved = if optional.labels.is_empty() { 0 } else { bytes_max / 4 };
+    details::put(&mut out, details, columns, optional.routes, bytes_max - reserved);
+    if let Some(column) =
+        labels::encode(optional.label_table, optional.labels, &counts, bytes_max.saturating_sub(out.len()))
+    {
+        out[0] = VERSION_WITH_DETAILS;
+        out[SCALE_AT] |= labels::LABELS << 4;
+        out.extend(column);
+    }
     codec::seal(out)
 }
 

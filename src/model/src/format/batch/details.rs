@@ -81,9 +81,6 @@ pub(super) fn take<'a>(
     columns: u8,
     count: usize,
 ) -> Result<(Vec<Detail>, Vec<&'a str>), Error> {
-    if columns > (OUTCOMES | WEIGHTS | ROUTES) {
-        return Err(reader.invalid("column"));
-    }
     let (mut details, mut routes) = (vec![Detail::default(); count], Vec::new());
     if columns & OUTCOMES != 0 {
         for detail in &mut details {

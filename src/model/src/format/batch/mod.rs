@@ -9,19 +9,22 @@
 //! | directory | per app | length (varint) and bytes of the app id, number of its events (varint, at least 1) |
 //! | times | per event | ms since the epoch, difference to the one before (first: to 0), zigzag varint; app by app |
 //! | values | per event | response time in units of the scale, varint; app by app |
-//! | optional columns | | [outcomes, weights and routes](details) |
+//! | optional columns | | [outcomes, weights and routes](details), and [labels] (from feature level 9 on) |
 //!
 //! The events of an app are in the order in which they were added. The builder lists each app once, but readers do not rely on
 //! it.
 
 mod builder;
 mod details;
+mod label_sets;
+mod labels;
 mod names;
 mod routes;
 mod split;
 
 pub use builder::BatchBuilder;
 pub use details::Detail;
+pub use label_sets::{LabelSet, LabelSets, LabelTable};
 
 use super::codec::{self, Error, Reader, unzigzag};
 use crate::domain::{AppId, EventTime, ResponseTime};
@@ -54,6 +57,9 @@ pub struct Batch<'a> {
     /// One for each event, or none at all.
     details: Vec<Detail>,
     routes: Vec<&'a str>,
+    /// One for each event, or none at all.
+    labels: Vec<LabelSet>,
+    label_table: LabelTable<'a>,
 }
 
 impl<'a> Batch<'a> {
@@ -83,8 +89,10 @@ impl<'a> Batch<'a> {
         let mut events = take_times(&mut reader, count)?;
         take_values(&mut reader, &mut events, scale)?;
         let (details, routes) = details::take(&mut reader, columns, if columns == 0 { 0 } else { events.len() })?;
+        let (label_table, labels) =
+            if Batch::has_labels(bytes) { labels::take(&mut reader, events.len())? } else { Default::default() };
         reader.end()?;
-        Ok(Batch { apps, events, details, routes })
+        Ok(Batch { apps, events, details, routes, labels, label_table })
     }
 
     /// Returns whether an encoded batch has the version with optional columns.
@@ -97,14 +105,33 @@ impl<'a> Batch<'a> {
         Batch::has_details(bytes) && bytes.get(SCALE_AT).is_some_and(|byte| byte >> 4 & details::WEIGHTS != 0)
     }
 
+    /// Returns whether an encoded batch has the column of labels. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn has_labels(bytes: &[u8]) -> bool {
+        Batch::has_details(bytes) && bytes.get(SCALE_AT).is_some_and(|byte| byte >> 4 & labels::LABELS != 0)
+    }
+
     /// Returns the size limit of an encoded batch that begins with these bytes.
     pub fn bytes_max(bytes: &[u8]) -> usize {
         if Batch::has_weights(bytes) { WEIGHTED_BATCH_BYTES_MAX } else { BATCH_BYTES_MAX }
     }
 
-    /// Forgets the routes, outcomes and weights, for a cluster that cannot store them yet.
+    /// Forgets the routes, outcomes, weights and labels, for a cluster that cannot store them yet.
     pub fn drop_details(&mut self) {
         self.details.clear();
+        self.drop_labels();
+    }
+
+    /// Forgets only the labels. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn drop_labels(&mut self) {
+        self.labels.clear();
+    }
+
+    /// Returns what its sets of labels stand for. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn labels(&self) -> &LabelTable<'a> {
+        &self.label_table
     }
 
     /// Returns the names of the routes that [`Detail::route`] refers to. They are valid, but may repeat.
@@ -140,11 +167,21 @@ impl<'a> Batch<'a> {
 
     /// Calls `fold` with each app, its events, and their details: one for each event, or none if the batch has no optional columns.
     pub fn for_each_app_with_details(&self, mut fold: impl FnMut(&'a str, &[(EventTime, ResponseTime)], &[Detail])) {
+        self.for_each_app_with_labels(|app_id, events, details, _| fold(app_id, events, details));
+    }
+
+    /// Like [`Batch::for_each_app_with_details`], with the labels of each event, or none. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn for_each_app_with_labels(
+        &self,
+        mut each: impl FnMut(&'a str, &[(EventTime, ResponseTime)], &[Detail], &[LabelSet]),
+    ) {
         let mut start = 0;
         for &(app_id, count) in &self.apps {
             let places = start..start + count;
             start = places.end;
-            fold(app_id, &self.events[places.clone()], self.details.get(places).unwrap_or_default());
+            let details = self.details.get(places.clone()).unwrap_or_default();
+            each(app_id, &self.events[places.clone()], details, self.labels.get(places).unwrap_or_default());
         }
     }
 }

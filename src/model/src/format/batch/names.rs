@@ -44,6 +44,11 @@ impl Names {
         &self.bytes[start as usize..(start + length) as usize]
     }
 
+    /// Returns the names, in the order of their numbers.
+    pub fn iter(&self) -> impl Iterator<Item = &[u8]> {
+        (0u32..).take(self.len()).map(|number| self.name(number))
+    }
+
     /// The number of a name, if it was added before.
     #[inline(always)]
     pub fn find(&self, name: &[u8]) -> Option<u32> {

@@ -59,7 +59,7 @@ impl Routes {
 
     /// Returns the names, in the order of their numbers.
     pub fn names(&self) -> Vec<&[u8]> {
-        (0u32..).take(self.names.len()).map(|place| self.names.name(place)).collect()
+        self.names.iter().collect()
     }
 
     /// Returns the bytes of memory that are allocated.

@@ -1,7 +1,7 @@
 //! Splits a batch that a client encoded into one for each partition.
 
 use super::Batch;
-use super::builder::{Grouped, encode};
+use super::builder::{Grouped, Optional, encode};
 use crate::domain::{EventTime, Route, RouteKind, RouteTemplates};
 use bytes::Bytes;
 
@@ -47,18 +47,24 @@ impl Batch<'_> {
         groups.sort_by_key(|(share, _, _)| *share);
         let mut events: Vec<Grouped> = Vec::with_capacity(self.events.len());
         let (mut batches, mut details) = (Vec::new(), Vec::with_capacity(self.details.len()));
+        let mut labels = Vec::with_capacity(self.labels.len());
         let routes: Vec<String> = self.routes.iter().map(|route| name(templates, kind, route)).collect();
         let routes: Vec<&[u8]> = routes.iter().map(String::as_bytes).collect();
         for groups in groups.chunk_by(|one, other| one.0 == other.0) {
             let mut directory: Vec<(&[u8], u32)> = Vec::with_capacity(groups.len());
             events.clear();
             details.clear();
+            labels.clear();
             for (_, app_id, places) in groups {
                 let before = events.len();
                 events.extend(self.events[places.clone()].iter().filter(|(time, _)| is_taken(app_id, *time)));
                 let described = self.details.get(places.clone()).unwrap_or_default().iter();
                 let described = described.zip(&self.events[places.clone()]);
                 details.extend(described.filter(|(_, (time, _))| is_taken(app_id, *time)).map(|(detail, _)| *detail));
+                if let Some(sets) = self.labels.get(places.clone()) {
+                    let labeled = sets.iter().zip(&self.events[places.clone()]);
+                    labels.extend(labeled.filter(|(_, (time, _))| is_taken(app_id, *time)).map(|(set, _)| *set));
+                }
                 let count = u32::try_from(events.len() - before).expect("fewer events than a batch has bytes");
                 if count > 0 {
                     directory.push((app_id.as_bytes(), count));
@@ -67,11 +73,9 @@ impl Batch<'_> {
             if !directory.is_empty() {
                 let names_bytes = directory.iter().map(|(name, _)| name.len()).sum();
                 let count = directory.iter().map(|(_, count)| count).sum();
-                batches.push((
-                    groups[0].0,
-                    count,
-                    encode(directory.iter().copied(), &events, names_bytes, &details, &routes),
-                ));
+                let optional =
+                    Optional { details: &details, routes: &routes, labels: &labels, label_table: &self.label_table };
+                batches.push((groups[0].0, count, encode(directory.iter().copied(), &events, names_bytes, optional)));
             }
         }
         batches

@@ -1,0 +1,266 @@
+//! Bounds the labels of an app. Pure.
+//!
+//! An app has a limited number of names in an hour and the hour before it, and so has each label of values. Whatever had events in either
+//! hour keeps its place, so a flood of new values displaces nothing. The places of dead instances are free after an hour without events.
+//!
+//! As with [routes](super::routes), only the leader decides, and what it remembers is a cache of the store and the open tables.
+
+use hourmark_model::domain::{
+    AppId, Hour, LABEL_NAMES_MAX, LABEL_VALUES_MAX, Label, LabelName, LabelValue, VERSIONS_MAX,
+};
+use hourmark_model::segment::WindowSet;
+use std::collections::BTreeMap;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+/// The cache is emptied when it has this many values, which take about 12 MB.
+const CACHED_MAX: usize = 1 << 19;
+/// A name takes as much memory as this many values.
+const NAME_VALUES: usize = 12;
+
+/// A day begins with the last hour of the day before it.
+const SLOTS: usize = 25;
+
+/// Returns the stored labels of an app on the UTC day that begins with an hour, each with its hours.
+pub type StoredLabels<'a> = dyn Fn(&AppId, Hour) -> BTreeMap<Label, WindowSet> + 'a;
+
+/// A valid label with its hash, which is computed once for each batch.
+#[derive(Debug, Clone, Copy)]
+pub struct HashedLabel<'a> {
+    pub name: &'a str,
+    pub value: &'a str,
+    pub hash: u64,
+}
+
+/// Which names and values have a place, for the apps and days that had labels lately.
+#[derive(Debug, Default)]
+pub struct LabelPlaces {
+    days: BTreeMap<(AppId, Hour), Day>,
+    /// The number of the table that is being filled.
+    table: u64,
+}
+
+#[derive(Debug, Default)]
+struct Day {
+    /// Without the standard ones.
+    names: Members,
+    /// By the hash of their name. Boxed, because a node of the map has room for eleven.
+    values: BTreeMap<u64, Box<Members>>,
+    /// The last table that has used it.
+    table: u64,
+}
+
+/// The names of an app, or the values of a label, hour by hour.
+#[derive(Debug, Default)]
+struct Members {
+    /// A bit for each slot with events, by the member's hash. A collision merely lets one more in.
+    slots: BTreeMap<u64, u32>,
+    /// How many have events in each slot.
+    present: [u16; SLOTS],
+    /// How many have events in each slot or the one before it.
+    recent: [u16; SLOTS],
+}
+
+impl<'a> HashedLabel<'a> {
+    pub fn new(name: &'a str, value: &'a str) -> HashedLabel<'a> {
+        HashedLabel { name, value, hash: xxh3_64_with_seed(value.as_bytes(), xxh3_64(name.as_bytes())) }
+    }
+
+    #[inline]
+    pub fn is_version(&self) -> bool {
+        self.name == LabelName::VERSION
+    }
+}
+
+impl LabelPlaces {
+    /// Returns the label under which an event counts in this hour: its own, or `(other)` if the value gets no place. Returns `None` if
+    /// the name gets none.
+    pub fn admit<'l>(
+        &mut self,
+        app: &AppId,
+        hour: Hour,
+        label: HashedLabel<'l>,
+        stored: &StoredLabels<'_>,
+    ) -> Option<HashedLabel<'l>> {
+        let key = (app.clone(), hour.day());
+        if !self.days.contains_key(&key) {
+            let loaded = self.load(app, hour.day(), stored);
+            self.days.insert(key.clone(), loaded);
+        }
+        let day = self.days.get_mut(&key).expect("it was just added");
+        day.table = self.table;
+        let slot = (hour.0 - hour.day().0) as usize + 1;
+        let name = xxh3_64(label.name.as_bytes());
+        if !LabelName::STANDARD.contains(&label.name) && !day.names.admit(name, slot, LABEL_NAMES_MAX) {
+            return None;
+        }
+        let values_max = if label.is_version() { VERSIONS_MAX } else { LABEL_VALUES_MAX };
+        let has_place =
+            label.value == LabelValue::OTHER || day.values.entry(name).or_default().admit(label.hash, slot, values_max);
+        Some(if has_place { label } else { HashedLabel::new(label.name, LabelValue::OTHER) })
+    }
+
+    /// Notes that a new table begins.
+    pub fn begin_table(&mut self) {
+        self.table += 1;
+    }
+
+    /// Forgets the days that the current table has not used, if they take too much memory or `is_stale`. All earlier tables must be
+    /// stored.
+    pub fn trim(&mut self, is_stale: bool) {
+        let all = self.days.values().flat_map(|day| day.values.values().map(Box::as_ref).chain([&day.names]));
+        let cached: usize = all.map(|members| NAME_VALUES + members.slots.len()).sum();
+        if is_stale || cached > CACHED_MAX {
+            self.days.retain(|_, day| day.table == self.table);
+        }
+    }
+
+    fn load(&self, app: &AppId, day: Hour, stored: &StoredLabels<'_>) -> Day {
+        let mut loaded = Day::new(&stored(app, day));
+        if let Some(before) = day.0.checked_sub(24).map(Hour) {
+            match self.days.get(&(app.clone(), before)) {
+                Some(cached) => loaded.continue_from(cached),
+                None => loaded.continue_from(&Day::new(&stored(app, before))),
+            }
+        }
+        loaded
+    }
+}
+
+impl Day {
+    fn new(stored: &BTreeMap<Label, WindowSet>) -> Day {
+        let mut day = Day::default();
+        for (label, hours) in stored {
+            let label = HashedLabel::new(label.name.as_str(), label.value.as_str());
+            let name = xxh3_64(label.name.as_bytes());
+            let slots = (*hours as u32) << 1;
+            if !LabelName::STANDARD.contains(&label.name) {
+                day.names.add(name, slots);
+            }
+            if label.value != LabelValue::OTHER {
+                day.values.entry(name).or_default().add(label.hash, slots);
+            }
+        }
+        day
+    }
+
+    /// Fills the first slot with the last one of the day before.
+    fn continue_from(&mut self, before: &Day) {
+        before.names.in_last_slot().for_each(|name| self.names.add(name, 1));
+        for (name, values) in &before.values {
+            values.in_last_slot().for_each(|value| self.values.entry(*name).or_default().add(value, 1));
+        }
+    }
+}
+
+impl Members {
+    /// Returns whether a member has a place in a slot after the first, and gives it one if there is room.
+    fn admit(&mut self, member: u64, slot: usize, max: usize) -> bool {
+        let slots = self.slots.get(&member).copied().unwrap_or(0);
+        if slots >> slot & 1 == 1 {
+            return true;
+        }
+        // Only events out of order can fill an hour so that an established member finds no room.
+        let is_established = slots >> (slot - 1) & 1 == 1;
+        let has_room = usize::from(if is_established { self.present[slot] } else { self.recent[slot] }) < max;
+        if has_room {
+            self.add(member, 1 << slot);
+        }
+        has_room
+    }
+
+    fn add(&mut self, member: u64, slots: u32) {
+        let known = self.slots.entry(member).or_default();
+        let newly_present = slots & !*known;
+        let newly_recent = (slots | slots << 1) & !(*known | *known << 1);
+        *known |= slots;
+        for (counts, added) in [(&mut self.present, newly_present), (&mut self.recent, newly_recent)] {
+            for (slot, count) in counts.iter_mut().enumerate() {
+                *count = count.saturating_add((added >> slot & 1) as u16);
+            }
+        }
+    }
+
+    fn in_last_slot(&self) -> impl Iterator<Item = u64> {
+        self.slots.iter().filter(|(_, slots)| **slots >> (SLOTS - 1) == 1).map(|(member, _)| *member)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Admits labels, and stores the admitted ones as checkpoints would.
+    #[derive(Default)]
+    struct App {
+        places: LabelPlaces,
+        stored: BTreeMap<Hour, BTreeMap<Label, WindowSet>>,
+        has_new_leaders: bool,
+    }
+
+    impl App {
+        fn with_and_without_new_leaders() -> [App; 2] {
+            [false, true].map(|has_new_leaders| App { has_new_leaders, ..App::default() })
+        }
+
+        /// Returns how many of the values `prefix0` to `prefix{count}` get a place.
+        fn admit(&mut self, hour: u32, name: &str, prefix: &str, count: usize) -> usize {
+            if self.has_new_leaders {
+                self.places = LabelPlaces::default();
+            }
+            let (app, mut admitted) = (AppId::new("shop").unwrap(), 0);
+            for value in (0..count).map(|number| format!("{prefix}{number}")) {
+                let stored = |_: &AppId, day| self.stored.get(&day).cloned().unwrap_or_default();
+                if let Some(label) = self.places.admit(&app, Hour(hour), HashedLabel::new(name, &value), &stored) {
+                    let day = self.stored.entry(Hour(hour).day()).or_default();
+                    *day.entry(Label::new(label.name, label.value).unwrap()).or_default() |= 1 << (hour % 24);
+                    admitted += usize::from(label.value == value);
+                }
+            }
+            admitted
+        }
+    }
+
+    #[test]
+    fn a_runaway_label_displaces_no_established_value_and_no_other_label() {
+        for mut app in App::with_and_without_new_leaders() {
+            assert_eq!(app.admit(22, "tenant", "real", 20), 20);
+            assert_eq!(app.admit(22, "tenant", "id", 2000), LABEL_VALUES_MAX - 20);
+            for hour in 23..26 {
+                app.admit(hour, "tenant", &format!("{hour}-"), 2000);
+                assert_eq!((app.admit(hour, "tenant", "real", 20), app.admit(hour, "tenant", "new", 1)), (20, 0));
+                assert_eq!(app.admit(hour, "instance", &format!("{hour}-"), 50), 50);
+            }
+            assert_eq!(app.admit(27, "tenant", "new", 2000), LABEL_VALUES_MAX);
+            assert_eq!(app.admit(27, "version", "v", 2000), VERSIONS_MAX);
+        }
+    }
+
+    #[test]
+    fn dead_pods_free_their_places() {
+        let mut app = App::default();
+        for deploy in 1..300 {
+            for pods in [deploy - 1, deploy] {
+                assert_eq!(app.admit(deploy / 6, "instance", &format!("pod-{pods}-"), 50), 50);
+            }
+        }
+    }
+
+    #[test]
+    fn runaway_names_leave_room_for_established_and_standard_ones() {
+        for mut app in App::with_and_without_new_leaders() {
+            app.admit(23, "tenant", "t", 1);
+            let admitted: usize = (0..100).map(|number| app.admit(24, &format!("name-{number}"), "x", 1)).sum();
+            assert_eq!(admitted, LABEL_NAMES_MAX - 1);
+            assert_eq!((app.admit(24, "tenant", "t", 2), app.admit(24, "region", "r", 2)), (2, 2));
+        }
+    }
+
+    #[test]
+    fn hours_in_any_order_stay_within_the_limit() {
+        for mut app in App::with_and_without_new_leaders() {
+            assert_eq!(app.admit(2, "id", "later", 2000), LABEL_VALUES_MAX);
+            assert_eq!(app.admit(1, "id", "earlier", 2000), LABEL_VALUES_MAX);
+            assert_eq!(app.admit(2, "id", "earlier", 2000), 0);
+        }
+    }
+}

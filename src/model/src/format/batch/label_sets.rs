@@ -1,0 +1,139 @@
+//! Numbers for the labels of a batch. Most events have the same labels as many others, so an event refers to its whole set by one number.
+
+use super::names::Names;
+use crate::domain::{EVENT_LABELS_MAX, Label, LabelName};
+
+/// Separates a name from its value. It occurs in no name.
+const SEPARATOR: char = ':';
+
+/// Texts beyond this many bytes are not remembered. If there are so many different ones, they hardly repeat.
+const TEXTS_BYTES_MAX: usize = 1 << 20;
+
+/// The number of a set of labels within one batch or builder, from 1. The default is the empty set.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct LabelSet(pub(super) u32);
+
+/// Numbers the distinct sets of labels.
+#[derive(Default)]
+pub struct LabelSets {
+    /// Each is a name, [`SEPARATOR`] and a value.
+    labels: Names,
+    /// Each is the numbers of its labels, in four bytes each.
+    sets: Names,
+    /// Sets as a format writes them.
+    texts: Names,
+    /// The set of each of `texts`.
+    text_sets: Vec<LabelSet>,
+    /// Scratch memory for one of `labels`.
+    label: Vec<u8>,
+    /// Scratch memory for one of `sets`.
+    set: Vec<u8>,
+}
+
+/// The labels that each [`LabelSet`] of a batch stands for.
+#[derive(Debug, Default)]
+pub struct LabelTable<'a> {
+    /// Valid names and values, which may repeat.
+    pub(super) labels: Vec<(&'a str, &'a str)>,
+    /// Indexes into `labels`, set after set.
+    pub(super) members: Vec<u32>,
+    /// Where each set ends in `members`.
+    pub(super) ends: Vec<usize>,
+}
+
+impl LabelSet {
+    /// The set of an event without labels.
+    pub const EMPTY: LabelSet = LabelSet(0);
+}
+
+impl LabelSets {
+    /// Returns the number of the set with these names and values, which are [normalized](Label::normalize).
+    ///
+    /// If a name repeats, its last value counts. Of too many labels, the standard ones and then the first ones by name are kept.
+    pub fn number<'l>(&mut self, labels: impl IntoIterator<Item = (&'l str, &'l str)>) -> LabelSet {
+        let mut labels: Vec<_> = labels.into_iter().filter_map(|(name, value)| Label::normalize(name, value)).collect();
+        labels.reverse();
+        labels.sort_by(|one, other| one.0.cmp(&other.0));
+        labels.dedup_by(|later, earlier| later.0 == earlier.0);
+        if labels.len() > EVENT_LABELS_MAX {
+            labels.sort_by_key(|(name, _)| !LabelName::STANDARD.contains(&name.as_ref()));
+            labels.truncate(EVENT_LABELS_MAX);
+            labels.sort_unstable();
+        }
+        self.set.clear();
+        for (name, value) in labels {
+            self.label.clear();
+            self.label.extend_from_slice(name.as_bytes());
+            self.label.push(SEPARATOR as u8);
+            self.label.extend_from_slice(value.as_bytes());
+            self.set.extend_from_slice(&self.labels.number(&self.label).to_le_bytes());
+        }
+        if self.set.is_empty() { LabelSet::EMPTY } else { LabelSet(self.sets.number(&self.set) + 1) }
+    }
+
+    /// Returns the set that a format writes as `text`, such as a JSON object. `parse` is called only if the text is new.
+    #[inline]
+    pub fn number_of_text(&mut self, text: &[u8], parse: impl FnOnce(&mut LabelSets) -> LabelSet) -> LabelSet {
+        if let Some(known) = self.texts.find(text) {
+            return self.text_sets[known as usize];
+        }
+        let set = parse(self);
+        if self.texts.total_bytes() < TEXTS_BYTES_MAX {
+            self.texts.number(text);
+            self.text_sets.push(set);
+        }
+        set
+    }
+
+    /// Returns what the sets so far stand for.
+    pub(super) fn table(&self) -> LabelTable<'_> {
+        let mut table = LabelTable::default();
+        for label in self.labels.iter() {
+            let parts = str::from_utf8(label).ok().and_then(|label| label.split_once(SEPARATOR));
+            table.labels.push(parts.expect("it was joined from two texts"));
+        }
+        for set in self.sets.iter() {
+            table.members.extend(set.as_chunks().0.iter().map(|number| u32::from_le_bytes(*number)));
+            table.ends.push(table.members.len());
+        }
+        table
+    }
+
+    /// Returns the bytes of memory that are allocated.
+    pub(super) fn memory_bytes(&self) -> usize {
+        self.labels.memory_bytes()
+            + self.sets.memory_bytes()
+            + self.texts.memory_bytes()
+            + self.text_sets.capacity() * size_of::<LabelSet>()
+    }
+
+    /// Forgets all sets, but keeps the memory.
+    pub(super) fn clear(&mut self) {
+        self.labels.clear();
+        self.sets.clear();
+        self.texts.clear();
+        self.text_sets.clear();
+    }
+}
+
+impl<'a> LabelTable<'a> {
+    /// Returns the names and values that the sets consist of.
+    pub fn labels(&self) -> &[(&'a str, &'a str)] {
+        &self.labels
+    }
+
+    /// Returns the labels of a set as indexes into [`LabelTable::labels`], ascending by name. No name repeats.
+    #[inline]
+    pub fn members(&self, set: LabelSet) -> &[u32] {
+        match set.0 as usize {
+            0 => &[],
+            1 => &self.members[..self.ends[0]],
+            number => &self.members[self.ends[number - 2]..self.ends[number - 1]],
+        }
+    }
+
+    /// Returns the names and values of a set, ascending by name.
+    pub fn of(&self, set: LabelSet) -> impl Iterator<Item = (&'a str, &'a str)> {
+        self.members(set).iter().map(|label| self.labels[*label as usize])
+    }
+}
