@@ -3,8 +3,8 @@
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use hourmark_auth::KEY_PREFIX;
 use hourmark_cli::commands::{
-    apps, audit, backup, bad_records, certs, completions, dev, erase, export, join_token, key, man, nodes, query,
-    restore, settings, source, start, status, template, top, verify,
+    apps, audit, backup, bad_records, certs, compare, completions, dev, erase, export, join_token, key, labels, man,
+    nodes, query, restore, settings, source, start, status, template, top, verify,
 };
 use hourmark_cli::help::group_commands;
 use hourmark_tools::{bench, simulate};
@@ -61,7 +61,9 @@ enum Command {
     Source(source::Arguments),
     Top(top::Arguments),
     Query(query::Arguments),
+    Compare(compare::Arguments),
     Apps(apps::Arguments),
+    Labels(labels::Arguments),
     Export(export::Arguments),
     Erase(erase::Arguments),
     Settings(settings::Arguments),
@@ -107,7 +109,9 @@ fn main() -> ExitCode {
         Command::Source(arguments) => source::run(&arguments),
         Command::Top(arguments) => top::run(&arguments),
         Command::Query(arguments) => query::run(&arguments),
+        Command::Compare(arguments) => compare::run(&arguments),
         Command::Apps(arguments) => apps::run(&arguments),
+        Command::Labels(arguments) => labels::run(&arguments),
         Command::Export(arguments) => export::run(&arguments),
         Command::Bench(arguments) => bench::run(&arguments),
         Command::Erase(arguments) => erase::run(&arguments),

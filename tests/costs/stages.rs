@@ -73,6 +73,17 @@ fn detailed_lines(events: &[Event]) -> Vec<u8> {
     String::from_utf8_lossy(&lines).lines().enumerate().map(detailed).collect::<String>().into_bytes()
 }
 
+/// The same lines with three labels, in 50 combinations.
+fn labeled_lines(events: &[Event]) -> Vec<u8> {
+    let lines = lines(events);
+    let labeled = |(index, line): (usize, &str)| {
+        let pod = index % 50;
+        let labels = format!(r#""version":"1.{}.0","instance":"pod-{pod}","region":"eu-{}""#, pod % 2, pod % 3);
+        line.replace('}', &format!(",\"labels\":{{{labels}}}}}\n"))
+    };
+    String::from_utf8_lossy(&lines).lines().enumerate().map(labeled).collect::<String>().into_bytes()
+}
+
 fn slots() -> Vec<PartitionId> {
     (0..SLOTS).map(|slot| PartitionId(slot % PARTITIONS)).collect()
 }
@@ -154,6 +165,7 @@ fn main() {
     match stage.as_deref() {
         Some("parse") => parse(&lines(&events()), rounds),
         Some("details") => parse(&detailed_lines(&events()), rounds),
+        Some("labels") => parse(&labeled_lines(&events()), rounds),
         Some("encode") => encode(rounds),
         Some("decode") => decode(rounds),
         Some("fold") => fold(rounds),
@@ -163,7 +175,9 @@ fn main() {
         Some("routes-flush") => routes::flush(rounds),
         Some("routes-scan") => routes::scan(rounds),
         _ => {
-            eprintln!("stages parse|details|encode|decode|fold|merge|routes-(aggregate|merge|flush|scan) [ROUNDS]");
+            eprintln!(
+                "stages parse|details|labels|encode|decode|fold|merge|routes-(aggregate|merge|flush|scan) [ROUNDS]"
+            );
             return;
         }
     }

@@ -15,6 +15,7 @@ mod files;
 mod http_reference;
 mod kafka_producers;
 mod keys;
+mod labels;
 mod logs;
 mod manual;
 mod operation;

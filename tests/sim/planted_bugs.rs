@@ -58,6 +58,7 @@ const BUGS: &[(&str, &str, &str)] = &[
     ("loses-routes", "minutes-expire", "routes-add-up"),
     ("skips-last-minute", "minutes-expire", "minutes-add-up"),
     ("all-succeed", "minutes-expire", "outcomes-add-up"),
+    ("skips-last-value", "minutes-expire", "labels-add-up"),
     ("unsynced-segments", "blackout", "stays-up"),
     ("unnamed-segments", "blackout", "stays-up"),
     ("removes-listed-segments", "blackout", "stays-up"),

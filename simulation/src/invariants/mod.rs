@@ -7,7 +7,9 @@ mod counted_once;
 mod erased;
 mod exact;
 mod fresh_reads;
+mod groups;
 mod kept_out;
+mod labels_add_up;
 mod leader_complete;
 mod led_once;
 mod log_matching;
@@ -31,6 +33,7 @@ pub use counted_once::counted_once;
 pub use erased::{check_erased, check_left};
 pub use fresh_reads::{Floor, fresh_local, fresh_marked, fresh_shared};
 pub use kept_out::kept_out;
+pub use labels_add_up::{LabelRankings, labels_add_up};
 pub use minutes_add_up::{Minutes, first_hour_with_minutes, minutes_add_up};
 pub use outcomes_add_up::outcomes_add_up;
 pub use receipts::{check_repeat, check_reused_sequence};
@@ -52,6 +55,7 @@ pub const INVARIANTS: &[(&str, &str)] = &[
     ("routes-add-up", "docs/internals/decisions/0023-errors-routes-and-minutes.md"),
     ("minutes-add-up", "docs/internals/decisions/0023-errors-routes-and-minutes.md"),
     ("outcomes-add-up", "docs/internals/decisions/0023-errors-routes-and-minutes.md"),
+    ("labels-add-up", "docs/guides/labels.md"),
     ("fresh-reads", "docs/reference/guarantees.md, Reads; Herlihy and Wing, Linearizability, TOPLAS 1990"),
     ("monotone", "docs/reference/guarantees.md, Reads; docs/internals/architecture.md, The one invariant"),
     ("receipts-stable", "docs/reference/guarantees.md, Exactly once"),

@@ -9,7 +9,7 @@ use serde_json::Value;
 use std::time::Duration;
 
 /// Waits until these nodes form a complete cluster: every node alive and ready, every partition with a leader and all its
-/// replicas, and the feature level raised. Until then, a new cluster would drop the routes and outcomes of events.
+/// replicas, and the feature level raised. Until then, a new cluster would drop the routes, outcomes and labels of events.
 pub async fn serves_again(client: &Client, hosts: &[String], within: Duration) -> Result<(), Violation> {
     let deadline = tokio::time::Instant::now() + within;
     loop {

@@ -1,6 +1,6 @@
-//! Numbers of events by app, minute, route and outcome, and the bounds that they put on a response.
+//! Numbers of events by app, minute, route, labels and outcome, and the bounds that they put on a response.
 
-use super::details::Details;
+use super::details::{Details, Labels};
 use crate::counts::{Counts, Kind, Minute};
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -12,6 +12,8 @@ pub struct Cell {
     pub minute: Minute,
     /// The name of their route.
     pub route: Option<&'static str>,
+    /// Their labels.
+    pub labels: Labels,
     /// How their requests ended.
     pub kind: Kind,
     /// Their status.
@@ -41,7 +43,13 @@ impl Cells {
     pub fn add(&mut self, app: &str, time_ms: u64, value_ns: u64) {
         let details = Details::of(app, time_ms, value_ns);
         let minute = Minute(time_ms / 60_000);
-        let cell = Cell { minute, route: details.route(), kind: details.kind(), status: details.status() };
+        let cell = Cell {
+            minute,
+            route: details.route(),
+            labels: details.labels(),
+            kind: details.kind(),
+            status: details.status(),
+        };
         *self.0.entry(app.to_owned()).or_default().entry(cell).or_default() += 1;
     }
 
@@ -91,6 +99,14 @@ impl Bounds {
         }
     }
 
+    /// Returns the bounds for a query that selects only some events.
+    pub fn filtered(&self, is_selected: impl Fn(&Cell) -> bool) -> Bounds {
+        let select = |cells: &AppCells| -> AppCells {
+            cells.iter().map(|(cell, count)| (*cell, *count)).filter(|(cell, _)| is_selected(cell)).collect()
+        };
+        Bounds { least: select(&self.least), most: select(&self.most), is_final: self.is_final }
+    }
+
     /// Returns whether `parts` add up to `whole`. The whole was queried later, so it may have more events while clients still send.
     pub fn add_up(&self, parts: Counts, whole: Counts) -> bool {
         if self.is_final { parts == whole } else { whole.without(parts).is_some() }
@@ -103,7 +119,8 @@ mod tests {
 
     #[test]
     fn unacknowledged_events_may_count_and_no_others_may_be_missing_or_added() {
-        let cell = Cell { minute: Minute(0), route: Some("/a"), kind: Kind::Failure, status: None };
+        let cell =
+            Cell { minute: Minute(0), route: Some("/a"), labels: Labels::default(), kind: Kind::Failure, status: None };
         let bounds = Bounds { least: [(cell, 2)].into(), most: [(cell, 3)].into(), is_final: false };
         let holds = |found: &[(&'static str, u64)]| bounds.check(found.iter().copied(), |cell| cell.route).is_ok();
         assert!(holds(&[("/a", 2)]) && holds(&[("/a", 3)]));

@@ -1,6 +1,6 @@
-//! The route and outcome of each event.
+//! The route, outcome and labels of each event.
 //!
-//! Both follow from a hash of the event's time and value. So they take no random numbers from a client, and every attempt of a request
+//! All follow from a hash of the event's time and value. So they take no random numbers from a client, and every attempt of a request
 //! has the same body.
 
 use crate::counts::Kind;
@@ -34,22 +34,51 @@ const OUTCOMES: [Outcome; 8] = [
     (r#","error":true"#, Kind::Failure, None),
 ];
 
+/// The values of the label `version`.
+pub const VERSIONS: [&str; 2] = ["1.5", "1.50"];
+
+/// Half of an app's events have one of these, and the others have no labels.
+const LABELS: [Labels; 4] = [
+    Labels { version: Some(VERSIONS[0]), instance: Some("a") },
+    Labels { version: Some(VERSIONS[1]), instance: Some("b") },
+    Labels { version: Some(VERSIONS[0]), instance: None },
+    Labels { version: None, instance: Some("b") },
+];
+
+/// The labels of an event.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Labels {
+    /// The value of `version`.
+    pub version: Option<&'static str>,
+    /// The value of `instance`.
+    pub instance: Option<&'static str>,
+}
+
 /// What an event has besides its app, time and value.
 #[derive(Debug, Clone, Copy)]
 pub struct Details {
     route: Option<(&'static str, &'static str)>,
     outcome: Outcome,
+    labels: Labels,
     id: u16,
+}
+
+/// Returns whether any events of this app have labels. Few apps do, because labels take time to simulate and room in the small entries
+/// of a simulated log.
+pub fn has_labels(app: &str) -> bool {
+    app.ends_with(['0', '3'])
 }
 
 impl Details {
     /// Returns the details of an event. Apps whose names end in 2 or 6 have no outcomes, and those that end in 3 or 7 have no routes
     /// either.
     pub fn of(app: &str, time_ms: u64, value_ns: u64) -> Details {
-        let [route, outcome, low, high, ..] = xxh3_64_with_seed(&value_ns.to_le_bytes(), time_ms).to_le_bytes();
+        let [route, outcome, low, high, labels, ..] = xxh3_64_with_seed(&value_ns.to_le_bytes(), time_ms).to_le_bytes();
         let route = ROUTES.get(usize::from(route) % (ROUTES.len() + WITHOUT_ROUTE)).copied();
         let outcome = OUTCOMES[usize::from(outcome) % OUTCOMES.len()];
-        let details = Details { route, outcome, id: u16::from_le_bytes([low, high]) };
+        let labels = LABELS.get(usize::from(labels) % (2 * LABELS.len())).copied();
+        let labels = labels.filter(|_| has_labels(app)).unwrap_or_default();
+        let details = Details { route, outcome, labels, id: u16::from_le_bytes([low, high]) };
         match app.bytes().last() {
             Some(b'2' | b'6') => Details { outcome: NO_OUTCOME, ..details },
             Some(b'3' | b'7') => Details { route: None, outcome: NO_OUTCOME, ..details },
@@ -77,6 +106,11 @@ impl Details {
         self.outcome.2
     }
 
+    /// Returns the labels.
+    pub fn labels(self) -> Labels {
+        self.labels
+    }
+
     /// Appends the fields to an unfinished JSON object, each after a comma.
     pub fn write(self, json: &mut String) {
         let route = self.route.map_or("", |(fields, _)| fields);
@@ -88,5 +122,13 @@ impl Details {
             None => json.push_str(route),
         }
         json.push_str(self.outcome.0);
+        let _ = match (self.labels.version, self.labels.instance) {
+            (Some(version), Some(instance)) => {
+                write!(json, r#","labels":{{"version":"{version}","instance":"{instance}"}}"#)
+            }
+            (Some(version), None) => write!(json, r#","labels":{{"version":"{version}"}}"#),
+            (None, Some(instance)) => write!(json, r#","labels":{{"instance":"{instance}"}}"#),
+            (None, None) => Ok(()),
+        };
     }
 }

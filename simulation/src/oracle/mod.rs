@@ -11,8 +11,8 @@ mod details;
 mod markers;
 
 pub use account::{Account, Seen, Tally};
-pub use cells::{AppCells, Bounds, Cells};
-pub use details::{Details, ROUTES};
+pub use cells::{AppCells, Bounds, Cell, Cells};
+pub use details::{Details, Labels, ROUTES, VERSIONS, has_labels};
 pub use markers::{Markers, Outcome};
 
 use std::collections::{BTreeMap, VecDeque};
@@ -56,7 +56,7 @@ pub struct Ledger {
     pub shared: BTreeMap<Key, Account>,
     /// Apps of careless clients, each with its only hour.
     pub markers: BTreeMap<Key, Markers>,
-    /// The events that producers have sent, by minute, route and outcome.
+    /// The events that producers have sent, by minute, route, labels and outcome.
     pub sent_cells: Cells,
     /// The same for acknowledged events, including those of the eraser that it has not erased.
     pub acked_cells: Cells,

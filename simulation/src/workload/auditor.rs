@@ -1,4 +1,4 @@
-//! Audits: queries for the routes, outcomes and minutes of an app, and their checks.
+//! Audits: queries for the routes, outcomes, minutes and labels of an app, and their checks.
 //!
 //! The judge audits all apps at the end of every run. In plans with `audits`, a client also audits a few apps during the faults, and
 //! limits the minutes.
@@ -7,8 +7,11 @@ use super::actor::{Actor, may_try_again};
 use super::values::AHEAD_MS;
 use crate::client::NoAnswer;
 use crate::coverage;
-use crate::invariants::{Minutes, Violation, first_hour_with_minutes, minutes_add_up, outcomes_add_up, routes_add_up};
-use crate::oracle::{AppCells, Bounds, Cells, ERASED_PREFIX, ROUTES, SHARED_PREFIX, hour_of};
+use crate::invariants::{
+    LabelRankings, Minutes, Violation, first_hour_with_minutes, labels_add_up, minutes_add_up, outcomes_add_up,
+    routes_add_up,
+};
+use crate::oracle::{AppCells, Bounds, Cells, ERASED_PREFIX, ROUTES, SHARED_PREFIX, VERSIONS, has_labels, hour_of};
 use crate::schedule::MONTH_MS;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -35,6 +38,7 @@ struct Audit {
     error: Value,
     routes: Value,
     minutes: Minutes,
+    labels: Option<LabelRankings>,
 }
 
 /// Runs until the load ends.
@@ -73,7 +77,7 @@ pub(super) async fn audit_all(actor: &Actor, hosts: &[String], acked: &Cells) ->
                 Ok(audit) => break audit,
                 Err(NoAnswer::Wrong(what)) => return Err(Violation::new("fresh-reads", format!("{place}: {what}"))),
                 Err(_) if Instant::now() > deadline => {
-                    let detail = format!("{place}: queries for routes, outcomes or minutes keep failing");
+                    let detail = format!("{place}: queries for routes, outcomes, minutes or labels keep failing");
                     return Err(Violation::new("serves-again", detail));
                 }
                 Err(_) => sleep(PAUSE).await,
@@ -115,7 +119,20 @@ async fn query(actor: &Actor, host: &str, app: &str, number: u64) -> Result<Audi
         hours: client.series(host, app, &range, "step=hour").await?,
         range,
     };
-    Ok(Audit { ok, error, routes, minutes })
+    let labels = if has_labels(app) { Some(query_labels(actor, host, app, number).await?) } else { None };
+    Ok(Audit { ok, error, routes, minutes, labels })
+}
+
+/// `number` selects the version whose routes are queried.
+async fn query_labels(actor: &Actor, host: &str, app: &str, number: u64) -> Result<LabelRankings, NoAnswer> {
+    let client = &actor.client;
+    let version = VERSIONS[number as usize % VERSIONS.len()];
+    let by_route = format!("group_by=route&label=version:{version}");
+    Ok(LabelRankings {
+        versions: client.ranking(host, app, "group_by=version").await?,
+        instances: client.ranking(host, app, "group_by=instance").await?,
+        routes: (version, client.ranking(host, app, &by_route).await?),
+    })
 }
 
 fn check(actor: &Actor, host: &str, app: &str, audit: &Audit, bounds: &Bounds) -> Result<(), Violation> {
@@ -124,6 +141,9 @@ fn check(actor: &Actor, host: &str, app: &str, audit: &Audit, bounds: &Bounds) -
     routes_add_up(&place, &audit.routes, bounds)?;
     outcomes_add_up(&place, [&audit.ok["total"], &audit.error["total"], &audit.routes["total"]], bounds)?;
     minutes_add_up(&place, &audit.minutes, first_hour_with_minutes(&shared.plan, shared.now_ms()), bounds)?;
+    if let Some(labels) = &audit.labels {
+        labels_add_up(&place, labels, bounds)?;
+    }
     let Minutes { range, app: series, .. } = &audit.minutes;
     let mut had_minutes = shared.had_minutes.borrow_mut();
     if (range.start..series.first_hour).any(|hour| had_minutes.contains(&(app.to_owned(), hour))) {

@@ -3,7 +3,7 @@
 //! An export is built in OTLP's JSON form, and [`FIELDS`] translates that to protobuf. Source: opentelemetry-proto, `trace.proto`.
 
 use crate::counts::Kind;
-use crate::oracle::{Details, Events};
+use crate::oracle::{Details, Events, Labels};
 use bytes::Bytes;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -60,10 +60,11 @@ impl Export {
     /// Encodes each event as a server span, and adds client spans that must not count. All events must pass [`can_be_span`].
     /// A new `trace_id` makes the body differ from all earlier ones.
     pub(super) fn new(encoding: Encoding, trace_id: u128, events: &Events) -> Export {
-        let mut services: BTreeMap<&str, Vec<Value>> = BTreeMap::new();
+        let mut services: BTreeMap<(&str, Labels), Vec<Value>> = BTreeMap::new();
         for (number, (app, time_ms, value_ns)) in (1u64..).zip(events) {
-            let server = server_span(trace_id, number, Details::of(app, *time_ms, *value_ns), *time_ms, *value_ns);
-            let spans = services.entry(app.as_str()).or_default();
+            let details = Details::of(app, *time_ms, *value_ns);
+            let server = server_span(trace_id, number, details, *time_ms, *value_ns);
+            let spans = services.entry((app.as_str(), details.labels())).or_default();
             if number.is_multiple_of(3) {
                 let mut client = server.clone();
                 client["kind"] = json!(KIND_CLIENT);
@@ -73,8 +74,11 @@ impl Export {
             }
             spans.push(server);
         }
-        let resource_spans = |(app, spans): (&str, Vec<Value>)| {
-            let resource = json!({"attributes": [text("service.name", app)]});
+        let resource_spans = |((app, labels), spans): ((&str, Labels), Vec<Value>)| {
+            let mut attributes = vec![text("service.name", app)];
+            attributes.extend(labels.version.map(|version| text("service.version", version)));
+            attributes.extend(labels.instance.map(|instance| text("service.instance.id", instance)));
+            let resource = json!({"attributes": attributes});
             json!({"resource": resource, "scopeSpans": [{"spans": spans}]})
         };
         let resources: Vec<Value> = services.into_iter().map(resource_spans).collect();

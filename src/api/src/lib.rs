@@ -23,7 +23,7 @@ pub use admin::{
 pub use bad_records::{BadRecordResponse, BadRecordsResponse};
 pub use erasures::{AppRange, EraseRequest, EraseResponse, FOREVER, RANGES_MAX, parse_retention};
 pub use records::{ProducerRecords, SourcePreview, SourceRecords};
-pub use settings::{ChangeableSettings, OFF, Settings, SettingsChange, SettingsUpdate};
+pub use settings::{AllSettings, AllSettingsUpdate, ChangeableSettings, OFF, Settings, SettingsChange, SettingsUpdate};
 pub use sources::{
     SaslRequest, SourceChange, SourcePartition, SourceRequest, SourceResponse, SourceStart, SourceState, SourceStatus,
     SourceStatuses, SourcesResponse,

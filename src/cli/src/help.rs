@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 /// The headings, each with the names of its commands.
 const GROUPS: [(&str, &[&str]); 6] = [
     ("Run", &["dev", "start"]),
-    ("Send and query", &["report", "send", "source", "top", "query", "apps", "export"]),
+    ("Send and query", &["report", "send", "source", "top", "query", "compare", "apps", "labels", "export"]),
     ("Manage data", &["erase", "settings", "template", "bad-records", "backup", "restore"]),
     ("Manage the cluster", &["status", "verify", "drain", "remove"]),
     ("Security", &["key", "certs", "join-token", "audit"]),

@@ -121,10 +121,16 @@ impl<'a> Events<'a> {
 
 /// Returns the media type of an encoded batch.
 ///
-/// A batch with details has a type of its own. A node that is too old for it returns `unsupported_media_type`, and the sequence number
+/// A batch with details or labels has a type of its own. A node that is too old for it returns `unsupported_media_type`, and the sequence number
 /// stays unused. Under the other type, that node would use the number up for an invalid batch.
 pub fn batch_media_type(batch: &[u8]) -> &'static str {
-    if Batch::has_details(batch) { "application/vnd.hourmark.batch.v2" } else { "application/vnd.hourmark.batch" }
+    if Batch::has_labels(batch) {
+        "application/vnd.hourmark.batch.v2.labels"
+    } else if Batch::has_details(batch) {
+        "application/vnd.hourmark.batch.v2"
+    } else {
+        "application/vnd.hourmark.batch"
+    }
 }
 
 /// The answer to events, which are then on disk on a majority of the replicas.

@@ -1,6 +1,6 @@
 //! The settings for Kafka producers.
 
-use hourmark_readers::{OptionStyle, Options};
+use hourmark_readers::{LabelField, OptionStyle, Options};
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::str::FromStr;
@@ -33,6 +33,9 @@ pub struct KafkaConfig {
     pub status_field: String,
     /// Further statuses that are failures.
     pub error_status: String,
+    /// The fields that become labels. Not part of the stable interface.
+    #[doc(hidden)]
+    pub labels: Vec<LabelField>,
 }
 
 impl Default for KafkaConfig {
@@ -50,6 +53,7 @@ impl Default for KafkaConfig {
             route_field: String::new(),
             status_field: String::new(),
             error_status: String::new(),
+            labels: Vec::new(),
         }
     }
 }
@@ -60,6 +64,7 @@ impl KafkaConfig {
     pub fn mapping(&self) -> BTreeMap<String, String> {
         let mut topics = self.topics.clone();
         topics.sort();
+        let labels: Vec<String> = self.labels.iter().map(LabelField::to_string).collect();
         let settings = [
             ("kafka_topics", &topics.join(",")),
             ("kafka_app", &self.app),
@@ -70,6 +75,7 @@ impl KafkaConfig {
             ("kafka_route_field", &self.route_field),
             ("kafka_status_field", &self.status_field),
             ("kafka_error_status", &self.error_status),
+            ("kafka_labels", &labels.join(",")),
         ];
         let given = settings.into_iter().filter(|(_, value)| !value.is_empty() && !self.address.is_empty());
         given.map(|(name, value)| (name.to_owned(), value.clone())).collect()
@@ -82,6 +88,7 @@ impl KafkaConfig {
         options.route = given(&self.route_field);
         options.status = given(&self.status_field);
         options.error_statuses = parse("kafka_error_status", &self.error_status)?.unwrap_or_default();
+        options.labels.clone_from(&self.labels);
         let mapping = &mut options.mapping;
         mapping.voice = OptionStyle::Flags;
         mapping.app = given(&self.app);

@@ -4,7 +4,7 @@ use super::settings::NodeConfig;
 use crate::telemetry::LogFormat;
 use cluster_base::Secret;
 use hourmark_model::domain::{format_bytes, format_duration, parse_bytes, parse_duration};
-use hourmark_readers::RoutePattern;
+use hourmark_readers::{LABEL_FIELDS_MAX, LabelField, RoutePattern};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
@@ -45,6 +45,8 @@ pub(crate) enum Kind {
     OtlpAddresses,
     OtlpExclude,
     KafkaTopics,
+    /// The text is the placeholder of one label.
+    Labels(fn(&mut NodeConfig) -> &mut Vec<LabelField>, &'static str),
     Duration(fn(&mut NodeConfig) -> &mut Duration, RangeInclusive<Duration>),
     DurationOrOff(fn(&mut NodeConfig) -> &mut Option<Duration>, RangeInclusive<Duration>),
     Bytes(fn(&mut NodeConfig) -> &mut usize, RangeInclusive<usize>),
@@ -71,7 +73,9 @@ impl Setting {
             Kind::Text(field) | Kind::File(field) | Kind::Dialled(field) | Kind::Address(field) => {
                 field(&mut config).clone()
             }
-            Kind::Secret(_) | Kind::OtlpAddresses | Kind::OtlpExclude | Kind::KafkaTopics => String::new(),
+            Kind::Secret(_) | Kind::OtlpAddresses | Kind::OtlpExclude | Kind::KafkaTopics | Kind::Labels(..) => {
+                String::new()
+            }
             Kind::Switch(field) => field(&mut config).to_string(),
             Kind::LogFormat(field) => field(&mut config).name().to_owned(),
             Kind::Count(field, _) => field(&mut config).to_string(),
@@ -105,6 +109,7 @@ impl Setting {
             Kind::OtlpAddresses => "a list of hosts or `host:port` addresses".into(),
             Kind::OtlpExclude => "a list of route patterns such as `/health*` or `OPTIONS *`".into(),
             Kind::KafkaTopics => "a list of topic names, or `*` for any topic".into(),
+            Kind::Labels(_, form) => format!("a list of up to {LABEL_FIELDS_MAX} labels, each as `{form}`"),
             Kind::Duration(_, range) => format!("a duration from {}", durations(range)),
             Kind::DurationOrOff(_, range) => format!("a duration from {}, or `off`", durations(range)),
             Kind::Bytes(_, range) => {
@@ -129,6 +134,7 @@ impl Setting {
             Kind::OtlpAddresses => "HOST[:PORT]",
             Kind::OtlpExclude => "PATTERN",
             Kind::KafkaTopics => "TOPIC",
+            Kind::Labels(_, form) => form,
             Kind::Duration(..) | Kind::DurationOrOff(..) => "DURATION",
             Kind::Bytes(..) => "SIZE",
             Kind::Integer(..) | Kind::Count(..) | Kind::Ratio(..) => "NUMBER",
@@ -154,7 +160,12 @@ impl Setting {
     pub fn is_list(&self) -> bool {
         matches!(
             self.kind,
-            Kind::Addresses(_) | Kind::Origins(_) | Kind::OtlpAddresses | Kind::OtlpExclude | Kind::KafkaTopics
+            Kind::Addresses(_)
+                | Kind::Origins(_)
+                | Kind::OtlpAddresses
+                | Kind::OtlpExclude
+                | Kind::KafkaTopics
+                | Kind::Labels(..)
         )
     }
 
@@ -185,6 +196,10 @@ impl Setting {
                 config.otlp.exclude = items.map(str::parse::<RoutePattern>).collect::<Result<Vec<_>, _>>()?;
             }
             Kind::KafkaTopics => config.kafka.topics = items.map(topic).collect::<Result<_, _>>()?,
+            Kind::Labels(..) if items.clone().count() > LABEL_FIELDS_MAX => {
+                return Err(format!("expected {}", self.limit()));
+            }
+            Kind::Labels(field, _) => *field(config) = items.map(str::parse::<LabelField>).collect::<Result<_, _>>()?,
             _ => unreachable!("{} is no list", self.name),
         }
         Ok(())
@@ -204,7 +219,12 @@ impl Setting {
             Kind::Dialled(field) => *field(config) = member_address(text).ok()?,
             Kind::Count(field, range) => *field(config) = within(text.parse().ok()?, range)?,
             Kind::Address(field) => *field(config) = port(text).map(|_| text.to_owned())?,
-            Kind::Addresses(_) | Kind::Origins(_) | Kind::OtlpAddresses | Kind::OtlpExclude | Kind::KafkaTopics => {
+            Kind::Addresses(_)
+            | Kind::Origins(_)
+            | Kind::OtlpAddresses
+            | Kind::OtlpExclude
+            | Kind::KafkaTopics
+            | Kind::Labels(..) => {
                 return None;
             }
             Kind::Duration(field, range) => *field(config) = within(parse_duration(text)?, range)?,

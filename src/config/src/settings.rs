@@ -8,7 +8,7 @@ use crate::kafka::KafkaConfig;
 use crate::telemetry::LogFormat;
 use cluster_base::Secret;
 use hourmark_model::domain::CLOCK_AHEAD_MAX_MS;
-use hourmark_readers::RoutePattern;
+use hourmark_readers::{LabelField, RoutePattern};
 use std::time::Duration;
 
 /// The base settings of one node. [`SETTINGS`](super::SETTINGS) says what each means.
@@ -130,6 +130,9 @@ pub struct OtlpConfig {
     pub weights: bool,
     /// Further HTTP statuses that are failures; empty for none.
     pub error_status: String,
+    /// The attributes that become labels. Not part of the stable interface.
+    #[doc(hidden)]
+    pub labels: Vec<LabelField>,
 }
 
 impl OtlpConfig {

@@ -237,6 +237,15 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Text(|config| &mut config.otlp.error_status),
     },
     Setting {
+        name: "otlp_labels",
+        what: "Attributes of spans or resources that become labels, such as `tier=customer.tier`. They add to or \
+               override the standard labels. Give all nodes the same list.",
+        why: "",
+        empty_default: "none",
+        is_basic: false,
+        kind: Kind::Labels(|config| &mut config.otlp.labels, "NAME=ATTRIBUTE"),
+    },
+    Setting {
         name: "kafka_addr",
         what: "The address to listen on for Kafka producers, such as `0.0.0.0:9092`. The port uses the TLS settings \
                of the HTTP port, and accepts an API key as the password of SASL PLAIN. Consumers are not supported.",
@@ -337,6 +346,14 @@ pub const SETTINGS: &[Setting] = &[
         empty_default: "none",
         is_basic: false,
         kind: Kind::Text(|config| &mut config.kafka.error_status),
+    },
+    Setting {
+        name: "kafka_labels",
+        what: "Fields of a Kafka record's JSON value that become labels, such as `instance=host`.",
+        why: "",
+        empty_default: "none",
+        is_basic: false,
+        kind: Kind::Labels(|config| &mut config.kafka.labels, "NAME=FIELD"),
     },
     Setting {
         name: "max_future",

@@ -109,6 +109,9 @@ fn a_wrong_value_names_setting_value_origin_and_what_is_taken() {
         ("otlp_addr", "http://a"),
         ("otlp_addr", "::1"),
         ("otlp_exclude", "/a,,/b"),
+        ("otlp_labels", "tier"),
+        ("otlp_labels", "a=a,b=b,c=c,d=d,e=e,f=f,g=g,h=h,i=i,j=j,k=k,l=l,m=m"),
+        ("kafka_labels", "route=path"),
         ("kafka_addr", "9092"),
         ("kafka_partitions", "0"),
         ("kafka_topics", "a,,b"),
@@ -149,6 +152,14 @@ fn settings_that_do_not_go_together_are_refused() {
 fn an_otlp_host_stands_for_both_standard_ports() {
     let config = NodeConfig::load(&flags(&[("otlp_addr", "[::1],0.0.0.0:5317")]), nothing, None).unwrap();
     assert_eq!(config.otlp.addresses, ["[::1]:4317", "[::1]:4318", "0.0.0.0:5317"]);
+}
+
+#[test]
+fn labels_are_part_of_the_kafka_mapping() {
+    let given = flags(&[("kafka_addr", "a:1"), ("kafka_topics", "t"), ("kafka_labels", "a=b.c, d=e")]);
+    let kafka = NodeConfig::load(&given, nothing, None).unwrap().kafka;
+    assert_eq!(kafka.mapping()["kafka_labels"], "a=b.c,d=e");
+    assert_eq!(kafka.options().unwrap().labels.len(), 2);
 }
 
 #[test]

@@ -363,6 +363,9 @@ impl Shared {
                 if !keeps_details {
                     sink.drop_details();
                 }
+                if !self.append.stores_labels() {
+                    sink.drop_labels();
+                }
                 source.read(&mut sink, &mut hash)?;
                 if sink.has_dropped_weights() {
                     return Ok(None);

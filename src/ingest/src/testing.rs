@@ -61,6 +61,8 @@ pub struct FakeLog {
     pub latency_us: AtomicU64,
     /// Whether some replicas are too old for routes, outcomes and weights.
     pub is_upgrading: AtomicBool,
+    /// Whether some replicas are too old for labels.
+    pub lacks_labels: AtomicBool,
     /// Bulk appends wait while this is true.
     pub holds_bulk: tokio::sync::watch::Sender<bool>,
 }
@@ -87,6 +89,22 @@ impl FakeLog {
             }
         }
         events
+    }
+
+    /// Each label of each event that counts, as `NAME:VALUE`, sorted.
+    pub fn labels(&self) -> Vec<String> {
+        let mut all = Vec::new();
+        for entry in self.lock().values().flat_map(|partition| &partition.entries) {
+            for part in entry.parts.iter().filter(|part| part.events > 0) {
+                let batch = Batch::decode(&part.batch).expect("ingestion appends valid batches");
+                batch.for_each_app_with_labels(|_, _, _, sets| {
+                    let labels = sets.iter().flat_map(|set| batch.labels().of(*set));
+                    all.extend(labels.map(|(name, value)| format!("{name}:{value}")));
+                });
+            }
+        }
+        all.sort();
+        all
     }
 
     /// The route, the status and the weight of each event that counts and is in a batch with details, sorted.
@@ -174,6 +192,10 @@ impl Partition {
 impl Append for FakeLog {
     fn identifies_bodies(&self) -> bool {
         true
+    }
+
+    fn stores_labels(&self) -> bool {
+        !self.lacks_labels.load(Ordering::Relaxed)
     }
 
     fn stores_details(&self) -> bool {

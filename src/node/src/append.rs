@@ -6,7 +6,9 @@ use cluster::{Cluster, PartitionId};
 use hourmark_auth::KnownApps;
 use hourmark_ingest::{Append, AppendError};
 use hourmark_model::domain::{Expiry, RouteTemplates};
-use hourmark_model::format::{LEVEL_BODY_IDENTITIES, LEVEL_BREAKDOWNS, RESTORING_MESSAGE, RESTORING_RESPONSE};
+use hourmark_model::format::{
+    LEVEL_BODY_IDENTITIES, LEVEL_BREAKDOWNS, LEVEL_LABELS, RESTORING_MESSAGE, RESTORING_RESPONSE,
+};
 use hourmark_settings::current_settings::CurrentSettings;
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -42,6 +44,10 @@ impl Append for ClusterAppend {
 
     fn stores_details(&self) -> bool {
         self.cluster.feature_level() >= LEVEL_BREAKDOWNS
+    }
+
+    fn stores_labels(&self) -> bool {
+        self.cluster.feature_level() >= LEVEL_LABELS
     }
 
     async fn append(&self, partition: PartitionId, entry: Bytes, deadline: Instant) -> Result<Bytes, AppendError> {

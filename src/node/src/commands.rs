@@ -6,17 +6,17 @@ use cluster::environment::Environment;
 use cluster::{AppendError, Cluster, NodeId, Offset, PartitionId, Target};
 use futures::future::{join, join_all};
 use hourmark_model::domain::{
-    Coverage, DedupResult, DedupResults, EventTime, Expiry, Identity, MinuteRetention, ProducerId, Retention, Route,
-    SLOTS, Selection, Sequence, TimeLimits, Window,
+    Coverage, DedupResult, DedupResults, ErasedSeries, EventTime, Expiry, Identity, LabelSettings, MinuteRetention,
+    ProducerId, Retention, SLOTS, Selection, Sequence, TimeLimits, Window,
 };
 use hourmark_model::format::{
-    Command, CommandEntry, Envelope, LEVEL_BREAKDOWNS, LEVEL_COMMANDS, LEVEL_ROUTE_ERASURES, LEVEL_SCANS,
+    Command, CommandEntry, Envelope, LEVEL_BREAKDOWNS, LEVEL_COMMANDS, LEVEL_LABELS, LEVEL_ROUTE_ERASURES, LEVEL_SCANS,
     RESTORING_MESSAGE, RESTORING_RESPONSE, encode_command,
 };
 use hourmark_query::Conditions as _;
-use hourmark_server::admin::{CommandError, Eraser, MinuteChange, Outcome};
+use hourmark_server::admin::{CommandError, Eraser, LabelChange, MinuteChange, Outcome};
 use hourmark_server::http;
-use hourmark_settings::current_settings::{self, CurrentSettings};
+use hourmark_settings::current_settings::{self, CurrentSettings, Settings};
 use hourmark_settings::feature_level;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -55,17 +55,17 @@ impl Commands {
         Commands { cluster: cluster.clone(), environment: environment.clone(), settings, ingest_node, sequences }
     }
 
-    /// Runs a command on one partition, for one route or for whole apps. The feature level must allow the command.
+    /// Runs a command on one partition, for some series or for whole apps. The feature level must allow the command.
     pub async fn give_to(
         &self,
         partition: PartitionId,
         command: Command,
-        route: Option<&Route>,
+        series: Option<&ErasedSeries>,
         identity: Option<Identity>,
     ) -> Result<Outcome, CommandError> {
         let erases = matches!(command, Command::Erase(_));
         let is_expiry = matches!(command.selection(), Selection::Expired(_));
-        let Some((offset, is_repeat)) = self.append_unless_restored(partition, command, route, identity).await? else {
+        let Some((offset, is_repeat)) = self.append_unless_restored(partition, command, series, identity).await? else {
             return Ok(Outcome { is_repeat: true, ..Outcome::default() });
         };
         let (request, deadline) = (OutcomeRequest { offset, is_durable: false }, Instant::now() + OUTCOME_TIMEOUT);
@@ -89,16 +89,16 @@ impl Commands {
     async fn give_to_all(
         &self,
         command: Command,
-        route: Option<&Route>,
+        series: Option<&ErasedSeries>,
         key: Option<ProducerId>,
     ) -> Result<Outcome, CommandError> {
-        let identity = key.map(|key| identity(key, &command, route));
+        let identity = key.map(|key| identity(key, &command, series));
         let parts = self.split(command.selection()).into_iter().map(|(partition, selection)| {
             let part = match command {
                 Command::Count(_) => Command::Count(selection),
                 Command::Erase(_) => Command::Erase(selection),
             };
-            self.give_to(partition, part, route, identity.clone())
+            self.give_to(partition, part, series, identity.clone())
         });
         let (outcomes, behind) = join(join_all(parts), self.pending_for_settings(&command)).await;
         let mut all = Outcome::default();
@@ -118,14 +118,14 @@ impl Commands {
         &self,
         partition: PartitionId,
         mut command: Command,
-        route: Option<&Route>,
+        series: Option<&ErasedSeries>,
         mut identity: Option<Identity>,
     ) -> Result<Option<(Offset, bool)>, CommandError> {
         let owners = self.cluster.slots();
         let mut slots: BTreeSet<u16> = (0..SLOTS).filter(|slot| owners[usize::from(*slot)] == partition).collect();
         // Each restore since the first attempt can add one round.
         loop {
-            let (offset, is_repeat) = self.append(partition, command.clone(), route, identity.clone()).await?;
+            let (offset, is_repeat) = self.append(partition, command.clone(), series, identity.clone()).await?;
             let Some(coverage) = Coverage::from_offset(offset.0) else { return Ok(Some((offset, is_repeat))) };
             // In doubt the command runs again, because data that was meant to be erased must not stay.
             slots.retain(|slot| coverage.covers(*slot) != Some(true));
@@ -140,7 +140,7 @@ impl Commands {
         &self,
         partition: PartitionId,
         command: Command,
-        route: Option<&Route>,
+        series: Option<&ErasedSeries>,
         identity: Option<Identity>,
     ) -> Result<(Offset, bool), CommandError> {
         let envelope = Envelope {
@@ -149,7 +149,7 @@ impl Commands {
             stamp_ms: self.environment.clock.stamp_ms(),
             identities: vec![identity],
         };
-        let entry = encode_command(&CommandEntry { envelope, command }, route);
+        let entry = encode_command(&CommandEntry { envelope, command }, series);
         let appended =
             self.cluster.append(partition, entry, Instant::now() + APPEND_TIMEOUT).await.map_err(not_appended)?;
         if appended.answer == RESTORING_RESPONSE {
@@ -205,14 +205,15 @@ impl Eraser for Commands {
         self.give_to_all(command, None, key).await
     }
 
-    async fn give_for_route(
+    async fn give_for_series(
         &self,
         command: Command,
-        route: Route,
+        series: ErasedSeries,
         key: Option<ProducerId>,
     ) -> Result<Outcome, CommandError> {
-        feature_level::check(&self.cluster, LEVEL_ROUTE_ERASURES)?;
-        self.give_to_all(command, Some(&route), key).await
+        let level = if series.label_name().is_some() { LEVEL_LABELS } else { LEVEL_ROUTE_ERASURES };
+        feature_level::check(&self.cluster, level)?;
+        self.give_to_all(command, Some(&series), key).await
     }
 
     fn expiry(&self) -> Expiry {
@@ -245,31 +246,56 @@ impl Eraser for Commands {
         minutes: MinuteChange,
         base: Option<u64>,
     ) -> Result<(u64, Window, MinuteRetention), CommandError> {
+        let (revision, window, minutes, _) =
+            self.set_with_labels(retention, window, minutes, LabelChange::default(), base).await?;
+        Ok((revision, window, minutes))
+    }
+
+    fn labels(&self) -> Option<LabelSettings> {
+        self.settings.labels()
+    }
+
+    async fn set_with_labels(
+        &self,
+        retention: &Retention,
+        window: Option<Window>,
+        minutes: MinuteChange,
+        labels: LabelChange,
+        base: Option<u64>,
+    ) -> Result<(u64, Window, MinuteRetention, LabelSettings), CommandError> {
         let level = match window {
+            _ if !labels.is_empty() => LEVEL_LABELS,
             _ if !minutes.is_empty() => LEVEL_BREAKDOWNS,
             Some(Window::Quarter) => LEVEL_SCANS,
             _ => LEVEL_COMMANDS,
         };
         feature_level::check(&self.cluster, level)?;
-        let is_complete = window.is_some() && minutes.hours.is_some() && minutes.bytes_max.is_some();
         let deadline = Instant::now() + APPEND_TIMEOUT;
         loop {
             let current = self.settings.get().unwrap_or_default();
             let revision = current.expiry.revision;
             // Omitted settings keep their values from the revision that is replaced, so this node has to know that revision.
-            if base > Some(revision) && !is_complete {
+            if base > Some(revision) {
                 if Instant::now() > deadline {
                     return Err(CommandError::Conflict);
                 }
                 sleep(CONFLICT_PAUSE).await;
                 continue;
             }
-            let window = window.unwrap_or(current.window);
-            let minutes = minutes.applied_to(current.minutes);
-            let settings = current_settings::encode(retention, window, minutes, &current.templates);
+            let window = window.unwrap_or(current.settings.window);
+            let minutes = minutes.applied_to(current.settings.minutes);
+            let labels = labels.applied_to(current.settings.labels);
+            let templates = current.settings.templates.clone();
+            let settings = current_settings::encode(&Settings {
+                retention: retention.clone(),
+                window,
+                minutes,
+                templates,
+                labels,
+            });
             let changed = self.cluster.change_settings(base.unwrap_or(revision), settings, deadline).await;
             match changed.map_err(not_appended)? {
-                Some(revision) => return Ok((revision, window, minutes)),
+                Some(revision) => return Ok((revision, window, minutes, labels)),
                 None if base.is_some() || Instant::now() > deadline => return Err(CommandError::Conflict),
                 None => sleep(CONFLICT_PAUSE).await,
             }
@@ -279,12 +305,16 @@ impl Eraser for Commands {
 
 /// The identity by which partitions recognise a retry. A different request with the same key counts as a new request, because only some
 /// partitions could reject it.
-fn identity(producer: ProducerId, command: &Command, route: Option<&Route>) -> Identity {
-    let request = match command.selection() {
+fn identity(producer: ProducerId, command: &Command, series: Option<&ErasedSeries>) -> Identity {
+    let request = match (command.selection(), series) {
         // A repeat may come in another hour.
-        Selection::Expired(expiry) => postcard::to_allocvec(&(matches!(command, Command::Count(_)), &expiry.retention)),
-        _ if route.is_some() => postcard::to_allocvec(&(command, route)),
-        _ => postcard::to_allocvec(command),
+        (Selection::Expired(expiry), _) => {
+            postcard::to_allocvec(&(matches!(command, Command::Count(_)), &expiry.retention))
+        }
+        (_, None) => postcard::to_allocvec(command),
+        // The number keeps the two apart. Routes have had this hash since feature level 8.
+        (_, Some(ErasedSeries::Route(route))) => postcard::to_allocvec(&(command, 1u8, route)),
+        (_, Some(series)) => postcard::to_allocvec(&(command, 2u8, series)),
     };
     let body_hash = xxh3_64(&request.expect("memory is there"));
     Identity { producer, sequence: Sequence(body_hash), body_hash, limits: TimeLimits::NONE }

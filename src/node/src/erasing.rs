@@ -1,4 +1,4 @@
-//! What a node does by itself about erasures: lets hours and minutes expire, sweeps erased rollups, and gets their bytes out of its files.
+//! What a node does by itself about erasures: lets hours, minutes and instances expire, sweeps erased rollups, and scrubs its files.
 
 use super::commands::Commands;
 use cluster::Cluster;
@@ -7,18 +7,23 @@ use cluster::history::{self, Observation};
 use futures::future::join_all;
 use hourmark_kafka::bad_records::BadRecords;
 use hourmark_metrics::RejectionCounts;
-use hourmark_model::domain::{Expiry, Hour, Selection};
+use hourmark_model::domain::{ErasedSeries, Expiry, Hour, Selection};
 use hourmark_model::format::{Command, MinuteLimits};
+use hourmark_model::segment::Bucket;
 use hourmark_query::Conditions as _;
 use hourmark_settings::current_settings::CurrentSettings;
-use hourmark_store::Store;
+use hourmark_store::{PartitionState, Store, days_with_instances};
 use std::collections::BTreeMap;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 /// How often to look whether anything has expired, or is to be swept.
 const LOOK_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The same for instances. They expire by whole days, so a delay does no harm, and a node that starts has more urgent work.
+const INSTANCE_LOOK_INTERVAL: Duration = Duration::from_mins(10);
 
 /// A scrub copies the whole store. The next one waits this many times as long as that took.
 const SCRUB_PAUSE_FACTOR: u32 = 50;
@@ -53,6 +58,7 @@ impl ErasureTasks {
         environment.tasks.spawn("compaction", compact(self.store.clone(), self.settings.clone()));
         environment.tasks.spawn("scrub", scrub(self.cluster.clone(), self.store.clone(), scrub_pause));
         environment.tasks.spawn("minute expiry", self.clone().expire_minutes());
+        environment.tasks.spawn("instance expiry", self.clone().expire_instances());
         environment.tasks.spawn("expiry", self.expire());
     }
 
@@ -85,6 +91,47 @@ impl ErasureTasks {
                 }
             }
         }
+    }
+
+    /// Merges expired instances in the partitions that this node leads: once a day, and after a change of their retention.
+    async fn expire_instances(self) {
+        let mut applied = BTreeMap::new();
+        loop {
+            sleep(INSTANCE_LOOK_INTERVAL).await;
+            let led = self.cluster.leaderships().borrow().clone();
+            for id in led.into_keys() {
+                let Some(state) = self.store.find(id).filter(|state| !state.is_restoring()) else { continue };
+                let (_, end) = self.instances_from();
+                if !self.settings.has_labels() || applied.get(&id) == Some(&end) {
+                    continue;
+                }
+                match self.merge_instances(&state, end).await {
+                    Ok(()) => _ = applied.insert(id, end),
+                    Err(error) => tracing::debug!(%error, "cannot expire instances at the moment"),
+                }
+            }
+        }
+    }
+
+    /// Merges the instances before `end`. Each day gets its own command, because the merged cells of a command have to fit into memory.
+    async fn merge_instances(&self, state: &PartitionState, end: Hour) -> io::Result<()> {
+        let days = days_with_instances(state, end).await?;
+        for day in days {
+            // The retention may have been extended meanwhile.
+            let (revision, end) = self.instances_from();
+            if day < end {
+                let command = Command::Erase(Selection::Prefix(String::new(), Bucket::Day(day).hours()));
+                let series = ErasedSeries::ExpiredInstances { revision };
+                self.commands.give_to(state.id(), command, Some(&series), None).await.map_err(io::Error::other)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the revision of the settings, and the first day that keeps its instances under them.
+    fn instances_from(&self) -> (u64, Hour) {
+        let current = self.settings.get().unwrap_or_default();
+        (current.expiry.revision, current.settings.labels.instances_from(self.settings.now().hour()))
     }
 
     /// Gives the partitions that this node leads a command at each new hour, and for new settings.
@@ -169,7 +216,7 @@ async fn scrub(cluster: Cluster, store: Store, pause_min: Duration) {
                 store.end_scrub().await?;
                 history::record(Observation::FilesScrubbed);
             }
-            std::io::Result::Ok(())
+            io::Result::Ok(())
         };
         if let Err(error) = scrubbed.await.and(store.remove_asides().await) {
             tracing::warn!(%error, "cannot scrub erased data from this node's files; retrying later");

@@ -511,6 +511,7 @@ fn otlp_rules(config: &OtlpConfig) -> Result<otlp::Rules, Error> {
     Ok(otlp::Rules {
         error_statuses: config.error_statuses().map_err(Error::Configuration)?,
         exclude: config.exclude.clone(),
+        labels: config.labels.clone(),
         weights: config.weights.then_some(true),
         ..otlp::Rules::default()
     })

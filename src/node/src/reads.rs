@@ -10,7 +10,7 @@ use hourmark_model::domain::{AppId, Hour};
 use hourmark_query::{CallError, LeaderReads, Partitions, Progress, ReadError, StoredReads};
 use hourmark_scan::{
     AppSelection, HourSelection, OpenSelection, OpenSeries, OpenWindows, PageSelection, StoredApps, StoredHours,
-    StoredSeries,
+    StoredSeries, StoredSummary,
 };
 use hourmark_store::{PartitionState, Reader, Store};
 use std::ops::Range;
@@ -136,6 +136,17 @@ impl StoredReads for StoreReads {
             if is_quick { read() } else { self.tasks.blocking(read).await }
         })
         .await
+    }
+
+    async fn summary(&self, partition: PartitionId, selection: &HourSelection) -> Result<StoredSummary, ReadError> {
+        if is_one_hour(&selection.hours) {
+            let StoredHours { at, rows, has_more, is_known } = self.hours(partition, selection).await?;
+            let rollup = rows.first().map(|(_, row)| row.rollup.clone()).unwrap_or_default();
+            let hours = rows.into_iter().map(|(hour, _)| hour).collect();
+            return Ok(StoredSummary { at, hours, rollup, has_more, is_known });
+        }
+        let HourSelection { app, hours, hours_max } = selection.clone();
+        self.read(partition, |reader| self.tasks.blocking(move || reader.summary(&app, hours, hours_max))).await
     }
 
     async fn apps(&self, partition: PartitionId, selection: &AppSelection) -> Result<StoredApps, ReadError> {

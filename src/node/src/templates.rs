@@ -8,7 +8,7 @@ use hourmark_model::domain::RouteTemplates;
 use hourmark_model::format::LEVEL_TEMPLATES;
 use hourmark_server::admin::{CommandError, TemplateStore, template_endpoints};
 use hourmark_server::http::{Endpoints, Problem};
-use hourmark_settings::current_settings::{self, CurrentSettings, Revision};
+use hourmark_settings::current_settings::{self, CurrentSettings, Revision, Settings};
 use hourmark_settings::feature_level;
 use std::sync::Arc;
 use tokio::time::{Instant, sleep};
@@ -33,10 +33,11 @@ impl TemplateStore for Templates {
         feature_level::check(&self.cluster, LEVEL_TEMPLATES)?;
         let deadline = Instant::now() + APPEND_TIMEOUT;
         while Instant::now() < deadline {
-            let Revision { expiry, window, minutes, templates } = self.settings.get().unwrap_or_default();
-            let templates = RouteTemplates::new(change.applied_to(templates.into()))
+            let Revision { expiry, settings } = self.settings.get().unwrap_or_default();
+            let templates = RouteTemplates::new(change.applied_to(settings.templates.clone().into()))
                 .map_err(|why| Problem::bad_parameter("add", why))?;
-            let settings = current_settings::encode(&expiry.retention, window, minutes, &templates);
+            let settings =
+                current_settings::encode(&Settings { templates: templates.clone(), ..Settings::clone(&settings) });
             if let Some(revision) =
                 self.cluster.change_settings(expiry.revision, settings, deadline).await.map_err(not_appended)?
             {

@@ -2,40 +2,36 @@
 //! any depth without recursion.
 
 use crate::protocol::Malformed;
-use crate::rules::AppTemplate;
+use crate::resource::{Resource, ResourceBuilder, SelectedLabels};
+use crate::rules::Rules;
 use crate::span::{Detail, Span, Visitor, whole};
+use hourmark_readers::LabelField;
 use hourmark_readers::spans::{Attributes, Kind, elements, entries, is_error_status, scalar};
 use std::borrow::Cow;
 
 /// Calls `visit` for each span. Whether it fails does not depend on `detail`.
-pub fn for_each_span(
-    body: &[u8],
-    template: &AppTemplate,
-    detail: Detail,
-    visit: &mut Visitor<'_>,
-) -> Result<(), Malformed> {
+pub fn for_each_span(body: &[u8], rules: &Rules, detail: Detail, visit: &mut Visitor<'_>) -> Result<(), Malformed> {
     let text = str::from_utf8(body).map_err(|_| Malformed::Json)?;
     let [all] = fields(text, ["resourceSpans"]).ok_or(Malformed::Json)?;
     elements(all, &mut |resource_spans| {
         let [resource, scopes] = fields(resource_spans, ["resource", "scopeSpans"]).unwrap_or_default();
-        let app = app(resource, template);
+        let resource = read_resource(resource, rules);
         elements(scopes, &mut |scope_spans| {
-            elements(field(scope_spans, "spans"), &mut |span| visit_span(span, detail, &app, visit));
+            elements(field(scope_spans, "spans"), &mut |span| {
+                visit_span(span, detail, &rules.labels, &resource, visit)
+            });
         });
     });
     Ok(())
 }
 
-fn app(resource: &str, template: &AppTemplate) -> String {
-    let mut app = template.begin();
-    for_each_attribute(field(resource, "attributes"), &mut |key, value| match value {
-        Scalar::Text(text) => app.set(key.as_bytes(), text),
-        Scalar::Integer(number) => app.set(key.as_bytes(), Cow::Owned(number.to_string())),
-    });
-    app.finish()
+fn read_resource<'a>(object: &'a str, rules: &Rules) -> Resource<'a> {
+    let mut builder = ResourceBuilder::new(rules);
+    for_each_attribute(field(object, "attributes"), &mut |key, value| builder.set(key.as_bytes(), value.text()));
+    builder.finish()
 }
 
-fn visit_span(object: &str, detail: Detail, app: &str, visit: &mut Visitor<'_>) {
+fn visit_span(object: &str, detail: Detail, labels: &[LabelField], resource: &Resource<'_>, visit: &mut Visitor<'_>) {
     let names = [
         "kind",
         "traceId",
@@ -48,7 +44,7 @@ fn visit_span(object: &str, detail: Detail, app: &str, visit: &mut Visitor<'_>) 
         "status",
         "attributes",
     ];
-    let Some([texts @ .., status, attributes]) = fields(object, names) else { return visit(app, None) };
+    let Some([texts @ .., status, attributes]) = fields(object, names) else { return visit(resource, None) };
     let [kind, trace_id, span_id, parent_id, start, end, name, trace_state] = texts.map(scalar);
     // The span borrows the texts that had escapes.
     let mut pairs = Vec::new();
@@ -63,9 +59,13 @@ fn visit_span(object: &str, detail: Detail, app: &str, visit: &mut Visitor<'_>) 
         name: &name,
         trace_state: &trace_state,
         attributes: Attributes::default(),
+        labels: SelectedLabels::default(),
     };
     if detail == Detail::Requests && span.is_request() {
         for_each_attribute(attributes, &mut |key, value| {
+            if SelectedLabels::needs(labels, key.as_bytes()) {
+                span.labels.set(labels, key.as_bytes(), value.text());
+            }
             if Attributes::may_read(key.as_bytes()) {
                 pairs.push((key, value));
             }
@@ -81,12 +81,21 @@ fn visit_span(object: &str, detail: Detail, app: &str, visit: &mut Visitor<'_>) 
             Scalar::Integer(_) => {}
         }
     }
-    visit(app, Some(&span));
+    visit(resource, Some(&span));
 }
 
 enum Scalar<'a> {
     Text(Cow<'a, str>),
     Integer(i64),
+}
+
+impl<'a> Scalar<'a> {
+    fn text(&self) -> Cow<'a, str> {
+        match self {
+            Scalar::Text(text) => text.clone(),
+            Scalar::Integer(number) => Cow::Owned(number.to_string()),
+        }
+    }
 }
 
 /// Calls `each` for the attributes that are strings, booleans or integers.

@@ -14,6 +14,7 @@ pub mod grpc;
 mod json;
 mod protobuf;
 mod protocol;
+mod resource;
 mod response;
 mod rules;
 mod span;

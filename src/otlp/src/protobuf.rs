@@ -4,9 +4,11 @@
 //! wire type counts as unknown.
 
 use crate::protocol::Malformed;
-use crate::rules::AppTemplate;
+use crate::resource::{Resource, ResourceBuilder, SelectedLabels};
+use crate::rules::Rules;
 use crate::span::{Detail, Span, Visitor, whole};
 use crate::wire::{Fields, Value};
+use hourmark_readers::LabelField;
 use hourmark_readers::spans::{Attributes, Kind};
 use std::borrow::Cow;
 
@@ -37,47 +39,46 @@ const VALUE_INTEGER: u64 = 3;
 const VALUE_DOUBLE: u64 = 4;
 
 /// Calls `visit` for each span. Whether it fails does not depend on `detail`.
-pub fn for_each_span(
-    body: &[u8],
-    template: &AppTemplate,
-    detail: Detail,
-    visit: &mut Visitor<'_>,
-) -> Result<(), Malformed> {
+pub fn for_each_span(body: &[u8], rules: &Rules, detail: Detail, visit: &mut Visitor<'_>) -> Result<(), Malformed> {
     let mut request = Fields(body);
     while let Some(resource_spans) = request.find(REQUEST_RESOURCE_SPANS)? {
         // The spans of an unreadable resource are rejected for their empty app.
-        let app = app(resource_spans, template).unwrap_or_default();
+        let resource = read_resource(resource_spans, rules, detail).unwrap_or_default();
         let mut scopes = Fields(resource_spans);
         while let Some(scope_spans) = scopes.find(RESOURCE_SPANS_SCOPE_SPANS)? {
             let mut spans = Fields(scope_spans);
             while let Some(message) = spans.find(SCOPE_SPANS_SPANS)? {
-                visit(&app, span(message, detail).as_ref().ok());
+                visit(&resource, span(message, detail, &rules.labels).as_ref().ok());
             }
         }
     }
     Ok(())
 }
 
-fn app(resource_spans: &[u8], template: &AppTemplate) -> Result<String, Malformed> {
-    let mut app = template.begin();
+fn read_resource<'a>(resource_spans: &'a [u8], rules: &Rules, detail: Detail) -> Result<Resource<'a>, Malformed> {
+    let mut builder = ResourceBuilder::new(rules);
     let mut resources = Fields(resource_spans);
     while let Some(resource) = resources.find(RESOURCE_SPANS_RESOURCE)? {
         let mut attributes = Fields(resource);
         while let Some(attribute) = attributes.find(RESOURCE_ATTRIBUTES)? {
             let (key, value) = key_and_value(attribute)?;
-            if app.needs(key) {
-                match scalar(value)? {
-                    Scalar::Text(text) => app.set(key, String::from_utf8_lossy(text)),
-                    Scalar::Integer(number) => app.set(key, Cow::Owned(number.to_string())),
-                    Scalar::Other => {}
-                }
+            let found = if builder.names_app(key) {
+                text_of(value)?
+            } else if detail == Detail::Requests && builder.is_label(key) {
+                // A malformed label rejects no span.
+                text_of(value).unwrap_or_default()
+            } else {
+                None
+            };
+            if let Some(text) = found {
+                builder.set(key, text);
             }
         }
     }
-    Ok(app.finish())
+    Ok(builder.finish())
 }
 
-fn span(message: &[u8], detail: Detail) -> Result<Span<'_>, Malformed> {
+fn span<'a>(message: &'a [u8], detail: Detail, labels: &[LabelField]) -> Result<Span<'a>, Malformed> {
     let mut span = Span {
         kind: Kind::Other,
         trace_id: &[],
@@ -89,6 +90,7 @@ fn span(message: &[u8], detail: Detail) -> Result<Span<'_>, Malformed> {
         name: "",
         trace_state: "",
         attributes: Attributes::default(),
+        labels: SelectedLabels::default(),
     };
     let mut fields = Fields(message);
     while let Some(field) = fields.read()? {
@@ -102,6 +104,9 @@ fn span(message: &[u8], detail: Detail) -> Result<Span<'_>, Malformed> {
     }
     if detail == Detail::Requests && span.is_request() {
         read_request(message, &mut span)?;
+        if !labels.is_empty() {
+            span.labels = read_labels(message, labels)?;
+        }
     }
     Ok(span)
 }
@@ -122,6 +127,21 @@ fn read_request<'a>(message: &'a [u8], span: &mut Span<'a>) -> Result<(), Malfor
         }
     }
     Ok(())
+}
+
+/// A separate pass, so that spans cost no more unless labels are selected. It fails only where [`read_request`] does.
+fn read_labels<'a>(message: &'a [u8], labels: &[LabelField]) -> Result<SelectedLabels<'a>, Malformed> {
+    let mut selected = SelectedLabels::default();
+    let mut fields = Fields(message);
+    while let Some(attribute) = fields.find(SPAN_ATTRIBUTES)? {
+        let (key, value) = key_and_value(attribute)?;
+        if SelectedLabels::needs(labels, key)
+            && let Ok(Some(text)) = text_of(value)
+        {
+            selected.set(labels, key, text);
+        }
+    }
+    Ok(selected)
 }
 
 fn read_status(status: &[u8], attributes: &mut Attributes<'_>) -> Result<(), Malformed> {
@@ -161,6 +181,14 @@ fn key_and_value(attribute: &[u8]) -> Result<(&[u8], &[u8]), Malformed> {
         }
     }
     Ok(pair)
+}
+
+fn text_of(value: &[u8]) -> Result<Option<Cow<'_, str>>, Malformed> {
+    Ok(match scalar(value)? {
+        Scalar::Text(text) => Some(String::from_utf8_lossy(text)),
+        Scalar::Integer(number) => Some(Cow::Owned(number.to_string())),
+        Scalar::Other => None,
+    })
 }
 
 /// An `AnyValue`. Arrays and maps are not entered, so their depth does not matter.

@@ -1,8 +1,8 @@
-//! What users can configure: the name of a span's app, the routes to leave out, further failures, and whether spans have weights.
+//! What users can configure: the name of a span's app, its labels, the routes to leave out, further failures, and whether spans have weights.
 
 use hourmark_model::domain::{APP_ID_BYTES_MAX, AppId};
 use hourmark_readers::spans::UNKNOWN_SERVICE;
-use hourmark_readers::{ErrorStatuses, RoutePattern};
+use hourmark_readers::{ErrorStatuses, LabelField, RoutePattern};
 use std::borrow::Cow;
 use std::fmt;
 use std::str::FromStr;
@@ -26,6 +26,8 @@ pub struct Rules {
     pub weights: Option<bool>,
     /// Further HTTP statuses that are failures.
     pub error_statuses: ErrorStatuses,
+    /// The attributes of spans or resources that become labels. They take precedence over the standard ones.
+    pub labels: Vec<LabelField>,
 }
 
 /// A text in which each `{key}` stands for an attribute of the span's resource, such as `{service.namespace}/{service.name}`.

@@ -1,5 +1,6 @@
 //! What the decoders of both encodings report about a span.
 
+use crate::resource::{Resource, SelectedLabels};
 use hourmark_readers::spans::{Attributes, Kind};
 
 /// The fields of a span that matter. Absent ones are empty or 0.
@@ -17,6 +18,7 @@ pub struct Span<'a> {
     pub name: &'a str,
     pub trace_state: &'a str,
     pub attributes: Attributes<'a>,
+    pub labels: SelectedLabels<'a>,
 }
 
 impl Span<'_> {
@@ -35,8 +37,8 @@ pub enum Detail {
     Requests,
 }
 
-/// Receives the app and the fields of each span in order, or `None` for a span that cannot be decoded.
-pub type Visitor<'v> = dyn FnMut(&str, Option<&Span<'_>>) + 'v;
+/// Receives the resource and the fields of each span in order, or `None` for a span that cannot be decoded.
+pub type Visitor<'v> = dyn FnMut(&Resource<'_>, Option<&Span<'_>>) + 'v;
 
 /// Returns a double as an integer if it is one. JavaScript has no other type of number.
 pub fn whole(number: f64) -> Option<i64> {

@@ -118,6 +118,19 @@ impl Decoded {
         events
     }
 
+    /// The labels of each event. They must be of one app.
+    fn labels(&self) -> Vec<String> {
+        let batch = Batch::decode(&self.batches[0].2).unwrap();
+        let mut all = Vec::new();
+        batch.for_each_app_with_labels(|_, _, _, sets| {
+            for set in sets {
+                let labels: Vec<_> = batch.labels().of(*set).map(|(name, value)| format!("{name}:{value}")).collect();
+                all.push(labels.join(" "));
+            }
+        });
+        all
+    }
+
     fn names(&self) -> Vec<String> {
         self.events().into_iter().map(|(name, _)| name).collect()
     }
@@ -198,6 +211,43 @@ fn a_template_names_the_app() {
     for invalid in ["", "{", "}", "{}", "{a{b}}", "a}{b}", "{a b}", "a\n", "{a}{b}{c}{d}{e}{f}{g}{h}{i}"] {
         assert!(invalid.parse::<AppTemplate>().is_err(), "{invalid:?}");
     }
+}
+
+#[test]
+fn each_resource_gives_its_spans_the_standard_labels() {
+    let uuid = "627cc493-f310-47de-96bd-71410b7dec09";
+    let cases = [
+        (json!({"service.version": 2, "cloud.region": "eu"}), "region:eu version:2"),
+        (json!({}), ""),
+        (json!({"service.instance.id": "blue", "k8s.pod.name": "pod"}), "instance:blue"),
+        (json!({"service.instance.id": uuid, "k8s.pod.name": "pod", "host.name": "host"}), "instance:pod"),
+        (json!({"service.instance.id": uuid, "host.name": "host"}), "instance:host"),
+        (json!({"service.instance.id": uuid}), "instance:627cc493-f310-47de-96bd-71410b7dec09"),
+        (json!({"deployment.environment.name": "new", "deployment.environment": "old"}), "environment:new"),
+        (json!({"deployment.environment.name": "", "deployment.environment": "old"}), "environment:old"),
+        (json!({"service.version": "x".repeat(257)}), "version:(other)"),
+    ];
+    let spans = [span(1, &json!({}), &json!({}))];
+    let resources = cases.each_ref().map(|(pairs, _)| resource(pairs, &spans));
+    assert_eq!(read(&resources, &Rules::default()).labels(), cases.map(|(_, labels)| labels));
+}
+
+#[test]
+fn selected_attributes_of_spans_and_then_of_resources_take_precedence() {
+    let labels = ["version=commit", "tier=tier", "region=absent"].map(|text| text.parse().unwrap()).to_vec();
+    let pairs = json!({"service.version": "1", "commit": "abc", "tier": "free", "cloud.region": "eu"});
+    let spans = [json!({"tier": 7}), json!({}), json!({"tier": true})].map(|pairs| span(1, &pairs, &json!({})));
+    let decoded = read(&[resource(&pairs, &spans)], &Rules { labels, ..Rules::default() });
+    assert_eq!(decoded.labels(), ["7", "free", "true"].map(|tier| format!("region:eu tier:{tier} version:abc")));
+}
+
+#[test]
+fn a_malformed_label_rejects_no_span() {
+    let attribute = [bytes_field(1, b"host.name"), bytes_field(2, b"\xff")].concat();
+    let span = [protobuf(&span(1, &json!({}), &json!({})), false), bytes_field(9, &attribute)].concat();
+    let fields = [bytes_field(1, &bytes_field(1, &attribute)), bytes_field(2, &bytes_field(2, &span))];
+    let rules = Rules { labels: vec!["host=host.name".parse().unwrap()], ..Rules::default() };
+    assert_eq!(decode(&bytes_field(1, &fields.concat()), Encoding::Protobuf, &rules).unwrap().names().len(), 1);
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Turns the spans of an export request into events. Pure: the same body and rules give the same events on every node.
 
 use crate::protocol::{Encoding, Malformed};
+use crate::resource::Resource;
 use crate::response::UNWEIGHTED;
 use crate::rules::Rules;
 use crate::span::{Detail, Span};
@@ -22,20 +23,20 @@ pub fn read_traces(body: &[u8], encoding: Encoding, rules: &Rules, sink: &mut Si
     };
     // A span is exported when it ends, so a parent usually follows its child.
     let mut keys = Vec::new();
-    for_each_span(body, &rules.app, Detail::Ids, &mut |app, span| {
-        keys.extend(span.and_then(|span| nesting(app, span)?.replaces));
+    for_each_span(body, rules, Detail::Ids, &mut |resource, span| {
+        keys.extend(span.and_then(|span| nesting(&resource.app, span)?.replaces));
     })?;
     keys.sort_unstable();
 
     let mut mapper = Mapper { rules, keys, route: String::new(), route_name: String::new() };
     let mut record = 0;
     let mut ignored = 0;
-    for_each_span(body, &rules.app, Detail::Requests, &mut |app, span| {
+    for_each_span(body, rules, Detail::Requests, &mut |resource, span| {
         record += 1;
-        match span.ok_or(Reason::InvalidRow).and_then(|span| mapper.push(record, app, span, sink)) {
+        match span.ok_or(Reason::InvalidRow).and_then(|span| mapper.push(record, resource, span, sink)) {
             Ok(Mapped::Pushed) => {}
             Ok(Mapped::Ignored) => ignored += 1,
-            Err(reason) => sink.reject(record, reason, app),
+            Err(reason) => sink.reject(record, reason, &resource.app),
         }
     })?;
     Ok(ignored)
@@ -56,7 +57,14 @@ enum Mapped {
 }
 
 impl Mapper<'_> {
-    fn push(&mut self, record: u64, app: &str, span: &Span<'_>, sink: &mut Sink<'_>) -> Result<Mapped, Reason> {
+    fn push(
+        &mut self,
+        record: u64,
+        resource: &Resource<'_>,
+        span: &Span<'_>,
+        sink: &mut Sink<'_>,
+    ) -> Result<Mapped, Reason> {
+        let app = resource.app.as_str();
         if !span.is_request() || is_queue_poll(span.kind, span.name, &span.attributes) || self.is_replaced(app, span) {
             return Ok(Mapped::Ignored);
         }
@@ -85,7 +93,8 @@ impl Mapper<'_> {
             self.rules.error_statuses.apply(request.status, Outcome::new(request.status, Some(request.has_failed)));
         let details = Details { method: request.method, route, outcome, weight };
         sink.set_route_kind(route_kind);
-        sink.push(record, &Event { app_id: app, time, response_time, details });
+        let labels = resource.labels(&self.rules.labels, &span.labels, sink.label_sets());
+        sink.push_labeled(record, &Event { app_id: app, time, response_time, details }, labels);
         Ok(Mapped::Pushed)
     }
 

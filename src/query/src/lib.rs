@@ -25,6 +25,7 @@
 //! | `read` | reads one partition: the messages between nodes, and the leader's side of them |
 //! | [`scan`] | reads many apps page by page, and keeps only totals or the top apps |
 //! | [`attention`] | finds the apps that are failing, silent, or slower than usual |
+//! | [`deploys`], [`versions`] | find when versions appeared and took over; compare two versions |
 //! | [`significance`] | decides whether two measurements differ by more than chance |
 //! | [`promql`] | turns PromQL into scans, and evaluates their results |
 //! | [`cache`] | shares concurrent reads, and caches rollups and responses without ever returning stale data |
@@ -36,6 +37,7 @@
 mod apps;
 pub mod attention;
 pub mod cache;
+pub mod deploys;
 pub mod error;
 mod execute;
 mod hours;
@@ -52,6 +54,7 @@ mod state;
 mod summary;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
+pub mod versions;
 
 pub use execute::Query;
 pub use read::message::VERSION as MESSAGE_VERSION;

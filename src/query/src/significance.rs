@@ -14,10 +14,13 @@ const INTERVAL_STANDARD_ERRORS: f64 = 2.0;
 /// Fewer samples say too little about their variance.
 const AVERAGE_SAMPLES_MIN: u64 = 5;
 
+/// How many standard errors a difference must exceed.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Threshold(f64);
+
 /// Returns whether two shares differ, each given as `(hits, trials)`. For weighted events, pass numbers of samples.
 pub fn shares_differ(before: (u64, u64), now: (u64, u64)) -> bool {
-    let as_floats = |(hits, trials): (u64, u64)| (hits.min(trials) as f64, trials as f64);
-    2.0 * log_likelihood_ratio(as_floats(before), as_floats(now)) > STANDARD_ERRORS.powi(2)
+    Threshold::SINGLE.shares_differ(before, now)
 }
 
 /// Returns whether two counts of events in equally long spans differ. For weighted events, pass numbers of samples.
@@ -27,12 +30,7 @@ pub fn counts_differ(before: f64, now: f64) -> bool {
 
 /// Returns whether a quantile differs: its confidence intervals, widened by the sketch's bounds, do not overlap.
 pub fn quantiles_differ(before: &Rollup, now: &Rollup, quantile: Quantile, sketch: &SketchConfig) -> bool {
-    if before.count() == 0 || now.count() == 0 {
-        return false;
-    }
-    let (before_low, before_high) = quantile_interval(before, quantile, sketch);
-    let (now_low, now_high) = quantile_interval(now, quantile, sketch);
-    now_low > before_high || before_low > now_high
+    Threshold::SINGLE.quantiles_differ(before, now, quantile, sketch)
 }
 
 /// Returns whether the averages differ by Welch's test, and by more than the sketch's relative accuracy.
@@ -48,6 +46,48 @@ pub fn averages_differ(before: &Rollup, now: &Rollup, sketch: &SketchConfig) -> 
     (now.average_ms() - before.average_ms()).abs() > chance.max(before.average_ms() * sketch.relative_accuracy())
 }
 
+impl Threshold {
+    /// For a comparison by itself.
+    pub(crate) const SINGLE: Threshold = Threshold(STANDARD_ERRORS);
+
+    /// Returns the threshold at which chance marks any of several comparisons as rarely as a single one (Bonferroni's correction).
+    /// The probability of exceeding `z` standard errors falls with `exp(-z² / 2)`.
+    pub(crate) fn among(comparisons: usize) -> Threshold {
+        Threshold((STANDARD_ERRORS.powi(2) + 2.0 * (comparisons.max(1) as f64).ln()).sqrt())
+    }
+
+    /// Returns whether both rollups have outcomes, and their error rates differ.
+    pub(crate) fn error_rates_differ(self, before: &Rollup, now: &Rollup) -> bool {
+        let samples = |rollup: &Rollup| {
+            let trials = rollup.outcome_count() as f64 * rollup.events() as f64 / rollup.count() as f64;
+            rollup.error_rate().map(|rate| ((rate * trials).round() as u64, trials.round() as u64))
+        };
+        samples(before).zip(samples(now)).is_some_and(|(before, now)| self.shares_differ(before, now))
+    }
+
+    /// See [`quantiles_differ`].
+    pub(crate) fn quantiles_differ(
+        self,
+        before: &Rollup,
+        now: &Rollup,
+        quantile: Quantile,
+        sketch: &SketchConfig,
+    ) -> bool {
+        if before.count() == 0 || now.count() == 0 {
+            return false;
+        }
+        let standard_errors = INTERVAL_STANDARD_ERRORS * self.0 / STANDARD_ERRORS;
+        let (before_low, before_high) = quantile_interval(before, quantile, standard_errors, sketch);
+        let (now_low, now_high) = quantile_interval(now, quantile, standard_errors, sketch);
+        now_low > before_high || before_low > now_high
+    }
+
+    fn shares_differ(self, before: (u64, u64), now: (u64, u64)) -> bool {
+        let as_floats = |(hits, trials): (u64, u64)| (hits.min(trials) as f64, trials as f64);
+        2.0 * log_likelihood_ratio(as_floats(before), as_floats(now)) > self.0.powi(2)
+    }
+}
+
 /// Returns how much better two different shares explain two `(hits, trials)` than a common share does: half the statistic of the
 /// G-test. Chance exceeds a value `x` with a probability of roughly `exp(-x)`, also if there are few hits.
 pub(crate) fn log_likelihood_ratio(one: (f64, f64), other: (f64, f64)) -> f64 {
@@ -58,10 +98,10 @@ pub(crate) fn log_likelihood_ratio(one: (f64, f64), other: (f64, f64)) -> f64 {
 
 /// Returns the confidence interval of a quantile in ms: the values at the ends of Wilson's interval for its rank. An end that lies
 /// beyond the outermost sample is open.
-fn quantile_interval(rollup: &Rollup, quantile: Quantile, sketch: &SketchConfig) -> (f64, f64) {
+fn quantile_interval(rollup: &Rollup, quantile: Quantile, standard_errors: f64, sketch: &SketchConfig) -> (f64, f64) {
     let samples = rollup.events() as f64;
     let q = quantile.value();
-    let spread = INTERVAL_STANDARD_ERRORS.powi(2) / samples;
+    let spread = standard_errors.powi(2) / samples;
     let center = (q + spread / 2.0) / (1.0 + spread);
     let half_width = (spread * q * (1.0 - q) + spread * spread / 4.0).sqrt() / (1.0 + spread);
     let at = |q: f64| {

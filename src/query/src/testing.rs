@@ -16,6 +16,7 @@ use hourmark_model::format::StoredRollup;
 use hourmark_scan::{
     AppHours, AppSelection, Collector, Cursor, HourSelection, OpenSelection, OpenSeries, OpenTable, OpenWindows,
     PageSelection, RouteFilter, SeriesPage, SeriesSelection, StoredApps, StoredAt, StoredHours, StoredSeries,
+    StoredSummary,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -344,6 +345,14 @@ impl StoredReads for Fake {
         let has_more = rows.next().is_some();
         let is_known = state.stored.keys().any(|(other, _)| other == app);
         Ok(StoredHours { at: self.at(state.watermark_ms), rows: page, has_more, is_known })
+    }
+
+    async fn summary(&self, partition: PartitionId, selection: &HourSelection) -> Result<StoredSummary, ReadError> {
+        let StoredHours { at, rows, has_more, is_known } = self.hours(partition, selection).await?;
+        let mut rollup = Rollup::default();
+        rows.iter().for_each(|(_, row)| rollup.merge_whole(&row.rollup, &self.settings.sketch));
+        let hours = rows.into_iter().map(|(hour, _)| hour).collect();
+        Ok(StoredSummary { at, hours, rollup, has_more, is_known })
     }
 
     async fn apps(&self, partition: PartitionId, selection: &AppSelection) -> Result<StoredApps, ReadError> {

@@ -2,15 +2,16 @@
 
 use crate::Rejections;
 use crate::cells::number::Marks;
-use crate::detect::columns::Choice;
+use crate::detect::columns::{Choice, likely_labels};
+use crate::formats::objects;
 use crate::formats::table::Table;
 use crate::formats::wrappers::Wrapper;
 use crate::left_out::LeftOut;
-use crate::mapped::{Mapped, Shape};
+use crate::mapped::{Mapped, Shape, lines};
 use crate::mapping::{DateOrder, DecimalMark};
 use crate::ndjson::{Parser, check_time};
 use crate::optional::Optional;
-use crate::options::Options;
+use crate::options::{LabelField, Options};
 use crate::sink::Sink;
 use crate::stages::encoding;
 use crate::stages::quoted_lines::BREAK;
@@ -66,6 +67,16 @@ impl Layout {
         Layout { weight_field: Some(field.to_owned()), ..self }
     }
 
+    /// Reads the object `labels` and these fields of mapped JSON lines as labels, whether or not the first lines had them.
+    /// There must be at most [`LABEL_FIELDS_MAX`](crate::LABEL_FIELDS_MAX) fields. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn with_labels(mut self, fields: &[LabelField]) -> Layout {
+        if let Some(Shape::Objects(objects)) = self.mapped.as_deref_mut().map(|mapped| &mut mapped.shape) {
+            objects.use_labels(fields);
+        }
+        self
+    }
+
     /// Names the routes in its batches by these templates. Not part of the stable interface.
     #[doc(hidden)]
     pub fn with_templates(self, templates: RouteTemplates) -> Layout {
@@ -82,6 +93,17 @@ impl Layout {
     #[doc(hidden)]
     pub fn omits_failures(&self) -> bool {
         self.mapped.as_ref().is_some_and(|mapped| mapped.omits_failures)
+    }
+
+    /// Returns the fields that look like labels. `head`: the first lines. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn likely_labels(&self, head: &[u8]) -> Vec<LabelField> {
+        const LINES_MAX: usize = 100;
+        if let Some(mapped) = &self.mapped {
+            return mapped.likely_labels.clone();
+        }
+        let columns = objects::columns(lines(head).take(LINES_MAX).map(|(_, line)| line));
+        likely_labels(&columns.unwrap_or_default())
     }
 
     /// Whether a field for weights was given, or the format has one.
@@ -176,7 +198,7 @@ impl Layout {
         self.encode_into(text, Sink::unlimited(&mut BatchBuilder::default()))
     }
 
-    /// Like [`Layout::encode`], without routes, outcomes and weights.
+    /// Like [`Layout::encode`], without routes, outcomes, weights and labels.
     pub fn encode_without_details(&self, text: &[u8]) -> Encoded {
         let mut builder = BatchBuilder::default();
         let mut sink = Sink::unlimited(&mut builder);

@@ -1,7 +1,7 @@
 //! Parses events from every supported input format, and detects the format from the first bytes.
 //!
 //! The native format is NDJSON with the fields `app_id`, `timestamp` and `response_time_ms`, and the optional fields `route`, `method`,
-//! `status` and `error`. [`TextReader`] parses a whole body of it with the parsers in [`ndjson`]. The events of all formats go into a
+//! `status`, `error` and `labels`. [`TextReader`] parses a whole body of it with the parsers in [`ndjson`]. The events of all formats go into a
 //! [`Sink`]. Any other input takes these steps:
 //!
 //! | step | module | result |
@@ -24,6 +24,7 @@ mod expired;
 mod formats;
 mod json;
 mod json_members;
+mod labels;
 mod layout;
 mod left_out;
 mod mapped;
@@ -54,11 +55,11 @@ pub use layout::{Encoded, Layout};
 pub use left_out::LeftOut;
 pub use mapping::{DateOrder, DecimalMark, Mapping, OptionStyle, Unit};
 pub use media::{Encoding, Format, look_up};
-pub use options::{FieldFilter, Options, RoutePattern};
+pub use options::{FieldFilter, LABEL_FIELDS_MAX, LabelField, Options, RoutePattern};
 pub use outcome::ErrorStatuses;
 pub use reason::{Field, Reason};
 pub use rejections::{REJECTIONS_LISTED_MAX, Rejections};
-pub use sink::{Batches, Sink, without_details};
+pub use sink::{Batches, Sink, without_details, without_labels};
 pub use stages::HELD_BYTES_MAX;
 pub use stages::rows::ColumnsChange;
 pub use syntax::BYTE_ORDER_MARK;

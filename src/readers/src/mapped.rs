@@ -11,10 +11,11 @@ use crate::formats::logs::Log;
 use crate::formats::objects::Objects;
 use crate::formats::table::Table;
 use crate::formats::wrappers::Wrapper;
+use crate::labels::RawLabels;
 use crate::left_out::LeftOut;
 use crate::ndjson::{AMBIGUOUS_MIN, LINE_BYTES_MAX};
 use crate::optional::Optional;
-use crate::options::Options;
+use crate::options::{LabelField, Options};
 use crate::outcome::{ErrorStatuses, HTTP_STATUSES, Statuses};
 use crate::requests::Requests;
 use crate::sink::Sink;
@@ -42,6 +43,8 @@ pub struct Mapped {
     pub wrapper: Option<Wrapper>,
     /// See [`Tool::omits_failures`](crate::detect::tools::Tool::omits_failures).
     pub omits_failures: bool,
+    /// See [`Choice::likely_labels`].
+    pub likely_labels: Vec<LabelField>,
     requests: Requests,
     statuses: Statuses,
     error_statuses: ErrorStatuses,
@@ -69,6 +72,7 @@ pub struct Row<'a> {
     pub response_time: ResponseTime,
     pub details: Details<'a>,
     pub route_kind: RouteKind,
+    labels: &'a RawLabels<'a>,
     detail: Detail,
 }
 
@@ -125,6 +129,7 @@ impl Mapped {
             rules: Rules::new(choice, options),
             wrapper: None,
             omits_failures: choice.omits_failures,
+            likely_labels: choice.likely_labels.clone(),
             requests: Requests::new(choice, options),
             statuses: Statuses::Unknown,
             error_statuses: options.error_statuses.clone(),
@@ -283,7 +288,16 @@ impl Mapped {
                 self.doubts.check(cells, &optional, statuses, &mut seen, &mut sink.rejections);
                 let outcome = self.error_statuses.apply(optional.status(), optional.evidence.outcome(statuses));
                 let details = optional.details_with(outcome, number, time, response_time);
-                let row = Row { number, app, time, response_time, details, route_kind: optional.route_kind, detail };
+                let row = Row {
+                    number,
+                    app,
+                    time,
+                    response_time,
+                    details,
+                    route_kind: optional.route_kind,
+                    labels: &optional.labels,
+                    detail,
+                };
                 match optional.samples {
                     0 | 1 => each(sink, &row),
                     _ => split_sum(&row, &optional).iter().try_for_each(|part| each(sink, part)),
@@ -301,9 +315,11 @@ impl Mapped {
         sink.set_route_kind(row.route_kind);
         if row.response_time < AMBIGUOUS_MIN && sink.push_known(row.app, row.time, row.response_time) {
             sink.describe_last(&row.details);
+            sink.label_last(row.labels);
         } else {
             let app = self.checked_app(row, &mut sink.rejections)?;
-            sink.push(row.number, &row.event(&app));
+            let labels = sink.label_set(row.labels);
+            sink.push_labeled(row.number, &row.event(&app), labels);
         }
         Ok(())
     }

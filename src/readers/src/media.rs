@@ -28,7 +28,7 @@ impl Format {
     }
 }
 
-const FORMATS: [(&str, Format); 6] = [
+const FORMATS: [(&str, Format); 7] = [
     ("application/x-ndjson", Format::Lines),
     ("application/ndjson", Format::Lines),
     ("application/jsonl", Format::Lines),
@@ -36,6 +36,8 @@ const FORMATS: [(&str, Format); 6] = [
     ("application/vnd.hourmark.batch", Format::Batch),
     // Nodes that cannot read version 2 reject this type before they use up the sequence number.
     ("application/vnd.hourmark.batch.v2", Format::Batch),
+    // The same for nodes that cannot read the column of labels.
+    ("application/vnd.hourmark.batch.v2.labels", Format::Batch),
 ];
 
 /// How a body is compressed.

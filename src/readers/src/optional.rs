@@ -3,13 +3,14 @@
 //! A reader gives each value that it finds to [`Optional`], which turns them into [`Details`].
 
 use crate::json::has_escapes;
+use crate::labels::RawLabels;
 use crate::left_out::LeftOut;
 use crate::outcome::{self, Evidence, Status, Statuses, has_error};
 use crate::stages::encoding::text;
 use hourmark_model::domain::{Details, EventTime, Outcome, ResponseTime, RouteKind, Weight};
 use std::borrow::Cow;
 
-/// An optional field. The first five are those of the native format. The others are the ways in which tools say the same.
+/// An optional field. The first six are those of the native format. The others are the ways in which tools say the same.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OptionalField {
     Route,
@@ -17,6 +18,8 @@ pub enum OptionalField {
     Status,
     Error,
     Weight,
+    /// A JSON object of labels.
+    Labels,
     /// A request line such as `GET /cart HTTP/1.1`, a URL or a path. Other text, such as `-`, is ignored.
     Request,
     /// The opposite of an error, such as `true` or `KO`. It takes precedence over an error and the status.
@@ -57,7 +60,8 @@ pub enum OptionalField {
 
 impl OptionalField {
     /// The fields of the native format, in the order of their numbers.
-    pub const ALL: [OptionalField; 5] = [Self::Route, Self::Method, Self::Status, Self::Error, Self::Weight];
+    pub const ALL: [OptionalField; 6] =
+        [Self::Route, Self::Method, Self::Status, Self::Error, Self::Weight, Self::Labels];
 
     /// Returns the field with exactly this name. `weight_field` is the name that the user has chosen for weights.
     #[inline]
@@ -67,7 +71,9 @@ impl OptionalField {
             b"method" => Some(Self::Method),
             b"status" => Some(Self::Status),
             b"error" => Some(Self::Error),
-            _ => weight_field.is_some_and(|weight| weight.as_bytes() == name).then_some(Self::Weight),
+            _ if weight_field.is_some_and(|weight| weight.as_bytes() == name) => Some(Self::Weight),
+            b"labels" => Some(Self::Labels),
+            _ => None,
         }
     }
 }
@@ -77,6 +83,7 @@ impl OptionalField {
 pub struct Optional<'a> {
     route: Cow<'a, str>,
     method: Cow<'a, str>,
+    pub labels: RawLabels<'a>,
     /// What the record says about its outcome.
     pub evidence: Evidence,
     weight: Option<f64>,
@@ -256,6 +263,7 @@ impl<'a> Optional<'a> {
     pub fn set_json(&mut self, field: OptionalField, json: &'a str) {
         self.clear(field);
         match json.as_bytes() {
+            any if field == OptionalField::Labels => self.labels.json = any,
             [b'"', ..] if has_escapes(json.as_bytes()) => match serde_json::from_str::<String>(json) {
                 Ok(value) => self.set_text(field, Cow::Owned(value)),
                 // A lone surrogate, as in an error message that was truncated.

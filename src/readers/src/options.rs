@@ -2,9 +2,12 @@
 
 use crate::mapping::Mapping;
 use crate::outcome::{ErrorStatuses, is_missing};
-use hourmark_model::domain::{EventTime, ROUTE_BYTES_MAX, Route};
+use hourmark_model::domain::{EventTime, LABEL_NAMES_MAX, LabelName, ROUTE_BYTES_MAX, Route};
 use std::fmt;
 use std::str::FromStr;
+
+/// The most fields that can be selected as labels: as many as an app keeps.
+pub const LABEL_FIELDS_MAX: usize = LabelName::STANDARD.len() + LABEL_NAMES_MAX;
 
 /// The options of a reader. What is not given is taken from the input if there is evidence for it, and is an error otherwise.
 #[non_exhaustive]
@@ -26,6 +29,9 @@ pub struct Options {
     pub filter: Option<FieldFilter>,
     /// Further statuses that are failures.
     pub error_statuses: ErrorStatuses,
+    /// The fields that are read as labels. Not part of the stable interface.
+    #[doc(hidden)]
+    pub labels: Vec<LabelField>,
 }
 
 impl Options {
@@ -36,6 +42,7 @@ impl Options {
             && self.start.is_none()
             && self.exclude.is_empty()
             && self.filter.is_none()
+            && self.labels.is_empty()
             && self.error_statuses.is_empty()
     }
 }
@@ -43,6 +50,35 @@ impl Options {
 impl From<Mapping> for Options {
     fn from(mapping: Mapping) -> Options {
         Options { mapping, ..Options::default() }
+    }
+}
+
+/// A field that is read as a label, written as `NAME=FIELD` or `NAME:FIELD`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LabelField {
+    /// The name of the label.
+    pub name: LabelName,
+    /// The name, the path or the column number of the field with its values.
+    pub field: String,
+}
+
+impl FromStr for LabelField {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<LabelField, String> {
+        const FIELD_BYTES_MAX: usize = 256;
+        let parts =
+            text.split_once(['=', ':']).filter(|(_, field)| (1..=FIELD_BYTES_MAX).contains(&field.trim().len()));
+        let (name, field) =
+            parts.ok_or("expected NAME=FIELD with a field of up to 256 bytes, such as instance=host")?;
+        let name = name.trim().parse::<LabelName>().map_err(|error| error.to_string())?;
+        Ok(LabelField { name, field: field.trim().to_owned() })
+    }
+}
+
+impl fmt::Display for LabelField {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}={}", self.name, self.field)
     }
 }
 

@@ -2,15 +2,17 @@
 //! encodes the accepted events as batches.
 
 use crate::expired::Expired;
+use crate::labels::RawLabels;
 use crate::left_out::LeftOut;
 use crate::ndjson::check_time;
 use crate::reason::Reason;
 use crate::rejections::Rejections;
 use bytes::Bytes;
 use hourmark_model::domain::{
-    AppId, Details, Event, EventTime, Outcome, ResponseTime, RouteKind, RouteTemplates, TimeLimits, Weight,
+    AppId, Details, Event, EventTime, LABEL_NAME_BYTES_MAX, Outcome, ResponseTime, RouteKind, RouteTemplates,
+    TimeLimits, Weight,
 };
-use hourmark_model::format::{Batch, BatchBuilder};
+use hourmark_model::format::{Batch, BatchBuilder, LabelSet, LabelSets};
 use std::collections::BTreeMap;
 
 /// The partition, the number of events and the batch of each partition that has events, ascending by partition.
@@ -23,6 +25,7 @@ pub struct Sink<'s> {
     expired: Expired<'s>,
     partition_of: &'s dyn Fn(&str) -> u16,
     keeps_details: bool,
+    keeps_labels: bool,
     route_kind: RouteKind,
     has_dropped_weights: bool,
     /// The result of [`Sink::push_batch`].
@@ -48,6 +51,7 @@ impl<'s> Sink<'s> {
             expired,
             partition_of,
             keeps_details: true,
+            keeps_labels: true,
             route_kind: RouteKind::Raw,
             has_dropped_weights: false,
             split: Vec::new(),
@@ -74,10 +78,24 @@ impl<'s> Sink<'s> {
         self.route_kind = kind;
     }
 
-    /// Drops the routes, outcomes and weights of all events, including those that follow.
+    /// Drops the routes, outcomes, weights and labels of all events, including those that follow.
     pub fn drop_details(&mut self) {
         self.keeps_details = false;
+        self.keeps_labels = false;
         self.builder.drop_details();
+    }
+
+    /// Drops the labels of all events. It must not have events yet. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn drop_labels(&mut self) {
+        self.keeps_labels = false;
+    }
+
+    /// Returns what numbers the sets of labels for [`Sink::push_labeled`]. Not part of the stable interface.
+    #[doc(hidden)]
+    #[inline]
+    pub fn label_sets(&mut self) -> &mut LabelSets {
+        self.builder.label_sets()
     }
 
     /// Returns whether an event has lost its weight since [`Sink::drop_details`]. Its count would be wrong.
@@ -101,6 +119,17 @@ impl<'s> Sink<'s> {
         }
         self.rejections.warn_if_implausible(app_id, response_time);
         self.describe_last(&details);
+    }
+
+    /// Like [`Sink::push`] for an event with labels. Not part of the stable interface.
+    #[doc(hidden)]
+    #[inline]
+    pub fn push_labeled(&mut self, record: u64, event: &Event<'_>, labels: LabelSet) {
+        let events_before = self.builder.len();
+        self.push(record, event);
+        if labels != LabelSet::EMPTY && self.keeps_labels && self.builder.len() > events_before {
+            self.builder.label_last(labels);
+        }
     }
 
     /// Rejects a record that is not an event. `app` is empty if it is unknown.
@@ -141,6 +170,9 @@ impl<'s> Sink<'s> {
         if !self.keeps_details {
             self.has_dropped_weights = Batch::has_weights(bytes);
             batch.drop_details();
+        }
+        if !self.keeps_labels {
+            batch.drop_labels();
         }
         let templates = self.builder.templates().clone();
         if batch.times().all(|time| check_time(&self.limits, time.0).is_ok() && !self.expired.may_contain(time)) {
@@ -206,6 +238,33 @@ impl<'s> Sink<'s> {
         }
     }
 
+    /// Sets the labels of the event that was just accepted.
+    #[inline]
+    pub(crate) fn label_last(&mut self, labels: &RawLabels<'_>) {
+        let set = self.label_set(labels);
+        if set != LabelSet::EMPTY {
+            self.builder.label_last(set);
+        }
+    }
+
+    /// Returns the number of a record's labels, and warns if some are malformed.
+    #[inline(always)]
+    pub(crate) fn label_set(&mut self, labels: &RawLabels<'_>) -> LabelSet {
+        if labels.is_empty() || !self.keeps_labels { LabelSet::EMPTY } else { self.number_labels(labels) }
+    }
+
+    /// Not inlined, to keep the loops for events without labels small.
+    #[inline(never)]
+    fn number_labels(&mut self, labels: &RawLabels<'_>) -> LabelSet {
+        let advice = || {
+            format!(
+                "`labels` must be an object of strings, numbers or booleans, with names of 1 to \
+                 {LABEL_NAME_BYTES_MAX} bytes. The events still count."
+            )
+        };
+        labels.number(self.builder.label_sets(), || self.rejections.warn("malformed labels are ignored", advice))
+    }
+
     /// Forgets all events and rejections.
     pub(crate) fn clear(&mut self) {
         self.builder.clear();
@@ -230,4 +289,15 @@ pub fn without_details(batch: &[u8]) -> Option<Bytes> {
     let mut batch = Batch::decode(batch).ok()?;
     batch.drop_details();
     batch.split_by(|_| 0, |_, _| true).pop().map(|(_, _, bytes)| bytes)
+}
+
+/// Encodes the events of a batch again without their labels. Returns `None` for a batch that has no labels or is invalid.
+pub fn without_labels(batch: &[u8]) -> Option<Bytes> {
+    if !Batch::has_labels(batch) {
+        return None;
+    }
+    let mut batch = Batch::decode(batch).ok()?;
+    batch.drop_labels();
+    let mut batches = batch.name_and_split(&RouteTemplates::default(), RouteKind::Named, |_| 0, |_, _| true);
+    batches.pop().map(|(_, _, bytes)| bytes)
 }

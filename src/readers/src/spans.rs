@@ -10,7 +10,8 @@ pub use crate::json_members::{elements, entries};
 use crate::left_out::LeftOut;
 use crate::options::RoutePattern;
 use crate::outcome::{Status, Statuses, grpc_has_failed, grpc_number_has_failed, span_has_failed};
-use hourmark_model::domain::{RouteKind, RouteTemplates, UNMATCHED};
+use hourmark_model::domain::{LabelName, LabelValue, ROUTE_BYTES_MAX, RouteKind, RouteTemplates, UNMATCHED};
+use std::borrow::Cow;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 /// The app of spans whose service has no name, as in OpenTelemetry's SDKs.
@@ -21,6 +22,17 @@ pub const SWITCHING_PROTOCOLS: u64 = 101;
 
 /// The names of the kinds of spans, in the order of their numbers in OTLP.
 const KIND_NAMES: [&str; 6] = ["unspecified", "internal", "server", "client", "producer", "consumer"];
+
+/// The resource attributes that give the standard labels.
+const LABEL_KEYS: [&str; 7] = [
+    "service.version",
+    "service.instance.id",
+    "k8s.pod.name",
+    "host.name",
+    "cloud.region",
+    "deployment.environment.name",
+    "deployment.environment",
+];
 
 /// The kind of a span, as far as it matters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -257,6 +269,48 @@ impl<'a> Attributes<'a> {
             || self.status.is_some_and(|status| Status::Number(status).has_failed(Statuses::Http) == Some(true));
         (Request { method, route, status: self.status, has_failed }, kind)
     }
+}
+
+/// What the attributes of a resource say about its version, instance, region and environment.
+#[derive(Debug, Default)]
+pub struct StandardLabels<'a>([Cow<'a, str>; LABEL_KEYS.len()]);
+
+impl<'a> StandardLabels<'a> {
+    /// Returns false for a key that [`StandardLabels::set`] ignores.
+    pub fn needs(key: &[u8]) -> bool {
+        LABEL_KEYS.iter().any(|known| known.as_bytes() == key)
+    }
+
+    /// Reads an attribute.
+    pub fn set(&mut self, key: &[u8], value: Cow<'a, str>) {
+        if let Some(index) = LABEL_KEYS.iter().position(|known| known.as_bytes() == key) {
+            self.0[index] = bounded_label(value);
+        }
+    }
+
+    /// Returns the name and the value of each label that the resource has.
+    pub fn pairs(&self) -> impl Iterator<Item = (&str, &str)> {
+        let [version, id, pod, host, region, environment, old_environment] = self.0.each_ref().map(|value| &**value);
+        // The conventions recommend that SDKs generate a random UUID for each process. It tells nobody where to look.
+        let instances = if is_uuid(id) { [pod, host, id] } else { [id, pod, host] };
+        let pairs = [
+            (LabelName::VERSION, version),
+            (LabelName::INSTANCE, instances.into_iter().find(|value| !value.is_empty()).unwrap_or_default()),
+            (LabelName::REGION, region),
+            (LabelName::ENVIRONMENT, if environment.is_empty() { old_environment } else { environment }),
+        ];
+        pairs.into_iter().filter(|(_, value)| !value.is_empty())
+    }
+}
+
+/// Replaces a value that is too long for a label with `(other)`, before it is copied for each span of a resource.
+pub fn bounded_label(value: Cow<'_, str>) -> Cow<'_, str> {
+    if value.len() > ROUTE_BYTES_MAX { Cow::Borrowed(LabelValue::OTHER) } else { value }
+}
+
+fn is_uuid(text: &str) -> bool {
+    text.split('-').map(str::len).eq([8, 4, 4, 4, 12])
+        && text.bytes().all(|byte| byte == b'-' || byte.is_ascii_hexdigit())
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 mod cases;
 mod cost;
 mod json;
+mod labels;
 mod logs;
 mod optional;
 mod requests;

@@ -64,6 +64,7 @@ impl<'r, 's> TextReader<'r, 's> {
             && self.sink.push_if_valid(event.app_id, event.time, event.response_time)
         {
             self.sink.describe_last(&optional.details(number, event.time, event.response_time));
+            self.sink.label_last(&optional.labels);
             return next;
         }
         let (parsed, next) = self.parser.first_record(body);
@@ -98,7 +99,10 @@ impl<'r, 's> TextReader<'r, 's> {
     #[inline]
     fn push(&mut self, number: u64, parsed: &Parsed<'_>, what: &str, text: &[u8]) {
         match parsed {
-            Ok(Some(record)) => self.sink.push(number, &record.event(number)),
+            Ok(Some(record)) => {
+                let labels = self.sink.label_set(record.labels());
+                self.sink.push_labeled(number, &record.event(number), labels);
+            }
             Ok(None) => {}
             Err(reason) => self.sink.rejections.add_text(number, *reason, what, text),
         }

@@ -7,8 +7,7 @@ use bytes::Bytes;
 use cluster::{Cluster, LOST_MAJORITY_ADVICE, PartitionId, Target};
 use hourmark_backup::cluster::ClusterError;
 use hourmark_model::format::codec::{self, Reader};
-use hourmark_model::format::{LEVEL_BACKUPS, RecordTotals, RestorePhase};
-use hourmark_model::segment::LEVEL_SEGMENTS;
+use hourmark_model::format::{LEVEL_BACKUPS, LEVEL_LABELS, RecordTotals, RestorePhase};
 use hourmark_server::admin::CommandError;
 use hourmark_settings::feature_level;
 use serde::de::DeserializeOwned;
@@ -34,7 +33,7 @@ pub enum Request {
     Page { id: u128, number: u64 },
     /// Requests the leader's [`Status`], once it has merged all steps that were acknowledged before.
     Status,
-    /// Like `Open`, with routes and minutes as chunks. Needs [`LEVEL_SEGMENTS`].
+    /// Like `Open`, with routes and minutes as chunks. Needs [`hourmark_model::segment::LEVEL_SEGMENTS`].
     OpenChunks { id: u128 },
 }
 
@@ -60,9 +59,9 @@ pub fn check_level(cluster: &Cluster) -> Result<(), ClusterError> {
     })
 }
 
-/// Checks that all nodes understand the records of any backup.
+/// Checks that all nodes understand the records and settings of any backup.
 pub fn check_restore_level(cluster: &Cluster) -> Result<(), ClusterError> {
-    feature_level::check(cluster, LEVEL_SEGMENTS).map_err(|error| match error {
+    feature_level::check(cluster, LEVEL_LABELS).map_err(|error| match error {
         CommandError::Unavailable(reason) => ClusterError::Unavailable(reason),
         error => ClusterError::Rejected(error.to_string()),
     })

@@ -261,7 +261,7 @@ fn newest_metadata(disks: &[Disk], nodes: &[StoppedNode]) -> Result<offline::Met
 fn read_metadata(stored: &offline::Metadata) -> io::Result<(Metadata, replay::Settings)> {
     let fixed = ClusterSettings::decode(&stored.settings)?;
     let changeable = stored.changeable_settings.clone();
-    let (_, window, minutes, _) = match changeable.is_empty() {
+    let current_settings::Settings { window, minutes, .. } = match changeable.is_empty() {
         true => Default::default(),
         false => current_settings::decode(&changeable).map_err(io::Error::other)?,
     };

@@ -8,8 +8,9 @@ use cluster::offline::ReplicaLog;
 use cluster::{Committed, LogPosition, Offset, PAYLOAD_BYTES_MAX, Payload, ReaderPosition, StateMachine as _, Term};
 use hourmark_aggregate::{Aggregation, FindPartition, Partition, ProposeError};
 use hourmark_metrics::Metrics;
-use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, MinuteRetention, Route, SketchConfig, Window};
+use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, Label, MinuteRetention, Route, SketchConfig, Window};
 use hourmark_model::format::{Checkpoint, CheckpointResult, Consumed, Entry, MinuteLimits};
+use hourmark_model::segment::WindowSet;
 use hourmark_scan::FilledHours;
 use hourmark_store::{PartitionState, Policy, Store};
 use std::collections::BTreeMap;
@@ -209,6 +210,10 @@ impl Partition for ReplayedPartition {
 
     fn stored_routes(&self, app: &AppId, day: Hour) -> io::Result<Vec<Route>> {
         Ok(self.state.reader().routes(app, day)?)
+    }
+
+    fn stored_labels(&self, app: &AppId, day: Hour) -> io::Result<BTreeMap<Label, WindowSet>> {
+        Ok(hourmark_store::stored_labels(&self.state.reader(), app, day)?)
     }
 
     fn stored_hours_near(&self, app: &AppId, hour: Hour) -> io::Result<FilledHours> {

@@ -4,8 +4,8 @@
 //! an older copy gives either the same result or none.
 
 use hashbrown::HashTable;
-use hourmark_model::domain::{NOT_FOUND_ROUTES_MAX, Outcome, ROUTES_MAX, Route, UNMATCHED};
-use std::collections::BTreeMap;
+use hourmark_model::domain::{LABEL_VALUES_MAX, NOT_FOUND_ROUTES_MAX, Outcome, ROUTES_MAX, Route, UNMATCHED};
+use std::collections::{BTreeMap, BTreeSet};
 use xxhash_rust::xxh3::xxh3_64;
 
 /// Further apps count as the app `(other)`. A series takes up to a few KB on each thread.
@@ -23,6 +23,8 @@ pub struct Catalog {
     route_count: usize,
     /// For each app, the number of routes that began with a 404 response. Copies do not have it.
     not_found: BTreeMap<Box<str>, usize>,
+    /// The values of the label of `--group-by`.
+    values: BTreeSet<Box<str>>,
 }
 
 /// Each app has a series with an empty route, which comes before its other series.
@@ -76,8 +78,33 @@ impl Catalog {
         &self.series[number]
     }
 
-    /// Adds the series that `newer` has gained since this catalog was equal to it.
+    /// Returns the value under which a label counts, or `None` if [`Catalog::admit_value`] has to add it.
+    pub fn lookup_value<'a>(&self, value: &'a str) -> Option<&'a str> {
+        if self.values.contains(value) {
+            Some(value)
+        } else {
+            (self.values.len() == LABEL_VALUES_MAX).then_some(Route::OTHER)
+        }
+    }
+
+    /// Returns the value under which a label counts, and adds it if it is new.
+    pub fn admit_value<'a>(&mut self, value: &'a str) -> &'a str {
+        self.lookup_value(value).unwrap_or_else(|| {
+            self.values.insert(value.into());
+            value
+        })
+    }
+
+    /// Returns whether any event had the label of `--group-by`.
+    pub fn has_values(&self) -> bool {
+        !self.values.is_empty()
+    }
+
+    /// Adds the series and values that `newer` has gained since this catalog was equal to it.
     pub fn catch_up(&mut self, newer: &Catalog) {
+        if self.values.len() < newer.values.len() {
+            self.values.clone_from(&newer.values);
+        }
         for series in &newer.series[self.series.len()..] {
             self.insert(&series.app, &series.route);
         }

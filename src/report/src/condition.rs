@@ -159,7 +159,7 @@ impl Condition {
     }
 
     /// Checks a run. A relative condition needs the baseline.
-    pub fn check(&self, run: &Run, baseline: Option<&Run>, sketch: &SketchConfig) -> Evaluation {
+    pub(crate) fn check(&self, run: &Run, baseline: Option<&Run>, sketch: &SketchConfig) -> Evaluation {
         let mut evaluation =
             Evaluation { condition: self.text.clone(), failed: false, reasons: Vec::new(), notes: Vec::new() };
         let subjects = self.scope.subjects(run);

@@ -136,7 +136,7 @@ impl Meter<'_> {
             entry: self.entry(&app.rollup),
             change: self.change(before.map(|before| &before.rollup), &app.rollup),
             route_count: routes.len(),
-            count_without_route: app.rollup.count() - app.routes.values().map(Rollup::count).sum::<u64>(),
+            count_without_route: app.rollup.count().saturating_sub(app.routes.values().map(Rollup::count).sum()),
             overflowed: app.routes.contains_key(Route::OTHER),
             routes,
         }

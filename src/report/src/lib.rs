@@ -10,6 +10,7 @@ mod activity;
 mod catalog;
 mod condition;
 mod document;
+mod labels;
 mod matching;
 mod messages;
 mod page;
@@ -19,15 +20,20 @@ mod scan;
 mod show;
 mod tally;
 mod timeline;
+mod verdict;
+mod versions;
 mod window;
 
-use condition::{Condition, Evaluation};
-use document::Document;
+pub use condition::Condition;
+pub use hourmark_query::versions::VersionPair;
+pub use verdict::Format;
+pub use versions::compare_versions;
+
 use hourmark_console::failure::{Exit, Failure, Outcome};
-use hourmark_console::output::{self, screen::Screen};
 use hourmark_console::process::{cores, tell};
 use hourmark_model::domain::SketchConfig;
 use hourmark_send::{Fields, Written, name_of};
+use labels::LabelFlags;
 use messages::Messages;
 use run::Run;
 use scan::Job;
@@ -91,15 +97,9 @@ pub struct Arguments {
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     rejects: Option<PathBuf>,
     #[command(flatten)]
+    labels: LabelFlags,
+    #[command(flatten)]
     fields: Fields,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-enum Format {
-    Table,
-    Json,
-    Csv,
-    Markdown,
 }
 
 /// Reads all inputs, prints the report, and checks the conditions.
@@ -118,7 +118,8 @@ pub fn run(arguments: &Arguments) -> Outcome {
     let rejects = arguments.rejects.as_ref().map(|path| Written::create(path, "--rejects", false, &inputs));
     let mut messages = Messages::new(rejects.transpose()?, inputs.len());
     let sketch = SketchConfig::default();
-    let job = Job { window, has_timeline: arguments.html.is_some(), threads: cores().min(THREADS_MAX), sketch };
+    let labels = arguments.labels.clone();
+    let job = Job { window, labels, has_timeline: arguments.html.is_some(), threads: cores().min(THREADS_MAX), sketch };
     let runs = arguments.read(paths, &job, &mut messages);
     let has_rejected = messages.finish();
     let (run, baseline) = runs.map_err(|failure| match failure.exit {
@@ -127,29 +128,15 @@ pub fn run(arguments: &Arguments) -> Outcome {
         _ => failure,
     })?;
 
-    let evaluations: Vec<Evaluation> =
-        arguments.fail_if.iter().map(|condition| condition.check(&run, baseline.as_ref(), &job.sketch)).collect();
-    let document = Document::new(&run, baseline.as_ref(), &evaluations, &run::measures(None, &job.sketch));
-    let screen = Screen::of_stdout();
-    let format = arguments.format.unwrap_or(if screen.is_seen { Format::Table } else { Format::Json });
-    if let (Some(mismatch), Format::Json | Format::Csv) = (&document.mismatch, format) {
-        tell(format_args!("warning: {mismatch}"));
-    }
-    output::print(&match format {
-        Format::Table => show::text(&document, screen),
-        Format::Json => output::json(&document),
-        Format::Csv => show::csv(&document),
-        Format::Markdown => show::markdown(&document),
-    })?;
+    let evaluations = verdict::print(&run, baseline.as_ref(), &arguments.fail_if, arguments.format, &job.sketch)?;
     if let Some(path) = &arguments.html {
         let mut file = Written::create(path, "--html", false, &inputs)?;
         file.line(page::html(&run, baseline.as_ref(), &evaluations, &job.sketch).as_bytes())?;
         file.flush()?;
         tell(format_args!("wrote {}", path.display()));
     }
-    evaluations.iter().flat_map(Evaluation::messages).for_each(tell);
-    let has_failed = has_rejected || evaluations.iter().any(|evaluation| evaluation.failed);
-    if has_failed { Err(Failure::reported(Exit::Failed)) } else { Ok(()) }
+    verdict::conclude(&evaluations)?;
+    if has_rejected { Err(Failure::reported(Exit::Failed)) } else { Ok(()) }
 }
 
 impl Arguments {
@@ -159,8 +146,11 @@ impl Arguments {
         let Some(path) = &self.baseline else { return Ok((run, None)) };
         let job = Job { window: job.window.only_offsets(), has_timeline: false, ..job.clone() };
         let mut baseline = Run::read(std::slice::from_ref(path), &self.fields, &job, messages)?;
-        for (old, new) in matching::align(&mut run, &mut baseline, &job.sketch) {
-            tell(format_args!("comparing {new} with {old} in the baseline"));
+        // The name of a group is not a URL: to replace its IDs would merge the values of the label.
+        if job.labels.group_by.is_none() {
+            for (old, new) in matching::align(&mut run, &mut baseline, &job.sketch) {
+                tell(format_args!("comparing {new} with {old} in the baseline"));
+            }
         }
         Ok((run, Some(baseline)))
     }

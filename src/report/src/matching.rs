@@ -29,7 +29,7 @@ pub fn mismatch(run: &Run, baseline: &Run) -> Option<String> {
         let before = baseline.apps.get(name)?;
         let new =
             app.routes.iter().filter(|(route, _)| !before.routes.is_empty() && !before.routes.contains_key(*route));
-        Some(app.rollup.count() - new.map(|(_, rollup)| rollup.count()).sum::<u64>())
+        Some(app.rollup.count().saturating_sub(new.map(|(_, rollup)| rollup.count()).sum()))
     };
     let matched: u64 = run.apps.iter().filter_map(matched).sum();
     let total = run.total.count();
@@ -38,7 +38,7 @@ pub fn mismatch(run: &Run, baseline: &Run) -> Option<String> {
     } else {
         format!("Only {matched} of {total} requests match a row of the baseline")
     };
-    (2 * matched < total).then(|| format!("{which}. Check that both files are from the same test. If only the app names differ, pass --fixed-app NAME."))
+    (2 * matched < total).then(|| format!("{which}. {}", run.mismatch_advice))
 }
 
 /// Returns the scheme, host and port of a URL, or a whole name that could be a host.

@@ -20,7 +20,7 @@ use std::io::{self, IsTerminal as _, Read, Seek as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 
-/// The events of some files within a window. There is at least one, and no rollup is empty.
+/// The events of some files, or of a version, within a window. There is at least one, and no rollup is empty.
 pub struct Run {
     pub files: Vec<String>,
     pub first: EventTime,
@@ -33,6 +33,8 @@ pub struct Run {
     pub steps: Steps,
     /// Whether the format of an input has no records of some failed requests.
     pub omits_failures: bool,
+    /// What to do if most requests have no row in the baseline.
+    pub mismatch_advice: &'static str,
 }
 
 #[derive(Default)]
@@ -66,7 +68,7 @@ impl Run {
                 read_again(path, spool, fields, &mut scan, messages)?;
             }
         }
-        Run::of(paths.iter().map(|path| name_of(Some(path.as_path()))).collect(), scan, &job.sketch)
+        Run::of(paths.iter().map(|path| name_of(Some(path.as_path()))).collect(), scan, job)
     }
 
     /// Returns the events per second of a rollup, or `None` if the run has no duration. All rates of a run have the same divisor.
@@ -83,11 +85,17 @@ impl Run {
         }
     }
 
-    fn of(files: Vec<String>, scan: Scan<'_>, sketch: &SketchConfig) -> Result<Run, Failure> {
+    fn of(files: Vec<String>, scan: Scan<'_>, job: &Job) -> Result<Run, Failure> {
+        let Job { labels, sketch, .. } = job;
         let Scan { extent, catalog, tally, omits_failures, .. } = scan;
         let Some((first, last)) = tally.activity.ends() else {
             let hint = extent.map_or(String::new(), |(first, last)| {
-                format!(" between --from and --to; the events are from {first} to {last}")
+                let filter = if labels.where_label.is_empty() {
+                    "between --from and --to"
+                } else {
+                    "match --where-label in this range"
+                };
+                format!(" {filter}; the events are from {first} to {last}")
             });
             return Err(Failure::new(Exit::NotFound, format!("no events in {}{hint}", files.join(", "))));
         };
@@ -100,6 +108,12 @@ impl Run {
             if !series.route.is_empty() {
                 app.routes.insert(series.route.to_string(), rollup);
             }
+        }
+        if let Some(name) = labels.group_by.as_ref().filter(|_| !catalog.has_values()) {
+            tell(format_args!(
+                "warning: no event has the label {:?}; to read it from a field, use --label NAME=FIELD",
+                name.as_str()
+            ));
         }
         if catalog.has_too_many_apps() {
             tell(format_args!(
@@ -117,7 +131,9 @@ impl Run {
         apps.values().for_each(|app| total.merge(&app.rollup, sketch));
         let active_ms = tally.activity.active_ms(total.events());
         let steps = tally.timeline.map(|timeline| timeline.finish(sketch)).unwrap_or_default();
-        Ok(Run { files, first, last, active_ms, total, apps, steps, omits_failures })
+        let mismatch_advice =
+            "Check that both files are from the same test. If only the app names differ, pass --fixed-app NAME.";
+        Ok(Run { files, first, last, active_ms, total, apps, steps, omits_failures, mismatch_advice })
     }
 }
 

@@ -5,6 +5,7 @@
 //! same names get a place with any number of threads.
 
 use super::catalog::Catalog;
+use super::labels::LabelFlags;
 use super::recorder::Sample;
 use super::tally::Tally;
 use super::timeline::Timeline;
@@ -12,10 +13,12 @@ use super::window::Window;
 use cluster_base::environment::lock;
 use hourmark_console::failure::{Failure, Outcome};
 use hourmark_model::domain::{Details, EventTime, SketchConfig};
+use hourmark_model::format::Batch;
 use hourmark_readers::{Layout, LeftOut, Reason, Rejections};
 use hourmark_send::{Chunker, Piece};
 use std::collections::BTreeMap;
 use std::io::{self, Read};
+use std::ops::Range;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Mutex, OnceLock};
 
@@ -29,6 +32,7 @@ const CHUNKS_AHEAD: usize = 4;
 #[derive(Debug, Clone)]
 pub struct Job {
     pub window: Window,
+    pub labels: LabelFlags,
     pub has_timeline: bool,
     pub threads: usize,
     pub sketch: SketchConfig,
@@ -62,8 +66,8 @@ pub struct Remarks {
 struct Parsed {
     remarks: Remarks,
     extent: Option<(EventTime, EventTime)>,
-    /// The app, route and sample of the events that are not counted yet.
-    unlisted: Vec<(String, String, Sample)>,
+    /// The app, route, value of `--group-by` and sample of the events that are not counted yet.
+    unlisted: Vec<(String, String, Option<String>, Sample)>,
 }
 
 /// Delivers the result for one chunk.
@@ -71,6 +75,7 @@ type Promise = Receiver<io::Result<Parsed>>;
 
 struct Worker<'a> {
     window: &'a Window,
+    labels: &'a LabelFlags,
     start: &'a OnceLock<EventTime>,
     shared_catalog: &'a Mutex<Catalog>,
     layout: Layout,
@@ -115,6 +120,7 @@ impl<'a> Scan<'a> {
             for _ in 0..job.threads {
                 let worker = Worker {
                     window: &job.window,
+                    labels: &job.labels,
                     start,
                     shared_catalog: catalog,
                     layout: layout.clone(),
@@ -125,10 +131,13 @@ impl<'a> Scan<'a> {
                 workers.push(scope.spawn(move || worker.run(chunker, &order)));
             }
             drop(order);
+            let mut buffer = String::new();
             for promise in promises {
                 let parsed = promise.recv().expect("a worker finishes each chunk that it takes");
                 let parsed = parsed.map_err(|error| Failure::io(format!("reading {name}"), &error))?;
-                for (app, route, sample) in &parsed.unlisted {
+                for (app, route, value, sample) in &parsed.unlisted {
+                    let value = value.as_deref().map(|value| lock(catalog).admit_value(value));
+                    let app = job.labels.name(app, value, &mut buffer);
                     tally.record(lock(catalog).admit_event(app, route, sample.outcome), sample);
                 }
                 if let Some((first, last)) = parsed.extent {
@@ -157,7 +166,7 @@ impl Worker<'_> {
                 break;
             }
             drop(reading);
-            if result.send(piece.map(|piece| self.parse(&piece))).is_err() {
+            if result.send(piece.and_then(|piece| self.parse(&piece))).is_err() {
                 break;
             }
         }
@@ -174,15 +183,18 @@ impl Worker<'_> {
         }
     }
 
-    fn parse(&mut self, piece: &Piece) -> Parsed {
+    fn parse(&mut self, piece: &Piece) -> io::Result<Parsed> {
         let mut parsed = Parsed::default();
         parsed.remarks.lines_before = piece.first_line() - 1;
         let Piece::Body(body) = piece else {
             parsed.remarks.rejections.add(1, Reason::LineTooLong, "");
-            return parsed;
+            return Ok(parsed);
         };
         self.catalog.catch_up(&lock(self.shared_catalog));
         let range = self.window.range(self.start.get().copied().unwrap_or_default());
+        if !self.labels.is_empty() {
+            return self.parse_with_labels(&body.bytes, &range, parsed);
+        }
         let mut first = EventTime(u64::MAX);
         let mut last = EventTime(0);
         let (rejections, left_out) = self.layout.for_each_named(&body.bytes, |event, route| {
@@ -196,13 +208,42 @@ impl Worker<'_> {
             let sample = Sample { time: event.time, value: event.response_time, outcome, weight };
             match self.catalog.lookup_event(event.app_id, route, outcome) {
                 Some(series) => self.tally.record(series, &sample),
-                None => parsed.unlisted.push((event.app_id.to_owned(), route.to_owned(), sample)),
+                None => parsed.unlisted.push((event.app_id.to_owned(), route.to_owned(), None, sample)),
             }
         });
         parsed.extent = (first <= last).then_some((first, last));
         parsed.remarks.rejections = rejections;
         parsed.remarks.left_out = left_out;
-        parsed
+        Ok(parsed)
+    }
+
+    /// Only a batch has labels, so this encodes one. Offsets count from the earliest event, whatever its labels are.
+    fn parse_with_labels(&mut self, lines: &[u8], range: &Range<EventTime>, mut parsed: Parsed) -> io::Result<Parsed> {
+        let (encoded, left_out) = self.layout.encode_counting(lines);
+        parsed.remarks.events = encoded.events;
+        parsed.remarks.rejections = encoded.rejections;
+        parsed.remarks.left_out = left_out;
+        if encoded.events == 0 {
+            return Ok(parsed);
+        }
+        let batch = Batch::decode(&encoded.batch).map_err(io::Error::other)?;
+        parsed.extent = batch.times().min().zip(batch.times().max());
+        let Worker { labels, catalog, tally, .. } = self;
+        let mut buffer = String::new();
+        labels.for_each(&batch, |app, route, value, sample| {
+            if !range.contains(&sample.time) {
+                return;
+            }
+            let series = match value.map(|value| catalog.lookup_value(value)) {
+                Some(None) => None,
+                listed => catalog.lookup_event(labels.name(app, listed.flatten(), &mut buffer), route, sample.outcome),
+            };
+            match series {
+                Some(series) => tally.record(series, &sample),
+                None => parsed.unlisted.push((app.to_owned(), route.to_owned(), value.map(str::to_owned), sample)),
+            }
+        });
+        Ok(parsed)
     }
 }
 
@@ -223,7 +264,9 @@ mod tests {
             writeln!(lines, r#"{{{names},"timestamp":{time},"response_time_ms":{}}}"#, number % 977).unwrap();
         }
         let read = |threads| {
-            let job = Job { window: Window::default(), has_timeline: true, threads, sketch: SketchConfig::default() };
+            let labels = LabelFlags::default();
+            let job =
+                Job { window: Window::default(), labels, has_timeline: true, threads, sketch: SketchConfig::default() };
             let mut scan = Scan::new(&job, None);
             scan.read("test", lines.as_bytes(), &Layout::default(), &mut |_| Ok(())).unwrap();
             let routes: Vec<_> = lock(&scan.catalog).series().iter().map(|series| series.route.clone()).collect();

@@ -6,7 +6,8 @@ use hourmark_console::process::quoted;
 use hourmark_model::domain::{AppId, EventTime, Hour};
 use hourmark_model::zone::Zone;
 use hourmark_readers::{
-    DateOrder, DecimalMark, ErrorStatuses, FieldFilter, Layout, Mapping, OptionStyle, Options, Plan, RoutePattern, Unit,
+    DateOrder, DecimalMark, ErrorStatuses, FieldFilter, LabelField, Layout, Mapping, OptionStyle, Options, Plan,
+    RoutePattern, Unit,
 };
 use std::path::PathBuf;
 
@@ -32,6 +33,9 @@ pub struct Fields {
     /// Field with the status
     #[arg(long, value_name = "FIELD")]
     status_field: Option<String>,
+    /// Read a field as a label, such as version=release or instance=kubernetes.pod_name. Can be repeated
+    #[arg(long = "label", value_name = "NAME=FIELD")]
+    label_fields: Vec<LabelField>,
     /// Also count these statuses as failures, such as 429,499 or 4xx
     #[arg(long, value_name = "LIST")]
     error_status: Option<ErrorStatuses>,
@@ -95,6 +99,7 @@ impl Fields {
         options.route.clone_from(&self.route_field);
         options.status.clone_from(&self.status_field);
         options.exclude.clone_from(&self.exclude);
+        options.labels.clone_from(&self.label_fields);
         options
     }
 
@@ -152,7 +157,8 @@ impl Fields {
             ("error-status", self.error_status.as_ref().map(ErrorStatuses::to_string)),
         ];
         let excluded = self.exclude.iter().map(|pattern| ("exclude", Some(pattern.to_string())));
-        given.into_iter().chain(excluded).filter_map(|(flag, value)| Some((flag, value?))).collect()
+        let labels = self.label_fields.iter().map(|label| ("label", Some(label.to_string())));
+        given.into_iter().chain(excluded).chain(labels).filter_map(|(flag, value)| Some((flag, value?))).collect()
     }
 }
 
@@ -170,7 +176,7 @@ mod tests {
     #[test]
     fn printed_flags_give_the_same_options() {
         let flags = " --app a --unit s --route-field r --status-field s --log-format %D \
-                     --start 2026-11-22T20:15:00.250Z --exclude /health --exclude /ping --keep-going";
+                     --start 2026-11-22T20:15:00.250Z --exclude /health --exclude /ping --label v=a.b --keep-going";
         let fields = Command::parse_from(flags.split(' ')).fields;
         assert_eq!(fields.flags(), flags);
         assert_eq!(fields.options().exclude.len(), 2);

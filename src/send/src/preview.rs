@@ -7,10 +7,12 @@ use super::pipe::Stop;
 use hourmark_client::LineError;
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::output::{self, Format, Table};
-use hourmark_console::process::tell;
+use hourmark_console::process::{quoted, tell};
 use hourmark_model::domain::{Event, OutcomeKind};
-use hourmark_readers::{HEAD_BYTES, Layout, Reason};
+use hourmark_model::format::Batch;
+use hourmark_readers::{Encoded, HEAD_BYTES, LabelField, Layout, Reason};
 use serde::Serialize;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// The number of events that are shown of each input, and the limit for its rejected and for its left-out lines.
@@ -25,6 +27,9 @@ struct Preview {
     rejected: Vec<LineError>,
     left_out: Vec<LeftOutLine>,
     warnings: Vec<String>,
+    /// Values for `--label`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    suggested_labels: Vec<String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -36,6 +41,8 @@ struct Row {
     status: Option<u16>,
     failed: Option<bool>,
     response_time_ms: f64,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    labels: BTreeMap<String, String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -91,7 +98,21 @@ fn table(previews: &[Preview]) -> Table {
             ]
         }));
     }
+    let rows = || previews.iter().flat_map(|preview| &preview.events);
+    if rows().any(|row| !row.labels.is_empty()) {
+        table.header.push("labels".to_owned());
+        for (cells, row) in table.rows.iter_mut().zip(rows()) {
+            let labels: Vec<_> = row.labels.iter().map(|(name, value)| format!("{name}:{value}")).collect();
+            cells.push(labels.join(", "));
+        }
+    }
     table
+}
+
+/// Returns the labels in the batch of one line.
+fn labels_of(batch: &[u8]) -> BTreeMap<String, String> {
+    let Ok(batch) = Batch::decode(batch) else { return BTreeMap::new() };
+    batch.labels().labels().iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect()
 }
 
 impl Preview {
@@ -116,15 +137,22 @@ impl Preview {
                             preview.read_line(number, line, &input.plan.layout);
                         }
                     }
+                    preview.suggest(&input.plan.layout.likely_labels(&body.bytes));
                 }
             }
         }
         Ok(preview)
     }
 
+    /// Suggests the labels that the events do not have already.
+    fn suggest(&mut self, likely: &[LabelField]) {
+        let is_new = |label: &&LabelField| self.events.iter().all(|row| !row.labels.contains_key(label.name.as_str()));
+        self.suggested_labels = likely.iter().filter(is_new).map(LabelField::to_string).collect();
+    }
+
     fn read_line(&mut self, number: u64, line: &[u8], layout: &Layout) {
-        let (rejections, left_out) =
-            layout.for_each_named(line, |event, route| self.events.push(Row::of(number, event, route)));
+        let (Encoded { batch, rejections, .. }, left_out) = layout.encode_counting(line);
+        layout.for_each_named(line, |event, route| self.events.push(Row::of(number, event, route, labels_of(&batch))));
         for &(place, reason) in &rejections.listed {
             self.reject(number, reason, rejections.message(place, reason));
         }
@@ -153,11 +181,16 @@ impl Preview {
             .for_each(|LineError { line, code, message }| tell(format_args!("line {line}: {code}: {message}")));
         self.left_out.iter().for_each(|LeftOutLine { line, message }| tell(format_args!("line {line}: {message}")));
         self.warnings.iter().for_each(|warning| tell(format_args!("warning: {warning}")));
+        if !self.suggested_labels.is_empty() {
+            let flags: Vec<_> =
+                self.suggested_labels.iter().map(|label| format!("--label {}", quoted(label))).collect();
+            tell(format_args!("Some fields look like labels. To store them, add:\n  {}", flags.join(" ")));
+        }
     }
 }
 
 impl Row {
-    fn of(line: u64, event: &Event<'_>, route: &str) -> Row {
+    fn of(line: u64, event: &Event<'_>, route: &str, labels: BTreeMap<String, String>) -> Row {
         Row {
             line,
             timestamp: event.time.to_string(),
@@ -166,6 +199,23 @@ impl Row {
             status: event.details.outcome.status(),
             failed: event.details.outcome.kind().map(|kind| kind == OutcomeKind::Error),
             response_time_ms: event.response_time.as_ms(),
+            labels,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn it_shows_the_labels_and_suggests_only_others() {
+        let line = br#"{"app_id":"a","timestamp":0,"response_time_ms":1,"host":"h","labels":{"version":2,"x":[]}}"#;
+        let mut preview = Preview::default();
+        preview.read_line(1, line, &Layout::default());
+        preview.suggest(&Layout::default().likely_labels(line));
+        assert_eq!(preview.suggested_labels, ["instance=host"]);
+        assert_eq!(preview.warnings.len(), 1);
+        assert!(table(&[preview]).to_csv().ends_with(",version:2\n"));
     }
 }

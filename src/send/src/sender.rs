@@ -9,7 +9,7 @@ use hourmark_client::{Client, Error, Events, Receipt, Rejection};
 use hourmark_console::body_format::BodyFormat;
 use hourmark_console::process::tell;
 use hourmark_model::format::Batch;
-use hourmark_readers::{Layout, without_details};
+use hourmark_readers::{Layout, without_details, without_labels};
 use std::cell::Cell;
 use std::io::{self, Write as _};
 use std::time::Duration;
@@ -38,6 +38,8 @@ pub struct Sender<'a> {
     pub progressed_at: Cell<Instant>,
     /// Whether the user was told that a server is too old for the optional fields.
     pub has_warned: Cell<bool>,
+    /// The same for labels.
+    pub has_warned_of_labels: Cell<bool>,
     pub tasks: Tasks,
 }
 
@@ -120,7 +122,7 @@ impl Sender<'_> {
 
     /// Like [`Sender::request`], with [`Client::offer`].
     ///
-    /// A server that is too old for a batch with details gets the batch without them. Nodes deduplicate both forms as the same request.
+    /// A server that is too old for labels, or for all details, gets the batch without them. Nodes deduplicate all forms as the same request.
     pub async fn offer(
         &self,
         sequence: u64,
@@ -133,6 +135,13 @@ impl Sender<'_> {
             }
             response => return Ok(response),
         };
+        if let Some(unlabeled) = without_labels(&body) {
+            if !self.has_warned_of_labels.replace(true) {
+                let server = &rejection.response.server;
+                tell(format_args!("warning: {server} is too old to store labels, so events are sent without them"));
+            }
+            return Box::pin(self.offer(sequence, unlabeled, format)).await;
+        }
         if Batch::has_weights(&body) {
             "the cluster cannot store weights yet: upgrade all of its nodes, or remove --weight-field"
                 .clone_into(&mut rejection.response.detail);
@@ -156,6 +165,7 @@ impl Sender<'_> {
     ) -> Result<Result<Receipt, Rejection>, Error> {
         let media_type = match format {
             // The node must not take the literal parts of templates for IDs.
+            BodyFormat::Binary if Batch::has_labels(&body) => "application/vnd.hourmark.batch.v2.labels; routes=named",
             BodyFormat::Binary if Batch::has_details(&body) => "application/vnd.hourmark.batch.v2; routes=named",
             _ => format.media_type(),
         };

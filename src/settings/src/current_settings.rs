@@ -1,34 +1,50 @@
 //! The cluster's changeable settings: a sealed layout (CRC32C) in postcard. Version 1 is a [`Retention`], and stands for windows of an
 //! hour. Version 2, from feature level 3 on, has a [`Window`] behind it. Version 3, from feature level 5 on, adds a [`MinuteRetention`];
-//! the earlier versions stand for its default. Version 4, from feature level 8 on, adds [`RouteTemplates`].
+//! the earlier versions stand for its default. Version 4, from feature level 8 on, adds [`RouteTemplates`]. Version 5, from feature
+//! level 9 on, adds [`LabelSettings`].
 
 use bytes::Bytes;
 use cluster::Cluster;
 use cluster::environment::{Environment, lock};
-use hourmark_model::domain::{EventTime, Expiry, Hour, MinuteRetention, Retention, RouteTemplates, Window};
+use hourmark_model::domain::{
+    EventTime, Expiry, Hour, LabelSettings, MinuteRetention, Retention, RouteTemplates, Window,
+};
 use hourmark_model::format;
 use hourmark_model::format::{LEVEL_BREAKDOWNS, LEVEL_LABELS, LEVEL_SCANS, codec};
 use hourmark_model::segment::LEVEL_SEGMENTS;
 use hourmark_query::Conditions;
+use serde::{Deserialize, Serialize};
 use std::sync::{Arc, Mutex};
 
 const LAYOUT: &str = "settings";
 const VERSION_OF_HOURS: u8 = 1;
 const VERSION_WITH_WINDOW: u8 = 2;
 const VERSION_WITH_MINUTES: u8 = 3;
-const VERSION: u8 = 4;
+const VERSION_WITH_TEMPLATES: u8 = 4;
+const VERSION: u8 = 5;
 
 /// The settings of one revision.
 #[derive(Clone, Default)]
 pub struct Revision {
     /// The retention at the current hour, with the number of the revision.
     pub expiry: Arc<Expiry>,
+    /// All settings.
+    pub settings: Arc<Settings>,
+}
+
+/// The settings that can change, in the order of their layout.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Settings {
+    /// How long hours are kept.
+    pub retention: Retention,
     /// The window of new hours.
     pub window: Window,
     /// How long minutes are kept, once the cluster can store them.
     pub minutes: MinuteRetention,
     /// What names the routes of new events.
     pub templates: RouteTemplates,
+    /// How labels are treated, once the cluster can store them.
+    pub labels: LabelSettings,
 }
 
 /// The settings by this node's copy of them, and what has expired by its clock. Cheap to clone.
@@ -48,12 +64,17 @@ impl CurrentSettings {
 
     /// The expiry now; `None` if the settings were never changed.
     pub fn expiry(&self) -> Option<Arc<Expiry>> {
-        self.get().map(|settings| settings.expiry)
+        self.get().map(|current| current.expiry)
     }
 
     /// Returns how long minutes are kept; `None` until all nodes can store them.
     pub fn minutes(&self) -> Option<MinuteRetention> {
-        self.has_breakdowns().then(|| self.get().map(|settings| settings.minutes).unwrap_or_default())
+        self.has_breakdowns().then(|| self.get().map(|current| current.settings.minutes).unwrap_or_default())
+    }
+
+    /// Returns the settings for labels; `None` until all nodes can store them.
+    pub fn labels(&self) -> Option<LabelSettings> {
+        self.has_labels().then(|| self.get().map(|current| current.settings.labels).unwrap_or_default())
     }
 
     /// Returns whether all nodes store routes and minutes in segments.
@@ -63,7 +84,7 @@ impl CurrentSettings {
 
     /// Returns the route templates.
     pub fn templates(&self) -> RouteTemplates {
-        self.get().map(|settings| settings.templates).unwrap_or_default()
+        self.get().map(|current| current.settings.templates.clone()).unwrap_or_default()
     }
 
     /// Returns all settings; `None` if they were never changed.
@@ -72,9 +93,9 @@ impl CurrentSettings {
         let (now, mut last) = (self.now().hour(), lock(&self.last));
         if (last.expiry.revision, last.expiry.now) != (revision, now) {
             match decode(&settings) {
-                Ok((retention, window, minutes, templates)) => {
-                    *last =
-                        Revision { expiry: Arc::new(Expiry { revision, retention, now }), window, minutes, templates };
+                Ok(settings) => {
+                    let expiry = Expiry { revision, retention: settings.retention.clone(), now };
+                    *last = Revision { expiry: Arc::new(expiry), settings: Arc::new(settings) };
                 }
                 Err(error) => self.environment.tasks.fail(error.to_string()),
             }
@@ -89,7 +110,7 @@ impl Conditions for CurrentSettings {
     }
 
     fn window(&self) -> Window {
-        self.get().map(|settings| settings.window).unwrap_or_default()
+        self.get().map(|current| current.settings.window).unwrap_or_default()
     }
 
     fn can_scan(&self) -> bool {
@@ -110,10 +131,14 @@ impl Conditions for CurrentSettings {
 }
 
 /// Writes the settings in the oldest version that has them.
-pub fn encode(retention: &Retention, window: Window, minutes: MinuteRetention, templates: &RouteTemplates) -> Bytes {
+pub fn encode(settings: &Settings) -> Bytes {
+    let Settings { retention, window, minutes, templates, labels } = settings;
     match window {
-        _ if !templates.is_empty() => codec::seal_value(VERSION, &(retention, window, minutes, templates)),
-        _ if minutes != MinuteRetention::default() => {
+        _ if *labels != LabelSettings::default() => codec::seal_value(VERSION, settings),
+        _ if !templates.is_empty() => {
+            codec::seal_value(VERSION_WITH_TEMPLATES, &(retention, window, minutes, templates))
+        }
+        _ if *minutes != MinuteRetention::default() => {
             codec::seal_value(VERSION_WITH_MINUTES, &(retention, window, minutes))
         }
         Window::Hour => codec::seal_value(VERSION_OF_HOURS, retention),
@@ -123,26 +148,29 @@ pub fn encode(retention: &Retention, window: Window, minutes: MinuteRetention, t
 
 /// Returns the retention in the settings of a backup, after replacing it with `replacement`, if that is given.
 pub fn restored_retention(settings: &mut Bytes, replacement: Option<Retention>) -> Result<Retention, format::Error> {
-    let (retention, window, minutes, templates) =
-        if settings.is_empty() { Default::default() } else { decode(settings)? };
-    if let Some(replacement) = &replacement {
-        *settings = encode(replacement, window, minutes, &templates);
+    let mut restored = if settings.is_empty() { Settings::default() } else { decode(settings)? };
+    if let Some(replacement) = replacement {
+        restored.retention = replacement;
+        *settings = encode(&restored);
     }
-    Ok(replacement.unwrap_or(retention))
+    Ok(restored.retention)
 }
 
 /// Reads the settings of any version.
-pub fn decode(bytes: &[u8]) -> Result<(Retention, Window, MinuteRetention, RouteTemplates), format::Error> {
-    let (retention, window): (Retention, Window) = match bytes.first() {
-        Some(&VERSION_OF_HOURS) => (codec::open(LAYOUT, VERSION_OF_HOURS, bytes)?.last_value()?, Window::Hour),
-        Some(&VERSION_WITH_WINDOW) => codec::open(LAYOUT, VERSION_WITH_WINDOW, bytes)?.last_value()?,
-        Some(&VERSION_WITH_MINUTES) => {
-            let (retention, window, minutes) = codec::open(LAYOUT, VERSION_WITH_MINUTES, bytes)?.last_value()?;
-            return Ok((retention, window, minutes, RouteTemplates::default()));
+pub fn decode(bytes: &[u8]) -> Result<Settings, format::Error> {
+    let version = bytes.first().copied().filter(|version| (VERSION_OF_HOURS..VERSION).contains(version));
+    let reader = codec::open(LAYOUT, version.unwrap_or(VERSION), bytes)?;
+    let mut read = Settings::default();
+    match version {
+        Some(VERSION_OF_HOURS) => read.retention = reader.last_value()?,
+        Some(VERSION_WITH_WINDOW) => (read.retention, read.window) = reader.last_value()?,
+        Some(VERSION_WITH_MINUTES) => (read.retention, read.window, read.minutes) = reader.last_value()?,
+        Some(VERSION_WITH_TEMPLATES) => {
+            (read.retention, read.window, read.minutes, read.templates) = reader.last_value()?;
         }
-        _ => return codec::open(LAYOUT, VERSION, bytes)?.last_value(),
-    };
-    Ok((retention, window, MinuteRetention::default(), RouteTemplates::default()))
+        _ => read = reader.last_value()?,
+    }
+    Ok(read)
 }
 
 #[cfg(test)]
@@ -153,20 +181,18 @@ mod tests {
     #[test]
     fn layouts_never_change() {
         let retention = Retention([(String::new(), Some(9600)), ("staging-".to_owned(), None)].into());
-        for (name, window, minutes) in [
-            ("changeable-settings-v1", Window::Hour, MinuteRetention::default()),
-            ("changeable-settings-v2", Window::Quarter, MinuteRetention::default()),
-            ("changeable-settings-v3", Window::Quarter, MinuteRetention { hours: 48, bytes_max: 1 << 30 }),
-        ] {
-            golden::check(name, &encode(&retention, window, minutes, &RouteTemplates::default()));
-            assert_eq!(
-                decode(&golden::read(name)),
-                Ok((retention.clone(), window, minutes, RouteTemplates::default()))
-            );
-        }
+        let hours = Settings { retention, window: Window::Hour, ..Settings::default() };
+        let minutes = MinuteRetention { hours: 48, bytes_max: 1 << 30 };
         let templates = RouteTemplates::new(["/shop/{slug}".to_owned()].into()).unwrap();
-        let minutes = MinuteRetention::default();
-        golden::check("changeable-settings-v4", &encode(&retention, Window::Hour, minutes, &templates));
-        assert_eq!(decode(&golden::read("changeable-settings-v4")), Ok((retention, Window::Hour, minutes, templates)));
+        for (name, settings) in [
+            ("changeable-settings-v1", hours.clone()),
+            ("changeable-settings-v2", Settings { window: Window::Quarter, ..hours.clone() }),
+            ("changeable-settings-v3", Settings { window: Window::Quarter, minutes, ..hours.clone() }),
+            ("changeable-settings-v4", Settings { templates, ..hours.clone() }),
+            ("changeable-settings-v5", Settings { labels: LabelSettings { instance_hours: Some(48) }, ..hours }),
+        ] {
+            golden::check(name, &encode(&settings));
+            assert_eq!(decode(&golden::read(name)), Ok(settings));
+        }
     }
 }

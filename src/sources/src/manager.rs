@@ -12,8 +12,8 @@ use hourmark_api::{
 };
 use hourmark_kafka::consumer::{self, HOW_TO_REPLACE, Position, Topic, Writer};
 use hourmark_model::format::{
-    Brokers, LEVEL_FENCES, LEVEL_KAFKA, Origin, Sasl, SourceDefinition, SourceDefinitions, SourceFence, SourceId,
-    SourceMode, TopicOffsets,
+    Brokers, LEVEL_FENCES, LEVEL_KAFKA, LEVEL_LABELS, Origin, Sasl, SourceDefinition, SourceDefinitions, SourceFence,
+    SourceId, SourceMode, TopicOffsets,
 };
 use hourmark_server::admin::{SourceAction, SourceError, SourceManager};
 use std::sync::Arc;
@@ -119,7 +119,7 @@ impl Manager {
         let SourceRequest { topic, fields, exclude, .. } = request;
         consumer::mapper(&fields, &exclude).map_err(SourceError::InvalidFields)?;
         let level = self.definitions.cluster.feature_level();
-        if level < if fields.contains_key("since") { LEVEL_FENCES } else { LEVEL_KAFKA } {
+        if level < fields.keys().map(|name| level_of_field(name)).fold(LEVEL_KAFKA, u16::max) {
             return Err(SourceError::FeatureLevel);
         }
         let (kafka_cluster, start) = look_up(async {
@@ -205,6 +205,15 @@ impl Manager {
             exclude: source.exclude,
             partitions: partitions.chain(idle).collect(),
         }
+    }
+}
+
+/// Returns the feature level at which every node can run a source with this entry in its mapping.
+fn level_of_field(name: &str) -> u16 {
+    match name {
+        "since" => LEVEL_FENCES,
+        _ if name.starts_with(SourceDefinition::LABEL_PREFIX) => LEVEL_LABELS,
+        _ => LEVEL_KAFKA,
     }
 }
 

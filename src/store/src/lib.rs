@@ -44,6 +44,7 @@ mod store;
 mod tests;
 
 pub use dedup::{EDGE_SPAN, IDLE_HOURS, SEQUENCES_MIN};
+pub use delete::instances::days_with_instances;
 pub use error::Error;
 pub use export::{Exporter, SeriesLayout};
 pub use flush::{Backlog, Policy};

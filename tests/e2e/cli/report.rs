@@ -151,3 +151,58 @@ async fn lines_that_do_not_count_are_reported_and_inputs_are_not_overwritten() {
     assert_eq!(hourmark(&["report", &path, "--html", &path], b"").await.code, 2);
     assert_eq!(std::fs::read_to_string(&path).unwrap(), lines);
 }
+
+fn with_labels(lines: &str, labels: &Value) -> String {
+    lines.replace("}\n", &format!(",\"labels\":{labels}}}\n"))
+}
+
+#[tokio::test]
+async fn labels_split_and_filter_a_report_with_bounded_values() {
+    let bare = event("shop", "/pay", 0, 5, 200);
+    let mut lines = bare.clone() + &with_labels(&bare, &json!({"region": "eu"})).repeat(2);
+    lines.extend((0..1010).map(|pod| with_labels(&bare, &json!({"region": "eu", "pod": format!("p{pod}")}))));
+    let report =
+        hourmark(&["report", "--group-by", "pod", "--where-label", "region:eu"], lines.as_bytes()).await.json();
+    assert_eq!([&report["app_count"], &report["total"]["count"]], [1002, 1012]);
+    let busiest = [0, 1, 2].map(|index: usize| &report["apps"][index]);
+    assert_eq!(busiest.map(|app| &app["app_id"]), ["shop [pod:(other)]", "shop [no pod]", "shop [pod:p0]"]);
+    assert_eq!(busiest.map(|app| &app["routes"][0]["count"]), [10, 2, 1]);
+    assert_eq!(hourmark(&["report", "--where-label", "region:us"], lines.as_bytes()).await.code, 3);
+}
+
+#[tokio::test]
+async fn a_cluster_finds_a_deploy_and_compares_its_versions_like_two_files() {
+    let hour_ms = (jiff::Timestamp::now().as_millisecond().cast_unsigned() / 3_600_000 - 1) * 3_600_000;
+    let minute = |version: &str, start_ms: u64, value_ms: u64| {
+        let events = (0..200).map(|number| event("shop", "/pay", start_ms - START_MS + number, value_ms + number, 200));
+        with_labels(&events.collect::<String>(), &json!({"version": version}))
+    };
+    let deploy_ms = hour_ms + 7 * 60_000;
+    let old = minute("old", hour_ms, 100);
+    let new = minute("new", deploy_ms, 300);
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    node.post_surely("test", 0, &(minute("old", hour_ms - 30 * 86_400_000, 100) + &old + &new));
+    let time = jiff::Timestamp::from_millisecond(deploy_ms.cast_signed()).unwrap().to_string();
+    let deploy =
+        json!({"version": "new", "first_seen": time, "took_over": time, "previous": "old", "resolution": "1m"});
+    assert_eq!(node.query("/v1/deploys?app_id=shop")["deploys"], json!([deploy]));
+    let compared = node.query("/v1/compare?app_id=shop&version=new&baseline=old");
+    assert_eq!(compared["routes"][0]["significant"]["p95"], "worse");
+
+    let directory = tempfile::tempdir().unwrap();
+    let baseline = file(&directory, "old.ndjson", old.as_bytes());
+    let compare = async |version: &str, condition: &str| {
+        let line =
+            format!("compare shop --version {version} --baseline old --fail-if {condition} --server {}", node.http);
+        hourmark(&line.split(' ').collect::<Vec<_>>(), b"").await
+    };
+    for (condition, code) in [("route:p80>+10%", 1), ("errors>+1%", 0)] {
+        let files = hourmark(&["report", "--baseline", &baseline, "--fail-if", condition], new.as_bytes()).await;
+        let versions = compare("new", condition).await;
+        assert_eq!((versions.code, versions.stderr.lines().last()), (code, files.stderr.lines().last()));
+    }
+    let ran = compare("typo", "errors>+1%").await;
+    assert!(ran.code == 1 && ran.stderr.contains(r#"Versions in this range: "new", "old""#), "{}", ran.stderr);
+}

@@ -16,6 +16,7 @@ pub fn check(body: &[u8]) {
         error_statuses: "4xx".parse().expect("a class"),
         app: "{deployment.environment.name}/{service.name}".parse().expect("a template"),
         exclude: vec!["/health*".parse().expect("a pattern")],
+        labels: vec!["method=http.request.method".parse().expect("a label")],
     };
     for encoding in [Encoding::Protobuf, Encoding::Json] {
         let spans = count_spans(body, encoding, &Rules::default());

@@ -135,8 +135,8 @@ impl Filling {
         if RestoreStep::is_entry(&payload) {
             return self.pass_restore_step(offset, &payload, arguments);
         }
-        // Reads wait for the erasure of a route as they do for that of its app.
-        let read = match format::decode_with_route(&payload).map(|(body, _)| body) {
+        // Reads wait for the erasure of a route or label as they do for that of its app.
+        let read = match format::decode_with_series(&payload).map(|(body, _)| body) {
             Ok(EntryBody::Events(events)) => Ok(Some(events)),
             Ok(EntryBody::Checkpoint(body)) => check(&body, arguments.partition.consumed().through).map(|()| None),
             Ok(EntryBody::Command(entry)) => {

@@ -25,6 +25,7 @@ Examples:
   hourmark export apps.csv --last 7d
   hourmark export days.parquet --from 2026-11-01 --step day --tz Europe/Paris
   hourmark export routes.csv --group-by route --last 1h --step 5m
+  hourmark export versions.csv --group-by version
   hourmark export --format ndjson --step hour --below 300 | jq .below.share
 
 FILE is replaced only when the export is complete. When writing to stdout, exit code 4 means that the export is incomplete.")]
@@ -45,8 +46,8 @@ pub struct Arguments {
     /// Export only this app
     #[arg(long, value_name = "APP", conflicts_with_all = ["prefix", "contains"], value_parser = clap::builder::NonEmptyStringValueParser::new())]
     app: Option<String>,
-    /// Write one row per route instead of one per app
-    #[arg(long, value_name = "FIELD", value_parser = ["route"], conflicts_with = "route")]
+    /// Write one row per route (`route`) or per value of a label (such as `version`) instead of one per app
+    #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     group_by: Option<String>,
     #[command(flatten)]
     filter: Filter,
@@ -87,7 +88,8 @@ async fn execute(arguments: &Arguments) -> Outcome {
         client.download("export", [arguments.parameters(Some(format)), range.parameters(None)].concat()).await?;
     let times: Times = download.required_header("hourmark-range")?;
     download.header::<Cut>("hourmark-cut").iter().for_each(|cut| tell(clock.cut(cut)));
-    notes::overflow(download.header("hourmark-overflowed")).into_iter().for_each(tell);
+    let group_by = arguments.group_by.as_deref();
+    notes::overflow(download.header("hourmark-overflowed"), filter, group_by).into_iter().for_each(tell);
     let covered_range = vec![("from", Some(times.from.clone())), ("to", Some(times.to.clone()))];
     let lines = match path {
         Some(path) => save(&mut download, path).await?,
@@ -104,13 +106,13 @@ async fn execute(arguments: &Arguments) -> Outcome {
         let again = format!("export {}{}", name.as_deref().unwrap_or("-"), as_flags(&kept));
         let hint = match app {
             Some(app) => hints::for_events(&client, app, filter, covered_range, &clock).await,
-            None if filter.is_empty() && arguments.group_by.is_none() => {
+            None if filter.is_empty() && group_by.is_none() => {
                 hints::for_range(&client, selection, &clock, None, &again).await
             }
             None => String::new(),
         };
-        let which = if arguments.group_by.is_some() { " with a route" } else { "" };
-        tell(format_args!("no events{which}{} {times}, so the export has no rows{hint}", filter.label()));
+        let which = group_by.map(|name| format!(" with {}", notes::group_field(name))).unwrap_or_default();
+        tell(format_args!("no events{which}{} {times}, so the export has no rows{hint}", filter.description()));
     } else if let Some((name, rows)) = name.zip(rows) {
         tell(format_args!("{name}: {rows} {} {times}", if rows == 1 { "row" } else { "rows" }));
     }

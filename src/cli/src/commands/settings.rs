@@ -1,8 +1,8 @@
-//! `hourmark settings`: shows and changes how long hours and minutes are kept, and whether hours have quarters.
+//! `hourmark settings`: shows and changes how long hours, minutes and instances are kept, and whether hours have quarters.
 
 use crate::confirm::{Confirmation, amount, new_key, require_yes, tell_outcome, tell_pending_settings};
 use clap::ArgGroup;
-use hourmark_api::{ChangeableSettings, SettingsUpdate};
+use hourmark_api::{AllSettings, AllSettingsUpdate, parse_retention};
 use hourmark_client::Method;
 use hourmark_console::connection::Connection;
 use hourmark_console::failure::{Exit, Failure, Outcome};
@@ -16,6 +16,9 @@ use std::io::IsTerminal as _;
 /// What lower limits for minutes do.
 const MINUTES_DELETED: &str = "permanently delete the minutes beyond the new limits (their events stay in the hours)";
 
+/// What a lower retention for instances does.
+const INSTANCES_MERGED: &str = "permanently merge the instances beyond the new retention into (other)";
+
 /// Show or change retention and time resolution
 ///
 /// Data is kept forever by default. With a retention period, an hour is erased when its end is older than that period,
@@ -24,7 +27,7 @@ const MINUTES_DELETED: &str = "permanently delete the minutes beyond the new lim
 /// Recent data is also stored by minute: by default for 8 days, in at most 2 GiB per node. The oldest minutes are deleted
 /// when either limit is reached.
 ///
-/// If a change would erase data or lowers a limit for minutes, the command prompts for confirmation.
+/// If a change would erase data or lowers a limit for minutes or instances, the command prompts for confirmation.
 #[derive(Debug, clap::Args)]
 #[command(group = ArgGroup::new("change"), after_help = "\
 Examples:
@@ -63,6 +66,10 @@ pub struct Arguments {
     /// Disk space that minutes may use on each node, such as 500MiB or 2GiB. The newest two hours may exceed it
     #[arg(long, value_name = "SIZE", conflicts_with = "change")]
     minute_disk_max: Option<String>,
+    /// How long the values of the label instance are kept before they are merged into (other): hours or days, or forever.
+    /// A new cluster keeps them for 90d
+    #[arg(long, value_name = "DURATION", conflicts_with = "change")]
+    instance_retention: Option<String>,
     #[command(flatten)]
     confirmation: Confirmation,
     #[command(flatten)]
@@ -78,14 +85,14 @@ pub fn run(arguments: &Arguments) -> Outcome {
 
 async fn execute(arguments: &Arguments) -> Outcome {
     let (client, confirmation) = (arguments.connection.client()?, &arguments.confirmation);
-    let current: ChangeableSettings = client.ask("/v1/settings?minutes=true", confirmation.timeout).await?;
+    let current: AllSettings = client.ask("/v1/settings?minutes=true&labels=true", confirmation.timeout).await?;
     let Some(settings) = arguments.changed(current.clone())? else {
         return show(&current, arguments.output.format());
     };
     let put = async |dry_run: bool| {
         let path = format!("/v1/settings?dry_run={dry_run}");
         client
-            .change_once::<SettingsUpdate>(Method::Put, &path, &json(&settings), &new_key(), confirmation.timeout)
+            .change_once::<AllSettingsUpdate>(Method::Put, &path, &json(&settings), &new_key(), confirmation.timeout)
             .await
     };
     if !confirmation.yes && !confirmation.dry_run {
@@ -93,13 +100,15 @@ async fn execute(arguments: &Arguments) -> Outcome {
         if preview.expired.events > 0 {
             confirmation.prompt(&amount(&preview.expired))?;
         }
-        if keeps_fewer_minutes(&preview.settings, &current) {
-            prompt_for_minutes()?;
+        if let Some(loss) = loss_of_detail(&preview.settings, &current) {
+            prompt_for(&loss)?;
         }
     }
     let change = put(confirmation.dry_run).await?;
-    if confirmation.dry_run && keeps_fewer_minutes(&change.settings, &current) {
-        tell(format_args!("would {MINUTES_DELETED}"));
+    if confirmation.dry_run
+        && let Some(loss) = loss_of_detail(&change.settings, &current)
+    {
+        tell(format_args!("would {loss}"));
     } else if change.expired.events > 0 || confirmation.dry_run {
         tell_outcome(&client, &change.expired, &amount(&change.expired)).await;
     } else {
@@ -110,20 +119,24 @@ async fn execute(arguments: &Arguments) -> Outcome {
 
 impl Arguments {
     /// Applies the flags to the settings; `None` if no flag changes a setting.
-    fn changed(&self, mut settings: ChangeableSettings) -> Result<Option<ChangeableSettings>, Failure> {
+    fn changed(&self, mut settings: AllSettings) -> Result<Option<AllSettings>, Failure> {
         let has_minutes = self.minute_retention.is_some() || self.minute_disk_max.is_some();
         if has_minutes && settings.minute_retention.is_none() {
-            let advice = "run `hourmark status` to find them, and upgrade them";
-            return Err(Failure::new(Exit::Failed, format!("some nodes are too old to store minutes: {advice}")));
+            return Err(too_old_for("minutes"));
+        }
+        let has_labels = self.instance_retention.is_some();
+        if has_labels && settings.instance_retention.is_none() {
+            return Err(too_old_for("labels"));
         }
         match (self.retention.clone(), self.prefix.clone()) {
-            (None, None) if self.window.is_none() && !has_minutes => return Ok(None),
+            (None, None) if self.window.is_none() && !has_minutes && !has_labels => return Ok(None),
             (None, None) => {
                 let window =
                     self.window.as_deref().map(|name| if name == "1h" { Window::Hour } else { Window::Quarter });
                 settings.window = window.or(settings.window);
                 settings.minute_retention = self.minute_retention.clone().or(settings.minute_retention);
                 settings.minute_disk_max = self.minute_disk_max.clone().or(settings.minute_disk_max);
+                settings.instance_retention = self.instance_retention.clone().or(settings.instance_retention);
             }
             (Some(retention), None) => settings.retention = retention,
             (Some(retention), Some(prefix)) => drop(settings.retention_by_prefix.insert(prefix, retention)),
@@ -138,21 +151,37 @@ impl Arguments {
     }
 }
 
+fn too_old_for(what: &str) -> Failure {
+    let advice = "run `hourmark status` to find them, and upgrade them";
+    Failure::new(Exit::Failed, format!("some nodes are too old to store {what}: {advice}"))
+}
+
+/// Says what a change deletes besides events; `None` if nothing.
+fn loss_of_detail(new: &AllSettings, old: &AllSettings) -> Option<String> {
+    let instance_hours = |settings: &AllSettings| {
+        settings.instance_retention.as_deref().and_then(|text| parse_retention(text).ok()).flatten().unwrap_or(u32::MAX)
+    };
+    let minutes = keeps_fewer_minutes(new, old).then_some(MINUTES_DELETED);
+    let instances = (instance_hours(new) < instance_hours(old)).then_some(INSTANCES_MERGED);
+    let losses: Vec<&str> = minutes.into_iter().chain(instances).collect();
+    (!losses.is_empty()).then(|| losses.join(", and "))
+}
+
 /// Compares two responses of a node. `off` is not a duration, so it is less than every retention.
-fn keeps_fewer_minutes(new: &ChangeableSettings, old: &ChangeableSettings) -> bool {
-    let retention = |settings: &ChangeableSettings| settings.minute_retention.as_deref().and_then(parse_duration);
-    let bytes_max = |settings: &ChangeableSettings| settings.minute_disk_max.as_deref().and_then(parse_bytes);
+fn keeps_fewer_minutes(new: &AllSettings, old: &AllSettings) -> bool {
+    let retention = |settings: &AllSettings| settings.minute_retention.as_deref().and_then(parse_duration);
+    let bytes_max = |settings: &AllSettings| settings.minute_disk_max.as_deref().and_then(parse_bytes);
     retention(old).is_some() && (retention(new) < retention(old) || bytes_max(new) < bytes_max(old))
 }
 
-fn prompt_for_minutes() -> Outcome {
+fn prompt_for(loss: &str) -> Outcome {
     if !std::io::stdin().is_terminal() {
-        return Err(Failure::new(Exit::Usage, format!("this would {MINUTES_DELETED}; add --yes to confirm")));
+        return Err(Failure::new(Exit::Usage, format!("this would {loss}; add --yes to confirm")));
     }
-    require_yes(&format!("This will {MINUTES_DELETED}. Continue?"))
+    require_yes(&format!("This will {loss}. Continue?"))
 }
 
-fn show(settings: &ChangeableSettings, format: Format) -> Outcome {
+fn show(settings: &AllSettings, format: Format) -> Outcome {
     let mut table = Table::new(["prefix", "retention"]);
     table.rows.push(vec![if format == Format::Table { "(any)" } else { "" }.to_owned(), settings.retention.clone()]);
     table.rows.extend(settings.retention_by_prefix.iter().map(|(prefix, kept)| vec![prefix.clone(), kept.clone()]));
@@ -160,8 +189,12 @@ fn show(settings: &ChangeableSettings, format: Format) -> Outcome {
         (Some(retention), Some(size)) => format!("minute retention: {retention}\nminute disk max: {size}\n"),
         _ => String::new(),
     };
+    let labels =
+        settings.instance_retention.as_ref().map_or(String::new(), |kept| format!("instance retention: {kept}\n"));
     output::print(&match format {
-        Format::Table => format!("{}\nwindow: {}\n{minutes}", table.to_text(), settings.window.unwrap_or_default()),
+        Format::Table => {
+            format!("{}\nwindow: {}\n{minutes}{labels}", table.to_text(), settings.window.unwrap_or_default())
+        }
         Format::Csv => table.to_csv(),
         Format::Json => json(settings),
     })

@@ -15,7 +15,7 @@ use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::output::{self, Format, Output, json};
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
-use hourmark_model::format::SaslMechanism;
+use hourmark_model::format::{SaslMechanism, SourceDefinition};
 use hourmark_send::Fields;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -32,7 +32,7 @@ Examples:
 
   # Read only new records, which have other field names
   hourmark source add api --kafka kafka-1:9092 --topic api --from latest \\
-    --app service --value duration --unit s
+    --app service --value duration --unit s --label version=release
 
   # Connect with TLS and SCRAM
   hourmark source add shop --kafka kafka-1:9093 --topic requests --kafka-tls \\
@@ -74,8 +74,8 @@ struct ConnectionFlags {
 /// A node connects to the brokers first, so all nodes must be able to reach them. To replace the brokers or the
 /// credentials of a source, add it again with the same topic and fields. It then keeps its offsets.
 ///
-/// Fields are not detected. Name each field that differs from the defaults: app_id, timestamp, response_time_ms, route and
-/// status. Records that do not fit are skipped, so check the preview, and the warnings of `hourmark source list`.
+/// Fields are not detected. Name each field that differs from the defaults: app_id, timestamp, response_time_ms, route,
+/// status and labels. Records that do not fit are skipped, so check the preview, and the warnings of `hourmark source list`.
 #[derive(Debug, clap::Args)]
 #[command(
     mut_arg("app_field", |flag| flag.help("Field with the app name. Use a.b for a nested field")),
@@ -266,7 +266,7 @@ impl Add {
             tls: self.kafka_tls,
             ca: self.kafka_ca.as_deref().map(|file| read("--kafka-ca", file)).transpose()?,
             sasl,
-            fields: fields.into_iter().map(|(flag, value)| (flag.replace('-', "_"), value)).chain(since).collect(),
+            fields: fields.into_iter().map(|(flag, value)| mapping_entry(flag, &value)).chain(since).collect(),
             exclude: exclude.into_iter().map(|(_, pattern)| pattern).collect(),
         })
     }
@@ -311,6 +311,14 @@ impl Target {
         let _: SourceChange = self.cluster.connection.client()?.change(method, &path, self.cluster.timeout).await?;
         tell(format_args!("{done} source {}", self.name));
         Ok(())
+    }
+}
+
+/// Returns the key and the value that a field flag has in a source's mapping.
+fn mapping_entry(flag: &str, value: &str) -> (String, String) {
+    match (flag, value.split_once('=')) {
+        ("label", Some((name, field))) => (format!("{}{name}", SourceDefinition::LABEL_PREFIX), field.to_owned()),
+        _ => (flag.replace('-', "_"), value.to_owned()),
     }
 }
 

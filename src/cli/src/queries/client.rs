@@ -4,6 +4,7 @@ use super::flags::{Parameters, flag};
 use hourmark_client::{Client, Download, Error, encode};
 use hourmark_console::connection::{Connection, timeout};
 use hourmark_console::failure::Failure;
+use hourmark_table::{Cut, Times};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -57,6 +58,31 @@ pub struct App {
     pub last_hour: String,
 }
 
+/// The response of `/v1/labels` or `/v1/labels/values`.
+#[derive(Deserialize)]
+pub struct LabelList {
+    /// The time range that it covers.
+    #[serde(flatten)]
+    pub times: Times,
+    /// The names or values, in ascending order.
+    #[serde(rename = "labels", alias = "values")]
+    pub entries: Vec<LabelEntry>,
+    /// Whether there are more entries.
+    pub truncated: bool,
+    /// How the range was rounded.
+    pub cut: Option<Cut>,
+}
+
+/// A label, or a value of a label.
+#[derive(Deserialize)]
+pub struct LabelEntry {
+    /// The name or the value.
+    #[serde(rename = "name", alias = "value")]
+    pub text: String,
+    /// The number of events that have it.
+    pub count: u64,
+}
+
 impl<'a> QueryClient<'a> {
     /// Reads the files that the flags name.
     pub fn new(flags: &'a QueryFlags) -> Result<QueryClient<'a>, Failure> {
@@ -82,6 +108,17 @@ impl<'a> QueryClient<'a> {
     pub async fn app(&self, name: &str) -> Result<Option<App>, Failure> {
         let parameters = vec![("prefix", Some(name.to_owned())), ("limit", Some("1".to_owned()))];
         Ok(self.get::<AppsPage>("apps", parameters).await?.apps.pop().filter(|app| app.app_id == name))
+    }
+
+    /// Lists the labels of an app, or the values of its label `name`.
+    pub async fn labels<T: DeserializeOwned>(
+        &self,
+        app: &str,
+        name: Option<&str>,
+        mut parameters: Parameters,
+    ) -> Result<T, Failure> {
+        parameters.extend([("app_id", Some(app.to_owned())), ("name", name.map(str::to_owned))]);
+        self.get(if name.is_some() { "labels/values" } else { "labels" }, parameters).await
     }
 
     /// Returns a command line of this program that connects to the same cluster.
@@ -111,7 +148,9 @@ fn failure(error: Error) -> Failure {
 fn in_flags(message: &str) -> Option<String> {
     let (name, why) = message.strip_prefix("parameter ")?.split_once(": ").filter(|(name, _)| *name != "app_id")?;
     let named = |why: String, name: &str| why.replace(&format!("`{name}`"), &flag(name));
-    let why = ["from", "to", "last", "compare", "below"].into_iter().fold(why.replace("step=", "--step "), named);
+    let why =
+        ["from", "to", "last", "compare", "below", "label"].into_iter().fold(why.replace("step=", "--step "), named);
+    let why = why.replace("with `route`", "with --route");
     let older = if matches!(why.as_str(), "unknown parameter" | "is not known here") {
         "\nThe node may run an older version than this command."
     } else {

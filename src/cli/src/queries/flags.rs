@@ -6,7 +6,7 @@ use cluster::environment::{SystemClock, WallClock};
 use hourmark_console::output::times::Clock;
 use hourmark_console::percentile::parse_percentile;
 use hourmark_console::process::quoted;
-use hourmark_model::domain::parse_duration;
+use hourmark_model::domain::{Label, LabelError, parse_duration};
 use hourmark_model::zone::Zone;
 use jiff::Timestamp;
 use jiff::civil::Time;
@@ -55,6 +55,10 @@ pub struct Filter {
     /// Include only this route, such as 'GET /cart/{id}'. `hourmark top --app APP --group-by route` lists the routes
     #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub route: Option<String>,
+    /// Include only events with this label, such as version:1.5.0. `hourmark labels APP` lists the labels
+    // A list, so that the node can respond to a second label with the combinations that it stores.
+    #[arg(long = "label", value_name = "NAME:VALUE", value_parser = parse_label)]
+    pub labels: Vec<Label>,
     /// Include only successful or only failed requests
     #[arg(long, value_parser = ["ok", "error"])]
     pub outcome: Option<String>,
@@ -85,6 +89,12 @@ fn quantiles(list: &str) -> Result<String, Infallible> {
         name => parse_percentile(name).filter(|q| *q <= 1.0).map_or_else(|| item.to_owned(), |q| q.to_string()),
     };
     Ok(list.split(',').map(quantile).collect::<Vec<_>>().join(","))
+}
+
+/// Reads `NAME:VALUE` or `NAME=VALUE`.
+fn parse_label(text: &str) -> Result<Label, LabelError> {
+    let (name, value) = text.split_once([':', '=']).ok_or(LabelError::NoValue)?;
+    Label::new(name, value)
 }
 
 /// How much earlier the range of a comparison is.
@@ -161,16 +171,23 @@ impl Selection {
 impl Filter {
     /// Returns its parameters.
     pub fn parameters(&self) -> Parameters {
-        vec![("route", self.route.clone()), ("outcome", self.outcome.clone())]
+        let mut parameters = vec![("route", self.route.clone()), ("outcome", self.outcome.clone())];
+        parameters.extend(self.labels.iter().map(|label| ("label", Some(label.to_string()))));
+        parameters
+    }
+
+    /// Returns whether it selects a route or a label.
+    pub fn has_series(&self) -> bool {
+        self.route.is_some() || !self.labels.is_empty()
     }
 
     /// Returns whether it includes all events.
     pub fn is_empty(&self) -> bool {
-        self.route.is_none() && self.outcome.is_none()
+        !self.has_series() && self.outcome.is_none()
     }
 
     /// Describes it for a title or a message, with a leading blank: ` (route GET /cart, outcome ok)`. Empty without a filter.
-    pub fn label(&self) -> String {
+    pub fn description(&self) -> String {
         let given = self.parameters().into_iter().filter_map(|(name, value)| Some(format!("{name} {}", value?)));
         if self.is_empty() { String::new() } else { format!(" ({})", given.collect::<Vec<_>>().join(", ")) }
     }
@@ -231,6 +248,13 @@ mod tests {
     #[test]
     fn percentiles_become_quantiles_and_everything_else_is_left_to_the_node() {
         assert_eq!(quantiles("p95,0.5,p99.9,median,p101").unwrap(), "0.95,0.5,0.999,0.5,p101");
+    }
+
+    #[test]
+    fn the_name_of_a_label_ends_at_the_first_colon_or_equals_sign() {
+        assert_eq!(parse_label("instance=10.0.0.1:80"), Label::new("instance", "10.0.0.1:80"));
+        assert_eq!(parse_label("query:a=b"), Label::new("query", "a=b"));
+        assert_eq!(parse_label("version"), Err(LabelError::NoValue));
     }
 
     #[test]

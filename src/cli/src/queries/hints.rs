@@ -1,13 +1,13 @@
 //! Suggests what to type next when a query finds nothing. The work is bounded, and a hint is omitted if its lookup fails.
 
-use super::client::{App, QueryClient};
+use super::client::{App, LabelList, QueryClient};
 use super::flags::{Compare, Filter, Parameters, Selection, as_flags};
 use super::notes;
 use futures::future::join_all;
 use hourmark_console::output::row::Row;
 use hourmark_console::output::times::Clock;
 use hourmark_console::process::quoted;
-use hourmark_model::domain::Route;
+use hourmark_model::domain::{Label, LabelValue, Route};
 use jiff::ToSpan as _;
 use serde::Deserialize;
 use std::collections::BTreeSet;
@@ -64,11 +64,17 @@ async fn for_filter(client: &QueryClient<'_>, app: &str, filter: &Filter, mut ra
     if range.iter().all(|(name, value)| *name == "tz" || value.is_none()) {
         range = vec![("from", Some(client.app(app).await.ok()??.last_hour))];
     }
-    let ranking = [vec![("app_id", Some(app.to_owned())), ("group_by", Some("route".to_owned()))], range].concat();
+    let ranking =
+        [vec![("app_id", Some(app.to_owned())), ("group_by", Some("route".to_owned()))], range.clone()].concat();
     let size = vec![("by", Some("count".to_owned())), ("limit", Some("1000".to_owned()))];
     let found: Routes = client.get("top", [ranking.clone(), size].concat()).await.ok()?;
     if found.total?.measured.numbers.outcome_count.is_none() && filter.outcome.is_some() {
         return Some("\nThe app's events have neither a status nor an error field.".to_owned());
+    }
+    if let Some(label) = filter.labels.first()
+        && let Some(hint) = for_value(client, app, label, &range).await
+    {
+        return Some(hint);
     }
     let mut route = String::new();
     Route::write_name("", filter.route.as_deref().unwrap_or_default(), &mut route);
@@ -80,9 +86,50 @@ async fn for_filter(client: &QueryClient<'_>, app: &str, filter: &Filter, mut ra
         return Some("\nThe app's events have no route field.".to_owned());
     }
     let near = suggestion(&route, &names).unwrap_or_default();
-    let overflow = notes::overflow(found.overflowed).map(|note| format!("\n{note}")).unwrap_or_default();
+    let overflow =
+        notes::overflow(found.overflowed, &Filter::default(), None).map(|note| format!("\n{note}")).unwrap_or_default();
     let command = client.command(&format!("top{}", as_flags(&ranking)));
     Some(format!("{near}{overflow}\nTo list the app's routes:\n  {command}"))
+}
+
+/// Returns `None` if the app has events with this label in the range.
+async fn for_value(client: &QueryClient<'_>, app: &str, label: &Label, range: &Parameters) -> Option<String> {
+    let name = label.name.as_str();
+    let values = label_texts(client, app, Some(name), range).await?;
+    if values.contains(label.value.as_str()) {
+        return None;
+    }
+    if values.is_empty() {
+        return Some(for_label(client, app, name, range).await);
+    }
+    let near = suggestion(label.value.as_str(), &values).unwrap_or_default();
+    let overflow = notes::overflow(Some(values.contains(LabelValue::OTHER)), &Filter::default(), Some(name));
+    let overflow = overflow.map(|note| format!("\n{note}")).unwrap_or_default();
+    let command = client.command(&format!("labels {} {}{}", quoted(app), quoted(name), as_flags(range)));
+    Some(format!("{near}{overflow}\nTo list the label's values:\n  {command}"))
+}
+
+/// Returns lines that help to find the right label, unless the app has the label `name` in the range. Each begins with its line break.
+pub async fn for_label(client: &QueryClient<'_>, app: &str, name: &str, range: &Parameters) -> String {
+    match tokio::time::timeout(TIME_MAX, label_texts(client, app, None, range)).await {
+        Ok(Some(names)) if names.is_empty() => "\nThe app has no events with labels in this range.".to_owned(),
+        Ok(Some(names)) if !names.contains(name) => {
+            let near = suggestion(name, &names).unwrap_or_default();
+            let command = client.command(&format!("labels {}{}", quoted(app), as_flags(range)));
+            format!("{near}\nTo list the app's labels:\n  {command}")
+        }
+        _ => String::new(),
+    }
+}
+
+async fn label_texts(
+    client: &QueryClient<'_>,
+    app: &str,
+    name: Option<&str>,
+    range: &Parameters,
+) -> Option<BTreeSet<String>> {
+    let list: LabelList = client.labels(app, name, range.clone()).await.ok()?;
+    Some(list.entries.into_iter().map(|entry| entry.text).collect())
 }
 
 /// Lines for a range in which no selected app has events: when the newest are, and the command `words` for that day, or week if it

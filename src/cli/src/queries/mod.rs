@@ -1,4 +1,4 @@
-//! What `query`, `top`, `apps` and `export` have in common: their flags, their client, and the hints and notes on results.
+//! What the query commands have in common: their flags, their client, and the hints and notes on results.
 
 pub mod client;
 pub mod flags;

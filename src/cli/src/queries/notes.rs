@@ -1,7 +1,8 @@
 //! Notes for stderr that say when a result is less exact than it looks. Pure.
 
+use super::flags::Filter;
 use hourmark_console::output::row::Row;
-use hourmark_model::domain::{ROUTES_MAX, Route};
+use hourmark_model::domain::{LABEL_VALUES_MAX, LabelName, ROUTES_MAX, Route, VERSIONS_MAX};
 
 /// Returns the note that weights have contributed to these rows, if they have.
 pub fn estimates(rows: &[Row]) -> Option<String> {
@@ -13,13 +14,28 @@ pub fn estimates(rows: &[Row]) -> Option<String> {
     rows.iter().any(|row| row.measured.numbers.sample_count.is_some()).then(note)
 }
 
-/// Returns the note that an app had too many routes, given the response's `overflowed`.
-pub fn overflow(overflowed: Option<bool>) -> Option<String> {
+/// Returns the note that an app had too many routes or label values, given the response's `overflowed` and the query's flags.
+pub fn overflow(overflowed: Option<bool>, filter: &Filter, group_by: Option<&str>) -> Option<String> {
+    let selected = filter.labels.first().map(|label| label.name.as_str());
+    let has_routes = filter.route.is_some() || group_by == Some("route");
+    let (group, limit) = match group_by.filter(|name| *name != "route").or(selected) {
+        None => {
+            ("route", format!("{ROUTES_MAX} routes; to stay below the limit, send route templates instead of URLs"))
+        }
+        Some(_) if has_routes => ("route or version", format!("{ROUTES_MAX} routes or {VERSIONS_MAX} versions")),
+        Some(LabelName::VERSION) => ("version", format!("{VERSIONS_MAX} versions")),
+        Some(name) => (name, format!("{LABEL_VALUES_MAX} values of a label")),
+    };
     (overflowed == Some(true)).then(|| {
         format!(
-            "note: some events count in {} instead of their route, because it was erased or the app exceeded the limit of \
-             {ROUTES_MAX} routes; to stay below the limit, send route templates instead of URLs",
+            "note: some events count in {} instead of their {group}, because it was erased or the app exceeded the limit of \
+             {limit}",
             Route::OTHER
         )
     })
+}
+
+/// Names what an event needs to count in a row of `--group-by`.
+pub fn group_field(group_by: &str) -> String {
+    if group_by == "route" { "a route".to_owned() } else { format!("the label {group_by:?}") }
 }

@@ -39,6 +39,8 @@ pub struct Decoder {
     pub limits: TimeLimits,
     pub expiry: Option<Arc<Expiry>>,
     pub templates: RouteTemplates,
+    /// False while some replicas cannot store labels.
+    pub keeps_labels: bool,
     /// The Hourmark partition of each slot.
     pub slots: Arc<[PartitionId]>,
     /// The events to leave out. None of these offsets may lie inside a wanted range.
@@ -154,6 +156,9 @@ impl Decoder {
         let limits = TimeLimits { earliest: since.unwrap_or(self.limits.earliest), ..self.limits };
         let mut sink = Sink::new(&mut self.builder, limits, Expired::by(self.expiry.as_deref()), &partition_of);
         sink.use_templates(self.templates.clone());
+        if !self.keeps_labels {
+            sink.drop_labels();
+        }
         values.read_into(&mut sink);
         let (mut batches, mut rejections) = sink.finish();
         let before_since = since.map_or(0, |_| forget(&mut rejections, Reason::TimestampOutOfRange));

@@ -2,7 +2,8 @@
 
 use crate::values::Mapper;
 use hourmark_model::domain::{AppId, EventTime, Hour};
-use hourmark_readers::Options;
+use hourmark_model::format::SourceDefinition;
+use hourmark_readers::{LabelField, Options};
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::str::FromStr;
@@ -11,7 +12,8 @@ use std::str::FromStr;
 const VALUE_CHARACTERS_MAX: usize = 256;
 const EXCLUDES_MAX: usize = 32;
 
-/// Returns the mapper for `fields`, which have the names of the parameters of `POST /v1/events`. The error is a message for the user.
+/// Returns the mapper for `fields`, which have the names of the parameters of `POST /v1/events`, or `label.NAME`.
+/// The error is a message for the user.
 pub fn mapper(fields: &BTreeMap<String, String>, exclude: &[String]) -> Result<Mapper, String> {
     let mut options = Options::default();
     let mut weight_field = None;
@@ -19,6 +21,10 @@ pub fn mapper(fields: &BTreeMap<String, String>, exclude: &[String]) -> Result<M
     for (name, value) in fields {
         if !(1..=VALUE_CHARACTERS_MAX).contains(&value.chars().count()) {
             return Err(format!("{name} must have 1 to {VALUE_CHARACTERS_MAX} characters"));
+        }
+        if let Some(label) = name.strip_prefix(SourceDefinition::LABEL_PREFIX) {
+            options.labels.push(LabelField { name: parse("label", label)?, field: value.clone() });
+            continue;
         }
         match name.as_str() {
             "app" if fields.contains_key("fixed_app") => return Err("app cannot be combined with fixed_app".to_owned()),
@@ -39,6 +45,7 @@ pub fn mapper(fields: &BTreeMap<String, String>, exclude: &[String]) -> Result<M
             "where" => options.filter = Some(parse(name, value)?),
             "since" => since = Some(start_of_hour(value)?),
             "weight_field" => weight_field = Some(value.as_str()),
+            "label" => return Err(r#"write each label as "label.NAME": "FIELD""#.to_owned()),
             _ => return Err(format!("{name:?} is not an option for the JSON values of a topic")),
         }
     }

@@ -4,9 +4,11 @@ use super::decode::Chunk;
 use super::topic::{Position, Topic};
 use super::writer::Writer;
 use crate::values::Mapper;
+use bytes::Bytes;
 use hourmark_ingest::intake::catching_panics;
 use hourmark_model::domain::{Event, EventTime, OutcomeKind};
-use hourmark_model::format::RecordCounts;
+use hourmark_model::format::{Batch, RecordCounts};
+use hourmark_readers::LabelField;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -39,6 +41,7 @@ pub async fn preview(writer: &Writer, mut topic: Topic, mapper: Mapper, position
     let mut preview = Preview::default();
     // Earlier events may have been deleted.
     let mut complete_from = None;
+    let mut batches = Vec::new();
     for leader in &mut topic.leaders {
         for partition in leader.partitions.clone() {
             let first = earliest[&partition];
@@ -53,6 +56,7 @@ pub async fn preview(writer: &Writer, mut topic: Topic, mapper: Mapper, position
                 continue;
             };
             let mut decoder = writer.decoder(mapper.clone(), Vec::new(), FETCH_BYTES);
+            decoder.keeps_labels = true;
             let permit = writer.intake.admit().map_err(|error| error.to_string())?;
             let decoded = writer.intake.prepare(permit, move |permit| {
                 catching_panics(|| Ok(decoder.decode(fetched, start..start + SAMPLED, permit)))
@@ -61,6 +65,7 @@ pub async fn preview(writer: &Writer, mut topic: Topic, mapper: Mapper, position
             for chunk in chunks.map_err(|error| format!("cannot read partition {partition}: {error}"))? {
                 let newest = preview.add(&chunk);
                 complete_from = complete_from.max(newest.filter(|_| start == first && first > 0));
+                batches.extend(chunk.batches);
             }
         }
     }
@@ -75,6 +80,7 @@ pub async fn preview(writer: &Writer, mut topic: Topic, mapper: Mapper, position
             .warnings
             .push(format!("Kafka has deleted all records of partition {partition}, so a replay may be incomplete"));
     }
+    preview.warnings.extend(label_warnings(&mapper.labels, &batches));
     preview.warnings.extend(compaction_warning(&mut topic).await);
     Ok(preview)
 }
@@ -103,6 +109,14 @@ fn describe(event: &Event<'_>, route: &str) -> String {
     let status = event.details.outcome.status().map_or("no status".to_owned(), |status| format!("status {status}"));
     let failed = if event.details.outcome.kind() == Some(OutcomeKind::Error) { ", failed" } else { "" };
     format!("{}, app {}, {} ms, {route}, {status}{failed}", event.time, event.app_id, event.response_time.as_ms())
+}
+
+/// A mistyped field rejects no record, so nothing else would point to it.
+fn label_warnings(labels: &[LabelField], batches: &[(u16, u32, Bytes)]) -> Vec<String> {
+    let batches: Vec<_> = batches.iter().filter_map(|(_, _, bytes)| Batch::decode(bytes).ok()).collect();
+    let found: Vec<&str> = batches.iter().flat_map(|batch| batch.labels().labels()).map(|(name, _)| *name).collect();
+    let missing = labels.iter().filter(|label| !batches.is_empty() && !found.contains(&label.name.as_str()));
+    missing.map(|label| format!("no event in this sample has a value for --label {label}")).collect()
 }
 
 async fn compaction_warning(topic: &mut Topic) -> Option<String> {

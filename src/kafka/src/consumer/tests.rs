@@ -351,3 +351,24 @@ async fn slow_storage_and_expiring_logins_cause_no_error() {
     reading(&reader, until(|| reader.progress().accepted == 100 || reader.progress().error.is_some())).await;
     world.assert_counted(0..100);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_source_writes_labels_only_if_all_replicas_store_them() {
+    let value =
+        r#"{"app_id":"a","timestamp":"2026-11-22T09:00:00Z","response_time_ms":7,"k8s":{"pod":"p"},"labels":{"v":2}}"#;
+    for (field, stores_labels, expected) in [
+        (None, false, ""),
+        (None, true, "v:2"),
+        (Some("app"), true, "v:2"),
+        (Some("label.instance"), true, "instance:p v:2"),
+        (Some("label.instance"), false, ""),
+    ] {
+        let mut world = World::new(1);
+        lock(&world.log.0).stores_labels = stores_labels;
+        world.definition.fields.extend(field.map(|name| (name.to_owned(), "k8s.pod".to_owned())));
+        world.partition(0, |partition| partition.append(0, -1, None, &[value.into()]));
+        world.catch_up().await;
+        world.assert_counted(7..8);
+        assert_eq!(lock(&world.log.0).labels.join(" "), expected, "{field:?}");
+    }
+}

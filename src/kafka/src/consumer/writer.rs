@@ -87,6 +87,7 @@ impl Writer {
             limits,
             expiry: self.append.expiry(),
             templates: self.append.route_templates(),
+            keeps_labels: self.append.stores_labels(),
             slots: self.append.slots(),
             counted,
             batch_bytes_max: settings.body_bytes_max,

@@ -3,7 +3,7 @@
 use crate::records::Record;
 use hourmark_model::domain::{APP_ID_BYTES_MAX, EventTime};
 use hourmark_model::format::RecordCounts;
-use hourmark_readers::{Field, FieldFilter, Layout, Options};
+use hourmark_readers::{Field, FieldFilter, LABEL_FIELDS_MAX, LabelField, Layout, Options};
 use memchr::memmem::Finder;
 use serde::de::{Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
@@ -21,6 +21,7 @@ pub struct Mapper {
     route: Option<Name>,
     status: Option<Name>,
     weight: Option<Name>,
+    pub(crate) labels: Vec<LabelField>,
     /// A source leaves out earlier events.
     pub(crate) since: Option<EventTime>,
 }
@@ -43,6 +44,7 @@ impl Default for Mapper {
             route: None,
             status: None,
             weight: None,
+            labels: Vec::new(),
             since: None,
         }
     }
@@ -57,7 +59,12 @@ impl Mapper {
         if options.log_format.is_some() || options.start.is_some() {
             return Err("a log format or a start time does not apply to Kafka records, which must be JSON".to_owned());
         }
+        if options.labels.len() > LABEL_FIELDS_MAX {
+            return Err(format!("at most {LABEL_FIELDS_MAX} fields can be labels"));
+        }
         let mut options = options.clone();
+        // In the example below, a label's field could be detected as something else, such as the status.
+        let labels = std::mem::take(&mut options.labels);
         let mapping = &mut options.mapping;
         let named = |name: &mut Option<String>, field: Field| name.get_or_insert_with(|| field.name().into()).clone();
         let app = mapping.fixed_app.is_none().then(|| named(&mut mapping.app, Field::AppId));
@@ -84,7 +91,8 @@ impl Mapper {
             error.message.split_once(", but ").map_or(error.message.as_str(), |(_, why)| why).to_owned()
         })?;
         let [app, route, status] = [&app, &options.route, &options.status].map(|name| name.as_deref().map(Name::new));
-        Ok(Mapper { layout: plan.layout, app, time: Name::new(date), route, status, weight: None, since: None })
+        let layout = plan.layout.with_labels(&labels);
+        Ok(Mapper { layout, app, time: Name::new(date), route, status, weight: None, labels, since: None })
     }
 
     /// Also reads the weight of each event from this field, if one is given.

@@ -1,6 +1,6 @@
-//! Which hours of which apps are erased, and how much that was.
+//! Which hours and series of which apps are erased, and how much that was.
 
-use super::{AppId, Expiry, Hour};
+use super::{AppId, Expiry, Hour, Label, LabelName, LabelValue, Route};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::{AddAssign, Range};
@@ -35,6 +35,47 @@ impl Selection {
     /// Whether any of these hours of an app is selected.
     pub fn overlaps(&self, app: &str, hours: &Range<Hour>) -> bool {
         self.next_hours(app, hours.start).is_some_and(|next| next.start < hours.end)
+    }
+}
+
+/// The series to which an erasure is limited. Their events move to `(other)`, so all totals stay.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ErasedSeries {
+    /// One route. Its events keep their version.
+    Route(Route),
+    /// One value of a label. The events of a version keep their route.
+    Value(Label),
+    /// All values of a label.
+    AllValues(LabelName),
+    /// All instances, because their retention has ended.
+    ExpiredInstances {
+        /// The revision of the settings with that retention. A partition that knows a later one erases nothing.
+        revision: u64,
+    },
+}
+
+impl ErasedSeries {
+    /// Returns whether it has this route.
+    pub fn has_route(&self, route: &[u8]) -> bool {
+        matches!(self, ErasedSeries::Route(own) if own.as_str().as_bytes() == route)
+    }
+
+    /// Returns whether it has this value of a label. It never has `(other)`.
+    pub fn has_label(&self, name: &[u8], value: &[u8]) -> bool {
+        let has_value = match self {
+            ErasedSeries::Value(label) => label.value.as_str().as_bytes() == value,
+            _ => true,
+        };
+        has_value && value != LabelValue::OTHER.as_bytes() && self.label_name().map(str::as_bytes) == Some(name)
+    }
+
+    /// Returns the name of its label; `None` for a route.
+    pub fn label_name(&self) -> Option<&str> {
+        match self {
+            ErasedSeries::Route(_) => None,
+            ErasedSeries::Value(Label { name, .. }) | ErasedSeries::AllValues(name) => Some(name.as_str()),
+            ErasedSeries::ExpiredInstances { .. } => Some(LabelName::INSTANCE),
+        }
     }
 }
 

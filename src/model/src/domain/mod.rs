@@ -10,6 +10,7 @@ mod erasure;
 mod event;
 mod identity;
 mod label;
+mod label_settings;
 mod minute;
 mod outcome;
 mod quantile;
@@ -30,7 +31,7 @@ pub use below::Below;
 pub use calendar::{civil_from_days, days_from_civil, days_in_month, is_leap_year};
 pub use coverage::{COVERAGE_PARTITIONS_MAX, Coverage};
 pub use distribution::{Estimate, table_quantiles};
-pub use erasure::{Erased, Selection};
+pub use erasure::{Erased, ErasedSeries, Selection};
 pub use event::{Details, Event, Weight};
 pub(crate) use identity::SOURCE_PREFIX;
 pub use identity::{
@@ -41,6 +42,7 @@ pub use label::{
     EVENT_LABELS_MAX, LABEL_NAME_BYTES_MAX, LABEL_NAMES_MAX, LABEL_VALUES_MAX, Label, LabelError, LabelName,
     LabelValue, VERSIONS_MAX,
 };
+pub use label_settings::LabelSettings;
 pub use minute::{MINUTES, MS_PER_MINUTE, Minute, MinuteRetention, Resolution};
 pub use outcome::{Outcome, OutcomeKind, STATUS_MAX};
 pub use quantile::Quantile;
@@ -50,7 +52,7 @@ pub use retention::{Expiry, Retention};
 pub use rfc3339::{fraction_ms, parse_rfc3339};
 pub use rollup::{EXACT_VALUES_MAX, Rollup, Values};
 pub use route::{NOT_FOUND_ROUTES_MAX, ROUTE_BYTES_MAX, ROUTES_MAX, Route, RouteKind, RouteTemplates, UNMATCHED, Url};
-pub use sketch::{BINS_MAX, RELATIVE_ACCURACY_DEFAULT, Sketch, SketchConfig};
+pub use sketch::{BINS_MAX, RELATIVE_ACCURACY_DEFAULT, Sketch, SketchConfig, value_of_bin};
 pub use statistic::{Bounded, Statistic};
 pub use time::{CLOCK_AHEAD_MAX_MS, EventTime, Hour, MS_PER_HOUR, TimeLimits};
 pub use units::{format_bytes, format_duration, parse_bytes, parse_duration};

@@ -86,6 +86,11 @@ impl SketchConfig {
     }
 }
 
+/// Returns the value that stands for all values in a [bin](SketchConfig::bin).
+pub fn value_of_bin(bin: Option<i32>, config: &SketchConfig) -> ResponseTime {
+    ResponseTime(bin.map_or(0, |key| (config.config.value(key) * super::NS_PER_MS as f64).round() as u64))
+}
+
 impl Default for SketchConfig {
     fn default() -> Self {
         SketchConfig::new(RELATIVE_ACCURACY_DEFAULT).expect("the default lies in the allowed range")

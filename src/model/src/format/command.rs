@@ -3,16 +3,17 @@
 //! A sealed layout (version 1, CRC32C) of a [`CommandEntry`] in postcard. It needs feature level [`super::LEVEL_COMMANDS`].
 //!
 //! Version 2 adds a [`Route`], and needs [`super::LEVEL_ROUTE_ERASURES`]. The command then applies only to that route: an erasure moves
-//! its events to [`Route::OTHER`].
+//! its events to [`Route::OTHER`]. Version 3 adds other [`ErasedSeries`] instead, and needs [`super::LEVEL_LABELS`].
 
 use super::codec::{self, Error};
-use crate::domain::{Expiry, Identity, Route, Selection};
+use crate::domain::{ErasedSeries, Expiry, Identity, Route, Selection};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 const LAYOUT: &str = "command";
 const VERSION: u8 = 1;
 const VERSION_WITH_ROUTE: u8 = 2;
+const VERSION_WITH_SERIES: u8 = 3;
 
 /// A command and who gave it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,22 +64,26 @@ impl Command {
 }
 
 impl CommandEntry {
-    pub(super) fn encode(&self, route: Option<&Route>) -> Bytes {
-        match route {
-            Some(route) => codec::seal_value(VERSION_WITH_ROUTE, &(self, route)),
+    pub(super) fn encode(&self, series: Option<&ErasedSeries>) -> Bytes {
+        match series {
             None => codec::seal_value(VERSION, self),
+            Some(ErasedSeries::Route(route)) => codec::seal_value(VERSION_WITH_ROUTE, &(self, route)),
+            Some(series) => codec::seal_value(VERSION_WITH_SERIES, &(self, series)),
         }
     }
 
-    pub(super) fn decode(bytes: &[u8]) -> Result<(CommandEntry, Option<Route>), Error> {
-        let (entry, route): (CommandEntry, _) = match bytes.first() {
+    pub(super) fn decode(bytes: &[u8]) -> Result<(CommandEntry, Option<ErasedSeries>), Error> {
+        let (entry, series): (CommandEntry, _) = match bytes.first() {
             Some(&VERSION_WITH_ROUTE) => codec::open(LAYOUT, VERSION_WITH_ROUTE, bytes)?
                 .last_value()
-                .map(|(entry, route)| (entry, Some(route)))?,
+                .map(|(entry, route): (_, Route)| (entry, Some(ErasedSeries::Route(route))))?,
+            Some(&VERSION_WITH_SERIES) => codec::open(LAYOUT, VERSION_WITH_SERIES, bytes)?
+                .last_value()
+                .map(|(entry, series)| (entry, Some(series)))?,
             _ => (codec::open(LAYOUT, VERSION, bytes)?.last_value()?, None),
         };
         if entry.envelope.identities.len() == 1 {
-            Ok((entry, route))
+            Ok((entry, series))
         } else {
             Err(Error::Invalid(LAYOUT, "number of parts"))
         }
@@ -109,14 +114,21 @@ mod tests {
     }
 
     #[test]
-    fn a_command_for_a_route_is_never_read_as_one_for_the_whole_app() {
+    fn a_command_for_a_route_or_label_is_never_read_as_one_for_the_whole_app() {
         let envelope = Envelope { edge: 1, edge_sequence: 2, stamp_ms: 3, identities: vec![None] };
         let entry =
             CommandEntry { envelope, command: Command::Erase(Selection::Prefix("a".to_owned(), Hour(1)..Hour(2))) };
-        let bytes = crate::format::encode_command(&entry, Route::new("GET /a").as_ref());
-        golden::check("command-route-v2", &bytes);
-        assert_eq!(CommandEntry::decode(&bytes[1..]).unwrap(), (entry, Route::new("GET /a")));
-        assert_eq!(Entry::stamp_of(&bytes), Some(3));
-        assert!(matches!(Entry::decode(&bytes), Err(Error::Version(..))));
+        for (name, series) in [
+            ("command-route-v2", ErasedSeries::Route(Route::new("GET /a").unwrap())),
+            ("command-value-v3", ErasedSeries::Value("tenant:acme".parse().unwrap())),
+            ("command-all-values-v3", ErasedSeries::AllValues("tenant".parse().unwrap())),
+            ("command-instances-v3", ErasedSeries::ExpiredInstances { revision: 4 }),
+        ] {
+            let bytes = crate::format::encode_command(&entry, Some(&series));
+            golden::check(name, &bytes);
+            assert_eq!(CommandEntry::decode(&bytes[1..]).unwrap(), (entry.clone(), Some(series)));
+            assert_eq!(Entry::stamp_of(&bytes), Some(3));
+            assert!(matches!(Entry::decode(&bytes), Err(Error::Version(..))));
+        }
     }
 }

@@ -24,7 +24,7 @@ use super::cell::Breakdowns;
 use super::checkpoint::{Checkpoint, DELTA_RATIO, DETAILED_DELTA_RATIO};
 use super::codec::{self, Error, Reader, put_bytes, put_limits, put_varint, take_limits};
 use super::command::{CommandEntry, Envelope};
-use crate::domain::{Identity, ProducerId, Route, Sequence};
+use crate::domain::{ErasedSeries, Identity, ProducerId, Sequence};
 use bytes::Bytes;
 
 const LAYOUT: &str = "events entry";
@@ -75,29 +75,29 @@ pub enum EntryBody {
 impl EntryBody {
     /// Reads an entry. [`Error::Version`] if it is of a kind or version that a newer build may understand.
     pub fn decode(bytes: &Bytes) -> Result<EntryBody, Error> {
-        match decode_with_route(bytes)? {
+        match decode_with_series(bytes)? {
             (body, None) => Ok(body),
-            // Without its route, the command would erase whole apps.
+            // Without its series, the command would erase whole apps.
             (_, Some(_)) => Err(Error::Version("command", bytes[1])),
         }
     }
 }
 
-/// Like [`EntryBody::decode`], but also reads a command that applies to one route, and returns that route.
-pub fn decode_with_route(bytes: &Bytes) -> Result<(EntryBody, Option<Route>), Error> {
+/// Like [`EntryBody::decode`], but also reads a command that applies to some series, and returns these.
+pub fn decode_with_series(bytes: &Bytes) -> Result<(EntryBody, Option<ErasedSeries>), Error> {
     match bytes.first() {
         Some(&KIND_EVENTS) | None => Ok((EntryBody::Events(EventsEntry::decode(bytes)?), None)),
         Some(&KIND_CHECKPOINT) => Ok((EntryBody::Checkpoint(bytes.slice(1..)), None)),
         Some(&KIND_COMMAND) => {
-            CommandEntry::decode(&bytes[1..]).map(|(entry, route)| (EntryBody::Command(entry), route))
+            CommandEntry::decode(&bytes[1..]).map(|(entry, series)| (EntryBody::Command(entry), series))
         }
         Some(kind) => Err(Error::Version("log entry", *kind)),
     }
 }
 
-/// Writes the entry of a command that applies to one route, or to whole apps.
-pub fn encode_command(entry: &CommandEntry, route: Option<&Route>) -> Bytes {
-    [&[KIND_COMMAND], &entry.encode(route)[..]].concat().into()
+/// Writes the entry of a command that applies to some series, or to whole apps.
+pub fn encode_command(entry: &CommandEntry, series: Option<&ErasedSeries>) -> Bytes {
+    [&[KIND_COMMAND], &entry.encode(series)[..]].concat().into()
 }
 
 /// Events of many requests.

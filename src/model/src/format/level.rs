@@ -30,10 +30,10 @@ pub const LEVEL_TEMPLATES: u16 = 8;
 /// Commands that apply to one route.
 pub const LEVEL_ROUTE_ERASURES: u16 = 8;
 
-/// Labels: their column in batches, their series in runs and backups, and scans and erasures of them.
+/// Labels: their column in batches, their series in runs and backups, scans and erasures of them, and their settings.
 pub const LEVEL_LABELS: u16 = 9;
 
 const _: () = assert!(cluster_base::PROTECTION_LEVEL <= FEATURE_LEVEL);
 
 /// The highest level that this build understands.
-pub const FEATURE_LEVEL: u16 = crate::segment::LEVEL_SEGMENTS;
+pub const FEATURE_LEVEL: u16 = LEVEL_LABELS;

@@ -37,7 +37,7 @@ pub use checkpoint::{
 pub use codec::Error;
 pub use command::{Command, CommandEntry, Envelope};
 pub use entry::{
-    ENTRY_BYTES_MAX, ENTRY_BYTES_TARGET, Entry, EntryBody, EventsEntry, PARTS_MAX, Part, decode_with_route,
+    ENTRY_BYTES_MAX, ENTRY_BYTES_TARGET, Entry, EntryBody, EventsEntry, PARTS_MAX, Part, decode_with_series,
     encode_command,
 };
 pub use level::{

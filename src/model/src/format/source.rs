@@ -181,6 +181,11 @@ impl CountedOffsets {
 }
 
 impl SourceDefinition {
+    /// In `fields`, this and the name of a label are the key of the label's field. Such keys need [`super::LEVEL_LABELS`].
+    /// Not part of the stable interface.
+    #[doc(hidden)]
+    pub const LABEL_PREFIX: &str = "label.";
+
     /// Returns the offsets from which the source continues. `stored`: the offsets that each Hourmark partition has stored.
     pub fn next_offsets(&self, stored: &[TopicOffsets]) -> TopicOffsets {
         let mut next = self.start.clone();

@@ -129,7 +129,7 @@ impl<'a> Chunk<'a> {
     }
 
     /// Appends a copy that counts only in its own series.
-    pub(super) fn copy_apart(self, out: &mut Vec<u8>) {
+    pub fn copy_apart(self, out: &mut Vec<u8>) {
         out.extend(self.0.first().map(|flags| flags & !COUNTS_IN_APP));
         out.extend_from_slice(self.0.get(1..).unwrap_or_default());
     }

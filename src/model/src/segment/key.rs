@@ -1,7 +1,9 @@
 //! Which series, and which span of time.
 
 use super::chunk::WindowSet;
-use crate::domain::{APP_ID_BYTES_MAX, AppId, Hour, Label, LabelName, LabelValue, MINUTES, ROUTE_BYTES_MAX, Route};
+use crate::domain::{
+    APP_ID_BYTES_MAX, AppId, ErasedSeries, Hour, Label, LabelName, LabelValue, MINUTES, ROUTE_BYTES_MAX, Route,
+};
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 
@@ -143,6 +145,17 @@ impl<'a> SeriesKey<'a> {
         [app.as_str().as_bytes(), &[END, EQUALS]].concat()
     }
 
+    /// Returns what the keys of an app's erased series begin with. Other keys may begin with it too.
+    pub fn erased_prefix(app: &AppId, erased: &ErasedSeries) -> Vec<u8> {
+        let route = if let ErasedSeries::Route(route) = erased { Some(route) } else { None };
+        let mut prefix = SeriesKey::encode(app, route);
+        if let Some(name) = erased.label_name().filter(|name| *name != LabelName::VERSION) {
+            prefix.extend_from_slice(name.as_bytes());
+            prefix.push(EQUALS);
+        }
+        prefix
+    }
+
     /// Returns whether the bytes have the layout of a key. The other methods need that.
     pub fn is_valid(self) -> bool {
         let Some((app, mut rest)) = take_text(self.0, END) else { return false };
@@ -182,6 +195,19 @@ impl<'a> SeriesKey<'a> {
         let (route, others) = self.labels();
         let mut texts = others.split(|byte| matches!(*byte, EQUALS | END));
         SeriesParts { route, label: texts.next().zip(texts.next()) }
+    }
+
+    /// Returns the key with `(other)` in place of its erased route or value; `None` if it is not one of the erased series.
+    pub fn after_erasing(self, erased: &ErasedSeries) -> Option<Vec<u8>> {
+        let SeriesParts { route, label } = self.parts();
+        let (start, text) = match (route, label) {
+            (Some(route), _) if erased.has_route(route) => (self.whole_app().0.len() + 1, route),
+            (_, Some((name, value))) if erased.has_label(name, value) => {
+                (self.0.len() - self.labels().1.len() + name.len() + 1, value)
+            }
+            _ => return None,
+        };
+        Some([&self.0[..start], Route::OTHER.as_bytes(), &self.0[start + text.len()..]].concat())
     }
 
     /// Returns whether it has a route.

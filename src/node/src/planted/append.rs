@@ -59,6 +59,10 @@ impl Append for Faulty {
         matches!(self.bug, Bug::IgnoresCoverage) && self.append.identifies_bodies()
     }
 
+    fn stores_labels(&self) -> bool {
+        self.append.stores_labels()
+    }
+
     fn stores_details(&self) -> bool {
         self.append.stores_details()
     }

@@ -6,7 +6,9 @@ use cluster::planted::has;
 use cluster::{Offset, PartitionId};
 use hourmark_model::domain::{AppId, Hour, MINUTES, Minute, OutcomeKind, Rollup, Values};
 use hourmark_query::{Progress, ReadError, StoredReads};
-use hourmark_scan::{AppSelection, HourSelection, PageSelection, StoredApps, StoredHours, StoredSeries};
+use hourmark_scan::{
+    AppSelection, HourSelection, LabelFilter, PageSelection, StoredApps, StoredHours, StoredSeries, StoredSummary,
+};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
@@ -14,8 +16,15 @@ use tokio::time::Instant;
 
 /// Adds the planted bug, if there is one here.
 pub fn stored(stored: Arc<dyn StoredReads>) -> Arc<dyn StoredReads> {
-    let bugs =
-        ["rounded-ranges", "young-revisions", "ignores-after", "caches-erased", "skips-last-minute", "all-succeed"];
+    let bugs = [
+        "rounded-ranges",
+        "young-revisions",
+        "ignores-after",
+        "caches-erased",
+        "skips-last-minute",
+        "all-succeed",
+        "skips-last-value",
+    ];
     if bugs.into_iter().any(has) { Arc::new(Misread { stored, first: Mutex::default() }) } else { stored }
 }
 
@@ -45,6 +54,14 @@ impl StoredReads for Misread {
         Ok(found)
     }
 
+    async fn summary(&self, partition: PartitionId, selection: &HourSelection) -> Result<StoredSummary, ReadError> {
+        let mut found = self.stored.summary(partition, selection).await?;
+        if has("rounded-ranges") && is_range(selection) {
+            found.rollup = rounded(&found.rollup);
+        }
+        Ok(found)
+    }
+
     async fn apps(&self, partition: PartitionId, selection: &AppSelection) -> Result<StoredApps, ReadError> {
         self.stored.apps(partition, selection).await
     }
@@ -55,6 +72,9 @@ impl StoredReads for Misread {
             selection.series.outcome = None;
         }
         let mut found = self.stored.scan(partition, &selection).await?;
+        if has("skips-last-value") && matches!(selection.labels, LabelFilter::Each(_)) {
+            found.page.series.pop_if(|series| series.route.is_some());
+        }
         if has("skips-last-minute") {
             for series in &mut found.page.series {
                 series.rollups.retain(|(place, _)| !is_last_minute(&selection.series.periods.0[*place]));

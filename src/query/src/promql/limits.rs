@@ -9,6 +9,12 @@ pub const OPERATORS_MAX: usize = 128;
 /// Selectors of a query, each of which is a scan, and its regular expressions.
 pub const SELECTORS_MAX: usize = 16;
 
+/// The labels of events that a query names. Each is a bit in a set of names.
+pub const EVENT_NAMES_MAX: usize = u64::BITS as usize;
+
+/// The versions of which a selector reads all routes. Each is a scan, so this costs as much as two queries with the most selectors.
+pub const VERSION_SCANS_MAX: usize = 2 * SELECTORS_MAX;
+
 /// The estimated time to compile all regular expressions of a request, in microseconds. It allows `\w{200}`, which is nearly the
 /// largest expression that the parser compiles, or a list of names that fills a whole query.
 pub const REGEX_COST_MAX: u64 = 300_000;
@@ -35,7 +41,7 @@ const WORK_MAX: usize = 100_000_000;
 pub const RESPONSE_BYTES_MAX: usize = 32 << 20;
 
 /// Memory of a series besides its samples, and of a sample.
-const SERIES_BYTES: usize = 190;
+const SERIES_BYTES: usize = 206;
 const SAMPLE_BYTES: usize = size_of::<Option<f64>>();
 
 /// Bytes of a series' labels and of a sample in a response, for usual names and numbers.

@@ -10,7 +10,7 @@ use super::operator::{Operator, Pairing, SetOperator};
 use super::plan::{Moment, Node, Plan, Read, ResultType};
 use super::requests::{DURATION, REQUEST_METRICS, RequestMetric};
 use super::selector::Selector;
-use super::series::{APP, Labels, Names};
+use super::series::{APP, Labels, NameTable, Names};
 use super::syntax;
 use hourmark_model::domain::Statistic;
 use promql_parser::parser::value::ValueType;
@@ -29,6 +29,9 @@ struct Lowering {
     reads: Vec<Read>,
     tells_time: bool,
     warnings: Vec<String>,
+    names: NameTable,
+    /// The labels that the enclosing expressions group or pair by. Request metrics are divided by them.
+    wanted: Names,
 }
 
 impl Plan {
@@ -40,7 +43,8 @@ impl Plan {
             tree if is_scalar(tree) => (lowering.node(tree)?, ResultType::Scalar),
             tree => (lowering.node(tree)?, ResultType::Vector),
         };
-        let Lowering { reads, tells_time, warnings } = lowering;
+        let Lowering { reads, tells_time, warnings, names, .. } = lowering;
+        names.check()?;
         Ok(Plan { reads, root, yields, tells_time, warnings })
     }
 }
@@ -62,6 +66,41 @@ impl Lowering {
             Expr::StringLiteral(_) | Expr::MatrixSelector(_) | Expr::Extension(_) => {
                 bad("expected a scalar or an instant vector: use a selector such as hourmark_responses")
             }
+        }
+    }
+
+    /// Lowers an expression whose series must have these labels.
+    fn node_with(&mut self, wanted: Names, tree: &Expr) -> Result<Node, PromqlError> {
+        let outer = std::mem::replace(&mut self.wanted, wanted);
+        let node = self.node(tree);
+        self.wanted = outer;
+        node
+    }
+
+    /// Returns the labels that `by` or `on` lists.
+    fn included(&mut self, modifier: Option<&LabelModifier>) -> Names {
+        if let Some(LabelModifier::Include(by)) = modifier { self.names.set(&by.labels) } else { Names::default() }
+    }
+
+    /// Returns the labels that an aggregation keeps.
+    fn grouping(&mut self, modifier: Option<&LabelModifier>) -> Names {
+        match modifier {
+            Some(LabelModifier::Exclude(without)) => self.names.set(&without.labels).others().unnamed(),
+            _ => self.included(modifier),
+        }
+    }
+
+    /// Returns the labels that are wanted of the operand of an aggregation whose result has only the labels `kept`.
+    fn wanted_within(&mut self, kept: Names, modifier: Option<&LabelModifier>) -> Names {
+        self.included(modifier).union(self.wanted.intersection(kept))
+    }
+
+    /// Returns the labels that `absent` returns for this expression.
+    fn absent_labels(&mut self, tree: &Expr) -> Result<Labels, PromqlError> {
+        match bare(tree) {
+            Expr::VectorSelector(selector) => Selector::of(selector)?.absent_labels(&mut self.names),
+            Expr::MatrixSelector(matrix) => Selector::of(&matrix.vs)?.absent_labels(&mut self.names),
+            _ => Ok(Labels::default()),
         }
     }
 
@@ -130,11 +169,15 @@ impl Lowering {
         if fill_values.lhs.or(fill_values.rhs).is_some() {
             return bad("fill is not supported: use (a or b * 0) + b");
         }
-        let (left, right) = (self.node(lhs)?, self.node(rhs)?);
+        let included = self.included(matching.as_ref());
+        let taken = card.labels().map(|taken| self.names.set(&taken.labels)).unwrap_or_default();
+        let wanted = self.wanted.union(included).union(taken);
+        let (left, right) = (self.node_with(wanted, lhs)?, self.node_with(wanted, rhs)?);
         let (on, kept) = match &matching {
-            Some(LabelModifier::Include(on)) => (Names::of(&on.labels), Names::of(&on.labels)),
+            Some(LabelModifier::Include(_)) => (included, included),
             Some(LabelModifier::Exclude(ignored)) => {
-                (Names::of(&ignored.labels).others().unnamed(), Names::of(&ignored.labels).others())
+                let others = self.names.set(&ignored.labels).others();
+                (others.unnamed(), others)
             }
             None => (Names::default().others().unnamed(), Names::default().others()),
         };
@@ -151,7 +194,7 @@ impl Lowering {
         let pairing = Pairing {
             on,
             kept: if card.labels().is_some() { Names::default().others() } else { kept },
-            taken: card.labels().map(|taken| Names::of(&taken.labels)).unwrap_or_default(),
+            taken,
             is_swapped: matches!(card, VectorMatchCardinality::OneToMany(_)),
         };
         Ok(match (is_scalar(lhs), is_scalar(rhs)) {
@@ -165,7 +208,7 @@ impl Lowering {
         &mut self,
         AggregateExpr { op, expr, param, modifier }: &AggregateExpr,
     ) -> Result<Node, PromqlError> {
-        let (name, by) = (op.to_string(), grouping(modifier.as_ref()));
+        let (name, by) = (op.to_string(), self.grouping(modifier.as_ref()));
         let outcome = match (name.as_str(), param, Reduce::named(&name)) {
             ("topk", Some(count), _) => Outcome::First(self.number(count)? as usize, Order::Descending),
             ("bottomk", Some(count), _) => Outcome::First(self.number(count)? as usize, Order::Ascending),
@@ -173,7 +216,9 @@ impl Lowering {
             (_, _, Some(reduce)) => Outcome::Reduced(reduce),
             _ => return bad(format!("{name} is not supported: use topk, bottomk or count")),
         };
-        let (aggregation, within) = (Aggregation { by, outcome }, self.node(expr)?);
+        let kept = if matches!(outcome, Outcome::First(..)) { Names::default().others() } else { by };
+        let wanted = self.wanted_within(kept, modifier.as_ref());
+        let (aggregation, within) = (Aggregation { by, outcome }, self.node_with(wanted, expr)?);
         if let Outcome::Reduced(reduce) = outcome
             && !by.has(APP)
         {
@@ -241,24 +286,6 @@ fn with_scalar(operator: Operator, series: Node, scalar: Node, is_swapped: bool)
         return Node::Number(result);
     }
     Node::WithScalar { operator, series: Box::new(series), scalar: Box::new(scalar), is_swapped }
-}
-
-/// The labels that an aggregation keeps.
-fn grouping(modifier: Option<&LabelModifier>) -> Names {
-    match modifier {
-        None => Names::default(),
-        Some(LabelModifier::Include(by)) => Names::of(&by.labels),
-        Some(LabelModifier::Exclude(without)) => Names::of(&without.labels).others().unnamed(),
-    }
-}
-
-/// The labels that `absent` returns for this expression.
-fn absent_labels(tree: &Expr) -> Result<Labels, PromqlError> {
-    match bare(tree) {
-        Expr::VectorSelector(selector) => Selector::of(selector)?.absent_labels(),
-        Expr::MatrixSelector(matrix) => Selector::of(&matrix.vs)?.absent_labels(),
-        _ => Ok(Labels::default()),
-    }
 }
 
 /// Without the parentheses around it.

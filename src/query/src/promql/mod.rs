@@ -9,14 +9,16 @@
 //! selectors are one *column*, which is computed once.
 //!
 //! The request metrics are different: they exist only inside `rate` and `increase`, and their ranges consist of complete minutes. See
-//! `requests` and `minutes`.
+//! `requests` and `minutes`, and `breakdown` for the labels of events.
 
 mod aggregation;
 mod apps;
+mod breakdown;
 mod catalog;
 mod columns;
 mod evaluate;
 mod exposition;
+mod label_names;
 mod limits;
 mod lower;
 mod minutes;
@@ -24,6 +26,7 @@ mod operator;
 mod plan;
 mod reading;
 mod regex_cost;
+mod remainder;
 mod requests;
 mod response;
 mod selector;
@@ -32,9 +35,11 @@ mod syntax;
 #[cfg(test)]
 mod tests;
 
+pub use apps::Apps;
 pub use catalog::{DISTRIBUTION, METRICS};
 pub use columns::{Columns, Steps};
 pub use exposition::exposition;
+pub use label_names::{exported_name, stored_name, unescaped_name};
 pub use limits::{Budget, LISTED_MAX, PromqlError, SELECTORS_MAX, TIME_MS_MAX};
 pub use minutes::Minutes;
 pub use plan::Plan;

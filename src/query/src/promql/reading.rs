@@ -1,9 +1,10 @@
-//! Makes the series of a selector out of the pages of its scan, and keeps no rollup of an app.
+//! Makes the series of a selector out of the pages of its scans. Keeps the rollups of an app only to subtract a label's values.
 
 use super::catalog::Kind;
 use super::columns::Columns;
 use super::limits::{Budget, PromqlError};
 use super::plan::Read;
+use super::remainder;
 use super::requests::{Counter, Requests};
 use super::series::{APP, Labels, ROUTE, Series};
 use crate::scan::Scan;
@@ -32,6 +33,8 @@ pub struct Reading {
     seconds: Vec<f64>,
     /// The rollups of each group of apps or routes, by period.
     groups: BTreeMap<Labels, Vec<(usize, Rollup)>>,
+    /// What to subtract from groups to get the events without a label.
+    excluded: BTreeMap<Labels, Vec<(usize, Rollup)>>,
     /// The memory of those rollups.
     group_bytes: usize,
     /// Series as they were read.
@@ -64,6 +67,7 @@ impl Reading {
             budget,
             seconds: if read.is_rate { columns.seconds(read) } else { Vec::new() },
             groups: BTreeMap::new(),
+            excluded: BTreeMap::new(),
             group_bytes: 0,
             fresh: Vec::new(),
             aggregated: Vec::new(),
@@ -71,25 +75,36 @@ impl Reading {
         Ok((reading, scan))
     }
 
-    /// Takes an app or route of a page.
+    /// Begins one of the [passes](Requests::passes) of a request metric. Returns the scan that replaces the one from [`Reading::begin`].
+    pub fn begin_pass(&mut self, pass: Requests, whole: &Scan) -> Option<Scan> {
+        let reduction = if pass.is_split() { Reduction::Apps } else { whole.reduction.clone() };
+        self.read.requests.insert(pass).scan(whole.apps.clone(), whole.periods.clone(), reduction)
+    }
+
+    /// Takes an app or group of a page.
     pub fn add(&mut self, found: &SeriesRollups) -> Result<(), PromqlError> {
-        let labels = match &self.read.requests {
-            _ if !self.read.apps.has(found.app.as_str()) => None,
-            Some(requests) => requests.labels(found),
-            None => Some(Labels::default().with(APP, found.app.as_str())),
+        let (mut labels, mut unlabeled) = match &self.read.requests {
+            _ if !self.read.apps.has(found.app.as_str()) => return Ok(()),
+            Some(requests) => (requests.labels(found), requests.remainder_labels(found)),
+            None => (Some(Labels::default().with(APP, found.app.as_str())), None),
         };
-        let Some(labels) = labels else { return Ok(()) };
-        match self.read.merge_by {
-            None => self.add_series(&labels, &found.rollups),
-            // No other app or route is in this group.
-            Some(by) if by.has(APP) && (by.has(ROUTE) || !reads_each_route(&self.read)) => {
-                self.add_series(&labels.only(by), &found.rollups)
-            }
-            Some(by) => {
-                self.merge(labels.only(by), &found.rollups);
-                self.budget.check(self.groups.len(), self.places.len())
-            }
+        if let Some(by) = self.read.merge_by {
+            labels = labels.map(|labels| labels.only(by));
+            unlabeled = unlabeled.map(|labels| labels.only(by));
         }
+        if let Some(unlabeled) = unlabeled {
+            // The total has already brought these events into their group.
+            if labels.as_ref() == Some(&unlabeled) {
+                return Ok(());
+            }
+            merge(self.excluded.entry(unlabeled).or_default(), &found.rollups, &self.sketch, &mut self.group_bytes);
+        }
+        let Some(labels) = labels else { return Ok(()) };
+        if self.is_alone(&labels) {
+            return self.add_series(&labels, &found.rollups, &[]);
+        }
+        merge(self.groups.entry(labels).or_default(), &found.rollups, &self.sketch, &mut self.group_bytes);
+        self.budget.check(self.groups.len(), self.places.len())
     }
 
     /// Frees the caches of the regular expressions. Each thread that matches names gets a cache of its own, of up to 2 MiB.
@@ -106,15 +121,17 @@ impl Reading {
     /// Takes the totals of a page.
     pub fn add_totals(&mut self, totals: &[(usize, Rollup)]) {
         if let Some(by) = self.read.merge_by.filter(|_| !totals.is_empty()) {
-            let labels = self.read.requests.as_ref().map(|requests| requests.fixed().only(by));
-            self.merge(labels.unwrap_or_default(), totals);
+            let labels = self.read.requests.as_ref().map(|requests| requests.total_labels().only(by));
+            let group = self.groups.entry(labels.unwrap_or_default()).or_default();
+            merge(group, totals, &self.sketch, &mut self.group_bytes);
         }
     }
 
     /// The series in the order of their labels, or their aggregation; and what the query has taken with them.
     pub fn finish(mut self) -> Result<(Vec<Series>, Budget), PromqlError> {
         for (labels, rollups) in std::mem::take(&mut self.groups) {
-            self.add_series(&labels, &rollups)?;
+            let excluded = self.excluded.remove(&labels).map(|excluded| aligned(excluded, &rollups));
+            self.add_series(&labels, &rollups, &excluded.unwrap_or_default())?;
         }
         self.aggregate()?;
         self.fresh.sort_unstable_by(|one, other| one.labels.cmp(&other.labels));
@@ -123,23 +140,27 @@ impl Reading {
         Ok((self.fresh, self.budget))
     }
 
-    fn merge(&mut self, labels: Labels, rollups: &[(usize, Rollup)]) {
-        let group = self.groups.entry(labels).or_default();
-        for (place, rollup) in rollups {
-            let before = period_bytes(group, *place);
-            add_to(group, *place, rollup, &self.sketch);
-            self.group_bytes = self.group_bytes + period_bytes(group, *place) - before;
-        }
+    /// Returns whether no other app, route or value of a label affects the group with these labels.
+    fn is_alone(&self, labels: &Labels) -> bool {
+        let is_split = self.read.requests.as_ref().is_some_and(Requests::is_split);
+        (!is_split || labels.has_event_label())
+            && self.read.merge_by.is_none_or(|by| by.has(APP) && (by.has(ROUTE) || !reads_each_route(&self.read)))
     }
 
-    fn add_series(&mut self, labels: &Labels, rollups: &[(usize, Rollup)]) -> Result<(), PromqlError> {
+    /// `excluded`: nothing, or what to subtract from each rollup.
+    fn add_series(
+        &mut self,
+        labels: &Labels,
+        rollups: &[(usize, Rollup)],
+        excluded: &[(usize, Rollup)],
+    ) -> Result<(), PromqlError> {
         let columns = self.places.len();
         let found = |place: usize| rollups.partition_point(|(other, _)| *other < place);
         let parts: Vec<_> = self.places.iter().map(|places| found(places.start)..found(places.end)).collect();
         let counter = self.read.requests.as_ref().filter(|requests| requests.metric.is_counter());
-        let mut series = match counter.map(|requests| requests.counters(rollups)) {
+        let mut series = match counter.map(|requests| requests.counters(rollups, excluded)) {
             Some(counters) => self.increases(labels, &counters, &parts)?,
-            None => self.statistics(labels, rollups, &parts)?,
+            None => self.statistics(labels, rollups, excluded, &parts)?,
         };
         if self.read.kinds.iter().all(Kind::adds_up) {
             for (value, seconds) in series.iter_mut().flat_map(|one| one.values.iter_mut().zip(&self.seconds)) {
@@ -176,13 +197,15 @@ impl Reading {
         &mut self,
         labels: &Labels,
         rollups: &[(usize, Rollup)],
+        excluded: &[(usize, Rollup)],
         parts: &[Range<usize>],
     ) -> Result<Vec<Series>, PromqlError> {
         let (columns, kinds) = (parts.len(), &self.read.kinds);
         let runs = || parts.chunk_by(|one, other| one == other);
         let further: usize = runs().map(|run| run[0].len().saturating_sub(1)).sum();
         let each = if self.read.over_time.is_some() { kinds.len() } else { MERGE_WORK };
-        self.budget.work(columns * kinds.len() + further * each)?;
+        let subtracting = if excluded.is_empty() { 0 } else { (columns + further) * MERGE_WORK };
+        self.budget.work(columns * kinds.len() + further * each + subtracting)?;
         let mut values = vec![Vec::new(); kinds.len()];
         values.iter_mut().for_each(|values| values.reserve_exact(columns));
         if let Some(reduce) = self.read.over_time {
@@ -194,9 +217,12 @@ impl Reading {
             }
         } else {
             for run in runs() {
+                let part = excluded.get(run[0].clone()).and_then(|excluded| merged(excluded, &self.sketch));
                 let merged = merged(&rollups[run[0].clone()], &self.sketch);
                 for (kind, values) in kinds.iter().zip(&mut values) {
-                    values.resize(values.len() + run.len(), merged.as_ref().map(|all| kind.of(all, &self.sketch)));
+                    let sample =
+                        merged.as_deref().and_then(|all| remainder::sample(kind, all, part.as_deref(), &self.sketch));
+                    values.resize(values.len() + run.len(), sample);
                 }
             }
         }
@@ -220,6 +246,21 @@ impl Reading {
 
 fn reads_each_route(read: &Read) -> bool {
     read.requests.as_ref().is_some_and(Requests::reads_each_route)
+}
+
+/// Merges rollups into a group, and adds its growth to `bytes`.
+fn merge(group: &mut Vec<(usize, Rollup)>, rollups: &[(usize, Rollup)], sketch: &SketchConfig, bytes: &mut usize) {
+    for (place, rollup) in rollups {
+        let before = period_bytes(group, *place);
+        add_to(group, *place, rollup, sketch);
+        *bytes = *bytes + period_bytes(group, *place) - before;
+    }
+}
+
+/// Returns one of `rollups`, or an empty one, for each period that `totals` has.
+fn aligned(rollups: Vec<(usize, Rollup)>, totals: &[(usize, Rollup)]) -> Vec<(usize, Rollup)> {
+    let mut by_place = BTreeMap::from_iter(rollups);
+    totals.iter().map(|(place, _)| (*place, by_place.remove(place).unwrap_or_default())).collect()
 }
 
 /// Returns the memory of the rollup of the period at `place`.

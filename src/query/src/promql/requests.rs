@@ -1,15 +1,19 @@
-//! The request metrics: counters and histograms by minute, outcome, status and route, for `rate` and `increase`.
+//! The request metrics: counters and histograms by minute, outcome, status, route and label, for `rate` and `increase`.
 //!
 //! They have no samples of their own. A range is computed from the rollups of its minutes, so nothing resets and nothing is extrapolated.
 //! A query selects them only by their exact names, so that a selector such as `{app_id="a"}` needs neither minutes nor routes.
 
-use super::series::{APP, Labels, NAME, OUTCOME, ROUTE, STATUS};
+use super::breakdown::Breakdown;
+use super::label_names::stored_name;
+use super::limits::PromqlError;
+use super::remainder::subtract;
+use super::series::{APP, EventName, Labels, NAME, NameTable, Names, OUTCOME, ROUTE, STATUS};
 use crate::scan::Scan;
 use crate::scan::accumulator::Reduction;
-use hourmark_model::domain::{OutcomeKind, Rollup, Route};
+use hourmark_model::domain::{LabelName, LabelValue, OutcomeKind, Rollup, Route};
 use hourmark_scan::{AppFilter, RouteFilter, SeriesRollups, Spans};
 use promql_parser::label::{MatchOp, Matcher};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 /// The counter of an app's requests.
@@ -62,6 +66,7 @@ pub struct Requests {
     fixed: Labels,
     /// The matchers of the metric's own labels.
     matchers: Vec<Matcher>,
+    breakdown: Breakdown,
 }
 
 /// An outcome and a status. Each event of an app or route counts in the series of exactly one class.
@@ -114,8 +119,70 @@ impl Requests {
         let (matchers, others): (Vec<Matcher>, Vec<Matcher>) =
             matchers.iter().cloned().partition(|matcher| varies(&matcher.name));
         let named = fixed.clone().with(NAME, metric.name);
-        let can_match = others.iter().all(|matcher| matcher.is_match(named.get(&matcher.name)));
-        Requests { metric, routes: routes.filter(|_| can_match), outcome, fixed, matchers }
+        let can_match = others
+            .iter()
+            .all(|matcher| stored_name(&matcher.name).is_some() || matcher.is_match(named.get(&matcher.name)));
+        let mut breakdown = Breakdown::default();
+        others.iter().for_each(|matcher| breakdown.add_matcher(matcher));
+        Requests { metric, routes: routes.filter(|_| can_match), outcome, fixed, matchers, breakdown }
+    }
+
+    /// Divides its series by those of these labels that events can have.
+    pub(super) fn grouped_by(mut self, names: Names, table: &mut NameTable) -> Requests {
+        self.breakdown.group_by(names, table);
+        self
+    }
+
+    /// Returns its series for each value of a label of events, for a list.
+    pub fn with_label(&self, name: &str) -> Requests {
+        let mut requests = self.clone();
+        requests.breakdown.add_matcher(&Matcher::new(MatchOp::NotEqual, name, ""));
+        requests
+    }
+
+    /// Returns whether it matches or groups by a label of events.
+    pub fn names_labels(&self) -> bool {
+        !self.breakdown.is_empty()
+    }
+
+    /// Returns whether only events with some label match.
+    pub fn requires_label(&self) -> bool {
+        self.breakdown.required().next().is_some()
+    }
+
+    /// Returns whether the metric can have each label that is required.
+    pub fn can_have_labels(&self) -> bool {
+        !self.metric.labels.contains(&ROUTE) || self.breakdown.required().all(LabelName::is_version)
+    }
+
+    /// Returns whether [`Requests::among`] must be called before [`Requests::passes`].
+    pub fn needs_names(&self) -> bool {
+        self.routes.as_ref().is_some_and(|routes| self.breakdown.needs_names(routes))
+    }
+
+    /// Returns its series in apps that have only the labels with these stored names.
+    pub fn among(mut self, names: &BTreeSet<LabelValue>) -> Requests {
+        if !self.breakdown.retain(names) {
+            self.routes = None;
+        }
+        self
+    }
+
+    /// Returns whether [`Requests::passes`] needs the versions of the apps.
+    pub fn needs_versions(&self) -> bool {
+        self.routes.as_ref().is_some_and(|routes| self.breakdown.needs_versions(routes))
+    }
+
+    /// Divides it into passes, which are read in order, with one scan each. Fails if its labels are not stored together.
+    pub fn passes(&self, versions: &BTreeSet<LabelValue>) -> Result<Vec<Requests>, PromqlError> {
+        let Some(routes) = &self.routes else { return Ok(Vec::new()) };
+        let passes = self.breakdown.passes(routes, versions)?;
+        Ok(passes.into_iter().map(|breakdown| Requests { breakdown, ..self.clone() }).collect())
+    }
+
+    /// Returns whether a label divides each app or route into several series.
+    pub(super) fn is_split(&self) -> bool {
+        self.breakdown.is_split()
     }
 
     /// Returns whether any series can match.
@@ -125,7 +192,7 @@ impl Requests {
 
     /// Returns whether an app can have events without having a matching series, because of a matcher.
     pub fn is_filtered(&self) -> bool {
-        !self.matchers.is_empty() || self.fixed != Labels::default()
+        !self.matchers.is_empty() || self.fixed != Labels::default() || self.requires_label()
     }
 
     /// Returns whether its scan returns each route separately.
@@ -133,19 +200,36 @@ impl Requests {
         self.routes == Some(RouteFilter::Each)
     }
 
-    /// Returns the labels that all its series have.
+    /// Returns the built-in labels that all its series have.
     pub(super) fn fixed(&self) -> &Labels {
         &self.fixed
     }
 
+    /// Returns the labels of the totals of its scan.
+    pub(super) fn total_labels(&self) -> Labels {
+        self.breakdown.labeled(self.fixed.clone(), None).unwrap_or_default()
+    }
+
     /// Returns the scan that finds its series; `None` if there are none.
     pub fn scan(&self, apps: Vec<AppFilter>, periods: Spans, reduction: Reduction) -> Option<Scan> {
-        Some(Scan { routes: self.routes.clone()?, outcome: self.outcome, ..Scan::new(apps, periods, reduction) })
+        let labels = self.breakdown.filter.clone();
+        Some(Scan {
+            routes: self.routes.clone()?,
+            labels,
+            outcome: self.outcome,
+            ..Scan::new(apps, periods, reduction)
+        })
     }
 
     /// Returns labels with the metric's name and each of its label names. The other values mean nothing.
     pub fn placeholder(&self) -> Labels {
         self.metric.labels.iter().fold(self.fixed.clone().with(NAME, self.metric.name), |all, name| all.with(name, "?"))
+    }
+
+    /// Returns its [placeholder](Requests::placeholder) with a label of events, if the metric can have that.
+    pub fn placeholder_with(&self, name: &str) -> Option<Labels> {
+        let is_stored = name == LabelName::VERSION || !self.metric.labels.contains(&ROUTE);
+        is_stored.then(|| self.placeholder().with_event_label(&EventName::unnumbered(name), "?"))
     }
 
     /// Returns the labels of the matching series of an app or route that the scan has found.
@@ -155,11 +239,20 @@ impl Requests {
         if !self.metric.is_counter() {
             return vec![labels];
         }
-        self.counters(&found.rollups).iter().map(|(class, _)| labels.joined(class)).collect()
+        self.counters(&found.rollups, &[]).iter().map(|(class, _)| labels.joined(class)).collect()
     }
 
-    /// Returns the labels of an app or route that the scan has found; `None` if it does not match.
+    /// Returns the labels of an app or group that the scan has found; `None` if it does not match.
     pub(super) fn labels(&self, found: &SeriesRollups) -> Option<Labels> {
+        self.breakdown.labeled(self.built_in_labels(found)?, found.route.as_ref())
+    }
+
+    /// Returns the labels of the series without a label from which these events must be subtracted, if there is one.
+    pub(super) fn remainder_labels(&self, found: &SeriesRollups) -> Option<Labels> {
+        if self.breakdown.subtracts(found.route.as_ref()) { self.built_in_labels(found) } else { None }
+    }
+
+    fn built_in_labels(&self, found: &SeriesRollups) -> Option<Labels> {
         let labels = self.fixed.clone().with(APP, found.app.as_str());
         if !self.reads_each_route() {
             return Some(labels);
@@ -170,10 +263,18 @@ impl Requests {
     }
 
     /// Returns the matching series of a counter in these rollups, each with its outcome and status.
-    pub(super) fn counters(&self, rollups: &[(usize, Rollup)]) -> Vec<(Labels, Counter)> {
+    ///
+    /// `excluded`: nothing, or what to subtract from each rollup.
+    pub(super) fn counters(&self, rollups: &[(usize, Rollup)], excluded: &[(usize, Rollup)]) -> Vec<(Labels, Counter)> {
         let mut counters: BTreeMap<Class, Counter> = BTreeMap::new();
         for (index, (_, rollup)) in rollups.iter().enumerate() {
-            count_classes(rollup, |class, count| counters.entry(class).or_default().add(index, count));
+            let mut add = |class: Class, count: u64| counters.entry(class).or_default().add(index, count);
+            match excluded.get(index) {
+                Some((_, part)) => {
+                    remaining_classes(rollup, part).into_iter().for_each(|(class, count)| add(class, count))
+                }
+                None => count_classes(rollup, add),
+            }
         }
         let labeled = counters.into_iter().filter_map(|((kind, status), counter)| {
             let outcome = outcome_name(kind);
@@ -221,6 +322,20 @@ fn count_classes(rollup: &Rollup, mut add: impl FnMut(Class, u64)) {
     if rollup.count() > known {
         add((None, None), rollup.count() - known);
     }
+}
+
+/// Returns what [`count_classes`] would find in the events of `all` that are not in `part`.
+fn remaining_classes(all: &Rollup, part: &Rollup) -> BTreeMap<Class, u64> {
+    let classes = |rollup: &Rollup| {
+        let mut classes = Vec::new();
+        count_classes(rollup, |class, count| classes.push((class, count)));
+        classes
+    };
+    let mut rest: BTreeMap<Class, u64> = subtract(classes(all), classes(part));
+    if rest.keys().any(|(kind, _)| kind.is_some()) {
+        rest.entry((Some(OutcomeKind::Error), None)).or_default();
+    }
+    rest
 }
 
 fn outcome_name(kind: Option<OutcomeKind>) -> &'static str {

@@ -2,9 +2,10 @@
 
 use super::apps::Apps;
 use super::catalog::{DISTRIBUTION, Kind, METRICS, Metric};
+use super::label_names::stored_name;
 use super::limits::{PromqlError, bad};
 use super::requests::{REQUEST_METRICS, RequestMetric, Requests};
-use super::series::{APP, LABELS, Labels, NAME, QUANTILE};
+use super::series::{APP, LABELS, Labels, NAME, NameTable, QUANTILE};
 use super::syntax;
 use promql_parser::label::{MatchOp, Matcher};
 use promql_parser::parser::{Expr, VectorSelector};
@@ -88,15 +89,20 @@ impl Selector {
     }
 
     /// The labels that `absent` returns: those that one matcher, and no other, sets equal to a value.
-    pub(super) fn absent_labels(&self) -> Result<Labels, PromqlError> {
+    pub(super) fn absent_labels(&self, names: &mut NameTable) -> Result<Labels, PromqlError> {
         let all = || self.apps.0.iter().chain(&self.others).filter(|matcher| matcher.name != NAME);
+        let is_request_metric = self.name().and_then(RequestMetric::named).is_some();
         let mut labels = Labels::default();
         for matcher in all().filter(|matcher| matcher.op == MatchOp::Equal && !matcher.value.is_empty()) {
-            if !LABELS.contains(&matcher.name.as_str()) {
+            let is_of_events = is_request_metric && stored_name(&matcher.name).is_some();
+            if !is_of_events && !LABELS.contains(&matcher.name.as_str()) {
                 return bad(format!("no series has the label {}: select by app_id", matcher.name));
             }
             if all().filter(|other| other.name == matcher.name).count() == 1 {
-                labels = labels.with(&matcher.name, &matcher.value);
+                labels = match is_of_events {
+                    true => labels.with_event_label(&names.number(&matcher.name), &matcher.value),
+                    false => labels.with(&matcher.name, &matcher.value),
+                };
             }
         }
         Ok(labels)

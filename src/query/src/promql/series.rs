@@ -1,6 +1,6 @@
-//! Series and their labels. No supported function makes up labels, so there are only those of [`LABELS`].
+//! Series and their labels. No supported function makes up labels, so there are only those of [`LABELS`] and of events.
 
-use super::limits::{Budget, PromqlError};
+use super::limits::{Budget, EVENT_NAMES_MAX, PromqlError, bad};
 use serde::{Serialize, Serializer};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ pub const OUTCOME: &str = "outcome";
 pub const ROUTE: &str = "route";
 /// The label with the status.
 pub const STATUS: &str = "status";
-/// All labels, in order.
+/// All built-in labels, in order.
 pub const LABELS: [&str; 7] = [NAME, APP, LIMIT, OUTCOME, QUANTILE, ROUTE, STATUS];
 
 fn place(name: &str) -> Option<usize> {
@@ -28,11 +28,30 @@ fn place(name: &str) -> Option<usize> {
 
 /// The labels of a series.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Labels([Option<Arc<str>>; LABELS.len()]);
+pub struct Labels {
+    built_in: [Option<Arc<str>>; LABELS.len()],
+    /// Ascending by name.
+    of_events: Box<[(EventName, Arc<str>)]>,
+}
+
+/// The name in PromQL of a label of events.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct EventName {
+    text: Arc<str>,
+    /// Its bit in [`Names`].
+    bit: u64,
+}
+
+/// Numbers the names in one query that are not built in.
+#[derive(Debug, Default)]
+pub struct NameTable(Vec<EventName>);
 
 /// Some names of labels.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Names([bool; LABELS.len()]);
+pub struct Names {
+    built_in: [bool; LABELS.len()],
+    of_events: u64,
+}
 
 /// A series, with a value or none in each column.
 #[derive(Debug, Clone, PartialEq)]
@@ -43,39 +62,112 @@ pub struct Series {
     pub values: Vec<Option<f64>>,
 }
 
-impl Names {
-    /// Those of these names that any series can have.
-    pub fn of(names: &[String]) -> Names {
-        Names(LABELS.map(|label| names.iter().any(|name| name == label)))
+impl EventName {
+    /// Returns a name that is in no set of [`Names`]. That is enough for lists, which do not group.
+    pub fn unnumbered(text: &str) -> EventName {
+        EventName { text: text.into(), bit: 0 }
     }
 
+    /// Returns the name.
+    pub fn as_str(&self) -> &str {
+        &self.text
+    }
+
+    fn is_in(&self, names: Names) -> bool {
+        self.bit & names.of_events != 0
+    }
+}
+
+impl NameTable {
+    /// Returns a name with its number, which is valid if [`NameTable::check`] succeeds afterwards.
+    pub fn number(&mut self, text: &str) -> EventName {
+        if let Some(known) = self.0.iter().find(|name| name.as_str() == text) {
+            return known.clone();
+        }
+        let name = EventName { text: text.into(), bit: 1_u64.checked_shl(self.0.len() as u32).unwrap_or(0) };
+        self.0.push(name.clone());
+        name
+    }
+
+    /// Returns the set of these names.
+    pub fn set(&mut self, texts: &[String]) -> Names {
+        let mut names = Names::default();
+        for text in texts {
+            match place(text) {
+                Some(place) => names.built_in[place] = true,
+                None => names.of_events |= self.number(text).bit,
+            }
+        }
+        names
+    }
+
+    /// Returns the names in a set that are not built in.
+    pub fn event_names(&self, names: Names) -> impl Iterator<Item = &str> {
+        self.0.iter().filter(move |name| name.is_in(names)).map(EventName::as_str)
+    }
+
+    /// Rejects a query with too many names.
+    pub fn check(&self) -> Result<(), PromqlError> {
+        if self.0.len() > EVENT_NAMES_MAX {
+            return bad(format!("the query names more than {EVENT_NAMES_MAX} labels: remove those that no event has"));
+        }
+        Ok(())
+    }
+}
+
+impl Names {
     /// All others.
     pub fn others(self) -> Names {
-        Names(self.0.map(|is_named| !is_named))
+        Names { built_in: self.built_in.map(|is_named| !is_named), of_events: !self.of_events }
+    }
+
+    /// Returns the names that are in either set.
+    pub fn union(self, other: Names) -> Names {
+        let built_in = std::array::from_fn(|place| self.built_in[place] || other.built_in[place]);
+        Names { built_in, of_events: self.of_events | other.of_events }
+    }
+
+    /// Returns the names that are in both sets.
+    pub fn intersection(self, other: Names) -> Names {
+        self.others().union(other.others()).others()
     }
 
     /// Without that of the metric's name.
     pub fn unnamed(mut self) -> Names {
-        self.0[0] = false;
+        self.built_in[0] = false;
         self
     }
 
-    /// Whether this is one of them.
+    /// Whether this built-in label is one of them.
     pub fn has(self, name: &str) -> bool {
-        place(name).is_some_and(|place| self.0[place])
+        place(name).is_some_and(|place| self.built_in[place])
     }
 }
 
 impl Labels {
     /// The value of a label; empty if it has none.
     pub fn get(&self, name: &str) -> &str {
-        place(name).and_then(|place| self.0[place].as_deref()).unwrap_or_default()
+        self.pairs().find(|(other, _)| *other == name).map_or("", |(_, value)| value)
     }
 
     /// With this value for one of [`LABELS`]. An empty value is none.
     pub fn with(mut self, name: &str, value: &str) -> Labels {
-        self.0[place(name).expect("one of the labels")] = (!value.is_empty()).then(|| value.into());
+        self.built_in[place(name).expect("one of the labels")] = (!value.is_empty()).then(|| value.into());
         self
+    }
+
+    /// Adds a label of events that it does not have yet. An empty value is none.
+    pub(super) fn with_event_label(mut self, name: &EventName, value: &str) -> Labels {
+        if !value.is_empty() {
+            self.of_events = self.of_events.iter().cloned().chain([(name.clone(), Arc::from(value))]).collect();
+            self.of_events.sort_unstable();
+        }
+        self
+    }
+
+    /// Returns whether it has a label of events.
+    pub(super) fn has_event_label(&self) -> bool {
+        !self.of_events.is_empty()
     }
 
     /// With only these labels.
@@ -85,24 +177,36 @@ impl Labels {
 
     /// With the values that `other` has for these labels.
     pub fn with_those_of(mut self, other: &Labels, names: Names) -> Labels {
-        (0..LABELS.len()).filter(|place| names.0[*place]).for_each(|place| self.0[place].clone_from(&other.0[place]));
+        (0..LABELS.len())
+            .filter(|place| names.built_in[*place])
+            .for_each(|place| self.built_in[place].clone_from(&other.built_in[place]));
+        if self.has_event_label() || other.has_event_label() {
+            let kept = self.of_events.iter().filter(|(name, _)| !name.is_in(names));
+            let taken = other.of_events.iter().filter(|(name, _)| name.is_in(names));
+            self.of_events = kept.chain(taken).cloned().collect();
+            self.of_events.sort_unstable();
+        }
         self
     }
 
-    /// Returns these labels together with those that only `other` has.
+    /// Returns these labels together with the built-in ones that only `other` has.
     pub fn joined(&self, other: &Labels) -> Labels {
-        Labels(std::array::from_fn(|place| self.0[place].as_ref().or(other.0[place].as_ref()).cloned()))
+        let built_in =
+            std::array::from_fn(|place| self.built_in[place].as_ref().or(other.built_in[place].as_ref()).cloned());
+        Labels { built_in, of_events: self.of_events.clone() }
     }
 
     /// Without the metric's name.
     pub fn unnamed(mut self) -> Labels {
-        self.0[0] = None;
+        self.built_in[0] = None;
         self
     }
 
     /// Names and values.
-    pub fn pairs(&self) -> impl Iterator<Item = (&'static str, &str)> {
-        LABELS.into_iter().zip(&self.0).filter_map(|(name, value)| Some((name, value.as_deref()?)))
+    pub fn pairs(&self) -> impl Iterator<Item = (&str, &str)> {
+        let built_in = self.built_in.iter().enumerate();
+        let built_in = built_in.filter_map(|(place, value)| Some((LABELS[place], value.as_deref()?)));
+        built_in.chain(self.of_events.iter().map(|(name, value)| (name.as_str(), &**value)))
     }
 
     /// As an object of JSON.

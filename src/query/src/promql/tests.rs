@@ -1,7 +1,8 @@
 //! Properties of all queries and selectors. Results are tested in `query::prometheus` of `hourmark-server`, and against Prometheus in
 //! `tests/clients`.
 
-use super::apps::Apps;
+mod labels;
+
 use super::limits::{OPERATORS_MAX, QUERY_BYTES_MAX};
 use super::*;
 use hourmark_auth::Scope;

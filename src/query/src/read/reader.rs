@@ -12,6 +12,7 @@ use hourmark_model::format::StoredRollup;
 use hourmark_scan::{
     AppHours, AppSelection, HourSelection, OpenSelection, OpenWindows, PageSelection, SeriesPage, StoredAt, StoredHours,
 };
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -66,8 +67,8 @@ pub struct PartitionReader {
 /// Pause before both reads are repeated, because a checkpoint was applied between them.
 const REREAD_PAUSE: Duration = Duration::from_millis(1);
 
-/// Stored hours of a summary that are read at a time. Few enough to keep in memory, and to merge without delaying other tasks.
-const SUMMARY_HOURS_PER_READ: usize = 256;
+/// Stored hours of a summary that are read at a time.
+const SUMMARY_HOURS_PER_READ: usize = 1000;
 
 impl PartitionReader {
     /// Reads `stored`, and adds `open` if it is given. `lateness`: how long after its end an hour is sealed.
@@ -162,16 +163,26 @@ impl PartitionReader {
         let mut summary = Summary::default();
         let mut oldest_state = None;
         loop {
-            let page = self.merged_hours(partition, &selection, deadline).await?;
-            let at = *oldest_state.get_or_insert(page.at);
-            summary.is_known = page.is_known;
-            for (hour, stored) in page.rows {
-                summary.add(&stored.rollup, &self.sketch);
-                selection.hours.start = Hour(hour.0 + 1);
+            let select = || OpenSelection::Hours(selection.app.clone(), selection.hours.clone());
+            let mut open = self.open_windows(partition, select, deadline).await?;
+            let page = self.stored.summary(partition, &selection).await?;
+            if !self.align(&mut open.tables, |table| table.base, &page.at, deadline).await? {
+                continue;
             }
+            let at = *oldest_state.get_or_insert(page.at);
+            let end = page.hours.last().filter(|_| page.has_more).map_or(selection.hours.end, |last| Hour(last.0 + 1));
+            let mut filled = BTreeSet::from_iter(page.hours);
+            summary.rollup.merge_whole(&page.rollup, &self.sketch);
+            for (hour, delta) in open.tables.iter().flat_map(|table| &table.deltas).filter(|(hour, _)| *hour < end) {
+                filled.insert(*hour);
+                summary.rollup.merge_whole(delta, &self.sketch);
+            }
+            summary.hours += filled.len() as u64;
+            summary.is_known = page.is_known || open.tables.iter().any(|table| table.is_known);
             if !page.has_more || summary.hours > hours_max {
                 return Ok((summary, at));
             }
+            selection.hours.start = end;
         }
     }
 

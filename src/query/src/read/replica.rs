@@ -13,7 +13,7 @@ use hourmark_model::domain::AppId;
 use hourmark_model::format::RESTORING_MESSAGE;
 use hourmark_scan::{
     AppHours, AppSelection, HourSelection, OpenSelection, OpenSeries, OpenWindows, PageSelection, StoredApps,
-    StoredHours, StoredSeries,
+    StoredHours, StoredSeries, StoredSummary,
 };
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -25,6 +25,9 @@ pub trait StoredReads: Send + Sync + 'static {
     /// The selected rows, oldest first, all of the same `consumed`. There may be fewer than `hours_max` although the range `has_more`,
     /// but at least one.
     async fn hours(&self, partition: PartitionId, selection: &HourSelection) -> Result<StoredHours, ReadError>;
+
+    /// Like [`StoredReads::hours`], but merges the rows as they are read. That takes a third less time than keeping them.
+    async fn summary(&self, partition: PartitionId, selection: &HourSelection) -> Result<StoredSummary, ReadError>;
 
     /// The selected apps in the order of their names, all of the same `consumed`.
     async fn apps(&self, partition: PartitionId, selection: &AppSelection) -> Result<StoredApps, ReadError>;

@@ -4,10 +4,12 @@ pub mod measures;
 pub mod time_range;
 
 use crate::error::InvalidParameter;
-use crate::scan::EventFilter;
-use hourmark_model::domain::{AppId, EventTime, Hour, OutcomeKind, Quantile, Route, RouteKind, RouteTemplates};
+use crate::scan::{EventFilter, Scan, not_stored};
+use hourmark_model::domain::{
+    AppId, EventTime, Hour, Label, LabelName, OutcomeKind, Quantile, Route, RouteKind, RouteTemplates,
+};
 use hourmark_model::format::Token;
-use hourmark_scan::RouteFilter;
+use hourmark_scan::{LabelFilter, RouteFilter};
 use serde::Deserialize;
 use utoipa::IntoParams;
 
@@ -138,6 +140,20 @@ pub struct FilterParameters {
     /// Select only the successes (`ok`) or only the failures (`error`). Events without an outcome are neither.
     #[param(pattern = "^(ok|error)$")]
     pub outcome: Option<String>,
+    /// Select only the events with this label, written as `NAME:VALUE`, such as `version:1.5.0`. Labels cannot be
+    /// combined with each other, and only `version` can be combined with the route.
+    pub label: Option<String>,
+}
+
+/// What the rows of a ranking or an export stand for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum GroupBy {
+    /// Whole apps.
+    App,
+    /// The routes of each app.
+    Route,
+    /// The values that this label has in each app.
+    Label(LabelName),
 }
 
 /// The read consistency. A `linearizable` result includes all events that were acknowledged before the query. A `local`
@@ -180,11 +196,63 @@ impl Consistency {
 }
 
 impl FilterParameters {
-    /// Reads `route` and `outcome`.
+    /// Reads `route`, `label` and `outcome`. Rejects a combination that is not stored.
     pub fn parse(&self) -> Result<EventFilter, InvalidParameter> {
         let route = self.route.as_deref().map(parse_route).transpose()?;
-        Ok(EventFilter { route, label: None, outcome: parse_outcome(self.outcome.as_deref())? })
+        let label = self.label.as_deref().map(parse_label).transpose()?;
+        if route.is_some() && label.as_ref().is_some_and(|label| !label.name.is_version()) {
+            return Err(not_stored("label"));
+        }
+        Ok(EventFilter { route, label, outcome: parse_outcome(self.outcome.as_deref())? })
     }
+}
+
+impl GroupBy {
+    /// Reads `group_by`. Rejects a combination with `filter` that is not stored.
+    pub fn parse(text: Option<&str>, filter: &EventFilter) -> Result<GroupBy, InvalidParameter> {
+        let selected = filter.label.as_ref().map(|label| &label.name);
+        match text {
+            None => Ok(GroupBy::App),
+            Some("route") if filter.route.is_some() => {
+                Err(InvalidParameter::new("group_by", "cannot be combined with `route`"))
+            }
+            Some("route") if selected.is_none_or(LabelName::is_version) => Ok(GroupBy::Route),
+            Some(text) if text == "route" || text.contains(',') => Err(not_stored("group_by")),
+            Some(text) => {
+                let name: LabelName = text.parse().map_err(|error| InvalidParameter::new("group_by", error))?;
+                if selected == Some(&name) {
+                    return Err(InvalidParameter::new("group_by", "cannot be combined with `label`"));
+                }
+                if selected.is_some() || (filter.route.is_some() && !name.is_version()) {
+                    return Err(not_stored("group_by"));
+                }
+                Ok(GroupBy::Label(name))
+            }
+        }
+    }
+
+    /// Returns the label, if the groups are its values.
+    pub fn label(&self) -> Option<&LabelName> {
+        if let GroupBy::Label(name) = self { Some(name) } else { None }
+    }
+
+    /// Returns the same scan with these groups.
+    pub fn apply(&self, scan: Scan) -> Scan {
+        match self {
+            GroupBy::App => scan,
+            GroupBy::Route => Scan { routes: RouteFilter::Each, ..scan },
+            GroupBy::Label(name) => Scan { labels: LabelFilter::Each(name.clone()), ..scan },
+        }
+    }
+}
+
+/// A value may have commas and colons, so only a standard name after a comma shows that the text is a list of labels.
+fn parse_label(text: &str) -> Result<Label, InvalidParameter> {
+    let mut further = text.split(',').skip(1).filter_map(|part| part.split_once(':'));
+    if further.any(|(name, _)| LabelName::STANDARD.contains(&name)) {
+        return Err(not_stored("label"));
+    }
+    text.parse::<Label>().map_err(|error| InvalidParameter::new("label", error))
 }
 
 fn parse_route(text: &str) -> Result<Route, InvalidParameter> {
@@ -200,16 +268,6 @@ pub fn parse_outcome(text: Option<&str>) -> Result<Option<OutcomeKind>, InvalidP
         Some("ok") => Ok(Some(OutcomeKind::Ok)),
         Some("error") => Ok(Some(OutcomeKind::Error)),
         Some(other) => Err(InvalidParameter::new("outcome", format!("must be ok or error, not {other:?}"))),
-    }
-}
-
-/// Reads `group_by`, and returns the series that a scan reads of each app, unless `filter` selects a route.
-pub fn parse_group_by(text: Option<&str>, filter: &EventFilter) -> Result<RouteFilter, InvalidParameter> {
-    match text {
-        None => Ok(RouteFilter::Merged),
-        Some("route") if filter.route.is_none() => Ok(RouteFilter::Each),
-        Some("route") => Err(InvalidParameter::new("group_by", "cannot be combined with `route`")),
-        Some(other) => Err(InvalidParameter::new("group_by", format!("must be route, not {other:?}"))),
     }
 }
 
@@ -364,7 +422,7 @@ mod tests {
 
         #[test]
         fn any_text_is_read_or_rejected(text: String) {
-            let _ = (parse_hour(&text), parse_quantiles(Some(&text)), parse_route(&text));
+            let _ = (parse_hour(&text), parse_quantiles(Some(&text)), parse_route(&text), parse_label(&text));
             let _ = (parse_hour_cursor(&text), parse_app_cursor(&text), Consistency::parse(Some(&text), Some(&text)));
         }
     }

@@ -6,6 +6,7 @@
 pub(crate) mod as_of;
 pub mod body;
 pub mod hours_writer;
+pub mod labels;
 pub mod overview;
 
 pub use as_of::AsOf;
@@ -77,14 +78,14 @@ pub struct SummaryResponse {
     /// The end of the last window in the range, in UTC.
     #[schema(format = DateTime, example = "2026-11-23T00:00:00Z")]
     pub to: String,
-    /// The number of hours in the range in which the app has events, regardless of `route` and `outcome`.
+    /// The number of hours in the range in which the app has events, regardless of `route`, `label` and `outcome`.
     #[schema(example = 24)]
     pub hours: u64,
     /// The statistics of the range.
     #[serde(flatten)]
     pub measured: Measured,
-    /// Whether an app had too many routes, so that some events count in the route `(other)` instead of their own.
-    /// Present if the query has `route`.
+    /// Whether an app had too many routes or label values, so that some events count in `(other)` instead of their own.
+    /// Present if the query has `route` or `label`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub overflowed: Option<bool>,

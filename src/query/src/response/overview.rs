@@ -7,18 +7,18 @@ use serde::Serialize;
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
-/// The top apps or routes of a ranking, and the total of all selected apps.
+/// The top apps, routes or label values of a ranking, and the total of all selected apps.
 #[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
 #[schema(as = TopAnswer)]
 pub struct TopResponse {
     /// The time range that the result covers, in UTC.
     #[serde(flatten)]
     pub times: Times,
-    /// The number of apps that were ranked. It is 0 with `group_by=route`.
+    /// The number of apps that were ranked. It is 0 with `group_by`.
     pub app_count: u64,
-    /// The top apps, in ranking order. Empty with `group_by=route`.
+    /// The top apps, in ranking order. Empty with `group_by`.
     pub apps: Vec<TopApp>,
-    /// The app whose routes were ranked. Present if the query has `group_by=route`.
+    /// The app whose routes or label values were ranked. Present if the query has `group_by`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub app_id: Option<String>,
@@ -34,8 +34,24 @@ pub struct TopResponse {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub count_without_route: Option<u64>,
-    /// Whether an app had too many routes, so that some events count in the route `(other)` instead of their own.
-    /// Present if the query has `route` or `group_by=route`.
+    /// The label whose values were ranked. Present if `group_by` is a label.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub group_by: Option<String>,
+    /// The number of values that were ranked. Present if `group_by` is a label.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub group_count: Option<u64>,
+    /// The top values, in ranking order. Present if `group_by` is a label.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub groups: Option<Vec<TopGroup>>,
+    /// The number of events in `total` that do not have the label. Present if `group_by` is a label.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub count_without_label: Option<u64>,
+    /// Whether an app had too many routes or label values, so that some events count in `(other)` instead of their own.
+    /// Present if the query has `route`, `label` or `group_by`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub overflowed: Option<bool>,
@@ -103,6 +119,25 @@ pub struct TopRoute {
     pub curve: Option<Vec<Option<f64>>>,
 }
 
+/// The statistics of one value of a label in a time range.
+#[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
+pub struct TopGroup {
+    /// The label's value.
+    #[schema(example = "1.5.0")]
+    pub value: String,
+    /// The statistics of the events with this value.
+    #[serde(flatten)]
+    pub measured: Measured,
+    /// Present if the query has `compare` and the earlier range has events.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub change: Option<Comparison>,
+    /// The statistic that the `curve` parameter selected, for each step. A step without events is null.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub curve: Option<Vec<Option<f64>>>,
+}
+
 /// A time series of one app, or of several apps merged.
 #[derive(Debug, Clone, Serialize, ToSchema)]
 #[schema(as = SeriesAnswer)]
@@ -113,8 +148,8 @@ pub struct SeriesResponse {
     /// One point for each step that has events, oldest first.
     #[schema(value_type = Vec<Point>)]
     pub points: Vec<Box<RawValue>>,
-    /// Whether an app had too many routes, so that some events count in the route `(other)` instead of their own.
-    /// Present if the query has `route`.
+    /// Whether an app had too many routes or label values, so that some events count in `(other)` instead of their own.
+    /// Present if the query has `route` or `label`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub overflowed: Option<bool>,
@@ -141,9 +176,10 @@ pub struct Point {
 
 impl Tabular for TopResponse {
     fn to_csv(&self) -> Csv {
-        let rows = match &self.routes {
-            Some(routes) => Csv::of(routes, &["route", FIXED_COLUMNS]),
-            None => Csv::of(&self.apps, &["app_id", FIXED_COLUMNS]),
+        let rows = match (&self.routes, &self.groups) {
+            (Some(routes), _) => Csv::of(routes, &["route", FIXED_COLUMNS]),
+            (None, Some(groups)) => Csv::of(groups, &["value", FIXED_COLUMNS]),
+            (None, None) => Csv::of(&self.apps, &["app_id", FIXED_COLUMNS]),
         };
         Csv { overflowed: self.overflowed, ..rows }
     }
@@ -158,6 +194,12 @@ impl Row for TopApp {
 impl Row for TopRoute {
     fn cells(&self) -> Vec<Cell<'_>> {
         self.measured.cells([Cell::new("route", Value::text(&self.route))])
+    }
+}
+
+impl Row for TopGroup {
+    fn cells(&self) -> Vec<Cell<'_>> {
+        self.measured.cells([Cell::new("value", Value::text(&self.value))])
     }
 }
 

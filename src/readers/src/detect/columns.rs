@@ -1,5 +1,6 @@
 //! Chooses the fields of an event: those that the user names, those of a known tool, or by their names and values.
 
+mod labels;
 mod optional;
 
 use super::tools::{APP_NAMES, Numbers, TIME_NAMES, TOOLS, Tool, VALUE_NAMES, VALUE_WORDS, WRAPPERS};
@@ -8,8 +9,9 @@ use crate::cells::record::{APP, CELLS, CLOCK, FILTER, KIND, KindField, TIME, VAL
 use crate::cells::time::looks_like_time;
 use crate::mapping::{Mapping, OptionStyle, Unit};
 use crate::optional::OptionalField;
-use crate::options::Options;
+use crate::options::{LabelField, Options};
 use crate::outcome::Statuses;
+use hourmark_model::domain::LabelName;
 
 /// Fields of a record that are looked at.
 pub const COLUMNS_MAX: usize = 2048;
@@ -63,6 +65,10 @@ pub struct Choice {
     pub optional: Vec<(OptionalField, usize)>,
     /// The optional fields that the first records do not have, with their names; see [`Choice::add_unseen`].
     pub unseen: Vec<(OptionalField, String)>,
+    /// The labels that the user has selected, and the numbers of their columns. A column may have other purposes too.
+    pub labels: Vec<(LabelName, usize)>,
+    /// The other fields that look like labels. They are only pointed out.
+    pub likely_labels: Vec<LabelField>,
     /// The name of the field that the tool counts requests in.
     pub weight_name: Option<String>,
     /// The name of a field that looks like a weight, but is not read as one.
@@ -159,6 +165,8 @@ pub fn choose(columns: &[Column], tool: Option<&Tool<'_>>, options: &Options) ->
         ..Choice::default()
     };
     fields.choose_optional(&mut choice, tool, options)?;
+    choice.labels = fields.labels(&options.labels)?;
+    choice.likely_labels = fields.likely_labels(&choice);
     // These two may also be any other field, so they are chosen last.
     let filter = fields.named(&options.filter.as_ref().map(|filter| filter.field.clone()), "where")?;
     let kind = match tool.and_then(|tool| tool.kind) {
@@ -170,6 +178,12 @@ pub fn choose(columns: &[Column], tool: Option<&Tool<'_>>, options: &Options) ->
     (choice.columns[KIND], choice.kind) = kind.unzip();
     choice.names = choice.columns.map(|column| column.map_or(String::new(), |column| fit_name(&columns[column].name)));
     Ok(choice)
+}
+
+/// Returns the fields of native lines that look like labels.
+pub fn likely_labels(columns: &[Column]) -> Vec<LabelField> {
+    let keys = columns.iter().map(|column| Key::of(&column.name)).collect();
+    Fields { columns, keys, mapping: &Mapping::default() }.likely_labels(&Choice::default())
 }
 
 /// The message for a field whose unit nothing shows. It has the value of `sample` in each unit.

@@ -1,12 +1,14 @@
 //! Detects how a JSON input holds its objects, and which of their fields make an event.
 
-use super::columns::choose;
+use super::columns::{Column, choose};
 use super::plan::{Plan, Step};
 use super::{DetectError, HEAD_BYTES, Head, Origin, SAMPLED, SAMPLED_MAX, has_own_names};
 use crate::formats::objects::{self, Objects};
 use crate::json_members::entries;
+use crate::labels::LABELS_FIELD;
 use crate::mapped::{Shape, lines};
 use crate::ndjson::LINE_BYTES_MAX;
+use crate::optional::OptionalField;
 use crate::outcome::Statuses;
 use crate::stages::HELD_BYTES_MAX;
 use crate::stages::encoding::text;
@@ -117,6 +119,9 @@ impl<'a> Head<'a> {
                     {
                         choice = choice.defined_as(Statuses::Native);
                     }
+                    if self.has_native_fields(&columns) {
+                        choice.unseen.push((OptionalField::Labels, LABELS_FIELD.to_owned()));
+                    }
                     return self.mapped(Shape::Objects(Objects::new(&columns, &choice)), &choice, shown_name);
                 }
                 Err(_) if is_few && self.may_be_native() && are_own => {
@@ -130,6 +135,12 @@ impl<'a> Head<'a> {
             None if is_few && self.may_be_native() => Ok(self.usual(name)),
             None => self.tried(self.usual(name)),
         }
+    }
+
+    /// Whether these are the fields of native lines. Other programs put anything into a field named `labels`.
+    fn has_native_fields(&self, columns: &[Column]) -> bool {
+        let has = |name: &str| columns.iter().any(|column| column.name == name);
+        (has("app_id") || self.options.mapping.fixed_app.is_some()) && has("timestamp") && has("response_time_ms")
     }
 
     /// Whether lines with the native names can be passed on as they are.

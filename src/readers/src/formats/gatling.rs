@@ -8,7 +8,7 @@ use crate::ndjson::LINE_BYTES_MAX;
 use crate::optional::{Optional, OptionalField};
 use crate::stages::encoding::text;
 use crate::stages::{HELD_BYTES_MAX, Stage, invalid, put_json_string};
-use hourmark_model::domain::APP_ID_BYTES_MAX;
+use hourmark_model::domain::{APP_ID_BYTES_MAX, LabelName};
 use std::borrow::Cow;
 use std::io;
 
@@ -28,11 +28,12 @@ const OTHER_RECORDS: [&[u8]; 5] = [b"RUN\t", b"USER\t", b"GROUP\t", b"ERROR\t", 
 pub struct Lines {
     columns: [Option<usize>; CELLS],
     optional: Vec<(OptionalField, usize)>,
+    labels: Vec<(LabelName, usize)>,
 }
 
 impl Lines {
     pub fn new(choice: &Choice) -> Lines {
-        Lines { columns: choice.columns, optional: choice.optional.clone() }
+        Lines { columns: choice.columns, optional: choice.optional.clone(), labels: choice.labels.clone() }
     }
 
     /// The cells of a line; `None` for a record that is no request. Sets its `optional` fields.
@@ -45,6 +46,9 @@ impl Lines {
         let Some(fields) = fields(line, detail)? else { return Ok(None) };
         for (field, column) in &self.optional {
             optional.set_cell(*field, fields[*column].clone());
+        }
+        for (name, column) in &self.labels {
+            optional.labels.add_cell(name, &fields[*column]);
         }
         Ok(Some(self.columns.map(|column| column.map(|column| fields[column].clone()).unwrap_or_default())))
     }

@@ -16,6 +16,7 @@ use crate::optional::{Optional, OptionalField};
 use crate::options::Options;
 use crate::stages::encoding::text;
 use crate::syntax::BYTE_ORDER_MARK;
+use hourmark_model::domain::LabelName;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
@@ -63,6 +64,7 @@ struct Role {
     /// A bit for each of the [`Cells`] that it fills.
     cells: u8,
     optional: Option<OptionalField>,
+    is_label: bool,
 }
 
 /// The form of a table.
@@ -77,6 +79,8 @@ pub struct Table {
     names: Vec<String>,
     /// For each column up to the last one that is used.
     roles: Vec<Role>,
+    /// See [`Choice::labels`].
+    labels: Vec<(LabelName, usize)>,
     /// `top` without trailing whitespace, and `names`, as sets. Bad rows are looked up in both, at a cost that must not grow with the
     /// header.
     top_set: BTreeSet<Vec<u8>>,
@@ -169,6 +173,9 @@ impl Table {
                 cells[places.trailing_zeros() as usize] = cell;
                 places &= places - 1;
             }
+            if role.is_label {
+                self.add_labels(column, cell, optional);
+            }
             if let Some(field) = role.optional {
                 optional.set_cell(field, Cow::Borrowed(cell));
             }
@@ -195,6 +202,9 @@ impl Table {
             for place in (0..cells.len()).filter(|place| role.cells & (1 << place) != 0) {
                 cells[place] = cell.clone();
             }
+            if role.is_label {
+                self.add_labels(column, &cell, optional);
+            }
             if let Some(field) = role.optional {
                 optional.set_cell(field, cell);
             }
@@ -211,6 +221,13 @@ impl Table {
             Ok(_) if filled == 0 => Ok(None),
             Ok(count) if count >= self.width && filled <= self.width => Ok(Some(cells)),
             _ => Err(detail.error(Reason::InvalidRow, || self.row_message(count))),
+        }
+    }
+
+    #[inline(never)]
+    fn add_labels(&self, column: usize, cell: &[u8], optional: &mut Optional<'_>) {
+        for (name, _) in self.labels.iter().filter(|(_, at)| *at == column) {
+            optional.labels.add_cell(name, cell);
         }
     }
 
@@ -284,14 +301,16 @@ impl Table {
 
     /// Whether this column has an optional field, and nothing that an event needs.
     pub fn is_optional(&self, column: usize) -> bool {
-        self.roles.get(column).is_some_and(|role| role.cells == 0 && role.optional.is_some())
+        self.roles.get(column).is_some_and(|role| role.cells == 0 && (role.optional.is_some() || role.is_label))
     }
 
     /// Reads weights from the column with this name, or with this number from 1, if there is one.
     pub fn use_weights(&mut self, name: &str) {
         let by_name = self.names.iter().rposition(|known| known == name);
         let by_number = || name.parse::<usize>().ok()?.checked_sub(1).filter(|column| *column < self.width);
-        if let Some(column) = by_name.or_else(by_number).filter(|column| !self.uses(*column)) {
+        let is_free =
+            |column: &usize| self.roles.get(*column).is_none_or(|role| role.cells == 0 && role.optional.is_none());
+        if let Some(column) = by_name.or_else(by_number).filter(is_free) {
             for role in &mut self.roles {
                 role.optional.take_if(|field| *field == OptionalField::Weight);
             }
@@ -346,6 +365,10 @@ pub fn recognise(lines: &[&[u8]], options: &Options) -> Option<Result<(Table, Ch
                 for (field, column) in &choice.optional {
                     table.role(*column).optional = Some(*field);
                 }
+                for (_, column) in &choice.labels {
+                    table.role(*column).is_label = true;
+                }
+                table.labels.clone_from(&choice.labels);
                 if table.has_row_above() {
                     let header = shown(&text(table.top.last()?));
                     return Some(Err((
@@ -463,6 +486,7 @@ fn candidate(lines: &[&[u8]], number: usize, separator: u8, mapping: &Mapping) -
         top,
         is_w3c: w3c.is_some(),
         roles: Vec::new(),
+        labels: Vec::new(),
         top_set: BTreeSet::new(),
         name_set: BTreeSet::new(),
     };

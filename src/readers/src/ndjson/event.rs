@@ -1,6 +1,7 @@
 //! One event, as every parser returns it.
 
 use crate::Reason;
+use crate::labels::RawLabels;
 use crate::optional::Optional;
 use hourmark_model::domain::{self, EventTime, ResponseTime, TimeLimits};
 use std::borrow::Cow;
@@ -30,6 +31,12 @@ impl Record<'_> {
         let Event { time, response_time, .. } = self.required;
         let details = self.optional.details(number, time, response_time);
         domain::Event { app_id: &self.required.app_id, time, response_time, details }
+    }
+
+    /// Returns the labels of the event.
+    #[inline]
+    pub(crate) fn labels(&self) -> &RawLabels<'_> {
+        &self.optional.labels
     }
 }
 

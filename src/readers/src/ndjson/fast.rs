@@ -7,9 +7,13 @@
 
 use super::{decimal, timestamp};
 use crate::json;
+use crate::labels::LABELS_FIELD;
 use crate::optional::{Optional, OptionalField};
 use hourmark_model::domain::APP_ID_BYTES_MAX;
 use std::borrow::Cow;
+
+/// Longer labels are left to the exact parser, because a template does not check the length of a line.
+const LABELS_BYTES_MAX: usize = 16 << 10;
 
 /// The fields of a line, each of them valid.
 pub(super) struct Fields<'a> {
@@ -71,6 +75,13 @@ pub(super) fn event<'a>(
             let from = value(after)?;
             match OptionalField::named(name, weight_field) {
                 Some(field) if spans.optional[field as usize] != ABSENT => return None,
+                Some(OptionalField::Labels) if weight_field.is_some_and(|path| path.starts_with(LABELS_FIELD)) => {
+                    return None;
+                }
+                Some(OptionalField::Labels) => {
+                    rest = labels(from, &mut optional)?;
+                    spans.optional[OptionalField::Labels as usize] = span(from, rest);
+                }
                 Some(field) => {
                     rest = match optional_value(field, from, &mut optional) {
                         Some(rest) => rest,
@@ -164,11 +175,23 @@ fn any_optional_value<'a>(field: OptionalField, text: &'a [u8], optional: &mut O
     Some(rest)
 }
 
+/// Takes the JSON of the labels as it is, and returns the text after it.
+#[inline(never)]
+pub(super) fn labels<'a>(text: &'a [u8], optional: &mut Optional<'a>) -> Option<&'a [u8]> {
+    let (value, rest) = text.split_at(json::value(text, 0)?);
+    optional.labels.json = value;
+    (value.len() <= LABELS_BYTES_MAX && is_text(value)).then_some(rest)
+}
+
 /// Skips the value of an unknown field.
 fn unknown_field<'a>(name: &[u8], text: &'a [u8]) -> Option<&'a [u8]> {
-    let is_text = |bytes: &[u8]| bytes.is_ascii() || std::str::from_utf8(bytes).is_ok();
     let (value, rest) = text.split_at(json::value(text, 0)?);
     (is_text(name) && is_text(value)).then_some(rest)
+}
+
+#[inline]
+fn is_text(bytes: &[u8]) -> bool {
+    bytes.is_ascii() || std::str::from_utf8(bytes).is_ok()
 }
 
 /// The bytes of a string without escapes, control characters and DEL, and what follows its closing quote.

@@ -5,7 +5,8 @@
 //! jumping from value to value. All other lines are left to the other parsers.
 //!
 //! Why that is safe: the line that was learned is valid, and it stays valid if its values are replaced by others of the same kinds:
-//! strings without quotes and backslashes, and digits with at most one point. An optional field may have any plain value.
+//! strings without quotes and backslashes, and digits with at most one point. An optional field may have any plain value, and the
+//! labels any valid JSON.
 //!
 //! Lines with optional fields have a template of their own, so that lines with only three fields do not pay for them.
 
@@ -41,6 +42,7 @@ const VALUES_MAX: usize = 3 + OptionalField::ALL.len();
 enum Value {
     Required(Kind),
     Optional(OptionalField),
+    Labels,
 }
 
 /// The kind of a required value.
@@ -101,6 +103,7 @@ impl DetailedTemplate {
         let required = required_values(text, spans);
         let mut found: [(Span, Value); VALUES_MAX] = std::array::from_fn(|place| match place.checked_sub(3) {
             None => (required[place].0, Value::Required(required[place].1)),
+            Some(field) if field == OptionalField::Labels as usize => (spans.optional[field], Value::Labels),
             Some(field) => (spans.optional[field], Value::Optional(OptionalField::ALL[field])),
         });
         found.sort_unstable_by_key(|(span, _)| *span);
@@ -130,6 +133,7 @@ impl DetailedTemplate {
             rest = match value {
                 Value::Required(kind) => kind.read(rest, &mut fields, day)?,
                 Value::Optional(field) => fast::optional_value(*field, rest, optional)?,
+                Value::Labels => fast::labels(rest, optional)?,
             };
         }
         Some((fields, self.end.strip(rest)?))

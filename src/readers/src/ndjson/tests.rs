@@ -178,7 +178,7 @@ fn common_line() -> impl Strategy<Value = String> {
 
 /// Common lines with optional fields of any type, which may repeat.
 fn detailed_line() -> impl Strategy<Value = String> {
-    let name = prop::sample::select(vec!["route", "method", "status", "error", "n"]);
+    let name = prop::sample::select(vec!["route", "method", "status", "error", "n", "labels"]);
     let value = prop::sample::select(vec![
         "\"/a/7\"",
         "\"get\"",
@@ -230,6 +230,18 @@ fn template_agrees(learned: &str, line: &[u8]) -> Result<bool, TestCaseError> {
         prop_assert_eq!(parser.exact(line), Ok(Some(record)), "{}", String::from_utf8_lossy(line));
     }
     Ok(true)
+}
+
+#[test]
+fn one_template_reads_any_labels() {
+    let with = |labels: &str| GOOD.replace('}', &format!(r#","labels":{labels}}}"#));
+    let learned = with(r#"{"v":1}"#);
+    for labels in [r#"{"v":1}"#, r#"{ "pod": "}\"é", "a": [{}] }"#, "{}", "null", "-7"] {
+        assert!(template_agrees(&learned, with(labels).as_bytes()).unwrap(), "{labels}");
+    }
+    for labels in [r#"{"v":}"#, r#"{"v":1"#, "{\n}"] {
+        assert!(!template_agrees(&learned, with(labels).as_bytes()).unwrap(), "{labels}");
+    }
 }
 
 #[test]

@@ -28,6 +28,10 @@ pub struct App {
     details: Vec<Detail>,
     /// The routes of the whole batch.
     routes: Arc<[String]>,
+    /// For each event or for none, indexes into `labels`.
+    label_indexes: Vec<Vec<u32>>,
+    /// The names and values of the labels of the whole batch.
+    labels: Arc<[(String, String)]>,
 }
 
 /// The progress of a batch that is sent in parts. Apps are given by their index in [`apps_of`] that batch.
@@ -71,7 +75,10 @@ pub fn apps_of(batch: &[u8]) -> Result<Vec<App>, format::Error> {
     if !batch.is_empty() {
         let batch = Batch::decode(batch)?;
         let routes: Arc<[String]> = batch.routes().iter().map(|route| (*route).to_owned()).collect();
-        batch.for_each_app_with_details(|name, events, details| {
+        let table = batch.labels();
+        let labels: Arc<[(String, String)]> =
+            table.labels().iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect();
+        batch.for_each_app_with_labels(|name, events, details, sets| {
             let first = apps.last().map_or(1, |app| app.places.end);
             apps.push(App {
                 name: name.to_owned(),
@@ -79,6 +86,8 @@ pub fn apps_of(batch: &[u8]) -> Result<Vec<App>, format::Error> {
                 events: events.to_vec(),
                 details: details.to_vec(),
                 routes: routes.clone(),
+                label_indexes: sets.iter().map(|set| table.members(*set).to_vec()).collect(),
+                labels: labels.clone(),
             });
         });
     }
@@ -94,6 +103,11 @@ pub fn batch_of(apps: &[App], part: &[usize]) -> Bytes {
             if let Some(&Detail { route, outcome, weight }) = app.details.get(place) {
                 let route = (route as usize).checked_sub(1).map_or("", |number| app.routes[number].as_str());
                 builder.describe_last(&Details { method: "", route, outcome, weight });
+            }
+            if let Some(indexes) = app.label_indexes.get(place) {
+                let labels = indexes.iter().map(|index| &app.labels[*index as usize]);
+                let set = builder.label_sets().number(labels.map(|(name, value)| (name.as_str(), value.as_str())));
+                builder.label_last(set);
             }
         }
     }
@@ -197,7 +211,7 @@ mod tests {
     fn a_part_keeps_the_optional_fields_of_its_events() {
         let line = |app: &str, route: &str, status: u16| {
             format!(
-                r#"{{"app_id":"{app}","timestamp":0,"response_time_ms":1,"method":"GET","route":"{route}","status":{status},"n":7}}"#
+                r#"{{"app_id":"{app}","timestamp":0,"response_time_ms":1,"method":"GET","route":"{route}","status":{status},"n":7,"labels":{{"v":{status}}}}}"#
             ) + "\n"
         };
         let encode =

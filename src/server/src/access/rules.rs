@@ -5,6 +5,20 @@ use axum::http::Method;
 use hourmark_auth::key::{Key, Right};
 use hourmark_backup::protocol;
 
+/// The roots of the query routes.
+const QUERIES: [&str; 10] = [
+    "/v1/apps",
+    "/v1/hours",
+    "/v1/summary",
+    "/v1/top",
+    "/v1/attention",
+    "/v1/series",
+    "/v1/export",
+    "/v1/labels",
+    "/v1/deploys",
+    "/v1/compare",
+];
+
 /// What a request needs in a closed cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Requirement {
@@ -22,11 +36,7 @@ impl Requirement {
             |root: &str| path.strip_prefix(root).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
         match (method, path) {
             (&Method::POST, _) if is_ingest(path) => Requirement::ForItsApps(Right::Write),
-            (&Method::GET | &Method::HEAD, _)
-                if ["/v1/apps", "/v1/hours", "/v1/summary", "/v1/top", "/v1/attention", "/v1/series", "/v1/export"]
-                    .into_iter()
-                    .any(is_below) =>
-            {
+            (&Method::GET | &Method::HEAD, _) if QUERIES.into_iter().any(is_below) => {
                 Requirement::ForItsApps(Right::Read)
             }
             // Prometheus' API takes long questions as posted forms.

@@ -2,7 +2,9 @@
 
 use async_trait::async_trait;
 use cluster::NodeId;
-use hourmark_model::domain::{Erased, Expiry, MinuteRetention, ProducerId, Retention, Route, Window};
+use hourmark_model::domain::{
+    Erased, ErasedSeries, Expiry, LabelSettings, MinuteRetention, ProducerId, Retention, Window,
+};
 use hourmark_model::format::{Command, Token};
 use std::collections::BTreeSet;
 
@@ -12,14 +14,15 @@ pub trait Eraser: Send + Sync + 'static {
     /// Has all partitions that it concerns carry out a command. With a `key`, each does so once, however often this is called.
     async fn give(&self, command: Command, key: Option<ProducerId>) -> Result<Outcome, CommandError>;
 
-    /// Like [`Eraser::give`] for one route. An erasure moves its events to [`Route::OTHER`], and leaves the totals of its app.
-    async fn give_for_route(
+    /// Like [`Eraser::give`] for a route or a label. Not part of the stable interface.
+    #[doc(hidden)]
+    async fn give_for_series(
         &self,
         _command: Command,
-        _route: Route,
+        _series: ErasedSeries,
         _key: Option<ProducerId>,
     ) -> Result<Outcome, CommandError> {
-        Err(CommandError::Unavailable("this node cannot erase routes".to_owned()))
+        Err(CommandError::Unavailable("this node cannot erase routes or labels".to_owned()))
     }
 
     /// The retention as far as this node knows it, now.
@@ -54,6 +57,48 @@ pub trait Eraser: Send + Sync + 'static {
         }
         let (revision, window) = self.set(retention, window, base).await?;
         Ok((revision, window, MinuteRetention::default()))
+    }
+
+    /// Like [`Eraser::minutes`] for labels. Not part of the stable interface.
+    #[doc(hidden)]
+    fn labels(&self) -> Option<LabelSettings> {
+        None
+    }
+
+    /// Like [`Eraser::set_with_minutes`], and also changes and returns the settings for labels. Not part of the stable interface.
+    #[doc(hidden)]
+    async fn set_with_labels(
+        &self,
+        retention: &Retention,
+        window: Option<Window>,
+        minutes: MinuteChange,
+        labels: LabelChange,
+        base: Option<u64>,
+    ) -> Result<(u64, Window, MinuteRetention, LabelSettings), CommandError> {
+        if !labels.is_empty() {
+            return Err(CommandError::Unavailable("this node cannot store labels".to_owned()));
+        }
+        let (revision, window, minutes) = self.set_with_minutes(retention, window, minutes, base).await?;
+        Ok((revision, window, minutes, LabelSettings::default()))
+    }
+}
+
+/// A change of the settings for labels. A field that is `None` stays as it is.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct LabelChange {
+    /// See [`LabelSettings::instance_hours`].
+    pub instance_hours: Option<Option<u32>>,
+}
+
+impl LabelChange {
+    /// Returns whether it sets no field.
+    pub fn is_empty(self) -> bool {
+        self == LabelChange::default()
+    }
+
+    /// Returns the settings after the change.
+    pub fn applied_to(self, current: LabelSettings) -> LabelSettings {
+        LabelSettings { instance_hours: self.instance_hours.unwrap_or(current.instance_hours) }
     }
 }
 

@@ -12,7 +12,7 @@ mod routes;
 mod source;
 mod sources;
 
-pub use eraser::{CommandError, Eraser, MinuteChange, Outcome};
+pub use eraser::{CommandError, Eraser, LabelChange, MinuteChange, Outcome};
 pub use routes::corrections::correction_endpoints;
 pub use routes::endpoints;
 pub use routes::erase::erase_endpoints;

@@ -74,7 +74,7 @@ pub enum SourceError {
     TooMany(usize),
     /// Some nodes would not understand it.
     #[error(
-        "sources require feature level 6, and their corrections level 8: run `hourmark status` to find the nodes that need an upgrade"
+        "sources require feature level 6, their corrections level 8, and their labels level 9: run `hourmark status` to find the nodes that need an upgrade"
     )]
     FeatureLevel,
     /// The brokers cannot be reached, reject the login, or do not have the topic.

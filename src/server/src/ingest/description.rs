@@ -4,6 +4,7 @@
 
 use super::response::LineError;
 use crate::http::Problem;
+use std::collections::BTreeMap;
 use utoipa::ToSchema;
 use utoipa::openapi::RefOr;
 use utoipa::openapi::schema::{KnownFormat, ObjectBuilder, OneOfBuilder, Schema, SchemaFormat, Type};
@@ -30,6 +31,10 @@ pub struct Event {
     status: Option<u16>,
     #[schema(schema_with = error)]
     error: Option<bool>,
+    /// Labels such as `version`, `instance`, `region` and `environment`. Numbers and booleans are read as text, and
+    /// malformed labels are ignored.
+    #[schema(nullable = false, example = json!({"version": "1.5.0", "instance": "pod-3"}))]
+    labels: Option<BTreeMap<String, String>>,
 }
 
 fn error() -> RefOr<Schema> {

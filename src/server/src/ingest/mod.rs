@@ -75,6 +75,7 @@ struct Api;
         ("value" = Option<String>, Query, max_length = 256, description = "The field that contains the response time"),
         ("route_field" = Option<String>, Query, max_length = 256, description = "The field that contains the route, path or URL"),
         ("status_field" = Option<String>, Query, max_length = 256, description = "The field that contains the status"),
+        ("label" = Option<String>, Query, description = "Read a field as a label: `NAME=FIELD` or `NAME:FIELD`, such as `instance=host`. Can be repeated up to 12 times"),
         ("error_status" = Option<String>, Query, pattern = "^([0-9]{1,3}|[1-9]xx)(,([0-9]{1,3}|[1-9]xx)){0,63}$", description = "Further statuses that are failures, such as `429,499` or `4xx`"),
         ("where" = Option<String>, Query, max_length = 256, description = "Read only the records that match `FIELD=VALUE` or `FIELD!=VALUE`"),
         ("weight_field" = Option<String>, Query, max_length = 256, description = "For sampled events, the field that contains the number of requests that each event stands for. A missing weight counts as 1"),

@@ -3,7 +3,9 @@
 use crate::http::{Problem, flag, read_parameters};
 use axum::http::Uri;
 use hourmark_model::domain::{AppId, Hour};
-use hourmark_readers::{Mapping, OptionStyle, Options, REJECTIONS_LISTED_MAX, RoutePattern};
+use hourmark_readers::{
+    LABEL_FIELDS_MAX, LabelField, Mapping, OptionStyle, Options, REJECTIONS_LISTED_MAX, RoutePattern,
+};
 use serde::Deserialize;
 use std::fmt::Display;
 use std::str::FromStr;
@@ -54,16 +56,17 @@ struct RawParameters {
     log_format: Option<String>,
     start: Option<String>,
     exclude: Option<String>,
+    label: Option<String>,
 }
 
 impl Parameters {
     /// Reads the parameters. The refusal of an invalid value names its parameter.
     pub fn of(uri: &Uri) -> Result<Parameters, Problem> {
         let Some(query) = uri.query() else { return Ok(Parameters::default()) };
-        // Only `exclude` may be repeated, so each one is read on its own.
-        let (excludes, others): (Vec<&str>, Vec<&str>) =
-            query.split('&').partition(|pair| pair.starts_with("exclude="));
-        let given = if excludes.is_empty() {
+        // Only `exclude` and `label` may be repeated, so each one is read on its own.
+        let (repeatable, others): (Vec<&str>, Vec<&str>) =
+            query.split('&').partition(|pair| pair.starts_with("exclude=") || pair.starts_with("label="));
+        let given = if repeatable.is_empty() {
             read_parameters::<RawParameters>(uri)?
         } else {
             RawParameters::of(&others.join("&"))?
@@ -79,7 +82,7 @@ impl Parameters {
         let deduplicate = flag("deduplicate", given.deduplicate.as_deref())?;
         let deduplicate = deduplicate.then(|| Box::from(query));
         let weight_field = field("weight_field", given.weight_field.clone())?;
-        let options = given.options(&excludes)?;
+        let options = given.options(&repeatable)?;
         let options = (!options.is_empty()).then(|| Box::new(options));
         Ok(Parameters { errors_max, is_strict, deduplicate, options, weight_field })
     }
@@ -92,8 +95,13 @@ impl RawParameters {
         read_parameters(&uri)
     }
 
-    /// `excludes`: the pairs `exclude=PATTERN` that were taken out of the query string.
-    fn options(mut self, excludes: &[&str]) -> Result<Options, Problem> {
+    /// `repeatable`: the pairs `exclude=PATTERN` and `label=NAME=FIELD` that were taken out of the query string.
+    fn options(mut self, repeatable: &[&str]) -> Result<Options, Problem> {
+        let (excludes, labels): (Vec<&str>, Vec<&str>) =
+            repeatable.iter().copied().partition(|pair| pair.starts_with("exclude="));
+        if labels.len() > LABEL_FIELDS_MAX {
+            return Err(Problem::bad_parameter("label", format!("can be given at most {LABEL_FIELDS_MAX} times")));
+        }
         if excludes.len() > EXCLUDES_MAX {
             return Err(Problem::bad_parameter("exclude", format!("can be given at most {EXCLUDES_MAX} times")));
         }
@@ -101,6 +109,10 @@ impl RawParameters {
         options.exclude.extend(parse::<RoutePattern>("exclude", self.exclude.take())?);
         for pair in excludes {
             options.exclude.extend(parse::<RoutePattern>("exclude", RawParameters::of(pair)?.exclude)?);
+        }
+        options.labels.extend(parse::<LabelField>("label", self.label.take())?);
+        for pair in labels {
+            options.labels.extend(parse::<LabelField>("label", RawParameters::of(pair)?.label)?);
         }
         options.route = field("route_field", self.route_field.take())?;
         options.status = field("status_field", self.status_field.take())?;

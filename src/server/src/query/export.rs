@@ -1,4 +1,4 @@
-//! `GET /v1/export`: a row for each app or route, or for each of its steps, as a file of any size.
+//! `GET /v1/export`: a row for each app, route or label value, or for each of its steps, as a file of any size.
 //!
 //! The next page of the scan is read when the client has received the previous page. All possible checks run before the `200` is sent.
 //! A later failure aborts the body, which an HTTP client can distinguish from a complete body.
@@ -10,10 +10,10 @@ mod tests;
 use super::consistency;
 use super::respond::{Exchange, to_problem};
 use super::series::{self, apps};
-use super::shared::{Common, With};
+use super::shared::{Common, With, read_with_common};
 use crate::access::Caller;
+use crate::http::Problem;
 use crate::http::description::Binary;
-use crate::http::{Problem, read_parameters};
 use axum::Router;
 use axum::body::Body;
 use axum::extract::State;
@@ -27,16 +27,16 @@ use futures::future::try_join;
 use futures::stream::{self, TryStreamExt as _};
 use hourmark_limits::{Reservation, SharedLimit};
 use hourmark_metrics::Resource;
-use hourmark_model::domain::{Hour, Minute, Resolution, Route};
+use hourmark_model::domain::{Hour, Label, LabelValue, Minute, Resolution, Route};
 use hourmark_query::Query;
 use hourmark_query::error::Error;
 use hourmark_query::request::measures::Measures;
 use hourmark_query::request::time_range::{Step, TimeRange};
-use hourmark_query::request::{Consistency, ConsistencyName, parse_group_by};
+use hourmark_query::request::{Consistency, ConsistencyName, GroupBy};
 use hourmark_query::response::AsOf;
 use hourmark_query::scan::accumulator::Reduction;
 use hourmark_query::scan::{EventFilter, PERIODS_MAX, Page, Scan};
-use hourmark_scan::{AppFilter, RouteFilter, Spans};
+use hourmark_scan::{AppFilter, Spans};
 use hourmark_table::{Cut, Times};
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -77,9 +77,9 @@ struct ExportParameters {
     /// The `token` from the response to a write. With `consistency=local`, the query waits until the result includes
     /// that write.
     after: Option<String>,
-    /// With `route`, the export has rows for each route of an app, with the additional column `route`. Events without a
-    /// route are in no row.
-    #[param(pattern = "^route$")]
+    /// With `route`, the export has rows for each route of an app, with the additional column `route`. With the name of a
+    /// label, it has rows for each value, with the columns `label` and `value`. Events without a route, or without the
+    /// label, are in no row.
     group_by: Option<String>,
 }
 
@@ -87,8 +87,7 @@ struct ExportParameters {
 struct Export {
     format: FileType,
     apps: Vec<AppFilter>,
-    /// [`RouteFilter::Each`] if the rows are those of routes.
-    routes: RouteFilter,
+    group_by: GroupBy,
     filter: EventFilter,
     range: TimeRange,
     /// `None`: the whole range is one.
@@ -129,7 +128,8 @@ pub fn routes(query: Query) -> Router {
             description = "The rows. In NDJSON, each line is a `Point` with an `app_id`. The header `Hourmark-Range` \
                            contains the time range as JSON, `Hourmark-Cut` contains the `Cut` if the range was \
                            rounded, and `Hourmark-As-Of` contains the `as_of` of a local query. With `app_id`, and \
-                           `route` or `group_by=route`, `Hourmark-Overflowed` says whether the app had too many routes",
+                           `route`, `label` or `group_by`, `Hourmark-Overflowed` says whether the app had too many \
+                           routes or label values",
             content((String = "text/csv"), (String = "application/x-ndjson"), (Binary = "application/vnd.apache.parquet"))
         ),
         (status = 400, description = "`bad_parameter` or `http_version`", body = Problem, content_type = "application/problem+json"),
@@ -147,7 +147,7 @@ async fn export(
     let query = query.for_request(key);
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
-        let export = Export::parse(&query, &caller, read_parameters(&uri)?)?;
+        let export = Export::parse(&query, &caller, read_with_common(&uri)?)?;
         if version == Version::HTTP_10 {
             let why = "exports require HTTP/1.1 or later, because HTTP/1.0 cannot signal an incomplete response (for \
                        nginx, set proxy_http_version 1.1)";
@@ -180,7 +180,7 @@ impl Export {
             measures,
             consistency: consistency(query, given.consistency.as_deref(), given.after.as_deref())?,
             apps: apps(caller, given.app_id, given.prefix, given.contains)?,
-            routes: parse_group_by(given.group_by.as_deref(), &filter)?,
+            group_by: GroupBy::parse(given.group_by.as_deref(), &filter)?,
             filter,
         })
     }
@@ -240,7 +240,7 @@ impl Export {
     }
 
     fn scan(&self, periods: Spans, reduction: Reduction) -> Scan {
-        Scan { routes: self.routes.clone(), ..Scan::new(self.apps.clone(), periods, reduction) }.filtered(&self.filter)
+        self.group_by.apply(Scan::new(self.apps.clone(), periods, reduction)).filtered(&self.filter)
     }
 
     /// Sends a minimal query to each partition that will be read, so that the request is rejected if a partition is unavailable.
@@ -268,18 +268,23 @@ impl Export {
         Ok(Plan { periods, times: Times::from(&whole), cut })
     }
 
-    /// Returns whether the apps had too many routes. `None` if the export is not about routes, or selects apps by prefix: finding
-    /// out could then take as long as the export.
+    /// Returns whether the apps had too many routes or label values. `None` if the export is about neither, or selects apps by prefix:
+    /// finding out could then take as long as the export.
     async fn has_overflow(&self, query: &Query, hours: Range<Hour>) -> Result<Option<bool>, Error> {
-        let is_about_routes = self.routes == RouteFilter::Each || self.filter.route.is_some();
-        if !is_about_routes || self.apps.iter().any(|apps| apps.is_prefix) {
+        let is_about_routes = self.group_by == GroupBy::Route || self.filter.route.is_some();
+        let name = self.group_by.label().or(self.filter.label.as_ref().map(|label| &label.name));
+        let filter = EventFilter {
+            route: is_about_routes.then(Route::other),
+            label: name.map(|name| Label { name: name.clone(), value: LabelValue::other() }),
+            outcome: None,
+        };
+        if !filter.has_series() || self.apps.iter().any(|apps| apps.is_prefix) {
             return Ok(None);
         }
         if hours.is_empty() {
             return Ok(Some(false));
         }
         let period = Minute::of(hours.start)..Minute::of(hours.end);
-        let filter = EventFilter { route: Some(Route::other()), ..EventFilter::default() };
         let scan = Scan::new(self.apps.clone(), Spans(vec![period]), Reduction::Totals).filtered(&filter);
         Ok(Some(query.run_scan(scan, &self.consistency).await?.0.has_overflow))
     }

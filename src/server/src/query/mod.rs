@@ -1,11 +1,15 @@
-//! The routes below `/v1/apps`, `/v1/hours`, `/v1/summary`, `/v1/top`, `/v1/attention`, `/v1/series` and `/v1/export`.
+//! The routes below `/v1/apps`, `/v1/hours`, `/v1/summary`, `/v1/top`, `/v1/attention`, `/v1/series`, `/v1/export`, `/v1/labels`,
+//! `/v1/deploys` and `/v1/compare`.
 //!
 //! Every response but an export has an `ETag`, and a client that sends it back in `If-None-Match` gets `304` while it is the same. The
 //! tag is a hash of the response, so it changes exactly when a number does. A local result says in `as_of` how old it is, which changes
 //! all the time: its tag covers everything else, and is therefore weak.
 
 mod attention;
+mod compare;
+mod deploys;
 mod export;
+mod labels;
 mod limited;
 mod prometheus;
 mod respond;
@@ -42,7 +46,7 @@ use limited::Limited;
 use respond::NotFound;
 use respond::{Exchange, Searched, app_error_response, respond_with_hour, to_problem};
 use serde::Deserialize;
-use shared::{Common, With};
+use shared::{With, read_with_common};
 use shortcut::HourShortcut;
 use std::sync::Arc;
 use utoipa::OpenApi;
@@ -63,6 +67,10 @@ pub fn endpoints(query: Query) -> Endpoints {
         .route("/v1/top", get(top::top))
         .route("/v1/attention", get(attention::attention))
         .route("/v1/series", get(series::series))
+        .route("/v1/labels", get(labels::labels))
+        .route("/v1/labels/values", get(labels::label_values))
+        .route("/v1/deploys", get(deploys::deploys))
+        .route("/v1/compare", get(compare::compare))
         .with_state(query.clone())
         .merge(export::routes(query.clone()))
         .merge(prometheus::routes(query.clone()));
@@ -169,7 +177,10 @@ fn app_path(path: PathOf<AppPath>) -> Result<Option<String>, Problem> {
 
 #[derive(OpenApi)]
 #[openapi(
-    paths(apps, hours, hour, summary, top::top, series::series, attention::attention),
+    paths(
+        apps, hours, hour, summary, top::top, series::series, attention::attention, labels::labels, labels::label_values,
+        deploys::deploys, compare::compare
+    ),
     components(schemas(HourResponse, HoursResponse, SummaryResponse, AppsResponse, request::ConsistencyName)),
     tags((name = "query", description = "Querying response time statistics"))
 )]
@@ -297,7 +308,7 @@ async fn summary(
 ) -> Response {
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
-        let With::<Common, SummaryParameters> { shared, others: given } = read_parameters(&uri)?;
+        let With { shared, others: given } = read_with_common::<SummaryParameters>(&uri)?;
         let app = app(&caller, app_path(path)?, given.app_id)?;
         let range = TimeRange::parse(&shared.range, query.conditions().now())?;
         let (before, range) = range.with_earlier(given.compare.as_deref())?;
@@ -327,7 +338,7 @@ async fn summary(
                 to,
                 hours: summary.hours,
                 measured: measures.of(&summary.rollup),
-                overflowed: filter.route.is_some().then_some(has_overflow),
+                overflowed: filter.has_series().then_some(has_overflow),
                 change,
                 compared: compared.as_ref().map(Times::from),
                 cut: range.cut_with(before.as_ref(), window),

@@ -3,6 +3,7 @@
 //! Prometheus defines these routes, and their errors use its format instead of [`Problem`], so `/openapi.json` omits them.
 
 mod form;
+mod labels;
 mod lists;
 mod run;
 #[cfg(test)]

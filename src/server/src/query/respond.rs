@@ -162,7 +162,7 @@ pub struct Searched {
     pub filter: EventFilter,
     /// Set if the time range was rounded.
     pub cut: Option<Cut>,
-    /// Whether events of the selected route may count in [`Route::OTHER`].
+    /// Whether events of the selected route or label may count in [`Route::OTHER`].
     pub has_overflow: bool,
 }
 
@@ -182,6 +182,9 @@ pub fn app_error_response(error: Error, app: &AppId, searched: Searched) -> Resp
         if let Some(route) = &searched.filter.route {
             events += &format!(" and route {:?}", route.as_str());
         }
+        if let Some(label) = &searched.filter.label {
+            events += &format!(" and label {:?}", label.to_string());
+        }
         events += " in this time range";
     }
     let mut detail = match &as_of {
@@ -192,7 +195,12 @@ pub fn app_error_response(error: Error, app: &AppId, searched: Searched) -> Resp
         ),
     };
     if searched.has_overflow {
-        detail += &format!("; the app had too many routes, so the events may count in the route {:?}", Route::OTHER);
+        let (many, one) = match (&searched.filter.route, &searched.filter.label) {
+            (_, None) => ("routes", "route"),
+            (None, Some(_)) => ("values of this label", "value"),
+            (Some(_), Some(_)) => ("routes or versions", "route or version"),
+        };
+        detail += &format!("; the app had too many {many}, so the events may count in the {one} {:?}", Route::OTHER);
     }
     if let Some(Cut { answered: Times { from, to }, window, .. }) = searched.cut.filter(|_| is_known) {
         let window = if window == Resolution::Hour { "1h".to_owned() } else { format!("{}m", window.minutes()) };

@@ -2,10 +2,10 @@
 
 use super::limited::Limited;
 use super::respond::{Exchange, to_problem};
-use super::shared::{Common, With};
+use super::shared::{With, read_with_common};
 use super::{app, consistency};
 use crate::access::Caller;
-use crate::http::{Problem, read_parameters};
+use crate::http::Problem;
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use futures::future::join_all;
@@ -84,7 +84,7 @@ pub struct SeriesParameters {
 pub async fn series(Limited(query): Limited, caller: Caller, uri: Uri, headers: HeaderMap) -> Response {
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
-        let With::<Common, SeriesParameters> { shared, others: given } = read_parameters(&uri)?;
+        let With { shared, others: given } = read_with_common::<SeriesParameters>(&uri)?;
         let range = TimeRange::parse(&shared.range, query.conditions().now())?;
         let range = range.or_last(Duration::from_hours(24)).or_until_now();
         let step = step(&query, given.step.as_deref().unwrap_or("hour"))?;
@@ -103,7 +103,7 @@ pub async fn series(Limited(query): Limited, caller: Caller, uri: Uri, headers: 
         };
         let ((found, as_of), periods, times, cut) =
             query.in_steps(&range, step, read_steps).await.map_err(|error| to_problem(&error))?;
-        let overflowed = filter.route.is_some().then_some(found.has_overflow);
+        let overflowed = filter.has_series().then_some(found.has_overflow);
         let body = match exchange.encoding {
             Encoding::Json => {
                 let to_json = |point| to_raw_value(&point).expect("strings and numbers always serialize");

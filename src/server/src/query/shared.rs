@@ -1,10 +1,13 @@
 //! Adds the parameters that several routes share to a route: to its query string, and to its OpenAPI description.
 
+use crate::http::{Problem, read_parameters};
+use axum::http::Uri;
 use hourmark_query::request::FilterParameters;
 use hourmark_query::request::measures::MeasureParameters;
 use hourmark_query::request::time_range::RangeParameters;
+use hourmark_query::scan::not_stored;
 use serde::de::value::MapAccessDeserializer;
-use serde::de::{DeserializeSeed, Error as _, IntoDeserializer as _, MapAccess, Visitor};
+use serde::de::{DeserializeOwned, DeserializeSeed, Error as _, IntoDeserializer as _, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use std::marker::PhantomData;
 use utoipa::IntoParams as _;
@@ -35,8 +38,17 @@ pub struct Common {
     pub range: RangeParameters,
     /// `below`, `apdex` and `slo`.
     pub measures: MeasureParameters,
-    /// `route` and `outcome`.
+    /// `route`, `outcome` and `label`.
     pub filter: FilterParameters,
+}
+
+/// Reads the parameters of a route that takes [`Common`]. A second `label` or `group_by` requests a combination that is not stored.
+pub fn read_with_common<T: DeserializeOwned>(uri: &Uri) -> Result<With<Common, T>, Problem> {
+    read_parameters(uri).map_err(|problem| {
+        let is_repeated = |name: &&str| problem == Problem::bad_parameter(name, "must not be repeated");
+        let repeated = ["label", "group_by"].into_iter().find(is_repeated);
+        repeated.map_or(problem, |name| not_stored(name).into())
+    })
 }
 
 impl Group for RangeParameters {
@@ -59,6 +71,7 @@ impl Group for Common {
             "slo" => Some(("slo", &mut self.measures.slo)),
             "route" => Some(("route", &mut self.filter.route)),
             "outcome" => Some(("outcome", &mut self.filter.outcome)),
+            "label" => Some(("label", &mut self.filter.label)),
             _ => self.range.field(name),
         }
     }
@@ -98,7 +111,9 @@ const SERIES: Route = Route {
     tz_note: "",
 };
 
-const ROUTES: [Route; 5] = [
+const LABELS: Route = Route { path: "/v1/labels", before: "consistency", measures_before: None, ..SERIES };
+
+const ROUTES: [Route; 9] = [
     HOURS,
     Route {
         path: "/v1/apps/{app_id}/summary",
@@ -117,6 +132,10 @@ const ROUTES: [Route; 5] = [
         ..SERIES
     },
     Route { path: "/v1/export", tz_note: " The times in the rows are always in UTC.", ..SERIES },
+    LABELS,
+    Route { path: "/v1/labels/values", ..LABELS },
+    Route { path: "/v1/deploys", ..LABELS },
+    Route { path: "/v1/compare", ..LABELS },
 ];
 
 /// Adds the shared parameters to each route of `openapi` that takes them.
@@ -213,7 +232,6 @@ impl<'de, A: MapAccess<'de>, G: Group> MapAccess<'de> for GroupFilter<A, G> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::http::{Problem, read_parameters};
     use hourmark_query::request::HoursParameters;
     use hourmark_query::testing::Fake;
 
@@ -257,14 +275,17 @@ mod tests {
         for (path, last) in [
             ("/v1/hours/{hour}", "q consistency after If-None-Match outcome"),
             ("/v1/hours", "q consistency after If-None-Match outcome"),
-            ("/v1/summary", "tz below apdex slo compare q consistency after If-None-Match histogram route outcome"),
-            ("/v1/series", "step q below apdex slo consistency after If-None-Match histogram route outcome"),
+            (
+                "/v1/summary",
+                "tz below apdex slo compare q consistency after If-None-Match histogram route outcome label",
+            ),
+            ("/v1/series", "step q below apdex slo consistency after If-None-Match histogram route outcome label"),
             (
                 "/v1/top",
                 "q below apdex slo compare curve consistency after If-None-Match app_id group_by curve_step histogram \
-                 route outcome",
+                 route outcome label",
             ),
-            ("/v1/export", "step q below apdex slo consistency after group_by route outcome"),
+            ("/v1/export", "step q below apdex slo consistency after group_by route outcome label"),
         ] {
             let parameters = openapi["paths"][path]["get"]["parameters"].as_array().unwrap();
             let names: Vec<_> = parameters.iter().map(|parameter| parameter["name"].as_str().unwrap()).collect();

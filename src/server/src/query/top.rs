@@ -1,12 +1,12 @@
-//! `GET /v1/top`: ranks the apps of a time range, or the routes of one app.
+//! `GET /v1/top`: ranks the apps of a time range, or the routes or label values of one app.
 
 use super::consistency;
 use super::limited::Limited;
 use super::respond::{Exchange, to_problem};
 use super::series::{self, apps};
-use super::shared::{Common, With};
+use super::shared::{Common, With, read_with_common};
 use crate::access::Caller;
-use crate::http::{Problem, read_parameters};
+use crate::http::Problem;
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use futures::TryStreamExt as _;
@@ -16,13 +16,13 @@ use hourmark_query::error::{Error, InvalidParameter};
 use hourmark_query::request;
 use hourmark_query::request::measures::Measures;
 use hourmark_query::request::time_range::{Step, TimeRange};
-use hourmark_query::request::{Consistency, ConsistencyName};
+use hourmark_query::request::{Consistency, ConsistencyName, GroupBy};
 use hourmark_query::response::AsOf;
 use hourmark_query::response::body::{Body, Encoding};
-use hourmark_query::response::overview::{TopApp, TopResponse, TopRoute};
+use hourmark_query::response::overview::{TopApp, TopGroup, TopResponse, TopRoute};
 use hourmark_query::scan::accumulator::{Accumulator, Criterion, Ranking, Reduction};
 use hourmark_query::scan::{EventFilter, Scan};
-use hourmark_scan::{AppFilter, RouteFilter, SeriesRollups, Spans};
+use hourmark_scan::{AppFilter, SeriesRollups, Spans};
 use hourmark_table::Times;
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -45,7 +45,7 @@ const CURVES_TIME_MAX: Duration = Duration::from_secs(30);
 struct Curves {
     /// What they cover; `None` if the query has no `curve`.
     times: Option<Times>,
-    /// A statistic for each step, by app and route.
+    /// A statistic for each step, by app and group.
     values: BTreeMap<(AppId, Option<Route>), Vec<Option<f64>>>,
 }
 
@@ -89,10 +89,10 @@ pub struct TopParameters {
     /// The `token` from the response to a write. With `consistency=local`, the query waits until the result includes
     /// that write.
     pub after: Option<String>,
-    /// Select only this app. Required with `group_by=route`.
+    /// Select only this app. Required with `group_by`.
     pub app_id: Option<String>,
-    /// With `route`, rank the routes of the app `app_id` instead of apps.
-    #[param(pattern = "^route$")]
+    /// With `route`, rank the routes of the app `app_id` instead of apps. With the name of a label, such as `version`,
+    /// rank its values.
     pub group_by: Option<String>,
     /// Make `curve` cover the time range itself, in up to 400 steps of this length. See `step` of `/v1/series`.
     #[param(pattern = "^(1m|5m|15m|hour|day|week|month)$")]
@@ -105,8 +105,9 @@ pub struct TopParameters {
 /// A requested ranking.
 struct Top {
     apps: Vec<AppFilter>,
-    /// The app, if its routes are ranked.
-    routes_of: Option<String>,
+    group_by: GroupBy,
+    /// The app, if its routes or label values are ranked.
+    groups_of: Option<String>,
     filter: EventFilter,
     before: Option<TimeRange>,
     range: TimeRange,
@@ -117,7 +118,7 @@ struct Top {
     consistency: Consistency,
 }
 
-/// Ranks apps, or the routes of one app, by a statistic.
+/// Ranks apps, or the routes or label values of one app, by a statistic.
 ///
 /// The ranking covers the apps or routes that have events in the time range. The response also has the merged total of
 /// the selected apps.
@@ -127,7 +128,7 @@ struct Top {
     tag = "query",
     params(TopParameters),
     responses(
-        (status = 200, description = "The top apps or routes", body = TopResponse),
+        (status = 200, description = "The top apps, routes or label values", body = TopResponse),
         (status = 304, description = "The result has not changed since the `ETag` in `If-None-Match`"),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "`unavailable`: there is no majority, the query timed out, or some nodes need an upgrade", body = Problem, content_type = "application/problem+json")
@@ -136,7 +137,7 @@ struct Top {
 pub async fn top(Limited(query): Limited, caller: Caller, uri: Uri, headers: HeaderMap) -> Response {
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
-        let top = Arc::new(Top::parse(&query, &caller, read_parameters(&uri)?)?);
+        let top = Arc::new(Top::parse(&query, &caller, read_with_common(&uri)?)?);
         let execute = |window| top.execute(&query, window, exchange.encoding);
         let found = query.in_finest(&top.range, top.before.as_ref(), execute).await;
         let (body, as_of) = found.map_err(|error| to_problem(&error))?;
@@ -165,13 +166,17 @@ impl Top {
         let curve_step = curve_step(query, &given, &range)?;
         let consistency = consistency(query, given.consistency.as_deref(), given.after.as_deref())?;
         let filter = shared.filter.parse()?;
-        let is_by_route = request::parse_group_by(given.group_by.as_deref(), &filter)? == RouteFilter::Each;
-        if is_by_route && given.app_id.is_none() {
-            return Err(Problem::bad_parameter("group_by", "requires `app_id`, the app whose routes to rank"));
+        let group_by = GroupBy::parse(given.group_by.as_deref(), &filter)?;
+        if group_by != GroupBy::App && given.app_id.is_none() {
+            let groups = if group_by == GroupBy::Route { "routes" } else { "label values" };
+            return Err(Problem::bad_parameter(
+                "group_by",
+                format!("requires `app_id`, the app whose {groups} to rank"),
+            ));
         }
-        let routes_of = given.app_id.clone().filter(|_| is_by_route);
+        let groups_of = given.app_id.clone().filter(|_| group_by != GroupBy::App);
         let apps = apps(caller, given.app_id, given.prefix, given.contains)?;
-        Ok(Top { apps, routes_of, filter, before, range, ranking, measures, curve, curve_step, consistency })
+        Ok(Top { apps, group_by, groups_of, filter, before, range, ranking, measures, curve, curve_step, consistency })
     }
 
     async fn execute(
@@ -193,8 +198,7 @@ impl Top {
     }
 
     fn scan(&self, apps: Vec<AppFilter>, periods: Spans, reduction: Reduction) -> Scan {
-        let routes = if self.routes_of.is_some() { RouteFilter::Each } else { RouteFilter::Merged };
-        Scan { routes, ..Scan::new(apps, periods, reduction) }.filtered(&self.filter)
+        self.group_by.apply(Scan::new(apps, periods, reduction)).filtered(&self.filter)
     }
 
     fn response(&self, found: &Accumulator, mut curves: Curves, window: Resolution) -> TopResponse {
@@ -203,28 +207,38 @@ impl Top {
         let change = |before: Option<_>, current: Option<_>| Some(measures.compare(before?, current?, span_ratio?));
         let mut apps = Vec::new();
         let mut routes = Vec::new();
+        let mut groups = Vec::new();
+        let is_by_route = self.group_by == GroupBy::Route;
+        let is_by_label = self.group_by.label().is_some();
         for series in &found.series {
             let Some(rollup) = series.of(now) else { continue };
             let measured = measures.of(rollup);
             let change = change(series.of(0), Some(rollup));
             let curve = curves.values.remove(&curve_key(series));
             match &series.route {
+                Some(value) if is_by_label => {
+                    groups.push(TopGroup { value: value.to_string(), measured, change, curve })
+                }
                 Some(route) => routes.push(TopRoute { route: route.to_string(), measured, change, curve }),
                 None => apps.push(TopApp { app_id: series.app.to_string(), measured, change, curve }),
             }
         }
-        let is_by_route = self.routes_of.is_some();
-        // The routes on later pages of the scan may have events that arrived after the total was read.
-        let count_without_route = found.total(now).map_or(0, |total| total.count().saturating_sub(found.group_events));
+        let has_groups = is_by_route || is_by_label;
+        // The groups on later pages of the scan may have events that arrived after the total was read.
+        let count_ungrouped = found.total(now).map_or(0, |total| total.count().saturating_sub(found.group_events));
         TopResponse {
             times: Times::from(&self.range.period(window)),
-            app_count: if is_by_route { 0 } else { found.series_count },
+            app_count: if has_groups { 0 } else { found.series_count },
             apps,
-            app_id: self.routes_of.clone(),
+            app_id: self.groups_of.clone(),
             route_count: is_by_route.then_some(found.series_count),
             routes: is_by_route.then_some(routes),
-            count_without_route: is_by_route.then_some(count_without_route),
-            overflowed: (is_by_route || self.filter.route.is_some()).then_some(found.has_overflow),
+            count_without_route: is_by_route.then_some(count_ungrouped),
+            group_by: self.group_by.label().map(ToString::to_string),
+            group_count: is_by_label.then_some(found.series_count),
+            groups: is_by_label.then_some(groups),
+            count_without_label: is_by_label.then_some(count_ungrouped),
+            overflowed: (has_groups || self.filter.has_series()).then_some(found.has_overflow),
             total: found.total(now).map(|total| measures.of(total)),
             change: change(found.total(0), found.total(now)),
             compared: self.before.as_ref().map(|before| Times::from(&before.period(window))),
@@ -254,7 +268,7 @@ impl Top {
         })
     }
 
-    /// One scan reads all routes of an app. Their rollups would not fit into the memory of a query, so each page is reduced to the
+    /// One scan reads all groups of an app. Their rollups would not fit into the memory of a query, so each page is reduced to the
     /// values of the ranked series as it arrives.
     async fn read_curves(
         &self,

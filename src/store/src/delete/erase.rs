@@ -4,24 +4,24 @@
 //! command, and its deltas what came after it. The selected rollups are read once, to count them and take them out of the digest; the state
 //! changes with the checkpoint's last step.
 
-use super::moved_route::MovedRoute;
+use super::moved::MovedCells;
 use super::tombstones::Tombstone;
 use super::walk::Walk;
-use crate::error::Error;
+use crate::error::{Error, damaged};
 use crate::read::Reader;
 use crate::rows::series::Series;
 use crate::segments::cursor::Cursors;
-use crate::segments::runs::NewRuns;
+use crate::segments::runs::{NewRuns, merged_pages};
 use crate::state::breakdowns::BreakdownTotals;
 use crate::state::recent::Recent;
 use crate::state::recent_row::rollup_hash;
 use crate::state::{Inner, quarantine};
 use cluster_base::Offset;
 use cluster_base::environment::has_too_many_files;
-use hourmark_model::domain::{AppId, Erased, Expiry, Hour, Route, Selection};
+use hourmark_model::domain::{AppId, Erased, ErasedSeries, Expiry, Hour, Selection};
 use hourmark_model::format::{Command, Quarantined};
-use hourmark_model::segment::{Bucket, Checksum, Checksummer, SeriesKey};
-use std::collections::BTreeSet;
+use hourmark_model::segment::{Bucket, Checksum, Checksummer, Entries, SeriesKey};
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -40,7 +40,7 @@ const OUTCOMES_MAX: usize = 256;
 pub struct ScopedCommand {
     pub command: Command,
     /// `None` for everything.
-    pub route: Option<Route>,
+    pub series: Option<ErasedSeries>,
 }
 
 /// A command that is being carried out.
@@ -64,7 +64,9 @@ pub struct Erasing {
     erased_buckets: BTreeSet<Bucket>,
     /// The change of the breakdowns' totals.
     breakdowns: BreakdownTotals,
-    /// The cells of an erased route, under their new name.
+    /// The cells of erased series, under their new keys.
+    copies: BTreeMap<Bucket, Entries>,
+    /// The same once all is read, as one run for each bucket.
     moved: NewRuns,
     found: Erased,
     /// Above the revisions of all that was found.
@@ -80,13 +82,17 @@ impl Erasing {
     /// Begins the command at `offset`.
     pub fn new(offset: Offset, scoped: Arc<ScopedCommand>, inner: &Inner) -> Erasing {
         let command = &scoped.command;
-        let erases = command.erases(&inner.summary.erasures.expiry).is_some();
+        let last = &inner.summary.erasures.expiry;
+        let is_outdated =
+            matches!(scoped.series, Some(ErasedSeries::ExpiredInstances { revision }) if revision < last.revision);
+        let erases = command.erases(last).is_some() && !is_outdated;
         let walk = (erases || matches!(*command, Command::Count(_))).then(Walk::default);
         let (last_app, found, revision_floor, digest, quarantined) = Default::default();
         Erasing {
             offset: offset.0,
             scoped,
             bucket_app: None,
+            copies: BTreeMap::new(),
             moved: NewRuns::default(),
             erases,
             walk,
@@ -117,7 +123,7 @@ impl Erasing {
                 self.buckets.pop_first();
                 continue;
             }
-            let Some(walk) = &mut self.walk else { return Ok(false) };
+            let Some(walk) = &mut self.walk else { return self.make_run(reader) };
             let next = walk.next(self.scoped.command.selection(), |prefix, after| {
                 Ok(reader.apps(prefix, after, 1)?.apps.pop().map(|found| found.app))
             });
@@ -131,9 +137,9 @@ impl Erasing {
             walk.reach(end);
             self.bucket_hours = hours.start..end;
             let buckets = page.rows.iter().flat_map(|(hour, _)| [Bucket::Day(hour.day()), Bucket::Minutes(*hour)]);
-            let is_route = self.scoped.route.is_some();
-            self.buckets.extend(buckets.filter(|bucket| (self.erases || is_route) && self.cursors.has(*bucket)));
-            for (hour, stored) in page.rows.iter().filter(|_| !is_route) {
+            let keeps_hours = self.scoped.series.is_some();
+            self.buckets.extend(buckets.filter(|bucket| (self.erases || keeps_hours) && self.cursors.has(*bucket)));
+            for (hour, stored) in page.rows.iter().filter(|_| !keeps_hours) {
                 self.count(&app, Erased { apps: 0, hours: 1, events: stored.rollup.events() });
                 self.digest ^= rollup_hash(&series.suffix(*hour), stored);
                 self.revision_floor = self.revision_floor.max(stored.revision + 1);
@@ -155,27 +161,30 @@ impl Erasing {
     /// Reads the erased cells of `bucket_app` in a bucket. Returns how much work that was, in rollups. An error changes nothing.
     fn read_bucket(&mut self, reader: &Reader, bucket: Bucket) -> Result<usize, Error> {
         let app = self.bucket_app.clone().expect("buckets are those of an app's hours");
-        let route = self.scoped.route.as_ref();
-        let first = SeriesKey::encode(&app, route);
+        let scoped = Arc::clone(&self.scoped);
+        let series = scoped.series.as_ref();
+        let prefix =
+            series.map_or_else(|| SeriesKey::encode(&app, None), |series| SeriesKey::erased_prefix(&app, series));
         let windows = bucket.windows_of(|hour| self.bucket_hours.contains(&hour));
         let mut checksummer = Checksummer::new(&reader.shared.sketch);
-        let mut moved = route.map(|_| MovedRoute::new(&app, bucket));
+        let mut moved = series.map(|series| MovedCells::new(bucket, series, &reader.shared.sketch));
         let mut erased = Checksum::default();
         let mut bytes = 0;
-        self.cursors.visit(
-            (bucket, windows),
-            &first,
-            |key, _| if route.is_some() { key.0 == first } else { key.0.starts_with(&first) },
-            &mut |key, chunk, windows| {
-                bytes += chunk.0.len();
-                erased += checksummer.of(bucket, key, chunk, windows)?;
-                moved.iter_mut().try_for_each(|moved| moved.add(chunk, windows, &reader.shared.sketch))
-            },
-        )?;
+        self.cursors.visit_prefix((bucket, windows), &prefix, &mut |key, chunk, windows| {
+            bytes += chunk.0.len();
+            erased += match &mut moved {
+                Some(moved) => moved.add(key, chunk, windows, &mut checksummer)?,
+                None => checksummer.of(bucket, key, chunk, windows)?,
+            };
+            Ok(())
+        })?;
         if erased != Checksum::default() {
-            if let Some(moved) = moved {
-                let found = moved.finish(&reader.shared, &mut self.moved)?;
-                self.count(&app, found);
+            if let Some(mut moved) = moved {
+                if self.erases {
+                    let copies = self.copies.entry(bucket).or_default();
+                    moved.write(copies).map_err(|error| damaged(reader.shared.id, &[], error))?;
+                }
+                self.count(&app, moved.finish());
             }
             self.breakdowns.remove(bucket, erased);
             self.erased_buckets.insert(bucket);
@@ -183,12 +192,26 @@ impl Erasing {
         Ok(APP_ROLLUPS + bytes / ROLLUP_BYTES)
     }
 
+    /// Turns the copies of one bucket into a run. Returns whether there were any left.
+    fn make_run(&mut self, reader: &Reader) -> Result<bool, Error> {
+        let Some((bucket, mut copies)) = self.copies.pop_first() else { return Ok(false) };
+        let shared = &reader.shared;
+        merged_pages(&mut copies, &shared.sketch)
+            .and_then(|pages| self.moved.add(&shared.files, bucket, pages, &shared.sketch))
+            .map_err(|error| damaged(shared.id, &[], error))?;
+        Ok(true)
+    }
+
     fn read_quarantined(&mut self, reader: &Reader) -> Result<(), Error> {
         let mut from = Offset(0);
         while let Some(entry) = reader.quarantined(from, 1)?.pop() {
             from = Offset(entry.offset).next();
-            let changed = match &self.scoped.route {
-                Some(route) => quarantine::without_route(&entry, self.scoped.command.selection(), route).zip(Some(0)),
+            let changed = match &self.scoped.series {
+                // A batch can only be renamed as a whole, and may also have recent events.
+                Some(ErasedSeries::ExpiredInstances { .. }) => break,
+                Some(series) => {
+                    quarantine::without_series(&entry, self.scoped.command.selection(), series).zip(Some(0))
+                }
                 None => quarantine::without(&entry, self.scoped.command.selection()),
             };
             if let Some((rest, events)) = changed {
@@ -210,21 +233,21 @@ impl Erasing {
 
     /// What hides the erased rollups, once all are read; `None` if nothing is erased.
     pub fn tombstone(&self) -> Option<Tombstone> {
+        let tombstone = self.erases.then(|| Tombstone {
+            offset: self.offset,
+            selection: self.scoped.command.selection().clone(),
+            revision_floor: self.revision_floor,
+            series: self.scoped.series.clone(),
+            keeps_app_minutes: self.scoped.series.is_some(),
+        });
         // An erasure that finds nothing leads to a scrub all the same: the log may have repeats of what was erased before.
-        (self.erases && (self.found.hours > 0 || !self.quarantined.is_empty() || self.expiry().is_none())).then(|| {
-            Tombstone {
-                offset: self.offset,
-                selection: self.scoped.command.selection().clone(),
-                revision_floor: self.revision_floor,
-                route: self.scoped.route.clone(),
-            }
-        })
+        tombstone.filter(|tombstone| self.found.hours > 0 || !self.quarantined.is_empty() || tombstone.is_explicit())
     }
 
     /// Takes what is erased out of memory.
     pub fn remove_from(&self, recent: &mut Recent) {
         if self.erases {
-            if self.scoped.route.is_none() {
+            if self.scoped.series.is_none() {
                 recent.erase(self.scoped.command.selection());
             }
             self.quarantined.iter().for_each(|entry| recent.quarantine(entry.clone()));
@@ -245,7 +268,7 @@ impl Erasing {
         }
         let Some(tombstone) = self.tombstone() else { return };
         erasures.revision_floor = erasures.revision_floor.max(self.revision_floor);
-        if self.scoped.route.is_none() {
+        if self.scoped.series.is_none() {
             erasures.events += self.found.events;
             inner.summary.rollups -= self.found.hours;
         }

@@ -1,7 +1,8 @@
 //! Deletion: a command leaves tombstones, and a background sweep then removes the rows that they hide.
 
 pub mod erase;
-mod moved_route;
+pub mod instances;
+mod moved;
 pub mod remains;
 pub mod sweep;
 pub mod tombstones;

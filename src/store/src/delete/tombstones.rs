@@ -4,10 +4,11 @@
 //! takes a new rollup for an old one. Segments have no revisions, and [list](crate::segments::list) their tombstones instead.
 //! Tombstones are a replica's own matter: they are in no snapshot and no digest.
 //!
-//! A tombstone's row is a sealed layout (version 1, CRC32C) of a [`Tombstone`] in postcard. In version 2, its route follows.
+//! A tombstone's row is a sealed layout (version 1, CRC32C) of a [`Tombstone`] in postcard. In version 2, a route follows, and in
+//! version 3 its [`ErasedSeries`].
 
 use crate::rows::series::Series;
-use hourmark_model::domain::{Hour, Route, Selection};
+use hourmark_model::domain::{ErasedSeries, Hour, Route, Selection};
 use hourmark_model::format::{Error, StoredRollup, codec};
 use hourmark_model::segment::{Bucket, SeriesKey, WindowSet};
 use serde::{Deserialize, Serialize};
@@ -16,6 +17,7 @@ use std::sync::Arc;
 const LAYOUT: &str = "tombstone";
 const VERSION: u8 = 1;
 const VERSION_WITH_ROUTE: u8 = 2;
+const VERSION_WITH_SERIES: u8 = 3;
 
 /// What one erasure has removed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,9 +28,12 @@ pub struct Tombstone {
     pub selection: Selection,
     /// Rollups with this revision or a higher one came later.
     pub revision_floor: u64,
-    /// The only route that it hides. The hours of apps then stay, because `revision_floor` is 0.
+    /// The only series that it hides. The hours of apps then stay, because `revision_floor` is 0.
     #[serde(skip)]
-    pub route: Option<Route>,
+    pub series: Option<ErasedSeries>,
+    /// Whether the hidden minutes still count in their app. They do if it has `series`, except in version 2, where their copies do.
+    #[serde(skip)]
+    pub keeps_app_minutes: bool,
 }
 
 impl Tombstone {
@@ -49,33 +54,42 @@ impl Tombstone {
 
     /// Returns the windows that it hides of a series in a segment.
     pub fn hidden_windows(&self, bucket: Bucket, key: SeriesKey<'_>) -> WindowSet {
-        if self.route.as_ref().is_some_and(|route| key.labels() != (Some(route.as_str().as_bytes()), &[])) {
+        if self.series.as_ref().is_some_and(|series| key.after_erasing(series).is_none()) {
             return 0;
         }
         let app = key.app_name();
         bucket.windows_of(|hour| self.selection.contains(app, hour))
     }
 
-    /// Whether somebody requested the erasure, as opposed to hours that have expired.
+    /// Whether somebody requested the erasure, as opposed to hours or instances that have expired.
     pub fn is_explicit(&self) -> bool {
         !matches!(self.selection, Selection::Expired(_))
+            && !matches!(self.series, Some(ErasedSeries::ExpiredInstances { .. }))
     }
 
     /// The value of its row.
     pub fn encode(&self) -> Vec<u8> {
-        match &self.route {
-            Some(route) => codec::seal_value(VERSION_WITH_ROUTE, &(self, route)).into(),
+        match &self.series {
+            Some(series) => codec::seal_value(VERSION_WITH_SERIES, &(self, series)).into(),
             None => codec::seal_value(VERSION, self).into(),
         }
     }
 
     /// Reads it.
     pub fn decode(bytes: &[u8]) -> Result<Tombstone, Error> {
-        if bytes.first() != Some(&VERSION_WITH_ROUTE) {
-            return codec::open(LAYOUT, VERSION, bytes)?.last_value();
+        match bytes.first() {
+            Some(&VERSION_WITH_ROUTE) => {
+                let (tombstone, route): (Tombstone, Route) =
+                    codec::open(LAYOUT, VERSION_WITH_ROUTE, bytes)?.last_value()?;
+                Ok(Tombstone { series: Some(ErasedSeries::Route(route)), ..tombstone })
+            }
+            Some(&VERSION_WITH_SERIES) => {
+                let (tombstone, series): (Tombstone, _) =
+                    codec::open(LAYOUT, VERSION_WITH_SERIES, bytes)?.last_value()?;
+                Ok(Tombstone { series: Some(series), keeps_app_minutes: true, ..tombstone })
+            }
+            _ => codec::open(LAYOUT, VERSION, bytes)?.last_value(),
         }
-        let (tombstone, route): (Tombstone, Route) = codec::open(LAYOUT, VERSION_WITH_ROUTE, bytes)?.last_value()?;
-        Ok(Tombstone { route: Some(route), ..tombstone })
     }
 }
 

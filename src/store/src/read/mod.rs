@@ -80,7 +80,7 @@ impl Reader {
         Ok(StoredHours { at, rows, has_more, is_known })
     }
 
-    /// An app's hours in a range, merged, the oldest `limit` at most. Only the released Rust interface uses this.
+    /// An app's hours in a range, merged, the oldest `limit` at most.
     pub fn summary(&self, app: &AppId, hours: Range<Hour>, limit: usize) -> Result<StoredSummary, Error> {
         let add = |(hours, rollup): &mut (Vec<Hour>, Rollup), hour, row: Arc<StoredRollup>| {
             hours.push(hour);

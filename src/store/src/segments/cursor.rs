@@ -46,6 +46,21 @@ impl Cursor {
         self.listed.erased(self.bucket, key)
     }
 
+    /// Returns a chunk for the app as a whole, and those of its windows that are erased in the series but still count in the app.
+    #[inline]
+    pub fn left_to_app(&self, key: SeriesKey<'_>, chunk: Chunk<'_>) -> Option<(Vec<u8>, WindowSet)> {
+        if self.listed.tombstones.is_empty() || !chunk.counts_in_app() {
+            return None;
+        }
+        let hiding = self.listed.tombstones.iter().filter(|tombstone| !tombstone.keeps_app_minutes);
+        let left = hiding.fold(self.erased(key), |left, tombstone| left & !tombstone.hidden_windows(self.bucket, key));
+        (left != 0).then(|| {
+            let mut copy = Vec::new();
+            chunk.copy_apart(&mut copy);
+            (copy, left)
+        })
+    }
+
     /// Moves to the first entry whose key is not below `key`.
     pub fn seek(&mut self, key: &[u8]) -> Result<(), Error> {
         let segment = &self.listed.segment;
@@ -127,6 +142,8 @@ impl Cursors {
     }
 
     /// Visits the entries from the key `from` on, in each segment of a bucket, as long as `is_wanted` holds.
+    ///
+    /// What an erased series has [left to its app](Cursor::left_to_app) comes with the app's key.
     pub fn visit(
         &mut self,
         (bucket, windows): (Bucket, WindowSet),
@@ -140,6 +157,9 @@ impl Cursors {
         for cursor in self.of(bucket) {
             cursor.seek(from)?;
             while let Some((key, chunk)) = cursor.entry().filter(|(key, chunk)| is_wanted(*key, *chunk)) {
+                if let Some((copy, left)) = cursor.left_to_app(key, chunk) {
+                    each(key.whole_app(), Chunk(&copy), windows & left).map_err(|error| cursor.damaged(error))?;
+                }
                 let windows = windows & !cursor.erased(key);
                 if windows != 0 {
                     each(key, chunk, windows).map_err(|error| cursor.damaged(error))?;

@@ -20,7 +20,7 @@ use std::fmt::Display;
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 /// The directory of the segments, in the node's data directory.
 pub const SEGMENTS_DIRECTORY: &str = "segments";
@@ -49,6 +49,8 @@ pub struct Segment {
     files: Files,
     index: Index,
     location: Location,
+    /// Whether it is known to have no instances that could expire.
+    pub lacks_instances: AtomicBool,
 }
 
 /// Where the pages of a segment are.
@@ -91,22 +93,22 @@ impl Files {
         let index_at = index_at.ok_or_else(|| self.damaged(number, "it has no index"))?;
         let index = decode_index(&self.read(number, index_at, trailer_at)?, bucket, number, index_at);
         let index = index.map_err(|error| self.damaged(number, error))?;
-        Ok(Segment { files: self.clone(), index, location: Location::File(number) })
+        Ok(self.segment(index, Location::File(number)))
     }
 
     /// Returns a run of checked pages.
     pub fn run(&self, pages: Vec<Bytes>) -> Segment {
-        Segment { files: self.clone(), index: index_of(&pages), location: Location::Run(pages) }
+        self.segment(index_of(&pages), Location::Run(pages))
     }
 
     /// Returns a segment of checked pages that is stored in its bucket's row.
     pub fn in_row(&self, pages: Vec<Bytes>) -> Segment {
-        Segment { files: self.clone(), index: index_of(&pages), location: Location::Row(pages) }
+        self.segment(index_of(&pages), Location::Row(pages))
     }
 
     /// Returns a file that no list has, so that it can be removed like any other.
     pub fn unlisted(&self, number: u64) -> Segment {
-        Segment { files: self.clone(), index: Vec::new(), location: Location::File(number) }
+        self.segment(Vec::new(), Location::File(number))
     }
 
     /// Begins a file.
@@ -125,6 +127,10 @@ impl Files {
     /// Makes the names of new files and the removal of others durable. An error is fatal, even if the disk is full.
     pub fn sync(&self) -> io::Result<()> {
         self.disk.sync_directory(Path::new(SEGMENTS_DIRECTORY)).map_err(fatal)
+    }
+
+    fn segment(&self, index: Index, location: Location) -> Segment {
+        Segment { files: self.clone(), index, location, lacks_instances: AtomicBool::new(false) }
     }
 
     fn create(&self) -> io::Result<(u64, Box<dyn File>)> {
@@ -249,7 +255,7 @@ impl SegmentWriter {
         file.sync().map_err(fatal)?;
         let location = Location::File(*number);
         self.file = None;
-        Ok(Some(Segment { files: self.files.clone(), index: std::mem::take(&mut self.index), location }))
+        Ok(Some(self.files.segment(std::mem::take(&mut self.index), location)))
     }
 
     fn write(&mut self, pages: &[Bytes]) -> io::Result<()> {

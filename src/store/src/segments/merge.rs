@@ -55,6 +55,9 @@ impl Merge {
             for cursor in &mut self.cursors {
                 while let Some((key, chunk)) = cursor.entry().filter(|(key, _)| key.0.starts_with(&app)) {
                     self.entries.push(key, chunk, cursor.erased(key));
+                    if let Some((copy, left)) = cursor.left_to_app(key, chunk) {
+                        self.entries.push(key.whole_app(), Chunk(&copy), !left);
+                    }
                     cursor.advance()?;
                 }
             }

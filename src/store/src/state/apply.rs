@@ -118,13 +118,13 @@ impl Shared {
             let step = RestoreStep::decode(&payload).map_err(Error::UnknownEntry)?;
             return Ok(self.decide_restore_step(position, bytes, step));
         }
-        let read = format::decode_with_route(&payload).and_then(|(body, route)| match body {
+        let read = format::decode_with_series(&payload).and_then(|(body, series)| match body {
             EntryBody::Checkpoint(body) => self.begin_checkpoint(position, bytes, CheckpointReader::new(body)?),
             EntryBody::Events(entry) => Ok(self.decide(position, bytes, entry.envelope(), |envelope, decision| {
                 Enveloped::of(&entry, envelope, decision)
             })),
             EntryBody::Command(entry) => Ok(self.decide(position, bytes, entry.envelope, |envelope, decision| {
-                Enveloped::of_command(ScopedCommand { command: entry.command, route }, envelope, decision)
+                Enveloped::of_command(ScopedCommand { command: entry.command, series }, envelope, decision)
             })),
         });
         read.or_else(|error| {

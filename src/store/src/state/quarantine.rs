@@ -7,7 +7,7 @@
 use super::summary::row_hash;
 use crate::rows::{Row, keys};
 use bytes::Bytes;
-use hourmark_model::domain::{Hour, Route, Selection};
+use hourmark_model::domain::{ErasedSeries, Hour, Selection};
 use hourmark_model::format::codec::{put_bytes, put_varint};
 use hourmark_model::format::{Batch, ENTRY_BYTES_MAX, Error, EventsEntry, Quarantined, codec};
 
@@ -55,8 +55,8 @@ pub fn without(entry: &Quarantined, selection: &Selection) -> Option<(Quarantine
     (gone > 0).then(|| (Quarantined { payload: events.encode(), ..entry.clone() }, gone))
 }
 
-/// The entry with [`Route::OTHER`] in place of a route, in each batch that has selected events; `None` if that changes nothing.
-pub fn without_route(entry: &Quarantined, selection: &Selection, route: &Route) -> Option<Quarantined> {
+/// The entry with `(other)` in place of erased series, in each batch that has selected events; `None` if that changes nothing.
+pub fn without_series(entry: &Quarantined, selection: &Selection, series: &ErasedSeries) -> Option<Quarantined> {
     let mut events = EventsEntry::decode(&entry.payload).ok()?;
     for part in &mut events.parts {
         let Ok(batch) = Batch::decode(&part.batch) else { continue };
@@ -64,7 +64,7 @@ pub fn without_route(entry: &Quarantined, selection: &Selection, route: &Route) 
         batch.for_each_app(|app, events| {
             is_selected |= events.iter().any(|(time, _)| selection.contains(app, time.hour()))
         });
-        if is_selected && let Some(renamed) = batch.without_route(route) {
+        if is_selected && let Some(renamed) = batch.without_series(series) {
             part.batch = renamed;
         }
     }
@@ -123,21 +123,29 @@ mod tests {
     }
 
     #[test]
-    fn an_erased_route_leaves_a_quarantined_entry_but_its_events_stay() {
-        use hourmark_model::domain::{Details, EventTime, ResponseTime};
+    fn an_erased_route_or_label_leaves_a_quarantined_entry_but_its_events_stay() {
+        use hourmark_model::domain::{Details, EventTime, ResponseTime, Route};
         let mut builder = hourmark_model::format::BatchBuilder::default();
         builder.add("shop", EventTime(0), ResponseTime(1));
         builder.describe_last(&Details { route: "/secret", ..Details::default() });
+        let labels = builder.label_sets().number([("tenant", "acme"), ("instance", "pod")]);
+        builder.label_last(labels);
         let parts = vec![hourmark_model::format::Part { identity: None, events: 1, batch: builder.finish() }];
         let payload = EventsEntry { edge: 1, edge_sequence: 1, stamp_ms: 1, parts }.encode();
         let entry = Quarantined { offset: 5, events: 1, reason: String::new(), payload };
-        let erase = |app: &str| {
-            without_route(&entry, &Selection::Prefix(app.to_owned(), Hour(0)..Hour(1)), &Route::new("/secret").unwrap())
-        };
-        assert_eq!(erase("other"), None);
-        let rest = erase("shop").unwrap().payload;
-        assert!(
-            !String::from_utf8_lossy(&rest).contains("secret") && EventsEntry::decode(&rest).unwrap().events() == 1
-        );
+        for (erased, series) in [
+            ("secret", ErasedSeries::Route(Route::new("/secret").unwrap())),
+            ("acme", ErasedSeries::Value("tenant:acme".parse().unwrap())),
+            ("pod", ErasedSeries::AllValues("instance".parse().unwrap())),
+        ] {
+            let erase =
+                |app: &str| without_series(&entry, &Selection::Prefix(app.to_owned(), Hour(0)..Hour(1)), &series);
+            assert_eq!(erase("other"), None);
+            let rest = erase("shop").unwrap().payload;
+            for text in ["secret", "acme", "pod"] {
+                assert_eq!(String::from_utf8_lossy(&rest).contains(text), text != erased);
+            }
+            assert_eq!(EventsEntry::decode(&rest).unwrap().events(), 1);
+        }
     }
 }

@@ -99,6 +99,20 @@ fn export_as(replica: &Replica, layout: SeriesLayout) -> Result<(PartitionHead, 
     Ok((exporter.head(), records, exporter.totals()))
 }
 
+/// Returns a replica into which a backup of `original` was restored.
+pub async fn restored_copy(original: &Replica) -> Replica {
+    let (head, records, totals) = export(original).unwrap();
+    let count = records.len() as u64;
+    let mut world = World::new();
+    world.step(RestoreAction::Begin).await;
+    world.step(RestoreAction::Add { range: 0..count, records }).await;
+    assert_eq!(world.replicas[1].state.restored_totals(), totals);
+    world.step(RestoreAction::Finish { records: count, baseline: head.baseline }).await;
+    world.verify().await;
+    let [_, copy] = world.replicas;
+    copy
+}
+
 /// The records of rollups, ordered by period as in a backup.
 fn rollups(records: Vec<Record>) -> Vec<RollupsRecord> {
     let rollups = records.into_iter().filter_map(|record| match record {

@@ -7,7 +7,7 @@ use crate::scan_totals;
 use crate::segments::runs;
 use cluster_base::environment::Disk;
 use cluster_base::{Payload, StateMachine};
-use hourmark_model::domain::{AppId, Hour, Minute, Outcome, ResponseTime, Rollup, Route, Selection};
+use hourmark_model::domain::{AppId, ErasedSeries, Hour, Minute, Outcome, ResponseTime, Rollup, Route, Selection};
 use hourmark_model::format::{Breakdowns, Cell, Command, CommandEntry, Entry, Envelope, MinuteLimits, encode_command};
 use hourmark_model::segment::{self, Bucket};
 use hourmark_scan::{AppFilter, RouteFilter, SeriesSelection, Spans};
@@ -112,7 +112,7 @@ impl World {
         let offset = self.log.entries.len() as u64;
         let envelope = Envelope { edge: 2, edge_sequence: offset, stamp_ms: 1, identities: vec![None] };
         let entry = CommandEntry { envelope, command: Command::Erase(selection) };
-        self.log.push(Payload::Data(encode_command(&entry, route(number).as_ref())));
+        self.log.push(Payload::Data(encode_command(&entry, route(number).map(ErasedSeries::Route).as_ref())));
         self.checkpoint(None, added, limits);
 
         let found = self.replicas[1].state.shared.lock().summary.erasures.outcomes[&offset];

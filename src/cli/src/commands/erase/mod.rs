@@ -1,9 +1,9 @@
-//! `hourmark erase`: permanently removes apps, some of their hours, or the name of a route.
+//! `hourmark erase`: permanently removes apps, some of their hours, the name of a route, or values of a label.
 
 mod file;
 
 use crate::confirm::{Confirmation, amount, new_key, tell_outcome, tell_pending};
-use clap::ArgGroup;
+use clap::{Arg, ArgGroup};
 use file::FileHours;
 use hourmark_api::{AppRange, EraseRequest, EraseResponse};
 use hourmark_client::{Client, Method, encode, join_tokens};
@@ -22,14 +22,14 @@ use std::path::PathBuf;
 /// How many apps are listed before the confirmation prompt.
 const NAMED_MAX: usize = 20;
 
-/// Permanently delete apps, time ranges or routes
+/// Permanently delete apps, time ranges, routes or label values
 ///
 /// Shows how much data would be erased and prompts for confirmation. All matching events that were acknowledged before
 /// the command are erased from every replica. Events sent afterwards are counted as usual.
 ///
 /// Only whole UTC hours can be erased. The exit code is 3 if no events match.
 #[derive(Debug, clap::Args)]
-#[command(group = ArgGroup::new("apps").required(true), after_help = "\
+#[command(group = ArgGroup::new("apps").required(true), mut_args(hide_label_field), after_help = "\
 Examples:
   # Erase a misspelled app
   hourmark erase chekout
@@ -45,6 +45,9 @@ Examples:
 
   # Erase a route whose name has a secret
   hourmark erase checkout --route 'GET /reset/hunter2'
+
+  # Erase one value of a label
+  hourmark erase checkout --label tenant:acme
 
   # Undo an import
   hourmark erase --file events.ndjson")]
@@ -64,6 +67,9 @@ pub struct Arguments {
     /// Erase only the route with exactly this name. Its events move to (other), and the app's totals stay
     #[arg(long, conflicts_with = "file", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     route: Option<String>,
+    /// Erase only this value of a label, or all values of the label NAME. Their events move to (other), and the app's totals stay
+    #[arg(long = "label", value_name = "NAME[:VALUE]", conflicts_with = "route")]
+    erased_labels: Vec<String>,
     /// With --file, erase the hours even if they contain more or fewer events than the file
     #[arg(long, conflicts_with_all = ["app", "prefix", "all"])]
     force: bool,
@@ -101,6 +107,7 @@ pub fn run(arguments: &Arguments) -> Outcome {
 
 async fn execute(arguments: &Arguments) -> Outcome {
     let (client, confirmation) = (arguments.connection.client()?, &arguments.confirmation);
+    arguments.check_labels()?;
     let (requests, file_events) = arguments.requests()?;
     let expected = arguments.events.or(file_events).filter(|_| !arguments.force);
     if confirmation.dry_run || !confirmation.yes || expected.is_some() {
@@ -119,6 +126,15 @@ async fn execute(arguments: &Arguments) -> Outcome {
         tell("To import this file again, use `hourmark send` with --again.");
     }
     Ok(())
+}
+
+/// Frees the name `--label`, which [`Fields`] also has. The labels of a file do not affect its hours.
+fn hide_label_field(flag: Arg) -> Arg {
+    if flag.get_long() == Some("label") && flag.get_id().as_str() != "erased_labels" {
+        flag.long("label-field").hide(true)
+    } else {
+        flag
+    }
 }
 
 /// Converts a time without an offset from `zone` to UTC. The node validates all other values.
@@ -142,6 +158,25 @@ fn not_the_files(file: u64, found: u64) -> String {
 }
 
 impl Arguments {
+    /// With --file, accepts only the `NAME=FIELD` of an import, so that the flags of `send` can be repeated.
+    fn check_labels(&self) -> Outcome {
+        let is_field = |label: &String| label.split_once('=').is_some_and(|(name, _)| !name.contains(':'));
+        let problem = match self.file {
+            Some(_) if !self.erased_labels.iter().all(is_field) => {
+                "--file erases whole hours; to erase a label, name its app"
+            }
+            None if self.erased_labels.len() > 1 => "erase one --label at a time",
+            _ => return Ok(()),
+        };
+        Err(Failure::new(Exit::Usage, problem))
+    }
+
+    /// Returns the name and the value of the parameter that limits the erasure to a route or a label.
+    fn series(&self) -> Option<(&'static str, &str)> {
+        let label = self.erased_labels.first().filter(|_| self.file.is_none());
+        self.route.as_deref().map(|route| ("route", route)).or(label.map(|label| ("label", label.as_str())))
+    }
+
     /// The requests, and how many events the file has.
     fn requests(&self) -> Result<(Vec<Request>, Option<u64>), Failure> {
         if let Some(path) = &self.file {
@@ -170,7 +205,7 @@ impl Arguments {
 
     /// Says which apps go whole, because a prefix may fit more than was meant.
     async fn name_apps(&self, client: &Client) -> Outcome {
-        if !(self.all || self.prefix.is_some()) || self.from.is_some() || self.to.is_some() || self.route.is_some() {
+        if !(self.all || self.prefix.is_some()) || self.from.is_some() || self.to.is_some() || self.series().is_some() {
             return Ok(());
         }
         let path = format!("/v1/apps?limit={NAMED_MAX}&prefix={}", encode(self.prefix.as_deref().unwrap_or_default()));
@@ -181,8 +216,11 @@ impl Arguments {
     }
 
     fn what(&self, found: &EraseResponse) -> String {
-        match &self.route {
-            Some(route) => format!("the route {route:?}, moving {} to (other)", amount(found)),
+        match self.series() {
+            Some(("label", name)) if !name.contains(':') => {
+                format!("all values of the label {name:?}, moving {} to (other)", amount(found))
+            }
+            Some((kind, text)) => format!("the {kind} {text:?}, moving {} to (other)", amount(found)),
             None => amount(found),
         }
     }
@@ -198,8 +236,9 @@ impl Arguments {
         if response.events == 0 {
             tell_pending(client, response).await;
             let has_star = self.app.iter().chain(&self.prefix).any(|name| name.contains('*'));
-            let hint = match self.route {
+            let hint = match self.series() {
                 _ if has_star => "; * is not a wildcard, so use --prefix without it",
+                Some(("label", _)) => "; --label needs the exact NAME or NAME:VALUE",
                 Some(_) => {
                     "; --route needs the exact name, with the method, as `hourmark top --app APP --group-by route` shows it"
                 }
@@ -219,7 +258,7 @@ async fn send(
     dry_run: bool,
     arguments: &Arguments,
 ) -> Result<EraseResponse, Failure> {
-    let route = arguments.route.as_ref().map_or(String::new(), |route| format!("&route={}", encode(route)));
+    let series = arguments.series().map_or(String::new(), |(name, text)| format!("&{name}={}", encode(text)));
     let mut all = EraseResponse { dry_run, ..EraseResponse::default() };
     for (number, request) in (1..).zip(requests) {
         if requests.len() > 1 {
@@ -230,7 +269,7 @@ async fn send(
             Request::Apps(query) => (Method::Delete, format!("/v1/apps?dry_run={dry_run}&{query}"), String::new()),
         };
         let response: EraseResponse =
-            client.change_once(method, &(path + &route), &body, &new_key(), arguments.confirmation.timeout).await?;
+            client.change_once(method, &(path + &series), &body, &new_key(), arguments.confirmation.timeout).await?;
         all.apps += response.apps;
         all.hours += response.hours;
         all.events += response.events;
@@ -245,6 +284,24 @@ async fn send(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use clap::Parser;
+
+    #[derive(Parser)]
+    struct Command {
+        #[command(flatten)]
+        arguments: Arguments,
+    }
+
+    #[test]
+    fn a_label_limits_an_erasure_unless_it_is_the_field_of_an_import() {
+        let parse = |line: &str| Command::try_parse_from(line.split(' ')).unwrap().arguments;
+        assert_eq!(parse("erase shop --label tenant:acme").series(), Some(("label", "tenant:acme")));
+        let import = parse("erase --file f --label version=release --label instance=host");
+        assert!(import.check_labels().is_ok() && import.series().is_none());
+        for line in ["erase --file f --label tenant:a=", "erase --file f --label a", "erase shop --label a --label b"] {
+            assert!(parse(line).check_labels().is_err(), "{line}");
+        }
+    }
 
     #[test]
     fn a_local_time_is_converted_unless_it_is_ambiguous() {

@@ -28,7 +28,7 @@ pub struct Found {
     pub cut: Option<Cut>,
     /// The cursor of the next page of hours.
     pub next: Option<String>,
-    /// Whether the app had too many routes. It is present only if a route was selected.
+    /// Whether the app had too many routes or label values. It is present only if a route or a label was selected.
     pub overflowed: Option<bool>,
 }
 
@@ -66,7 +66,7 @@ pub async fn rollups(client: &QueryClient<'_>, arguments: &Arguments, step: Step
     let is_fixed = from.iter().chain(&to).all(|time| time.is_empty() || Hour::parse_border(time).is_some());
     let found = match step {
         Step::Total => query.total().await?,
-        _ if arguments.measures.has_shares() || arguments.filter.route.is_some() => query.series(step).await?,
+        _ if arguments.measures.has_shares() || arguments.filter.has_series() => query.series(step).await?,
         Step::Hour => query.hours(arguments.measures.quantiles.clone()).await?,
         Step::Day if is_fixed && last.is_none() && range.tz.is_none() && arguments.filter.is_empty() => {
             query.days().await?
@@ -78,7 +78,7 @@ pub async fn rollups(client: &QueryClient<'_>, arguments: &Arguments, step: Step
     }
     let given = [("from", from.as_deref()), ("until", to.as_deref()), ("in the last", last)].into_iter();
     let range: String = given.filter_map(|(word, time)| Some(format!(" {word} {}", time?))).collect();
-    let app = format!("app {:?}{}", arguments.app, arguments.filter.label());
+    let app = format!("app {:?}{}", arguments.app, arguments.filter.description());
     let Some(cut) = found.cut else {
         return Err(Failure::new(Exit::NotFound, format!("no events for {app}{range}")));
     };

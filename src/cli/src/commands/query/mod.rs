@@ -32,6 +32,8 @@ Examples:
   hourmark query checkout --from yesterday --to today --tz Europe/Paris
   # The failed requests of one route, minute by minute
   hourmark query checkout --step 1m --route 'POST /pay' --outcome error
+  # Only one version
+  hourmark query checkout --step 1m --label version:1.5.0
   # One row per day
   hourmark query checkout --from 2026-11-01 --step day
   # The last 7 days compared with the 7 days before
@@ -110,6 +112,6 @@ async fn execute(arguments: &Arguments) -> Outcome {
     }
     // JSON output passes on rollups that this version cannot parse.
     let rows = found.rows().unwrap_or_default();
-    notes::estimates(&rows).into_iter().chain(notes::overflow(found.overflowed)).for_each(tell);
+    notes::estimates(&rows).into_iter().chain(notes::overflow(found.overflowed, filter, None)).for_each(tell);
     Ok(())
 }

@@ -74,8 +74,12 @@ impl View<'_> {
         columns.extend(Statistic::all(rows).into_iter().map(|statistic| statistic.column(rows, self.has_quantiles)));
         columns.extend(status_column(rows));
         let names = Column::left(step.noun(), NEEDED, labels.iter().cloned());
-        let title =
-            screen.wrap(&format!("{app}{} by {} ({}), times in ms", self.filter.label(), step.noun(), clock.zone()));
+        let title = screen.wrap(&format!(
+            "{app}{} by {} ({}), times in ms",
+            self.filter.description(),
+            step.noun(),
+            clock.zone()
+        ));
         let table = title + &table::text(&names, &columns, screen);
         let [first, .., last] = &labels[..] else { return table };
         if !screen.has_charts {
@@ -101,7 +105,8 @@ impl View<'_> {
         let values =
             |title, of| Column::right(title, NEEDED, statistics.iter().map(|statistic| statistic.cell(of, decimals)));
         let range = Times { from: row.context.from.clone(), to: row.context.to.clone().unwrap_or_default() };
-        let mut title = screen.wrap(&format!("{app}{} {}, times in ms", self.filter.label(), clock.range(&range)));
+        let mut title =
+            screen.wrap(&format!("{app}{} {}, times in ms", self.filter.description(), clock.range(&range)));
         let mut columns = vec![values("value", Some(&row.measured))];
         if let Some(compared) = &row.context.compared {
             let none = if before.is_none() { "no events " } else { "" };

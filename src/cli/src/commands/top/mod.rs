@@ -1,4 +1,4 @@
-//! `hourmark top`: ranks apps, or the routes of an app, by a statistic or by how it has changed.
+//! `hourmark top`: ranks apps, or the routes or label values of an app, by a statistic or by how it has changed.
 
 mod attention;
 mod show;
@@ -22,7 +22,7 @@ use std::convert::Infallible;
 /// Nodes give no more apps a curve.
 const CURVES_MAX: u16 = 200;
 
-/// Rank apps or routes by response time, traffic or errors
+/// Rank apps, routes or labels by response time, traffic or errors
 ///
 /// Lists the worst apps first, followed by the total of all selected apps. The default range is the last hour.
 #[derive(Debug, clap::Args)]
@@ -36,6 +36,9 @@ Examples:
   hourmark top --compare week --by p95_change
   # The routes of one app that failed most in the last 15 minutes
   hourmark top --app checkout --group-by route --by error_rate --last 15m
+  # Its versions, and the routes of one version
+  hourmark top --app checkout --group-by version
+  hourmark top --app checkout --group-by route --label version:1.5.0
   # Yesterday's busiest apps
   hourmark top --by count --from yesterday --to today --tz Europe/Paris
   # SLO report: 99.9% of requests should take less than 300 ms
@@ -51,7 +54,7 @@ pub struct Arguments {
     /// List the apps that are failing, silent, or slower than usual. With --to, show the list as it was at that time
     #[arg(long, conflicts_with_all = [
         "by", "compare", "order", "count_min", "last", "from", "since", "group_by", "route", "outcome", "quantiles",
-        "below", "slo", "apdex",
+        "below", "slo", "apdex", "labels",
     ])]
     attention: bool,
     /// Rank by count, sum, average (or avg), min, median, max, a percentile such as p95, error_rate, error_count, below, apdex or
@@ -62,13 +65,13 @@ pub struct Arguments {
     /// range is then the last hour, day or week
     #[arg(long, value_enum, value_name = "PERIOD")]
     compare: Option<Compare>,
-    /// Number of apps or routes to show, up to 1000
+    /// Number of rows to show, up to 1000
     #[arg(short = 'n', long, value_name = "NUMBER", default_value_t = 15, value_parser = clap::value_parser!(u16).range(1..=1000))]
     limit: u16,
     /// Sort order [default: worst first]
     #[arg(long, value_parser = ["asc", "desc"])]
     order: Option<String>,
-    /// Hide apps or routes with fewer events than this in the range
+    /// Hide rows with fewer events than this in the range
     #[arg(long, value_name = "NUMBER")]
     count_min: Option<u64>,
     #[command(flatten)]
@@ -80,8 +83,8 @@ pub struct Arguments {
     /// Select only this app
     #[arg(long, value_name = "APP", conflicts_with_all = ["prefix", "contains"], value_parser = clap::builder::NonEmptyStringValueParser::new())]
     app: Option<String>,
-    /// Rank the routes of --app instead of apps
-    #[arg(long, value_name = "FIELD", value_parser = ["route"], requires = "app", conflicts_with_all = ["route", "prefix", "contains"])]
+    /// Rank the routes of --app (`route`), or the values of one of its labels (such as `version`)
+    #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new(), requires = "app", conflicts_with_all = ["prefix", "contains"])]
     group_by: Option<String>,
     #[command(flatten)]
     filter: Filter,
@@ -135,13 +138,13 @@ async fn execute(arguments: &Arguments) -> Outcome {
     let response: Box<RawValue> =
         client.get("top", [arguments.ranking(), range.parameters(*compare), size].concat()).await?;
     let top: Top = serde_json::from_str(response.get()).map_err(unreadable)?;
+    let covered_range = vec![("from", Some(top.from.clone())), ("to", Some(top.to.clone()))];
     if top.total.is_none() {
         if let Some(cut) = top.cut.as_ref().filter(|_| top.from == top.to) {
             return Err(Failure::new(Exit::NotFound, format!("the range is empty\n{}", clock.cut(cut))));
         }
         let kept = vec![("compare", compare.map(|compare| compare.name().to_owned())), ("tz", range.zone())];
         let again = format!("top{}{}", as_flags(&kept), as_flags(&arguments.ranking()));
-        let covered_range = vec![("from", Some(top.from.clone())), ("to", Some(top.to.clone()))];
         let hint = match app {
             Some(app) => hints::for_events(&client, app, filter, covered_range, &clock).await,
             None if filter.is_empty() => hints::for_range(&client, selection, &clock, *compare, &again).await,
@@ -153,15 +156,22 @@ async fn execute(arguments: &Arguments) -> Outcome {
             (None, flags) if flags.is_empty() => flags,
             (None, flags) => format!(" for apps matching{flags}"),
         };
-        return Err(Failure::new(Exit::NotFound, format!("no events{whose}{} {range}{hint}", filter.label())));
+        return Err(Failure::new(Exit::NotFound, format!("no events{whose}{} {range}{hint}", filter.description())));
     }
+    let hint = match (app, &top.group_by) {
+        (Some(app), Some(name)) if top.group_count == Some(0) => {
+            hints::for_label(&client, app, name, &covered_range).await
+        }
+        _ => String::new(),
+    };
+    let field = notes::group_field(top.group_by.as_deref().unwrap_or("route"));
     let remarks = [
         top.cut.as_ref().map(|cut| clock.cut(cut)),
-        top.count_without_route
+        top.count_without_label
             .filter(|count| *count > 0)
-            .map(|count| format!("note: events without a route, included in the total only: {count}")),
+            .map(|count| format!("note: events without {field}, included in the total only: {count}{hint}")),
         notes::estimates(top.total.as_slice()),
-        notes::overflow(top.overflowed),
+        notes::overflow(top.overflowed, filter, arguments.group_by.as_deref()),
     ];
     let has_quantiles = arguments.measures.quantiles.is_some();
     output::print(&match format {

@@ -8,8 +8,8 @@ use hourmark_console::output::table::{Column, NEEDED};
 use hourmark_console::output::times::Clock;
 use hourmark_console::output::{chart, table};
 use hourmark_table::csv::Dialect;
-use hourmark_table::{Cell, Comparison, Cut, Times, Value, to_csv};
-use serde::Deserialize;
+use hourmark_table::{Cell, Comparison, Cut, Times, Value, to_csv, unflatten};
+use serde::{Deserialize, Deserializer};
 
 const BAR_WIDTH: usize = 8;
 
@@ -20,16 +20,38 @@ pub struct Top {
     pub to: String,
     app_count: u64,
     apps: Vec<Row>,
-    /// This field and the next three are present in a ranking of routes.
+    /// This field and the next three are present in a ranking of routes or label values.
     app_id: Option<String>,
-    route_count: Option<u64>,
-    routes: Option<Vec<Row>>,
-    pub count_without_route: Option<u64>,
+    #[serde(alias = "route_count")]
+    pub group_count: Option<u64>,
+    #[serde(alias = "routes")]
+    groups: Option<Vec<Group>>,
+    #[serde(alias = "count_without_route")]
+    pub count_without_label: Option<u64>,
+    /// The label, in a ranking of its values.
+    pub group_by: Option<String>,
     pub overflowed: Option<bool>,
     pub total: Option<Row>,
     change: Option<Box<Comparison>>,
     compared: Option<Times>,
     pub cut: Option<Cut>,
+}
+
+/// The row of a route, or of a label's value, which takes the place of the route.
+struct Group(Row);
+
+#[derive(Deserialize)]
+struct GroupName {
+    #[serde(alias = "route")]
+    value: String,
+}
+
+impl<'de> Deserialize<'de> for Group {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Group, D::Error> {
+        let (mut row, name): (Row, GroupName) = unflatten(deserializer)?;
+        row.context.route = Some(name.value);
+        Ok(Group(row))
+    }
 }
 
 /// How a ranking is shown.
@@ -43,36 +65,43 @@ pub struct View<'a> {
     pub screen: Screen,
 }
 
-/// A line for each app or route. The total has none: it would be counted with them.
+/// A line for each app or group. The total has none: it would be counted with them.
 pub fn csv<'a>(top: &'a Top) -> String {
     let cells = |row: &'a Row| {
         let app = top.app_id.as_ref().unwrap_or(&row.context.app_id);
         let mut keys = vec![Cell::new("app_id", Value::text(app))];
-        keys.extend(top.routes.is_some().then(|| Cell::nullable("route", row.context.route.as_deref(), Value::text)));
+        keys.extend(top.group_by.as_deref().map(|name| Cell::new("label", Value::text(name))));
+        let column = if top.group_by.is_some() { "value" } else { "route" };
+        keys.extend(top.groups.is_some().then(|| Cell::nullable(column, row.context.route.as_deref(), Value::text)));
         row.cells(keys, top.compared.is_some())
     };
     // The total gives the header even if nothing has enough events.
     let example = top.total.as_ref().map(cells).unwrap_or_default();
-    to_csv(Dialect::Unix, &example, top.routes.as_ref().unwrap_or(&top.apps).iter().map(cells))
+    let groups = top.groups.iter().flatten().map(|group| &group.0);
+    to_csv(Dialect::Unix, &example, top.apps.iter().chain(groups).map(cells))
 }
 
 impl View<'_> {
-    /// A line for each app or route, and one for all.
+    /// A line for each app or group, and one for all.
     pub fn table(&self, top: Top) -> String {
         let View { by, filter, clock, screen, .. } = self;
-        let Top { from, to, app_count, apps, app_id, route_count, routes, total, change, compared, .. } = top;
-        let (noun, whole, owner) = match routes {
-            Some(_) => ("route", "(whole app)", format!(" of {}", app_id.unwrap_or_default())),
+        let Top { from, to, app_count, apps, app_id, group_count, groups, group_by, total, change, compared, .. } = top;
+        let (heading, whole, owner) = match groups {
+            Some(_) => {
+                (group_by.as_deref().unwrap_or("route"), "(whole app)", format!(" of {}", app_id.unwrap_or_default()))
+            }
             None => ("app", "(all apps)", String::new()),
         };
-        let (ranked, count) = (routes.unwrap_or(apps), route_count.unwrap_or(app_count));
+        let noun = if group_by.is_some() { format!("{heading} value") } else { heading.to_owned() };
+        let ranked: Vec<Row> = groups.map_or(apps, |groups| groups.into_iter().map(|group| group.0).collect());
+        let count = group_count.unwrap_or(app_count);
         let which = match ranked.len() as u64 {
             1 if count == 1 => format!("1 {noun}"),
             shown if shown == count => format!("{shown} {noun}s"),
             shown => format!("{shown} of {count} {noun}s"),
         };
         let range = clock.range(&Times { from, to });
-        let mut title = screen.wrap(&format!("{which}{owner}{} by {by} {range}, times in ms", filter.label()));
+        let mut title = screen.wrap(&format!("{which}{owner}{} by {by} {range}, times in ms", filter.description()));
         if let Some(compared) = &compared {
             let none = if change.is_none() { "no events " } else { "" };
             title += &screen.wrap(&format!("before: {none}{}", clock.range(compared)));
@@ -81,9 +110,9 @@ impl View<'_> {
         let total = total.map(|total| Row { context, ..total });
         let rows: Vec<&Row> = ranked.iter().chain(&total).collect();
         let name = |row: &&Row| {
-            row.context.route.as_ref().filter(|_| route_count.is_some()).unwrap_or(&row.context.app_id).clone()
+            row.context.route.as_ref().filter(|_| group_count.is_some()).unwrap_or(&row.context.app_id).clone()
         };
-        let names = Column::left(noun, NEEDED, rows.iter().map(name));
+        let names = Column::left(heading, NEEDED, rows.iter().map(name));
         title + &table::text(&names, &self.columns(&rows, ranked.len(), compared.is_some()), screen)
     }
 
@@ -214,6 +243,22 @@ mod tests {
                     before_error_count,before_error_rate,before_outcome_count,before_statuses,before_sample_count";
         assert!(lines[0].starts_with("app_id,count,") && lines[0].ends_with(last), "{csv}");
         assert_eq!(lines[3..], ["'=search,10,0,400.0,400.0,400.0,400.0,400.0,400.0,,,,,,,,,,,,,,,,,,"]);
+    }
+
+    #[test]
+    fn the_name_and_the_values_of_a_label_are_escaped() {
+        let mut group = numbers(5.0);
+        group["value"] = "=a".into();
+        let top = json!({"from": "2026-11-22T20:00:00Z", "to": "2026-11-22T20:15:00Z", "app_count": 0, "apps": [],
+            "app_id": "shop", "group_by": "@\u{202e}", "group_count": 1, "groups": [group], "total": numbers(5.0)});
+        let top: Top = serde_json::from_str(&top.to_string()).unwrap();
+        let csv = csv(&top);
+        assert!(csv.starts_with("app_id,label,value,count,") && csv.contains("\nshop,'@\u{202e},'=a,10,"), "{csv}");
+        let (filter, clock) = (&Filter::default(), &Clock::new(None));
+        let table =
+            View { by: "p95", filter, has_quantiles: false, clock, screen: Screen::plain(120, false) }.table(top);
+        assert!(table.starts_with(r"1 @\u{202e} value of shop by p95 "), "{table}");
+        assert!(table.contains("\n=a ") && !table.contains('\u{202e}'), "{table}");
     }
 
     #[test]

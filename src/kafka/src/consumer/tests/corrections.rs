@@ -202,3 +202,14 @@ async fn a_recreation_between_two_fetches_is_noticed() {
     assert!(reason.contains("recreated"), "{reason}");
     world.assert_counted(0..20);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_preview_warns_of_a_label_without_values() {
+    let world = World::new(1);
+    world.produce(0..10);
+    lock(&world.kafka).cleanup_policy = "delete";
+    let fields = [("label.name".into(), "app_id".into()), ("label.version".into(), "verison".into())].into();
+    let mapper = mapper(&fields, &[]).unwrap();
+    let found = preview(&world.writer, world.open().await.unwrap(), mapper, Position::Earliest).await.unwrap();
+    assert_eq!(found.warnings, ["no event in this sample has a value for --label version=verison"]);
+}

@@ -21,6 +21,9 @@ pub struct State {
     pub counted: Vec<u64>,
     /// If not 0, every so many appends fail: in turn before and after they were applied.
     pub failure_interval: u64,
+    pub stores_labels: bool,
+    /// The labels of each batch that counts.
+    pub labels: Vec<String>,
     appends: u64,
     pub offsets: BTreeMap<PartitionId, TopicOffsets>,
 }
@@ -40,7 +43,9 @@ impl State {
             .or_default()
             .extend(Origin::stamp_of(identity).map(|origin| (Origin::key(topic_partition), origin)));
         if part.events > 0 {
-            Batch::decode(&part.batch).unwrap().for_each_app(|_, events| {
+            let batch = Batch::decode(&part.batch).unwrap();
+            self.labels.extend(batch.labels().labels().iter().map(|(name, value)| format!("{name}:{value}")));
+            batch.for_each_app(|_, events| {
                 self.counted.extend(events.iter().map(|(_, time)| time.as_ms().round() as u64));
             });
         }
@@ -52,6 +57,10 @@ impl State {
 impl Append for Log {
     fn slots(&self) -> Arc<[PartitionId]> {
         (0..SLOTS).map(|slot| PartitionId(slot % 3)).collect()
+    }
+
+    fn stores_labels(&self) -> bool {
+        lock(&self.0).stores_labels
     }
 
     async fn append(&self, partition: PartitionId, entry: Bytes, _: Instant) -> Result<Bytes, AppendError> {

@@ -2,7 +2,7 @@
 
 use super::Batch;
 use super::builder::{Grouped, Optional, encode};
-use crate::domain::{EventTime, Route, RouteKind, RouteTemplates};
+use crate::domain::{ErasedSeries, EventTime, Route, RouteKind, RouteTemplates};
 use bytes::Bytes;
 
 impl Batch<'_> {
@@ -16,13 +16,17 @@ impl Batch<'_> {
         self.name_and_split(&RouteTemplates::default(), RouteKind::Raw, share_of, is_taken)
     }
 
-    /// Encodes the batch again with [`Route::OTHER`] in place of a route; `None` if it lacks the route. Not part of the stable interface.
+    /// Encodes the batch again with `(other)` in place of erased routes or values; `None` if it has none. Not part of the stable interface.
     #[doc(hidden)]
-    pub fn without_route(mut self, route: &Route) -> Option<Bytes> {
-        if !self.routes.contains(&route.as_str()) {
+    pub fn without_series(mut self, erased: &ErasedSeries) -> Option<Bytes> {
+        let routes = self.routes.iter_mut().filter(|route| erased.has_route(route.as_bytes()));
+        let labels = self.label_table.labels.iter_mut();
+        let labels = labels.filter(|(name, value)| erased.has_label(name.as_bytes(), value.as_bytes()));
+        let texts: Vec<_> = routes.chain(labels.map(|(_, value)| value)).collect();
+        if texts.is_empty() {
             return None;
         }
-        self.routes.iter_mut().filter(|name| **name == route.as_str()).for_each(|name| *name = Route::OTHER);
+        texts.into_iter().for_each(|text| *text = Route::OTHER);
         self.name_and_split(&RouteTemplates::default(), RouteKind::Named, |_| 0, |_, _| true)
             .pop()
             .map(|(.., bytes)| bytes)

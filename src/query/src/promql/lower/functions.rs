@@ -1,7 +1,7 @@
 //! The functions of PromQL that are supported.
 
 use super::requests::RequestRange;
-use super::{Lowering, NO_SUBQUERIES, absent_labels, bare, grouping, ms};
+use super::{Lowering, NO_SUBQUERIES, bare, ms};
 use crate::promql::aggregation::{Order, Reduce};
 use crate::promql::catalog::{DISTRIBUTION, Kind, ns};
 use crate::promql::limits::{PromqlError, bad};
@@ -30,15 +30,15 @@ impl Lowering {
             ("scalar", [series]) => Ok(Node::Scalar(Box::new(self.node(series)?))),
             ("sort", [series]) => Ok(Node::Sort(Order::Ascending, Box::new(self.node(series)?))),
             ("sort_desc", [series]) => Ok(Node::Sort(Order::Descending, Box::new(self.node(series)?))),
-            ("absent", [series]) => Ok(Node::Absent(absent_labels(series)?, Box::new(self.node(series)?))),
+            ("absent", [series]) => Ok(Node::Absent(self.absent_labels(series)?, Box::new(self.node(series)?))),
             ("rate" | "increase", [range]) if let Some(requests) = RequestRange::of(name, range) => {
                 self.counter(requests)
             }
             ("absent_over_time", [range]) if let Some(requests) = RequestRange::of(name, range) => {
-                Ok(Node::Absent(absent_labels(range)?, Box::new(self.counter(requests)?)))
+                Ok(Node::Absent(self.absent_labels(range)?, Box::new(self.counter(requests)?)))
             }
             ("absent_over_time", [range]) => {
-                Ok(Node::Absent(absent_labels(range)?, Box::new(self.over_time(Reduce::One, range)?)))
+                Ok(Node::Absent(self.absent_labels(range)?, Box::new(self.over_time(Reduce::One, range)?)))
             }
             ("quantile_over_time", [quantile, range]) => {
                 let reduce = Reduce::Quantile(self.number(quantile)?);
@@ -110,7 +110,7 @@ impl Lowering {
         };
         let (tree, sum) = match bare(tree) {
             Expr::Aggregate(sum) if sum.op.to_string() == "sum" => {
-                (bare(&sum.expr), Some((grouping(sum.modifier.as_ref()), sum.modifier.as_ref())))
+                (bare(&sum.expr), Some((self.grouping(sum.modifier.as_ref()), sum.modifier.as_ref())))
             }
             tree => (tree, None),
         };

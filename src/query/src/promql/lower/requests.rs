@@ -46,7 +46,7 @@ impl Lowering {
             return misused(range.metric);
         }
         let selector = Selector::of(&range.matrix.vs)?;
-        let requests = selector.requests_of(range.metric);
+        let requests = selector.requests_of(range.metric).grouped_by(self.wanted, &mut self.names);
         self.read_requests(range, selector, requests, Statistic::Count).map(Node::Read)
     }
 
@@ -61,7 +61,11 @@ impl Lowering {
             return bad(format!("{} is a counter, not a histogram: use {DURATION}", range.metric.name));
         }
         let selector = Selector::of(&range.matrix.vs)?;
-        let requests = selector.requests_of(range.metric);
+        let wanted = match sum {
+            Some((by, modifier)) => self.wanted_within(by, modifier),
+            None => self.wanted,
+        };
+        let requests = selector.requests_of(range.metric).grouped_by(wanted, &mut self.names);
         let is_used = |label: &str| {
             selector.has_matcher(label) || matches!(sum, Some((by, Some(LabelModifier::Include(_)))) if by.has(label))
         };

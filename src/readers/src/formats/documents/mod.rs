@@ -152,6 +152,7 @@ impl Document {
             .into_iter()
             .filter_map(Option::as_deref)
             .chain(options.filter.as_ref().map(FieldFilter::field))
+            .chain(options.labels.iter().map(|label| label.field.as_str()))
             .filter(|_| is_open);
         let mut column_of = |name: &str| {
             columns.iter().position(|column| column.name.eq_ignore_ascii_case(name)).unwrap_or_else(|| {

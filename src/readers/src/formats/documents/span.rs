@@ -4,17 +4,18 @@ use super::queue::{NESTED_FIELD, POLL_FIELD, Queue};
 use crate::json::scalar;
 use crate::json_members::entries;
 use crate::optional::OptionalField;
-use crate::spans::{Attributes, Kind, Nesting, is_queue_poll};
+use crate::spans::{Attributes, Kind, Nesting, StandardLabels, UNKNOWN_SERVICE, is_queue_poll};
 use crate::stages::{HELD_BYTES_MAX, put_json_string};
-use hourmark_model::domain::{RouteKind, Weight};
+use hourmark_model::domain::{APP_ID_BYTES_MAX, RouteKind, Weight};
 use std::borrow::Cow;
 
 /// The names of the optional fields in a line. The prefix keeps them apart from attributes.
-pub const OPTIONAL_FIELDS: [(OptionalField, &str); 4] = [
+pub const OPTIONAL_FIELDS: [(OptionalField, &str); 5] = [
     (OptionalField::Route, "span.route"),
     (OptionalField::Method, "span.method"),
     (OptionalField::Status, "span.status"),
     (OptionalField::Error, "span.error"),
+    (OptionalField::Labels, "span.labels"),
 ];
 
 /// The field with the weight of a sampled span. Users pass it as `--weight-field`.
@@ -35,9 +36,32 @@ pub struct Names {
 /// The keys and values of attributes or tags.
 pub type Pairs<'a> = Vec<(Cow<'a, str>, Cow<'a, str>)>;
 
+/// What the spans of one process share.
+#[derive(Clone)]
+pub struct Service {
+    name: String,
+    /// A JSON object; empty if there are no labels.
+    labels: Vec<u8>,
+}
+
+impl Service {
+    pub fn new(name: Option<&str>, attributes: &[(Cow<'_, str>, Cow<'_, str>)]) -> Service {
+        let mut standard = StandardLabels::default();
+        for (key, value) in attributes {
+            standard.set(key.as_bytes(), Cow::Borrowed(&**value));
+        }
+        let mut labels = Vec::new();
+        if standard.pairs().next().is_some() {
+            put_object(&mut labels, standard.pairs());
+        }
+        // The name is written for each span. One more letter than an app may have is enough to have it rejected.
+        Service { name: name.unwrap_or(UNKNOWN_SERVICE).chars().take(APP_ID_BYTES_MAX + 1).collect(), labels }
+    }
+}
+
 /// A span that is a request.
 pub struct Span<'a> {
-    pub service: &'a str,
+    pub service: &'a Service,
     pub name: Cow<'a, str>,
     pub kind: Kind,
     /// The IDs of the trace, the span and its parent; empty if unknown.
@@ -66,9 +90,9 @@ impl Span<'_> {
         }
         let (request, route_kind) = attributes.request_and_kind(&self.name);
         let number = |number: Option<i128>| number.map_or(String::new(), |number| number.to_string());
-        let [route, method, status, error] = OPTIONAL_FIELDS.map(|(_, name)| name);
+        let [route, method, status, error, labels] = OPTIONAL_FIELDS.map(|(_, name)| name);
         let own: [(&str, &str); 8] = [
-            (names.app, self.service),
+            (names.app, &self.service.name),
             (names.name, &self.name),
             (names.time, &number(self.start)),
             (names.value, &number(self.duration)),
@@ -83,12 +107,20 @@ impl Span<'_> {
         let poll = is_queue_poll(self.kind, &self.name, &attributes).then_some((POLL_FIELD, "true"));
         let others = self.attributes.iter().map(|(key, value)| (&**key, &**value));
         let others = others.filter(|(key, _)| {
-            ![NESTED_FIELD, POLL_FIELD, TEMPLATE_FIELD, WEIGHT_FIELD].contains(key)
+            ![NESTED_FIELD, POLL_FIELD, TEMPLATE_FIELD, WEIGHT_FIELD, labels].contains(key)
                 && own.iter().all(|(name, _)| name != key)
         });
         let mut line = Vec::with_capacity(512);
         put_object(&mut line, own.into_iter().chain(weight).chain(template).chain(poll).chain(others));
-        queue.push(line, Nesting::of(self.kind, self.service, self.ids.map(str::as_bytes), &attributes), out);
+        if !self.service.labels.is_empty() {
+            line.pop();
+            line.push(b',');
+            put_json_string(&mut line, labels);
+            line.push(b':');
+            line.extend_from_slice(&self.service.labels);
+            line.push(b'}');
+        }
+        queue.push(line, Nesting::of(self.kind, &self.service.name, self.ids.map(str::as_bytes), &attributes), out);
     }
 }
 

@@ -1,12 +1,12 @@
 //! Finds the spans in the records of OTLP, Zipkin v2 and Jaeger. Each function returns false for a record that is not of its format.
 
 use super::queue::Queue;
-use super::span::{Names, Pairs, Span, fields, text_of};
+use super::span::{Names, Pairs, Service, Span, fields, text_of};
 use crate::json::scalar;
 use crate::json_members::{elements, entries};
 use crate::sampling;
-use crate::spans::{Kind, UNKNOWN_SERVICE, is_error_status};
-use hourmark_model::domain::{APP_ID_BYTES_MAX, EventTime, NS_PER_MS, ResponseTime};
+use crate::spans::{Kind, is_error_status};
+use hourmark_model::domain::{EventTime, NS_PER_MS, ResponseTime};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
@@ -50,7 +50,8 @@ pub fn otlp(record: &str, queue: &mut Queue, out: &mut Vec<u8>) -> bool {
 
 fn otlp_resource(resource: &str, scope_lists: [&str; 2], queue: &mut Queue, out: &mut Vec<u8>) {
     let attributes = otlp_attributes(fields(resource, ["attributes"])[0]);
-    let service = service(attributes.iter().rfind(|(key, _)| key == "service.name").map(|(_, name)| &**name));
+    let name = attributes.iter().rfind(|(key, _)| key == "service.name").map(|(_, name)| &**name);
+    let service = Service::new(name, &attributes);
     for scopes in scope_lists {
         elements(scopes, &mut |scope| {
             elements(fields(scope, ["spans"])[0], &mut |span| otlp_span(span, &service, queue, out));
@@ -58,7 +59,7 @@ fn otlp_resource(resource: &str, scope_lists: [&str; 2], queue: &mut Queue, out:
     }
 }
 
-fn otlp_span(span: &str, service: &str, queue: &mut Queue, out: &mut Vec<u8>) {
+fn otlp_span(span: &str, service: &Service, queue: &mut Queue, out: &mut Vec<u8>) {
     let [name, kind, trace, own, parent, start, end, status, attributes, trace_state] = fields(
         span,
         [
@@ -141,7 +142,8 @@ fn zipkin_span(span: &str, queue: &mut Queue, out: &mut Vec<u8>) -> bool {
     // A shared span has the IDs of the client's span, so its parent is a request of the caller.
     let parent: &str = if shared == "true" { "" } else { &parent };
     let span = Span {
-        service: &service(Some(&*service_name).filter(|name| !name.is_empty())),
+        // Exporters add the attributes of the resource to the tags.
+        service: &Service::new(Some(&*service_name).filter(|name| !name.is_empty()), &attributes),
         name: scalar(name),
         kind,
         ids: [&scalar(trace), &scalar(own), parent],
@@ -167,21 +169,27 @@ pub fn jaeger(record: &str, queue: &mut Queue, out: &mut Vec<u8>) -> bool {
     !spans.is_empty() || data == "[]"
 }
 
-fn jaeger_service(process: &str) -> String {
-    let name = scalar(fields(process, ["servicename"])[0]);
-    service(Some(&*name).filter(|name| !name.is_empty()))
+fn jaeger_service(process: &str) -> Service {
+    let [name, tags] = fields(process, ["servicename", "tags"]);
+    let name = scalar(name);
+    Service::new(Some(&*name).filter(|name| !name.is_empty()), &jaeger_tags(tags))
 }
 
-fn jaeger_span(span: &str, services: &BTreeMap<String, String>, queue: &mut Queue, out: &mut Vec<u8>) {
+fn jaeger_tags(list: &str) -> Pairs<'_> {
+    let mut pairs = Pairs::new();
+    elements(list, &mut |tag| {
+        let [key, value] = fields(tag, ["key", "value"]);
+        pairs.push((scalar(key), text_of(value)));
+    });
+    pairs
+}
+
+fn jaeger_span(span: &str, services: &BTreeMap<String, Service>, queue: &mut Queue, out: &mut Vec<u8>) {
     let [name, trace, own, references, start, duration, process_id, process, tags] = fields(
         span,
         ["operationname", "traceid", "spanid", "references", "starttime", "duration", "processid", "process", "tags"],
     );
-    let mut attributes = Pairs::new();
-    elements(tags, &mut |tag| {
-        let [key, value] = fields(tag, ["key", "value"]);
-        attributes.push((scalar(key), text_of(value)));
-    });
+    let attributes = jaeger_tags(tags);
     let kind = attributes.iter().find(|(key, _)| key == "span.kind");
     let kind = kind.map_or(Kind::Other, |(_, kind)| Kind::from_name(kind));
     let (mut has_parent, mut parent) = (false, "");
@@ -212,11 +220,6 @@ fn jaeger_span(span: &str, services: &BTreeMap<String, String>, queue: &mut Queu
     span.write(JAEGER, queue, out);
 }
 
-/// The name is written for each span. One more letter than an app may have is enough to have it rejected.
-fn service(name: Option<&str>) -> String {
-    name.unwrap_or(UNKNOWN_SERVICE).chars().take(APP_ID_BYTES_MAX + 1).collect()
-}
-
 /// A time of 0 is one that was not set.
 fn time(json: &str) -> Option<i128> {
     integer(json).filter(|time| (1..=i128::from(u64::MAX)).contains(time))
@@ -227,4 +230,28 @@ fn integer(json: &str) -> Option<i128> {
     let text = scalar(json);
     let double = || text.parse::<f64>().ok().filter(|number| number.abs() < (1_u64 << 53) as f64);
     text.trim_end_matches(".0").parse().ok().or_else(|| Some(double()?.round() as i128))
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::Options;
+    use hourmark_model::format::Batch;
+    use std::io::Read;
+
+    #[test]
+    fn the_spans_of_every_format_have_the_standard_labels() {
+        let otlp = r#"{"resourceSpans":[{"resource":{"attributes":[{"key":"service.version","value":{"stringValue":"2"}}]},
+            "scopeSpans":[{"spans":[{"kind":2,"startTimeUnixNano":"1797970503000000000","endTimeUnixNano":"1797970503005000000"}]}]}]}"#;
+        let zipkin = r#"[{"traceId":"1","id":"1","localEndpoint":{"serviceName":"a"},"timestamp":1797970503000000,
+            "duration":5000,"tags":{"service.version":"2"}}]"#;
+        let jaeger = r#"{"data":[{"spans":[{"operationName":"a","startTime":1797970503000000,"duration":5000,"processID":"p"}],
+            "processes":{"p":{"serviceName":"a","tags":[{"key":"service.version","value":"2"}]}}}]}"#;
+        for input in [otlp, zipkin, jaeger] {
+            let plan = Options::default().recognise(input.as_bytes(), true).unwrap();
+            let mut lines = Vec::new();
+            plan.lines(input.as_bytes()).read_to_end(&mut lines).unwrap();
+            let batch = plan.layout.encode(&lines).batch;
+            assert_eq!(Batch::decode(&batch).unwrap().labels().labels(), [("version", "2")], "{input}");
+        }
+    }
 }

@@ -12,7 +12,7 @@ use crate::optional::{Optional, OptionalField};
 use crate::outcome::haproxy_was_cut_off;
 use crate::stages::encoding::text;
 use crate::{LeftOut, Reason};
-use hourmark_model::domain::parse_rfc3339;
+use hourmark_model::domain::{LabelName, parse_rfc3339};
 use memchr::memmem;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -34,6 +34,7 @@ pub struct Log {
     pub(super) cells: [Option<Part>; CELLS],
     /// These take precedence over the method and the path of the request.
     pub(super) optional: Vec<(OptionalField, Part)>,
+    pub(super) labels: Vec<(LabelName, Part)>,
     pub(super) value: Value,
     pub(super) writer: Writer,
 }
@@ -142,6 +143,9 @@ impl Log {
                 b"" | b"-" | b"<nil>" => {}
                 value => optional.set_cell(*field, Cow::Borrowed(value)),
             }
+        }
+        for (name, part) in &self.labels {
+            optional.labels.add_cell(name, fields.part(part, request));
         }
         self.writer.add_own_fields(&fields, optional);
         Ok(Some(cells))

@@ -92,8 +92,10 @@ fn build(
     };
     let others = choice.optional.iter().copied().filter(|(_, column)| Some(*column) != request_line.or(target));
     let optional = others.map(|(field, column)| (field, part(column))).collect();
+    let labels = choice.labels.iter().map(|(name, column)| (name.clone(), part(*column))).collect();
     let value = Value { list_unit: choice.unit, ..Value::default() };
-    let log = Log { splitter: Splitter::Pairs(Pairs { syntax, keys }), request, cells, optional, value, writer };
+    let log =
+        Log { splitter: Splitter::Pairs(Pairs { syntax, keys }), request, cells, optional, labels, value, writer };
     Ok(Recognised { log, choice, name: name.to_owned() })
 }
 

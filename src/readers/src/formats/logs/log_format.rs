@@ -150,7 +150,8 @@ fn build(format: &Format, fields: &Fields<'_>, is_apache: bool, options: &Option
         .filter_map(|(field, names)| Some((field, Part::Field(first_of(names)?))));
     let optional = candidates.optional(optional.collect(), &options);
     let splitter = Splitter::Template(format.template.clone());
-    let log = Log { splitter, request, cells, optional, value, writer: Writer::Other };
+    let labels = candidates.labels(&choice);
+    let log = Log { splitter, request, cells, optional, labels, value, writer: Writer::Other };
     Ok(Recognised { log, choice, name: NAME.to_owned() })
 }
 
@@ -159,7 +160,9 @@ fn without_dollars(options: &Options) -> Options {
     let mut options = options.clone();
     let mapping = &mut options.mapping;
     let names = [&mut mapping.app, &mut mapping.time, &mut mapping.value, &mut options.route, &mut options.status];
-    for name in names.into_iter().flatten().chain(options.filter.as_mut().map(|filter| &mut filter.field)) {
+    let labels = options.labels.iter_mut().map(|label| &mut label.field);
+    for name in names.into_iter().flatten().chain(labels).chain(options.filter.as_mut().map(|filter| &mut filter.field))
+    {
         *name = name.trim_start_matches('$').to_owned();
     }
     options

@@ -9,6 +9,7 @@ use crate::detect::columns::{Choice, Column, choose};
 use crate::mapping::{Mapping, Unit};
 use crate::optional::OptionalField;
 use crate::outcome::Statuses;
+use hourmark_model::domain::LabelName;
 
 /// The name of the first path segment as a field.
 pub const SECTION: &str = "section";
@@ -77,6 +78,11 @@ impl Candidates {
 
     pub fn cells(&self, choice: &Choice) -> [Option<Part>; CELLS] {
         choice.columns.map(|column| column.map(|column| self.parts[column].clone()))
+    }
+
+    /// The labels that the user has selected.
+    pub fn labels(&self, choice: &Choice) -> Vec<(LabelName, Part)> {
+        choice.labels.iter().map(|(name, column)| (name.clone(), self.parts[*column].clone())).collect()
     }
 
     /// The optional fields of the layout, with the route and the status replaced by those that the user names.

@@ -311,7 +311,8 @@ fn build(
     }
     let status = form.status.map(|number| (OptionalField::Status, Part::Field(number)));
     let optional = candidates.optional(status.into_iter().collect(), options);
-    let log = Log { splitter: Splitter::Words(words), request: Some(request), cells, optional, value, writer };
+    let labels = candidates.labels(&choice);
+    let log = Log { splitter: Splitter::Words(words), request: Some(request), cells, optional, labels, value, writer };
     Ok(Recognised { log, choice, name: form.name.to_owned() })
 }
 

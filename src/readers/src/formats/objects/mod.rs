@@ -8,9 +8,10 @@ use crate::detect::columns::{COLUMNS_MAX, Choice, Column, tool_of};
 use crate::detect::tools::Tool;
 use crate::json::scalar;
 use crate::json_members::entries;
+use crate::labels::LABELS_FIELD;
 use crate::optional::{Optional, OptionalField};
-use crate::{Field, LeftOut, Options, Reason, syntax};
-use hourmark_model::domain::ResponseTime;
+use crate::{Field, LabelField, LeftOut, Options, Reason, syntax};
+use hourmark_model::domain::{LabelName, ResponseTime};
 use paths::{DEPTH_MAX, Paths};
 use serde::de::IgnoredAny;
 use std::borrow::Cow;
@@ -25,6 +26,7 @@ pub struct Objects {
     /// The paths of the cells.
     names: [Option<String>; CELLS],
     paths: Paths<Target>,
+    labels: Vec<LabelName>,
 }
 
 /// What the value at a path is.
@@ -32,6 +34,8 @@ pub struct Objects {
 enum Target {
     Cell(usize),
     Optional(OptionalField),
+    /// An index into the names of the labels.
+    Label(usize),
     LeftOut(LeftOut),
 }
 
@@ -50,7 +54,10 @@ impl Objects {
         for (field, name) in &choice.unseen {
             paths.add(name, Target::Optional(*field));
         }
-        Objects { names, paths }
+        for (index, (_, column)) in choice.labels.iter().enumerate() {
+            paths.add(&columns[*column].name, Target::Label(index));
+        }
+        Objects { names, paths, labels: choice.labels.iter().map(|(name, _)| name.clone()).collect() }
     }
 
     /// Reads the weight of each event from this field, instead of the one that the tool has for it.
@@ -61,12 +68,22 @@ impl Objects {
         }
     }
 
+    /// Also reads the native object of labels, and these fields.
+    pub fn use_labels(&mut self, fields: &[LabelField]) {
+        self.paths.retain(|target| !matches!(target, Target::Optional(OptionalField::Labels)));
+        self.paths.add(LABELS_FIELD, Target::Optional(OptionalField::Labels));
+        for label in fields {
+            self.paths.add(&label.field, Target::Label(self.labels.len()));
+            self.labels.push(label.name.clone());
+        }
+    }
+
     /// Leaves out the lines that have this field.
     pub fn leave_out(&mut self, path: &str, kind: LeftOut) {
         self.paths.add(path, Target::LeftOut(kind));
     }
 
-    /// The cells of a line. Sets its `optional` fields. It allocates only for a needed value that has escapes.
+    /// The cells of a line. Sets its `optional` fields. It allocates only for labels, and for a needed value that has escapes.
     #[inline]
     pub fn cells<'a>(
         &self,
@@ -80,6 +97,7 @@ impl Objects {
             Target::Cell(place) if values[place].is_empty() || place >= KIND => values[place] = value,
             Target::Cell(place) => repeated = Some(place),
             Target::Optional(field) => optional.set_json(field, value),
+            Target::Label(index) => optional.labels.add_json(&self.labels[index], value),
             Target::LeftOut(kind) => optional.left_out = Some(kind),
         };
         if !std::str::from_utf8(line).is_ok_and(|object| self.paths.find(object, &mut each)) {
@@ -143,6 +161,10 @@ fn not_an_object(line: &[u8], detail: Detail) -> RowError {
 /// Reads a top-level field of an object, if it is an optional field or contains the weight.
 pub fn read_optional<'a>(name: &str, value: &'a str, weight_field: Option<&str>, optional: &mut Optional<'a>) {
     match (OptionalField::named(name.as_bytes(), weight_field), weight_field) {
+        (Some(OptionalField::Labels), Some(path)) => {
+            optional.set_json(OptionalField::Labels, value);
+            read_nested_weight(name, value, path, 1, optional);
+        }
         (Some(field), _) => optional.set_json(field, value),
         (None, Some(path)) => read_nested_weight(name, value, path, 1, optional),
         (None, None) => {}

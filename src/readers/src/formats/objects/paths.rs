@@ -8,7 +8,7 @@ use crate::json::{self, scalar};
 pub const DEPTH_MAX: usize = 6;
 
 /// A set of paths, with one bit for each.
-type Set = u32;
+type Set = u64;
 
 /// The paths to look for, each with what it means to the caller.
 #[derive(Debug, Clone)]
@@ -33,9 +33,9 @@ impl<T: Copy> Paths<T> {
         Paths { paths: Vec::new(), candidates: Box::new([0; 256]) }
     }
 
-    /// Adds a path. There must be at most 32 (asserted).
+    /// Adds a path. There must be at most 63 (asserted).
     pub fn add(&mut self, path: &str, target: T) {
-        assert!(self.paths.len() < Set::BITS as usize, "an event has fewer fields");
+        assert!(self.paths.len() + 1 < Set::BITS as usize, "an event has fewer fields");
         for end in path.match_indices('.').map(|(dot, _)| dot).chain([path.len()]) {
             if let Some(last) = path.as_bytes()[..end].last() {
                 self.candidates[bucket(end, *last)] |= 1 << self.paths.len();
@@ -58,7 +58,7 @@ impl<T: Copy> Paths<T> {
     pub fn find<'a>(&self, line: &'a str, each: &mut impl FnMut(T, &'a str)) -> bool {
         let text = line.as_bytes();
         let start = json::spaces(text, 0);
-        let top = Level { paths: ((1_u64 << self.paths.len()) - 1) as Set, offset: 0, depth: 1 };
+        let top = Level { paths: (1_u64 << self.paths.len()) - 1, offset: 0, depth: 1 };
         text.get(start) == Some(&b'{')
             && self.object(line, start, top, each).is_some_and(|end| json::spaces(text, end) == text.len())
     }

@@ -5,7 +5,7 @@ use crate::admin::eraser::{CommandError, Eraser};
 use crate::http::{Problem, read_parameters};
 use axum::http::{HeaderMap, StatusCode, Uri};
 use hourmark_api::EraseResponse;
-use hourmark_model::domain::{Erased, ProducerId, Route, Selection};
+use hourmark_model::domain::{Erased, ErasedSeries, ProducerId, Selection};
 use hourmark_model::format::Command;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -37,17 +37,17 @@ pub fn key(headers: &HeaderMap) -> Result<Option<ProducerId>, Problem> {
         .ok_or_else(|| Problem::bad_parameter("Idempotency-Key", "must have 1 to 200 printable ASCII characters"))
 }
 
-/// Erases the selection or one route in it, or only counts it.
+/// Erases the selection or some series in it, or only counts it.
 pub async fn give(
     eraser: &dyn Eraser,
     selection: Selection,
-    route: Option<Route>,
+    series: Option<ErasedSeries>,
     dry_run: bool,
     key: Option<ProducerId>,
 ) -> Result<EraseResponse, Problem> {
     let command = if dry_run { Command::Count(selection) } else { Command::Erase(selection) };
-    let outcome = match route {
-        Some(route) => eraser.give_for_route(command, route, key).await?,
+    let outcome = match series {
+        Some(series) => eraser.give_for_series(command, series, key).await?,
         None => eraser.give(command, key).await?,
     };
     let Erased { apps, hours, events } = outcome.erased;

@@ -13,7 +13,7 @@ use axum::routing::{delete, get, post};
 use axum::{Json, Router};
 use cluster::SecretHash;
 use hourmark_api::{EraseRequest, EraseResponse, RANGES_MAX};
-use hourmark_model::domain::{APP_ID_BYTES_MAX, AppId, Hour, Route, Selection};
+use hourmark_model::domain::{APP_ID_BYTES_MAX, AppId, ErasedSeries, Hour, Route, Selection};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -45,6 +45,7 @@ struct Api;
 #[serde(deny_unknown_fields)]
 struct RangesParameters {
     route: Option<String>,
+    label: Option<String>,
     dry_run: Option<String>,
 }
 
@@ -52,6 +53,7 @@ struct RangesParameters {
 #[serde(deny_unknown_fields)]
 struct AppParameters {
     route: Option<String>,
+    label: Option<String>,
     from: Option<String>,
     to: Option<String>,
     dry_run: Option<String>,
@@ -61,6 +63,7 @@ struct AppParameters {
 #[serde(deny_unknown_fields)]
 struct AppsParameters {
     route: Option<String>,
+    label: Option<String>,
     prefix: Option<String>,
     all: Option<String>,
     from: Option<String>,
@@ -77,6 +80,7 @@ struct AppsParameters {
         ("from" = Option<String>, Query, description = "The start of the first hour to erase"),
         ("to" = Option<String>, Query, description = "The end of the last hour to erase"),
         ("route" = Option<String>, Query, description = "Erase only the route with exactly this name. Its events move to `(other)`, and the totals stay"),
+        ("label" = Option<String>, Query, description = "Erase only one value of a label (`NAME:VALUE`), or all its values (`NAME`). Their events move to `(other)`, and the totals stay"),
         ("dry_run" = Option<bool>, Query, description = "Count what would be erased, without erasing it"),
         ("Idempotency-Key" = Option<String>, Header, description = "Makes the request safe to retry: identical requests with the same key erase only once")
     ),
@@ -96,14 +100,14 @@ async fn erase_app(
     headers: HeaderMap,
 ) -> Result<Json<EraseResponse>, Problem> {
     let Path(name) = path.map_err(|_| Problem::unreadable_path("app_id"))?;
-    let AppParameters { from, to, route, dry_run } = commands::parameters(&uri)?;
-    let route = route.as_deref().map(parse_route).transpose()?;
+    let AppParameters { from, to, route, label, dry_run } = commands::parameters(&uri)?;
+    let series = parse_series(route.as_deref(), label.as_deref())?;
     let (app, hours) = (app(&name)?, hours(from, to)?);
     let (dry_run, key) = (flag("dry_run", dry_run.as_deref())?, key(&headers)?);
     allowance.check_app(&name)?;
-    let action = action(route.as_ref());
+    let action = action(series.as_ref());
     audit.begin(&format!("{action} app {}", described(&name, &hours)), dry_run).await?;
-    give(&*eraser, Selection::Named([(app, vec![hours])].into()), route, dry_run, key).await.map(Json)
+    give(&*eraser, Selection::Named([(app, vec![hours])].into()), series, dry_run, key).await.map(Json)
 }
 
 /// Erases all apps with a name prefix, or a time range of all apps.
@@ -114,6 +118,7 @@ async fn erase_app(
         ("from" = Option<String>, Query, description = "The start of the first hour to erase"),
         ("to" = Option<String>, Query, description = "The end of the last hour to erase"),
         ("route" = Option<String>, Query, description = "Erase only the route with exactly this name. Its events move to `(other)`, and the totals stay"),
+        ("label" = Option<String>, Query, description = "Erase only one value of a label (`NAME:VALUE`), or all its values (`NAME`). Their events move to `(other)`, and the totals stay"),
         ("dry_run" = Option<bool>, Query, description = "Count what would be erased, without erasing it"),
         ("Idempotency-Key" = Option<String>, Header, description = "Makes the request safe to retry: identical requests with the same key erase only once")
     ),
@@ -131,8 +136,8 @@ async fn erase_apps(
     uri: Uri,
     headers: HeaderMap,
 ) -> Result<Json<EraseResponse>, Problem> {
-    let AppsParameters { prefix, all, from, to, route, dry_run } = commands::parameters(&uri)?;
-    let route = route.as_deref().map(parse_route).transpose()?;
+    let AppsParameters { prefix, all, from, to, route, label, dry_run } = commands::parameters(&uri)?;
+    let series = parse_series(route.as_deref(), label.as_deref())?;
     if prefix.is_some() == flag("all", all.as_deref())? {
         return Err(Problem::bad_parameter("prefix", "set either a prefix or all=true"));
     }
@@ -142,15 +147,16 @@ async fn erase_apps(
     }
     let (hours, dry_run, key) = (hours(from, to)?, flag("dry_run", dry_run.as_deref())?, key(&headers)?);
     allowance.check_prefix(&prefix)?;
-    let action = action(route.as_ref());
+    let action = action(series.as_ref());
     audit.begin(&format!("{action} apps with prefix {}", described(&prefix, &hours)), dry_run).await?;
-    give(&*eraser, Selection::Prefix(prefix, hours), route, dry_run, key).await.map(Json)
+    give(&*eraser, Selection::Prefix(prefix, hours), series, dry_run, key).await.map(Json)
 }
 
 /// Erases a list of time ranges of any apps.
 #[utoipa::path(post, path = "/v1/erase", tag = "erase", request_body = EraseRequest,
     params(
         ("route" = Option<String>, Query, description = "Erase only the route with exactly this name. Its events move to `(other)`, and the totals stay"),
+        ("label" = Option<String>, Query, description = "Erase only one value of a label (`NAME:VALUE`), or all its values (`NAME`). Their events move to `(other)`, and the totals stay"),
         ("dry_run" = Option<bool>, Query, description = "Count what would be erased, without erasing it"),
         ("Idempotency-Key" = Option<String>, Header, description = "Makes the request safe to retry: identical requests with the same key erase only once")
     ),
@@ -169,8 +175,8 @@ async fn erase_ranges(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Json<EraseResponse>, Problem> {
-    let RangesParameters { route, dry_run } = commands::parameters(&uri)?;
-    let route = route.as_deref().map(parse_route).transpose()?;
+    let RangesParameters { route, label, dry_run } = commands::parameters(&uri)?;
+    let series = parse_series(route.as_deref(), label.as_deref())?;
     let EraseRequest { ranges } = read_json(&headers, body).await?;
     if ranges.len() > RANGES_MAX {
         return Err(Problem::bad_parameter(
@@ -188,9 +194,9 @@ async fn erase_ranges(
     let named = apps.iter().flat_map(|(app, ranges)| ranges.iter().map(|hours| described(app.as_str(), hours)));
     let named: Vec<String> = named.take(AUDITED_RANGES_MAX).collect();
     let count: usize = apps.values().map(Vec::len).sum();
-    let action = action(route.as_ref());
+    let action = action(series.as_ref());
     audit.begin(&format!("{action} {count} ranges of {} apps: {}", apps.len(), named.join(", ")), dry_run).await?;
-    give(&*eraser, Selection::Named(apps), route, dry_run, key).await.map(Json)
+    give(&*eraser, Selection::Named(apps), series, dry_run, key).await.map(Json)
 }
 
 /// A name and its hours, for the audit. No file may keep the name of what is erased whole, so that is given by its hash.
@@ -204,11 +210,39 @@ fn described(name: &str, hours: &Range<Hour>) -> String {
     }
 }
 
-/// A route is erased because of its name, so the audit has only a hash of that.
-fn action(route: Option<&Route>) -> String {
-    route.map_or("erase".to_owned(), |route| {
-        format!("erase route sha256:{} of", SecretHash::of(route.as_str().as_bytes()).short())
-    })
+/// A route or a value is erased because of its text, so the audit has only a hash of that.
+fn action(series: Option<&ErasedSeries>) -> String {
+    let Some(series) = series else { return "erase".to_owned() };
+    let hashed = |text: &Route| format!("sha256:{}", SecretHash::of(text.as_str().as_bytes()).short());
+    let name = series.label_name().unwrap_or_default();
+    match series {
+        ErasedSeries::Route(route) => format!("erase route {} of", hashed(route)),
+        ErasedSeries::Value(label) => format!("erase value {} of label {name:?} of", hashed(&label.value)),
+        _ => format!("erase all values of label {name:?} of"),
+    }
+}
+
+fn parse_series(route: Option<&str>, label: Option<&str>) -> Result<Option<ErasedSeries>, Problem> {
+    match (route, label) {
+        (Some(_), Some(_)) => Err(Problem::bad_parameter("label", "cannot be combined with `route`")),
+        (Some(route), None) => Ok(Some(ErasedSeries::Route(parse_route(route)?))),
+        (None, label) => label.map(parse_label).transpose(),
+    }
+}
+
+/// `NAME:` is an error, so that a variable that a script has not set does not erase all values.
+fn parse_label(text: &str) -> Result<ErasedSeries, Problem> {
+    let parsed = if text.contains(':') {
+        text.parse().map(ErasedSeries::Value)
+    } else {
+        text.parse().map(ErasedSeries::AllValues)
+    };
+    match parsed.map_err(|error| Problem::bad_parameter("label", error))? {
+        ErasedSeries::Value(label) if label.value.as_str() == Route::OTHER => {
+            Err(Problem::bad_parameter("label", "the value `(other)` cannot be erased"))
+        }
+        series => Ok(series),
+    }
 }
 
 /// The name is not normalized, because earlier releases have stored names that today's rules would change.
@@ -239,4 +273,20 @@ fn border(name: &str, text: &str) -> Result<Hour, Problem> {
         None => format!("{text:?} is not a time such as 2026-11-22, 2026-11-22T20 or 2026-11-22T20:00:00Z"),
     };
     Err(Problem::bad_parameter(name, why))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_malformed_label_erases_nothing_and_the_audit_has_no_value() {
+        for label in ["tenant:", ":acme", "tenant:(other)", "route", ""] {
+            assert!(parse_series(None, Some(label)).is_err(), "{label}");
+        }
+        assert!(parse_series(Some("/"), Some("version:1")).is_err());
+        let [all, one] = ["tenant", "tenant:acme"].map(|label| action(parse_label(label).ok().as_ref()));
+        assert_eq!(all, r#"erase all values of label "tenant" of"#);
+        assert!(one.starts_with("erase value sha256:") && !one.contains("acme"), "{one}");
+    }
 }

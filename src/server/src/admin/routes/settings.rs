@@ -2,15 +2,16 @@
 
 use super::commands::{self, DryRun, give, key};
 use crate::access::Audit;
-use crate::admin::eraser::{Eraser, MinuteChange};
+use crate::admin::eraser::{Eraser, LabelChange, MinuteChange};
 use crate::http::{Problem, flag, read_json, read_parameters};
 use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, Uri};
-use hourmark_api::{ChangeableSettings, FOREVER, OFF, SettingsUpdate, parse_retention};
+use hourmark_api::{AllSettings, AllSettingsUpdate, FOREVER, OFF, parse_retention};
 use hourmark_model::domain::{
-    AppId, Expiry, MinuteRetention, Retention, Selection, Window, format_bytes, format_duration, parse_bytes,
+    AppId, Expiry, LabelSettings, MinuteRetention, Retention, Selection, Window, format_bytes, format_duration,
+    parse_bytes,
 };
 use serde::Deserialize;
 use std::sync::Arc;
@@ -23,44 +24,45 @@ const PREFIXES_MAX: usize = 256;
 #[derive(Debug, Deserialize)]
 struct Parameters {
     minutes: Option<String>,
+    labels: Option<String>,
 }
 
 /// Returns the retention and time resolution settings.
 ///
-/// `minute_retention` and `minute_disk_max` are included only with `minutes=true`, because older clients reject unknown
-/// fields.
+/// `minute_retention` and `minute_disk_max` are included only with `minutes=true`, and `instance_retention` only with
+/// `labels=true`, because older clients reject unknown fields.
 #[utoipa::path(get, path = "/v1/settings", tag = "erase",
     params(
-        ("minutes" = Option<bool>, Query, description = "Include the settings for minutes. They are still omitted until all nodes are upgraded")
+        ("minutes" = Option<bool>, Query, description = "Include the settings for minutes. They are still omitted until all nodes are upgraded"),
+        ("labels" = Option<bool>, Query, description = "Include the settings for labels. They are still omitted until all nodes are upgraded")
     ),
     responses(
-        (status = 200, description = "The settings that this node knows", body = ChangeableSettings),
+        (status = 200, description = "The settings that this node knows", body = AllSettings),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json")
     )
 )]
-pub(super) async fn settings(
-    State(eraser): State<Arc<dyn Eraser>>,
-    uri: Uri,
-) -> Result<Json<ChangeableSettings>, Problem> {
-    let Parameters { minutes } = read_parameters(&uri)?;
+pub(super) async fn settings(State(eraser): State<Arc<dyn Eraser>>, uri: Uri) -> Result<Json<AllSettings>, Problem> {
+    let Parameters { minutes, labels } = read_parameters(&uri)?;
     let has_minutes = flag("minutes", minutes.as_deref())?;
+    let has_labels = flag("labels", labels.as_deref())?;
     // The revision is read first, so that a request based on this response cannot undo a change in between.
     let expiry = eraser.expiry();
     let minutes = eraser.minutes().filter(|_| has_minutes);
-    Ok(Json(written(&expiry, eraser.window(), minutes)))
+    let labels = eraser.labels().filter(|_| has_labels);
+    Ok(Json(written(&expiry, eraser.window(), minutes, labels)))
 }
 
 /// Replaces the settings, and erases the data that is older than the new retention.
 ///
 /// A lower `minute_retention` or `minute_disk_max` also deletes minutes, which `expired` does not count. Their events stay in
-/// the hours.
-#[utoipa::path(put, path = "/v1/settings", tag = "erase", request_body = ChangeableSettings,
+/// the hours. It does not count the instances that a lower `instance_retention` merges either.
+#[utoipa::path(put, path = "/v1/settings", tag = "erase", request_body = AllSettings,
     params(
         ("dry_run" = Option<bool>, Query, description = "Count what would expire, without changing anything"),
         ("Idempotency-Key" = Option<String>, Header, description = "Makes the request safe to retry: a retry with the same key returns the same counts. Requires `revision`")
     ),
     responses(
-        (status = 200, description = "All partitions have applied the settings", body = SettingsUpdate),
+        (status = 200, description = "All partitions have applied the settings", body = AllSettingsUpdate),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
         (status = 409, description = "`feature_level`, `settings_changed`", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "`unavailable`: the settings may or may not have changed", body = Problem, content_type = "application/problem+json")
@@ -72,10 +74,10 @@ pub(super) async fn change_settings(
     uri: Uri,
     headers: HeaderMap,
     body: Body,
-) -> Result<Json<SettingsUpdate>, Problem> {
+) -> Result<Json<AllSettingsUpdate>, Problem> {
     let DryRun { dry_run } = commands::parameters(&uri)?;
     let (dry_run, key) = (flag("dry_run", dry_run.as_deref())?, key(&headers)?);
-    let wanted: ChangeableSettings = read_json(&headers, body).await?;
+    let wanted: AllSettings = read_json(&headers, body).await?;
     if key.is_some() && wanted.revision.is_none() && !dry_run {
         // Only partitions remember keys. A late repeat would put its retention back, and so erase what has come since.
         let why = "is required with an Idempotency-Key, so that a retry cannot undo a later change: read it from GET \
@@ -86,6 +88,8 @@ pub(super) async fn change_settings(
     let mut window = wanted.window.unwrap_or_else(|| eraser.window());
     let change = minute_change(&wanted)?;
     let mut minutes = change.applied_to(eraser.minutes().unwrap_or_default());
+    let label_change = label_change(&wanted)?;
+    let mut labels = label_change.applied_to(eraser.labels().unwrap_or_default());
     let by_prefix: String = wanted
         .retention_by_prefix
         .iter()
@@ -95,17 +99,21 @@ pub(super) async fn change_settings(
     if !change.is_empty() {
         what += &format!(", minute retention {} within {}", minute_retention(minutes), minute_disk_max(minutes));
     }
+    if !label_change.is_empty() {
+        what += &format!(", instance retention {}", retention_text(labels.instance_hours));
+    }
     audit.begin(&what, dry_run).await?;
     if !dry_run {
-        (expiry.revision, window, minutes) =
-            eraser.set_with_minutes(&expiry.retention, wanted.window, change, wanted.revision).await?;
+        (expiry.revision, window, minutes, labels) =
+            eraser.set_with_labels(&expiry.retention, wanted.window, change, label_change, wanted.revision).await?;
     }
-    let settings = written(&expiry, window, (!change.is_empty()).then_some(minutes));
+    let labels = (!label_change.is_empty()).then_some(labels);
+    let settings = written(&expiry, window, (!change.is_empty()).then_some(minutes), labels);
     let expired = give(&*eraser, Selection::Expired(expiry), None, dry_run, key).await?;
-    Ok(Json(SettingsUpdate { settings, expired }))
+    Ok(Json(AllSettingsUpdate { settings, expired }))
 }
 
-fn retention(settings: &ChangeableSettings) -> Result<Retention, Problem> {
+fn retention(settings: &AllSettings) -> Result<Retention, Problem> {
     let name = "retention_by_prefix";
     if settings.retention_by_prefix.len() > PREFIXES_MAX {
         return Err(Problem::bad_parameter(name, format!("must have at most {PREFIXES_MAX} prefixes")));
@@ -118,11 +126,16 @@ fn retention(settings: &ChangeableSettings) -> Result<Retention, Problem> {
     Ok(retention)
 }
 
-fn minute_change(settings: &ChangeableSettings) -> Result<MinuteChange, Problem> {
+fn minute_change(settings: &AllSettings) -> Result<MinuteChange, Problem> {
     Ok(MinuteChange {
         hours: settings.minute_retention.as_deref().map(minute_hours).transpose()?,
         bytes_max: settings.minute_disk_max.as_deref().map(minute_bytes).transpose()?,
     })
+}
+
+fn label_change(settings: &AllSettings) -> Result<LabelChange, Problem> {
+    let instance_hours = settings.instance_retention.as_deref().map(|text| hours("instance_retention", text));
+    Ok(LabelChange { instance_hours: instance_hours.transpose()? })
 }
 
 fn minute_hours(text: &str) -> Result<u32, Problem> {
@@ -148,15 +161,20 @@ fn hours(name: &str, text: &str) -> Result<Option<u32>, Problem> {
     parse_retention(text).map_err(|why| Problem::bad_parameter(name, why))
 }
 
-fn written(expiry: &Expiry, window: Window, minutes: Option<MinuteRetention>) -> ChangeableSettings {
-    let text = |hours: Option<u32>| hours.map_or(FOREVER.to_owned(), hours_text);
+fn written(
+    expiry: &Expiry,
+    window: Window,
+    minutes: Option<MinuteRetention>,
+    labels: Option<LabelSettings>,
+) -> AllSettings {
     let mut rules = expiry.retention.0.clone();
-    ChangeableSettings {
-        retention: text(rules.remove("").flatten()),
-        retention_by_prefix: rules.into_iter().map(|(prefix, hours)| (prefix, text(hours))).collect(),
+    AllSettings {
+        retention: retention_text(rules.remove("").flatten()),
+        retention_by_prefix: rules.into_iter().map(|(prefix, hours)| (prefix, retention_text(hours))).collect(),
         window: Some(window),
         minute_retention: minutes.map(minute_retention),
         minute_disk_max: minutes.map(minute_disk_max),
+        instance_retention: labels.map(|labels| retention_text(labels.instance_hours)),
         revision: Some(expiry.revision),
     }
 }
@@ -167,6 +185,10 @@ fn minute_retention(minutes: MinuteRetention) -> String {
 
 fn minute_disk_max(minutes: MinuteRetention) -> String {
     format_bytes(usize::try_from(minutes.bytes_max).unwrap_or(usize::MAX))
+}
+
+fn retention_text(hours: Option<u32>) -> String {
+    hours.map_or(FOREVER.to_owned(), hours_text)
 }
 
 fn hours_text(hours: u32) -> String {

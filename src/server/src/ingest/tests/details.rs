@@ -1,13 +1,14 @@
-//! Routes, outcomes and weights in each kind of body, also during a rolling upgrade.
+//! Routes, outcomes, weights and labels in each kind of body, also during a rolling upgrade.
 
 use super::*;
-use hourmark_readers::{Layout, without_details};
+use hourmark_readers::{Layout, without_details, without_labels};
 use std::sync::atomic::Ordering;
 
 const LINE: &str =
     r#"{"app_id":"a","timestamp":1795346103,"response_time_ms":1,"method":"GET","route":"/cart/7","status":503,"n":4}"#;
 const TABLE: &str = "app,time,took_ms,method,route,status,n\na,1795346103,1,GET,/cart/7,503,4\n";
 const BATCH: &str = "application/vnd.hourmark.batch.v2";
+const LABELED_BATCH: &str = "application/vnd.hourmark.batch.v2.labels";
 
 fn batch(lines: &str, weight_field: Option<&str>) -> Bytes {
     Layout::default().with_weights(weight_field).encode(lines.as_bytes()).batch
@@ -51,6 +52,35 @@ async fn during_an_upgrade_details_are_dropped_and_weights_are_rejected() {
     assert!(site.log.details().is_empty());
 }
 
+#[tokio::test(start_paused = true)]
+async fn every_format_has_labels_once_all_nodes_can_store_them() {
+    let line = LINE.replace('}', r#","labels":{"code":503,"version":4}}"#);
+    for (lacks_labels, count) in [(false, 4), (true, 0)] {
+        let site = Site::new();
+        site.log.lacks_labels.store(lacks_labels, Ordering::Relaxed);
+        for (path, media_type, body) in [
+            ("/v1/events", LABELED_BATCH, batch(&line, None)),
+            ("/v1/events", LINES, line.clone().into()),
+            ("/v1/events", "application/json", format!("[{line}]").into()),
+            ("/v1/events?label=version=n&label=code:status", "text/csv", TABLE.into()),
+        ] {
+            assert_eq!(counts(&site.post_to(path, &[("Content-Type", media_type)], body).await), (200, [1, 0, 0]));
+        }
+        assert_eq!(site.log.labels(), [vec!["code:503"; count], vec!["version:4"; count]].concat());
+        assert_eq!(site.log.details(), vec![("GET /cart/{id}".to_owned(), Some(503), 1); 4]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_batch_is_the_same_request_with_and_without_its_labels() {
+    let site = Site::new();
+    let headers = |media_type| [("Content-Type", media_type), (PRODUCER, "p"), (SEQUENCE, "1")];
+    let labeled = batch(&LINE.replace('}', r#","labels":{"version":4}}"#), None);
+    assert_eq!(without_labels(&labeled), Some(batch(LINE, None)));
+    assert_eq!(counts(&site.post(&headers(BATCH), batch(LINE, None)).await), (200, [1, 0, 0]));
+    assert_eq!(counts(&site.post(&headers(LABELED_BATCH), labeled).await), (200, [0, 1, 0]));
+}
+
 /// Older versions identify a table by its batch without details, and `hourmark send` has sent that batch.
 #[tokio::test(start_paused = true)]
 async fn a_request_is_a_duplicate_of_the_batch_that_older_versions_made_of_it() {
@@ -83,7 +113,12 @@ async fn parameters_name_the_route_and_the_status_and_exclude_routes() {
 
     let seen = site.post_to("/v1/events?exclude=/cart/*", &[("Content-Type", LINES)], LINE).await;
     assert_eq!(counts(&seen), (200, [0, 0, 0]), "also in the native format");
-    for query in ["start=soon".to_owned(), "exclude=a&".repeat(33), format!("log_format={}", "x".repeat(2049))] {
+    for query in [
+        "start=soon".to_owned(),
+        "exclude=a&".repeat(33),
+        "label=a=n&".repeat(13),
+        format!("log_format={}", "x".repeat(2049)),
+    ] {
         let seen = site.post_to(&format!("/v1/events?{query}"), &[], TABLE).await;
         assert_eq!(seen.refusal(), (400, "bad_parameter".to_owned()), "{query}");
     }

@@ -1,11 +1,11 @@
 //! Writes the rows of an export part by part, in any of its formats. Pure.
 
 use crate::http::Problem;
-use hourmark_model::domain::{Minute, ResponseTime, Rollup, Route, SketchConfig};
+use hourmark_model::domain::{LabelName, Minute, ResponseTime, Rollup, Route, SketchConfig};
 use hourmark_query::error::Error;
 use hourmark_query::request::measures::Measures;
 use hourmark_query::scan::Scan;
-use hourmark_scan::{RouteFilter, SeriesRollups, Spans};
+use hourmark_scan::{LabelFilter, RouteFilter, SeriesRollups, Spans};
 use hourmark_table::{Cell, Format, Measured, Row, Table, Times, Value};
 use serde::{Serialize, Serializer};
 use std::ops::Range;
@@ -40,17 +40,23 @@ pub struct File {
     periods: Spans,
     /// Whether the rows are those of routes.
     has_routes: bool,
+    /// The label, if the rows are those of its values.
+    label: Option<LabelName>,
     measures: Measures,
     table: Table,
 }
 
-/// The statistics of an app or route in a period.
+/// The statistics of an app, route or label value in a period.
 #[derive(Serialize)]
 struct ExportRow<'a> {
     app_id: &'a str,
-    /// Set in all rows of an export, or in none.
+    /// This field and the next two are each set in all rows of an export, or in none.
     #[serde(skip_serializing_if = "Option::is_none")]
     route: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    label: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value: Option<&'a str>,
     #[serde(flatten, serialize_with = "as_times")]
     period: Range<Minute>,
     #[serde(flatten)]
@@ -64,22 +70,26 @@ impl File {
         let mut any = Rollup::default();
         any.record(ResponseTime(1), false, sketch);
         let has_routes = scan.routes == RouteFilter::Each;
+        let label = if let LabelFilter::Each(name) = &scan.labels { Some(name) } else { None };
         let any = ExportRow {
             app_id: "",
             route: has_routes.then_some(""),
+            label: label.map(LabelName::as_str),
+            value: label.and(Some("")),
             period: Minute(0)..Minute(1),
             measured: measures.of(&any),
         };
         let table = Table::new(file_type.format, &any).map_err(failed)?;
-        Ok(File { periods: scan.periods.clone(), has_routes, measures, table })
+        Ok(File { periods: scan.periods.clone(), has_routes, label: label.cloned(), measures, table })
     }
 
     /// Adds the rows of a page, and returns the next bytes of the file, which may be none.
     pub fn add(&mut self, page: &[SeriesRollups]) -> Result<Vec<u8>, Error> {
-        let has_routes = self.has_routes;
-        // A scan of routes also returns each app as a whole. With those rows, a sum over the file would count events twice.
-        for series in page.iter().filter(|series| series.route.is_some() == has_routes) {
-            let route = series.route.as_ref().map(Route::as_str);
+        let label = self.label.as_ref().map(LabelName::as_str);
+        let has_groups = self.has_routes || label.is_some();
+        // A scan of groups also returns each app as a whole. With those rows, a sum over the file would count events twice.
+        for series in page.iter().filter(|series| series.route.is_some() == has_groups) {
+            let group = series.route.as_ref().map(Route::as_str);
             for (place, rollup) in &series.rollups {
                 let period = self
                     .periods
@@ -88,7 +98,9 @@ impl File {
                     .ok_or_else(|| failed("the result contains a period that was not requested"))?;
                 let row = ExportRow {
                     app_id: series.app.as_str(),
-                    route,
+                    route: group.filter(|_| self.has_routes),
+                    label,
+                    value: label.and(group),
                     period: period.clone(),
                     measured: self.measures.of(rollup),
                 };
@@ -112,6 +124,8 @@ impl Row for ExportRow<'_> {
             Cell::new("to", Value::Time(self.period.end)),
         ]);
         cells.extend(self.route.map(|route| Cell::new("route", Value::text(route))));
+        cells.extend(self.label.map(|label| Cell::new("label", Value::text(label))));
+        cells.extend(self.value.map(|value| Cell::new("value", Value::text(value))));
         cells
     }
 }

@@ -1,7 +1,7 @@
 //! The lists that editors of queries and variables of dashboards are filled from: series, labels and their values.
 //!
 //! They go by each app's first and last hour, and read no rollup. So they may have an app that has only a gap in the range.
-//! Only the routes, outcomes and statuses of the request metrics need a scan, which reads whole hours.
+//! Only the routes, outcomes, statuses and labels of the request metrics need a scan, which reads whole hours.
 
 use super::ApiRequest;
 use futures::TryStreamExt as _;
@@ -10,10 +10,12 @@ use hourmark_model::domain::{EventTime, Resolution};
 use hourmark_query::error::Error;
 use hourmark_query::promql::{
     APP, LISTED_MAX, Labels, OUTCOME, PromqlError, ROUTE, Requests, SELECTORS_MAX, STATUS, Selector, check_regexes,
+    exported_name, stored_name, unescaped_name,
 };
 use hourmark_query::request::APPS_MAX;
+use hourmark_query::scan::Scan;
 use hourmark_query::scan::accumulator::Reduction;
-use hourmark_scan::{AppFilter, AppHours, AppSelection, SeriesRollups, Spans};
+use hourmark_scan::{AppFilter, AppHours, AppSelection, LabelFilter, SeriesRollups, Spans};
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,13 +27,17 @@ const ENTRY_BYTES: usize = 400;
 const SCAN_MS_DEFAULT: i64 = 24 * 3_600_000;
 
 /// What the entries of a list depend on.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 enum Detail {
     /// Only on the metrics, so one app of each selector is enough.
     Metrics,
+    /// On the metrics, and on the names of the labels of events.
+    Names,
     Apps,
     /// On the values of this label of the request metrics.
     Values(&'static str),
+    /// On the values of this label of events.
+    EventValues(String),
     Series,
 }
 
@@ -46,19 +52,23 @@ pub async fn series(request: ApiRequest) -> Result<String, Error> {
 /// `/api/v1/labels`.
 pub async fn labels(request: ApiRequest) -> Result<String, Error> {
     request
-        .list(Detail::Metrics, |kinds, _| {
-            kinds.iter().flat_map(Labels::pairs).map(|pair| pair.0).chain([APP]).collect()
+        .list(Detail::Names, |kinds, _| {
+            kinds.iter().flat_map(Labels::pairs).map(|pair| pair.0).chain([APP]).map(str::to_owned).collect()
         })
         .await
 }
 
 /// `/api/v1/label/{name}/values`.
 pub async fn values(request: ApiRequest, name: String) -> Result<String, Error> {
+    let name = unescaped_name(&name).unwrap_or(name);
     if name == APP {
         return request.list(Detail::Apps, |_, app| vec![app.to_owned()]).await;
     }
-    let detail =
-        [OUTCOME, ROUTE, STATUS].into_iter().find(|label| *label == name).map_or(Detail::Metrics, Detail::Values);
+    let detail = match [OUTCOME, ROUTE, STATUS].into_iter().find(|label| *label == name) {
+        Some(label) => Detail::Values(label),
+        None if stored_name(&name).is_some() => Detail::EventValues(name.clone()),
+        None => Detail::Metrics,
+    };
     let values = move |kinds: &[Labels], _: &str| {
         kinds.iter().map(|kind| kind.get(&name).to_owned()).filter(|value| !value.is_empty()).collect()
     };
@@ -80,26 +90,45 @@ struct Listed {
     kinds: Vec<Labels>,
     /// The request metrics whose series only a scan can find.
     scanned: Vec<Requests>,
+    /// The request metrics that are also listed with each label that the apps have.
+    labeled: Vec<Requests>,
     filters: Vec<AppFilter>,
 }
 
 impl Listed {
-    fn new(selector: Selector, detail: Detail, scope: Option<&Scope>) -> Result<Listed, PromqlError> {
+    fn new(selector: Selector, detail: &Detail, scope: Option<&Scope>) -> Result<Listed, PromqlError> {
         let mut kinds = selector.listed()?;
         let mut scanned = selector.requests();
+        let mut labeled = scanned.clone();
+        labeled.retain(|requests| match detail {
+            Detail::Names => !requests.requires_label(),
+            Detail::Series => !requests.names_labels() && !requests.metric.labels.contains(&ROUTE),
+            _ => false,
+        });
+        // `{instance="a"}` means the metrics that have this label, and is no error because of the route metrics.
+        if *detail != Detail::Values(ROUTE) && scanned.iter().any(Requests::can_have_labels) {
+            scanned.retain(Requests::can_have_labels);
+        }
         match detail {
             Detail::Series => {}
+            Detail::EventValues(name) => {
+                kinds.clear();
+                scanned = scanned.iter().take(1).map(|requests| requests.with_label(name)).collect();
+            }
             Detail::Values(label) => {
                 kinds.clear();
-                scanned.retain(|requests| requests.metric.labels.contains(&label));
+                scanned.retain(|requests| requests.metric.labels.contains(label));
                 scanned.truncate(1);
             }
             Detail::Apps if kinds.is_empty() && scanned.iter().all(Requests::is_filtered) => scanned.truncate(1),
-            Detail::Apps | Detail::Metrics => kinds.extend(scanned.drain(..).map(|requests| requests.placeholder())),
+            Detail::Metrics | Detail::Names if scanned.iter().any(Requests::requires_label) => {}
+            Detail::Apps | Detail::Metrics | Detail::Names => {
+                kinds.extend(scanned.drain(..).map(|requests| requests.placeholder()))
+            }
         }
         let is_empty = kinds.is_empty() && scanned.is_empty();
         let filters = if is_empty { Vec::new() } else { selector.apps.narrow(scope).filters };
-        Ok(Listed { selector, kinds, scanned, filters })
+        Ok(Listed { selector, kinds, scanned, labeled, filters })
     }
 }
 
@@ -165,10 +194,20 @@ impl<T: Ord, F: Fn(&[Labels], &str) -> Vec<T>> Collection<T, F> {
     fn hours(&self, now: EventTime) -> Option<Spans> {
         let end = if self.end == i64::MAX { now.0 as i64 } else { self.end };
         let start = if self.start == i64::MIN { end.min(now.0 as i64) - SCAN_MS_DEFAULT } else { self.start };
-        let time = |ms: i64| EventTime(ms.clamp(0, EventTime::end().0 as i64).unsigned_abs());
-        let hours = Resolution::Hour.floor(time(start))..Resolution::Hour.ceil(time(end + 1));
-        (!hours.is_empty()).then(|| Spans(vec![hours]))
+        hours_between(start, end)
     }
+
+    /// Returns the same for at most the last day of the range. Editors list the names of labels for all apps, whatever the range.
+    fn last_hours(&self, now: EventTime) -> Option<Spans> {
+        let end = self.end.min(now.0 as i64);
+        hours_between(self.start.max(end - SCAN_MS_DEFAULT), end)
+    }
+}
+
+fn hours_between(start_ms: i64, end_ms: i64) -> Option<Spans> {
+    let time = |ms: i64| EventTime(ms.clamp(0, EventTime::end().0 as i64).unsigned_abs());
+    let hours = Resolution::Hour.floor(time(start_ms))..Resolution::Hour.ceil(time(end_ms + 1));
+    (!hours.is_empty()).then(|| Spans(vec![hours]))
 }
 
 impl ApiRequest {
@@ -182,13 +221,25 @@ impl ApiRequest {
         let entries_max = limit.unwrap_or(LISTED_MAX);
         let start = self.form.time("start")?.unwrap_or(i64::MIN);
         let end = self.form.time("end")?.unwrap_or(i64::MAX);
-        let differs_by_app = detail != Detail::Metrics;
+        let differs_by_app = !matches!(detail, Detail::Metrics | Detail::Names);
         let mut collection =
             Collection { entries: BTreeSet::new(), entries_max, entries_of, differs_by_app, start, end };
-        let (selectors, regex_bytes) = self.selectors(detail).await?;
+        let (selectors, regex_bytes) = self.selectors(detail.clone()).await?;
         'selectors: for listed in selectors.into_iter().map(Arc::new) {
             for requests in &listed.scanned {
                 collection = self.scan(collection, &listed, requests, regex_bytes).await?;
+            }
+            let now = self.query.conditions().now();
+            let hours = if detail == Detail::Names { collection.last_hours(now) } else { collection.hours(now) };
+            for name in self.label_names(&listed, hours).await? {
+                for requests in &listed.labeled {
+                    if detail == Detail::Names {
+                        let entries = (collection.entries_of)(requests.placeholder_with(&name).as_slice(), "");
+                        collection.entries.extend(entries);
+                    } else {
+                        collection = self.scan(collection, &listed, &requests.with_label(&name), regex_bytes).await?;
+                    }
+                }
             }
             if listed.kinds.is_empty() {
                 continue;
@@ -222,6 +273,14 @@ impl ApiRequest {
         Ok(self.query.compute(|| serde_json::to_string(&list())).await.expect("texts always serialize"))
     }
 
+    /// Returns the names in PromQL of the labels that the apps of a selector have, if the list needs them.
+    async fn label_names(&self, listed: &Listed, hours: Option<Spans>) -> Result<Vec<String>, Error> {
+        let Some(hours) = hours.filter(|_| !listed.labeled.is_empty()) else { return Ok(Vec::new()) };
+        let scan = Scan::new(listed.filters.clone(), hours, Reduction::Apps);
+        let names = self.groups(LabelFilter::Names, &listed.selector.apps, &scan).await?;
+        Ok(names.iter().map(|name| exported_name(name.as_str())).collect())
+    }
+
     /// Adds the series of a request metric to a list.
     async fn scan<T: Ord + Send + 'static, F: Fn(&[Labels], &str) -> Vec<T> + Send + 'static>(
         &self,
@@ -233,17 +292,19 @@ impl ApiRequest {
         // During a rolling upgrade, no event has a route or outcome yet, and old nodes would reject the scan.
         let hours =
             collection.hours(self.query.conditions().now()).filter(|_| self.query.conditions().has_breakdowns());
-        let Some(scan) = hours.and_then(|hours| requests.scan(listed.filters.clone(), hours, Reduction::Apps)) else {
-            return Ok(collection);
-        };
-        let mut pages = self.query.pages(scan, &self.consistency).await?;
-        while collection.entries.len() <= collection.entries_max {
-            let Some((page, _)) = pages.try_next().await? else { break };
-            let (listed, requests, check_alive) = (listed.clone(), requests.clone(), self.check_alive());
-            let add =
-                move || collection.add_scanned(&listed, &requests, &page.series, check_alive).map(|()| collection);
-            collection = self.query.compute(add).await?;
-            self.query.reserve(regex_bytes + collection.entries.len() * ENTRY_BYTES)?;
+        let Some(hours) = hours else { return Ok(collection) };
+        let whole = Scan::new(listed.filters.clone(), hours, Reduction::Apps);
+        for pass in self.passes(requests, &listed.selector.apps, &whole).await? {
+            let Some(scan) = pass.scan(whole.apps.clone(), whole.periods.clone(), Reduction::Apps) else { continue };
+            let mut pages = self.query.pages(scan, &self.consistency).await?;
+            while collection.entries.len() <= collection.entries_max {
+                let Some((page, _)) = pages.try_next().await? else { break };
+                let (listed, requests, check_alive) = (listed.clone(), pass.clone(), self.check_alive());
+                let add =
+                    move || collection.add_scanned(&listed, &requests, &page.series, check_alive).map(|()| collection);
+                collection = self.query.compute(add).await?;
+                self.query.reserve(regex_bytes + collection.entries.len() * ENTRY_BYTES)?;
+            }
         }
         Ok(collection)
     }
@@ -264,7 +325,7 @@ impl ApiRequest {
             let selectors = texts.iter().map(|text| Selector::parse(text));
             let mut listed = Vec::new();
             for selector in selectors.chain(texts.is_empty().then(|| Ok(Selector::all()))) {
-                listed.push(Listed::new(selector?, detail, scope.as_ref())?);
+                listed.push(Listed::new(selector?, &detail, scope.as_ref())?);
             }
             Ok((listed, regex_bytes))
         };

@@ -7,6 +7,7 @@ use hourmark_query::error::{Error, InvalidParameter};
 use hourmark_query::promql::{Budget, Columns, Minutes, Plan, Reading, Shape, Steps, check_regexes, render};
 use hourmark_query::scan::Scan;
 use hourmark_query::scan::accumulator::Accumulator;
+use hourmark_scan::LabelFilter;
 use std::sync::Arc;
 
 /// How often a query tries minutes before it uses only hours. Each partition drops minutes by its own disk budget, so each attempt can
@@ -16,6 +17,8 @@ const MINUTE_ATTEMPTS_MAX: usize = 4;
 const ESTIMATED: &str = "some results are estimates, because they include sampled events with weights";
 const OVERFLOWED: &str = "an app has too many routes, so some of its events count in the route (other), and the results \
                           for its routes may be incomplete";
+const LABEL_OVERFLOWED: &str = "an app has too many routes or values of a label, so some of its events count in \
+                                (other), and the results for the other values may be incomplete";
 const IN_HOURS: &str = "some hours in this time range have no 15-minute windows, so all samples cover whole hours";
 
 /// `/api/v1/query`.
@@ -47,13 +50,17 @@ struct Compiled {
 struct Caveats {
     is_estimated: bool,
     has_overflow: bool,
+    has_label_overflow: bool,
 }
 
 impl Caveats {
-    fn add(&mut self, page: &Accumulator) {
+    fn add(&mut self, page: &Accumulator, labels: &LabelFilter) {
         let mut rollups = page.totals.iter().chain(page.series.iter().flat_map(|series| &series.rollups));
         self.is_estimated |= rollups.any(|(_, rollup)| rollup.is_estimated());
-        self.has_overflow |= page.has_overflow;
+        match labels {
+            LabelFilter::Merged => self.has_overflow |= page.has_overflow,
+            _ => self.has_label_overflow |= page.has_overflow,
+        }
     }
 }
 
@@ -115,21 +122,32 @@ impl ApiRequest {
         let mut caveats = Caveats::default();
         for place in 0..compiled.plan.reads.len() {
             let (mut reading, scan) = self.begin(&compiled, place, &columns, budget).await?;
-            if let Some(scan) = scan {
-                let caveats = compiled.plan.reads[place].requests.is_some().then_some(&mut caveats);
-                reading = match self.read(reading, scan, &columns, compiled.regex_bytes, caveats).await {
-                    Err(Error::Undivided(hour)) if compiled.plan.reads[place].requests.is_some() => {
-                        return Ok(Attempt::NoMinutes(hour));
+            let selector = &compiled.plan.reads[place];
+            match (scan, &selector.requests) {
+                (None, _) => {}
+                (Some(scan), None) => reading = self.read(reading, scan, &columns, compiled.regex_bytes, None).await?,
+                (Some(whole), Some(requests)) => {
+                    for pass in self.passes(requests, &selector.apps, &whole).await? {
+                        let Some(scan) = reading.begin_pass(pass, &whole) else { continue };
+                        let result = self.read(reading, scan, &columns, compiled.regex_bytes, Some(&mut caveats)).await;
+                        reading = match result {
+                            Err(Error::Undivided(hour)) => return Ok(Attempt::NoMinutes(hour)),
+                            result => result?,
+                        };
                     }
-                    result => result?,
-                };
+                }
             }
             let (series, taken) = self.query.compute(move || reading.finish()).await?;
             read.push(series);
             budget = taken;
         }
         let is_in_hours = window != Resolution::from(self.query.conditions().window());
-        let warnings = [(is_in_hours, IN_HOURS), (caveats.is_estimated, ESTIMATED), (caveats.has_overflow, OVERFLOWED)];
+        let warnings = [
+            (is_in_hours, IN_HOURS),
+            (caveats.is_estimated, ESTIMATED),
+            (caveats.has_overflow, OVERFLOWED),
+            (caveats.has_label_overflow, LABEL_OVERFLOWED),
+        ];
         let warnings: Vec<_> =
             warnings.iter().filter(|(applies, _)| *applies).map(|(_, text)| (*text).to_owned()).collect();
         let body =
@@ -161,10 +179,11 @@ impl ApiRequest {
         regex_bytes: usize,
         mut caveats: Option<&mut Caveats>,
     ) -> Result<Reading, Error> {
+        let labels = scan.labels.clone();
         let mut pages = self.query.pages(scan, &self.consistency).await?;
         while let Some((page, _)) = pages.try_next().await? {
             if let Some(caveats) = &mut caveats {
-                caveats.add(&page);
+                caveats.add(&page, &labels);
             }
             let check_alive = self.check_alive();
             let query = self.query.clone();

@@ -320,12 +320,40 @@ async fn invalid_selections_are_rejected_by_name() {
         ("series?outcome=ok&outcome=ok", "outcome"),
         ("series?group_by=route", "group_by"),
         ("top?group_by=route", "group_by"),
-        ("top?app_id=shop&group_by=status", "group_by"),
+        ("top?app_id=shop&group_by=status:500", "group_by"),
+        ("top?group_by=version", "group_by"),
+        ("export?group_by=version&label=version:1", "group_by"),
+        ("series?label=version", "label"),
+        ("labels?name=version", "name"),
+        ("labels/values", "name"),
+        ("labels/values?name=version&limit=10001", "limit"),
         ("top?app_id=shop&prefix=s", "app_id"),
         ("export?group_by=route&route=/a", "group_by"),
     ] {
         let seen = ask(&router, &format!("/v1/{path}")).await;
         assert_eq!((seen.status.as_u16(), &seen.json()["parameter"]), (400, &json!(parameter)), "{path}");
+    }
+}
+
+#[tokio::test]
+async fn a_combination_that_is_not_stored_is_rejected_even_without_events() {
+    let router = Fake::new(1).router();
+    let filters = ["label=version:1&label=tier:a", "label=version:1,region:eu", "route=/a&label=region:eu"];
+    let groups = [
+        "group_by=version,region",
+        "group_by=version&group_by=region",
+        "group_by=region&label=version:1",
+        "group_by=region&route=/a",
+        "group_by=route&label=region:eu",
+    ];
+    let all = [&filters[..], &groups[..]].concat();
+    for (path, cases) in [("summary", &filters[..]), ("series", &filters[..]), ("top", &all[..]), ("export", &all[..])]
+    {
+        for case in cases {
+            let seen = ask(&router, &format!("/v1/{path}?app_id=new&{case}")).await;
+            assert_eq!(seen.status.as_u16(), 400, "{path}?{case}");
+            assert!(seen.json()["detail"].as_str().unwrap().contains("The stored ones are"), "{path}?{case}");
+        }
     }
 }
 

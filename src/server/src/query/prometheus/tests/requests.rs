@@ -51,6 +51,7 @@ async fn counters_count_each_event_once_by_outcome_status_and_route() {
         (r#"sum by (status) (increase(hourmark_requests_total{status=~"[24].."}[5m]))"#, "200=3 404=1"),
         (r#"sum(increase(hourmark_requests_total{app_id!="b"}[5m]))"#, "=5"),
         ("sum by (route) (increase(hourmark_route_requests_total[5m]))", "/cart=3 /pay=1"),
+        (r#"sum by (pod, version) (increase(hourmark_requests_total{instance=~".*", job=""}[5m]))"#, "=6"),
         (r#"sum by (route) (increase(hourmark_route_requests_total{route="/cart"}[5m]))"#, "/cart=3"),
         (r#"sum by (app_id) (increase(hourmark_route_requests_total{route!="/cart"}[1d]))"#, "a=2"),
         (r#"increase(hourmark_route_requests_total{route=""}[5m])"#, ""),

@@ -1,0 +1,86 @@
+//! What the spans of one resource share: their app and their labels.
+
+use crate::rules::{AppBuilder, Rules};
+use hourmark_model::format::{LabelSet, LabelSets};
+use hourmark_readers::LabelField;
+use hourmark_readers::spans::{StandardLabels, bounded_label};
+use std::borrow::Cow;
+use std::cell::OnceCell;
+
+/// A service instance. The default has an empty app, so its spans are rejected.
+#[derive(Default)]
+pub struct Resource<'a> {
+    /// It may be invalid.
+    pub app: String,
+    standard: StandardLabels<'a>,
+    selected: SelectedLabels<'a>,
+    /// The set of the spans that have no labels of their own.
+    set: OnceCell<LabelSet>,
+}
+
+/// Collects the attributes of one resource.
+pub struct ResourceBuilder<'r, 'a> {
+    app: AppBuilder<'r, 'a>,
+    fields: &'r [LabelField],
+    resource: Resource<'a>,
+}
+
+/// The value that a resource or a span has for each of [`Rules::labels`]. It allocates only if there is one.
+#[derive(Debug, Default)]
+pub struct SelectedLabels<'a>(Vec<Cow<'a, str>>);
+
+impl Resource<'_> {
+    /// Returns the labels of one of its spans. All calls must pass the same `sets`.
+    #[inline]
+    pub fn labels(&self, fields: &[LabelField], of_span: &SelectedLabels<'_>, sets: &mut LabelSets) -> LabelSet {
+        let mut number =
+            || sets.number(self.standard.pairs().chain(self.selected.pairs(fields)).chain(of_span.pairs(fields)));
+        if of_span.0.is_empty() { *self.set.get_or_init(number) } else { number() }
+    }
+}
+
+impl<'r, 'a> ResourceBuilder<'r, 'a> {
+    pub fn new(rules: &'r Rules) -> ResourceBuilder<'r, 'a> {
+        ResourceBuilder { app: rules.app.begin(), fields: &rules.labels, resource: Resource::default() }
+    }
+
+    pub fn names_app(&self, key: &[u8]) -> bool {
+        self.app.needs(key)
+    }
+
+    pub fn is_label(&self, key: &[u8]) -> bool {
+        StandardLabels::needs(key) || SelectedLabels::needs(self.fields, key)
+    }
+
+    pub fn set(&mut self, key: &[u8], value: Cow<'a, str>) {
+        self.resource.standard.set(key, value.clone());
+        self.resource.selected.set(self.fields, key, value.clone());
+        self.app.set(key, value);
+    }
+
+    pub fn finish(self) -> Resource<'a> {
+        Resource { app: self.app.finish(), ..self.resource }
+    }
+}
+
+impl<'a> SelectedLabels<'a> {
+    #[inline]
+    pub fn needs(fields: &[LabelField], key: &[u8]) -> bool {
+        fields.iter().any(|label| label.field.as_bytes() == key)
+    }
+
+    pub fn set(&mut self, fields: &[LabelField], key: &[u8], value: Cow<'a, str>) {
+        let value = bounded_label(value);
+        for (index, label) in fields.iter().enumerate() {
+            if label.field.as_bytes() == key {
+                self.0.resize(fields.len(), Cow::Borrowed(""));
+                self.0[index].clone_from(&value);
+            }
+        }
+    }
+
+    fn pairs<'s>(&'s self, fields: &'s [LabelField]) -> impl Iterator<Item = (&'s str, &'s str)> {
+        let pairs = fields.iter().zip(&self.0).map(|(label, value)| (label.name.as_str(), &**value));
+        pairs.filter(|(_, value)| !value.is_empty())
+    }
+}

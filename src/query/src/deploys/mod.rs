@@ -1,0 +1,223 @@
+//! Derives the deploys of an app from its label `version`. Nothing is stored for them.
+//!
+//! A scan by version goes through all series of the app once for every few versions. So the search uses short scans, newest first:
+//!
+//! 1. It reads the hours of the range, and stops early if they have too many versions.
+//! 2. It reads the history before the range, to tell new versions from old ones.
+//! 3. It reads the minutes of the hours in which something changed.
+
+mod detect;
+mod response;
+
+pub use response::{Deploy, DeploysResponse};
+
+use crate::error::Error;
+use crate::execute::Query;
+use crate::request::Consistency;
+use crate::request::time_range::TimeRange;
+use crate::response::AsOf;
+use crate::scan::Scan;
+use crate::scan::accumulator::Reduction;
+use detect::{Found, Traffic};
+use futures::TryStreamExt as _;
+use hourmark_model::domain::{AppId, Hour, LabelName, LabelValue, MINUTES, Minute, Resolution};
+use hourmark_scan::{AppFilter, LabelFilter, Spans};
+use hourmark_table::Times;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::time::Duration;
+
+const DAY_HOURS: u32 = 24;
+const WEEK_HOURS: u32 = 7 * DAY_HOURS;
+
+/// More than the dashboard's longest range. The description of `truncated` names this number.
+const RANGE_HOURS_MAX: u32 = 400 * DAY_HOURS;
+
+/// No further hours of the range are read after this many versions. A chart has no room for more markers.
+const VERSIONS_MAX: usize = 400;
+
+/// The same for the counts of all versions and hours, which then take a few MB.
+const COUNTS_MAX: usize = 100_000;
+
+/// With up to this many versions, a scan of the hours of a week is a single pass.
+const FEW_VERSIONS: usize = 24;
+
+/// The history of a quiet app is extended until it has this many received events.
+const HISTORY_SAMPLES_MIN: u64 = 1000;
+
+/// The most hours whose minutes are read, with one scan each. It covers the default retention of minutes.
+const REFINED_HOURS_MAX: usize = 200;
+
+/// The search may take as long as a ranking.
+const TIME_MAX: Duration = Duration::from_secs(30);
+
+/// A search in progress.
+struct Search<'a> {
+    query: &'a Query,
+    app: &'a AppId,
+    consistency: &'a Consistency,
+    /// Ascending.
+    windows: Vec<Traffic>,
+    /// The first hour that was read.
+    first: Hour,
+    as_of: Option<AsOf>,
+}
+
+impl Query {
+    /// Lists the deploys of an app that began in a time range, which must have both ends.
+    pub async fn deploys(
+        &self,
+        app: &AppId,
+        range: &TimeRange,
+        consistency: &Consistency,
+    ) -> Result<DeploysResponse, Error> {
+        let has_minutes = self.conditions().minutes_from().is_some_and(|first| range.has_ends_from(first));
+        let period = range.period(if has_minutes { Resolution::Minute } else { Resolution::Hour });
+        // The clocks of senders may be ahead.
+        let end = period.end.next_hour().min(Hour(self.conditions().now().hour().0 + 2));
+        let search = Search { query: self, app, consistency, windows: Vec::new(), first: end, as_of: None };
+        let too_long = |_| Error::Unavailable("the query timed out: use a shorter time range".to_owned());
+        tokio::time::timeout(TIME_MAX, search.finish(period)).await.map_err(too_long)?
+    }
+}
+
+impl Search<'_> {
+    async fn finish(mut self, requested: Range<Minute>) -> Result<DeploysResponse, Error> {
+        self.read_range(requested.start.hour()).await?;
+        let period = requested.start.max(Minute::of(self.first))..requested.end;
+        let truncated = period != requested;
+        let times = Times::from(&period);
+        if !self.windows.is_empty() {
+            self.read_history().await?;
+            self.read_minutes(period.start).await?;
+        }
+        let deploys = self.inspect(move |windows| list(windows, &period)).await;
+        Ok(DeploysResponse { times, deploys, truncated, as_of: self.as_of })
+    }
+
+    async fn read_range(&mut self, start: Hour) -> Result<(), Error> {
+        let start = start.max(Hour(self.first.0.saturating_sub(RANGE_HOURS_MAX)));
+        let mut versions = BTreeSet::new();
+        let mut counts = 0;
+        let mut hours = DAY_HOURS;
+        while self.first > start && versions.len() < VERSIONS_MAX && counts < COUNTS_MAX {
+            let wanted = hours.min(self.first.0 - start.0);
+            let added = self.read_earlier(wanted).await?;
+            let found = versions_of(added);
+            counts += added.iter().map(|window| window.counts.len()).sum::<usize>();
+            hours = if found.len() > FEW_VERSIONS { DAY_HOURS } else { WEEK_HOURS };
+            versions.extend(found);
+        }
+        Ok(())
+    }
+
+    /// Reads a day. While the range seems to have deploys, it reads a week more, and for a quiet app ever longer spans.
+    async fn read_history(&mut self) -> Result<(), Error> {
+        let from = Minute::of(self.first);
+        let mut samples = 0;
+        let mut hours = DAY_HOURS;
+        while self.first > Hour(0) {
+            let added = self.read_earlier(hours).await?;
+            samples += added.iter().map(|window| window.samples).sum::<u64>();
+            let is_enough =
+                versions_of(added).len() > FEW_VERSIONS || (hours >= WEEK_HOURS && samples >= HISTORY_SAMPLES_MIN);
+            if is_enough || !self.inspect(move |windows| has_changes(windows, from)).await {
+                break;
+            }
+            hours = hours.saturating_mul(7);
+        }
+        Ok(())
+    }
+
+    /// Replaces hours with their minutes. The last two hours before `from` decide which version leads at its start.
+    async fn read_minutes(&mut self, from: Minute) -> Result<(), Error> {
+        let Some(kept_from) = self.query.conditions().minutes_from() else { return Ok(()) };
+        let select = move |windows: &[Traffic]| -> Vec<usize> {
+            let first = windows.partition_point(|window| window.start < from).saturating_sub(2);
+            // Earlier windows may be longer than an hour.
+            let oldest = kept_from.max(Hour(from.hour().0.saturating_sub(DAY_HOURS + WEEK_HOURS)));
+            let kept = (first..windows.len()).rev().take_while(|index| windows[*index].start.hour() >= oldest);
+            kept.filter(|index| detect::needs_minutes(windows, *index)).take(REFINED_HOURS_MAX).collect()
+        };
+        let newest_first = self.inspect(select).await;
+        for index in newest_first {
+            let hour = Minute::all_of(self.windows[index].start.hour());
+            let minutes = match self.read(hour, 1).await {
+                Err(Error::Undivided(_)) => continue,
+                result => result?,
+            };
+            self.windows.splice(index..=index, minutes);
+        }
+        Ok(())
+    }
+
+    /// Reads these many hours before those that were read, and returns their windows. More than a week is read in longer windows.
+    async fn read_earlier(&mut self, hours: u32) -> Result<&[Traffic], Error> {
+        let end = Minute::of(self.first);
+        self.first = Hour(self.first.0.saturating_sub(hours));
+        let period = Minute::of(self.first)..end;
+        let added = self.read(period, hours.div_ceil(WEEK_HOURS) * MINUTES).await?;
+        let count = added.len();
+        self.windows.splice(..0, added);
+        Ok(&self.windows[..count])
+    }
+
+    /// Returns the windows that have events with a version.
+    async fn read(&mut self, period: Range<Minute>, step_minutes: u32) -> Result<Vec<Traffic>, Error> {
+        let resolution = if step_minutes == 1 { Resolution::Minute } else { Resolution::Hour };
+        let mut windows = Vec::new();
+        let mut periods = Vec::new();
+        for start in (period.start.0..period.end.0).step_by(step_minutes as usize).map(Minute) {
+            windows.push(Traffic { start, resolution, counts: BTreeMap::new(), samples: 0 });
+            periods.push(start..Minute(start.0 + step_minutes).min(period.end));
+        }
+        let scan = Scan::new(vec![AppFilter::named(self.app)], Spans(periods), Reduction::Apps);
+        let scan = Scan { labels: LabelFilter::Each(LabelName::version()), ..scan };
+        let mut pages = self.query.pages(scan, self.consistency).await?;
+        while let Some((page, as_of)) = pages.try_next().await? {
+            self.as_of = self.as_of.take().or(as_of);
+            for series in page.series {
+                let Some(version) = series.route else { continue };
+                for (place, rollup) in series.rollups {
+                    windows[place].counts.insert(version.clone(), rollup.count());
+                    windows[place].samples += rollup.events();
+                }
+            }
+        }
+        windows.retain(|window| window.samples > 0);
+        Ok(windows)
+    }
+
+    /// Runs `work` on the workers for queries.
+    async fn inspect<T: Send + 'static>(&mut self, work: impl FnOnce(&[Traffic]) -> T + Send + 'static) -> T {
+        let windows = std::mem::take(&mut self.windows);
+        let (result, windows) = self.query.compute(move || (work(&windows), windows)).await;
+        self.windows = windows;
+        result
+    }
+}
+
+fn versions_of(windows: &[Traffic]) -> BTreeSet<LabelValue> {
+    windows.iter().flat_map(|window| window.counts.keys()).cloned().collect()
+}
+
+/// Returns whether a version appears or takes the lead at `from` or later.
+fn has_changes(windows: &[Traffic], from: Minute) -> bool {
+    detect::find(windows, from).iter().any(|found| windows[found.took_over.unwrap_or(found.first_seen)].start >= from)
+}
+
+fn list(windows: &[Traffic], period: &Range<Minute>) -> Vec<Deploy> {
+    let within = |index: usize| windows.get(index).filter(|window| period.contains(&window.start));
+    let describe = |found: Found<'_>| {
+        let first = within(found.first_seen)?;
+        let lead = found.took_over.and_then(within);
+        Some(Deploy {
+            version: found.version.to_string(),
+            first_seen: first.start.to_string(),
+            took_over: lead.map(|window| window.start.to_string()),
+            previous: found.previous.map(ToString::to_string),
+            resolution: first.resolution.max(lead.unwrap_or(first).resolution),
+        })
+    };
+    detect::find(windows, period.start).into_iter().filter_map(describe).collect()
+}

@@ -1,0 +1,89 @@
+//! The labels of one record. They stay text until the sink numbers them, so each distinct set is parsed only once in a request.
+
+use crate::json::scalar;
+use crate::json_members::entries;
+use crate::stages::encoding::text;
+use hourmark_model::domain::{LABEL_NAME_BYTES_MAX, LabelName};
+use hourmark_model::format::{LabelSet, LabelSets};
+use std::borrow::Cow;
+
+/// The field of the native format that has the labels.
+pub const LABELS_FIELD: &str = "labels";
+
+/// Enough for three or four typical labels, so that a record allocates once.
+const FIELDS_BYTES_TYPICAL: usize = 128;
+
+/// The labels of a record, as it has written them.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct RawLabels<'a> {
+    /// The valid JSON of [`LABELS_FIELD`], which may have any type; empty if the record does not have the field.
+    pub json: &'a [u8],
+    /// A line `NAME:VALUE` for each field that the user has selected. These take precedence.
+    fields: String,
+}
+
+impl RawLabels<'_> {
+    /// Returns whether the record has no field with labels.
+    #[inline]
+    pub fn is_empty(&self) -> bool {
+        self.json.is_empty() && self.fields.is_empty()
+    }
+
+    /// Adds a label whose value is the cell of a table or a log.
+    pub fn add_cell(&mut self, name: &LabelName, cell: &[u8]) {
+        self.add(name, &text(cell));
+    }
+
+    /// Adds a label whose value is valid JSON, unless that is an object, an array or `null`.
+    pub fn add_json(&mut self, name: &LabelName, json: &str) {
+        self.add(name, &value_of(json));
+    }
+
+    /// Returns the number of these labels in `sets`. Calls `on_malformed` if they are new, and some of them are ignored.
+    #[inline]
+    pub fn number(&self, sets: &mut LabelSets, on_malformed: impl FnOnce()) -> LabelSet {
+        let key: Cow<'_, [u8]> = match (self.json, self.fields.as_bytes()) {
+            (only, []) | ([], only) => Cow::Borrowed(only),
+            (json, fields) => Cow::Owned([json, fields].join(&0_u8)),
+        };
+        sets.number_of_text(&key, |sets| self.parse(sets, on_malformed))
+    }
+
+    fn add(&mut self, name: &LabelName, value: &str) {
+        // Other words for a missing value can be real ones, such as the region `NA`.
+        if matches!(value, "" | "-") {
+            return;
+        }
+        if self.fields.is_empty() {
+            self.fields.reserve(FIELDS_BYTES_TYPICAL);
+        }
+        let value = if value.contains('\n') { Cow::Owned(value.replace('\n', "_")) } else { Cow::Borrowed(value) };
+        self.fields.extend([name.as_str(), ":", &*value, "\n"]);
+    }
+
+    #[inline(never)]
+    fn parse(&self, sets: &mut LabelSets, on_malformed: impl FnOnce()) -> LabelSet {
+        let json = std::str::from_utf8(self.json).unwrap_or_default();
+        let mut members = Vec::new();
+        let mut is_malformed = false;
+        let is_object = entries(json, &mut |name, raw| {
+            let value = value_of(raw);
+            if !value.is_empty() && (1..=LABEL_NAME_BYTES_MAX).contains(&name.len()) {
+                members.push((name.to_owned(), value));
+            } else {
+                is_malformed |= !matches!(raw, "null" | "\"\"");
+            }
+        });
+        // PHP and Lua write an empty map as an array.
+        if is_malformed || !(is_object || matches!(json, "" | "null" | "[]")) {
+            on_malformed();
+        }
+        let fields = self.fields.split('\n').filter_map(|line| line.split_once(':'));
+        sets.number(members.iter().map(|(name, value)| (name.as_str(), &**value)).chain(fields))
+    }
+}
+
+/// Returns the text of a string, a number or a boolean, and an empty text for other JSON.
+fn value_of(json: &str) -> Cow<'_, str> {
+    if matches!(json, "true" | "false") { Cow::Borrowed(json) } else { scalar(json) }
+}

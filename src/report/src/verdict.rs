@@ -1,0 +1,51 @@
+//! Prints a report, and turns its conditions into an exit code. `hourmark report` and `hourmark compare` share this.
+
+use super::condition::{Condition, Evaluation};
+use super::document::Document;
+use super::run::{Run, measures};
+use super::show;
+use hourmark_console::failure::{Exit, Failure, Outcome};
+use hourmark_console::output::{self, screen::Screen};
+use hourmark_console::process::tell;
+use hourmark_model::domain::SketchConfig;
+
+/// The output format of a report.
+#[allow(missing_docs, reason = "clap would print the comments of the variants")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub enum Format {
+    Table,
+    Json,
+    Csv,
+    Markdown,
+}
+
+/// Checks the conditions, and prints the report to stdout.
+pub fn print(
+    run: &Run,
+    baseline: Option<&Run>,
+    conditions: &[Condition],
+    format: Option<Format>,
+    sketch: &SketchConfig,
+) -> Result<Vec<Evaluation>, Failure> {
+    let evaluations: Vec<Evaluation> =
+        conditions.iter().map(|condition| condition.check(run, baseline, sketch)).collect();
+    let document = Document::new(run, baseline, &evaluations, &measures(None, sketch));
+    let screen = Screen::of_stdout();
+    let format = format.unwrap_or(if screen.is_seen { Format::Table } else { Format::Json });
+    if let (Some(mismatch), Format::Json | Format::Csv) = (&document.mismatch, format) {
+        tell(format_args!("warning: {mismatch}"));
+    }
+    output::print(&match format {
+        Format::Table => show::text(&document, screen),
+        Format::Json => output::json(&document),
+        Format::Csv => show::csv(&document),
+        Format::Markdown => show::markdown(&document),
+    })?;
+    Ok(evaluations)
+}
+
+/// Prints the result of each condition to stderr, and fails if any has failed.
+pub fn conclude(evaluations: &[Evaluation]) -> Outcome {
+    evaluations.iter().flat_map(Evaluation::messages).for_each(tell);
+    if evaluations.iter().any(|evaluation| evaluation.failed) { Err(Failure::reported(Exit::Failed)) } else { Ok(()) }
+}

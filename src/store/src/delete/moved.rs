@@ -1,0 +1,56 @@
+//! Copies the cells of erased series to `(other)`, so that an app's routes and labels still add up to its totals. Pure.
+//!
+//! A copy never [counts in the app](Chunk::counts_in_app). The original continues to, because a concurrent merge may have added it to the
+//! app's own minutes already.
+
+use hourmark_model::domain::{Erased, ErasedSeries, SketchConfig};
+use hourmark_model::format::Error;
+use hourmark_model::segment::{
+    Bucket, CellSum, Checksum, Checksummer, Chunk, Decoder, Entries, Merger, SeriesKey, WindowSet,
+};
+
+/// The cells of one app's erased series in one bucket.
+pub struct MovedCells<'a> {
+    bucket: Bucket,
+    erased: &'a ErasedSeries,
+    sketch: &'a SketchConfig,
+    entries: Entries,
+    /// The hours that have events, and their sum. Minutes repeat these events, so only days count.
+    hours: WindowSet,
+    sum: CellSum,
+}
+
+impl<'a> MovedCells<'a> {
+    pub fn new(bucket: Bucket, erased: &'a ErasedSeries, sketch: &'a SketchConfig) -> MovedCells<'a> {
+        MovedCells { bucket, erased, sketch, entries: Entries::default(), hours: 0, sum: CellSum::default() }
+    }
+
+    /// Copies some windows of a chunk if its series is erased. Returns the checksum of what the series loses.
+    pub fn add(
+        &mut self,
+        key: SeriesKey<'_>,
+        chunk: Chunk<'_>,
+        windows: WindowSet,
+        checksummer: &mut Checksummer,
+    ) -> Result<Checksum, Error> {
+        let Some(new_key) = key.after_erasing(self.erased) else { return Ok(Checksum::default()) };
+        let mut copy = Vec::new();
+        chunk.copy_apart(&mut copy);
+        self.entries.push(SeriesKey(&new_key), Chunk(&copy), !windows);
+        if let Bucket::Day(_) = self.bucket {
+            self.hours |= chunk.windows()? & windows;
+            Decoder::default().decode(chunk, windows, |_, cell| self.sum.add(cell, self.sketch))?;
+        }
+        checksummer.of(self.bucket, key, Chunk(&copy), windows)
+    }
+
+    /// Adds the merged copies to `out`.
+    pub fn write(&mut self, out: &mut Entries) -> Result<(), Error> {
+        Merger::new(self.sketch).merge(&mut self.entries, &mut |key, chunk| out.push(key, chunk, 0))
+    }
+
+    /// Returns the number of the copied hours and events.
+    pub fn finish(mut self) -> Erased {
+        Erased { apps: 0, hours: self.hours.count_ones().into(), events: self.sum.take_rollup(self.sketch).events() }
+    }
+}

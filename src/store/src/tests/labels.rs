@@ -1,0 +1,292 @@
+//! Labels: through erasures, flushes, compactions, crashes, snapshots and backups, scans agree with a list of all events.
+
+use super::backups::restored_copy;
+use super::breakdowns::{NO_LIMITS, hour, minute, name, record};
+use super::disk::Crash;
+use super::world::{Log, Replica, SKETCH, events};
+use crate::dedup::Limits;
+use crate::delete::remains;
+use crate::segments::merge::MergeToFile;
+use crate::{days_with_instances, scan_series};
+use cluster_base::Payload;
+use hourmark_model::domain::{ErasedSeries, Expiry, Hour, Label, Rollup, Route, Selection};
+use hourmark_model::format::{Command, CommandEntry, Envelope, encode_command};
+use hourmark_model::segment::{self, Bucket, Runs, RunsWriter};
+use hourmark_scan::{AppFilter, LabelFilter, PageSelection, RouteFilter, SeriesSelection, Spans};
+use proptest::prelude::*;
+use proptest::sample::select;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::Arc;
+
+/// The model treats the route as a label. Keys of `zone` follow those of the version.
+const NAMES: [&str; 4] = ["route", "instance", "version", "zone"];
+
+#[derive(Debug, Clone)]
+struct Event {
+    app: u8,
+    minute: u32,
+    value: u64,
+    labels: BTreeMap<&'static str, &'static str>,
+}
+
+struct World {
+    log: Log,
+    /// Only the second one flushes and restarts.
+    replicas: [Replica; 2],
+    events: Vec<Event>,
+}
+
+impl World {
+    fn new() -> World {
+        World { log: Log::default(), replicas: [(); 2].map(|()| Replica::new(&Limits::default())), events: Vec::new() }
+    }
+
+    fn add(&mut self, added: &[Event]) {
+        // Replicas only count the events of an entry.
+        let entry = events(1, self.log.entries.len() as u64, 1, &[(None, vec![(0, 0, 0); added.len()])]);
+        let through = self.log.push_events(&entry).0;
+        self.log.feed(&self.replicas[0]);
+        let mut checkpoint = self.log.fold(&self.replicas[0], self.log.model.consumed, through, &BTreeSet::new());
+        let mut hours: BTreeMap<_, Rollup> = BTreeMap::new();
+        for event in added {
+            record(hours.entry((name(event.app), minute(event.minute).hour())).or_default(), event.value);
+        }
+        hours.values_mut().for_each(|delta| delta.set_has_minutes(true));
+        checkpoint.deltas = hours.into_iter().map(|((app, hour), delta)| (app, hour, delta)).collect();
+        self.log.push(Payload::Data(segment::checkpoint_entry(&checkpoint, Some(NO_LIMITS), &runs(added))));
+        self.log.model.consumed = Some(through);
+        self.events.extend_from_slice(added);
+        self.replicas.iter().for_each(|replica| self.log.feed(replica));
+    }
+
+    /// Erases in the replicas only, and returns the number of events that they report.
+    fn command(&mut self, selection: Selection, series: Option<&ErasedSeries>) -> u64 {
+        let offset = self.log.entries.len() as u64;
+        let envelope = Envelope { edge: 2, edge_sequence: offset, stamp_ms: 1, identities: vec![None] };
+        let entry = CommandEntry { envelope, command: Command::Erase(selection) };
+        self.log.push(Payload::Data(encode_command(&entry, series)));
+        self.add(&[]);
+        self.replicas[1].state.shared.lock().summary.erasures.outcomes[&offset].events
+    }
+
+    fn erase(&mut self, prefix: &str, hours: Range<Hour>, series: Option<&ErasedSeries>) {
+        let selection = Selection::Prefix(prefix.to_owned(), hours);
+        let mut count = 0;
+        self.events.retain_mut(|event| {
+            let (label, value) = match series {
+                _ if !selection.contains(name(event.app).as_str(), minute(event.minute).hour()) => return true,
+                Some(ErasedSeries::Route(route)) => ("route", Some(route.as_str())),
+                Some(ErasedSeries::Value(label)) => (label.name.as_str(), Some(label.value.as_str())),
+                Some(ErasedSeries::AllValues(name)) => (name.as_str(), None),
+                Some(ErasedSeries::ExpiredInstances { .. }) => ("instance", None),
+                None => {
+                    count += 1;
+                    return false;
+                }
+            };
+            if let Some(own) = event.labels.get_mut(label)
+                && *own != Route::OTHER
+                && value.is_none_or(|value| value == *own)
+            {
+                *own = Route::OTHER;
+                count += 1;
+            }
+            true
+        });
+        assert_eq!(self.command(selection, series), count);
+    }
+
+    async fn settle(&self) {
+        self.replicas[1].state.flush().await.unwrap();
+        self.replicas[1].state.sweep().await.unwrap();
+    }
+
+    async fn verify(&self) {
+        for replica in &self.replicas {
+            assert_eq!(replica.state.verify().await.unwrap(), self.replicas[0].state.digest());
+        }
+        self.compare_all(&self.replicas[1]);
+    }
+
+    fn compare_all(&self, replica: &Replica) {
+        let mut filters = vec![LabelFilter::Merged, LabelFilter::Names];
+        for name in &NAMES[1..] {
+            filters.push(LabelFilter::Each(name.parse().unwrap()));
+            filters.push(LabelFilter::One(Label::new(name, "a").unwrap()));
+        }
+        for routes in [RouteFilter::Merged, RouteFilter::Each, RouteFilter::One(Route::new("a").unwrap())] {
+            for labels in filters.iter().filter(|labels| labels.is_stored_with(&routes)) {
+                for (periods, reads_max) in [([0..120, 60..240], 1), ([1..130, 125..200], 4), ([0..7, 7..239], 4096)] {
+                    let spans = Spans(periods.iter().map(|period| minute(period.start)..minute(period.end)).collect());
+                    let apps = AppFilter { text: String::new(), is_prefix: true, part: String::new() };
+                    let series =
+                        SeriesSelection { routes: routes.clone(), ..SeriesSelection::new(apps, spans, reads_max) };
+                    self.compare(replica, PageSelection { series, labels: labels.clone() });
+                }
+            }
+        }
+    }
+
+    fn compare(&self, replica: &Replica, mut selection: PageSelection) {
+        let mut expected: BTreeMap<_, Rollup> = BTreeMap::new();
+        let mut expects_overflow = false;
+        for event in &self.events {
+            let is_other = |name: &str| event.labels.get(name) == Some(&Route::OTHER);
+            expects_overflow |= selection.series.routes != RouteFilter::Merged && is_other("route");
+            expects_overflow |= selection.labels.name().is_some_and(|name| is_other(name.as_str()));
+            let periods = selection.series.periods.0.iter().enumerate();
+            for (place, _) in periods.filter(|(_, period)| period.contains(&minute(event.minute))) {
+                for group in groups(event, &selection) {
+                    record(expected.entry((name(event.app), group, place)).or_default(), event.value);
+                }
+            }
+        }
+        let mut found = Vec::new();
+        let mut has_overflow = false;
+        loop {
+            let page = scan_series(&replica.state.reader(), &selection).unwrap().page;
+            assert_eq!(page.undivided, None);
+            has_overflow |= page.has_overflow;
+            for series in page.series {
+                let key = |place| (series.app.clone(), series.route.clone(), place);
+                found.extend(series.rollups.iter().map(|(place, rollup)| (key(*place), rollup.clone())));
+            }
+            let Some(through) = page.through else { break };
+            selection.series.after = Some(through);
+        }
+        assert_eq!((found, has_overflow), (Vec::from_iter(expected), expects_overflow), "{selection:?}");
+    }
+}
+
+/// Returns the groups of a scan in which an event counts. `None` is the total.
+fn groups(event: &Event, selection: &PageSelection) -> Vec<Option<Route>> {
+    let value_of = |name: &str| event.labels.get(name).copied();
+    if selection.route().is_some_and(|route| value_of("route") != Some(route.as_str()))
+        || selection.label().is_some_and(|label| value_of(label.name.as_str()) != Some(label.value.as_str()))
+    {
+        return Vec::new();
+    }
+    let groups: Vec<&str> = match &selection.labels {
+        LabelFilter::Names => event.labels.keys().copied().filter(|name| *name != "route").collect(),
+        LabelFilter::Each(name) => Vec::from_iter(value_of(name.as_str())),
+        _ => Vec::from_iter(value_of("route").filter(|_| selection.series.routes == RouteFilter::Each)),
+    };
+    groups.into_iter().map(Route::new).chain([None]).collect()
+}
+
+fn runs(added: &[Event]) -> Runs {
+    let mut all: BTreeMap<_, BTreeMap<u32, Rollup>> = BTreeMap::new();
+    for event in added {
+        let route = event.labels.get("route").copied().and_then(Route::new);
+        let labels = event.labels.iter().filter_map(|(name, value)| Label::new(name, value).ok());
+        let (mut paired, apart): (Vec<_>, Vec<_>) =
+            labels.partition(|label| route.is_some() && label.name.is_version());
+        for (route, label) in apart.into_iter().map(|label| (None, Some(label))).chain([(route, paired.pop())]) {
+            let follows_routes = route.is_none() && label.is_some();
+            let minutes = all.entry((event.app, follows_routes, route, label)).or_default();
+            record(minutes.entry(event.minute).or_default(), event.value);
+        }
+    }
+    let mut writer = RunsWriter::new(&SKETCH);
+    for ((app, _, route, label), minutes) in all {
+        writer.begin_series(&name(app), route.as_ref(), label.as_ref());
+        for (at, rollup) in minutes {
+            writer.add_rollup(minute(at).hour(), Some(minute(at).place()), &rollup).unwrap();
+        }
+    }
+    writer.finish()
+}
+
+fn labeled(minute: u32) -> Event {
+    Event { app: 0, minute, value: 5, labels: NAMES.map(|name| (name, "a")).into() }
+}
+
+/// Sparse events, and dense ones that make sketches.
+fn some_events() -> impl Strategy<Value = Vec<Event>> {
+    let event = || {
+        let values = prop::array::uniform4(select(vec!["", "a", "ab", "b"]));
+        (0u8..2, 0u32..240, 0u64..1000, values).prop_map(|(app, minute, value, values)| {
+            let labels = NAMES.into_iter().zip(values).filter(|(_, value)| !value.is_empty()).collect();
+            Event { app, minute, value, labels }
+        })
+    };
+    prop_oneof![3 => prop::collection::vec(event(), 1..40), 1 => event().prop_map(|event| vec![event; 70])]
+}
+
+/// A prefix, the first of two hours, and the series.
+type Erasure = (&'static str, u32, Option<ErasedSeries>);
+
+fn some_erasure() -> impl Strategy<Value = Erasure> {
+    let mut series = vec![None, Route::new("a").map(ErasedSeries::Route), Route::new("b").map(ErasedSeries::Route)];
+    for name in ["instance", "version"] {
+        series.push(Some(ErasedSeries::Value(Label::new(name, "a").unwrap())));
+        series.push(Some(ErasedSeries::AllValues(name.parse().unwrap())));
+    }
+    (select(vec!["", "app 0"]), 0u32..3, select(series))
+}
+
+async fn agrees_with_the_events(steps: Vec<(Erasure, Vec<Event>, u8)>) {
+    let mut world = World::new();
+    for ((prefix, first, series), added, then) in steps {
+        world.erase(prefix, hour(first)..hour(first + 2), series.as_ref());
+        world.add(&added);
+        if then < 4 {
+            world.replicas[1].state.flush().await.unwrap();
+        }
+        match then {
+            0 => world.settle().await,
+            1 => world.replicas[1].state.compact_segments().await.unwrap(),
+            2 => world.replicas[1].restart(Crash::PowerCut),
+            4 => world.replicas[1].install_from(&world.replicas[0]).await,
+            _ => {}
+        }
+        world.log.feed(&world.replicas[1]);
+        world.verify().await;
+    }
+    world.compare_all(&restored_copy(&world.replicas[1]).await);
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(12))]
+    #[test]
+    fn scans_of_labels_agree_with_the_events(steps in prop::collection::vec((some_erasure(), some_events(), 0u8..6), 4..9)) {
+        tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap().block_on(agrees_with_the_events(steps));
+    }
+}
+
+#[tokio::test]
+async fn an_erasure_during_a_compaction_does_not_change_the_minutes_of_the_app() {
+    let mut world = World::new();
+    // Only both files together have so many events that the app gets minutes of its own.
+    for _ in 0..2 {
+        world.add(&vec![labeled(3); 40]);
+        world.settle().await;
+    }
+    let shared = Arc::clone(&world.replicas[1].state.shared);
+    let bucket = Bucket::Minutes(hour(0));
+    let inputs = shared.lock().segments.buckets()[&bucket].clone();
+    let merged = MergeToFile::new(&shared.files, bucket, &inputs, &SKETCH).complete().unwrap().finish().unwrap();
+    world.erase("", hour(0)..hour(1), Route::new("a").map(ErasedSeries::Route).as_ref());
+    shared.lock().segments.replace(bucket, &inputs, merged.map(Arc::new));
+    world.verify().await;
+}
+
+#[tokio::test]
+async fn instances_expire_without_a_scrub_even_if_they_arrive_late_but_not_by_outdated_settings() {
+    let mut world = World::new();
+    let state = world.replicas[1].state.clone();
+    let day = hour(0).day()..hour(2);
+    world.command(Selection::Expired(Expiry { revision: 2, ..Expiry::default() }), None);
+    for _ in 0..2 {
+        world.add(&[labeled(3), labeled(130)]);
+        let outdated = ErasedSeries::ExpiredInstances { revision: 1 };
+        assert_eq!(world.command(Selection::Prefix(String::new(), day.clone()), Some(&outdated)), 0);
+        assert_eq!(days_with_instances(&state, day.end).await.unwrap(), [day.start]);
+        world.erase("", day.clone(), Some(&ErasedSeries::ExpiredInstances { revision: 2 }));
+        assert!(days_with_instances(&state, day.end).await.unwrap().is_empty());
+        world.settle().await;
+    }
+    world.verify().await;
+    assert!(state.is_swept(2) && !remains::begin_scrub(&*state.shared.rows).unwrap());
+}
