@@ -14,7 +14,7 @@ import java.util.regex.Pattern;
 
 /**
  * A thread-safe Hourmark client for Java 17. As a program: java Hourmark.java STATE_FILE URL..., reading `app time_ms value_ms` lines.
- * A line can end with optional fields, each as a tab and `name=value`.
+ * A line can end with optional fields, each as a tab and `name=value`, or `labels.name=value` for a label.
  */
 public final class Hourmark implements Closeable, Flushable {
     /** A response that rejects some or all lines of the request body. Rejected lines are not retried. */
@@ -56,7 +56,7 @@ public final class Hourmark implements Closeable, Flushable {
         record(app, time, ms, Map.of());
     }
 
-    /** Records an event with optional fields: "method", "route", "status", and "error" (a Boolean or an error text). */
+    /** Records an event with optional fields: "method", "route", "status", "error" (a Boolean or an error text), and "labels" (a Map). */
     public synchronized void record(String app, Instant time, double ms, Map<String, ?> fields) throws IOException {
         if (!Double.isFinite(ms)) throw new IllegalArgumentException("expected a finite value, got " + ms);
         var line = new StringBuilder("{\"app_id\":" + json(app) + ",\"timestamp\":" + time.toEpochMilli() + ",\"response_time_ms\":" + ms);
@@ -67,6 +67,11 @@ public final class Hourmark implements Closeable, Flushable {
 
     private static String json(Object value) {
         if (value == null || value instanceof Boolean || value instanceof Integer) return String.valueOf(value);
+        if (value instanceof Map<?, ?> map) {
+            var members = new StringJoiner(",", "{", "}");
+            map.forEach((name, member) -> members.add(json(String.valueOf(name)) + ":" + json(member)));
+            return members.toString();
+        }
         var text = new StringBuilder("\"");
         for (char c : value.toString().toCharArray()) {
             if (c < ' ' || c > '~' || c == '"' || c == '\\') text.append("\\u").append(HexFormat.of().toHexDigits(c));
@@ -173,11 +178,15 @@ public final class Hourmark implements Closeable, Flushable {
             for (String line; (line = input.readLine()) != null; ) {
                 try {
                     var parts = line.split("\t", -1);
-                    var optional = new HashMap<String, String>();
+                    var optional = new HashMap<String, Object>();
+                    var labels = new HashMap<String, String>();
                     for (int i = 1; i < parts.length; i++) {
                         var pair = parts[i].split("=", 2);
-                        optional.put(pair[0], pair.length > 1 ? pair[1] : "");
+                        var value = pair.length > 1 ? pair[1] : "";
+                        if (pair[0].startsWith("labels.")) labels.put(pair[0].substring("labels.".length()), value);
+                        else optional.put(pair[0], value);
                     }
+                    if (!labels.isEmpty()) optional.put("labels", labels);
                     var fields = format.matcher(parts[0]);
                     if (!fields.matches()) throw new IllegalArgumentException("expected `app time_ms value_ms`");
                     var time = Instant.ofEpochMilli(Long.parseLong(fields.group(2)));

@@ -1,5 +1,5 @@
 // A Hourmark client for Go 1.20+. As a program: go run hourmark.go STATE_FILE URL... < lines of `app time_ms value_ms`.
-// A line can end with optional fields, each as a tab and `name=value`.
+// A line can end with optional fields, each as a tab and `name=value`, or `labels.name=value` for a label.
 // To use it as a package, change the package name and remove main.
 package main
 
@@ -54,7 +54,7 @@ func (c *Client) Record(app string, at time.Time, ms float64) error {
 	return c.RecordWith(app, at, ms, nil)
 }
 
-// RecordWith is Record with optional fields: "method", "route", "status", and "error" (a bool or an error text).
+// RecordWith is Record with optional fields: "method", "route", "status", "error" (a bool or an error text), and "labels" (a map).
 func (c *Client) RecordWith(app string, at time.Time, ms float64, fields map[string]any) error {
 	event := map[string]any{"app_id": app, "timestamp": at.UnixMilli(), "response_time_ms": ms}
 	for name, value := range fields {
@@ -204,9 +204,15 @@ func main() {
 	input, format := bufio.NewScanner(os.Stdin), regexp.MustCompile(`^(.*) (\S+) (\S+)$`)
 	for number := 1; input.Scan(); number++ {
 		parts, optional := strings.Split(input.Text(), "\t"), map[string]any{}
+		labels := map[string]string{}
 		for _, pair := range parts[1:] {
 			name, value, _ := strings.Cut(pair, "=")
-			optional[name] = value
+			if label, ok := strings.CutPrefix(name, "labels."); ok {
+				labels[label] = value
+				optional["labels"] = labels
+			} else {
+				optional[name] = value
+			}
 		}
 		fields := format.FindStringSubmatch(parts[0])
 		if fields == nil {

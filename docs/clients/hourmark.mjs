@@ -1,5 +1,5 @@
 // A Hourmark client for Node 18+. As a program: node hourmark.mjs STATE_FILE URL... < lines of `app time_ms value_ms`.
-// A line can end with optional fields, each as a tab and `name=value`.
+// A line can end with optional fields, each as a tab and `name=value`, or `labels.name=value` for a label.
 import { randomBytes } from "node:crypto";
 import { existsSync, realpathSync } from "node:fs";
 import { open } from "node:fs/promises";
@@ -50,7 +50,7 @@ export class Client {
   }
 
   /**
-   * Adds an event. The optional fields are { method, route, status, error }, where error is a boolean, an error text or an Error.
+   * Adds an event. The optional fields are { method, route, status, error, labels }, where error is a boolean, an error text or an Error.
    * Rejects NaN and Infinity with a RangeError. Any other error means that a flush failed. The event is kept, so do not record it again.
    */
   async record(app, timeMs, valueMs, fields = {}) {
@@ -123,7 +123,12 @@ async function main([stateFile, ...urls]) {
     number += 1;
     const [event, ...pairs] = line.split("\t");
     const [, app, timeMs, valueMs] = /^(.*) (\S+) (\S+)$/s.exec(event) ?? [];
-    const fields = Object.fromEntries(pairs.map((pair) => /^([^=]*)=?(.*)$/s.exec(pair).slice(1)));
+    const fields = {};
+    for (const pair of pairs) {
+      const [, isLabel, name, value] = /^(labels\.)?([^=]*)=?(.*)$/s.exec(pair);
+      if (isLabel) fields.labels = { ...fields.labels, [name]: value };
+      else fields[name] = value;
+    }
     await client.record(app, Number(timeMs), Number(valueMs), fields).catch((error) => {
       if (error instanceof RangeError) fail(`line ${number}: ${error.message}`);
       else console.error(error.message);

@@ -1,6 +1,6 @@
 """A Hourmark client for Python 3.9+. As a program: python3 hourmark.py STATE_FILE URL... < lines of `app time_ms value_ms`.
 
-A line can end with optional fields, each as a tab and `name=value`.
+A line can end with optional fields, each as a tab and `name=value`, or `labels.name=value` for a label.
 """
 
 from __future__ import annotations
@@ -48,8 +48,8 @@ class Client:
         self._frozen: tuple[dict[str, str], bytes] | None = None
         self._not_before, self._failure = time.monotonic(), ""
 
-    def record(self, app: str, time_ms: int, value_ms: float, **fields: str | int | bool | None) -> None:
-        """Adds an event. The optional fields are method, route, status, and error (a boolean or an error text).
+    def record(self, app: str, time_ms: int, value_ms: float, **fields: str | int | bool | dict[str, str] | None) -> None:
+        """Adds an event. The optional fields are method, route, status, error (a boolean or an error text), and labels (a dict).
 
         Raises ValueError for NaN and infinity. An OSError means that a flush failed. The event is kept, so do not record it again.
         """
@@ -103,6 +103,15 @@ class Client:
             self._not_before, back_off = time.monotonic() + wait, min(2 * back_off, 5)
 
 
+def _parse_fields(pairs: list[str]) -> dict:
+    fields, labels = {}, {}
+    for pair in pairs:
+        name, _, value = pair.partition("=")
+        target = labels if name.startswith("labels.") else fields
+        target[name.removeprefix("labels.")] = value
+    return {**fields, "labels": labels} if labels else fields
+
+
 def main() -> int:
     if len(sys.argv) < 3:
         sys.exit("usage: hourmark.py STATE_FILE URL... < lines of `app time_ms value_ms`")
@@ -119,7 +128,7 @@ def main() -> int:
         try:
             event, *fields = line.decode().rstrip("\r\n").split("\t")
             app, time_ms, value_ms = event.rsplit(" ", 2)
-            client.record(app, int(time_ms), float(value_ms), **dict(field.partition("=")[::2] for field in fields))
+            client.record(app, int(time_ms), float(value_ms), **_parse_fields(fields))
         except (ValueError, TypeError) as error:
             fail(f"line {number}: {error}")
         except OSError as error:

@@ -231,6 +231,16 @@ def optional_fields_become_routes_and_errors(case: Case) -> None:
     expect("the app's numbers", numbers, [5, 4, 2, {"200": 1, "500": 1, "503": 1}])
 
 
+def labels_divide_an_app(case: Case) -> None:
+    sent = ["\tlabels.version=1.5.0\tlabels.k8s.pod=a=b", '\tlabels.version=größe "x"\\\tstatus=500', "\tlabels.version=1.5.0", ""]
+    case.cluster.wait_highest_level()
+    expect("stderr", case.run("".join(f"{case.app} {TIME_MS} 1.5{fields}\n" for fields in sent)), "")
+    for name, counts in {"version": {"1.5.0": 2, 'größe "x"\\': 1}, "k8s.pod": {"a=b": 1}}.items():
+        top = case.cluster.result(f"/v1/top?app_id={quoted(case.app)}&group_by={name}&from=2024-01-01&to=2024-01-02")
+        expect(f"counts by {name}", {group["value"]: group["count"] for group in top["groups"]}, counts)
+    case.expect_counted(4)
+
+
 def unknown_outcomes_are_retried(case: Case) -> None:
     # Few faults for each batch: the back-off stays far below Retry-After, and cannot pass for it.
     case.proxy.faults += [Fault(taken=True), None]
@@ -303,6 +313,7 @@ def final_refusals_are_reported(case: Case) -> None:
 SCENARIOS = [
     batches_and_odd_names_past_a_server_that_is_down,
     optional_fields_become_routes_and_errors,
+    labels_divide_an_app,
     unknown_outcomes_are_retried,
     a_batch_is_kept_when_its_time_runs_out,
     giving_up_is_reported,

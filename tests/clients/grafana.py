@@ -22,7 +22,7 @@ import urllib.error
 import urllib.parse
 import urllib.request
 from collections import defaultdict
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
@@ -94,12 +94,15 @@ REQUEST_PANELS: dict[tuple[str, str], list[str | float]] = {
     ("timeseries", "Error rate of the routes"): ["errors"],
     ("timeseries", "Duration of the routes"): [0.5, 0.99],
     ("table", "Routes"): ["count", "errors", 0.5, 0.99],
+    ("timeseries", "Request rate by $label"): ["rate"],
+    ("timeseries", "Error rate by $label"): ["errors"],
+    ("timeseries", "p99 by $label"): [0.99],
 }
 
 # A collapsed row contains its panels.
 ALL_PANELS = {(panel["type"], panel["title"]): panel for item in DASHBOARD["panels"] for panel in item.get("panels", [item])}
 
-# The app and route of a series, or "" for all apps combined, and the time of a point, or None for the whole time range.
+# The app, route or label value of a series, or "" if it has none, and the time of a point, or None for the whole time range.
 Point = tuple[str, int | None]
 
 
@@ -110,6 +113,7 @@ class Event:
     response_time_ms: int
     route: str | None = None
     status: int | None = None
+    labels: dict[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
@@ -123,6 +127,7 @@ class View:
     window: str = "1h"
     utc_offset: int = 0
     routes: tuple[str, ...] = ()
+    label: str = "version"
 
 
 class Grafana:
@@ -171,6 +176,8 @@ class Grafana:
         name = variable["name"]
         if name == "window":
             return self.view.window
+        if name == "label":
+            return self.view.label
         if variable["type"] == "interval":
             assert variable["auto"] and variable["current"]["value"] == f"$__auto_interval_{name}", variable
             return self.step(variable["auto_count"], variable["auto_min"])
@@ -221,7 +228,7 @@ class Grafana:
 
 
 def series_name(series: Any) -> str:
-    return " ".join(series["metric"][label] for label in ("app_id", "route") if label in series["metric"])
+    return " ".join(series["metric"][label] for label in ("app_id", "route", "version", "k8s.pod") if label in series["metric"])
 
 
 def alternatives(names: list[str]) -> str:
@@ -346,7 +353,7 @@ def check_request_panels(url: str, view: View, all_events: list[Event], resoluti
                 start = event.time - event.time % length
                 for time in range(start, start + length, times.step):
                     if time in times:
-                        groups["", time].append(event)
+                        groups[event.labels.get(view.label, "") if "$label" in title else "", time].append(event)
         for target, statistic in zip(panel["targets"], shown_statistics, strict=True):
             expected = {point: group for point, group in groups.items() if statistic != "errors" or any(event.status for event in group)}
             shown = grafana.query(panel, target)
@@ -360,13 +367,15 @@ def check_request_panels(url: str, view: View, all_events: list[Event], resoluti
 
 
 def requests(start: int) -> list[Event]:
-    """Two hours of events with and without routes and statuses."""
+    """Two hours of events with and without routes, statuses and labels."""
     draw = random.Random(2)
     routes = {"web": ["GET /cart/{id}", "POST /pay", None], "api": ["GET /cart/{id}", "GET /v1.0/search"]}
-    return [
+    events = [
         Event(app, start + draw.randrange(2 * HOUR), draw.randint(10, 900), draw.choice(routes[app]), draw.choice([200, 404, 500, None]))
         for app in draw.choices(list(routes), k=600)
     ]
+    labels = [{"version": "1.4.0", "k8s.pod": "a"}, {"version": "1.5.0", "k8s.pod": "b"}, {"version": "1.5.0"}, {}]
+    return [replace(event, labels=draw.choice(labels)) for event in events]
 
 
 def check_requests(url: str) -> None:
@@ -377,7 +386,7 @@ def check_requests(url: str) -> None:
     write(url, events)
     for view, resolution in [
         (View("two hours", recent, recent + 2 * HOUR), MINUTE),
-        (View("one app", recent + 10 * MINUTE + 417, recent + 65 * MINUTE, ("api",)), MINUTE),
+        (View("one app", recent + 10 * MINUTE + 417, recent + 65 * MINUTE, ("api",), label="k8s.pod"), MINUTE),
         (View("one route, 20 hours", recent - 10 * HOUR, recent + 10 * HOUR, routes=("GET /cart/{id}",)), MINUTE),
         (View("two hours without minutes", old, old + 2 * HOUR), HOUR),
         (View("30 days without minutes", old - 20 * DAY, old + 10 * DAY), HOUR),
@@ -446,7 +455,7 @@ def write(url: str, events: list[Event]) -> None:
     lines = [
         json.dumps(
             {"app_id": event.app, "timestamp": iso(event.time), "response_time_ms": event.response_time_ms}
-            | {"route": event.route, "status": event.status}
+            | {"route": event.route, "status": event.status, "labels": event.labels}
         )
         for event in events
     ]
@@ -480,6 +489,7 @@ def main() -> None:
     port = parser.parse_args().port
     for window, node_port in ("1h", port), ("15m", port + 2):
         with tempfile.TemporaryDirectory() as directory, harness.Cluster(1, node_port, directory, ["--founding-wait", "off"]) as cluster:
+            cluster.wait_highest_level()
             check_cluster(cluster.urls[0], window)
 
 

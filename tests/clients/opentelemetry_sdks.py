@@ -5,7 +5,8 @@
 
 The counts, errors, statuses and routes in Hourmark must equal what this script saw as the services' client. Each language and protocol runs
 twice. One service has only the endpoint, its name, a key and the protocol, and exports directly to a node. The other exports through a
-proxy that loses responses and switches to another node. For one of these switches, the leader is killed.
+proxy that loses responses and switches to another node. For one of these switches, the leader is killed. In each language, one more
+service runs in two versions that differ only in OTEL_RESOURCE_ATTRIBUTES, and Hourmark must show both.
 
 TOOLS is the directory that `tests/clients/run install` fills, by default ~/.cache/hourmark/clients. This script adds the Node.js packages
 with npm and the Java agent with Maven if it needs them. HOURMARK_BINARY names the binary.
@@ -137,9 +138,10 @@ class Hourmark:
 class Service:
     """An instrumented service, and the responses that its client has received."""
 
-    def __init__(self, language, protocol, port, proxy=None):
+    def __init__(self, language, protocol, port, proxy=None, version=None):
         self.language, self.protocol, self.port, self.proxy = language, protocol, port, proxy
-        self.name = f"shop-{language}-{protocol.replace('/', '-')}{'-lossy' if proxy else ''}"
+        self.name = f"shop-{language}-{protocol.replace('/', '-')}{'-lossy' if proxy else ''}{'-versions' if version else ''}"
+        self.version = version
         self.statuses = defaultdict(Counter)
         self.process = None
 
@@ -152,11 +154,13 @@ class Service:
         }
         if self.protocol != PROTOCOLS[self.language][0]:
             environment["OTEL_EXPORTER_OTLP_PROTOCOL"] = self.protocol
+        if self.version:
+            environment["OTEL_RESOURCE_ATTRIBUTES"] = f"service.version={self.version}"
         if self.proxy:
             # By default, an SDK exports every 5 s and gives up after 10 s, which a busy machine may need for an election.
             environment["OTEL_BSP_SCHEDULE_DELAY"] = "200"
             environment["OTEL_EXPORTER_OTLP_TIMEOUT"] = str(WAIT_SECONDS if self.language == "python" else WAIT_SECONDS * 1000)
-        with open(logs / f"{self.name}.log", "wb") as log:
+        with open(logs / f"{self.name}-{self.port}.log", "wb") as log:
             directory = tools / "opentelemetry"
             self.process = subprocess.Popen([*command, str(self.port)], env=environment, cwd=directory, stdout=log, stderr=log)
         stack.callback(self.stop)
@@ -200,6 +204,15 @@ def wait_for_counts(hourmark, services):
         eventually(lambda service=service: service.check_counts(hourmark))
 
 
+def check_versions(hourmark, services):
+    """The services are the versions of one app."""
+    top = json.loads(hourmark.get(f"/v1/top?app_id={services[0].name}&group_by=version&by=count&from=-2h"))
+    found = {group["value"]: (group["count"], group["error_count"]) for group in top["groups"]}
+    statuses = {service.version: sum(service.statuses.values(), Counter()) for service in services}
+    expected = {version: (counts.total(), counts["500"]) for version, counts in statuses.items()}
+    assert found == expected and top["count_without_label"] == 0, f"expected {expected}, found {top}"
+
+
 def lose_responses(hourmark, services, node, kills):
     """`node` counts an export of each service, but its responses are lost. The retries go to another node."""
     other = hourmark.other_than(node)
@@ -228,17 +241,24 @@ def run(stack, options, directory):
     commands = {language: install(language, options.tools) for language in options.languages}
     # With one partition, the node that is killed is the leader for all exports.
     cluster = stack.enter_context(harness.Cluster(3, options.port, str(directory), ["--partitions", "1"]))
-    cluster.wait_level(harness.LEVEL_BREAKDOWNS)
+    cluster.wait_highest_level()
     hourmark = Hourmark(cluster)
     ports = iter(range(options.port + 30, options.port + 50))
     kinds = [(language, protocol) for language in options.languages for protocol in PROTOCOLS[language]]
     direct = [Service(*kind, next(ports)) for kind in kinds]
     lossy = [Service(*kind, next(ports), LossyProxy(hourmark.nodes[0].http)) for kind in kinds if kind not in WITHOUT_RETRIES]
-    for service in direct + lossy:
+    deploys = [
+        [Service(language, PROTOCOLS[language][0], next(ports), version=version) for version in ("1.4.0", "1.5.0")]
+        for language in options.languages
+    ]
+    services = direct + lossy + [service for versions in deploys for service in versions]
+    for service in services:
         service.start(stack, commands[service.language], hourmark, options.tools, directory)
-    for service in direct + lossy:
+    for service in services:
         eventually(service.check_listening)
         service.request_all()
+    for _, new in deploys:
+        new.request_all()
 
     wait_for_counts(hourmark, lossy)
     lose_responses(hourmark, lossy, hourmark.nodes[1], kills=False)
@@ -246,6 +266,10 @@ def run(stack, options, directory):
 
     wait_for_counts(hourmark, direct)
     print(f"ok: counts, errors, statuses and routes of {', '.join(service.name for service in direct)}", flush=True)
+
+    for versions in deploys:
+        eventually(lambda versions=versions: check_versions(hourmark, versions))
+    print("ok: a service in two versions shows both", flush=True)
 
     lose_responses(hourmark, lossy, eventually(hourmark.leader), kills=True)
     wait_for_counts(hourmark, direct)

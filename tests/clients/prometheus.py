@@ -222,7 +222,7 @@ def promtool(node: Server) -> None:
 
 def docs(node: Server) -> None:
     for status in 200, 500:
-        write(node, {("routed", END - 1): [20] * 10}, route="GET /cart", status=status)
+        write(node, {("routed", END - 1): [20] * 10}, route="GET /cart", status=status, labels={"version": "1.5.0", "region": "eu"})
     examples = [line for block in blocks("promql") for line in block.splitlines() if not line.startswith("#")]
     for query in examples:
         assert node.result("query_range", query=query, start=FIRST, end=NOW, step=600), query
@@ -261,6 +261,27 @@ def keys(admin: Server) -> None:
     assert audit[0] == 200 and admin.send("/v1/audit") == audit
 
 
+def event_labels(admin: Server) -> None:
+    """The key must not see the labels of the app that `docs` has written."""
+    reader = admin.with_key("canary", "--can", "read", "--apps", "canary")
+    for count, labels in (1, {}), (2, {"version": "1", "k8s.pod": "a"}), (4, {"version": "2", "status": "beta"}):
+        write(admin, {("canary", END - 1): [20] * count}, route="GET /", status=200, labels=labels)
+    for query, expected in [
+        ("sum by (route, version, region) (increase(hourmark_route_requests_total[1d]))", {"GET /": 1, "GET /,1": 2, "GET /,2": 4}),
+        ('sum by (exported_status) (increase(hourmark_requests_total{version=~".*", job=""}[1d]))', {"": 3, "beta": 4}),
+        ('sum by (version) (increase(hourmark_requests_total{version="2"}[1d]))', {"2": 4}),
+    ]:
+        found = reader.result("query", query=query)
+        assert {",".join(series["metric"].values()): int(series["value"][1]) for series in found} == expected, (query, found)
+    status, body = reader.ask("query", query='sum by (version, "k8s.pod") (rate(hourmark_requests_total[1d]))')
+    assert status == 422 and "The stored ones are" in body["error"], body
+    durations = {"match[]": "hourmark_request_duration_seconds"}
+    assert reader.ask("labels", **durations)[1]["data"] == ["__name__", "app_id", "exported_status", "k8s.pod", "version"]
+    assert {series.get("version") for series in reader.ask("series", **durations)[1]["data"]} == {None, "1", "2"}
+    for name, values in ("version", ["1", "2"]), ("U__k8s_2e_pod", ["a"]), ("region", []):
+        assert reader.ask(f"label/{name}/values")[1]["data"] == values, name
+
+
 def scraped_alert(real: Server) -> None:
     def firing() -> list[str]:
         alerts = json.loads(real.send("/api/v1/alerts")[1])["data"]["alerts"]
@@ -276,6 +297,7 @@ def main() -> None:
     parser.add_argument("--port", type=int, default=27300)
     port, events = parser.parse_args().port, history()
     with tempfile.TemporaryDirectory() as directory, harness.Cluster(1, port, directory) as cluster:
+        cluster.wait_highest_level()
         node = Server(cluster.urls[0]).with_key("admin", "--can", "admin")
         write(node, events)
         # Also five minutes ahead, in case the hour ends meanwhile.
@@ -288,6 +310,7 @@ def main() -> None:
             steady_alert(node)
             docs(node)
             keys(node)
+            event_labels(node)
             scraped_alert(real)
 
 
