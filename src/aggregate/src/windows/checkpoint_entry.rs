@@ -29,8 +29,18 @@ enum Detail {
     Nothing,
     Routes,
     RoutesAndMinutes,
-    All,
+    /// Also the labels that have at most this many values in their app.
+    Labels(usize),
 }
+
+/// What is tried in turn while a checkpoint is too large, and what that loses.
+const FALLBACKS: [(Detail, &str); 5] = [
+    (Detail::Labels(100), "labels with more than 100 values"),
+    (Detail::Labels(10), "labels with more than 10 values"),
+    (Detail::RoutesAndMinutes, "labels"),
+    (Detail::Routes, "minutes"),
+    (Detail::Nothing, "routes"),
+];
 
 /// Returns the checkpoint, and its entry with as much detail as fits. The entry is too large only if the hours alone are.
 ///
@@ -38,10 +48,9 @@ enum Detail {
 pub fn encode(head: &Checkpoint, table: &WindowTable, format: Format, sketch: &SketchConfig) -> (Checkpoint, Bytes) {
     // Labels in the log prove that all nodes can apply runs, even if this node has not heard of that yet.
     let format = Format { has_runs: format.has_runs || table.has_labels(), ..format };
-    let mut encoded = encode_with(head, table, format, Detail::All, sketch);
-    let fallbacks = [(Detail::RoutesAndMinutes, "labels"), (Detail::Routes, "minutes"), (Detail::Nothing, "routes")];
-    for (detail, lost) in fallbacks.into_iter().skip(usize::from(!table.has_labels())) {
-        if encoded.1.len() > format.bytes_max {
+    let mut encoded = encode_with(head, table, format, Detail::Labels(usize::MAX), sketch);
+    for (detail, lost) in FALLBACKS {
+        if encoded.1.len() > format.bytes_max && (table.has_labels() || detail < Detail::RoutesAndMinutes) {
             tracing::warn!(through = head.through, "a checkpoint is too large; its events will lose {lost}");
             encoded = encode_with(head, table, format, detail, sketch);
         }
@@ -67,9 +76,11 @@ fn encode_with(
             add_cells(&app.by_route, detail, &mut cells, sketch);
             continue;
         }
-        add_runs(&app.id, &app.by_route, detail, &mut runs);
-        if let Some(by_label) = app.by_label.as_deref().filter(|_| detail == Detail::All) {
-            add_runs(&app.id, by_label, detail, &mut runs);
+        if app.by_route.keys().any(|key| detail.has(key)) {
+            add_runs(&app.id, &app.by_route, &app.by_route.series.by_key(), detail, &mut runs);
+        }
+        if let (Some(by_label), Detail::Labels(values_max)) = (&app.by_label, detail) {
+            add_runs(&app.id, by_label, &by_label.series.of_small_labels(values_max), detail, &mut runs);
         }
     }
     if format.has_runs {
@@ -83,15 +94,13 @@ fn encode_with(
     (checkpoint, entry)
 }
 
-fn add_runs(app: &AppId, breakdown: &Breakdown, detail: Detail, runs: &mut RunsWriter) {
+/// Adds the series with these numbers, which are in the order of their keys.
+fn add_runs(app: &AppId, breakdown: &Breakdown, numbers: &[u32], detail: Detail, runs: &mut RunsWriter) {
     let (cells, pending) = breakdown.contents();
-    if !breakdown.keys().any(|key| detail.has(key)) {
-        return;
-    }
-    let numbers = breakdown.series.by_key();
-    let mut places = vec![0; numbers.len()];
-    (0..).zip(&numbers).for_each(|(place, number)| places[*number as usize] = place);
-    let position = |key: CellKey| detail.has(key).then(|| key.by_series(places[key.series() as usize]));
+    let mut places = vec![None; breakdown.series.count()];
+    (0..).zip(numbers).for_each(|(place, number)| places[*number as usize] = Some(place));
+    let position =
+        |key: CellKey| places[key.series() as usize].filter(|_| detail.has(key)).map(|place| key.by_series(place));
 
     let mut cells: Vec<_> =
         cells.iter().filter_map(|(key, cell)| Some((position(*key)?, key.window(), cell))).collect();
@@ -143,7 +152,7 @@ impl Detail {
     #[inline]
     fn has(self, key: CellKey) -> bool {
         match self {
-            Detail::All | Detail::RoutesAndMinutes => key.is_breakdown(),
+            Detail::Labels(_) | Detail::RoutesAndMinutes => key.is_breakdown(),
             Detail::Routes => key.series() != 0,
             Detail::Nothing => false,
         }

@@ -96,7 +96,13 @@ impl LabelPlaces {
         let values_max = if label.is_version() { VERSIONS_MAX } else { LABEL_VALUES_MAX };
         let has_place =
             label.value == LabelValue::OTHER || day.values.entry(name).or_default().admit(label.hash, slot, values_max);
-        Some(if has_place { label } else { HashedLabel::new(label.name, LabelValue::OTHER) })
+        let admitted = if has_place { label } else { HashedLabel::new(label.name, LabelValue::OTHER) };
+        if slot == SLOTS - 1
+            && let Some(next_day) = self.days.get_mut(&(key.0, Hour(hour.0 + 1)))
+        {
+            next_day.add(admitted, 1);
+        }
+        Some(admitted)
     }
 
     /// Notes that a new table begins.
@@ -130,17 +136,20 @@ impl Day {
     fn new(stored: &BTreeMap<Label, WindowSet>) -> Day {
         let mut day = Day::default();
         for (label, hours) in stored {
-            let label = HashedLabel::new(label.name.as_str(), label.value.as_str());
-            let name = xxh3_64(label.name.as_bytes());
-            let slots = (*hours as u32) << 1;
-            if !LabelName::STANDARD.contains(&label.name) {
-                day.names.add(name, slots);
-            }
-            if label.value != LabelValue::OTHER {
-                day.values.entry(name).or_default().add(label.hash, slots);
-            }
+            day.add(HashedLabel::new(label.name.as_str(), label.value.as_str()), (*hours as u32) << 1);
         }
         day
+    }
+
+    /// Notes that a label has events in some slots.
+    fn add(&mut self, label: HashedLabel<'_>, slots: u32) {
+        let name = xxh3_64(label.name.as_bytes());
+        if !LabelName::STANDARD.contains(&label.name) {
+            self.names.add(name, slots);
+        }
+        if label.value != LabelValue::OTHER {
+            self.values.entry(name).or_default().add(label.hash, slots);
+        }
     }
 
     /// Fills the first slot with the last one of the day before.
@@ -232,6 +241,18 @@ mod tests {
             }
             assert_eq!(app.admit(27, "tenant", "new", 2000), LABEL_VALUES_MAX);
             assert_eq!(app.admit(27, "version", "v", 2000), VERSIONS_MAX);
+        }
+    }
+
+    #[test]
+    fn a_delayed_event_establishes_its_value_at_any_time_of_day() {
+        for hour in [12, 24] {
+            for mut app in App::with_and_without_new_leaders() {
+                app.admit(hour, "region", "early", 1);
+                app.admit(hour - 1, "tenant", "real", 1);
+                assert_eq!(app.admit(hour, "tenant", "id", 2000), LABEL_VALUES_MAX - 1);
+                assert_eq!(app.admit(hour, "tenant", "real", 1), 1);
+            }
         }
     }
 

@@ -70,6 +70,22 @@ impl SeriesNumbers {
         numbers
     }
 
+    /// Like [`SeriesNumbers::by_key`] for series without routes, but only those of labels with at most `values_max` values.
+    pub fn of_small_labels(&self, values_max: usize) -> Vec<u32> {
+        let name = |number: &u32| self.get(*number).1.map(|label| &label.name);
+        let all = self.by_key();
+        all.chunk_by(|one, next| name(one) == name(next))
+            .filter(|values| values.len() <= values_max)
+            .flatten()
+            .copied()
+            .collect()
+    }
+
+    /// Returns how many numbers there are, including 0.
+    pub fn count(&self) -> usize {
+        self.series.len() + 1
+    }
+
     /// Returns the route and the label of the series with this number.
     pub fn get(&self, number: u32) -> (Option<&Route>, Option<&Label>) {
         let series = number.checked_sub(1).map(|index| &self.series[index as usize]);

@@ -156,6 +156,22 @@ fn labels_give_way_to_the_size_limit_before_minutes_and_routes() {
     }
 }
 
+#[test]
+fn the_label_with_the_most_values_gives_way_first_and_only_in_its_app() {
+    let events: Vec<_> = (1..=120).map(|value| (usize::from(value == 1), 1, 1440, value, 200, 1)).collect();
+    let table = labeled_table_of(&events, &[("id", 120), ("instance", 20), ("region", 2)], 0, WindowTable::default());
+    let mut bytes_max = usize::MAX;
+    for labels_of_both_apps in [6, 5, 4, 0] {
+        let (_, entry) = checkpoint(&table, true, bytes_max);
+        let cells = cells_in(&entry);
+        let keys = cells.keys().map(|(key, ..)| segment::SeriesKey(key));
+        let labels: std::collections::BTreeSet<_> =
+            keys.filter_map(|key| Some((key.app_name(), key.label()?.name))).collect();
+        assert_eq!(labels.len(), labels_of_both_apps, "{labels:?}");
+        bytes_max = entry.len() - 1;
+    }
+}
+
 /// Events that are scattered over days, and others in a few cells, which fill up.
 fn detailed_events() -> impl Strategy<Value = Vec<Detailed>> {
     let minute = prop_oneof![0u32..7000, 1439u32..1441, Just(1500)];
