@@ -223,3 +223,41 @@ fn labels_are_exact_before_and_after_a_checkpoint_and_keys_see_only_their_apps()
     check_commands(node, &events);
     check_lists_of_several_apps(node, &events);
 }
+
+#[test]
+fn split_environments_rename_new_events_but_no_retries_and_an_import_can_be_undone() {
+    let cluster = single(&["--partitions", "3"]);
+    let node = &cluster.nodes[0];
+    let split = |flag: &str, is_split: bool| {
+        run(node, &format!("settings --split-environments {flag}"), 0);
+        eventually("the setting", || {
+            (node.query("/v1/labels?prefix=~")["split_environments"] == is_split).then_some(())
+        });
+    };
+    let apps = || {
+        let top = node.query("/v1/top?last=1d");
+        let rows = top["apps"].as_array().unwrap().iter();
+        rows.map(|row| (row["app_id"].as_str().unwrap().to_owned(), row["count"].clone())).collect::<Value>()
+    };
+    // This waits for the feature level of labels.
+    assert_eq!(node.query("/v1/labels")["split_environments"], false);
+    let timestamp = time(Timestamp::now().as_second() / 60 - 90);
+    let line =
+        json!({"app_id": "shop", "timestamp": timestamp, "response_time_ms": 1, "labels": {"environment": "prod"}});
+    let line = format!("{line}\n");
+    node.post_surely("p", 1, &line);
+
+    split("on", true);
+    node.post_surely("p", 1, &line);
+    node.post_surely("p", 2, &line);
+    let file = cluster.directory.path().join("events.csv");
+    std::fs::write(&file, format!("app_id,timestamp,response_time_ms,stage\nshop,{timestamp},1,dev\n")).unwrap();
+    let import = format!("{} --label environment=stage", file.display());
+    run(node, &format!("send {import}"), 0);
+    assert_eq!(apps(), json!({"shop": 1, "prod/shop": 1, "dev/shop": 1}));
+    run(node, &format!("erase --yes --file {import}"), 0);
+
+    split("off", false);
+    node.post_surely("p", 2, &line);
+    assert_eq!(apps(), json!({"shop": 1, "prod/shop": 1}));
+}

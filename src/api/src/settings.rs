@@ -42,6 +42,11 @@ pub struct AllSettings {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false, example = "90d")]
     pub instance_retention: Option<String>,
+    /// Whether a new event with the label `environment` counts for the app `ENVIRONMENT/APP`. The default is false. An existing Kafka
+    /// source adopts the value with `POST /v1/sources/{name}/resume`. If a request omits this field, the value stays unchanged.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub split_environments: Option<bool>,
     /// The number of times that the settings have changed. A request with an outdated revision is rejected.
     pub revision: Option<u64>,
 }

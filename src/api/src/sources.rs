@@ -27,7 +27,7 @@ pub struct SourceRequest {
     /// The login, if the brokers require one.
     pub sasl: Option<SaslRequest>,
     /// The field mapping. The names are those of the parameters of `POST /v1/events`. `since` leaves out the events before an hour.
-    /// `label.NAME` names the field of a label.
+    /// `label.NAME` names the field of a label. The cluster sets `split_environments` from its settings.
     #[serde(default)]
     #[schema(example = json!({"app": "service", "unit": "s"}))]
     pub fields: BTreeMap<String, String>,

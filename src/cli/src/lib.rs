@@ -7,6 +7,7 @@ mod backups;
 pub mod cluster_view;
 pub mod commands;
 mod confirm;
+mod environments;
 pub mod help;
 mod node_failure;
 mod queries;

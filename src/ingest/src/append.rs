@@ -47,6 +47,12 @@ pub trait Append: Send + Sync + 'static {
         false
     }
 
+    /// Whether new requests name their apps `ENVIRONMENT/APP`. Not part of the stable interface.
+    #[doc(hidden)]
+    fn splits_environments(&self) -> bool {
+        false
+    }
+
     /// Appends an entry at the partition's leader, on whichever node, and returns the answer of the state machine
     /// ([`hourmark_model::domain::DedupResults`], postcard). On return the entry is durable on a majority. Failed attempts are repeated with the same
     /// bytes until the deadline; an entry counts once however often it is appended.

@@ -12,6 +12,7 @@
 
 mod body_identity;
 mod delivery;
+mod naming;
 mod source;
 mod translate;
 
@@ -36,6 +37,7 @@ use hourmark_metrics::{IngestMetrics, Overload, Resource};
 use hourmark_model::domain::{CLOCK_AHEAD_MAX_MS, EventTime, ProducerId, RouteKind, Sequence, TimeLimits};
 use hourmark_model::format::Token;
 use hourmark_readers::{Encoding, Expired, Rejections, Sink};
+use naming::Naming;
 use source::{Hashing, Native};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -254,7 +256,8 @@ impl Intake {
         let Submission { source, producer, is_strict } = submission;
         let deadline = Instant::now() + self.shared.settings.deadline;
         let delivery = Delivery { intake: self, is_strict, deadline, events: 0, permit: Arc::new(permit) };
-        delivery.check(source, self.time_limits(), producer).await
+        let naming = if self.shared.append.splits_environments() { Naming::ByEnvironment } else { Naming::AsSent };
+        delivery.check(source, naming.mark(self.time_limits()), producer).await
     }
 
     /// Runs `work` on the threads for writes, for a protocol that has to decompress or convert a request before [`Intake::submit`].
@@ -288,6 +291,8 @@ impl Intake {
     }
 
     /// Reads and hashes a source, off the async threads if it is larger than [`INLINE_BYTES_MAX`].
+    ///
+    /// `limits` carry the naming to use. The returned naming is [`Naming::AsSent`] unless an app was renamed.
     async fn read(
         &self,
         source: Arc<dyn Source>,
@@ -295,7 +300,7 @@ impl Intake {
         limits: TimeLimits,
         slots: Arc<[PartitionId]>,
         permit: &Arc<Permit>,
-    ) -> Result<(Request, u64), Error> {
+    ) -> Result<(Request, u64, Naming), Error> {
         if source.bytes() <= INLINE_BYTES_MAX {
             return self.shared.read(&*source, hashing, limits, &slots, permit);
         }
@@ -351,14 +356,14 @@ impl Shared {
         limits: TimeLimits,
         slots: &[PartitionId],
         permit: &Permit,
-    ) -> Result<(Request, u64), Error> {
+    ) -> Result<(Request, u64, Naming), Error> {
         let expiry = self.append.expiry();
         let partition_of = partition_of(slots);
         // Returns `None` if weights were dropped, which would make the counts wrong.
         let attempt = |keeps_details: bool| {
-            self.builders.with(|builder| -> Result<Option<(Request, u64)>, Error> {
+            self.builders.with(|builder| -> Result<Option<(Request, u64, Naming)>, Error> {
                 let mut hash = BodyHash::new(hashing);
-                let mut sink = Sink::new(builder, limits, Expired::by(expiry.as_deref()), &partition_of);
+                let mut sink = Sink::new(builder, naming::times(limits), Expired::by(expiry.as_deref()), &partition_of);
                 sink.use_templates(self.append.route_templates());
                 if !keeps_details {
                     sink.drop_details();
@@ -366,26 +371,30 @@ impl Shared {
                 if !self.append.stores_labels() {
                     sink.drop_labels();
                 }
+                if Naming::of(limits) == Naming::ByEnvironment {
+                    sink.split_environments();
+                }
                 source.read(&mut sink, &mut hash)?;
                 if sink.has_dropped_weights() {
                     return Ok(None);
                 }
-                Ok(Some((Request::finish(sink)?, hash.digest())))
+                let naming = if sink.has_renamed_apps() { Naming::ByEnvironment } else { Naming::AsSent };
+                Ok(Some((Request::finish(sink)?, hash.digest(), naming)))
             })
         };
         let stores_details = self.append.stores_details();
-        let (request, hash) = match attempt(stores_details) {
+        let (request, hash, naming) = match attempt(stores_details) {
             // Versions that ignored routes and outcomes accepted such a request, so its sender must keep working.
             Err(Error::BatchTooLarge(too_large)) if stores_details => {
-                let (mut request, hash) = attempt(false)?.ok_or(too_large)?;
+                let (mut request, hash, naming) = attempt(false)?.ok_or(too_large)?;
                 request.rejections.warnings.push(DETAILS_DROPPED.to_owned());
-                (request, hash)
+                (request, hash, naming)
             }
             read => read?.ok_or_else(|| Error::Unsupported(WEIGHTS_UNSUPPORTED.to_owned()))?,
         };
         // Counted here, because the client may hang up or be rejected before it gets a receipt.
         permit.allowance().count_rejected_lines(request.rejections.count);
-        Ok((request, hash))
+        Ok((request, hash, naming))
     }
 }
 

@@ -63,6 +63,8 @@ pub struct FakeLog {
     pub is_upgrading: AtomicBool,
     /// Whether some replicas are too old for labels.
     pub lacks_labels: AtomicBool,
+    /// The setting `split_environments`.
+    pub splits_environments: AtomicBool,
     /// Bulk appends wait while this is true.
     pub holds_bulk: tokio::sync::watch::Sender<bool>,
 }
@@ -192,6 +194,10 @@ impl Partition {
 impl Append for FakeLog {
     fn identifies_bodies(&self) -> bool {
         true
+    }
+
+    fn splits_environments(&self) -> bool {
+        self.splits_environments.load(Ordering::Relaxed)
     }
 
     fn stores_labels(&self) -> bool {

@@ -46,6 +46,10 @@ impl Append for ClusterAppend {
         self.cluster.feature_level() >= LEVEL_BREAKDOWNS
     }
 
+    fn splits_environments(&self) -> bool {
+        hourmark_query::Conditions::splits_environments(&self.settings)
+    }
+
     fn stores_labels(&self) -> bool {
         self.cluster.feature_level() >= LEVEL_LABELS
     }

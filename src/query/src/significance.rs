@@ -12,7 +12,7 @@ const STANDARD_ERRORS: f64 = 3.0;
 const INTERVAL_STANDARD_ERRORS: f64 = 2.0;
 
 /// Fewer samples say too little about their variance.
-const AVERAGE_SAMPLES_MIN: u64 = 5;
+const AVERAGE_SAMPLES_MIN: f64 = 5.0;
 
 /// How many standard errors a difference must exceed.
 #[derive(Debug, Clone, Copy)]
@@ -35,15 +35,16 @@ pub fn quantiles_differ(before: &Rollup, now: &Rollup, quantile: Quantile, sketc
 
 /// Returns whether the averages differ by Welch's test, and by more than the sketch's relative accuracy.
 pub fn averages_differ(before: &Rollup, now: &Rollup, sketch: &SketchConfig) -> bool {
-    let samples = before.events().min(now.events());
-    if samples < AVERAGE_SAMPLES_MIN {
-        return false;
-    }
-    let squared_error = |rollup: &Rollup| variance(rollup, sketch) / (rollup.events() - 1) as f64;
+    let squared_error = |rollup: &Rollup| variance(rollup, sketch) / (rollup.events() as f64 - 1.0);
+    let samples = before.events().min(now.events()) as f64;
+    means_differ([before.average_ms(), now.average_ms()], squared_error(before) + squared_error(now), samples, sketch)
+}
+
+/// Like [`averages_differ`], given the squared standard error of the difference, and the smaller number of samples.
+pub(crate) fn means_differ([before, now]: [f64; 2], squared_error: f64, samples: f64, sketch: &SketchConfig) -> bool {
     // Approximates the wider tails of Student's distribution.
-    let standard_errors = STANDARD_ERRORS * (1.0 + 4.0 / (samples - 1) as f64);
-    let chance = standard_errors * (squared_error(before) + squared_error(now)).sqrt();
-    (now.average_ms() - before.average_ms()).abs() > chance.max(before.average_ms() * sketch.relative_accuracy())
+    let chance = STANDARD_ERRORS * (1.0 + 4.0 / (samples - 1.0)) * squared_error.sqrt();
+    samples >= AVERAGE_SAMPLES_MIN && (now - before).abs() > chance.max(before * sketch.relative_accuracy())
 }
 
 impl Threshold {

@@ -313,7 +313,10 @@ impl Mapped {
     #[inline]
     pub fn push(&self, sink: &mut Sink<'_>, row: &Row<'_>) -> Result<(), RowError> {
         sink.set_route_kind(row.route_kind);
-        if row.response_time < AMBIGUOUS_MIN && sink.push_known(row.app, row.time, row.response_time) {
+        if row.response_time < AMBIGUOUS_MIN
+            && !sink.may_rename(row.labels)
+            && sink.push_known(row.app, row.time, row.response_time)
+        {
             sink.describe_last(&row.details);
             sink.label_last(row.labels);
         } else {

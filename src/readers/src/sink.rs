@@ -10,9 +10,9 @@ use crate::rejections::Rejections;
 use bytes::Bytes;
 use hourmark_model::domain::{
     AppId, Details, Event, EventTime, LABEL_NAME_BYTES_MAX, Outcome, ResponseTime, RouteKind, RouteTemplates,
-    TimeLimits, Weight,
+    TimeLimits, Weight, app_in_environment,
 };
-use hourmark_model::format::{Batch, BatchBuilder, LabelSet, LabelSets};
+use hourmark_model::format::{Batch, BatchBuilder, Detail, LabelSet, LabelSets};
 use std::collections::BTreeMap;
 
 /// The partition, the number of events and the batch of each partition that has events, ascending by partition.
@@ -26,6 +26,10 @@ pub struct Sink<'s> {
     partition_of: &'s dyn Fn(&str) -> u16,
     keeps_details: bool,
     keeps_labels: bool,
+    splits_environments: bool,
+    has_renamed_apps: bool,
+    /// Scratch memory for the name of an app with its environment.
+    app_name: String,
     route_kind: RouteKind,
     has_dropped_weights: bool,
     /// The result of [`Sink::push_batch`].
@@ -52,6 +56,9 @@ impl<'s> Sink<'s> {
             partition_of,
             keeps_details: true,
             keeps_labels: true,
+            splits_environments: false,
+            has_renamed_apps: false,
+            app_name: String::new(),
             route_kind: RouteKind::Raw,
             has_dropped_weights: false,
             split: Vec::new(),
@@ -91,6 +98,18 @@ impl<'s> Sink<'s> {
         self.keeps_labels = false;
     }
 
+    /// Names apps `ENVIRONMENT/APP`, even if the labels are dropped. It must not have events yet. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn split_environments(&mut self) {
+        self.splits_environments = true;
+    }
+
+    /// Returns whether an accepted or rejected event was named by its environment. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn has_renamed_apps(&self) -> bool {
+        self.has_renamed_apps
+    }
+
     /// Returns what numbers the sets of labels for [`Sink::push_labeled`]. Not part of the stable interface.
     #[doc(hidden)]
     #[inline]
@@ -126,7 +145,11 @@ impl<'s> Sink<'s> {
     #[inline]
     pub fn push_labeled(&mut self, record: u64, event: &Event<'_>, labels: LabelSet) {
         let events_before = self.builder.len();
-        self.push(record, event);
+        if labels != LabelSet::EMPTY && self.splits_environments {
+            self.in_environment(event.app_id, labels, |sink, app_id| sink.push(record, &Event { app_id, ..*event }));
+        } else {
+            self.push(record, event);
+        }
         if labels != LabelSet::EMPTY && self.keeps_labels && self.builder.len() > events_before {
             self.builder.label_last(labels);
         }
@@ -167,6 +190,9 @@ impl<'s> Sink<'s> {
             return;
         }
         let Ok(mut batch) = Batch::decode(bytes) else { return self.reject(1, Reason::InvalidBatch, "") };
+        if self.splits_environments && batch.labels().has_environments() {
+            return self.push_each(&batch);
+        }
         if !self.keeps_details {
             self.has_dropped_weights = Batch::has_weights(bytes);
             batch.drop_details();
@@ -221,6 +247,59 @@ impl<'s> Sink<'s> {
             && (self.builder.add_known(app, time, response_time) || self.add_if_valid(app, time, response_time))
     }
 
+    /// Like [`Sink::push_if_valid`] for an event that may have labels. It does not store them.
+    #[inline(always)]
+    pub(crate) fn push_if_valid_with(
+        &mut self,
+        labels: &RawLabels<'_>,
+        app: &[u8],
+        time: EventTime,
+        response_time: ResponseTime,
+    ) -> bool {
+        if !self.may_rename(labels) {
+            return self.push_if_valid(app, time, response_time);
+        }
+        let Ok(app) = std::str::from_utf8(app) else { return false };
+        let set = self.number_labels(labels);
+        self.in_environment(app, set, |sink, app| sink.push_if_valid(app.as_bytes(), time, response_time))
+    }
+
+    /// Returns whether these labels can change the app of their event, which [`Sink::push_known`] would not do.
+    #[inline(always)]
+    pub(crate) fn may_rename(&self, labels: &RawLabels<'_>) -> bool {
+        self.splits_environments && !labels.is_empty()
+    }
+
+    /// Calls `push` with the name that an app has in the environment of these labels.
+    #[inline(never)]
+    fn in_environment<T>(&mut self, app: &str, labels: LabelSet, push: impl FnOnce(&mut Self, &str) -> T) -> T {
+        let mut name = std::mem::take(&mut self.app_name);
+        let renamed = app_in_environment(app, self.builder.label_sets().environment(labels), &mut name);
+        self.has_renamed_apps |= renamed.is_some();
+        let pushed = push(self, renamed.unwrap_or(app));
+        self.app_name = name;
+        pushed
+    }
+
+    /// Pushes the events of a batch with labels one by one, because the events of one app may belong to several environments.
+    fn push_each(&mut self, batch: &Batch<'_>) {
+        let table = batch.labels();
+        let mut own_sets: BTreeMap<&[u32], LabelSet> = BTreeMap::new();
+        let mut record = 0;
+        batch.for_each_app_with_labels(|app_id, events, details, sets| {
+            for (place, &(time, response_time)) in events.iter().enumerate() {
+                let Detail { route, outcome, weight } = details.get(place).copied().unwrap_or_default();
+                let route = (route as usize).checked_sub(1).map_or("", |index| batch.routes()[index]);
+                let details = Details { method: "", route, outcome, weight };
+                let set = sets[place];
+                let labels =
+                    *own_sets.entry(table.members(set)).or_insert_with(|| self.label_sets().number(table.of(set)));
+                record += 1;
+                self.push_labeled(record, &Event { app_id, time, response_time, details }, labels);
+            }
+        });
+    }
+
     #[cold]
     fn add_if_valid(&mut self, app: &[u8], time: EventTime, response_time: ResponseTime) -> bool {
         let app = std::str::from_utf8(app).ok().filter(|app| AppId::check(app).is_ok());
@@ -242,7 +321,7 @@ impl<'s> Sink<'s> {
     #[inline]
     pub(crate) fn label_last(&mut self, labels: &RawLabels<'_>) {
         let set = self.label_set(labels);
-        if set != LabelSet::EMPTY {
+        if set != LabelSet::EMPTY && self.keeps_labels {
             self.builder.label_last(set);
         }
     }
@@ -250,7 +329,11 @@ impl<'s> Sink<'s> {
     /// Returns the number of a record's labels, and warns if some are malformed.
     #[inline(always)]
     pub(crate) fn label_set(&mut self, labels: &RawLabels<'_>) -> LabelSet {
-        if labels.is_empty() || !self.keeps_labels { LabelSet::EMPTY } else { self.number_labels(labels) }
+        if labels.is_empty() || !(self.keeps_labels || self.splits_environments) {
+            LabelSet::EMPTY
+        } else {
+            self.number_labels(labels)
+        }
     }
 
     /// Not inlined, to keep the loops for events without labels small.
@@ -269,6 +352,7 @@ impl<'s> Sink<'s> {
     pub(crate) fn clear(&mut self) {
         self.builder.clear();
         self.has_dropped_weights = false;
+        self.has_renamed_apps = false;
         self.left_out.clear();
         self.rejections = Rejections::default();
     }

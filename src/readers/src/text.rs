@@ -61,7 +61,7 @@ impl<'r, 's> TextReader<'r, 's> {
     fn read_other_line<'a>(&mut self, number: u64, body: &'a [u8]) -> &'a [u8] {
         let mut optional = Optional::default();
         if let Some((event, next)) = self.parser.like_previous_with(body, &mut optional)
-            && self.sink.push_if_valid(event.app_id, event.time, event.response_time)
+            && self.sink.push_if_valid_with(&optional.labels, event.app_id, event.time, event.response_time)
         {
             self.sink.describe_last(&optional.details(number, event.time, event.response_time));
             self.sink.label_last(&optional.labels);

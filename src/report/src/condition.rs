@@ -4,6 +4,7 @@ use super::matching::mismatch;
 use super::run::{Run, measures};
 use hourmark_console::percentile::parse_percentile;
 use hourmark_model::domain::{Quantile, Rollup, SketchConfig, Statistic, ms_from_ns, parse_duration};
+use hourmark_query::versions::{Expected, RouteMix};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -185,14 +186,23 @@ impl Condition {
     }
 
     /// Returns whether there are too few requests to test a percentile, but the median meets the condition beyond chance.
-    fn is_confirmed_by_median(&self, before: &Rollup, now: &Rollup, sketch: &SketchConfig) -> bool {
+    fn is_confirmed_by_median(
+        &self,
+        before: &Rollup,
+        now: &Rollup,
+        mix: Option<&RouteMix<'_>>,
+        sketch: &SketchConfig,
+    ) -> bool {
         let Measure::Time(Statistic::Quantile(quantile)) = self.measure else { return false };
         let tail = before.count().min(now.count()) as f64 * quantile.value().min(1.0 - quantile.value());
         let median = Statistic::Quantile(Quantile::new(0.5).expect("0.5 is a quantile"));
         let [from, to] = [before, now].map(|rollup| median.of(rollup, sketch).value);
+        let expected = Measure::Time(median).expected(mix);
+        let from = expected.map_or(from, |expected| expected.value);
         tail < TAIL_REQUESTS_MIN
             && (self.is_true)(&((to - from) / from), &self.limit)
-            && Measure::Time(median).differs(before, now, 1.0, sketch)
+            && expected
+                .map_or_else(|| Measure::Time(median).differs(before, now, 1.0, sketch), |expected| expected.differs)
     }
 
     fn check_values(&self, subjects: &Subjects<'_>, run: &Run, sketch: &SketchConfig, evaluation: &mut Evaluation) {
@@ -218,13 +228,16 @@ impl Condition {
         if subjects.iter().all(|(place, _)| !earlier.contains_key(place)) {
             return evaluation.cannot_check("", "the baseline has no such row");
         }
+        let mix = self.scope.route_mix(baseline, run, sketch);
+        let expected = self.measure.expected(mix.as_ref());
+        let basis = if expected.is_some() { " for the same mix of routes" } else { "" };
         for (place, now) in subjects {
             let Some(before) = earlier.get(place) else {
                 evaluation.notes.push(format!("nothing to compare{place}"));
                 continue;
             };
             let (from, to) = match (self.measure.of(before, baseline, sketch), self.measure.of(now, run, sketch)) {
-                (Ok(from), Ok(to)) => (from, to),
+                (Ok(from), Ok(to)) => (expected.map_or(from, |expected| expected.value), to),
                 (Err(why), _) | (_, Err(why)) => {
                     evaluation.cannot_check(place, why);
                     continue;
@@ -233,13 +246,16 @@ impl Condition {
             // An increase from 0 is infinite, and exceeds every limit.
             if (self.is_true)(&((to - from) / from), &self.limit) {
                 let change = format!(
-                    "{} changed from {} to {}{place}",
+                    "{} changed from {} to {}{place}{basis}",
                     self.name,
                     self.measure.text(from),
                     self.measure.text(to)
                 );
-                let differs = self.measure.differs(before, now, run.span_ratio(baseline), sketch);
-                match differs || self.is_confirmed_by_median(before, now, sketch) {
+                let differs = expected.map_or_else(
+                    || self.measure.differs(before, now, run.span_ratio(baseline), sketch),
+                    |expected| expected.differs,
+                );
+                match differs || self.is_confirmed_by_median(before, now, mix.as_ref(), sketch) {
                     true => evaluation.reasons.push(change),
                     false => evaluation.notes.push(format!("{change}, but chance can explain that")),
                 }
@@ -278,6 +294,19 @@ impl Scope {
         }
     }
 
+    /// Returns `None` unless the subject is the total of a version.
+    fn route_mix<'a>(&self, baseline: &'a Run, run: &'a Run, sketch: &'a SketchConfig) -> Option<RouteMix<'a>> {
+        if !run.is_version || matches!(self, Scope::Routes(_)) {
+            return None;
+        }
+        let (before, now) = baseline.apps.values().zip(run.apps.values()).next()?;
+        RouteMix::new(
+            (&before.rollup, before.routes.iter().collect()),
+            (&now.rollup, now.routes.iter().collect()),
+            sketch,
+        )
+    }
+
     fn why_empty(&self) -> &'static str {
         if *self == Scope::Routes(None) { "no event has a route" } else { "no row has that name" }
     }
@@ -299,6 +328,15 @@ impl Measure {
             Measure::ErrorCount => rollup.error_count().map(|count| count as f64).ok_or(NO_OUTCOME),
             Measure::Count => Ok(rollup.count() as f64),
             Measure::Rate => run.rate(rollup).ok_or("the run has no duration"),
+        }
+    }
+
+    fn expected(self, mix: Option<&RouteMix<'_>>) -> Option<Expected> {
+        match self {
+            Measure::Time(Statistic::Quantile(quantile)) => Some(mix?.quantile(quantile)),
+            Measure::Time(_) => Some(mix?.average()),
+            Measure::ErrorRate => mix?.error_rate(),
+            Measure::ErrorCount | Measure::Count | Measure::Rate => None,
         }
     }
 

@@ -33,6 +33,8 @@ pub struct Run {
     pub steps: Steps,
     /// Whether the format of an input has no records of some failed requests.
     pub omits_failures: bool,
+    /// Whether it is a version of one app. Its total is then compared for the same mix of routes.
+    pub is_version: bool,
     /// What to do if most requests have no row in the baseline.
     pub mismatch_advice: &'static str,
 }
@@ -133,7 +135,18 @@ impl Run {
         let steps = tally.timeline.map(|timeline| timeline.finish(sketch)).unwrap_or_default();
         let mismatch_advice =
             "Check that both files are from the same test. If only the app names differ, pass --fixed-app NAME.";
-        Ok(Run { files, first, last, active_ms, total, apps, steps, omits_failures, mismatch_advice })
+        Ok(Run {
+            files,
+            first,
+            last,
+            active_ms,
+            total,
+            apps,
+            steps,
+            omits_failures,
+            is_version: false,
+            mismatch_advice,
+        })
     }
 }
 

@@ -40,6 +40,67 @@ fn run_of(app_id: &str, rollups: VersionRollups) -> Result<Run, Failure> {
         total,
         steps: Steps::default(),
         omits_failures: false,
+        is_version: true,
         mismatch_advice: "Check that both versions use the same route names, or use a longer time range.",
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::run::measures;
+    use hourmark_model::domain::{self, Minute, NS_PER_MS, ResponseTime, Rollup};
+    use hourmark_query::versions::{CompareResponse, Verdict};
+    use hourmark_table::Times;
+
+    /// Each stratum is given as `(slow errors, requests)`. The first one has no route.
+    fn version(strata: &[(usize, usize)]) -> VersionRollups {
+        let sketch = SketchConfig::default();
+        let mut version = VersionRollups::default();
+        let mut total = Rollup::default();
+        for (route, &(errors, requests)) in strata.iter().enumerate() {
+            let mut rollup = Rollup::default();
+            for (status, ms, count) in [(200, 10, requests - errors), (500, 900, errors)] {
+                let values = std::iter::repeat_n(ResponseTime(ms * NS_PER_MS), count);
+                rollup.record_with(domain::Outcome::new(Some(status), None), values, 0, &sketch);
+            }
+            total.merge(&rollup, &sketch);
+            if route > 0 {
+                version.routes.insert(format!("/{route}"), EncodedRollup(rollup));
+            }
+        }
+        version.windows_ms.push(0..MS_PER_MINUTE);
+        VersionRollups { total: Some(EncodedRollup(total)), ..version }
+    }
+
+    #[test]
+    fn the_mix_of_routes_neither_hides_nor_causes_a_regression() {
+        let sketch = SketchConfig::default();
+        for (case, before, now, is_worse) in [
+            ("hidden", vec![(0, 0), (0, 1000), (100, 1000)], vec![(0, 0), (38, 950), (5, 50)], true),
+            ("only the mix", vec![(0, 0), (0, 1800), (20, 200)], vec![(0, 0), (0, 200), (80, 800)], false),
+            ("new route", vec![(0, 0), (0, 1000)], vec![(0, 0), (0, 500), (100, 100)], true),
+            ("no route", vec![(0, 1000), (100, 1000)], vec![(38, 950), (5, 50)], true),
+            ("rare in the baseline", vec![(0, 10_000), (0, 5)], vec![(0, 500), (50, 500)], false),
+            ("small rise everywhere", vec![(2, 100); 100], vec![(4, 100); 100], true),
+            ("noise", [(1, 100), (4, 100)].repeat(50), [(4, 95), (1, 95)].repeat(50), false),
+        ] {
+            let [baseline, run] = [&before, &now].map(|strata| run_of("shop", version(strata)).unwrap());
+            for text in ["errors>+1%", "app:errors>+1%", "average>+10%", "p97>+10%"] {
+                let evaluation = text.parse::<Condition>().unwrap().check(&run, Some(&baseline), &sketch);
+                assert_eq!(evaluation.failed, is_worse, "{case}: {evaluation:?}");
+            }
+            let pair = VersionPair {
+                app_id: "shop".into(),
+                times: Times::from(&(Minute(0)..Minute(1))),
+                cut: None,
+                relative_accuracy: sketch.relative_accuracy(),
+                current: version(&now),
+                baseline: version(&before),
+            };
+            let verdicts = CompareResponse::new(pair, &measures(None, &sketch), &sketch).total.significant;
+            assert_eq!(verdicts.errors, is_worse.then_some(Verdict::Worse), "{case}");
+            assert!(is_worse || verdicts.p95.is_none(), "{case}");
+        }
+    }
 }

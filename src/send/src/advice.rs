@@ -42,6 +42,15 @@ impl Run<'_> {
         let mut advice = Vec::new();
         if accepted == 0 && duplicate > 0 {
             advice.push("These events were sent before, and were not counted again.".to_owned());
+        }
+        if duplicate > 0 && self.flags.contains(" --label ") {
+            advice.push(
+                "No labels were added to the events that were sent before. To change their labels, first undo that import with \
+                 `hourmark erase --file` and its original flags, then send them with --again."
+                    .to_owned(),
+            );
+        }
+        if accepted == 0 && duplicate > 0 {
             advice.extend(
                 (!is_partial).then(|| {
                     format!("If you have erased all of them since, import them again with:\n  {send} --again")
@@ -122,6 +131,9 @@ mod tests {
             };
             let advice = run.advice().join("\n");
             assert_eq!(advice.contains("To undo this import"), accepted > 0, "{advice}");
+            assert!(!advice.contains("labels"), "{advice}");
+            let advice = Run { flags: " --label version=release".to_owned(), ..run }.advice().join("\n");
+            assert_eq!(advice.contains("No labels were added"), duplicate > 0, "{advice}");
         }
     }
 }

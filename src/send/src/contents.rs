@@ -30,6 +30,7 @@ pub struct Contents {
     /// The requests whose outcome is known. An event counts as often as its weight says.
     known: u64,
     failed: u64,
+    has_environments: bool,
     left_out: BTreeMap<LeftOut, u64>,
 }
 
@@ -38,6 +39,7 @@ impl Contents {
     pub fn of(encoded: &Encoded) -> Contents {
         let mut contents = Contents { left_out: encoded.left_out.clone(), ..Contents::default() };
         let Ok(batch) = Batch::decode(&encoded.batch) else { return contents };
+        contents.has_environments = batch.labels().has_environments();
         batch.for_each_app_with_details(|app, events, details| {
             contents.add_events(app, events.len() as u64);
             details.iter().for_each(|detail| contents.add_outcome(detail.outcome, detail.weight));
@@ -51,7 +53,8 @@ impl Contents {
         if receipt.accepted + receipt.duplicate == self.events {
             return self;
         }
-        let mut contents = Contents { left_out: self.left_out, ..Contents::default() };
+        let mut contents =
+            Contents { left_out: self.left_out, has_environments: self.has_environments, ..Contents::default() };
         if receipt.accepted + receipt.duplicate == 0 {
             return contents;
         }
@@ -71,6 +74,7 @@ impl Contents {
         other.times.into_iter().flat_map(|(first, last)| [first, last]).for_each(|time| self.add_time(time));
         self.known += other.known;
         self.failed += other.failed;
+        self.has_environments |= other.has_environments;
         other.left_out.into_iter().for_each(|(kind, count)| *self.left_out.entry(kind).or_default() += count);
     }
 
@@ -91,6 +95,11 @@ impl Contents {
         };
         let range = format!("from {} to {}", in_seconds(first), in_seconds(last));
         let mut messages = vec![format!("Sent {} {events} of {} {range}{failures}.", self.events, self.named_apps())];
+        if self.has_environments {
+            // A key that can only write cannot read the setting.
+            let note = "If the cluster splits environments, events with that label count for ENVIRONMENT/APP.";
+            messages.push(note.to_owned());
+        }
         messages.extend(self.warning());
         let top =
             format!("hourmark top --from {} --to {}", in_seconds(first.hour().start()), in_seconds(last.hour().end()));

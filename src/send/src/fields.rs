@@ -103,6 +103,12 @@ impl Fields {
         options
     }
 
+    /// Adds a value of `--label`. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn add_label(&mut self, label: LabelField) {
+        self.label_fields.push(label);
+    }
+
     /// Makes a plan read the weights, if a field for them is given.
     pub fn weighted(&self, mut plan: Plan) -> Plan {
         plan.layout = plan.layout.with_weights(self.weight_field.as_deref());

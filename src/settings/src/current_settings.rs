@@ -125,6 +125,10 @@ impl Conditions for CurrentSettings {
         self.cluster.feature_level() >= LEVEL_LABELS
     }
 
+    fn splits_environments(&self) -> bool {
+        self.get().is_some_and(|current| current.settings.labels.split_environments)
+    }
+
     fn minutes_from(&self) -> Option<Hour> {
         self.minutes()?.first_hour(self.now().hour())
     }
@@ -184,12 +188,13 @@ mod tests {
         let hours = Settings { retention, window: Window::Hour, ..Settings::default() };
         let minutes = MinuteRetention { hours: 48, bytes_max: 1 << 30 };
         let templates = RouteTemplates::new(["/shop/{slug}".to_owned()].into()).unwrap();
+        let labels = LabelSettings { instance_hours: Some(48), split_environments: true };
         for (name, settings) in [
             ("changeable-settings-v1", hours.clone()),
             ("changeable-settings-v2", Settings { window: Window::Quarter, ..hours.clone() }),
             ("changeable-settings-v3", Settings { window: Window::Quarter, minutes, ..hours.clone() }),
             ("changeable-settings-v4", Settings { templates, ..hours.clone() }),
-            ("changeable-settings-v5", Settings { labels: LabelSettings { instance_hours: Some(48) }, ..hours }),
+            ("changeable-settings-v5", Settings { labels, ..hours }),
         ] {
             golden::check(name, &encode(&settings));
             assert_eq!(decode(&golden::read(name)), Ok(settings));

@@ -16,6 +16,7 @@ use hourmark_model::format::{
     SourceId, SourceMode, TopicOffsets,
 };
 use hourmark_server::admin::{SourceAction, SourceError, SourceManager};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -56,6 +57,9 @@ impl SourceManager for Manager {
             SourceAction::ResumeSkippingMissing => self.offsets_of(&known, Position::Earliest).await?,
             SourceAction::ResumeAt { partition, offset } => {
                 checked_start(&self.offsets_of(&known, Position::End).await?, partition, offset)?
+            }
+            SourceAction::Resume if self.with_naming(&known.fields) != known.fields => {
+                return self.adopt_naming(name, &known).await;
             }
             SourceAction::Resume => TopicOffsets::new(),
             SourceAction::Pause => return self.pause(name, known.id).await.map(drop),
@@ -117,6 +121,7 @@ impl Manager {
     async fn define(&self, request: SourceRequest) -> Result<SourceDefinition, SourceError> {
         let (brokers, position) = (brokers_of(&request), position_of(&request));
         let SourceRequest { topic, fields, exclude, .. } = request;
+        let fields = self.with_naming(&fields);
         consumer::mapper(&fields, &exclude).map_err(SourceError::InvalidFields)?;
         let level = self.definitions.cluster.feature_level();
         if level < fields.keys().map(|name| level_of_field(name)).fold(LEVEL_KAFKA, u16::max) {
@@ -144,6 +149,15 @@ impl Manager {
             mode: SourceMode::Active,
             counted: Vec::new(),
         })
+    }
+
+    /// Returns a field mapping that names apps as the cluster's setting says now.
+    fn with_naming(&self, fields: &BTreeMap<String, String>) -> BTreeMap<String, String> {
+        let mut fields = without_naming(fields);
+        if self.writer.splits_environments() {
+            fields.insert(SourceDefinition::SPLIT_ENVIRONMENTS.to_owned(), true.to_string());
+        }
+        fields
     }
 
     /// Opens the topic of a source, unless its brokers now belong to another cluster.
@@ -212,6 +226,7 @@ impl Manager {
 fn level_of_field(name: &str) -> u16 {
     match name {
         "since" => LEVEL_FENCES,
+        SourceDefinition::SPLIT_ENVIRONMENTS => LEVEL_LABELS,
         _ if name.starts_with(SourceDefinition::LABEL_PREFIX) => LEVEL_LABELS,
         _ => LEVEL_KAFKA,
     }
@@ -299,7 +314,16 @@ fn has_same_topic(one: &SourceDefinition, other: &SourceDefinition) -> bool {
 }
 
 fn has_same_events(one: &SourceDefinition, other: &SourceDefinition) -> bool {
-    has_same_topic(one, other) && one.fields == other.fields && one.exclude == other.exclude
+    has_same_topic(one, other)
+        && without_naming(&one.fields) == without_naming(&other.fields)
+        && one.exclude == other.exclude
+}
+
+/// Returns the part of a field mapping that the user has chosen.
+fn without_naming(fields: &BTreeMap<String, String>) -> BTreeMap<String, String> {
+    let mut fields = fields.clone();
+    fields.remove(SourceDefinition::SPLIT_ENVIRONMENTS);
+    fields
 }
 
 /// A start offset cannot be lowered again, so a mistyped one must not skip records that are not even written yet.
@@ -346,6 +370,17 @@ mod tests {
         assert_eq!(add(&mut sources, "shop", &source(1, "old:9092", "t")), Ok(SourceChange { created: true }));
         assert_eq!(add(&mut sources, "shop", &source(2, "new:9092", "t")), Ok(SourceChange { created: false }));
         assert_eq!(sources.0["shop"], source(1, "new:9092", "t"));
+    }
+
+    #[test]
+    fn adding_a_source_again_keeps_its_naming() {
+        let mut sources = SourceDefinitions::default();
+        add(&mut sources, "shop", &source(1, "k:9092", "t")).unwrap();
+        let mut split = source(2, "k:9092", "t");
+        split.fields.insert(SourceDefinition::SPLIT_ENVIRONMENTS.to_owned(), "true".to_owned());
+        add(&mut sources, "shop", &split).unwrap();
+        assert!(sources.0["shop"].fields.is_empty());
+        assert!(add_unless(has_same_events, &mut sources, "copy", &split).is_err());
     }
 
     #[test]

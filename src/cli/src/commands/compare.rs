@@ -25,7 +25,8 @@ const LISTED_MAX: usize = 20;
 Conditions:
   See `hourmark help report`. A limit with a sign is relative to the baseline:
   'errors>+50%' is true if an error rate of 2% rises above 3%, and the change
-  is beyond chance.
+  is beyond chance. For the app's errors and response times, such a condition
+  weights the baseline to the new version's mix of routes. The tables do not.
 
 Examples:
   hourmark compare checkout --version 1.5.0 --baseline 1.4.2

@@ -72,6 +72,11 @@ async fn execute(arguments: &Arguments) -> Outcome {
         Format::Table => table(&list, &format!("{app} {times}"), name.unwrap_or("label"), &Screen::of_stdout()),
     })?;
     list.cut.iter().for_each(|cut| tell(clock.cut(cut)));
+    if name.is_none()
+        && let Some(note) = notes::label_limit(list.entries.iter().map(|entry| entry.text.as_str()))
+    {
+        tell(note);
+    }
     if list.truncated {
         tell(format_args!("note: the list has more than {limit} rows; use a higher --limit or a shorter time range"));
     }

@@ -1,6 +1,7 @@
 //! `hourmark settings`: shows and changes how long hours, minutes and instances are kept, and whether hours have quarters.
 
 use crate::confirm::{Confirmation, amount, new_key, require_yes, tell_outcome, tell_pending_settings};
+use crate::environments;
 use clap::ArgGroup;
 use hourmark_api::{AllSettings, AllSettingsUpdate, parse_retention};
 use hourmark_client::Method;
@@ -70,6 +71,10 @@ pub struct Arguments {
     /// A new cluster keeps them for 90d
     #[arg(long, value_name = "DURATION", conflicts_with = "change")]
     instance_retention: Option<String>,
+    /// Count new events with the label environment for the app ENVIRONMENT/APP. Key scopes, quotas, the limit of apps and
+    /// retention apply to that name
+    #[arg(long, value_name = "on|off", value_parser = environments::on_or_off, conflicts_with = "change")]
+    split_environments: Option<bool>,
     #[command(flatten)]
     confirmation: Confirmation,
     #[command(flatten)]
@@ -114,7 +119,13 @@ async fn execute(arguments: &Arguments) -> Outcome {
     } else {
         tell_pending_settings(&client, &change.expired.pending_nodes).await;
     }
-    show(&change.settings, arguments.output.format())
+    show(&change.settings, arguments.output.format())?;
+    let Some(is_split) = arguments.split_environments else { return Ok(()) };
+    tell(environments::explain(is_split));
+    if confirmation.dry_run {
+        return Ok(());
+    }
+    environments::update_sources(&client, is_split, confirmation.timeout).await
 }
 
 impl Arguments {
@@ -124,7 +135,7 @@ impl Arguments {
         if has_minutes && settings.minute_retention.is_none() {
             return Err(too_old_for("minutes"));
         }
-        let has_labels = self.instance_retention.is_some();
+        let has_labels = self.instance_retention.is_some() || self.split_environments.is_some();
         if has_labels && settings.instance_retention.is_none() {
             return Err(too_old_for("labels"));
         }
@@ -137,6 +148,7 @@ impl Arguments {
                 settings.minute_retention = self.minute_retention.clone().or(settings.minute_retention);
                 settings.minute_disk_max = self.minute_disk_max.clone().or(settings.minute_disk_max);
                 settings.instance_retention = self.instance_retention.clone().or(settings.instance_retention);
+                settings.split_environments = self.split_environments.or(settings.split_environments);
             }
             (Some(retention), None) => settings.retention = retention,
             (Some(retention), Some(prefix)) => drop(settings.retention_by_prefix.insert(prefix, retention)),
@@ -189,8 +201,11 @@ fn show(settings: &AllSettings, format: Format) -> Outcome {
         (Some(retention), Some(size)) => format!("minute retention: {retention}\nminute disk max: {size}\n"),
         _ => String::new(),
     };
-    let labels =
-        settings.instance_retention.as_ref().map_or(String::new(), |kept| format!("instance retention: {kept}\n"));
+    let split = if settings.split_environments == Some(true) { "on" } else { "off" };
+    let labels = settings
+        .instance_retention
+        .as_ref()
+        .map_or(String::new(), |kept| format!("instance retention: {kept}\nsplit environments: {split}\n"));
     output::print(&match format {
         Format::Table => {
             format!("{}\nwindow: {}\n{minutes}{labels}", table.to_text(), settings.window.unwrap_or_default())

@@ -52,6 +52,8 @@ enum Action {
     /// Pause a source, and keep its offsets
     Pause(Target),
     /// Resume a source that is paused or has stopped
+    ///
+    /// Without flags, this also makes the source adopt `hourmark settings --split-environments`, even if it is running.
     Resume(Resume),
     /// Remove a source, and keep its events
     ///

@@ -7,7 +7,7 @@ use futures::future::join_all;
 use hourmark_console::output::row::Row;
 use hourmark_console::output::times::Clock;
 use hourmark_console::process::quoted;
-use hourmark_model::domain::{Label, LabelValue, Route};
+use hourmark_model::domain::{Label, LabelName, LabelValue, Route};
 use jiff::ToSpan as _;
 use serde::Deserialize;
 use std::collections::BTreeSet;
@@ -116,7 +116,10 @@ pub async fn for_label(client: &QueryClient<'_>, app: &str, name: &str, range: &
         Ok(Some(names)) if !names.contains(name) => {
             let near = suggestion(name, &names).unwrap_or_default();
             let command = client.command(&format!("labels {}{}", quoted(app), as_flags(range)));
-            format!("{near}\nTo list the app's labels:\n  {command}")
+            let limit =
+                notes::label_limit(names.iter().map(String::as_str)).filter(|_| !LabelName::STANDARD.contains(&name));
+            let limit = limit.map(|note| format!("\n{note}")).unwrap_or_default();
+            format!("{near}{limit}\nTo list the app's labels:\n  {command}")
         }
         _ => String::new(),
     }

@@ -2,7 +2,7 @@
 
 use super::flags::Filter;
 use hourmark_console::output::row::Row;
-use hourmark_model::domain::{LABEL_VALUES_MAX, LabelName, ROUTES_MAX, Route, VERSIONS_MAX};
+use hourmark_model::domain::{LABEL_NAMES_MAX, LABEL_VALUES_MAX, LabelName, ROUTES_MAX, Route, VERSIONS_MAX};
 
 /// Returns the note that weights have contributed to these rows, if they have.
 pub fn estimates(rows: &[Row]) -> Option<String> {
@@ -35,7 +35,28 @@ pub fn overflow(overflowed: Option<bool>, filter: &Filter, group_by: Option<&str
     })
 }
 
+/// Returns the note that an app with these label names may have had no room for more. The names can be from different hours.
+pub fn label_limit<'a>(names: impl Iterator<Item = &'a str>) -> Option<String> {
+    (names.filter(|name| !LabelName::STANDARD.contains(name)).count() >= LABEL_NAMES_MAX).then(|| {
+        format!(
+            "note: labels may be missing, because an app has a limit of {LABEL_NAMES_MAX} label names at a time besides {}",
+            LabelName::STANDARD.join(", ")
+        )
+    })
+}
+
 /// Names what an event needs to count in a row of `--group-by`.
 pub fn group_field(group_by: &str) -> String {
     if group_by == "route" { "a route".to_owned() } else { format!("the label {group_by:?}") }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn standard_names_do_not_count_against_the_limit_of_labels() {
+        assert!(label_limit("a b c d e f g version".split(' ')).is_none());
+        assert!(label_limit("a b c d e f g h".split(' ')).is_some());
+    }
 }

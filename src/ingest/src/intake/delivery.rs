@@ -9,6 +9,7 @@
 //!
 //! Deduplication works on whole parts, so every attempt must send a partition the same events. The body is the same, but the clock and
 //! the retention may have changed. [`limits_to_store`], [`limits_for_retry`] and [`announce_to_all_partitions`] handle these cases.
+//! The setting `split_environments` may have changed too, so all limits in this file carry a [`Naming`].
 //!
 //! A request that a restored backup has in part takes both steps again for the rest of its events, see [`Delivery::deliver_remainder`].
 //!
@@ -18,6 +19,7 @@
 //! - An attempt sends each partition at most one part under the same identity.
 //! - The receipt reports each event exactly once, as accepted or as a duplicate.
 
+use super::naming::{Naming, times};
 use super::source::{Hashing, Source};
 use super::{Error, Intake, Receipt};
 use crate::admission::Permit;
@@ -116,7 +118,8 @@ impl<'a> Delivery<'a> {
     ) -> Result<Checked<'a>, Error> {
         let slots = self.intake.shared.append.slots();
         let hashing = if producer.is_some() { Hashing::Needed } else { Hashing::Skipped };
-        let (mut request, body_hash) = self.intake.read(source.clone(), hashing, limits, slots, &self.permit).await?;
+        let (mut request, body_hash, naming) =
+            self.intake.read(source.clone(), hashing, limits, slots, &self.permit).await?;
         if self.is_strict && self.reject_unless_all_valid(&mut request)? {
             assert!(request.partitions.is_empty(), "a rejected strict request must not keep any part");
             producer = None;
@@ -125,7 +128,7 @@ impl<'a> Delivery<'a> {
         self.events = request.event_count();
         let identified = producer.map(|(producer, sequence)| Identified {
             source,
-            identity: Identity { producer, sequence, body_hash, limits },
+            identity: Identity { producer, sequence, body_hash, limits: naming.mark(limits) },
         });
         Ok(Checked { delivery: self, request, identified })
     }
@@ -166,7 +169,7 @@ impl<'a> Delivery<'a> {
         let home = slots[usize::from(identity.producer.slot())];
         let expiry = self.intake.shared.append.expiry();
 
-        let stored_limits = limits_to_store(&request, limits, expiry.as_deref());
+        let stored_limits = Naming::of(limits).mark(limits_to_store(&request, times(limits), expiry.as_deref()));
         identity.limits = stored_limits;
         let mut events_total = request.event_count();
         let home_part = request.take(home);
@@ -185,8 +188,8 @@ impl<'a> Delivery<'a> {
             && first_limits != stored_limits
         {
             let retry_limits = limits_for_retry(first_limits, limits, stored_limits);
-            let (reparsed, reparsed_hash) =
-                self.intake.read(source, Hashing::Needed, retry_limits, slots.clone(), &self.permit).await?;
+            let (reparsed, reparsed_hash, _) =
+                self.intake.read(source.clone(), Hashing::Needed, retry_limits, slots.clone(), &self.permit).await?;
             assert_eq!(reparsed_hash, body_hash, "the hash of a body must not depend on the time limits");
             // Other limits may let in events of other apps. The quota was charged already.
             authorization::check_scope(&reparsed, self.permit.allowance())?;
@@ -204,7 +207,11 @@ impl<'a> Delivery<'a> {
             outcome.result
         );
 
-        if expiry.is_some() && request.rejections.may_have(Reason::Expired) {
+        // A file that is sent again with another `--label` is a duplicate, although its events may then belong to other partitions.
+        let may_move = Naming::of(identity.limits) == Naming::ByEnvironment
+            && source.hash_omits_labels()
+            && !identity.producer.is_of_bodies();
+        if may_move || (expiry.is_some() && request.rejections.may_have(Reason::Expired)) {
             announce_to_all_partitions(&mut request, &slots, home);
         }
         Ok(ControlFlow::Continue(HomeDecision { home, identity, receipt, remaining: request, events_total }))
@@ -225,7 +232,7 @@ impl<'a> Delivery<'a> {
                 }
             }
             let table = Arc::from(targets.as_slice());
-            let (mut request, _) =
+            let (mut request, ..) =
                 self.intake.read(source.clone(), Hashing::Skipped, retry_limits, table, &self.permit).await?;
             // Other limits may let in events of other apps. The quota was charged already.
             authorization::check_scope(&request, self.permit.allowance())?;
@@ -329,6 +336,11 @@ fn limits_to_store(request: &Request, clock_limits: TimeLimits, expiry: Option<&
 /// `first`: what the first attempt stored. `clock_limits`: what this node's clock allows now. `proposed`: what this attempt would have
 /// stored if it had been the first.
 fn limits_for_retry(first: TimeLimits, clock_limits: TimeLimits, proposed: TimeLimits) -> TimeLimits {
+    // Other names have other retentions, so `proposed` says nothing about the apps of the first attempt.
+    if Naming::of(first) != Naming::of(proposed) {
+        return first;
+    }
+    // All three have the same naming, which therefore affects no comparison, and stays in the result.
     let accepts_older_events_now = proposed.earliest < first.earliest;
     if accepts_older_events_now {
         return first;
@@ -339,7 +351,7 @@ fn limits_for_retry(first: TimeLimits, clock_limits: TimeLimits, proposed: TimeL
 
 /// Gives every partition except `home` a part, even an empty one, so that all of them record the sequence.
 ///
-/// This is for requests with expired lines. After the retention is extended, a retry may have events for partitions that get none now.
+/// Requests with expired lines need this. After the retention is extended, a retry may have events for partitions that get none now.
 /// Unless those know the sequence, they would count lines that the client was told to send in a new request.
 fn announce_to_all_partitions(request: &mut Request, slots: &[PartitionId], home: PartitionId) {
     let others = slots.iter().copied().filter(|partition| *partition != home);

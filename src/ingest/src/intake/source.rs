@@ -18,6 +18,12 @@ pub trait Source: Send + Sync + 'static {
 
     /// Gives `sink` each record, and `hash` the bytes that identify the request. An error rejects the whole request.
     fn read(&self, sink: &mut Sink<'_>, hash: &mut BodyHash) -> Result<(), Error>;
+
+    /// Whether the same events with other labels have the same hash. Not part of the stable interface.
+    #[doc(hidden)]
+    fn hash_omits_labels(&self) -> bool {
+        false
+    }
 }
 
 /// Tells a retry from another request with the same sequence number.
@@ -68,6 +74,10 @@ impl Source for Native {
         self.bytes.len()
     }
 
+    fn hash_omits_labels(&self) -> bool {
+        self.format == Format::Batch
+    }
+
     fn read(&self, sink: &mut Sink<'_>, hash: &mut BodyHash) -> Result<(), Error> {
         // A batch has the same hash with and without its details. So a file that an older `hourmark send` has sent is recognized, and a
         // client can fall back to version 1 under the same sequence number.
@@ -96,6 +106,10 @@ pub(super) struct Converted {
 impl Source for Converted {
     fn bytes(&self) -> usize {
         self.lines.len()
+    }
+
+    fn hash_omits_labels(&self) -> bool {
+        true
     }
 
     fn read(&self, sink: &mut Sink<'_>, hash: &mut BodyHash) -> Result<(), Error> {

@@ -1,5 +1,6 @@
 //! Whole requests to a log with faults: their answers, and which events count.
 
+mod environments;
 mod fairness;
 mod lanes;
 mod restore;
@@ -175,7 +176,7 @@ async fn the_hash_of_a_body_is_xxh3_of_its_bytes_and_its_format_whatever_its_siz
                 weight_field: None,
             });
             let permit = Arc::new(permit());
-            let (_, hash) =
+            let (_, hash, _) =
                 site.intake.read(source, Hashing::Needed, TimeLimits::NONE, site.log.slots(), &permit).await.unwrap();
             let hashed = format!("{text}{mark}");
             assert_eq!(hash, xxhash_rust::xxh3::xxh3_64(hashed.as_bytes()), "{format:?} of {} bytes", text.len());

@@ -159,6 +159,9 @@ impl Decoder {
         if !self.keeps_labels {
             sink.drop_labels();
         }
+        if self.mapper.splits_environments {
+            sink.split_environments();
+        }
         values.read_into(&mut sink);
         let (mut batches, mut rejections) = sink.finish();
         let before_since = since.map_or(0, |_| forget(&mut rejections, Reason::TimestampOutOfRange));

@@ -44,6 +44,7 @@ pub fn mapper(fields: &BTreeMap<String, String>, exclude: &[String]) -> Result<M
             "error_status" => options.error_statuses = parse(name, value)?,
             "where" => options.filter = Some(parse(name, value)?),
             "since" => since = Some(start_of_hour(value)?),
+            SourceDefinition::SPLIT_ENVIRONMENTS => {}
             "weight_field" => weight_field = Some(value.as_str()),
             "label" => return Err(r#"write each label as "label.NAME": "FIELD""#.to_owned()),
             _ => return Err(format!("{name:?} is not an option for the JSON values of a topic")),
@@ -57,6 +58,7 @@ pub fn mapper(fields: &BTreeMap<String, String>, exclude: &[String]) -> Result<M
     }
     let mut mapper = Mapper::new(&options)?.with_weights(weight_field);
     mapper.since = since;
+    mapper.splits_environments = fields.contains_key(SourceDefinition::SPLIT_ENVIRONMENTS);
     Ok(mapper)
 }
 

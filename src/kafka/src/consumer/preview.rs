@@ -8,7 +8,6 @@ use bytes::Bytes;
 use hourmark_ingest::intake::catching_panics;
 use hourmark_model::domain::{Event, EventTime, OutcomeKind};
 use hourmark_model::format::{Batch, RecordCounts};
-use hourmark_readers::LabelField;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -80,7 +79,7 @@ pub async fn preview(writer: &Writer, mut topic: Topic, mapper: Mapper, position
             .warnings
             .push(format!("Kafka has deleted all records of partition {partition}, so a replay may be incomplete"));
     }
-    preview.warnings.extend(label_warnings(&mapper.labels, &batches));
+    preview.warnings.extend(label_warnings(&mapper, &batches));
     preview.warnings.extend(compaction_warning(&mut topic).await);
     Ok(preview)
 }
@@ -112,11 +111,13 @@ fn describe(event: &Event<'_>, route: &str) -> String {
 }
 
 /// A mistyped field rejects no record, so nothing else would point to it.
-fn label_warnings(labels: &[LabelField], batches: &[(u16, u32, Bytes)]) -> Vec<String> {
+fn label_warnings(mapper: &Mapper, batches: &[(u16, u32, Bytes)]) -> Vec<String> {
     let batches: Vec<_> = batches.iter().filter_map(|(_, _, bytes)| Batch::decode(bytes).ok()).collect();
     let found: Vec<&str> = batches.iter().flat_map(|batch| batch.labels().labels()).map(|(name, _)| *name).collect();
-    let missing = labels.iter().filter(|label| !batches.is_empty() && !found.contains(&label.name.as_str()));
-    missing.map(|label| format!("no event in this sample has a value for --label {label}")).collect()
+    let missing = mapper.labels.iter().filter(|label| !batches.is_empty() && !found.contains(&label.name.as_str()));
+    let is_renamed = mapper.splits_environments && batches.iter().any(|batch| batch.labels().has_environments());
+    let renamed = is_renamed.then(|| "events with the label environment count for the app ENVIRONMENT/APP".to_owned());
+    missing.map(|label| format!("no event in this sample has a value for --label {label}")).chain(renamed).collect()
 }
 
 async fn compaction_warning(topic: &mut Topic) -> Option<String> {

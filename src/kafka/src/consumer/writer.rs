@@ -73,6 +73,11 @@ impl Writer {
         self.append.slots().iter().copied().collect()
     }
 
+    /// Returns the cluster's setting. Readers must not use it: they name apps as their definition says.
+    pub fn splits_environments(&self) -> bool {
+        self.append.splits_environments()
+    }
+
     /// Returns a decoder with the time limits and the retention that apply now.
     pub(super) fn decoder(&self, mapper: Arc<Mapper>, counted: Vec<CountedOffsets>, budget_bytes: usize) -> Decoder {
         let now = self.intake.now();

@@ -24,6 +24,8 @@ pub struct Mapper {
     pub(crate) labels: Vec<LabelField>,
     /// A source leaves out earlier events.
     pub(crate) since: Option<EventTime>,
+    /// Whether a source names apps `ENVIRONMENT/APP`.
+    pub(crate) splits_environments: bool,
 }
 
 /// The name or dotted path of a field.
@@ -46,6 +48,7 @@ impl Default for Mapper {
             weight: None,
             labels: Vec::new(),
             since: None,
+            splits_environments: false,
         }
     }
 }
@@ -92,7 +95,17 @@ impl Mapper {
         })?;
         let [app, route, status] = [&app, &options.route, &options.status].map(|name| name.as_deref().map(Name::new));
         let layout = plan.layout.with_labels(&labels);
-        Ok(Mapper { layout, app, time: Name::new(date), route, status, weight: None, labels, since: None })
+        Ok(Mapper {
+            layout,
+            app,
+            time: Name::new(date),
+            route,
+            status,
+            weight: None,
+            labels,
+            since: None,
+            splits_environments: false,
+        })
     }
 
     /// Also reads the weight of each event from this field, if one is given.

@@ -143,7 +143,8 @@ pub struct Identity {
     /// XXH3 of the decompressed body. The same number with another body is a mistake of the producer.
     pub body_hash: u64,
     /// The limits of event time that its lines were checked against. A retry is checked against those of the first attempt, so
-    /// that both hold the same events. They are not compared.
+    /// that both hold the same events. They are not compared. The highest bit of `earliest` is set if the request has
+    /// named apps by their environment.
     pub limits: TimeLimits,
 }
 

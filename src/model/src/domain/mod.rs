@@ -42,7 +42,7 @@ pub use label::{
     EVENT_LABELS_MAX, LABEL_NAME_BYTES_MAX, LABEL_NAMES_MAX, LABEL_VALUES_MAX, Label, LabelError, LabelName,
     LabelValue, VERSIONS_MAX,
 };
-pub use label_settings::LabelSettings;
+pub use label_settings::{LabelSettings, app_in_environment};
 pub use minute::{MINUTES, MS_PER_MINUTE, Minute, MinuteRetention, Resolution};
 pub use outcome::{Outcome, OutcomeKind, STATUS_MAX};
 pub use quantile::Quantile;

@@ -186,6 +186,11 @@ impl SourceDefinition {
     #[doc(hidden)]
     pub const LABEL_PREFIX: &str = "label.";
 
+    /// `fields` has this key while the source names apps by their environment. It needs [`super::LEVEL_LABELS`].
+    /// Not part of the stable interface.
+    #[doc(hidden)]
+    pub const SPLIT_ENVIRONMENTS: &str = "split_environments";
+
     /// Returns the offsets from which the source continues. `stored`: the offsets that each Hourmark partition has stored.
     pub fn next_offsets(&self, stored: &[TopicOffsets]) -> TopicOffsets {
         let mut next = self.start.clone();

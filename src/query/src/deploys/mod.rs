@@ -16,8 +16,8 @@ use crate::execute::Query;
 use crate::request::Consistency;
 use crate::request::time_range::TimeRange;
 use crate::response::AsOf;
-use crate::scan::Scan;
 use crate::scan::accumulator::Reduction;
+use crate::scan::{SCAN_TIME_MAX, Scan};
 use detect::{Found, Traffic};
 use futures::TryStreamExt as _;
 use hourmark_model::domain::{AppId, Hour, LabelName, LabelValue, MINUTES, Minute, Resolution};
@@ -25,7 +25,6 @@ use hourmark_scan::{AppFilter, LabelFilter, Spans};
 use hourmark_table::Times;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::time::Duration;
 
 const DAY_HOURS: u32 = 24;
 const WEEK_HOURS: u32 = 7 * DAY_HOURS;
@@ -47,9 +46,6 @@ const HISTORY_SAMPLES_MIN: u64 = 1000;
 
 /// The most hours whose minutes are read, with one scan each. It covers the default retention of minutes.
 const REFINED_HOURS_MAX: usize = 200;
-
-/// The search may take as long as a ranking.
-const TIME_MAX: Duration = Duration::from_secs(30);
 
 /// A search in progress.
 struct Search<'a> {
@@ -77,7 +73,7 @@ impl Query {
         let end = period.end.next_hour().min(Hour(self.conditions().now().hour().0 + 2));
         let search = Search { query: self, app, consistency, windows: Vec::new(), first: end, as_of: None };
         let too_long = |_| Error::Unavailable("the query timed out: use a shorter time range".to_owned());
-        tokio::time::timeout(TIME_MAX, search.finish(period)).await.map_err(too_long)?
+        tokio::time::timeout(SCAN_TIME_MAX, search.finish(period)).await.map_err(too_long)?
     }
 }
 

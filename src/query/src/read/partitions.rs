@@ -36,6 +36,11 @@ pub trait Conditions: Send + Sync + 'static {
     /// Whether all nodes understand labels.
     fn has_labels(&self) -> bool;
 
+    /// Whether the apps of new events are named `ENVIRONMENT/APP`.
+    fn splits_environments(&self) -> bool {
+        false
+    }
+
     /// The first hour that the retention of minutes covers now; `None` if the cluster keeps no minutes. Later hours may lack them too.
     fn minutes_from(&self) -> Option<Hour>;
 }

@@ -16,6 +16,8 @@ pub struct LabelsResponse {
     pub labels: Vec<LabelCount>,
     /// Whether there are more labels than `limit`.
     pub truncated: bool,
+    /// Whether the cluster names the apps of new events `ENVIRONMENT/APP`.
+    pub split_environments: bool,
     /// Present if the time range was rounded to whole windows.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -49,6 +51,8 @@ pub struct LabelValuesResponse {
     pub values: Vec<ValueCount>,
     /// Whether there are more values than `limit`.
     pub truncated: bool,
+    /// Whether the cluster names the apps of new events `ENVIRONMENT/APP`.
+    pub split_environments: bool,
     /// Present if the time range was rounded to whole windows.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]

@@ -8,7 +8,7 @@ mod pages;
 mod resolutions;
 mod scrape;
 
-pub use pages::Page;
+pub use pages::{Page, SCAN_TIME_MAX};
 
 use crate::error::InvalidParameter;
 use accumulator::Reduction;

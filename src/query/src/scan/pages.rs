@@ -35,7 +35,7 @@ const ROUND_PAGES: usize = 2;
 const SHARE_PERIODS_MIN: usize = 256;
 
 /// A query that has not finished after this time is cancelled. By then it has read about ten million hours.
-const SCAN_TIME_MAX: Duration = Duration::from_secs(30);
+pub const SCAN_TIME_MAX: Duration = Duration::from_secs(30);
 
 /// What was kept of a page, and how far this node's replica was if that was read.
 pub type Page = (Accumulator, Option<AsOf>);

@@ -1,8 +1,10 @@
 //! Reads and compares two versions of an app, route by route.
 
+mod mix;
 mod response;
 mod rollups;
 
+pub use mix::{Expected, RouteMix};
 pub use response::{CompareResponse, ComparedRoute, ComparedVersions, Verdict, Verdicts};
 pub use rollups::{EncodedRollup, VersionPair, VersionRollups};
 

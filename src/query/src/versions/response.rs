@@ -1,6 +1,7 @@
 //! The JSON response that compares two versions. Pure.
 
-use super::rollups::{EncodedRollup, VersionPair};
+use super::mix::{Expected, RouteMix};
+use super::rollups::{EncodedRollup, VersionPair, VersionRollups};
 use crate::request::measures::Measures;
 use crate::response::AsOf;
 use crate::response::body::{Csv, FIXED_COLUMNS, Tabular};
@@ -24,7 +25,8 @@ pub struct CompareResponse {
     pub version: String,
     /// The version that it is compared with.
     pub baseline: String,
-    /// All events of the two versions, including those without a route.
+    /// All events of the two versions, including those without a route. For `significant`, the baseline is weighted to the new
+    /// version's mix of routes. The other fields are not weighted.
     pub total: ComparedVersions,
     /// The routes of either version. Those with the most events in the new version come first.
     pub routes: Vec<ComparedRoute>,
@@ -116,12 +118,14 @@ impl CompareResponse {
             routes.push(ComparedRoute { route: route.clone(), versions });
         }
         routes.sort_by_key(|route| Reverse(route.versions.current.as_ref().map(|current| current.numbers.count)));
+        let mut total = compare(baseline.total.as_ref(), current.total.as_ref(), Threshold::SINGLE);
+        total.significant = Verdicts::for_same_mix(&baseline, &current, sketch).unwrap_or(total.significant);
         CompareResponse {
             times,
             app_id,
             version: current.version,
             baseline: baseline.version,
-            total: compare(baseline.total.as_ref(), current.total.as_ref(), Threshold::SINGLE),
+            total,
             routes,
             overflowed: current.has_overflow || baseline.has_overflow,
             cut,
@@ -140,6 +144,24 @@ impl Verdicts {
         });
         let errors = threshold.error_rates_differ(before, now).then(|| verdict(now.error_rate() > before.error_rate()));
         Verdicts { errors, median, p95, p99 }
+    }
+
+    fn for_same_mix(baseline: &VersionRollups, current: &VersionRollups, sketch: &SketchConfig) -> Option<Verdicts> {
+        let now = &current.total.as_ref()?.0;
+        let mix = RouteMix::new(
+            (&baseline.total.as_ref()?.0, baseline.routes.iter().map(|(name, rollup)| (name, &rollup.0)).collect()),
+            (now, current.routes.iter().map(|(name, rollup)| (name, &rollup.0)).collect()),
+            sketch,
+        )?;
+        let verdict = |expected: Expected, value: f64| {
+            expected.differs.then_some(if value > expected.value { Verdict::Worse } else { Verdict::Better })
+        };
+        let [median, p95, p99] = [0.5, 0.95, 0.99].map(|q| {
+            let quantile = Quantile::new(q).expect("the constants are quantiles");
+            verdict(mix.quantile(quantile), Statistic::Quantile(quantile).of(now, sketch).value)
+        });
+        let errors = mix.error_rate().zip(now.error_rate()).and_then(|(expected, rate)| verdict(expected, rate));
+        Some(Verdicts { errors, median, p95, p99 })
     }
 }
 
@@ -163,7 +185,6 @@ impl Row for Line<'_> {
 mod tests {
     use super::*;
     use crate::request::measures::MeasureParameters;
-    use crate::versions::rollups::VersionRollups;
     use hourmark_model::domain::{Minute, NS_PER_MS, Outcome, ResponseTime};
 
     /// The total and each route have 1,000 events.

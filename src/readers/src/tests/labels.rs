@@ -1,7 +1,7 @@
 //! Labels in the native format, and the fields that are selected as labels in the others.
 
 use super::*;
-use hourmark_model::format::Batch;
+use hourmark_model::format::{Batch, BatchBuilder};
 
 fn native(fields: &str) -> String {
     format!(r#"{{"app_id":"a","timestamp":1797970503,"response_time_ms":1,{fields}}}"#) + "\n"
@@ -92,5 +92,36 @@ fn unused_fields_that_look_like_labels_are_suggested() {
     {
         let layout = selecting(selected).recognise(input.as_bytes(), true).unwrap().layout;
         assert_eq!(layout.likely_labels(input.as_bytes()), selecting(expected).labels);
+    }
+}
+
+#[test]
+fn environments_name_the_same_apps_on_every_path_even_if_labels_are_dropped() {
+    let lines =
+        ["", "prod", "prod", "dev", "prod"].map(|name| native(&format!(r#""labels":{{"environment":"{name}"}}"#)));
+    let lines = lines.concat();
+    let mapped = lines.replace("app_id", "service");
+    for (input, selected, is_batch) in
+        [(&lines, "", false), (&mapped, "environment=labels.environment", false), (&lines, "", true)]
+    {
+        let layout = selecting(selected).recognise(input.as_bytes(), true).unwrap().layout;
+        for keeps_labels in [true, false] {
+            let mut builder = BatchBuilder::default();
+            let mut sink = Sink::unlimited(&mut builder);
+            sink.split_environments();
+            if !keeps_labels {
+                sink.drop_details();
+            }
+            if is_batch {
+                sink.push_batch(&layout.encode(input.as_bytes()).batch);
+            } else {
+                layout.read(input.as_bytes(), &mut sink);
+            }
+            let (_, _, bytes) = sink.finish().0.remove(0);
+            let mut apps = Vec::new();
+            Batch::decode(&bytes).unwrap().for_each_app(|app, events| apps.push((app, events.len())));
+            assert_eq!(apps, [("a", 1), ("prod/a", 3), ("dev/a", 1)], "{input}");
+            assert_eq!(Batch::has_labels(&bytes), keeps_labels);
+        }
     }
 }

@@ -88,6 +88,8 @@ pub trait Eraser: Send + Sync + 'static {
 pub struct LabelChange {
     /// See [`LabelSettings::instance_hours`].
     pub instance_hours: Option<Option<u32>>,
+    /// See [`LabelSettings::split_environments`].
+    pub split_environments: Option<bool>,
 }
 
 impl LabelChange {
@@ -98,7 +100,10 @@ impl LabelChange {
 
     /// Returns the settings after the change.
     pub fn applied_to(self, current: LabelSettings) -> LabelSettings {
-        LabelSettings { instance_hours: self.instance_hours.unwrap_or(current.instance_hours) }
+        LabelSettings {
+            instance_hours: self.instance_hours.unwrap_or(current.instance_hours),
+            split_environments: self.split_environments.unwrap_or(current.split_environments),
+        }
     }
 }
 

@@ -17,8 +17,8 @@ use hourmark_query::request::time_range::{RangeParameters, TimeRange};
 use hourmark_query::request::{self, Consistency, ConsistencyName};
 use hourmark_query::response::AsOf;
 use hourmark_query::response::labels::{LabelCount, LabelValuesResponse, LabelsResponse, ValueCount};
-use hourmark_query::scan::Scan;
 use hourmark_query::scan::accumulator::Reduction;
+use hourmark_query::scan::{SCAN_TIME_MAX, Scan};
 use hourmark_scan::{AppFilter, LabelFilter, SeriesRollups, Spans};
 use hourmark_table::{Cut, Times};
 use serde::Deserialize;
@@ -29,9 +29,6 @@ use utoipa::IntoParams;
 // The description of `limit` names these numbers. The longest list takes about 3 MB, which the base memory of a query holds.
 const ENTRIES_DEFAULT: usize = 1000;
 const ENTRIES_MAX: usize = 10_000;
-
-/// A list may take as long as a ranking.
-const TIME_MAX: Duration = Duration::from_secs(30);
 
 /// The parameters of both lists, apart from the time range.
 #[derive(Debug, Default, Clone, Deserialize, IntoParams)]
@@ -82,9 +79,18 @@ pub async fn labels(Limited(query): Limited, caller: Caller, uri: Uri, headers: 
         let listing = Listing::parse(&query, &caller, given, LabelFilter::Names)?;
         let List { times, counts, truncated, cut, as_of } = listing.execute(&query).await?;
         let names = counts.into_iter().map(|(name, count)| LabelCount { name: name.to_string(), count });
+        let split_environments = query.conditions().splits_environments();
         let encoding = exchange.encoding;
-        let write =
-            move || encoding.write(&LabelsResponse { times, labels: names.collect(), truncated, cut, as_of: None });
+        let write = move || {
+            encoding.write(&LabelsResponse {
+                times,
+                labels: names.collect(),
+                truncated,
+                split_environments,
+                cut,
+                as_of: None,
+            })
+        };
         let body = query.compute(write).await;
         exchange.respond(body, as_of.as_ref())
     };
@@ -115,9 +121,18 @@ pub async fn label_values(Limited(query): Limited, caller: Caller, uri: Uri, hea
         let listing = Listing::parse(&query, &caller, given, LabelFilter::Each(label))?;
         let List { times, counts, truncated, cut, as_of } = listing.execute(&query).await?;
         let values = counts.into_iter().map(|(value, count)| ValueCount { value: value.to_string(), count });
+        let split_environments = query.conditions().splits_environments();
         let encoding = exchange.encoding;
         let write = move || {
-            encoding.write(&LabelValuesResponse { times, name, values: values.collect(), truncated, cut, as_of: None })
+            encoding.write(&LabelValuesResponse {
+                times,
+                name,
+                values: values.collect(),
+                truncated,
+                split_environments,
+                cut,
+                as_of: None,
+            })
         };
         let body = query.compute(write).await;
         exchange.respond(body, as_of.as_ref())
@@ -163,8 +178,8 @@ impl Listing {
 
     async fn execute(&self, query: &Query) -> Result<List, Problem> {
         let read = query.in_finest(&self.range, None, |window| self.read(query, window));
-        let list = tokio::time::timeout(TIME_MAX, read).await;
-        let too_long = |_| Err(Error::Unavailable(Error::TimedOut(TIME_MAX).to_string()));
+        let list = tokio::time::timeout(SCAN_TIME_MAX, read).await;
+        let too_long = |_| Err(Error::Unavailable(Error::TimedOut(SCAN_TIME_MAX).to_string()));
         list.unwrap_or_else(too_long).map_err(|error| to_problem(&error))
     }
 

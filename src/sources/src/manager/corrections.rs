@@ -17,7 +17,8 @@ use std::sync::Arc;
 #[async_trait]
 impl SourceCorrector for Manager {
     async fn preview(&self, request: SourceRequest) -> Result<SourcePreview, SourceError> {
-        let mapper = consumer::mapper(&request.fields, &request.exclude).map_err(SourceError::InvalidFields)?;
+        let fields = self.with_naming(&request.fields);
+        let mapper = consumer::mapper(&fields, &request.exclude).map_err(SourceError::InvalidFields)?;
         let preview = look_up(async {
             let topic = Topic::open(&self.definitions.environment, &brokers_of(&request), &request.topic).await?;
             consumer::preview(&self.writer, topic, mapper, position_of(&request)).await
@@ -49,12 +50,7 @@ impl SourceCorrector for Manager {
         self.check_replay_ended(name, &known, &new).await?;
         let (revision, paused) = self.pause(name, known.id).await?;
         let source = SourceDefinition { brokers: new.brokers, ..paused };
-        // The new mapping may send a record to another Hourmark partition, so no record may be in only some of them.
-        let stored = Arc::new(LeaderOffsets(self.definitions.cluster.clone()));
-        let reader = Reader::new(name, source.clone(), self.writer.clone(), stored);
-        reader.confirm(revision);
-        reader.store_origins();
-        look_up(reader.level()).await.map_err(|error| unfinished(name, error))?;
+        self.level(name, revision, &source).await?;
         self.resume_as(name, revision, SourceDefinition { fields: new.fields, exclude: new.exclude, ..source }).await
     }
 
@@ -74,6 +70,26 @@ impl SourceCorrector for Manager {
 }
 
 impl Manager {
+    /// Continues a source at its offsets, and names its apps as the cluster's setting says.
+    pub(super) async fn adopt_naming(&self, name: &str, known: &SourceDefinition) -> Result<(), SourceError> {
+        // If the brokers are down, a running source must not end up paused.
+        look_up(self.open(known)).await?;
+        let (revision, source) = self.pause(name, known.id).await?;
+        check_not_diverged(name, &source)?;
+        self.level(name, revision, &source).await?;
+        let fields = self.with_naming(&source.fields);
+        self.resume_as(name, revision, SourceDefinition { fields, ..source }).await
+    }
+
+    /// A new mapping may send a record to another Hourmark partition, so no record may be in only some of them.
+    async fn level(&self, name: &str, paused: u64, source: &SourceDefinition) -> Result<(), SourceError> {
+        let stored = Arc::new(LeaderOffsets(self.definitions.cluster.clone()));
+        let reader = Reader::new(name, source.clone(), self.writer.clone(), stored);
+        reader.confirm(paused);
+        reader.store_origins();
+        look_up(reader.level()).await.map_err(|error| unfinished(name, error))
+    }
+
     async fn correctable(&self, name: &str) -> Result<SourceDefinition, SourceError> {
         if self.definitions.cluster.feature_level() < LEVEL_FENCES {
             return Err(SourceError::FeatureLevel);

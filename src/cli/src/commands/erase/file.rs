@@ -2,7 +2,8 @@
 
 use hourmark_api::{AppRange, EraseRequest, RANGES_MAX};
 use hourmark_console::failure::{Exit, Failure};
-use hourmark_model::domain::Hour;
+use hourmark_model::domain::{Hour, app_in_environment};
+use hourmark_model::format::Batch;
 use hourmark_send::{Chunker, Fields, Input, Piece};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -21,17 +22,35 @@ pub struct FileHours {
 
 impl FileHours {
     /// Reads a file as `send` does, and skips the lines that are no events.
-    pub fn read(path: &Path, fields: &Fields) -> Result<FileHours, Failure> {
+    ///
+    /// Also returns the hours for a cluster that splits environments, if they differ.
+    pub fn read(path: &Path, fields: &Fields) -> Result<(FileHours, Option<FileHours>), Failure> {
         let input =
             Input::open(Some(path), fields, None).map_err(|failure| Failure { exit: Exit::Usage, ..failure })?;
         let (mut chunker, mut found) = (Chunker::new(input.lines, CHUNK_BYTES), FileHours::default());
+        let mut split = FileHours::default();
+        let mut name = String::new();
         let failed = |error| Failure::new(Exit::Usage, format!("reading {}: {error}", path.display()));
         while let Some(piece) = chunker.next_piece().map_err(failed)? {
-            if let Piece::Body(body) = piece {
-                input.plan.layout.for_each(&body.bytes, &mut |_, app, time, _| found.add(app, time.hour()));
-            }
+            let Piece::Body(body) = piece else { continue };
+            let mut add = |app: &str, environment: Option<&str>, hour: Hour| {
+                found.add(app, hour);
+                split.add(app_in_environment(app, environment, &mut name).unwrap_or(app), hour);
+            };
+            let encoded = input.plan.layout.encode(&body.bytes);
+            let Ok(batch) = Batch::decode(&encoded.batch) else {
+                // The lines have no events, or too many for a batch.
+                input.plan.layout.for_each(&body.bytes, &mut |_, app, time, _| add(app, None, time.hour()));
+                continue;
+            };
+            batch.for_each_app_with_labels(|app, events, _, sets| {
+                for (place, (time, _)) in events.iter().enumerate() {
+                    add(app, sets.get(place).and_then(|set| batch.labels().environment(*set)), time.hour());
+                }
+            });
         }
-        Ok(found)
+        let split = (split.apps != found.apps).then_some(split);
+        Ok((found, split))
     }
 
     fn add(&mut self, app: &str, Hour(hour): Hour) {

@@ -3,6 +3,7 @@
 mod file;
 
 use crate::confirm::{Confirmation, amount, new_key, tell_outcome, tell_pending};
+use crate::environments::{is_split, on_or_off};
 use clap::{Arg, ArgGroup};
 use file::FileHours;
 use hourmark_api::{AppRange, EraseRequest, EraseResponse};
@@ -17,7 +18,7 @@ use hourmark_model::zone::Zone;
 use hourmark_send::Fields;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// How many apps are listed before the confirmation prompt.
 const NAMED_MAX: usize = 20;
@@ -77,6 +78,9 @@ pub struct Arguments {
     /// `hourmark send` prints this number [default: all events in the file]
     #[arg(long, value_name = "NUMBER", conflicts_with_all = ["app", "prefix", "all", "force"])]
     events: Option<u64>,
+    /// With --file, whether the cluster split environments during the import [default: its current setting]
+    #[arg(long, value_name = "on|off", value_parser = on_or_off, conflicts_with_all = ["app", "prefix", "all"])]
+    split_environments: Option<bool>,
     /// Start of the time range, inclusive: 2026-11-22, 2026-11-22T20 (both UTC, or in --timezone) or RFC 3339 [default: no limit]
     #[arg(long, value_name = "TIME")]
     from: Option<String>,
@@ -108,7 +112,7 @@ pub fn run(arguments: &Arguments) -> Outcome {
 async fn execute(arguments: &Arguments) -> Outcome {
     let (client, confirmation) = (arguments.connection.client()?, &arguments.confirmation);
     arguments.check_labels()?;
-    let (requests, file_events) = arguments.requests()?;
+    let (requests, file_events) = arguments.requests(&client).await?;
     let expected = arguments.events.or(file_events).filter(|_| !arguments.force);
     if confirmation.dry_run || !confirmation.yes || expected.is_some() {
         let found = send(&client, &requests, true, arguments).await?;
@@ -128,7 +132,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
     Ok(())
 }
 
-/// Frees the name `--label`, which [`Fields`] also has. The labels of a file do not affect its hours.
+/// Frees the name `--label`, which [`Fields`] also has.
 fn hide_label_field(flag: Arg) -> Arg {
     if flag.get_long() == Some("label") && flag.get_id().as_str() != "erased_labels" {
         flag.long("label-field").hide(true)
@@ -151,6 +155,7 @@ fn in_utc(time: &str, zone: Option<&Zone>) -> Result<String, Failure> {
 fn not_the_files(file: u64, found: u64) -> String {
     format!(
         "nothing was erased: expected {file} events from the file, but the same apps and hours contain {found}\n\
+         Pass the same flags as for the import, including --label.\n\
          If only some of the file's events were accepted, or some were erased earlier, pass the remaining number with \
          --events. Otherwise, the file was counted twice, or other clients sent events for these apps and hours. Their events cannot be separated from \
          the file's. To erase all {found} events, add --force."
@@ -178,9 +183,9 @@ impl Arguments {
     }
 
     /// The requests, and how many events the file has.
-    fn requests(&self) -> Result<(Vec<Request>, Option<u64>), Failure> {
+    async fn requests(&self, client: &Client) -> Result<(Vec<Request>, Option<u64>), Failure> {
         if let Some(path) = &self.file {
-            let hours = FileHours::read(path, &self.fields)?;
+            let hours = self.hours_of(path, client).await?;
             return Ok((hours.requests().into_iter().map(Request::Ranges).collect(), Some(hours.events)));
         }
         let mut fields = self.fields.clone();
@@ -201,6 +206,28 @@ impl Arguments {
         let given: String =
             given.filter_map(|(name, value)| Some(format!("&{name}={}", encode(value.as_ref()?)))).collect();
         Ok((vec![Request::Apps(format!("all={}{given}", self.all))], None))
+    }
+
+    /// Returns the hours of a file, under the names that the cluster has given its apps.
+    async fn hours_of(&self, path: &Path, client: &Client) -> Result<FileHours, Failure> {
+        let mut fields = self.fields.clone();
+        for label in &self.erased_labels {
+            fields
+                .add_label(label.parse().map_err(|why| Failure::new(Exit::Usage, format!("invalid --label: {why}")))?);
+        }
+        let (as_sent, split) = FileHours::read(path, &fields)?;
+        let Some(split) = split else { return Ok(as_sent) };
+        if let Some(is_split) = self.split_environments {
+            return Ok(if is_split { split } else { as_sent });
+        }
+        let advice = "cannot read whether the cluster splits environments; add --split-environments on or off";
+        let is_split = is_split(client, self.confirmation.timeout).await.inspect_err(|_| tell(advice))?;
+        let (hours, how, other) = if is_split { (split, "with", "off") } else { (as_sent, "without", "on") };
+        tell(format_args!(
+            "The apps are named {how} their environments. If that setting has changed since the import, add \
+             --split-environments {other}."
+        ));
+        Ok(hours)
     }
 
     /// Says which apps go whole, because a prefix may fit more than was meant.

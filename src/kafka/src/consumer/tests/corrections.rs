@@ -213,3 +213,24 @@ async fn a_preview_warns_of_a_label_without_values() {
     let found = preview(&world.writer, world.open().await.unwrap(), mapper, Position::Earliest).await.unwrap();
     assert_eq!(found.warnings, ["no event in this sample has a value for --label version=verison"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_source_splits_environments_only_once_its_definition_says_so() {
+    for is_restored in [false, true] {
+        let mut world = World::new(1);
+        world.definition.fields.insert("label.environment".into(), "app_id".into());
+        world.read_unevenly().await;
+        lock(&world.log.0).splits_environments = true;
+        world.produce(40..60);
+        if is_restored {
+            world.restore();
+        }
+        world.reader().level().await.unwrap();
+        world.assert_counted(0..40);
+        world.definition.fields.insert(SourceDefinition::SPLIT_ENVIRONMENTS.into(), "true".into());
+        lock(&world.log.0).splits_environments = false;
+        world.catch_up().await;
+        world.assert_counted(0..60);
+        assert_eq!(lock(&world.log.0).renamed, 20);
+    }
+}

@@ -22,6 +22,9 @@ pub struct State {
     /// If not 0, every so many appends fail: in turn before and after they were applied.
     pub failure_interval: u64,
     pub stores_labels: bool,
+    pub splits_environments: bool,
+    /// The number of counted events whose app has an environment in its name.
+    pub renamed: usize,
     /// The labels of each batch that counts.
     pub labels: Vec<String>,
     appends: u64,
@@ -45,7 +48,8 @@ impl State {
         if part.events > 0 {
             let batch = Batch::decode(&part.batch).unwrap();
             self.labels.extend(batch.labels().labels().iter().map(|(name, value)| format!("{name}:{value}")));
-            batch.for_each_app(|_, events| {
+            batch.for_each_app(|app, events| {
+                self.renamed += if app.contains('/') { events.len() } else { 0 };
                 self.counted.extend(events.iter().map(|(_, time)| time.as_ms().round() as u64));
             });
         }
@@ -57,6 +61,10 @@ impl State {
 impl Append for Log {
     fn slots(&self) -> Arc<[PartitionId]> {
         (0..SLOTS).map(|slot| PartitionId(slot % 3)).collect()
+    }
+
+    fn splits_environments(&self) -> bool {
+        lock(&self.0).splits_environments
     }
 
     fn stores_labels(&self) -> bool {

@@ -85,6 +85,16 @@ impl LabelSets {
         set
     }
 
+    /// Returns the value of the label `environment` in a set.
+    pub fn environment(&self, set: LabelSet) -> Option<&str> {
+        let (numbers, _) = self.sets.name(set.0.checked_sub(1)?).as_chunks::<4>();
+        numbers.iter().find_map(|number| {
+            let label = self.labels.name(u32::from_le_bytes(*number));
+            let value = label.strip_prefix(LabelName::ENVIRONMENT.as_bytes())?.strip_prefix(&[SEPARATOR as u8])?;
+            str::from_utf8(value).ok()
+        })
+    }
+
     /// Returns what the sets so far stand for.
     pub(super) fn table(&self) -> LabelTable<'_> {
         let mut table = LabelTable::default();
@@ -130,6 +140,16 @@ impl<'a> LabelTable<'a> {
             1 => &self.members[..self.ends[0]],
             number => &self.members[self.ends[number - 2]..self.ends[number - 1]],
         }
+    }
+
+    /// Returns whether one of the labels is an `environment`.
+    pub fn has_environments(&self) -> bool {
+        self.labels.iter().any(|(name, _)| *name == LabelName::ENVIRONMENT)
+    }
+
+    /// Returns the value of the label `environment` in a set.
+    pub fn environment(&self, set: LabelSet) -> Option<&'a str> {
+        self.of(set).find(|(name, _)| *name == LabelName::ENVIRONMENT).map(|(_, value)| value)
     }
 
     /// Returns the names and values of a set, ascending by name.

@@ -29,8 +29,8 @@ struct Parameters {
 
 /// Returns the retention and time resolution settings.
 ///
-/// `minute_retention` and `minute_disk_max` are included only with `minutes=true`, and `instance_retention` only with
-/// `labels=true`, because older clients reject unknown fields.
+/// `minute_retention` and `minute_disk_max` are included only with `minutes=true`, and `instance_retention` and
+/// `split_environments` only with `labels=true`, because older clients reject unknown fields.
 #[utoipa::path(get, path = "/v1/settings", tag = "erase",
     params(
         ("minutes" = Option<bool>, Query, description = "Include the settings for minutes. They are still omitted until all nodes are upgraded"),
@@ -101,6 +101,7 @@ pub(super) async fn change_settings(
     }
     if !label_change.is_empty() {
         what += &format!(", instance retention {}", retention_text(labels.instance_hours));
+        what += if labels.split_environments { ", environments split" } else { "" };
     }
     audit.begin(&what, dry_run).await?;
     if !dry_run {
@@ -135,7 +136,7 @@ fn minute_change(settings: &AllSettings) -> Result<MinuteChange, Problem> {
 
 fn label_change(settings: &AllSettings) -> Result<LabelChange, Problem> {
     let instance_hours = settings.instance_retention.as_deref().map(|text| hours("instance_retention", text));
-    Ok(LabelChange { instance_hours: instance_hours.transpose()? })
+    Ok(LabelChange { instance_hours: instance_hours.transpose()?, split_environments: settings.split_environments })
 }
 
 fn minute_hours(text: &str) -> Result<u32, Problem> {
@@ -175,6 +176,7 @@ fn written(
         minute_retention: minutes.map(minute_retention),
         minute_disk_max: minutes.map(minute_disk_max),
         instance_retention: labels.map(|labels| retention_text(labels.instance_hours)),
+        split_environments: labels.map(|labels| labels.split_environments),
         revision: Some(expiry.revision),
     }
 }
