@@ -16,6 +16,7 @@ BINARY = os.environ.get("HOURMARK_BINARY", os.path.join(ROOT, "target/release/ho
 LEVEL_BREAKDOWNS = 5  # The feature level of errors, routes and minutes.
 LEVEL_KAFKA = 6  # The feature level of sources and Kafka producers.
 LEVEL_BACKUPS = 7  # The feature level of backups and restores.
+LEVEL_LABELS = 9  # The feature level of labels.
 
 
 def say(text):

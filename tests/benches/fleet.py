@@ -3,6 +3,7 @@
 
     tests/benches/fleet.py [--events 20M] [--apps 500] [--hours 24] [--skew 0.9] [--rounds 3] [--old BINARY] [--peers raw,rollups]
     tests/benches/fleet.py --days 8
+    tests/benches/fleet.py --labels [--old BINARY]
 
 Needs `pip install chdb numpy polars`, and takes the binary from HOURMARK_BINARY. Apps and routes have heavy-tailed rates and a daily
 rhythm, and each route has its own log-normal response times. The events end at the last midnight, so all of them get minutes. Their file
@@ -16,6 +17,10 @@ slow). Its parts are merged before the queries, which does not count as load tim
 
 --days loads consecutive days into one cluster, without ClickHouse, and then restarts the cluster. The minute retention is raised, so that
 only the default disk budget can remove minutes. To save space, each day but the last is generated just before its load, and not cached.
+
+--labels compares the same events with and without three labels, and needs no ClickHouse. Each app has one or two rolling deploys a day,
+which change its `version` and replace each `instance`. It has 2 to 30 instances, depending on its traffic, and each instance is in one of
+three regions. The second file has about 220 bytes per event. The binary of --old gets only the events without labels.
 """
 
 import argparse
@@ -49,6 +54,9 @@ polars = side_by_side.module("polars", "pip install polars")
 NOUNS = ["orders", "users", "carts", "items", "payments", "invoices", "search", "sessions"]
 NOUNS += ["reviews", "offers", "stock", "labels", "quotes", "tokens", "reports"]
 TAILS = ["", "/{id}", "/{id}/status", "/{id}/items", "/summary", "/export", "/{id}/history", "/batch"]
+LABELS = ["version", "instance", "region"]
+REGIONS = ["us-east-1", "eu-west-1", "ap-south-1"]
+ROLLOUT_SECONDS = 300
 HOUR_SECONDS = 3600
 DAY_SECONDS = 86_400
 HANG_GUARD_SECONDS = 1800
@@ -102,6 +110,7 @@ class Day:
     events: int
     start: int
     end: int
+    has_labels: bool = False
 
     @property
     def span(self) -> str:
@@ -114,6 +123,35 @@ def iso(seconds: int) -> str:
 
 def span(start: int, end: int) -> str:
     return f"from={iso(start)}&to={iso(end)}"
+
+
+class Deployments:
+    """The instances of all apps during a day. It has its own random numbers, so that labels do not change the events."""
+
+    def __init__(self, options: argparse.Namespace, day: Day) -> None:
+        self.draw = numpy.random.default_rng(int(options.seed * 1e6) + 1)
+        rates = (numpy.arange(options.apps) + 3.0) ** -options.skew
+        self.sizes = numpy.rint(2 + 28 * rates / rates.max()).astype(int)
+        self.deploys_ms = self.draw.uniform(day.start, day.start + max(DAY_SECONDS, day.end - day.start), (options.apps, 2)) * 1000
+        self.deploys_ms[1::2, 1] = numpy.inf
+        rows, firsts = [], []
+        for app, size in enumerate(self.sizes):
+            firsts.append(len(rows))
+            for release in range(3):
+                replica_set = f"svc-{app:04}-{self.draw.bytes(5).hex()}"
+                for slot in range(size):
+                    instance = f"{replica_set}-{self.draw.bytes(3).hex()}"
+                    rows.append((f"1.{app % 40}.{release}", instance, REGIONS[(app + slot) % len(REGIONS)]))
+        self.firsts = numpy.array(firsts)
+        self.instances = polars.DataFrame(rows, schema=LABELS, orient="row").to_struct()
+
+    def labels(self, apps: numpy.ndarray, times_ms: numpy.ndarray) -> polars.Series:
+        """Returns the labels of events, given the numbers of their apps. A deploy replaces one instance after another."""
+        sizes = self.sizes[apps]
+        slots = self.draw.integers(0, sizes)
+        delays_ms = slots * ROLLOUT_SECONDS * 1000 // sizes
+        releases = ((times_ms - delays_ms)[:, None] >= self.deploys_ms[apps]).sum(axis=1)
+        return self.instances.gather(self.firsts[apps] + releases * sizes + slots)
 
 
 def generate(options: argparse.Namespace, day: Day, days_back: int) -> None:
@@ -136,6 +174,8 @@ def generate(options: argparse.Namespace, day: Day, days_back: int) -> None:
     counts[-1] += day.events - counts.sum()
     if days_back:
         draw = numpy.random.default_rng([seed, days_back])
+    deployments = Deployments(options, day) if day.has_labels else None
+    app_numbers = numpy.array([int(app.removeprefix("svc-")) for app in apps])
     say(f"generating {day.events:,} events of {len(routes):,} routes in {day.file}")
     unfinished = day.file.with_suffix(".part")
     with unfinished.open("wb") as output:
@@ -149,15 +189,18 @@ def generate(options: argparse.Namespace, day: Day, days_back: int) -> None:
                 "route": series["route"].gather(chosen),
                 "status": draw.choice([200, 404, 500], events, p=[0.97, 0.02, 0.01]),
             }
+            if deployments:
+                columns["labels"] = deployments.labels(app_numbers[chosen], columns["timestamp"])
             polars.DataFrame(columns).write_ndjson(output)
     unfinished.rename(day.file)
 
 
-def prepare_day(options: argparse.Namespace, directory: str, days_back: int) -> Day:
+def prepare_day(options: argparse.Namespace, directory: str, days_back: int, *, has_labels: bool = False) -> Day:
     """Returns the day that ends `days_back` days before the last midnight, and generates its file if the directory lacks it."""
     end = options.midnight - days_back * DAY_SECONDS
-    name = f"hourmark-fleet-{options.events}-{options.apps}-{options.hours}-{options.skew}-{options.seed}-{end}.ndjson"
-    day = Day(pathlib.Path(directory, name), options.events, end - options.hours * HOUR_SECONDS, end)
+    name = f"hourmark-fleet-{options.events}-{options.apps}-{options.hours}-{options.skew}-{options.seed}-{end}"
+    name += "-labels.ndjson" if has_labels else ".ndjson"
+    day = Day(pathlib.Path(directory, name), options.events, end - options.hours * HOUR_SECONDS, end, has_labels)
     if not day.file.exists():
         generate(options, day, days_back)
     return day
@@ -307,9 +350,33 @@ def hourmark(options: argparse.Namespace, binary: str, day: Day) -> dict:
         numbers |= {"cpu_s": sum(cpu(node.process.pid) for node in cluster.nodes), "node_mib_max": memory_mib(cluster)}
         time.sleep(options.pause)
         numbers |= {name: median_ms(functools.partial(fetch, cluster.urls[0] + path)) for name, path in paths.items()}
+        if day.has_labels:
+            numbers |= query_labels(cluster, day)
         if not has_minutes(cluster, day):
             raise SystemExit("the day has lost minutes, so its queries cannot be compared: use fewer events")
         return numbers | restart(cluster, day)
+
+
+def query_labels(cluster: harness.Cluster, day: Day) -> dict:
+    """Times the queries for labels, most of them for the busiest app, and checks that all events have kept their labels."""
+    app = f"{day.span}&app_id=svc-0000"
+    paths = {f"app_{name}s_ms": f"/v1/top?{app}&group_by={name}" for name in LABELS} | {
+        "version_routes_ms": f"/v1/top?{app}&group_by=route&label=version:1.0.0",
+        "version_by_minute_ms": f"/v1/series?{app}&step=1m&label=version:1.0.0",
+        "region_apps_ms": f"/v1/top?{day.span}&label=region:{REGIONS[0]}",
+        "instances_ms": f"/v1/export?{day.span}&group_by=instance&format=csv",
+        "label_names_ms": f"/v1/labels?{day.span}",
+        "label_values_ms": f"/v1/labels/values?{day.span}&name=region",
+        "deploys_ms": f"/v1/deploys?{app}",
+    }
+    # With few --hours, the app may have no deploy.
+    if cluster.result(paths["app_versions_ms"])["group_count"] > 1:
+        paths["compare_ms"] = f"/v1/compare?{app}&version=1.0.1&baseline=1.0.0"
+    numbers = {name: median_ms(functools.partial(fetch, cluster.urls[0] + path)) for name, path in paths.items()}
+    counts = {label["name"]: label["count"] for label in cluster.result(paths["label_names_ms"])["labels"]}
+    if counts != dict.fromkeys(LABELS, day.events):
+        raise SystemExit(f"each label should have {day.events} events, but the counts are {counts}")
+    return numbers
 
 
 def clickhouse(table: Table, day: Day) -> dict:
@@ -357,10 +424,10 @@ def minutes_mb(cluster: harness.Cluster) -> float:
 def print_ratios(results: Results) -> None:
     """Prints a column for each system. A ratio above 1 means that Hourmark is better."""
     print(f"\n{'median (ratio to hourmark)':26}" + "".join(f"{name:>22}" for name in results.runs))
-    for measure in results.runs["hourmark"][0]:
+    for measure in dict.fromkeys(measure for runs in results.runs.values() for measure in runs[0]):
         if measure in ("yard_s", "load"):
             continue
-        ours = results.median("hourmark", measure)
+        ours = results.median("hourmark", measure) if measure in results.runs["hourmark"][0] else None
         cells = []
         for name, runs in results.runs.items():
             value = results.median(name, measure) if measure in runs[0] else None
@@ -395,6 +462,21 @@ def compare(options: argparse.Namespace, results: Results) -> None:
             results.goal(f"{what}: {measure} of {other} / hourmark", ratio, bound)
         else:
             print(f"not checked: {what}, which needs the column {other}")
+
+
+def compare_labels(options: argparse.Namespace, results: Results) -> None:
+    plain = prepare_day(options, tempfile.gettempdir(), 0)
+    labeled = prepare_day(options, tempfile.gettempdir(), 0, has_labels=True)
+    systems = {"hourmark": (options.binary, plain), "labels": (options.binary, labeled), "old": (options.old, plain)}
+    results.turns({name: functools.partial(hourmark, options, binary, day) for name, (binary, day) in systems.items() if binary})
+    print_ratios(results)
+    add_isolation_goals(results, results.runs["hourmark"] + results.runs["labels"])
+    results.goal("ingest rate with labels / without", results.ratio("hourmark", "labels", "load_s")[0], 0.5)
+    results.goal("disk with labels / without", results.ratio("labels", "hourmark", "disk_mb")[0], 2, is_at_least=False)
+    if options.old:
+        results.goal("ingest rate without labels / old, with 5% allowed for noise", results.ratio("old", "hourmark", "load_s")[0], 0.95)
+    else:
+        print("not checked: events without labels are no slower, which needs --old")
 
 
 def load_days(options: argparse.Namespace, results: Results) -> None:
@@ -433,12 +515,13 @@ def main() -> None:
     parser.add_argument("--peers", default="raw,rollups", help="the ClickHouse tables: raw, rollups, both or none")
     parser.add_argument("--pause", type=float, default=10, help="seconds between the load and the queries")
     parser.add_argument("--days", type=int, help="load this many days instead of comparing")
+    parser.add_argument("--labels", action="store_true", help="compare events with and without labels, instead of with ClickHouse")
     options = parser.parse_args()
     options.peers = [] if options.peers == "none" else options.peers.split(",")
     if not set(options.peers) <= set(TABLES):
         parser.error("--peers takes raw, rollups, raw,rollups or none")
-    if options.days is not None and (not 2 <= options.days <= 29 or options.hours > 24 or options.old):
-        parser.error("--days must be from 2 to 29, with at most 24 --hours and without --old")
+    if options.days is not None and (not 2 <= options.days <= 29 or options.hours > 24 or options.old or options.labels):
+        parser.error("--days must be from 2 to 29, with at most 24 --hours and without --old or --labels")
     if not 1 <= options.hours <= 41:
         parser.error("--hours must be from 1 to 41, because a series has at most 2,500 minutes")
     options.binary = side_by_side.hourmark(options.binary)
@@ -446,6 +529,8 @@ def main() -> None:
     results = Results(options)
     if options.days:
         load_days(options, results)
+    elif options.labels:
+        compare_labels(options, results)
     else:
         if options.peers:
             side_by_side.module("chdb", "pip install chdb")
