@@ -29,6 +29,7 @@ class Event(NamedTuple):
     response_time_ms: float
     status: int | None = None
     route: str | None = None
+    labels: dict[str, str] | None = None
 
 
 def now() -> int:

@@ -41,9 +41,14 @@ def main() -> None:
             slower, failing = findings["slower"], findings["failing"]
             views: dict[str, tuple[dict[str, str], dict[str, Any]]] = {
                 "overview": ({}, {"height": 936}),
-                "app": ({"app": slower["app_id"]}, {"height": 992}),
+                "app": ({"app": slower["app_id"]}, {"height": 912}),
                 "route": ({"app": slower["app_id"], "route": slower["route"], "scale": "log"}, {"height": 1040}),
                 "incident": ({"app": failing["app_id"], "range": "30m", "slo": "99.9", "below": "500"}, {"height": 1300}),
+                "deploy": ({"app": slower["app_id"], "split": "version"}, {"height": 1900}),
+                "deploys": ({"app": slower["app_id"], "range": "7d"}, {"height": 1900, "color_scheme": "dark"}),
+                "instances": ({"app": failing["app_id"], "split": "instance"}, {"height": 1600}),
+                "filter": ({"app": "payments", "label": "instance:payments-2"}, {"height": 1300}),
+                "phone-deploy": ({"app": slower["app_id"], "split": "version"}, {**PHONE, "width": 360, "height": 2600}),
                 "dark": ({"range": "7d"}, {"color_scheme": "dark"}),
                 "phone": ({}, {"width": 390, **PHONE}),
                 "phone-app": ({"app": slower["app_id"]}, {"width": 360, **PHONE}),

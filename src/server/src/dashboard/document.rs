@@ -15,6 +15,7 @@ const STYLES: &[&str] = &[
     include_str!("page/styles/widgets.css"),
     include_str!("page/styles/charts.css"),
     include_str!("page/styles/panels.css"),
+    include_str!("page/styles/labels.css"),
     include_str!("page/styles/screens.css"),
 ];
 
@@ -27,6 +28,7 @@ const COMPONENTS: &[&str] = &[
     include_str!("page/components/timeline.js"),
     include_str!("page/components/widgets.js"),
     include_str!("page/components/statistics.js"),
+    include_str!("page/components/deploys.js"),
     include_str!("page/components/plot.js"),
     include_str!("page/components/charts.js"),
     include_str!("page/components/distribution.js"),
@@ -36,15 +38,19 @@ const COMPONENTS: &[&str] = &[
 ];
 
 const MODULES: &[&str] = &[
+    include_str!("page/components/split.js"),
     include_str!("page/state.js"),
     include_str!("page/api.js"),
     include_str!("page/extent.js"),
     include_str!("page/sources.js"),
+    include_str!("page/label-sources.js"),
     include_str!("page/notices.js"),
     include_str!("page/download.js"),
     include_str!("page/upload.js"),
     include_str!("page/controls.js"),
     include_str!("page/table.js"),
+    include_str!("page/labels.js"),
+    include_str!("page/versions.js"),
     include_str!("page/views/empty.js"),
     include_str!("page/views/overview.js"),
     include_str!("page/views/detail.js"),

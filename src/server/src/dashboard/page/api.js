@@ -89,6 +89,11 @@ export async function get(path, params, signal) {
   return body;
 }
 
+/** These queries are unavailable during an upgrade, which says nothing about the majority. @param {string} path @param {Params} params */
+function needsLabels(path, { label, group_by: group = "route" }) {
+  return Boolean(label) || group !== "route" || /^v1\/(labels|deploys|compare)/.test(path);
+}
+
 /**
  * Runs a query, on local data if the cluster cannot confirm it.
  * @param {string} path
@@ -100,7 +105,7 @@ export async function query(path, params, signal) {
     try {
       return await get(path, params, signal);
     } catch (error) {
-      if (!(error instanceof ApiError && error.code === "unavailable")) throw error;
+      if (!(error instanceof ApiError && error.code === "unavailable") || needsLabels(path, params)) throw error;
       session.isLocal = true;
     }
   }

@@ -2,7 +2,7 @@
 
 import { query, serverNow, unless } from "./api.js";
 import { DAY, HOUR, MINUTE, iso } from "./components/format.js";
-import { absoluteRange, relativeRange } from "./state.js";
+import { absoluteRange, prefixOf, relativeRange } from "./state.js";
 
 /** With more apps than fit on these pages, the first ones have to stand for all. */
 const PAGES_MAX = 10;
@@ -43,10 +43,13 @@ export async function spanOfApps(apps, selection, signal) {
 }
 
 /** @param {State} state @param {AbortSignal} signal @returns {Promise<Extent>} */
-export async function findExtent({ app, search }, signal) {
+export async function findExtent(state, signal) {
+  const { app, search } = state;
+  const prefix = prefixOf(state);
   const { apps, isComplete } = await listApps(app, signal);
-  const selected = apps.filter(({ app_id: name }) => (app ? name === app : name.toLowerCase().includes(search.toLowerCase())));
-  return { span: await spanOfApps(selected, app ? { app_id: app } : { contains: search }, signal), isComplete };
+  const matches = (/** @type {string} */ name) => name.startsWith(prefix) && name.toLowerCase().includes(search.toLowerCase());
+  const selected = apps.filter(({ app_id: name }) => (app ? name === app : matches(name)));
+  return { span: await spanOfApps(selected, app ? { app_id: app } : { prefix, contains: search }, signal), isComplete };
 }
 
 /** Returns the state changes that show a span, or its last 30 days. Data that is still arriving gets a live range. @param {Span} span */

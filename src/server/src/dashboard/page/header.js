@@ -4,7 +4,7 @@ import { query, session, storeKey } from "./api.js";
 import { byId, fill, h } from "./components/dom.js";
 import { visibleName } from "./components/format.js";
 import { icon, statusText } from "./components/widgets.js";
-import { currentState, link, subjectLink } from "./state.js";
+import { currentState, link, prefixOf, subjectLink } from "./state.js";
 import { healthOf } from "./views/cluster.js";
 
 /** How long the search waits for the next letter. */
@@ -28,8 +28,9 @@ async function openOnlyMatch(text) {
   applySearch(text);
   const { from, to, range } = currentState();
   const period = from ? { from, to } : { last: range === "1y" ? "365d" : range };
+  const apps = { prefix: prefixOf(currentState()), contains: text };
   /** The view reports errors, because it makes the same query. @type {TopResponse | undefined} */
-  const top = await query("v1/top", { ...period, contains: text, by: "name", limit: 1 }, undefined).catch(() => undefined);
+  const top = await query("v1/top", { ...period, ...apps, by: "name", limit: 1 }, undefined).catch(() => undefined);
   if (top?.app_count === 1 && currentState().search === text) location.assign(subjectLink(top.apps[0].app_id));
 }
 
@@ -87,7 +88,7 @@ function tools(state) {
 /** @param {State} state @param {ClusterResponse | undefined} cluster */
 export function renderHeader(state, cluster) {
   Object.assign(document.documentElement.dataset, { theme: state.theme, wall: state.wall });
-  const subject = [state.route, state.app].filter(Boolean).map(visibleName).join(" · ");
+  const subject = [state.label, state.route, state.app].filter(Boolean).map(visibleName).join(" · ");
   document.title = `${subject || (state.view ? "Cluster" : "Apps")} · Hourmark`;
   const health = cluster && healthOf(cluster);
   const clusterHref = link({ view: "cluster", app: "", route: "" });

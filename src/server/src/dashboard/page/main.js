@@ -19,7 +19,7 @@ const RETRY_MS = 2000;
 const PAUSE_FACTOR = 10;
 const PAUSE_MS_MAX = 120_000;
 /** The results of this many sources are kept, so that sorting and the back button need not wait for the rest. */
-const RESULTS_MAX = 24;
+const RESULTS_MAX = 40;
 
 const main = byId("main");
 /** By the key of the source, oldest first. @type {Map<string, {value: unknown, at: number}>} */
@@ -45,7 +45,7 @@ function viewOf(state) {
 
 /** @param {State} state */
 function sourcesOf(state) {
-  return Object.entries(viewOf(state).sources(state)).map(([name, { key, load }]) => ({ name, key: JSON.stringify(key), load }));
+  return Object.entries(viewOf(state).sources(state)).map(([name, source]) => ({ ...source, name, key: JSON.stringify(source.key) }));
 }
 
 /** @param {Child} heading @param {Child} content @param {string} subject */
@@ -70,7 +70,7 @@ function render(extent = "all") {
   const sources = sourcesOf(state);
   const data = Object.fromEntries(sources.map(({ name, key }) => [name, results.get(key)?.value]));
   const isLoading = sources.some(({ key }) => !results.has(key));
-  const subject = JSON.stringify([state.view, state.app, state.route]);
+  const subject = JSON.stringify([state.view, state.app, state.route, state.label]);
   const keepsContent = extent === "heading" && isLoading && subject === shownSubject;
   if (keepsContent) fill(byId("heading"), view.heading(state, data));
   else show(view.heading(state, data), view.content(state, data), subject);
@@ -110,7 +110,7 @@ function showLogin(error) {
 
 /** @param {ApiError} error */
 function showError(error) {
-  const times = sourcesOf(currentState()).flatMap(({ name, key }) => (name === "attention" ? [] : (results.get(key)?.at ?? [])));
+  const times = sourcesOf(currentState()).flatMap(({ isOptional, key }) => (isOptional ? [] : (results.get(key)?.at ?? [])));
   if (error.isTransient && times.length) {
     return setNotice(
       "outage",
@@ -121,8 +121,9 @@ function showError(error) {
   const title = error.code === "not_ready" ? "The node is starting" : error.isTransient ? "Data unavailable" : "Cannot show this view";
   const advice = error.isTransient
     ? h("p", {}, "The dashboard will retry automatically.")
-    : h("a.button", { href: link({ app: "", route: "", search: "", from: "", to: "" }) }, "Show all apps");
-  showInstead(message("alert", title, h("p", {}, sentence(error.message)), advice), "error");
+    : h("a.button", { href: link({ app: "", route: "", search: "", env: "", from: "", to: "" }) }, "Show all apps");
+  const unfilter = currentState().label && h("a.button", { href: link({ label: "" }) }, "Remove the filter");
+  showInstead(message("alert", title, h("p", {}, sentence(error.message)), advice, unfilter), "error");
 }
 
 /**
@@ -151,7 +152,9 @@ async function refresh(reuseMs = 0) {
   round = new AbortController();
   const { signal } = round;
   const began = performance.now();
-  const due = sourcesOf(currentState()).filter(({ key }) => !reuseMs || Date.now() - (results.get(key)?.at ?? 0) >= reuseMs);
+  const due = sourcesOf(currentState()).filter(
+    ({ key, keepMs = reuseMs }) => !keepMs || Date.now() - (results.get(key)?.at ?? 0) >= keepMs,
+  );
   const outcomes = await Promise.allSettled(
     due.map(async ({ key, load }) => {
       // A preliminary result is only better than none.

@@ -6,10 +6,10 @@ import { rowName } from "./components/ranking.js";
 import { QUANTILES } from "./components/statistics.js";
 import { activeTime, isDense, loadsOf, timelineOf, totalCount } from "./components/timeline.js";
 import { findExtent } from "./extent.js";
-import { RANGES, ROWS_MAX, comparisonOf, rangeName, selectedSpan, sortingOf, widen } from "./state.js";
+import { RANGES, ROWS_MAX, comparisonOf, prefixOf, rangeName, selectedSpan, sortingOf, widen } from "./state.js";
 
 /** @type {Record<string, number>} */
-const STEPS = { "1m": MINUTE, "5m": 5 * MINUTE, "15m": 15 * MINUTE, hour: HOUR, day: DAY, week: 7 * DAY };
+export const STEPS = { "1m": MINUTE, "5m": 5 * MINUTE, "15m": 15 * MINUTE, hour: HOUR, day: DAY, week: 7 * DAY };
 const CHART_STEPS_MAX = 200;
 /** Up to a month, a chart has hours, because days would hide the daily pattern. */
 const HOURLY_CHART_MS_MAX = 31 * DAY;
@@ -41,14 +41,15 @@ function spanParams({ from, to }) {
  * @param {State} state
  * @param {number} windowMs
  */
-function rangeParams(state, windowMs) {
+export function rangeParams(state, windowMs) {
   const range = state.from ? spanParams(widen(selectedSpan(state), windowMs)) : { last: `${RANGES[rangeName(state)].ms / MINUTE}m` };
   return { ...range, tz: timeZone() };
 }
 
 /** @param {State} state @returns {Params} */
 function selectionParams(state) {
-  return state.app ? { app_id: state.app, route: state.route, q: QUANTILES } : { contains: state.search, q: QUANTILES };
+  if (state.app) return { app_id: state.app, route: state.route, label: state.label, q: QUANTILES };
+  return { prefix: prefixOf(state), contains: state.search, q: QUANTILES };
 }
 
 /** Returns whether a response starts late because earlier hours have no minutes. @param {RangeResponse} response */
@@ -92,6 +93,13 @@ function chartStep(state, isCrowded) {
   return isCrowded && step !== "1m" ? "hour" : step;
 }
 
+/** Returns the step of the charts, or a longer one if a curve cannot have that many. @param {State} state */
+export function curveStep(state) {
+  const step = chartStep(state, false);
+  const finest = stepFor(selectedSpan(state), CURVE_STEPS_MAX);
+  return STEPS[step] < STEPS[finest] ? finest : step;
+}
+
 /** @param {State} state @returns {Source<SeriesResult>} */
 export function seriesSource(state) {
   const selection = selectionParams(state);
@@ -119,7 +127,7 @@ export function seriesSource(state) {
  * @param {State} state
  * @param {(range: Params, windowMs: number) => Promise<T | undefined>} read
  */
-async function readRange(state, read) {
+export async function readRange(state, read) {
   const { from, to } = selectedSpan(state);
   const response = await unless(400, read(rangeParams(state, MINUTE), MINUTE));
   const isShifted = state.from && response?.cut && (from % HOUR || to % HOUR);
@@ -147,7 +155,7 @@ function withMargin(span, step) {
 
 /** @param {TopResponse} top */
 export function rowsOf(top) {
-  return top.routes ?? top.apps;
+  return top.groups ?? top.routes ?? top.apps;
 }
 
 /**
@@ -173,7 +181,7 @@ async function measureBursts(loads, step, top, selection, signal) {
       to: Math.min(range.to, Math.max(...group.map(burst => burst.to))),
     };
     const finer = stepFor(span, CURVE_STEPS_MAX);
-    const only = group.length === 1 && !selection.app_id ? { app_id: group[0].name, contains: "" } : {};
+    const only = group.length === 1 && !selection.app_id ? { app_id: group[0].name, prefix: "", contains: "" } : {};
     const params = { ...selection, ...only, ...spanParams(span), by: "count", limit: ROWS_MAX, curve: "count", curve_step: finer };
     /** @type {TopResponse | undefined} */
     const exact = await unless(400, query("v1/top", params, signal));
@@ -193,12 +201,49 @@ function ratesOf(loads) {
   return new Map(known.map(([name, own]) => [name, (1000 * totalCount(own)) / activeTime(own, serverNow())]));
 }
 
-/** Ranks all apps, or the routes of the selected app. @param {State} state @returns {Source<RankingResult>} */
-export function rankingSource(state) {
+/** The table of a label ignores the filter, so that it still offers the other values. @param {State} state @param {string} [labelName] */
+function groupParams(state, labelName) {
+  if (labelName) return { ...selectionParams(state), label: "", group_by: labelName };
+  return state.app ? { ...selectionParams(state), group_by: "route" } : selectionParams(state);
+}
+
+/** @param {State} state @param {string} [labelName] @returns {Params} */
+export function rankingParams(state, labelName) {
   const { by, order } = sortingOf(state);
-  const selection = state.app ? { app_id: state.app, group_by: "route", q: QUANTILES } : selectionParams(state);
-  const ranking = { ...selection, by: by === "rate" ? "count" : by, order, count_min: state.min, compare: comparisonOf(state) };
-  const limit = Number(state.rows) || (state.wall ? 10 : 25);
+  const sorting = { by: by === "rate" ? "count" : by, order, count_min: labelName ? "" : state.min };
+  return { ...groupParams(state, labelName), ...sorting, compare: comparisonOf(state) };
+}
+
+/**
+ * Queries a ranking with curves in steps of `finest`, or of an hour where minutes are missing.
+ * @param {State} state @param {Params} ranking @param {{curve: string, limit: number}} curves @param {string} finest
+ * @param {AbortSignal} signal
+ */
+export async function readCurves(state, ranking, curves, finest, signal) {
+  let step = finest;
+  /** @type {Params} */
+  let params = {};
+  const read = async (/** @type {Params} */ range, /** @type {number} */ windowMs) => {
+    step = STEPS[finest] < windowMs ? "hour" : finest;
+    params = { ...ranking, ...range };
+    /** @type {TopResponse} */
+    const response = await query("v1/top", { ...params, ...curves, curve_step: step }, signal);
+    const lacksMinutes = response.curves && Date.parse(response.curves.from) >= Date.parse(response.from) + STEPS[step];
+    return lacksMinutes && windowMs < HOUR ? undefined : response;
+  };
+  const top = /** @type {TopResponse} */ (await readRange(state, read));
+  return { top, step, params };
+}
+
+/**
+ * Ranks all apps, the routes of the selected app, or the values of one of its labels.
+ * @param {State} state @param {string} [labelName] @returns {Source<RankingResult>}
+ */
+export function rankingSource(state, labelName) {
+  const { by } = sortingOf(state);
+  const selection = groupParams(state, labelName);
+  const ranking = rankingParams(state, labelName);
+  const limit = Number(state.rows) || (state.wall || labelName ? 10 : 25);
   return {
     key: ["top", ranking, limit, rangeParams(state, MINUTE)],
     async load(signal, publish) {
@@ -212,18 +257,7 @@ export function rankingSource(state) {
         await attentionLoaded;
       }
       const finest = stepFor(span, span.to - span.from > HOURLY_CHART_MS_MAX ? CURVE_STEPS_MAX : SPARKLINE_STEPS_MAX);
-      let step = finest;
-      /** @type {Params} */
-      let params = {};
-      const read = async (/** @type {Params} */ range, /** @type {number} */ windowMs) => {
-        step = STEPS[finest] < windowMs ? "hour" : finest;
-        params = { ...ranking, ...range };
-        /** @type {TopResponse} */
-        const response = await query("v1/top", { ...params, limit, curve: "p95", curve_step: step }, signal);
-        const lacksMinutes = response.curves && Date.parse(response.curves.from) >= Date.parse(response.from) + STEPS[step];
-        return lacksMinutes && windowMs < HOUR ? undefined : response;
-      };
-      const top = /** @type {TopResponse} */ (await readRange(state, read));
+      const { top, step, params } = await readCurves(state, ranking, { limit, curve: "p95" }, finest, signal);
       if (!top.total && !state.app) return { top, params, rates: new Map(), latest: await findExtent(state, signal) };
       const loads = new Map(rowsOf(top).map(row => [rowName(row), curveLoads(top, row, step, "p95")]));
       publish({ top, params, rates: ratesOf(loads) });
@@ -250,10 +284,10 @@ export function summarySource(state, objective) {
 /** The list describes the end of the time range. @param {State} state @returns {Source<AttentionResponse>} */
 export function attentionSource(state) {
   const at = state.to && Date.parse(state.to) < serverNow() ? iso(Date.parse(state.to)) : "";
-  const params = { app_id: state.app, contains: state.app ? "" : state.search, at, limit: 100 };
+  const params = { app_id: state.app, prefix: prefixOf(state), contains: state.app ? "" : state.search, at, limit: 100 };
   return {
     key: ["attention", params],
-    // The rest of the view is useful without this list.
+    isOptional: true,
     load(signal) {
       const loaded = query("v1/attention", params, signal).catch(error => {
         if (!(error instanceof ApiError) || error.needsKey || error.status === 0) throw error;

@@ -23,11 +23,19 @@ export const RANGES = {
 /** `/v1/top` returns curves for at most this many rows. */
 export const ROWS_MAX = 200;
 
+/** These parameters belong to one app. */
+const NO_LABELS = { label: "", split: "", version: "", baseline: "" };
+
 /** Links get truncated and edited, so an invalid value falls back to the default. @type {Record<keyof State, (text: string) => boolean>} */
 const VALIDATORS = {
   view: text => text === "cluster",
   app: () => true,
   route: () => true,
+  label: text => /^(?!route:)[^:]+:./s.test(text),
+  split: text => text !== "route" && !text.includes(":"),
+  version: () => true,
+  baseline: () => true,
+  env: () => true,
   range: text => Object.hasOwn(RANGES, text),
   from: isTime,
   to: isTime,
@@ -76,6 +84,30 @@ function upgradeLink(given) {
   given.set("to", until);
 }
 
+/** Returns the label that filters the view. @param {State} state */
+export function filterOf({ label }) {
+  const colon = label.indexOf(":");
+  return label ? { name: label.slice(0, colon), value: label.slice(colon + 1) } : undefined;
+}
+
+/** Returns whether the view's events are stored by a label, or by `route`. @param {State} state @param {string} name */
+export function canGroupBy(state, name) {
+  const names = new Set([name, state.route && "route", filterOf(state)?.name].filter(Boolean));
+  return names.size === 1 || (names.size === 2 && names.has("route") && names.has("version"));
+}
+
+/** Drops a filter or a split that is not stored for the app or route. @param {State} state @returns {State} */
+function withStoredLabels(state) {
+  if (!state.app) return { ...state, ...NO_LABELS };
+  const label = state.route && !canGroupBy(state, "route") ? "" : state.label;
+  return { ...state, label, split: !label && canGroupBy({ ...state, label }, state.split) ? state.split : "" };
+}
+
+/** Returns the prefix of the apps in the selected environment. @param {State} state */
+export function prefixOf({ app, env }) {
+  return env && !app ? `${env}/` : "";
+}
+
 /** @returns {State} */
 function parseState() {
   const given = new URLSearchParams(location.hash.slice(1));
@@ -84,7 +116,7 @@ function parseState() {
     const text = given.get(name);
     return [name, text && isValid(text) ? text : ""];
   });
-  const state = Object.fromEntries(entries);
+  const state = withStoredLabels(Object.fromEntries(entries));
   const isAbsolute = Date.parse(state.from) < Date.parse(state.to);
   return { ...state, ...(isAbsolute ? { range: "" } : { from: "", to: "" }), ...(state.app ? { view: "" } : { route: "" }) };
 }
@@ -98,7 +130,7 @@ export function currentState() {
 
 /** Returns the link to the current state with some changes. @param {Partial<State>} changes */
 export function link(changes) {
-  const query = new URLSearchParams(Object.entries({ ...currentState(), ...changes }).filter(([, value]) => value));
+  const query = new URLSearchParams(Object.entries(withStoredLabels({ ...currentState(), ...changes })).filter(([, value]) => value));
   return `#${String(query).replaceAll("%3A", ":")}`;
 }
 
@@ -108,8 +140,8 @@ export function link(changes) {
  * @param {string} route
  */
 export function subjectLink(app = "", route = "") {
-  const tableReset = app === currentState().app ? {} : { by: "", order: "", rows: "", min: "" };
-  return link({ ...tableReset, view: "", app, route });
+  const reset = app === currentState().app ? {} : { by: "", order: "", rows: "", min: "", ...NO_LABELS };
+  return link({ ...reset, view: "", app, route });
 }
 
 /** @param {Partial<State>} changes */

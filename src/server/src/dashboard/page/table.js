@@ -1,22 +1,23 @@
-// Connects the table of apps or routes to the state: sorting, comparison, more rows and the download.
+// Connects the tables of apps, routes and labels to the state: sorting, comparison, more rows and the download.
 
 import { h } from "./components/dom.js";
-import { counted, whole } from "./components/format.js";
+import { counted, visibleName, whole } from "./components/format.js";
 import { rankingTable, rowName } from "./components/ranking.js";
 import { card, dropdown, placeholder } from "./components/widgets.js";
 import { fetchCsv } from "./download.js";
 import { rowsOf } from "./sources.js";
-import { ROWS_MAX, comparisonOf, go, link, sortingOf, subjectLink } from "./state.js";
+import { ROWS_MAX, comparisonOf, filterOf, go, link, sortingOf, subjectLink } from "./state.js";
 
 /** @type {Record<string, string>} */
 export const COMPARISONS = { previous: "previous period", day: "day before", week: "week before" };
-/** The limit of `/v1/top`. More apps need an export, which is unordered. */
+/** The limit of `/v1/top`. More rows need an export, which is unordered. */
 const TOP_ROWS_MAX = 1000;
 
 /** @param {RankingResult} ranking */
 export function rankingCsv({ top, params }) {
-  if (top.app_count <= TOP_ROWS_MAX) return fetchCsv("v1/top", { ...params, limit: TOP_ROWS_MAX });
-  return fetchCsv("v1/export", { from: top.from, to: top.to, contains: params.contains, q: params.q, format: "csv" });
+  if ((top.group_count ?? top.app_count) <= TOP_ROWS_MAX) return fetchCsv("v1/top", { ...params, limit: TOP_ROWS_MAX });
+  const selection = Object.fromEntries(["app_id", "prefix", "contains", "route", "group_by", "q"].map(name => [name, params[name]]));
+  return fetchCsv("v1/export", { ...selection, from: top.from, to: top.to, format: "csv" });
 }
 
 /** @param {State} state */
@@ -55,7 +56,7 @@ function tableOptions(state) {
 export function rankingCard(state, ranking, findings, action) {
   const subject = state.app ? "Route" : "App";
   if (!ranking) return card(`${subject}s`, null, placeholder());
-  const { top, rates } = ranking;
+  const { top } = ranking;
   const count = top.route_count ?? top.app_count;
   if (state.app && !count && !state.min) {
     return card(
@@ -64,24 +65,58 @@ export function rankingCard(state, ranking, findings, action) {
       h("p.remark", {}, "To see routes, send events with ", h("code", {}, "method"), " and ", h("code", {}, "route"), " fields."),
     );
   }
+  const rowHref = (/** @type {string} */ name) => (state.app ? subjectLink(state.app, name) : subjectLink(name));
+  return card(
+    counted(count, subject.toLowerCase()),
+    [tableOptions(state), action],
+    sortedTable(state, ranking, { subject, findings, rowHref }),
+    tableFooter(rowsOf(top).length, count, [
+      top.count_without_route && `${counted(top.count_without_route, "request")} had no route.`,
+      top.overflowed && `The app has too many routes${state.label ? " or versions" : ""}, so some count as “(other)”.`,
+    ]),
+  );
+}
+
+/** The table of a label's values. @param {State} state @param {string} name @param {RankingResult} ranking @param {Child} action */
+export function labelCard(state, name, ranking, action) {
+  const { top } = ranking;
+  const subject = visibleName(name);
+  const title = `By ${subject}`;
+  const rowHref = (/** @type {string} */ value) => link({ label: `${name}:${value}` });
+  return card(
+    title,
+    action,
+    sortedTable(state, ranking, { subject, title, selected: filterOf(state)?.value, findings: new Map(), rowHref }),
+    tableFooter(rowsOf(top).length, top.group_count ?? 0, [
+      top.count_without_label && `${counted(top.count_without_label, "request")} had no ${subject}.`,
+      top.overflowed && "Values beyond the limits count as “(other)”.",
+      state.label && "This table ignores the filter.",
+    ]),
+  );
+}
+
+/**
+ * @param {State} state
+ * @param {RankingResult} ranking
+ * @param {Omit<Parameters<typeof rankingTable>[1], "rates" | "sorting" | "sortHref">} options
+ */
+function sortedTable(state, { top, rates }, options) {
   const sorting = sortingOf(state);
   const sign = sorting.order === "asc" ? 1 : -1;
   const rateOf = (/** @type {TopRow} */ row) => rates.get(rowName(row)) ?? 0;
   const rows = sorting.by === "rate" ? rowsOf(top).toSorted((one, other) => sign * (rateOf(one) - rateOf(other))) : rowsOf(top);
   const sortHref = (/** @type {string} */ by) => link({ by, order: by === sorting.by ? (sign > 0 ? "desc" : "asc") : "" });
-  const rowHref = (/** @type {string} */ name) => (state.app ? subjectLink(state.app, name) : subjectLink(name));
-  const remarks = [
-    rows.length < count &&
-      `Showing ${whole(rows.length)} of ${whole(count)}.${rows.length < ROWS_MAX ? "" : " Search or sort to find others."}`,
-    top.count_without_route && `${counted(top.count_without_route, "request")} had no route.`,
-    top.overflowed && "The app has too many routes, so some count as “(other)”.",
-  ].filter(Boolean);
-  const more =
-    rows.length < Math.min(count, ROWS_MAX) && h("a", { href: link({ rows: String(rows.length < 100 ? 100 : ROWS_MAX) }) }, "Show more");
-  return card(
-    counted(count, subject.toLowerCase()),
-    [tableOptions(state), action],
-    rankingTable(rows, { subject, rates, findings, sorting, sortHref, rowHref }),
-    remarks.length > 0 && h("footer", {}, h("span", {}, remarks.join(" ")), more),
-  );
+  return rankingTable(rows, { ...options, rates, sorting, sortHref });
+}
+
+/** @param {number} shown @param {number} count of all rows @param {(string | 0 | false | undefined)[]} notes */
+function tableFooter(shown, count, notes) {
+  const showing = `Showing ${whole(shown)} of ${whole(count)}.${shown < ROWS_MAX ? "" : " Search or sort to find others."}`;
+  const remarks = [shown < count && showing, ...notes].filter(Boolean);
+  return remarks.length > 0 && h("footer", {}, h("span", {}, remarks.join(" ")), shown < count && moreRowsLink(shown));
+}
+
+/** @param {number} shown */
+export function moreRowsLink(shown) {
+  return shown < ROWS_MAX && h("a", { href: link({ rows: String(shown < 100 ? 100 : ROWS_MAX) }) }, "Show more");
 }

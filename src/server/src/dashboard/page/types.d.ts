@@ -44,6 +44,7 @@ interface RangeResponse extends Period {
 interface TopRow extends Compared {
   app_id?: string;
   route?: string;
+  value?: string;
   curve?: (number | null)[];
 }
 interface TopResponse extends RangeResponse {
@@ -52,6 +53,9 @@ interface TopResponse extends RangeResponse {
   route_count?: number;
   routes?: TopRow[];
   count_without_route?: number;
+  group_count?: number;
+  groups?: TopRow[];
+  count_without_label?: number;
   overflowed?: boolean;
   curves?: Period;
   total?: Statistics;
@@ -65,6 +69,29 @@ interface SummaryResponse extends RangeResponse, Compared {}
 interface AppsResponse {
   apps: { app_id: string; first_hour: string; last_hour: string }[];
   next: string | null;
+}
+interface LabelsResponse {
+  labels: { name: string }[];
+  split_environments?: boolean;
+}
+interface LabelValuesResponse {
+  values: { value: string }[];
+}
+interface Deploy {
+  version: string;
+  first_seen: string;
+  took_over: string | null;
+  previous: string | null;
+}
+interface VersionRow {
+  route?: string;
+  current: Statistics | null;
+  baseline: Statistics | null;
+  significant: Record<"errors" | "median" | "p95" | "p99", "worse" | "better" | null>;
+}
+interface CompareResponse {
+  total: VersionRow;
+  routes: VersionRow[];
 }
 interface Traffic {
   count: number;
@@ -165,6 +192,7 @@ interface Load extends Span {
 interface ChartOptions {
   isLog?: boolean;
   since?: number;
+  deploys?: Deploy[];
   onZoom?: (span: Span) => void;
   onZoomOut?: () => void;
 }
@@ -175,9 +203,16 @@ interface ChartSeries {
   values: (number | null)[];
   shape: "line" | "area" | "bars" | "none";
 }
+interface TooltipRow {
+  label: string;
+  value: string;
+  color?: string;
+}
 interface ChartSpec extends ChartOptions {
   label: string;
   x: number[];
+  /** The time that each of `x` stands for. */
+  steps?: Span[];
   xRange: [number, number];
   /** Labels for an x axis that is not time. */
   xTicks?: { values: number[]; format: (value: number) => string };
@@ -188,7 +223,7 @@ interface ChartSpec extends ChartOptions {
   yAtLeast?: number;
   yLimit?: number;
   /** Returns the tooltip for an index of `x`. `y` is the value under the pointer, if the pointer is on this chart. */
-  describe: (index: number, y?: number) => { title: string; rows: { label: string; value: string; color?: string }[] };
+  describe: (index: number, y?: number) => { title: string; rows: TooltipRow[] };
   draw?: (plot: uPlot, color: (name: string) => string) => void;
 }
 
@@ -197,6 +232,11 @@ type State = Record<
   | "view"
   | "app"
   | "route"
+  | "label"
+  | "split"
+  | "version"
+  | "baseline"
+  | "env"
   | "range"
   | "from"
   | "to"
@@ -224,6 +264,10 @@ type Tone = "good" | "warn" | "bad" | "plain";
 /** One part of a view's data. Equal keys mean equal requests. `load` may publish a preliminary result before it returns. */
 interface Source<T> {
   key: unknown;
+  /** The view is useful without this part, so `load` returns an empty result for most errors. */
+  isOptional?: boolean;
+  /** A result that is younger is not loaded again. */
+  keepMs?: number;
   load: (signal: AbortSignal, publish: (result: T) => void) => Promise<T>;
 }
 /** A view loads its sources in parallel, and is rendered again whenever a result arrives. */
@@ -255,4 +299,37 @@ interface Extent {
 interface SummaryResult {
   summary?: SummaryResponse;
   latest?: Extent;
+}
+/** A table has no `ranking` if its query failed. `environments` are those whose events the app merges. */
+interface LabelsResult {
+  names: string[];
+  tables: { name: string; ranking?: RankingResult }[];
+  environments: string[];
+}
+type VersionPair = Record<"version" | "baseline", string>;
+/** `choices` has the newest version first. `pair` is absent if there is nothing to compare, and `comparison` also if its query failed. */
+interface VersionsResult {
+  deploys: Deploy[];
+  choices: string[];
+  pair?: VersionPair;
+  comparison?: CompareResponse;
+}
+/** The statistics of one value of a label, for each step. */
+interface SplitLine extends Record<"counts" | "rates" | "errors" | "p95", (number | null)[]> {
+  value: string;
+}
+/** `valueCount` includes the values that have no line. */
+interface Split {
+  timeline: Timeline;
+  lines: SplitLine[];
+  valueCount: number;
+}
+interface DetailData {
+  attention: AttentionResponse;
+  totals: SummaryResult;
+  series: SeriesResult;
+  routes?: RankingResult;
+  curves?: { split?: Split };
+  labels: LabelsResult;
+  versions: VersionsResult;
 }

@@ -57,7 +57,7 @@ export async function importFile(file) {
     const { apps } = await listApps("");
     const changed = apps.filter(app => !before.has(JSON.stringify(app)));
     const span = await spanOfApps(changed.length ? changed : apps, {});
-    if (span) history.pushState(null, "", link({ ...rangeShowing(span), app: "", route: "", search: "" }));
+    if (span) history.pushState(null, "", link({ ...rangeShowing(span), app: "", route: "", search: "", env: "" }));
     dispatchEvent(new HashChangeEvent("hashchange"));
     setNotice("action", importReport(file, response), response.rejected || response.warnings ? "warn" : "good");
   } catch (error) {

@@ -5,15 +5,18 @@ mod traffic;
 
 use super::child::Plan;
 use cluster::environment::{SystemClock, WallClock};
-use hourmark_client::{Client, Error, Events};
+use hourmark_client::{Client, Error, Events, batch_media_type};
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::output;
 use hourmark_console::process::{program, tell};
+use hourmark_model::domain::{Event, LabelName};
+use hourmark_model::format::BatchBuilder;
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::Value;
+use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
-use traffic::{DAY, HOUR, INCIDENT_AGE, INCIDENT_LENGTH, INCIDENT_PERIOD, MINUTE, Traffic};
+use traffic::{DAY, HOUR, INCIDENT_AGE, INCIDENT_LENGTH, INCIDENT_PERIOD, Instance, MINUTE, Traffic};
 
 /// The dashboard's label.
 const NOTICE: &str = "Demo: all data is generated";
@@ -89,7 +92,7 @@ impl Feed {
         let end = end.min(self.next - self.next % HOUR + HOUR);
         self.sequence += 1;
         let events = (self.next..end).flat_map(|second| self.traffic.events(second));
-        let batch = Events::batch("hourmark-demo", self.sequence, events);
+        let batch = labeled_batch(self.sequence, events);
         // The deadline keeps moving, so the traffic resumes without a gap after the user has killed and restarted nodes.
         let receipt = self.client.send(&batch, || Instant::now() + TIMEOUT).await?;
         if let Some(error) = receipt.errors.first().filter(|_| !self.has_warned) {
@@ -98,6 +101,30 @@ impl Feed {
         }
         self.next = end;
         Ok(())
+    }
+}
+
+/// Encodes events with the name and the version of their instances.
+fn labeled_batch(sequence: u64, events: impl Iterator<Item = (Event<'static>, Instance)>) -> Events<'static> {
+    let mut builder = BatchBuilder::default();
+    let mut sets = BTreeMap::new();
+    for (event, instance) in events {
+        let set = *sets.entry(instance).or_insert_with(|| {
+            let name = instance.name();
+            let version = instance.version();
+            builder.label_sets().number([(LabelName::INSTANCE, name.as_str()), (LabelName::VERSION, version.as_str())])
+        });
+        builder.add_event(&event);
+        builder.label_last(set);
+    }
+    let body = builder.finish();
+    Events {
+        media_type: batch_media_type(&body),
+        body,
+        encoding: None,
+        producer: "hourmark-demo",
+        sequence,
+        errors_max: 1,
     }
 }
 
@@ -120,9 +147,9 @@ fn banner(plans: &[Plan], program: &str) -> String {
     format!(
         "\nThe demo is ready. All data is generated: a week of a small shop, and live traffic.\n\n\
          {addresses}\n\
-         An incident began {age} minutes ago: POST /orders of checkout is six times slower,\n\
-         and POST /charges of payments often fails. It lasts {length} minutes, and returns\n\
-         every {period} hours.\n\n\
+         An incident began {age} minutes ago: a deploy made POST /orders of checkout six times\n\
+         slower, and POST /charges fails on one instance of payments. The incident lasts\n\
+         {length} minutes, and returns every {period} hours.\n\n\
          Show what needs attention:\n  {program} top --attention --server {url}\n\
          Rank the routes of checkout:\n  {program} top --app checkout --group-by route --last 10m --server {url}\n\n\
          Ctrl-C stops all nodes and deletes the data.\n",

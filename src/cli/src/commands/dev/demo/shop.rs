@@ -1,6 +1,6 @@
 //! The services and routes of the demo's shop.
 //!
-//! The load time grows with the number of services plus routes, because each has a row for every minute of the week.
+//! The load time grows with the number of services, routes and instances, because each has a row for every minute of the week.
 
 /// An app of the shop.
 pub struct Service {

@@ -17,6 +17,35 @@ pub const INCIDENT_LENGTH: u64 = 45 * MINUTE;
 /// How often the staged incident returns. It must stay rare, or it would become the usual behavior.
 pub const INCIDENT_PERIOD: u64 = 5 * HOUR;
 
+/// How many instances each service has. Each of them adds to the load time.
+const INSTANCES: u64 = 2;
+/// A deploy reaches each instance this long after the one before.
+const ROLLOUT_STEP: u64 = MINUTE;
+
+/// The instance that serves a request, and the version that it runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Instance {
+    service: &'static str,
+    /// From 0.
+    index: u64,
+    /// How many regular deploys it has had. All of them are good.
+    minor: u64,
+    /// Only checkout has patches. An odd one starts the staged incident, and the next one fixes it.
+    patch: u64,
+}
+
+impl Instance {
+    /// Returns the value of the label `instance`.
+    pub fn name(&self) -> String {
+        format!("{}-{}", self.service, self.index + 1)
+    }
+
+    /// Returns the value of the label `version`.
+    pub fn version(&self) -> String {
+        format!("1.{}.{}", self.minor, self.patch)
+    }
+}
+
 /// The traffic of one run of the demo.
 pub struct Traffic {
     /// When the staged incident first begins.
@@ -39,7 +68,7 @@ impl Traffic {
     }
 
     /// Returns the requests of one second.
-    pub fn events(&self, second: u64) -> impl Iterator<Item = Event<'static>> {
+    pub fn events(&self, second: u64) -> impl Iterator<Item = (Event<'static>, Instance)> {
         let load = load(second);
         SERVICES.iter().zip(0..).flat_map(move |(service, number)| {
             let mut random = Random::new(second, number);
@@ -47,13 +76,34 @@ impl Traffic {
             let count = (service.night_rate / 60.0 * load * (1.0 + 0.08 * drift) + random.uniform()) as u32;
             // A busy service is a little slower.
             let slowdown = 0.85 + 0.1 * load + 0.05 * drift;
-            (0..count).map(move |_| self.request(service, second, slowdown, &mut random))
+            (0..count).map(move |turn| {
+                let instance = self.instance(service, number, (second + u64::from(turn)) % INSTANCES, second);
+                (self.request(service, instance, second, slowdown, &mut random), instance)
+            })
         })
     }
 
-    fn request(&self, service: &Service, second: u64, slowdown: f64, random: &mut Random) -> Event<'static> {
+    /// `number`: the position of `service` in [`SERVICES`].
+    fn instance(&self, service: &Service, number: u64, index: u64, second: u64) -> Instance {
+        let second = second - index * ROLLOUT_STEP;
+        // The services deploy about once a day, each at its own times.
+        let minor = (second + 30 * DAY).saturating_sub(self.onset) / ((21 + 2 * number) * HOUR);
+        let age = second.checked_sub(self.onset).filter(|_| service.name == "checkout");
+        let patch =
+            age.map_or(0, |age| 2 * (age / INCIDENT_PERIOD) + 1 + u64::from(age % INCIDENT_PERIOD >= INCIDENT_LENGTH));
+        Instance { service: service.name, index, minor, patch }
+    }
+
+    fn request(
+        &self,
+        service: &Service,
+        instance: Instance,
+        second: u64,
+        slowdown: f64,
+        random: &mut Random,
+    ) -> Event<'static> {
         let route = pick(service.routes, random.uniform());
-        let (status, median_ms) = response(route, self.fault(service, route, second), random);
+        let (status, median_ms) = response(route, self.fault(instance, route, second), random);
         let tail = if random.uniform() < 0.012 { 2.0 + 4.0 * random.uniform() } else { 1.0 };
         let ms = median_ms * slowdown * tail * (0.35 * random.normal()).exp();
         Event {
@@ -70,12 +120,12 @@ impl Traffic {
         }
     }
 
-    fn fault(&self, service: &Service, route: &Route, second: u64) -> Option<Fault> {
+    fn fault(&self, instance: Instance, route: &Route, second: u64) -> Option<Fault> {
         let is_staged = second.checked_sub(self.onset).is_some_and(|age| age % INCIDENT_PERIOD < INCIDENT_LENGTH);
         let is_past = |ago: u64, length: u64| (self.onset - ago..self.onset - ago + length).contains(&second);
-        match (service.name, route.path) {
-            ("checkout", "/orders") if is_staged => Some(Fault::Slow(6.0)),
-            ("payments", "/charges") if is_staged => Some(Fault::Failing(0.6)),
+        match (instance.service, route.path) {
+            ("checkout", "/orders") if instance.patch % 2 == 1 => Some(Fault::Slow(6.0)),
+            ("payments", "/charges") if is_staged && instance.index == 1 => Some(Fault::Failing(0.95)),
             ("search", "/search") if is_past(15 * HOUR, 50 * MINUTE) => Some(Fault::Slow(4.0)),
             ("inventory", _) if is_past(3 * DAY + 7 * HOUR, 25 * MINUTE) => Some(Fault::Failing(0.4)),
             _ => None,
@@ -152,6 +202,7 @@ impl Random {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::collections::BTreeSet;
     use std::ops::Range;
 
     /// 2026-11-22T03:00:00Z, when traffic is lowest.
@@ -159,7 +210,7 @@ mod tests {
 
     fn events(seconds: Range<u64>) -> Vec<Event<'static>> {
         let traffic = Traffic::starting_at(NIGHT);
-        seconds.flat_map(|second| traffic.events(second)).collect()
+        seconds.flat_map(|second| traffic.events(second)).map(|(event, _)| event).collect()
     }
 
     /// Returns the routes that fail, or are far slower than they should be, in the ten minutes from `start`.
@@ -211,6 +262,20 @@ mod tests {
         for start in [onset - 10 * MINUTE, onset + INCIDENT_LENGTH, onset - INCIDENT_PERIOD, onset - 7 * DAY] {
             assert_eq!(troubled(start), [""; 0]);
         }
+    }
+
+    #[test]
+    fn the_incident_begins_and_ends_with_a_deploy_of_checkout() {
+        let traffic = Traffic::starting_at(NIGHT);
+        let running = |start: u64| {
+            let all = (start..start + MINUTE).flat_map(|second| traffic.events(second)).map(|(_, instance)| instance);
+            let own: BTreeSet<_> = all.filter(|instance| instance.service == "checkout").collect();
+            own.iter().map(|instance| format!("{} {}", instance.name(), instance.version())).collect::<Vec<_>>()
+        };
+        assert_eq!(running(NIGHT - 2 * DAY), ["checkout-1 1.23.0", "checkout-2 1.23.0"]);
+        assert_eq!(running(NIGHT - INCIDENT_AGE), ["checkout-1 1.24.1", "checkout-2 1.24.0"]);
+        assert_eq!(running(NIGHT), ["checkout-1 1.24.1", "checkout-2 1.24.1"]);
+        assert_eq!(running(NIGHT + HOUR), ["checkout-1 1.24.2", "checkout-2 1.24.2"]);
     }
 
     #[test]

@@ -13,7 +13,7 @@ const SETTLED_COUNT = 200;
 export function timeAxis(timeline, options) {
   /** @type {[number, number]} */
   const xRange = [timeline.from, timeline.to];
-  return { ...options, xRange, x: timeline.steps.map(step => (step.from + step.to) / 2) };
+  return { ...options, xRange, steps: timeline.steps, x: timeline.steps.map(step => (step.from + step.to) / 2) };
 }
 
 /** @param {Step} step */
@@ -22,14 +22,17 @@ export function stepTitle(step) {
 }
 
 /**
- * Returns the point of each step. The first few events of the running step are left out, because they could look like a recovery.
- * @param {Timeline} timeline
+ * Returns whether a step has only its first few events. Charts leave them out, because they could look like a recovery.
+ * @param {Step[]} steps @param {(number | null)[]} counts of each step @param {number} index
  */
+export function isUnsettled(steps, counts, index) {
+  return steps[index].isRunning && (counts[index] ?? 0) < Math.min((counts[index - 1] ?? 0) / 2, SETTLED_COUNT);
+}
+
+/** @param {Timeline} timeline */
 function settledPoints({ steps }) {
-  return steps.map(({ point, isRunning }, index) => {
-    const usualCount = steps[index - 1]?.point?.count ?? 0;
-    return isRunning && point && point.count < Math.min(usualCount / 2, SETTLED_COUNT) ? undefined : point;
-  });
+  const counts = steps.map(step => step.point?.count ?? null);
+  return steps.map((step, index) => (isUnsettled(steps, counts, index) ? undefined : step.point));
 }
 
 /** @param {Timeline} timeline @param {ChartOptions} options */

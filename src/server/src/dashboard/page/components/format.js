@@ -87,6 +87,12 @@ export function visibleName(name) {
     .replace(/^ +| +$| {2,}/g, blanks => "␣".repeat(blanks.length));
 }
 
+/** Shortens a name for a chart or a sentence. Both ends stay, because pods differ at the end. @param {string} name */
+export function shortName(name) {
+  const letters = Array.from(name);
+  return visibleName(letters.length > 28 ? `${letters.slice(0, 15).join("")}…${letters.slice(-12).join("")}` : name);
+}
+
 /** @param {string} zone */
 function newClock(zone) {
   const digits = "2-digit";

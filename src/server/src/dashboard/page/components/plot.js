@@ -1,5 +1,6 @@
 // Wraps uPlot in an element that adds the theme, a tooltip, a shared cursor, zooming and keyboard access.
 
+import { deployRows, deploysIn, drawDeploys } from "./deploys.js";
 import { fill, h } from "./dom.js";
 import { DAY, dayName, timeOfDay, timeZone } from "./format.js";
 
@@ -143,7 +144,7 @@ class ChartElement extends HTMLElement {
       },
       hooks: {
         drawAxes: [(/** @type {uPlot} */ plot) => this.spec.draw?.(plot, this.#color)],
-        draw: [(/** @type {uPlot} */ plot) => this.#markProblem(plot)],
+        draw: [(/** @type {uPlot} */ plot) => this.#markProblem(plot), (/** @type {uPlot} */ plot) => this.#markDeploys(plot)],
         setCursor: [(/** @type {uPlot} */ plot) => this.#showTooltip(plot)],
         setSelect: [(/** @type {uPlot} */ plot) => this.#zoom(plot)],
       },
@@ -205,12 +206,25 @@ class ChartElement extends HTMLElement {
   }
 
   /** @param {uPlot} plot */
+  #markDeploys(plot) {
+    const { deploys = [], xRange } = this.spec;
+    drawDeploys(plot, deploysIn(deploys, { from: xRange[0], to: xRange[1] }), this.#color);
+  }
+
+  /** @param {number} index @param {number} [y] */
+  #describe(index, y) {
+    const { deploys, steps } = this.spec;
+    const { title, rows } = this.spec.describe(index, y);
+    return { title, rows: deploys && steps ? [...rows, ...deployRows(deploysIn(deploys, steps[index]))] : rows };
+  }
+
+  /** @param {uPlot} plot */
   #showTooltip(plot) {
     const { idx: index, left, top } = plot.cursor;
     const isHidden = index === null || left < 0 || index >= this.spec.x.length;
     this.#tooltip.toggleAttribute("hidden", isHidden);
     if (isHidden) return;
-    const { title, rows } = this.spec.describe(index, this.matches(":hover") ? plot.posToVal(top, "y") : undefined);
+    const { title, rows } = this.#describe(index, this.matches(":hover") ? plot.posToVal(top, "y") : undefined);
     fill(this.#tooltip, [
       h("p", {}, title),
       rows.map(({ label, value, color }) =>
@@ -232,7 +246,7 @@ class ChartElement extends HTMLElement {
   /** Tells screen readers the values at an index. @param {number} index */
   #announce(index) {
     if (index < 0) return;
-    const { title, rows } = this.spec.describe(index);
+    const { title, rows } = this.#describe(index);
     this.ariaValueNow = String(index);
     this.ariaValueText = `${title}: ${rows.map(row => `${row.label} ${row.value}`).join(", ")}`;
   }

@@ -1,4 +1,4 @@
-// The sortable table of apps or routes.
+// The sortable table of apps, routes or the values of a label.
 
 import { problemChip } from "./attention.js";
 import { h } from "./dom.js";
@@ -8,7 +8,7 @@ import { amount, head, meter, nameText, table } from "./widgets.js";
 
 /** @param {TopRow} row */
 export function rowName(row) {
-  return row.route ?? row.app_id ?? "";
+  return row.value ?? row.route ?? row.app_id ?? "";
 }
 
 /** Starts at zero, so that noise looks flat. @param {(number | null)[]} values @param {Tone} tone */
@@ -43,14 +43,16 @@ function errorCell(row) {
 /**
  * @param {TopRow[]} rows
  * @param {object} options
- * @param {"App" | "Route"} options.subject
+ * @param {string} options.subject the heading of the first column
+ * @param {string} [options.title]
+ * @param {string} [options.selected] the name of a row to highlight
  * @param {Map<string, number>} options.rates requests per second, by name
  * @param {Map<string, Finding>} options.findings by name
  * @param {{by: string, order: string}} options.sorting
  * @param {(by: string) => string} options.sortHref
  * @param {(name: string) => string} options.rowHref
  */
-export function rankingTable(rows, { subject, rates, findings, sorting, sortHref, rowHref }) {
+export function rankingTable(rows, { subject, title = `${subject}s`, selected, rates, findings, sorting, sortHref, rowHref }) {
   const largestRate = Math.max(0, ...rates.values());
   const largestSum = Math.max(...rows.map(row => row.sum_ms)) || 1;
   const rateCell = (/** @type {number | undefined} */ rate) => (rate === undefined ? "–" : amount(throughput(rate, largestRate)));
@@ -77,12 +79,12 @@ export function rankingTable(rows, { subject, rates, findings, sorting, sortHref
     const nameLink = h("a", { href: rowHref(name), title: visibleName(name) }, nameText(name));
     return h(
       "tr",
-      {},
+      { "aria-current": name === selected && "true" },
       h("th.name", { scope: "row" }, h("div", {}, nameLink, finding && problemChip(finding))),
       columns.map(([, , classes, cell]) => h(`td.number.${classes}`, {}, cell(row))),
       h("td.curve.wide", {}, sparkline(row.curve ?? [], finding?.problem === "slower" ? "warn" : "plain")),
     );
   });
   const heads = columns.map(([by, label, classes]) => sortHead(by, label, `number.${classes}`));
-  return table(`${subject}s`, [sortHead("name", subject, "name"), heads, head("p95 trend", "curve.wide")], body);
+  return table(title, [sortHead("name", subject, "name"), heads, head("p95 trend", "curve.wide")], body);
 }

@@ -22,10 +22,7 @@ export function timelineOf(series, stepMs, now = Infinity) {
   const steps = [];
   let end = range.from;
   const add = (/** @type {number} */ to, /** @type {Point | undefined} */ point) => {
-    const isRunning = to > now - ARRIVAL_MS;
-    const passed = Math.min(to, now) - end;
-    const isKnown = !isRunning || passed >= RUNNING_MS_MIN;
-    steps.push({ from: end, to, point, isRunning, rate: isKnown ? (1000 * (point?.count ?? 0)) / passed : null });
+    steps.push({ ...stepOf({ from: end, to }, point?.count ?? 0, now), point });
     end = to;
   };
   const skipTo = (/** @type {number} */ to) => {
@@ -40,6 +37,14 @@ export function timelineOf(series, stepMs, now = Infinity) {
   }
   skipTo(range.to);
   return { ...range, stepMs, steps };
+}
+
+/** @param {Span} span @param {number} count of its events @param {number} now when they were counted @returns {Step} */
+export function stepOf({ from, to }, count, now) {
+  const isRunning = to > now - ARRIVAL_MS;
+  const passed = Math.min(to, now) - from;
+  const isKnown = !isRunning || passed >= RUNNING_MS_MIN;
+  return { from, to, isRunning, rate: isKnown ? (1000 * count) / passed : null };
 }
 
 /** Returns the steps that have events. @param {Timeline} timeline @returns {Load[]} */

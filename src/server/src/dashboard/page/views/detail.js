@@ -6,14 +6,18 @@ import { heatmap, histogram } from "../components/distribution.js";
 import { h } from "../components/dom.js";
 import { durationText } from "../components/format.js";
 import { errorBudget, statusCodes } from "../components/outcomes.js";
+import { splitCharts } from "../components/split.js";
 import { statisticTiles } from "../components/statistics.js";
 import { averageRate } from "../components/timeline.js";
 import { card, nameText, pageHeading, placeholder } from "../components/widgets.js";
 import { chartOptions, coverage, scaleToggle, timeControls } from "../controls.js";
 import { csvButton, fetchCsv } from "../download.js";
+import { labelsSource, splitSource, versionsSource } from "../label-sources.js";
+import { filterBar, labelCards, mixedEnvironmentsNotice } from "../labels.js";
 import { attentionSource, rankingSource, seriesSource, summarySource } from "../sources.js";
-import { comparisonOf, go, subjectLink } from "../state.js";
+import { canGroupBy, comparisonOf, go, link, subjectLink } from "../state.js";
 import { COMPARISONS, rankingCard, rankingCsv } from "../table.js";
+import { versionsCard } from "../versions.js";
 import { emptyRange } from "./empty.js";
 
 /** @param {State} state */
@@ -59,36 +63,62 @@ function breadcrumbs({ app, route }) {
   return [crumb(subjectLink(), "Apps"), route ? [crumb(subjectLink(app), nameText(app)), nameText(route)] : nameText(app)];
 }
 
-/** @type {View<{attention: AttentionResponse, totals: SummaryResult, series: SeriesResult, routes?: RankingResult}>} */
+/** @param {State} state */
+function downloadName({ app, route, label }) {
+  return `${app} ${route} ${label}`.trim();
+}
+
+/** @param {State} state */
+function showsRoutes(state) {
+  return !state.route && canGroupBy(state, "route");
+}
+
+/** @param {State} state @param {Partial<DetailData>} data @param {ChartOptions} options */
+function timeCharts(state, { series, curves }, options) {
+  if (curves?.split) return splitCharts(curves.split, options, scaleToggle(state), value => link({ label: `${state.split}:${value}` }));
+  return [
+    redCharts(state.split && !curves ? undefined : series?.timeline, options, { duration: scaleToggle(state) }),
+    curves && h("p.lines", {}, "The charts are not split, because no data is available for this label."),
+  ];
+}
+
+/** @type {View<DetailData>} */
 export const detailView = {
   sources: state => ({
     attention: attentionSource(state),
     totals: summarySource(state, objectiveOf(state)),
     series: seriesSource(state),
-    ...(state.route ? {} : { routes: rankingSource(state) }),
+    ...(showsRoutes(state) ? { routes: rankingSource(state) } : {}),
+    ...(state.split ? { curves: splitSource(state) } : {}),
+    labels: labelsSource(state),
+    versions: versionsSource(state),
   }),
 
-  heading: (state, { totals, series }) =>
+  heading: (state, { totals, series, labels }) => [
     pageHeading(
       breadcrumbs(state),
       coverage(state, totals?.summary, series),
       timeControls(state),
-      csvButton("Download CSV", `${state.app} ${state.route}`.trim(), series && (() => fetchCsv("v1/series", series.params))),
+      csvButton("Download CSV", downloadName(state), series && (() => fetchCsv("v1/series", series.params))),
     ),
+    filterBar(state, labels),
+    mixedEnvironmentsNotice(state, labels),
+  ],
 
-  content(state, { attention, totals, series, routes }) {
+  content(state, { attention, totals, series, routes, curves, labels, versions }) {
     const finding = attention?.apps.find(({ route }) => !state.route || route === null || route === state.route);
     const problem = attentionSection(attention && finding && findingList([finding], attention.at, subjectLink));
     if (totals?.latest) return [problem, emptyRange(state, totals.latest)];
     const summary = totals?.summary;
     const timeline = series?.timeline;
-    const options = { ...chartOptions(state, timeline), since: finding && Date.parse(finding.since) };
+    const options = { ...chartOptions(state, timeline), since: finding && Date.parse(finding.since), deploys: versions?.deploys };
     const rate = series && { perSecond: averageRate(series), activeMs: series.activeMs };
-    const routesCsv = routes && csvButton("Download routes as CSV", `${state.app} routes`, () => rankingCsv(routes));
+    const routesCsv = routes && csvButton("Download routes as CSV", `${downloadName(state)} routes`, () => rankingCsv(routes));
     return [
       problem,
       summary ? statisticTiles(summary, rate, COMPARISONS[comparisonOf(state)]) : h("dl.tiles.pending"),
-      redCharts(timeline, options, { duration: scaleToggle(state) }),
+      timeCharts(state, { series, curves }, options),
+      h("div.stack", {}, versionsCard(state, versions)),
       h(
         "div.charts.distribution",
         {},
@@ -103,7 +133,8 @@ export const detailView = {
           summary ? histogram(summary) : placeholder(),
         ),
       ),
-      !state.route && rankingCard(state, routes, new Map(finding?.route ? [[finding.route, finding]] : []), routesCsv),
+      showsRoutes(state) && rankingCard(state, routes, new Map(finding?.route ? [[finding.route, finding]] : []), routesCsv),
+      h("div.stack", {}, labelCards(state, labels)),
       h("div.halves", {}, card("Status codes", null, summary && statusCodes(summary)), sloCard(state, summary)),
     ];
   },

@@ -58,15 +58,17 @@ function gettingStarted() {
 
 /** @param {State} state @param {Extent} extent */
 export function emptyRange(state, { span, isComplete }) {
-  const showAll = h("a.button", { href: link({ app: "", route: "", search: "" }) }, "Show all apps");
+  const showAll = h("a.button", { href: link({ app: "", route: "", search: "", env: "" }) }, "Show all apps");
   if (!span) {
     if (state.app) return message("search", "App not found", h("p", {}, "This app has no events, or its data was deleted."), showAll);
+    if (!state.search && state.env) return message("search", `No apps in “${visibleName(state.env)}”`, showAll);
     if (!state.search) return gettingStarted();
     return message("search", `No apps ${isComplete ? "" : "in this time range "}match “${visibleName(state.search)}”`, showAll);
   }
+  const scope = state.label ? "for this filter " : state.route && "for this route ";
   return message(
     "clock",
-    `No events ${state.route ? "for this route " : ""}in ${state.from ? "this time range" : `the last ${RANGES[rangeName(state)].words}`}`,
+    `No events ${scope}in ${state.from ? "this time range" : `the last ${RANGES[rangeName(state)].words}`}`,
     h("p", {}, `${state.app ? "The app has data" : "Data is available"} from ${moment(span.from)} to ${moment(span.to)}.`),
     h("a.button", { href: link(rangeShowing(span)) }, "Go to the latest data"),
     !state.app && !state.search && dropzone(),

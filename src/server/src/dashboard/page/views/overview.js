@@ -9,6 +9,8 @@ import { averageRate } from "../components/timeline.js";
 import { amount, pageHeading } from "../components/widgets.js";
 import { chartOptions, coverage, scaleToggle, timeControls } from "../controls.js";
 import { csvButton } from "../download.js";
+import { environmentsSource } from "../label-sources.js";
+import { environmentBar } from "../labels.js";
 import { attentionSource, rankingSource, seriesSource } from "../sources.js";
 import { link, subjectLink } from "../state.js";
 import { rankingCard, rankingCsv } from "../table.js";
@@ -16,17 +18,24 @@ import { emptyRange } from "./empty.js";
 
 const FINDING_ROWS = 5;
 
-/** @type {View<{attention: AttentionResponse, ranking: RankingResult, series: SeriesResult}>} */
+/** @type {View<{attention: AttentionResponse, ranking: RankingResult, series: SeriesResult, environments: string[]}>} */
 export const overviewView = {
-  sources: state => ({ attention: attentionSource(state), ranking: rankingSource(state), series: seriesSource(state) }),
+  sources: state => ({
+    attention: attentionSource(state),
+    ranking: rankingSource(state),
+    series: seriesSource(state),
+    environments: environmentsSource(state),
+  }),
 
-  heading: (state, { ranking, series }) =>
+  heading: (state, { ranking, series, environments }) => [
     pageHeading(
-      state.search ? `Apps matching “${visibleName(state.search)}”` : "All apps",
+      [state.search ? `Apps matching “${visibleName(state.search)}”` : "All apps", state.env && ` in ${visibleName(state.env)}`],
       coverage(state, ranking?.top, series),
       timeControls(state),
       csvButton("Download CSV", "apps", ranking?.top.total && (() => rankingCsv(ranking))),
     ),
+    environmentBar(state, environments),
+  ],
 
   content(state, { attention, ranking, series }) {
     const rows = state.flagged ? Infinity : FINDING_ROWS;

@@ -1,0 +1,95 @@
+// The panel that compares two versions of an app, route by route.
+
+import { h } from "./components/dom.js";
+import { compact, counted, durationText, moment, shortName, visibleName, whole } from "./components/format.js";
+import { errorRateText } from "./components/statistics.js";
+import { card, dropdown, head, nameText, table } from "./components/widgets.js";
+import { nameChoices } from "./labels.js";
+import { go, subjectLink } from "./state.js";
+import { moreRowsLink } from "./table.js";
+
+const VERSION_ROWS = 10;
+
+/** @param {Statistics} statistics @param {number} q */
+function quantileText({ quantiles }, q) {
+  const found = quantiles.find(quantile => quantile.q === q);
+  return found ? durationText(found.value_ms) : "–";
+}
+
+/** @type {{label: string, text: (statistics: Statistics) => string, test?: keyof VersionRow["significant"]}[]} */
+const VERSION_COLUMNS = [
+  { label: "Requests", text: statistics => compact(statistics.count) },
+  { label: "Errors", text: errorRateText, test: "errors" },
+  { label: "p50", text: statistics => durationText(statistics.median_ms), test: "median" },
+  { label: "p95", text: statistics => quantileText(statistics, 0.95), test: "p95" },
+  { label: "p99", text: statistics => quantileText(statistics, 0.99), test: "p99" },
+];
+
+/** @param {VersionRow} row @param {"worse" | "better"} verdict */
+function hasVerdict(row, verdict) {
+  return Object.values(row.significant).includes(verdict);
+}
+
+/** @param {VersionRow} row @param {string} app */
+function versionRow({ route, current, baseline, significant }, app) {
+  const name = route === undefined ? "All requests" : h("a", { href: subjectLink(app, route), title: visibleName(route) }, nameText(route));
+  const cells = VERSION_COLUMNS.map(({ text, test }) => {
+    const verdict = test && significant[test];
+    // Requests that fail quickly make a version faster, which is not good news.
+    const betterTone = significant.errors === "worse" ? "plain" : "good";
+    return h(
+      "td.number",
+      {},
+      verdict && [h(`span.change.${verdict === "worse" ? "bad" : betterTone}`, {}, verdict), " "],
+      h("span.unit", {}, baseline ? text(baseline) : "–", " → "),
+      current ? text(current) : "–",
+    );
+  });
+  return h("tr", {}, h("th.name", { scope: "row" }, h("div", {}, name)), cells);
+}
+
+/** @param {VersionRow[]} rows @param {VersionPair} pair */
+function versionVerdict(rows, pair) {
+  const version = shortName(pair.version);
+  const baseline = shortName(pair.baseline);
+  if (!rows.some(row => row.current)) return `${version} has no requests here in this time range.`;
+  if (!rows.some(row => row.baseline)) return `${baseline} has no requests here in this time range.`;
+  const verdict = /** @type {const} */ (["worse", "better"]).find(one => rows.some(row => hasVerdict(row, one)));
+  if (!verdict) return `No difference between ${version} and ${baseline} is beyond chance.`;
+  const routes = rows.filter(row => row.route !== undefined && hasVerdict(row, verdict));
+  return `${version} is ${verdict} than ${baseline}${routes.length ? ` on ${counted(routes.length, "route")}` : ""}.`;
+}
+
+/** @param {Deploy} deploy */
+function deployText({ first_seen: firstSeen, took_over: tookOver }) {
+  return ` First seen ${moment(Date.parse(firstSeen))}${tookOver ? `; took over ${moment(Date.parse(tookOver))}` : ""}.`;
+}
+
+/** @param {State} state @param {VersionsResult | undefined} versions */
+export function versionsCard(state, versions) {
+  if (!versions?.pair) return undefined;
+  const { pair, comparison, deploys } = versions;
+  const choices = nameChoices([...versions.choices, pair.version, pair.baseline]);
+  const others = choices.filter(([value]) => value !== pair.version);
+  const selectors = [
+    dropdown("Baseline version", others, pair.baseline, baseline => go({ ...pair, baseline })),
+    h("span.unit", { "aria-hidden": "true" }, "→"),
+    dropdown("New version", choices, pair.version, version => go({ version })),
+  ];
+  if (!comparison) return card("Compare versions", selectors, h("p.remark", {}, "The comparison is unavailable at the moment."));
+  const routes = comparison.routes.toSorted((one, other) => Number(hasVerdict(other, "worse")) - Number(hasVerdict(one, "worse")));
+  const rows = state.route ? routes.filter(row => row.route === state.route) : [comparison.total, ...routes];
+  const limit = Number(state.rows) || VERSION_ROWS;
+  const isCut = rows.length > limit + 1;
+  const deploy = deploys.findLast(({ version }) => version === pair.version);
+  const heads = [head("Route", "name"), VERSION_COLUMNS.map(({ label }) => head(label))];
+  const body = rows.slice(0, limit + 1).map(row => versionRow(row, state.app));
+  const showing = isCut && `Showing ${whole(limit)} of ${counted(routes.length, "route")}. `;
+  return card(
+    "Compare versions",
+    selectors,
+    h("p.remark", {}, h("b", {}, versionVerdict(rows, pair)), deploy && deployText(deploy)),
+    h("div.versions", {}, table("Version comparison", heads, body)),
+    h("footer", {}, h("span", {}, showing, "Marked differences are beyond chance, for the same mix of routes."), isCut && moreRowsLink(limit)),
+  );
+}

@@ -1,0 +1,122 @@
+"""Finds a bad deploy in the dashboard, and tests filters, split charts and environments. dashboard.py runs the tests in order."""
+
+import csv
+import re
+
+from browsing import DAY, HOUR, MINUTE, Event, chart, click, hourmark, iso, loaded, names, now, send, tile
+from dashboard_incidents import link_state
+from playwright.sync_api import expect
+
+# The feature level of labels.
+LEVEL = 9
+START = now() // HOUR * HOUR - HOUR
+DEPLOY, END = START + 10 * MINUTE, START + 20 * MINUTE
+RANGE = f"tz=UTC&from={iso(START)}&to={iso(END)}"
+ODD_POD = "<b>pod</b>:80&x=1"
+
+
+def events():
+    """Version 1.10 of `orders` fails half of the requests to /pay, all on one pod. `restless` deploys every ten minutes for a day."""
+    for number in range(144):
+        for minute in range(10):
+            yield Event("restless", START - DAY + (10 * number + minute) * MINUTE, 10, labels={"version": f"build-{number}"})
+    for minute in range(START, END, MINUTE):
+        yield Event("orders", minute, 100, 200, "/list")
+        for route in "/pay", "/list":
+            for pod, environment in ("pod-1", "production"), (ODD_POD, "staging"):
+                labels = {"version": "1.10" if minute >= DEPLOY else "1.9", "instance": pod, "environment": environment}
+                status = 500 if (labels["version"], route, pod) == ("1.10", "/pay", ODD_POD) else 200
+                yield from [Event("orders", minute, 100, status, route, labels)] * 10
+    # A value that is too long counts as (other).
+    yield Event("orders", END - 1, 100, 200, "/list", {"instance": "x" * 300})
+
+
+def table(page, name):
+    return page.get_by_role("table", name=name, exact=True)
+
+
+def downloaded_count(page, button):
+    with page.expect_download() as download:
+        page.get_by_role("button", name=button, exact=True).click()
+    return sum(int(row["count"]) for row in csv.DictReader(download.value.path().read_text().splitlines()))
+
+
+def a_click_filters_the_page_and_its_downloads(page, url):
+    page.goto(f"{url}/#app=orders&by=name&{RANGE}")
+    expect(names(table(page, "By instance"))).to_have_text(["(other)", ODD_POD, "pod-1"])
+    expect(page.get_by_text("20 requests had no instance.")).to_be_visible()
+    click(page, ODD_POD)
+    expect(tile(page, "Error rate")).to_have_text("25%")
+    assert link_state(page)["label"] == f"instance:{ODD_POD}"
+    expect(page.get_by_text("no breakdown by route or version or environment")).to_be_visible()
+    expect(page.get_by_role("table")).to_have_count(1)
+    assert downloaded_count(page, "Download CSV") == 400
+    page.get_by_role("link", name="Remove the filter").click()
+    click(page, "1.10")
+    expect(tile(page, "Error rate")).to_have_text("25%")
+    assert downloaded_count(page, "Download routes as CSV") == 400
+    click(table(page, "Routes"), "/pay")
+    expect(tile(page, "Error rate")).to_have_text("50%")
+    click(page.get_by_role("navigation"), "Apps")
+    expect(table(page, "Apps")).to_be_visible()
+    assert "label" not in link_state(page)
+
+
+def the_newest_version_is_compared_with_the_previous_one(page, url):
+    page.goto(f"{url}/#app=orders&{RANGE}")
+    expect(page.get_by_text("1.10 is worse than 1.9 on 1 route.")).to_be_visible()
+    comparison = table(page, "Version comparison")
+    expect(comparison.get_by_role("row", name="/pay")).to_contain_text("worse 0% → 50%")
+    expect(comparison.get_by_role("row", name="/list").locator(".change")).to_have_count(0)
+    page.get_by_label("New version").select_option("1.9")
+    expect(page.get_by_text("1.9 is better than 1.10 on 1 route.")).to_be_visible()
+
+
+def charts_are_split_and_name_their_deploys(page, url):
+    page.goto(f"{url}/#app=orders&{RANGE}")
+    page.get_by_role("combobox", name="Split charts by").select_option("version")
+    expect(page.locator(".lines a")).to_have_text(["1.9", "1.10"])
+    expect(chart(page, "Rate")).to_have_attribute("aria-valuetext", re.compile("1.9 0/min, 1.10 40/min"))
+    loaded(page)
+    for key in ["Home", *["ArrowRight"] * 10]:
+        chart(page, "Errors").press(key)
+    expect(chart(page, "Errors")).to_have_attribute("aria-valuetext", re.compile(f"1.10 25%, Deploy at {iso(DEPLOY)[11:16]} 1.10"))
+    page.goto(f"{url}/#app=restless&from={iso(START - DAY)}&to={iso(START)}")
+    expect(chart(page, "Rate")).to_have_attribute("aria-valuetext", re.compile("Deploy at .* build-143"))
+    expect(page.get_by_label("Baseline version")).to_have_value("build-142")
+
+
+def pages_work_while_label_queries_fail(page, url):
+    problem = {"code": "unavailable", "detail": "some nodes are too old for this query"}
+    about_labels = re.compile(r"/v1/(labels|deploys|compare|.*[?&](label=|group_by=(?!route)))")
+    page.route(about_labels, lambda route: route.fulfill(status=503, json=problem))
+    page.goto(f"{url}/#app=orders&label=version:1.9&{RANGE}")
+    page.reload()
+    click(page, "Remove the filter")
+    expect(table(page, "Routes")).to_be_visible()
+    page.goto(f"{url}/#app=orders&split=version&{RANGE}")
+    expect(page.get_by_text("The charts are not split")).to_be_visible()
+    expect(chart(page, "Rate")).to_be_visible()
+    expect(page.get_by_role("table")).to_have_count(1)
+    assert not page.get_by_role("status").text_content()
+
+
+def mixed_environments_are_reported_and_split_ones_can_be_selected(page, url):
+    page.goto(f"{url}/#app=orders&{RANGE}")
+    page.reload()
+    expect(page.get_by_text("This app mixes environments: production, staging.")).to_be_visible()
+    hourmark(url, "settings", "--split-environments", "on")
+    send(url, [Event("orders", START, 100, labels={"environment": name}) for name in ("production", "staging")])
+    page.goto(f"{url}/#{RANGE}")
+    page.get_by_role("combobox", name="Environment").select_option("staging")
+    expect(names(page)).to_have_text(["staging/orders"])
+    assert downloaded_count(page, "Download CSV") == 1
+
+
+TESTS = [
+    a_click_filters_the_page_and_its_downloads,
+    the_newest_version_is_compared_with_the_previous_one,
+    charts_are_split_and_name_their_deploys,
+    pages_work_while_label_queries_fail,
+    mixed_environments_are_reported_and_split_ones_can_be_selected,
+]
