@@ -299,7 +299,7 @@ impl World {
 
     fn stop(&mut self, node: u64, down_ms: u64) {
         if self.node(node).machine.is_on() {
-            self.node(node).excused_until = Some(Duration::MAX);
+            self.node(node).is_stopping = true;
             self.node(node).down_ms = down_ms;
             self.node(node).ask_to_stop();
         }
@@ -334,7 +334,7 @@ impl World {
                     Place::Store | Place::Segments => self.watch.borrow_mut().bit_flipped(&node_name(node)),
                 }
                 self.shared.faulty_disks.borrow_mut().insert(node_name(node));
-                self.node(node).excused_until = Some(time::now() + Duration::from_millis(down_ms) + EXCUSED_FOR);
+                self.node(node).excused_until.push_back(time::now() + Duration::from_millis(down_ms) + EXCUSED_FOR);
                 trace::line(format_args!("flipped bit {bit} of {} on n{node}", path.display()));
                 return disk.flip_bit(&path, bit);
             }

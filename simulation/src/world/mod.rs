@@ -277,7 +277,9 @@ impl World {
         }
         let node = self.node(number);
         let has_disk_failed = node.hardware.disk.take_failed(EXCUSED_FOR);
-        if !node.take_excuse() && !has_disk_failed {
+        let was_stopped = std::mem::take(&mut node.is_stopping);
+        // A flipped bit outlasts an exit that has another reason.
+        if !was_stopped && !has_disk_failed && !node.take_excuse() {
             self.shared.report(Err(Violation::new("stays-up", format!("{name} exited: {ended:?}"))));
         }
         let down_ms = self.take_down_ms(number);

@@ -11,6 +11,7 @@ use cluster::tls::Pem;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use std::cell::RefCell;
+use std::collections::VecDeque;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -32,8 +33,10 @@ pub struct Node {
     pub hardware: Hardware,
     /// How often it was started: the number of its current process.
     pub incarnation: u64,
-    /// Until when it may end by itself, because of what a fault did to it.
-    pub excused_until: Option<Duration>,
+    /// Whether a fault has asked it to stop.
+    pub is_stopping: bool,
+    /// For each flipped bit, until when it may end because of that bit.
+    pub excused_until: VecDeque<Duration>,
     /// Set when its power goes in the middle of a disk operation; the world then stops its machine.
     pub has_lost_power: Arc<AtomicBool>,
     /// After how long to start it again when it ends by itself, in ms.
@@ -67,7 +70,8 @@ impl Node {
             },
             name,
             incarnation: 0,
-            excused_until: None,
+            is_stopping: false,
+            excused_until: VecDeque::new(),
             has_lost_power: Arc::default(),
             down_ms: RESTART_MS,
             certificates: Arc::default(),
@@ -179,9 +183,10 @@ impl Node {
         self.set_clock(0);
     }
 
-    /// Whether it may end by itself now. An excuse holds once.
+    /// Whether it may end because of a flipped bit now. Each bit is an excuse once.
     pub fn take_excuse(&mut self) -> bool {
-        self.excused_until.take().is_some_and(|until| time::now() <= until)
+        self.excused_until.retain(|until| time::now() <= *until);
+        self.excused_until.pop_front().is_some()
     }
 
     fn is_down(&mut self, why: &str, watch: &Rc<RefCell<Watch>>) {
