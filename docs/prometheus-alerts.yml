@@ -106,6 +106,14 @@ groups:
           summary: "The source {{ $labels.source }} of {{ $labels.job }} is not reading its Kafka topic"
           runbook: docs/operations/runbook.md#a-source-is-not-running
 
+      - alert: HourmarkNotificationsFailing
+        expr: max by (job) (hourmark_node_receivers_failing{job="hourmark"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} cannot deliver notifications to {{ $value }} of its receivers"
+          runbook: docs/operations/runbook.md#notifications-are-not-delivered
+
       # The threshold suits daily backups. A cluster that has never been backed up reports 0; remove "> 0" to alert on that too.
       - alert: HourmarkBackupTooOld
         expr: time() - (max by (job) (hourmark_backup_last_success_timestamp_seconds{job="hourmark"}) > 0) > 26 * 3600

@@ -1,10 +1,11 @@
 //! The `hourmark` binary: parses the arguments, runs the subcommand, and returns its exit code.
 
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use hourmark_auth::KEY_PREFIX;
 use hourmark_cli::commands::{
-    apps, audit, backup, bad_records, certs, compare, completions, dev, erase, export, join_token, key, labels, man,
-    nodes, query, restore, settings, source, start, status, template, top, verify,
+    apps, audit, backup, bad_records, certs, compare, completions, dev, erase, export, incidents, join_token, key,
+    labels, link, man, nodes, notify, query, restore, settings, slo, source, start, status, template, top, verify,
 };
 use hourmark_cli::help::group_commands;
 use hourmark_tools::{bench, simulate};
@@ -41,6 +42,9 @@ Examples:
   hourmark top --compare week --by p95_change
   # Show one app by hour
   hourmark query checkout --last 24h
+  # List the incidents of the last week, and post new ones to Slack
+  hourmark incidents
+  hourmark notify add team --slack @slack-url.txt
 
 Run `hourmark help COMMAND` for the options and examples of a command.
 
@@ -65,6 +69,10 @@ enum Command {
     Apps(apps::Arguments),
     Labels(labels::Arguments),
     Export(export::Arguments),
+    Incidents(incidents::Arguments),
+    Notify(notify::Arguments),
+    Slo(slo::Arguments),
+    Link(link::Arguments),
     Erase(erase::Arguments),
     Settings(settings::Arguments),
     Template(template::Arguments),
@@ -85,10 +93,13 @@ enum Command {
     Man(man::Arguments),
 }
 
-/// Parses the arguments, or exits. clap's errors repeat an unexpected argument, so API keys are masked in them.
+/// Parses the arguments, or exits. clap's errors repeat an unexpected argument, so secrets are masked in them.
 fn parse() -> Arguments {
     let matches = group_commands(Arguments::command()).try_get_matches();
-    matches.and_then(|matches| Arguments::from_arg_matches(&matches)).unwrap_or_else(|error| {
+    matches.and_then(|matches| Arguments::from_arg_matches(&matches)).unwrap_or_else(|mut error| {
+        if std::env::args_os().nth(1).is_some_and(|command| command == "notify") {
+            mask_unexpected_value(&mut error);
+        }
         let mut words = std::env::args_os().map(|word| word.to_string_lossy().into_owned());
         let message = error.to_string();
         match words.find(|word| word.starts_with(KEY_PREFIX) && message.contains(word)) {
@@ -98,6 +109,15 @@ fn parse() -> Arguments {
             None => error.exit(),
         }
     })
+}
+
+/// Masks a value whose flag was forgotten. Unlike API keys, the URLs and keys of receivers have no prefix that identifies them.
+fn mask_unexpected_value(error: &mut clap::Error) {
+    let is_value =
+        matches!(error.get(ContextKind::InvalidArg), Some(ContextValue::String(word)) if !word.starts_with('-'));
+    if error.kind() == ErrorKind::UnknownArgument && is_value {
+        error.insert(ContextKind::InvalidArg, ContextValue::String("***".to_owned()));
+    }
 }
 
 fn main() -> ExitCode {
@@ -113,6 +133,10 @@ fn main() -> ExitCode {
         Command::Apps(arguments) => apps::run(&arguments),
         Command::Labels(arguments) => labels::run(&arguments),
         Command::Export(arguments) => export::run(&arguments),
+        Command::Incidents(arguments) => incidents::run(&arguments),
+        Command::Notify(arguments) => notify::run(&arguments),
+        Command::Slo(arguments) => slo::run(&arguments),
+        Command::Link(arguments) => link::run(&arguments),
         Command::Bench(arguments) => bench::run(&arguments),
         Command::Erase(arguments) => erase::run(&arguments),
         Command::Settings(arguments) => settings::run(&arguments),

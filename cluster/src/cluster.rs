@@ -121,6 +121,43 @@ impl Cluster {
         if is_known { Ok(Some(revision)) } else { Err(AppendError::Deadline) }
     }
 
+    /// Returns the revision and this node's copy of the product's records. At first 0 and empty. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn records(&self) -> (u64, Arc<BTreeMap<String, Bytes>>) {
+        let records = &self.node.state().records;
+        (records.revision, records.values.0.clone())
+    }
+
+    /// Changes the records atomically, and returns their new revision; `None` if another change came first. In both cases,
+    /// [`Cluster::records`] is newer than `base` on return. Not part of the stable interface.
+    ///
+    /// `base`: a revision that this node has returned. A change without a value deletes the record. [`AppendError::TooLarge`] if the
+    /// changes exceed one entry, or all records would exceed 32 MiB. The caller must check that the feature level is at least 10.
+    #[doc(hidden)]
+    pub async fn change_records(
+        &self,
+        base: u64,
+        changes: Vec<(String, Option<Bytes>)>,
+        deadline: Instant,
+    ) -> Result<Option<u64>, AppendError> {
+        if !self.node.state().records.have_room_for(&changes) {
+            return Err(AppendError::TooLarge);
+        }
+        let id = self.node.environment().entropy.next_u64();
+        let changes = changes.into_iter().map(|(key, value)| (key, value.map(Confidential))).collect();
+        let is_done = self.decide(&Command::ChangeRecords { id, base, changes }, deadline).await?;
+        let mut states = self.node.machine.watch();
+        let is_known = timeout_at(deadline, states.wait_for(|state| state.records.revision > base)).await.is_ok();
+        if is_known { Ok(is_done.then_some(base + 1)) } else { Err(AppendError::Deadline) }
+    }
+
+    /// Returns whether this node leads the metadata group, and has applied the entries of all earlier leaders. During a network
+    /// split, this can be true on two nodes. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn leads_metadata(&self) -> bool {
+        self.node.leaderships.of(GroupId::METADATA).is_some()
+    }
+
     /// Returns when the newest complete backup began, in ms since 1970, as far as this node knows; 0 if there is none.
     pub fn last_backup_ms(&self) -> u64 {
         self.node.state().last_backup_ms

@@ -17,6 +17,7 @@ LEVEL_BREAKDOWNS = 5  # The feature level of errors, routes and minutes.
 LEVEL_KAFKA = 6  # The feature level of sources and Kafka producers.
 LEVEL_BACKUPS = 7  # The feature level of backups and restores.
 LEVEL_LABELS = 9  # The feature level of labels.
+LEVEL_INCIDENTS = 10  # The feature level of incidents, objectives and notifications.
 
 
 def say(text):

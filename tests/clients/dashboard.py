@@ -15,6 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial, update_wrapper
 from pathlib import Path
 
+import dashboard_causes
 import dashboard_incidents
 import dashboard_labels
 import dashboard_outages
@@ -49,9 +50,9 @@ def run_all(browser: Browser, tools: Path) -> None:
         axe = (tools / "node_modules/axe-core/axe.min.js").read_text()
         accessibility = update_wrapper(partial(views_have_no_accessibility_violations, axe=axe), views_have_no_accessibility_violations)
         run(browser, [*dashboard_incidents.TESTS, accessibility], shop.urls[0])
-        shop.wait_level(dashboard_labels.LEVEL)
+        shop.wait_level(dashboard_causes.LEVEL)
         send(shop.urls[0], dashboard_labels.events())
-        run(browser, dashboard_labels.TESTS, shop.urls[0])
+        run(browser, [*dashboard_labels.TESTS, *dashboard_causes.TESTS], shop.urls[0])
     with cluster(1, PORT) as single:
         for tests in dashboard_views.TESTS_BY_TAB:
             run(browser, tests, single.urls[0])

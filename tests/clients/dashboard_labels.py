@@ -7,8 +7,6 @@ from browsing import DAY, HOUR, MINUTE, Event, chart, click, hourmark, iso, load
 from dashboard_incidents import link_state
 from playwright.sync_api import expect
 
-# The feature level of labels.
-LEVEL = 9
 START = now() // HOUR * HOUR - HOUR
 DEPLOY, END = START + 10 * MINUTE, START + 20 * MINUTE
 RANGE = f"tz=UTC&from={iso(START)}&to={iso(END)}"

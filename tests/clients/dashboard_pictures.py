@@ -42,7 +42,7 @@ def main() -> None:
             views: dict[str, tuple[dict[str, str], dict[str, Any]]] = {
                 "overview": ({}, {"height": 936}),
                 "app": ({"app": slower["app_id"]}, {"height": 912}),
-                "route": ({"app": slower["app_id"], "route": slower["route"], "scale": "log"}, {"height": 1040}),
+                "route": ({"app": slower["app_id"], "route": slower["route"] or "", "scale": "log"}, {"height": 1040}),
                 "incident": ({"app": failing["app_id"], "range": "30m", "slo": "99.9", "below": "500"}, {"height": 1300}),
                 "deploy": ({"app": slower["app_id"], "split": "version"}, {"height": 1900}),
                 "deploys": ({"app": slower["app_id"], "range": "7d"}, {"height": 1900, "color_scheme": "dark"}),

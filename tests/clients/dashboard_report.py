@@ -1,5 +1,6 @@
 """Browser tests of the page that `hourmark report --html` writes. They need no server."""
 
+import re
 import subprocess
 import tempfile
 from pathlib import Path
@@ -30,6 +31,7 @@ def a_report_is_one_file_with_charts_in_seconds_and_a_comparison(page: Page) -> 
     expect(tile(page, "Rate")).to_have_text("10 /s")
     expect(page.locator(".conditions")).to_contain_text("Failed --fail-if 'p95>200ms'")
     expect(chart(page, "Duration")).to_have_attribute("aria-valuemax", "120")
+    expect(chart(page, "Duration")).to_have_attribute("aria-valuetext", re.compile("p95, baseline 100 ms"))
     expect(chart(page, "Latency heatmap")).to_be_visible()
     expect(page.get_by_role("heading", name="3 differences beyond chance")).to_be_visible()
     expect(names(page)).to_have_text(["checkout", MARKUP])

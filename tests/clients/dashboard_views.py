@@ -27,7 +27,7 @@ def two_weeks(at, count):
 
 def a_new_user_drops_an_old_file(page, url):
     page.goto(f"{url}/#tz=Europe/Paris")
-    for command in f"curl -sS '{url}/v1/events'", f"hourmark send --server {url}", "hourmark dev --demo":
+    for command in f"curl -sS '{url}/v1/events'", f"hourmark send --server {url}", "hourmark dev --demo", f"OTLP_ENDPOINT={url} ":
         expect(page.locator(".message")).to_contain_text(command)
     page.evaluate(DROP, ["big.log", "x" * 1024, 16 * 1024 + 1])
     expect(page.get_by_role("status")).to_contain_text(re.compile("big.log is larger than .*hourmark send"))

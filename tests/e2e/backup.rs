@@ -114,6 +114,7 @@ fn a_restore_into_eight_partitions_has_the_same_responses_keys_and_duplicates() 
     run(old, "", 0, &["settings", "--window", "15m", "--yes"]);
     run(old, "", 0, &["settings", "--retention", "400d", "--yes"]);
     sample.send(old, "");
+    run(old, "", 0, &["slo", "set", "app-1", "--objective", "99.9"]);
     run(old, "", 0, &["erase", "app-0", "--yes"]);
     let admin = run(old, "", 0, &["key", "create", "ops", "--can", "admin"]);
     let reader = run(old, &admin, 0, &["key", "create", "reader", "--can", "read"]);
@@ -143,6 +144,8 @@ fn a_restore_into_eight_partitions_has_the_same_responses_keys_and_duplicates() 
     assert_eq!(sample.responses(new, &reader), expected);
     assert_eq!(sample.send(new, &admin), [0, APPS * EVENTS_PER_APP]);
     assert_eq!(sample.responses(new, &reader), expected, "the retry must not bring back the erased app");
+    assert_eq!(query(new, &admin, "/v1/objectives"), query(old, &admin, "/v1/objectives"));
+    assert_eq!(query(new, &admin, "/v1/notifications")["muted"], true);
     assert_eq!(get(new, &revoked, "/v1/apps").unwrap().status, 401);
     assert_eq!(get(new, &reader, "/v1/audit").unwrap().status, 403);
     assert!(run(new, &own_admin, 0, &["key", "list"]).contains("ops-restored"));

@@ -80,12 +80,8 @@ fn no_operation_passes_without_a_key_that_is_meant_for_it() {
         all.iter().filter(is_let_in).map(String::as_str).collect::<Vec<_>>()
     };
     assert_eq!(passing(&writer), ["POST /v1/events", "POST /v1/logs", "POST /v1/metrics", "POST /v1/traces"]);
-    assert!(
-        passing(&reader)
-            .iter()
-            .all(|line| line.starts_with("GET")
-                && !["keys", "audit", "quarantine"].iter().any(|word| line.contains(word)))
-    );
+    assert!(passing(&reader).iter().all(|line| line.starts_with("GET")
+        && !["keys", "audit", "quarantine", "receivers"].iter().any(|word| line.contains(word))));
     // Those that name the app 9 are refused. These name none, or fail for their parameters.
     let unnamed = [
         "DELETE /v1/apps",
@@ -98,10 +94,14 @@ fn no_operation_passes_without_a_key_that_is_meant_for_it() {
         "GET /v1/export",
         "GET /v1/hours",
         "GET /v1/hours/2026-01-01T12",
+        "GET /v1/incidents",
+        "GET /v1/incidents/9",
         "GET /v1/labels",
         "GET /v1/labels/values",
+        "GET /v1/links",
         "POST /v1/logs",
         "POST /v1/metrics",
+        "GET /v1/objectives",
         "GET /v1/series",
         "GET /v1/summary",
         "GET /v1/top",
@@ -192,7 +192,7 @@ fn a_key_over_its_quota_is_refused_and_others_are_not() {
 fn keys_hold_on_every_node_at_once_and_after_a_restart() {
     let mut cluster = three();
     let nodes = &mut cluster.nodes;
-    eventually("the feature level", || (nodes[0].get("/v1/cluster")?.body["feature_level"] == 9).then_some(()));
+    eventually("the feature level", || (nodes[0].get("/v1/cluster")?.body["feature_level"] == 10).then_some(()));
     let admin = create(&nodes[0], "", "ops --can admin");
     let brief = create(&nodes[1], &admin, "brief --can read --expires 1s");
     let writer = create(&nodes[2], &admin, "writer --can write");

@@ -13,6 +13,7 @@ mod erase;
 mod exit_codes;
 mod files;
 mod http_reference;
+mod incidents;
 mod kafka_producers;
 mod keys;
 mod labels;

@@ -97,7 +97,7 @@ fn a_directory_of_the_first_release_opens_with_every_answer_equal() {
     let erased: Value = serde_json::from_slice(&erased.stdout).unwrap();
     assert_eq!(erased["events"], answers["/v1/apps/app-3/summary"]["count"]);
     let metadata = std::fs::read(directory.path().join("data/metadata")).unwrap();
-    assert_eq!(metadata[4], 3, "0.1.0 does not start on any version but 1");
+    assert_eq!(metadata[4], 6, "0.1.0 does not start on any version but 1");
 }
 
 #[test]

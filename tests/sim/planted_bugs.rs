@@ -69,6 +69,7 @@ const BUGS: &[(&str, &str, &str)] = &[
     ("ignores-fences", "impatient-operator", "took-effect"),
     ("removes-needed-node", "impatient-operator", "serves-again"),
     ("ignores-coverage", "backup-and-restore", "counted-once"),
+    ("acknowledges-before-sending", "evaluator-lost", "notified"),
 ];
 
 /// Runs one seed with a planted bug and returns the report.

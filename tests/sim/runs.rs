@@ -150,6 +150,11 @@ fn a_source_counts_each_committed_record_once() {
 }
 
 #[test]
+fn no_notification_is_lost_with_the_evaluator() {
+    assert_reaches("evaluator-lost", &["delivery_failed", "delivery_repeated", "delivery_interrupted"]);
+}
+
+#[test]
 fn a_restored_cluster_counts_each_event_once() {
     // Seeds 1 to 3 back up the running cluster, all disks and one disk.
     let situations =

@@ -20,6 +20,8 @@ mod node_state;
 pub mod planted;
 mod secret;
 mod state_machine;
+#[doc(hidden)]
+pub mod tls_client;
 
 pub use address::ip_of;
 pub use advice::LOST_MAJORITY_ADVICE;

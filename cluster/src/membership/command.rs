@@ -131,6 +131,15 @@ pub enum Command {
         /// The version of the placement under which no group needed the node.
         base: u64,
     },
+    /// Changes the product's records. Needs level 10.
+    ChangeRecords {
+        /// A random number, by which a retry is recognized.
+        id: u64,
+        /// The revision that is changed. Without effect if there is another one by now.
+        base: u64,
+        /// Keys and their new values. `None` deletes the record.
+        changes: Vec<(String, Option<Confidential>)>,
+    },
 }
 
 /// Bytes that may contain credentials, and that `Debug` therefore leaves out.

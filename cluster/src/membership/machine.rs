@@ -34,6 +34,8 @@ const KIND_WITH_PROTECTION: Kind = Kind { version: 3, ..KIND };
 const KIND_WITH_SOURCES: Kind = Kind { version: 4, ..KIND };
 /// Once there has been a backup: its time follows the sources.
 const KIND_WITH_BACKUP: Kind = Kind { version: 5, ..KIND };
+/// Once the product has had records: they follow the time of the backup.
+const KIND_WITH_RECORDS: Kind = Kind { version: 6, ..KIND };
 
 /// The content of the file and of a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,8 +50,10 @@ pub struct Stored {
 
 impl Stored {
     fn encode(&self) -> Vec<u8> {
-        let State { features, protection, sources, last_backup_ms, .. } = &self.state;
-        if *last_backup_ms > 0 {
+        let State { features, protection, sources, last_backup_ms, records, .. } = &self.state;
+        if records.revision > 0 {
+            file::encode(KIND_WITH_RECORDS, &(self, features, protection, sources, last_backup_ms, records))
+        } else if *last_backup_ms > 0 {
             file::encode(KIND_WITH_BACKUP, &(self, features, protection, sources, last_backup_ms))
         } else if *sources != Sources::default() {
             file::encode(KIND_WITH_SOURCES, &(self, features, protection, sources))
@@ -63,6 +67,12 @@ impl Stored {
     }
 
     fn decode(bytes: &[u8]) -> io::Result<Stored> {
+        if file::has_version(KIND_WITH_RECORDS, bytes) {
+            let (stored, features, protection, sources, last_backup_ms, records): (Stored, _, _, _, _, _) =
+                file::decode(KIND_WITH_RECORDS, bytes)?;
+            let state = State { features, protection, sources, last_backup_ms, records, ..stored.state };
+            return Ok(Stored { state, ..stored });
+        }
         if file::has_version(KIND_WITH_BACKUP, bytes) {
             let (stored, features, protection, sources, last_backup_ms): (Stored, _, _, _, _) =
                 file::decode(KIND_WITH_BACKUP, bytes)?;
@@ -455,6 +465,23 @@ mod tests {
         }
         assert_eq!(stored.encode()[20..], [&before[20..], &[9]].concat());
         assert_eq!(Stored::decode(&stored.encode()).unwrap(), stored);
+    }
+
+    #[test]
+    fn records_follow_the_earlier_layouts_and_are_not_in_debug_output() {
+        let changes = vec![("a".to_owned(), Some(Confidential(Bytes::from("hunter2")))), ("b".to_owned(), None)];
+        let command = Command::ChangeRecords { id: 9, base: 0, changes };
+        assert_eq!(hex(&encode_command(&command)), "01110900020161010768756e74657232016200");
+        let position = LogPosition { term: Term(2), leader: NodeId(1), offset: Offset(300) };
+        let mut stored = Stored { position, membership: Bytes::new(), state: State::default(), node: NodeId(2) };
+        stored.state.last_backup_ms = 1;
+        let before = stored.encode();
+        assert_eq!(stored.state.apply(command.clone()), Outcome::Done);
+        let after = stored.encode();
+        assert_eq!(&after[..8], b"HMMD\x06\0\0\0");
+        assert_eq!(hex(&after[20..]), hex(&before[20..]) + "0101090101610768756e74657232");
+        assert_eq!(Stored::decode(&after).unwrap(), stored);
+        assert!(!format!("{command:?} {stored:?}").contains("hunter2"));
     }
 
     fn hex(bytes: &[u8]) -> String {

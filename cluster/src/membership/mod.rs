@@ -2,6 +2,7 @@
 //! own, of which every node is a member.
 //!
 //! - [`command`]: what can be proposed; [`state`]: what follows from it, pure.
+//! - [`records`]: the product's key-value map in that state.
 //! - [`machine`]: the state on this node, in memory and in a small file.
 //! - [`identity`]: which node of which cluster this directory belongs to; [`directory`]: whether all of it does.
 //! - [`incarnation`]: which start of the node this is; [`incarnations`]: the newest one of each other node.
@@ -30,6 +31,7 @@ pub mod placement;
 pub mod protection;
 pub mod readiness;
 pub mod reconcile;
+pub mod records;
 pub mod silence;
 pub mod state;
 pub mod trust;

@@ -7,6 +7,7 @@
 
 use super::command::{Command, Confidential, NodeAddress, Outcome};
 use super::protection::Protection;
+use super::records::Records;
 use crate::config::{FIRST_LEVEL, PARTITIONS_MAX};
 use bytes::Bytes;
 use cluster_base::{ClusterId, NodeId, NodeState, PartitionId, SecretHash};
@@ -42,6 +43,9 @@ pub struct State {
     /// When the newest complete backup began, in ms since 1970; 0 if there is none. Not in the first layout either.
     #[serde(skip)]
     pub last_backup_ms: u64,
+    /// The product's records. Not in the first layout either.
+    #[serde(skip)]
+    pub records: Records,
 }
 
 /// The definitions of what the product reads by itself. They came with the sixth feature level.
@@ -122,6 +126,7 @@ impl State {
             }
             Command::ChangeSettings { base, settings } => self.change_settings(base, settings),
             Command::ChangeSources { base, sources } => self.change_sources(base, sources),
+            Command::ChangeRecords { id, base, changes } => self.records.change(id, base, changes),
             Command::RecordBackup { began_ms } => {
                 self.last_backup_ms = self.last_backup_ms.max(began_ms);
                 Outcome::Done

@@ -21,12 +21,19 @@ openraft::declare_raft_types!(
 );
 
 /// The payload of an appended entry. It is never serialised by serde: log and network handle its bytes separately.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Data(pub Bytes);
 
 /// What the state machine answered to an appended entry.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ApplyResult(pub Bytes);
+
+/// Leaves out the bytes, because entries of the metadata may contain credentials.
+impl fmt::Debug for Data {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
 
 impl fmt::Display for Data {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -10,7 +10,9 @@ use crate::raft::READ_BYTES_MAX;
 use bytes::Bytes;
 use cluster_base::environment::Environment;
 use cluster_base::{ClusterId, Committed, GroupId, LogPosition, NodeId, Offset, PartitionId, StateMachine};
+use std::collections::BTreeMap;
 use std::io;
+use std::sync::Arc;
 
 /// The size of new segments only. No entry is appended, but the log may prepare one.
 const SEGMENT_BYTES: u64 = 1 << 20;
@@ -19,6 +21,7 @@ const SEGMENT_BYTES: u64 = 1 << 20;
 pub struct StoppedNode {
     log: Log,
     metadata: Metadata,
+    records: Arc<BTreeMap<String, Bytes>>,
 }
 
 /// The cluster's metadata after the last entry that a node has.
@@ -79,12 +82,18 @@ impl StoppedNode {
             keys: state.protection.keys.clone(),
             sources: state.sources.definitions.0.clone(),
         };
-        Ok(StoppedNode { log, metadata })
+        Ok(StoppedNode { log, metadata, records: state.records.values.0.clone() })
     }
 
     /// Returns the metadata.
     pub fn metadata(&self) -> &Metadata {
         &self.metadata
+    }
+
+    /// Returns the product's records, which may contain credentials. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn records(&self) -> &BTreeMap<String, Bytes> {
+        &self.records
     }
 
     /// Returns the log of a partition whose state reaches `durable`; `None` if the node has no complete replica of it.

@@ -15,6 +15,7 @@ mod led_once;
 mod log_matching;
 mod minutes_add_up;
 mod monotone;
+mod notified;
 mod outcomes_add_up;
 mod purged_behind_durable;
 mod quantiles;
@@ -35,6 +36,7 @@ pub use fresh_reads::{Floor, fresh_local, fresh_marked, fresh_shared};
 pub use kept_out::kept_out;
 pub use labels_add_up::{LabelRankings, labels_add_up};
 pub use minutes_add_up::{Minutes, first_hour_with_minutes, minutes_add_up};
+pub use notified::{Incident, Notification, notified};
 pub use outcomes_add_up::outcomes_add_up;
 pub use receipts::{check_repeat, check_reused_sequence};
 pub use replicas_identical::{Digests, replicas_identical};
@@ -61,6 +63,7 @@ pub const INVARIANTS: &[(&str, &str)] = &[
     ("receipts-stable", "docs/reference/guarantees.md, Exactly once"),
     ("erased-exactly", "docs/guides/deleting-data.md"),
     ("took-effect", "docs/reference/guarantees.md, Administrative commands"),
+    ("notified", "docs/reference/guarantees.md, Notifications"),
     ("kept-out", "docs/operations/security.md"),
     ("log-matching", "Ongaro and Ousterhout, Raft, ATC 2014, section 5.3"),
     ("leader-complete", "Raft, section 5.4"),

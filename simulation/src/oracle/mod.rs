@@ -23,6 +23,9 @@ pub const ERASED_PREFIX: &str = "erased-";
 /// The apps of the impatient operator, who checks them without the ledger, begin with this.
 pub const COPY_PREFIX: &str = "copy-";
 
+/// The apps of the on-call client begin with this. They are not in the ledger.
+pub const OUTAGE_PREFIX: &str = "outage-";
+
 /// What the apps begin with that producers write to.
 pub const SHARED_PREFIX: &str = "app-";
 

@@ -4,6 +4,7 @@ mod aggregators;
 mod backups;
 mod disks;
 mod draw;
+mod incidents;
 mod kafka;
 mod members;
 mod network;
@@ -97,6 +98,11 @@ pub const SCENARIOS: &[Scenario] = &[
         name: "source-restarts",
         about: "a source's reader is replaced during slow commits, while brokers, a leader and the power fail",
         plan: kafka::source_restarts,
+    },
+    Scenario {
+        name: "evaluator-lost",
+        about: "the node that records incidents is killed, paused or isolated, also while it notifies a webhook",
+        plan: incidents::evaluator_lost,
     },
     Scenario {
         name: "impatient-operator",

@@ -97,6 +97,9 @@ pub struct Load {
     /// Whether one more client drains and removes nodes and manages a source of its own, without pauses. Requires `source`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub impatient: bool,
+    /// Whether one more client registers a webhook, and causes and ends outages of its own apps.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub on_call: bool,
     /// Clients that send each request once, without identity.
     pub careless: u64,
     /// Clients that read while others send.
@@ -196,7 +199,10 @@ pub struct Step {
 
 /// Which node a fault affects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(untagged, expecting = "`who` must be a node number or {\"leader_of\": PARTITION}")]
+#[serde(
+    untagged,
+    expecting = "`who` must be a node number or {\"leader_of\": PARTITION}, or \"evaluator\" or \"notifier\""
+)]
 pub enum Who {
     /// The node with this number.
     Node(u64),
@@ -205,6 +211,18 @@ pub enum Who {
         /// The partition.
         leader_of: u16,
     },
+    /// The node that has a role at that moment, as far as is known.
+    Role(Role),
+}
+
+/// What a node does for the cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Role {
+    /// The leader of the metadata, which opens and closes incidents.
+    Evaluator,
+    /// The evaluator while it sends a notification. The fault waits for the next one, and is skipped if the load ends first.
+    Notifier,
 }
 
 /// A fault. `ms` is how long it lasts, in simulated time; `down_ms` is after how long the node is started again.
@@ -335,6 +353,7 @@ impl Default for Load {
             kafka_producers: 0,
             source: false,
             impatient: false,
+            on_call: false,
             careless: 1,
             readers: 1,
             rude: 0,

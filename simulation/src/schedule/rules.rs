@@ -1,6 +1,6 @@
 //! The rules for valid plans: with them, a run makes sense and ends.
 
-use super::{Fault, Load, MONTH_MS, Origin, Plan, Step, Who};
+use super::{Fault, Load, MONTH_MS, Origin, Plan, Role, Step, Who};
 use std::collections::BTreeSet;
 
 /// A day in ms, the limit for all durations.
@@ -23,6 +23,10 @@ impl Plan {
             (
                 !self.load.impatient || self.allows_impatient(),
                 "impatient requires source, and cannot be combined with backup, poison_entry or nodes that join or leave",
+            ),
+            (
+                !self.load.on_call || self.allows_on_call(),
+                "on_call cannot be combined with minute_disk_kib, clock_jump, poison_entry or a skew_ms above 5000",
             ),
             // The simulated operator makes no join tokens.
             (!self.world.certificates || self.creates_together, "certificates requires creates_together"),
@@ -99,6 +103,12 @@ impl Plan {
         can_retry && !is_poisoned && !self.has_certificates() && has_all_events
     }
 
+    /// Whether the evaluator is certain to see the minutes of an outage.
+    pub(super) fn allows_on_call(&self) -> bool {
+        let hides_events = |step: &Step| matches!(step.fault, Fault::ClockJump { .. } | Fault::PoisonEntry);
+        self.load.minute_disk_kib.is_none() && self.world.skew_ms <= 5000 && !self.steps.iter().any(hides_events)
+    }
+
     fn allows_impatient(&self) -> bool {
         let is_poisoned = self.steps.iter().any(|step| step.fault == Fault::PoisonEntry);
         let keeps_nodes = !self.has_operator() && self.nodes_in_the_end() == self.nodes;
@@ -146,7 +156,8 @@ impl Plan {
         let is_there = match step.fault.who() {
             Some(Who::Node(node)) => (1..=self.nodes_in_the_end()).contains(&node),
             Some(Who::Leader { leader_of }) => leader_of < self.partitions,
-            None => true,
+            Some(Who::Role(Role::Notifier)) if !self.load.on_call => return Err("notifier requires on_call"),
+            Some(Who::Role(_)) | None => true,
         };
         let is_sane = match step.fault {
             Fault::Halves { nodes, .. } => (1..self.nodes_in_the_end()).contains(&nodes),

@@ -3,7 +3,7 @@
 //! With all kinds in one run, faults would hide each other and a cluster would rarely get far; a few kinds at a time reach
 //! more states. Source: Groce et al., "Swarm Testing", ISSTA 2012.
 
-use super::{BEGAN_MS, Backup, Conditions, Fault, Load, MONTH_MS, Operation, Origin, Place, Plan, Step, Who};
+use super::{BEGAN_MS, Backup, Conditions, Fault, Load, MONTH_MS, Operation, Origin, Place, Plan, Role, Step, Who};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use std::ops::Range;
@@ -78,6 +78,9 @@ const KAFKA_LOAD_MS_MAX: u64 = 240_000;
 
 /// Share of plans, of those that allow it, with backups and a restore. The second cluster makes a run longer.
 const BACKUPS: f64 = 0.3;
+
+/// Share of plans, of those that allow it, with outages and a webhook.
+const ON_CALL: f64 = 0.4;
 
 /// Limit for kinds in one plan.
 const KINDS_MAX: usize = 6;
@@ -193,6 +196,9 @@ pub fn plan(seed: u64) -> Plan {
         let partitions = random.random_range(1..=8);
         plan.backup = Some(Backup { from, ..backup(&mut random, nodes, partitions) });
     }
+    if plan.allows_on_call() && random.random_bool(ON_CALL) {
+        add_on_call(&mut random, &mut plan);
+    }
     plan.sorted()
 }
 
@@ -229,6 +235,18 @@ fn add_copies(random: &mut StdRng, plan: &mut Plan) {
     }
 }
 
+/// Adds the on-call client, and a fault during a delivery.
+fn add_on_call(random: &mut StdRng, plan: &mut Plan) {
+    plan.load.on_call = true;
+    // The moment of the delivery is unknown, so it could be within `CALM_MS` of a cloning.
+    if plan.steps.iter().any(|step| matches!(step.fault, Fault::Clone { .. })) {
+        return;
+    }
+    let who = Who::Role(Role::Notifier);
+    let faults = [Fault::Kill { who, down_ms: 1500 }, Fault::Pause { who, ms: 6000 }, Fault::Split { who, ms: 6000 }];
+    plan.steps.push(Step { at_ms: random.random_range(0..plan.load_ms / 2), fault: pick(random, &faults) });
+}
+
 fn kinds(random: &mut StdRng) -> Vec<Kind> {
     let count = random.random_range(0..=KINDS_MAX);
     (0..count).map(|_| pick(random, &KINDS)).collect()
@@ -239,6 +257,7 @@ fn load(random: &mut StdRng, load_ms: u64) -> Load {
     let pause_ms = pick(random, &[150, 300, 600]) * (load_ms / 120_000).clamp(1, 12);
     Load {
         impatient: false,
+        on_call: false,
         producers: random.random_range(1..=3),
         deduplicates: false,
         exporters: 0,

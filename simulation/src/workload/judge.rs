@@ -3,6 +3,7 @@
 
 use super::actor::Actor;
 use super::auditor::audit_all;
+use super::on_call;
 use super::producer::send_until_answered;
 use super::restore;
 use super::values::ndjson;
@@ -11,7 +12,7 @@ use crate::invariants::{
 };
 use crate::oracle::Ledger;
 use crate::trace;
-use futures::future::join;
+use futures::future::{join, try_join};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -44,10 +45,8 @@ async fn judge(actor: &mut Actor) -> Result<(), Violation> {
     trace::line(format_args!("the cluster is healthy"));
     shared.has_begun.set(true);
     let mut digests = Digests::new();
-    while !shared.faults_are_over.get() {
-        watch_replicas(actor, &mut digests).await?;
-    }
-    let hosts = until_whole(actor).await?;
+    // The on-call client has a deadline of its own, because it waits for rounds of the evaluator.
+    let (hosts, ()) = try_join(until_recovered(actor, &mut digests), on_call::run(&shared)).await?;
     for (number, host) in (1..).zip(&hosts) {
         takes_events(actor, host, number).await?;
     }
@@ -67,6 +66,14 @@ async fn judge(actor: &mut Actor) -> Result<(), Violation> {
     until_replicas_agree(actor, &hosts, Digests::new()).await?;
     // One node is enough, because the replicas agree.
     check_results(actor, &hosts[..1], &ledger).await
+}
+
+/// Compares the replicas during the faults, and then waits like [`until_whole`].
+async fn until_recovered(actor: &Actor, digests: &mut Digests) -> Result<Vec<String>, Violation> {
+    while !actor.shared.faults_are_over.get() {
+        watch_replicas(actor, digests).await?;
+    }
+    until_whole(actor).await
 }
 
 async fn until_replicas_agree(actor: &Actor, hosts: &[String], mut digests: Digests) -> Result<(), Violation> {

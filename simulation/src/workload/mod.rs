@@ -11,6 +11,7 @@ mod impatient;
 mod judge;
 mod kafka_producer;
 mod keyholder;
+mod on_call;
 mod operator;
 mod otlp;
 mod producer;
@@ -21,6 +22,7 @@ mod shared;
 mod source_admin;
 mod topic_writer;
 mod values;
+mod webhook;
 
 use crate::kafka::brokers;
 use actor::Actor;

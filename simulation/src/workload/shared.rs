@@ -89,6 +89,8 @@ pub struct Shared {
     pub orders: RefCell<VecDeque<Order>>,
     /// The topic that a source reads.
     pub topic: Rc<RefCell<Topic>>,
+    /// Set for one tick when a request has reached the webhook.
+    pub has_delivery_arrived: Cell<bool>,
     /// Runs backups and restores.
     pub run_procedure: RunProcedure,
     /// The disks of the first cluster, by host.
@@ -132,6 +134,7 @@ impl Shared {
             must_stop: Cell::new(None),
             orders: RefCell::default(),
             topic: Rc::default(),
+            has_delivery_arrived: Cell::new(false),
             run_procedure,
             disks,
             requests: RefCell::default(),

@@ -9,6 +9,7 @@ use crate::node_start::node_name;
 use crate::schedule::{Fault, Operation, Place, Who};
 use crate::workload::Order;
 use crate::{coverage, observe, timeline, trace};
+use cluster::GroupId;
 use cluster::environment::Disk as _;
 use cluster::log::LogConfig;
 use std::collections::BTreeSet;
@@ -26,6 +27,7 @@ type Link = (String, String);
 impl World {
     /// Applies a fault.
     pub(super) fn inject(&mut self, fault: &Fault) {
+        self.faults += 1;
         let node = fault.who().map_or(0, |who| self.resolve(who));
         trace::line(format_args!("fault: {fault:?}{}", if node == 0 { String::new() } else { format!(" at n{node}") }));
         timeline::mark("faults", "fault", || match node {
@@ -149,15 +151,14 @@ impl World {
     }
 
     fn resolve(&self, who: Who) -> u64 {
-        let leader = match who {
-            Who::Node(node) => Some(node.min(self.shared.nodes.get())),
-            Who::Leader { leader_of } => {
-                let watch = self.watch.borrow();
-                let name = watch.leader(u64::from(leader_of) + 1).map(str::to_owned);
-                name.and_then(|name| (1..=self.shared.nodes.get()).find(|node| node_name(*node) == name))
-            }
+        let group = match who {
+            Who::Node(node) => return node.min(self.shared.nodes.get()),
+            Who::Leader { leader_of } => u64::from(leader_of) + 1,
+            Who::Role(_) => u64::from(GroupId::METADATA.0),
         };
-        leader.unwrap_or(1)
+        let watch = self.watch.borrow();
+        let leader = watch.leader(group);
+        (1..=self.shared.nodes.get()).find(|node| leader == Some(node_name(*node).as_str())).unwrap_or(1)
     }
 
     fn links(&self, takes: impl Fn(u64, u64) -> bool) -> Vec<Link> {

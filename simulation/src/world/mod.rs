@@ -11,14 +11,14 @@ use crate::kernel::{Ended, Quality, SharedNetwork, time};
 use crate::node_start::StartNode;
 use crate::oracle::hour_of;
 use crate::procedure::RunProcedure;
-use crate::schedule::Plan;
+use crate::schedule::{Fault, Plan, Role, Who};
 use crate::workload::{self, Order, Shared};
 use crate::{coverage, logging, observe, timeline, trace};
 use certificates::Issuer;
 use follow_up::FollowUp;
 use node::{Node, RESTART_MS};
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -41,6 +41,8 @@ pub struct World {
     follow_ups: BTreeMap<(u64, u64), FollowUp>,
     next_follow_up: u64,
     next_step: usize,
+    /// Faults that are due, and each wait for a delivery to the webhook.
+    waiting: VecDeque<Fault>,
     faults: u64,
     begun_ms: Option<u64>,
     /// Nodes that were lost with their disk, and never start again.
@@ -74,6 +76,7 @@ impl World {
             follow_ups: BTreeMap::new(),
             next_follow_up: 0,
             next_step: 0,
+            waiting: VecDeque::new(),
             faults: 0,
             begun_ms: None,
             gone: BTreeSet::new(),
@@ -155,7 +158,16 @@ impl World {
         while let Some(step) = self.plan.steps.get(self.next_step).filter(|step| step.at_ms <= age_ms) {
             let fault = step.fault.clone();
             self.next_step += 1;
-            self.faults += 1;
+            if fault.who() == Some(Who::Role(Role::Notifier)) {
+                self.waiting.push_back(fault);
+            } else {
+                self.inject(&fault);
+            }
+        }
+        if self.shared.has_delivery_arrived.take()
+            && let Some(fault) = self.waiting.pop_front()
+        {
+            coverage::reached("delivery_interrupted");
             self.inject(&fault);
         }
         if age_ms >= self.plan.load_ms && self.next_step >= self.plan.steps.len() && !self.shared.faults_are_over.get()
@@ -168,6 +180,7 @@ impl World {
     fn end_faults(&mut self) {
         trace::line(format_args!("all faults have ended; clients send no new requests"));
         timeline::mark("faults", "end", || "all faults have ended; clients send no new requests".to_owned());
+        self.waiting.clear();
         let follow_ups = std::mem::take(&mut self.follow_ups);
         follow_ups.into_values().for_each(|next| self.end_fault(next));
         observe::stop_panics();

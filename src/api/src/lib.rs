@@ -7,6 +7,7 @@ mod access;
 mod admin;
 mod bad_records;
 mod erasures;
+mod incidents;
 mod records;
 mod settings;
 mod sources;
@@ -22,6 +23,11 @@ pub use admin::{
 };
 pub use bad_records::{BadRecordResponse, BadRecordsResponse};
 pub use erasures::{AppRange, EraseRequest, EraseResponse, FOREVER, RANGES_MAX, parse_retention};
+pub use incidents::{
+    CreatedReceiver, ErrorBudget, FailingReceiver, IncidentList, Link, LinkList, Mute, MuteList, NewMute, NewReceiver,
+    NotificationHealth, ObjectiveDefinition, ObjectiveList, ObjectiveStatus, ReceiverKind, ReceiverList,
+    ReceiverStatus, ReceiverTest,
+};
 pub use records::{ProducerRecords, SourcePreview, SourceRecords};
 pub use settings::{AllSettings, AllSettingsUpdate, ChangeableSettings, OFF, Settings, SettingsChange, SettingsUpdate};
 pub use sources::{

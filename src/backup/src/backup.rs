@@ -91,12 +91,12 @@ async fn write(context: &Context, source: &dyn Source, lock: &Lock<'_>) -> Resul
     };
     let earlier = context.call(|| source.metadata()).await?;
     let copies = transfer.copy_all().await?;
-    let mut metadata = context.call(|| source.metadata()).await?;
+    let (mut metadata, incidents) = context.call(|| source.metadata_and_incidents()).await?;
     metadata.warnings.extend(corrected_sources(&earlier, &metadata));
     let (partitions, totals, chunks) = combine(copies);
     let (chunks, contents) = chunks.into_iter().unzip();
     let inventory = transfer.apps.into_inner().unwrap_or_default().into_inventory(contents);
-    let manifest = Manifest { name, began_ms, metadata, partitions, totals, chunks, inventory };
+    let manifest = Manifest { name, began_ms, metadata, partitions, totals, chunks, inventory, incidents };
     let manifest_bytes = commit(context, lock, &manifest).await?;
     Ok(Written {
         manifest,

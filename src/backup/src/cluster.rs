@@ -29,6 +29,12 @@ pub trait Source: Send + Sync {
     /// Returns the metadata. To be called after the exports were read, so that it has every source of which they have events.
     async fn metadata(&self) -> Result<Metadata, ClusterError>;
 
+    /// Like [`Source::metadata`], and also returns the incidents for the manifest. Not part of the stable interface.
+    #[doc(hidden)]
+    async fn metadata_and_incidents(&self) -> Result<(Metadata, Bytes), ClusterError> {
+        Ok((self.metadata().await?, Bytes::new()))
+    }
+
     /// Reports that a backup is complete, for the metric. `began_ms`: when it began, in ms since the epoch.
     async fn complete(&self, began_ms: u64) -> Result<(), ClusterError>;
 }
@@ -36,9 +42,9 @@ pub trait Source: Send + Sync {
 /// A cluster into which a backup is restored. Every call can be repeated.
 #[async_trait]
 pub trait Destination: Send + Sync {
-    /// Checks that the backup fits the cluster, closes all partitions, and installs settings, API keys and sources. Returns the status
-    /// of each partition, ascending. Slot `s` belongs to partition `s % partitions`.
-    async fn begin(&self, plan: &Plan) -> Result<Vec<PartitionStatus>, ClusterError>;
+    /// Checks that the backup fits the cluster, closes all partitions, and installs settings, API keys, sources and the manifest's
+    /// `incidents`. Returns the status of each partition, ascending. Slot `s` belongs to partition `s % partitions`.
+    async fn begin(&self, plan: &Plan, incidents: &Bytes) -> Result<Vec<PartitionStatus>, ClusterError>;
 
     /// Appends a step that adds records, waits until the leader has merged it, and returns the phase after the step.
     async fn add(&self, partition: PartitionId, step: RestoreStep) -> Result<RestorePhase, ClusterError>;
@@ -133,7 +139,7 @@ pub struct PartitionStatus {
     pub step_bytes_max: usize,
 }
 
-mod base64_text {
+pub(crate) mod base64_text {
     use base64::Engine as _;
     use base64::engine::general_purpose::STANDARD;
     use bytes::Bytes;

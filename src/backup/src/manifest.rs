@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 /// The version of the format. A change of chunks or records changes it too. Version 1 has no records with the chunks of segments,
-/// and no inventory.
+/// no inventory and no incidents.
 const VERSION: u32 = 2;
 
 /// One complete backup.
@@ -34,6 +34,9 @@ pub struct Manifest {
     /// The apps and hours in the chunks.
     #[serde(default)]
     pub inventory: Inventory,
+    /// Incidents and their configuration, without secrets. Only the cluster reads these bytes.
+    #[serde(default, skip_serializing_if = "Bytes::is_empty", with = "crate::cluster::base64_text")]
+    pub incidents: Bytes,
 }
 
 #[derive(Serialize, Deserialize)]

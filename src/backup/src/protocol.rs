@@ -19,6 +19,8 @@ pub const OPEN_CHUNKS: &str = "/v1/backup/exports?chunks=true";
 pub const PAGE: &str = "/v1/backup/pages";
 /// The route of [`Source::metadata`].
 pub const METADATA: &str = "/v1/backup/metadata";
+/// The same route for [`Source::metadata_and_incidents`]. Nodes below feature level 10 ignore the parameter.
+pub const METADATA_AND_INCIDENTS: &str = "/v1/backup/metadata?incidents=true";
 /// The route of [`Source::complete`].
 pub const COMPLETE: &str = "/v1/backup/complete";
 /// The route of [`Destination::begin`].
@@ -56,6 +58,16 @@ pub fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, ClusterError> {
     })
 }
 
+/// Like [`encode`], and appends the incidents if there are any. Without them, older versions can read the message.
+pub fn encode_with_incidents(message: &impl Serialize, incidents: &Bytes) -> Bytes {
+    if incidents.is_empty() { encode(message) } else { encode(&(message, incidents)) }
+}
+
+/// Reads a message, and the incidents that may follow it.
+pub fn decode_with_incidents<T: DeserializeOwned>(body: &[u8]) -> Result<(T, Bytes), ClusterError> {
+    decode::<(T, Bytes)>(body).or_else(|_| decode::<T>(body).map(|message| (message, Bytes::new())))
+}
+
 #[async_trait]
 impl Source for Remote {
     async fn open(&self, partition: Option<PartitionId>) -> Result<Vec<Export>, ClusterError> {
@@ -74,6 +86,10 @@ impl Source for Remote {
         decode(&self.0.post(METADATA, encode(&())).await?)
     }
 
+    async fn metadata_and_incidents(&self) -> Result<(Metadata, Bytes), ClusterError> {
+        decode_with_incidents(&self.0.post(METADATA_AND_INCIDENTS, encode(&())).await?)
+    }
+
     async fn complete(&self, began_ms: u64) -> Result<(), ClusterError> {
         decode(&self.0.post(COMPLETE, encode(&began_ms)).await?)
     }
@@ -81,8 +97,8 @@ impl Source for Remote {
 
 #[async_trait]
 impl Destination for Remote {
-    async fn begin(&self, plan: &Plan) -> Result<Vec<PartitionStatus>, ClusterError> {
-        decode(&self.0.post(BEGIN, encode(plan)).await?)
+    async fn begin(&self, plan: &Plan, incidents: &Bytes) -> Result<Vec<PartitionStatus>, ClusterError> {
+        decode(&self.0.post(BEGIN, encode_with_incidents(plan, incidents)).await?)
     }
 
     async fn add(&self, partition: PartitionId, step: RestoreStep) -> Result<RestorePhase, ClusterError> {

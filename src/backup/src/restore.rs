@@ -54,7 +54,7 @@ pub fn restore<'a>(
         let steps = Steps { context, destination, plan: &plan, in_flight: Semaphore::new(STEPS_MAX) };
         let mut previous = Vec::new();
         loop {
-            let statuses = context.call(|| destination.begin(&plan)).await?;
+            let statuses = context.call(|| destination.begin(&plan, &backup.intact.incidents)).await?;
             if statuses.iter().all(|status| status.phase == RestorePhase::Restored(plan.id)) {
                 return Ok(Loaded::Earlier);
             }

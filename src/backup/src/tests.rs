@@ -309,11 +309,22 @@ async fn the_layouts_of_chunks_and_manifests_are_stable() {
 
     let written = back_up(&context, &original).await.unwrap().manifest;
     assert!(written.name.starts_with("20261122T200000Z-"), "{}", written.name);
-    let manifest = Manifest { name: "20261122T200000Z-5f3a9c01".to_owned(), ..written };
+    assert!(written.encode().ends_with(br#","incidents":"aW5jaWRlbnRz"}}"#));
+    let manifest = Manifest { name: "20261122T200000Z-5f3a9c01".to_owned(), incidents: Bytes::new(), ..written };
     golden::check("backup-manifest-v2", &manifest.encode());
     let without_inventory = Manifest { inventory: Default::default(), ..manifest.clone() };
     for (name, manifest) in [("backup-manifest-v1", without_inventory), ("backup-manifest-v2", manifest)] {
         assert_eq!(Manifest::decode("golden", &golden::read(name)).unwrap().0, manifest);
+    }
+}
+
+#[test]
+fn a_message_without_incidents_is_that_of_older_versions() {
+    use crate::protocol::{decode_with_incidents, encode, encode_with_incidents};
+    assert_eq!(encode_with_incidents(&7u64, &Bytes::new()), encode(&7u64));
+    for incidents in [Bytes::new(), Bytes::from_static(b"incidents")] {
+        let body = encode_with_incidents(&7u64, &incidents);
+        assert_eq!(decode_with_incidents::<u64>(&body), Ok((7, incidents)));
     }
 }
 

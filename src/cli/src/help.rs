@@ -4,9 +4,10 @@ use clap::Command;
 use std::fmt::Write as _;
 
 /// The headings, each with the names of its commands.
-const GROUPS: [(&str, &[&str]); 6] = [
+const GROUPS: [(&str, &[&str]); 7] = [
     ("Run", &["dev", "start"]),
     ("Send and query", &["report", "send", "source", "top", "query", "compare", "apps", "labels", "export"]),
+    ("Incidents", &["incidents", "notify", "slo", "link"]),
     ("Manage data", &["erase", "settings", "template", "bad-records", "backup", "restore"]),
     ("Manage the cluster", &["status", "verify", "drain", "remove"]),
     ("Security", &["key", "certs", "join-token", "audit"]),

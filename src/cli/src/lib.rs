@@ -8,9 +8,11 @@ pub mod cluster_view;
 pub mod commands;
 mod confirm;
 mod environments;
+mod finding_view;
 pub mod help;
 mod node_failure;
 mod queries;
+mod receiver_view;
 mod record_view;
 mod source_view;
 

@@ -39,8 +39,8 @@ pub struct Connection {
     cert_key: Option<PathBuf>,
 }
 
-/// Accepts any text, because clap would print a rejected secret.
-fn secret(text: &str) -> Result<Secret, Infallible> {
+/// Parses a flag with a secret. Accepts any text, because clap would print a rejected secret.
+pub fn secret(text: &str) -> Result<Secret, Infallible> {
     Ok(Secret::new(text.trim()))
 }
 
@@ -107,6 +107,9 @@ impl Connection {
         self.servers == [DEFAULT_SERVER]
     }
 }
+
+/// The timeout of the commands without `--timeout`. It is longer than an election and the wait for all nodes.
+pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Limit for `--timeout`: with more, a deadline could overflow.
 const TIMEOUT_MAX: Duration = Duration::from_hours(24 * 365);

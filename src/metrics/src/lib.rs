@@ -9,6 +9,7 @@
 mod access;
 mod exposition;
 mod gauges;
+mod incidents;
 mod kafka;
 mod otlp;
 mod overload;
@@ -19,6 +20,7 @@ pub use exposition::Exposition;
 pub use gauges::{
     GaugeCollector, Gauges, HealthGauges, MemberGauges, MinuteGauges, PartitionGauges, ReplicationGauges, SourceGauges,
 };
+pub use incidents::IncidentMetrics;
 pub use kafka::{KafkaMetrics, RecordMetrics};
 pub use otlp::OtlpMetrics;
 pub use overload::{Overload, Resource};
@@ -55,6 +57,9 @@ pub struct Metrics {
     pub query: QueryMetrics,
     /// Bytes that queries and their unread responses have reserved.
     pub query_memory_bytes: Level,
+    /// The evaluator and the outbox. Not part of the stable interface.
+    #[doc(hidden)]
+    pub incidents: IncidentMetrics,
     /// Keys and certificates.
     pub access: AccessMetrics,
     /// The HTTP server.
@@ -169,6 +174,7 @@ impl Metrics {
         let query = QueryMetrics::register(queries);
         let query_memory_bytes =
             byte_metric(queries, "memory", "Memory reserved by queries and their unread responses");
+        let incidents = IncidentMetrics::register(&mut registry);
         let access = AccessMetrics::register(registry.sub_registry_with_prefix("access"));
         let http = HttpMetrics::register(registry.sub_registry_with_prefix("http"), &overload);
         registry.register_collector(Box::new(overload.clone()));
@@ -182,6 +188,7 @@ impl Metrics {
             store,
             query,
             query_memory_bytes,
+            incidents,
             access,
             http,
             overload,
@@ -356,7 +363,7 @@ mod tests {
     }
 
     /// The headings of the table in the metrics reference, each with the second words of its metrics' names.
-    const SECTIONS: [(&str, &[&str]); 9] = [
+    const SECTIONS: [(&str, &[&str]); 10] = [
         ("Cluster", &["cluster", "backup"]),
         ("Node", &["node", "http"]),
         ("Ingest", &["ingest", "otlp"]),
@@ -365,6 +372,7 @@ mod tests {
         ("Partitions", &["partition"]),
         ("Storage", &["disk", "log", "store"]),
         ("Queries", &["query"]),
+        ("Incidents", &["incident"]),
         ("Security", &["access"]),
     ];
 
@@ -381,6 +389,7 @@ mod tests {
         metrics.board.show_minutes([(0, MinuteGauges { bytes: 0, start_seconds: Some(0) })].into());
         metrics.kafka_records.add("shop", &[("read", 1)]);
         metrics.board.show_last_backup(0);
+        metrics.incidents.show_open([("shop".to_owned(), "failing")]);
         let source = SourceGauges { lag_records: Some(0), ..SourceGauges::default() };
         metrics.board.show_sources([("shop".to_owned(), source)].into());
         metrics

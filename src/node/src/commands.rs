@@ -5,6 +5,7 @@ use async_trait::async_trait;
 use cluster::environment::Environment;
 use cluster::{AppendError, Cluster, NodeId, Offset, PartitionId, Target};
 use futures::future::{join, join_all};
+use hourmark_incidents::Incidents;
 use hourmark_model::domain::{
     Coverage, DedupResult, DedupResults, ErasedSeries, EventTime, Expiry, Identity, LabelSettings, MinuteRetention,
     ProducerId, Retention, SLOTS, Selection, Sequence, TimeLimits, Window,
@@ -21,7 +22,7 @@ use hourmark_settings::feature_level;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use xxhash_rust::xxh3::xxh3_64;
 
 /// How long an append may take: longer than an election.
@@ -30,9 +31,12 @@ pub const APPEND_TIMEOUT: Duration = Duration::from_secs(10);
 const OUTCOME_TIMEOUT: Duration = Duration::from_secs(90);
 /// How much longer the other replicas are waited for.
 pub const REPLICAS_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long erasing incidents may take, before and again after the command.
+const INCIDENTS_TIMEOUT: Duration = Duration::from_secs(5);
 // The client must get the outcome, or an error that says what is known about it, before the server's request timeout.
 const _: () = assert!(
-    APPEND_TIMEOUT.as_secs() + OUTCOME_TIMEOUT.as_secs() + REPLICAS_TIMEOUT.as_secs() < http::REQUEST_TIMEOUT.as_secs()
+    APPEND_TIMEOUT.as_secs() + OUTCOME_TIMEOUT.as_secs() + REPLICAS_TIMEOUT.as_secs() + 2 * INCIDENTS_TIMEOUT.as_secs()
+        < http::REQUEST_TIMEOUT.as_secs()
 );
 /// The pause in which this node learns of newer settings.
 pub const CONFLICT_PAUSE: Duration = Duration::from_millis(100);
@@ -42,6 +46,7 @@ pub struct Commands {
     cluster: Cluster,
     environment: Environment,
     settings: CurrentSettings,
+    incidents: Incidents,
     /// Identifies this process in its commands, which are numbered apart from its entries of events.
     ingest_node: u128,
     sequences: BTreeMap<PartitionId, AtomicU64>,
@@ -49,10 +54,22 @@ pub struct Commands {
 
 impl Commands {
     /// Sends commands to the partitions of `cluster`.
-    pub fn new(cluster: &Cluster, environment: &Environment, settings: CurrentSettings) -> Commands {
+    pub fn new(
+        cluster: &Cluster,
+        environment: &Environment,
+        settings: CurrentSettings,
+        incidents: Incidents,
+    ) -> Commands {
         let sequences = cluster.partitions().into_iter().map(|partition| (partition, AtomicU64::new(0))).collect();
         let ingest_node = environment.entropy.next_u128();
-        Commands { cluster: cluster.clone(), environment: environment.clone(), settings, ingest_node, sequences }
+        Commands {
+            cluster: cluster.clone(),
+            environment: environment.clone(),
+            settings,
+            incidents,
+            ingest_node,
+            sequences,
+        }
     }
 
     /// Runs a command on one partition, for some series or for whole apps. The feature level must allow the command.
@@ -92,6 +109,8 @@ impl Commands {
         series: Option<&ErasedSeries>,
         key: Option<ProducerId>,
     ) -> Result<Outcome, CommandError> {
+        // The scrub that the command starts must not find the names in incidents, or it would keep them.
+        self.erase_incidents(&command, series).await?;
         let identity = key.map(|key| identity(key, &command, series));
         let parts = self.split(command.selection()).into_iter().map(|(partition, selection)| {
             let part = match command {
@@ -110,7 +129,17 @@ impl Commands {
             outcome.token.offsets().for_each(|(partition, offset)| all.token.add(partition, offset));
             all.pending_nodes.extend(outcome.pending_nodes);
         }
+        // The evaluator may have read the names again in the meantime.
+        self.erase_incidents(&command, series).await?;
         Ok(all)
+    }
+
+    /// Removes the incidents that name what a command erases. Expiry leaves them, because they have their own retention.
+    async fn erase_incidents(&self, command: &Command, series: Option<&ErasedSeries>) -> Result<(), CommandError> {
+        let Command::Erase(selection @ (Selection::Named(_) | Selection::Prefix(..))) = command else { return Ok(()) };
+        let erased = timeout(INCIDENTS_TIMEOUT, self.incidents.erase(selection, series)).await;
+        let erased = erased.map_err(|_| CommandError::Unavailable("timed out erasing incidents".to_owned()))?;
+        erased.map_err(|error| CommandError::Unavailable(error.to_string()))
     }
 
     /// Like [`Commands::append`], but `None` if the backup that this cluster was restored from has the command's whole effect.

@@ -45,7 +45,7 @@ pub struct ErasureTasks {
     pub store: Store,
     pub commands: Arc<Commands>,
     pub settings: CurrentSettings,
-    /// The only metric that names apps.
+    /// Its series name apps.
     pub rejections: RejectionCounts,
     /// The raw values of some Kafka records.
     pub bad_records: BadRecords,

@@ -16,6 +16,7 @@ mod exposure;
 mod freshness;
 mod host;
 mod housekeeping;
+mod incidents;
 mod kafka;
 mod notice;
 mod outcomes;
@@ -46,6 +47,7 @@ use hourmark_aggregate::Aggregation;
 use hourmark_auth::KnownApps;
 use hourmark_backup::cluster::Source;
 use hourmark_config::{Config, NodeConfig, OtlpConfig};
+use hourmark_incidents::Incidents;
 use hourmark_ingest::Intake;
 use hourmark_kafka::consumer::Writer;
 use hourmark_limits::Workers;
@@ -258,8 +260,9 @@ impl Node {
             query_settings,
             &metrics,
         );
+        let (incidents, query) = incidents::start(config, environment, &cluster, &http_address, query, &metrics);
         // Writes, the operators' routes, and the switch to the routes of a node that serves.
-        let eraser = start_erasing(config, environment, &cluster, &store, current.clone(), &metrics, &kafka);
+        let eraser = start_erasing(config, environment, &cluster, &store, incidents.clone(), &metrics, &kafka);
         let apps = KnownApps::start(environment, Arc::new(ClusterApps(query.clone())), config.apps_max);
         let append = append(ClusterAppend { cluster: cluster.clone(), settings: current.clone(), apps }, environment);
         let (ingest, overload) = (metrics.ingest.clone(), metrics.overload.clone());
@@ -287,7 +290,8 @@ impl Node {
             hourmark_server::ingest::endpoints(intake),
             otlp,
             hourmark_server::kafka::endpoints(cluster.node_id().0, kafka.bad_records.clone()),
-            hourmark_server::query::endpoints(query),
+            hourmark_server::query::endpoints(query.clone()),
+            hourmark_server::incidents::endpoints(incidents, query),
             admin,
             hourmark_server::admin::erase_endpoints(eraser),
             templates::endpoints(&cluster, &current),
@@ -384,11 +388,12 @@ fn start_erasing(
     environment: &Environment,
     cluster: &Cluster,
     store: &Store,
-    settings: CurrentSettings,
+    incidents: Incidents,
     metrics: &Metrics,
     kafka: &Kafka,
 ) -> Arc<dyn Eraser> {
-    let commands = Arc::new(Commands::new(cluster, environment, settings.clone()));
+    let settings = CurrentSettings::new(cluster, environment);
+    let commands = Arc::new(Commands::new(cluster, environment, settings.clone(), incidents));
     let erasing = ErasureTasks {
         cluster: cluster.clone(),
         store: store.clone(),

@@ -15,6 +15,7 @@ use crate::response::AsOf;
 use bytes::Bytes;
 use cluster_base::environment::Tasks;
 use cluster_base::{Offset, PartitionId};
+use hourmark_detect::Known;
 use hourmark_metrics::{Metrics, Overload, QueryMetrics};
 use hourmark_model::domain::{AppId, Hour};
 use hourmark_model::format::Token;
@@ -30,6 +31,8 @@ pub struct Query {
     pub(crate) inner: Arc<Inner>,
     /// `None` for the node's own queries, which are not subject to admission control.
     ticket: Option<Arc<Ticket>>,
+    /// Returns the incidents and objectives of the cluster.
+    pub(crate) known: Arc<dyn Fn() -> Arc<Known> + Send + Sync>,
 }
 
 pub(crate) struct Inner {
@@ -83,12 +86,18 @@ impl Query {
             metrics: metrics.query.clone(),
             overload: metrics.overload.clone(),
         };
-        Query { inner: Arc::new(inner), ticket: None }
+        Query { inner: Arc::new(inner), ticket: None, known: Arc::new(Arc::default) }
+    }
+
+    /// Returns a handle whose list of apps that need attention includes the cluster's incidents and objectives.
+    #[must_use]
+    pub fn with_incidents(self, known: Arc<dyn Fn() -> Arc<Known> + Send + Sync>) -> Query {
+        Query { known, ..self }
     }
 
     /// Returns a handle for one request with this API key. What the request reserves is released when all clones are dropped.
     pub fn for_request(&self, key: Option<&str>) -> Query {
-        Query { inner: self.inner.clone(), ticket: Some(Arc::new(Ticket::new(key))) }
+        Query { ticket: Some(Arc::new(Ticket::new(key))), ..self.clone() }
     }
 
     /// Waits until the request may run as a large query, at most until `deadline`. All methods that read more than one hour call this.

@@ -24,7 +24,7 @@
 //! | `leader` | calls a partition's leader, and retries |
 //! | `read` | reads one partition: the messages between nodes, and the leader's side of them |
 //! | [`scan`] | reads many apps page by page, and keeps only totals or the top apps |
-//! | [`attention`] | finds the apps that are failing, silent, or slower than usual |
+//! | [`attention`] | runs the detector on scans, and lists the apps that have a problem |
 //! | [`deploys`], [`versions`] | find when versions appeared and took over; compare two versions |
 //! | [`significance`] | decides whether two measurements differ by more than chance |
 //! | [`promql`] | turns PromQL into scans, and evaluates their results |

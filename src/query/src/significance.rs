@@ -2,6 +2,7 @@
 //!
 //! All tests are two-sided, and treat events as independent samples. A weighted event is one sample.
 
+use hourmark_detect::log_likelihood_ratio;
 use hourmark_model::domain::{NS_PER_MS, Quantile, Rollup, SketchConfig, Statistic, Values};
 
 /// A difference must exceed this many standard errors. Chance does that in about 1 of 400 comparisons, so a table of many apps rarely
@@ -87,14 +88,6 @@ impl Threshold {
         let as_floats = |(hits, trials): (u64, u64)| (hits.min(trials) as f64, trials as f64);
         2.0 * log_likelihood_ratio(as_floats(before), as_floats(now)) > self.0.powi(2)
     }
-}
-
-/// Returns how much better two different shares explain two `(hits, trials)` than a common share does: half the statistic of the
-/// G-test. Chance exceeds a value `x` with a probability of roughly `exp(-x)`, also if there are few hits.
-pub(crate) fn log_likelihood_ratio(one: (f64, f64), other: (f64, f64)) -> f64 {
-    let term = |part: f64, whole: f64| if part > 0.0 { part * (part / whole).ln() } else { 0.0 };
-    let likelihood = |(hits, trials): (f64, f64)| term(hits, trials) + term(trials - hits, trials);
-    likelihood(one) + likelihood(other) - likelihood((one.0 + other.0, one.1 + other.1))
 }
 
 /// Returns the confidence interval of a quantile in ms: the values at the ends of Wilson's interval for its rank. An end that lies

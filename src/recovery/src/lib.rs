@@ -9,6 +9,7 @@
 
 mod copy;
 mod exports;
+mod incidents;
 mod messages;
 mod metadata;
 mod offline;

@@ -1,5 +1,6 @@
-//! The settings, API keys and sources of a backup: how they are taken from one cluster, and installed in another.
+//! The settings, API keys, sources and incidents of a backup: how they are taken from one cluster, and installed in another.
 
+use super::incidents::{self, Writes};
 use super::messages::TIMEOUT;
 use bytes::Bytes;
 use cluster::{AppendError, Cluster, ClusterId};
@@ -13,6 +14,9 @@ use tokio::time::Instant;
 
 /// The part of a key's name that leaves room for a suffix within the limit of 64 characters.
 const STEM_CHARS_MAX: usize = 48;
+
+/// The most records in one entry of the metadata's log: about 300 KiB.
+const ENTRY_RECORDS_MAX: usize = 1000;
 
 /// Returns the metadata for a backup, from the bytes that a cluster stores. It has no warnings.
 pub fn describe(
@@ -40,11 +44,12 @@ pub struct Changes {
     settings: Option<(u64, Bytes)>,
     keys: Option<(u64, Bytes)>,
     sources: Option<(u64, Bytes)>,
+    records: (u64, Writes),
 }
 
 impl Changes {
     /// Compares a backup with the cluster. Decodes every part, because a node stops if it cannot read its metadata.
-    pub fn prepare(cluster: &Cluster, plan: &Plan) -> Result<Changes, ClusterError> {
+    pub fn prepare(cluster: &Cluster, plan: &Plan, incidents: &[u8]) -> Result<Changes, ClusterError> {
         let restored = &plan.metadata;
         let (revision, current) = cluster.changeable_settings();
         let mut settings = None;
@@ -63,7 +68,10 @@ impl Changes {
         let paused = SourceDefinitions::decode(&restored.sources).map_err(unreadable)?.restored(&plan.partitions);
         let merged = merge_sources(current.clone(), paused)?;
         let sources = (merged != current).then(|| (revision, merged.encode()));
-        Ok(Changes { settings, keys, sources })
+
+        let (revision, current) = cluster.records();
+        let records = (revision, incidents::missing(&current, incidents).map_err(unreadable)?);
+        Ok(Changes { settings, keys, sources, records })
     }
 
     /// Stores the changes. After an error, they have to be prepared again.
@@ -78,8 +86,29 @@ impl Changes {
         if let Some((base, sources)) = self.sources {
             check_stored("sources", cluster.change_sources(base, sources, deadline).await)?;
         }
-        Ok(())
+        let (base, writes) = self.records;
+        install_records(cluster, base, &writes).await
     }
+}
+
+/// Writes the records in order, in as many entries as they need.
+async fn install_records(
+    cluster: &Cluster,
+    mut base: u64,
+    mut writes: &[(String, Option<Bytes>)],
+) -> Result<(), ClusterError> {
+    let mut records_max = ENTRY_RECORDS_MAX;
+    while !writes.is_empty() {
+        let (entry, rest) = writes.split_at(records_max.min(writes.len()));
+        match cluster.change_records(base, entry.to_vec(), Instant::now() + TIMEOUT).await {
+            Err(AppendError::TooLarge) if entry.len() > 1 => records_max = entry.len() / 2,
+            changed => {
+                base = check_stored("incidents", changed)?;
+                writes = rest;
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Adds the restored keys whose secrets are new. If a name is taken, the restored key gets another one.
@@ -122,9 +151,9 @@ fn merge_sources(
     Ok(restored)
 }
 
-fn check_stored(what: &str, changed: Result<Option<u64>, AppendError>) -> Result<(), ClusterError> {
+fn check_stored(what: &str, changed: Result<Option<u64>, AppendError>) -> Result<u64, ClusterError> {
     match changed {
-        Ok(Some(_)) => Ok(()),
+        Ok(Some(revision)) => Ok(revision),
         Ok(None) => Err(ClusterError::Unavailable(format!("another request has changed the {what}"))),
         Err(error @ AppendError::TooLarge) => {
             Err(ClusterError::Rejected(format!("cannot restore the {what}: {error}")))

@@ -4,8 +4,9 @@
 
 use super::exports::Exports;
 use super::replay::{self, StoppedReplica};
-use super::{copy, metadata};
+use super::{copy, incidents, metadata};
 use async_trait::async_trait;
+use bytes::Bytes;
 use cluster::environment::Environment;
 use cluster::offline::{self, StoppedNode};
 use cluster::{NodeId, PartitionId, StateMachine as _};
@@ -101,6 +102,7 @@ struct OfflineSource {
     /// By partition; `None` for a missing one.
     states: Vec<Option<PartitionState>>,
     metadata: Metadata,
+    incidents: Bytes,
     exports: Exports,
     /// At least one.
     disks: Vec<Disk>,
@@ -127,9 +129,11 @@ impl OfflineSource {
         for disk in &disks {
             nodes.push(StoppedNode::open(&disk.environment).await.map_err(|error| disk.unreadable(&error))?);
         }
-        let newest = newest_metadata(&disks, &nodes)?;
+        let newest = newest_node(&disks, &nodes)?;
+        let incidents = incidents::export(newest.records()).map_err(|error| Error::Failed(error.to_string()))?;
+        let newest = newest.metadata();
         let (mut metadata, settings) =
-            read_metadata(&newest).map_err(|error| failure("cannot read the cluster metadata", &error))?;
+            read_metadata(newest).map_err(|error| failure("cannot read the cluster metadata", &error))?;
         let mut replicas: Vec<Option<StoppedReplica>> = (0..newest.partitions).map(|_| None).collect();
         for (disk, node) in disks.iter().zip(&nodes) {
             disk.add_newer_replicas(node, &settings, &mut replicas).await.map_err(|error| disk.unreadable(&error))?;
@@ -155,7 +159,7 @@ impl OfflineSource {
             states.push(replica.map(|replica| replica.state));
         }
         let exports = Exports::new(&disks[0].environment.tasks);
-        Ok(OfflineSource { states, metadata, exports, disks })
+        Ok(OfflineSource { states, metadata, incidents, exports, disks })
     }
 
     fn state(&self, partition: PartitionId) -> Result<Option<PartitionState>, ClusterError> {
@@ -206,6 +210,10 @@ impl Source for OfflineSource {
         Ok(self.metadata.clone())
     }
 
+    async fn metadata_and_incidents(&self) -> Result<(Metadata, Bytes), ClusterError> {
+        Ok((self.metadata.clone(), self.incidents.clone()))
+    }
+
     async fn complete(&self, _: u64) -> Result<(), ClusterError> {
         Ok(())
     }
@@ -238,10 +246,10 @@ impl Disk {
     }
 }
 
-/// Checks that all nodes are of one cluster that this version understands.
-fn newest_metadata(disks: &[Disk], nodes: &[StoppedNode]) -> Result<offline::Metadata, Error> {
+/// Returns the node with the newest metadata. Checks that all nodes are of one cluster that this version understands.
+fn newest_node<'a>(disks: &[Disk], nodes: &'a [StoppedNode]) -> Result<&'a StoppedNode, Error> {
     let all: Vec<&offline::Metadata> = nodes.iter().map(StoppedNode::metadata).collect();
-    let newest = all.iter().copied().max_by_key(|metadata| metadata.position);
+    let newest = nodes.iter().max_by_key(|node| node.metadata().position);
     let newest = newest.ok_or_else(|| Error::Configuration("no data directory was given".to_owned()))?;
     if let Some(other) = all.iter().position(|metadata| metadata.cluster != all[0].cluster) {
         return Err(Error::Configuration(format!(
@@ -249,13 +257,13 @@ fn newest_metadata(disks: &[Disk], nodes: &[StoppedNode]) -> Result<offline::Met
             disks[0].name, disks[other].name
         )));
     }
-    if newest.feature_level > FEATURE_LEVEL {
+    if newest.metadata().feature_level > FEATURE_LEVEL {
         return Err(Error::Configuration(format!(
             "the cluster has feature level {}, but this version supports only {FEATURE_LEVEL}; upgrade Hourmark",
-            newest.feature_level
+            newest.metadata().feature_level
         )));
     }
-    Ok(newest.clone())
+    Ok(newest)
 }
 
 fn read_metadata(stored: &offline::Metadata) -> io::Result<(Metadata, replay::Settings)> {

@@ -1,8 +1,9 @@
 //! A running cluster as the source of a backup.
 
 use super::messages::{self, Request, TIMEOUT};
-use super::metadata;
+use super::{incidents, metadata};
 use async_trait::async_trait;
+use bytes::Bytes;
 use cluster::environment::Environment;
 use cluster::{Cluster, NodeId, PartitionId, Target};
 use futures::future::try_join_all;
@@ -63,6 +64,12 @@ impl Source for OnlineSource {
         let described = metadata::describe(self.cluster.cluster_id(), self.settings, settings, keys, &sources);
         let described = described.map_err(|error| ClusterError::Rejected(error.to_string()))?;
         Ok(Metadata { requires_key: described.requires_key || self.gate.is_closed(), ..described })
+    }
+
+    async fn metadata_and_incidents(&self) -> Result<(Metadata, Bytes), ClusterError> {
+        let (_, records) = self.cluster.records();
+        let incidents = incidents::export(&records).map_err(|error| ClusterError::Rejected(error.to_string()))?;
+        Ok((self.metadata().await?, incidents))
     }
 
     async fn complete(&self, began_ms: u64) -> Result<(), ClusterError> {

@@ -8,6 +8,7 @@
 use super::messages::{self, Request, Status, TIMEOUT};
 use super::metadata::Changes;
 use async_trait::async_trait;
+use bytes::Bytes;
 use cluster::{AppendError, Cluster, PartitionId, Target};
 use futures::future::try_join_all;
 use hourmark_backup::cluster::{ClusterError, Destination, PartitionStatus, Plan};
@@ -32,7 +33,7 @@ pub struct ClusterDestination {
 
 #[async_trait]
 impl Destination for ClusterDestination {
-    async fn begin(&self, plan: &Plan) -> Result<Vec<PartitionStatus>, ClusterError> {
+    async fn begin(&self, plan: &Plan, incidents: &Bytes) -> Result<Vec<PartitionStatus>, ClusterError> {
         self.check_plan(plan)?;
         let id = plan.id;
         let statuses = self.statuses().await?;
@@ -43,7 +44,7 @@ impl Destination for ClusterDestination {
 
         // Once a partition serves, users may have changed the metadata.
         let has_finished = phases.contains(&RestorePhase::Restored(id));
-        let changes = if has_finished { None } else { Some(Changes::prepare(&self.cluster, plan)?) };
+        let changes = if has_finished { None } else { Some(Changes::prepare(&self.cluster, plan, incidents)?) };
         let begun = numbered(phases).map(|(partition, phase)| async move {
             match phase {
                 RestorePhase::None => self.append(partition, RestoreStep { id, action: RestoreAction::Begin }).await,

@@ -144,7 +144,7 @@ impl Arguments {
     fn read(&self, paths: &[PathBuf], job: &Job, messages: &mut Messages) -> Result<(Run, Option<Run>), Failure> {
         let mut run = Run::read(paths, &self.fields, job, messages)?;
         let Some(path) = &self.baseline else { return Ok((run, None)) };
-        let job = Job { window: job.window.only_offsets(), has_timeline: false, ..job.clone() };
+        let job = Job { window: job.window.only_offsets(), ..job.clone() };
         let mut baseline = Run::read(std::slice::from_ref(path), &self.fields, &job, messages)?;
         // The name of a group is not a URL: to replace its IDs would merge the values of the label.
         if job.labels.group_by.is_none() {

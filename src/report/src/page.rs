@@ -21,6 +21,7 @@ const ROWS_MAX: usize = 200;
 struct Page<'a> {
     report: Document<'a>,
     step_ms: u64,
+    baseline_step_ms: Option<u64>,
     total: Charts,
     /// In the order of the report's apps.
     apps: Vec<Charts>,
@@ -31,9 +32,11 @@ struct Charts {
     histogram: Vec<Bucket>,
     /// Empty for an app beyond [`CHARTED_APPS_MAX`]. Only the points of the total have histograms, which take most of the space.
     points: Vec<Point>,
+    /// The same for the baseline, at its own times and without histograms.
+    baseline_points: Vec<Point>,
 }
 
-/// Returns the page for a run that has a timeline.
+/// Returns the page for a run and a baseline that have timelines.
 pub fn html(run: &Run, baseline: Option<&Run>, conditions: &[Evaluation], sketch: &SketchConfig) -> String {
     let mut measures = measures(Some(QUANTILES), sketch);
     let mut report = Document::new(run, baseline, conditions, &measures);
@@ -41,18 +44,27 @@ pub fn html(run: &Run, baseline: Option<&Run>, conditions: &[Evaluation], sketch
     let mut apps = Vec::new();
     for entry in &mut report.apps {
         entry.routes.truncate(ROWS_MAX);
-        let app = &run.apps[entry.app_id];
-        let points = points(run, &measures, |rollups| {
-            let is_charted = app.numbers.last() < Some(&CHARTED_APPS_MAX);
-            merged(app.numbers.iter().filter(|_| is_charted).filter_map(|number| rollups.get(*number)), sketch)
+        let points_of = |run: &Run| app_points(run, entry.app_id, &measures, sketch);
+        apps.push(Charts {
+            histogram: buckets(&run.apps[entry.app_id].rollup, sketch),
+            points: points_of(run),
+            baseline_points: baseline.map(points_of).unwrap_or_default(),
         });
-        apps.push(Charts { histogram: buckets(&app.rollup, sketch), points });
     }
+    let all = |rollups: &[Rollup]| merged(rollups.iter(), sketch);
+    let baseline_points = baseline.map(|baseline| points(baseline, &measures, all)).unwrap_or_default();
     measures.has_histogram = true;
-    let points = points(run, &measures, |rollups| merged(rollups.iter(), sketch));
-    let total = Charts { histogram: buckets(&run.total, sketch), points };
-    let page = Page { report, step_ms: run.steps.step_ms, total, apps };
+    let total = Charts { histogram: buckets(&run.total, sketch), points: points(run, &measures, all), baseline_points };
+    let baseline_step_ms = baseline.map(|baseline| baseline.steps.step_ms);
+    let page = Page { report, step_ms: run.steps.step_ms, baseline_step_ms, total, apps };
     hourmark_server::dashboard::report_page(&serde_json::to_string(&page).expect("a report is valid JSON"))
+}
+
+/// Returns no points if the run lacks the app, or has no charts for it.
+fn app_points(run: &Run, name: &str, measures: &Measures, sketch: &SketchConfig) -> Vec<Point> {
+    let charted = run.apps.get(name).filter(|app| app.numbers.last() < Some(&CHARTED_APPS_MAX));
+    let Some(app) = charted else { return Vec::new() };
+    points(run, measures, |rollups| merged(app.numbers.iter().filter_map(|number| rollups.get(*number)), sketch))
 }
 
 fn merged<'a>(rollups: impl Iterator<Item = &'a Rollup>, sketch: &SketchConfig) -> Rollup {

@@ -6,7 +6,7 @@
 use crate::access::Audit;
 use crate::http::description::Binary;
 use crate::http::{Endpoints, Problem, Uncompressed};
-use axum::body::Body;
+use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::http::{StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
@@ -25,6 +25,8 @@ use utoipa::OpenApi;
 
 /// More than the largest entry of a log.
 const LARGE_BODY_BYTES_MAX: usize = 16 << 20;
+/// Also has room for incidents, which a cluster limits to 32 MiB.
+const BEGIN_BODY_BYTES_MAX: usize = LARGE_BODY_BYTES_MAX + (32 << 20);
 /// For requests that consist of a few numbers.
 const SMALL_BODY_BYTES_MAX: usize = 1 << 10;
 
@@ -100,10 +102,15 @@ async fn read_backup_page(State(source): State<Arc<dyn Source>>, body: Body) -> 
 async fn read_backup_metadata(
     State(source): State<Arc<dyn Source>>,
     audit: Audit,
+    uri: Uri,
     body: Body,
 ) -> Result<Response, Problem> {
     read::<()>(body, SMALL_BODY_BYTES_MAX).await?;
     audit.begin("back up settings, API keys and sources", false).await?;
+    if uri.path_and_query().is_some_and(|path| path == protocol::METADATA_AND_INCIDENTS) {
+        let (metadata, incidents) = source.metadata_and_incidents().await.map_err(to_problem)?;
+        return Ok(to_response(protocol::encode_with_incidents(&metadata, &incidents)));
+    }
     respond(source.metadata().await)
 }
 
@@ -136,9 +143,10 @@ async fn begin_restore(
     audit: Audit,
     body: Body,
 ) -> Result<Response, Problem> {
-    let plan: Plan = read(body, LARGE_BODY_BYTES_MAX).await?;
+    let body = read_bytes(body, BEGIN_BODY_BYTES_MAX).await?;
+    let (plan, incidents) = protocol::decode_with_incidents::<Plan>(&body).map_err(to_problem)?;
     audit.begin(&format!("begin to restore a backup of cluster {}", plan.metadata.cluster_id), false).await?;
-    respond(destination.begin(&plan).await)
+    respond(destination.begin(&plan, &incidents).await)
 }
 
 /// Adds records of a backup to a partition.
@@ -173,16 +181,22 @@ async fn finish_restore(
 }
 
 async fn read<T: DeserializeOwned>(body: Body, bytes_max: usize) -> Result<T, Problem> {
-    let bytes = axum::body::to_bytes(body, bytes_max).await.map_err(|_| {
+    protocol::decode(&read_bytes(body, bytes_max).await?).map_err(to_problem)
+}
+
+async fn read_bytes(body: Body, bytes_max: usize) -> Result<Bytes, Problem> {
+    axum::body::to_bytes(body, bytes_max).await.map_err(|_| {
         Problem::bad_parameter("body", format!("is incomplete, or larger than {}", format_bytes(bytes_max)))
-    })?;
-    protocol::decode(&bytes).map_err(to_problem)
+    })
 }
 
 fn respond<T: Serialize>(result: Result<T, ClusterError>) -> Result<Response, Problem> {
-    let body = protocol::encode(&result.map_err(to_problem)?);
+    Ok(to_response(protocol::encode(&result.map_err(to_problem)?)))
+}
+
+fn to_response(body: Bytes) -> Response {
     // Compressing a whole cluster's data would take CPU time from writes.
-    Ok(([(header::CONTENT_TYPE, protocol::MEDIA_TYPE)], Extension(Uncompressed), body).into_response())
+    ([(header::CONTENT_TYPE, protocol::MEDIA_TYPE)], Extension(Uncompressed), body).into_response()
 }
 
 fn to_problem(error: ClusterError) -> Problem {
@@ -199,7 +213,6 @@ mod tests {
     use crate::http::testing::send;
     use async_trait::async_trait;
     use axum::http::Request;
-    use bytes::Bytes;
     use hourmark_backup::protocol::{Http, Remote};
 
     /// A cluster that fails every call.

@@ -3,6 +3,7 @@
 use async_trait::async_trait;
 use rustix::io::Errno;
 use std::io;
+use std::net::SocketAddr;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -18,6 +19,12 @@ pub trait Network: Send + Sync + 'static {
 
     /// Connects to `address` (`host:port`). The caller sets the deadline.
     async fn connect(&self, address: &str) -> io::Result<Box<dyn Stream>>;
+
+    /// Looks up `host:port`. Returns `None` if the network has no DNS, as in the simulator. Not part of the stable interface.
+    #[doc(hidden)]
+    async fn resolve(&self, _address: &str) -> io::Result<Option<Vec<SocketAddr>>> {
+        Ok(None)
+    }
 }
 
 /// Accepts connections.
@@ -52,6 +59,10 @@ impl Network for TcpNetwork {
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
         Ok(Box::new(stream))
+    }
+
+    async fn resolve(&self, address: &str) -> io::Result<Option<Vec<SocketAddr>>> {
+        Ok(Some(tokio::net::lookup_host(address).await?.collect()))
     }
 }
 

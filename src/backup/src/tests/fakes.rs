@@ -178,6 +178,10 @@ impl Source for Original {
         })
     }
 
+    async fn metadata_and_incidents(&self) -> Result<(Metadata, Bytes), ClusterError> {
+        Ok((self.metadata().await?, Bytes::from_static(b"incidents")))
+    }
+
     async fn complete(&self, _: u64) -> Result<(), ClusterError> {
         Ok(())
     }
@@ -232,7 +236,8 @@ impl Fresh {
 
 #[async_trait]
 impl Destination for Fresh {
-    async fn begin(&self, plan: &Plan) -> Result<Vec<PartitionStatus>, ClusterError> {
+    async fn begin(&self, plan: &Plan, incidents: &Bytes) -> Result<Vec<PartitionStatus>, ClusterError> {
+        assert_eq!(incidents, "incidents");
         self.call(|| self.apply_to_all(plan, RestoreAction::Begin)).await
     }
 

@@ -18,11 +18,14 @@ use hourmark_node::restored_retention;
 use std::path::PathBuf;
 use std::time::Duration;
 
+const MUTED_ADVICE: &str = "notifications are muted, and a backup has no URLs or secrets of receivers. Once your apps \
+                            send to this cluster, repeat each `hourmark notify add`, and run `hourmark notify unmute --all`";
+
 /// Restore a backup into a new, empty cluster
 ///
 /// The cluster can have any number of nodes and partitions, but needs the original's relative_accuracy and lateness. If
 /// the original required API keys, the cluster must require them too. It keeps its own keys, and never contacts the
-/// original. Sources are restored paused. The command needs an admin key.
+/// original. Sources are restored paused, and notifications are muted. The command needs an admin key.
 ///
 /// The whole backup is verified first. The cluster then rejects writes and queries until the restore is complete. If
 /// the command is interrupted, run it again with the same backup, and it continues.
@@ -102,6 +105,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
     let sources: Vec<String> =
         SourceDefinitions::decode(&manifest.metadata.sources).unwrap_or_default().0.into_keys().collect();
     tell(next_steps(&sources));
+    tell(MUTED_ADVICE);
     Ok(())
 }
 

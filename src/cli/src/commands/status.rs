@@ -1,9 +1,9 @@
 //! `hourmark status`: shows nodes, partitions, leaders, lag and disk usage.
 
 use crate::cluster_view::{ClusterView, NodeNames, NodeView, PartitionView};
-use crate::{cluster_view, record_view, source_view};
-use futures::future::{join, join_all};
-use hourmark_api::{NodeState, ProducerRecords, SourceRecords, SourceStatus, SourceStatuses};
+use crate::{cluster_view, receiver_view, record_view, source_view};
+use futures::future::{join_all, join3};
+use hourmark_api::{NodeState, NotificationHealth, ProducerRecords, SourceRecords, SourceStatus, SourceStatuses};
 use hourmark_client::Client;
 use hourmark_console::connection::{Connection, timeout};
 use hourmark_console::escape::escaped_lines;
@@ -13,7 +13,7 @@ use hourmark_console::output::{Format, Output, Table, json};
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
 use hourmark_model::domain::format_bytes;
-use hourmark_model::format::LEVEL_KAFKA;
+use hourmark_model::format::{LEVEL_INCIDENTS, LEVEL_KAFKA};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -32,6 +32,7 @@ const NODE_TIMEOUT: Duration = Duration::from_secs(2);
 ///
 /// CSV output lists only the partitions. JSON output includes everything. The exit code is 4 if any partition has no
 /// leader with a majority. Other problems are printed as warnings, and change the exit code only with --check.
+/// Failing receivers and muted notifications are warnings that never change it.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -66,8 +67,9 @@ async fn execute(arguments: &Arguments) -> Outcome {
     let client = arguments.connection.client()?;
     let view = cluster_view::fetch(&client, arguments.timeout).await?;
     let format = arguments.output.format();
-    let (own_views, sources) = join(own_views(&client, &view), sources(&client, &view)).await;
-    let mut status = Status::new(&view, &own_views).with_sources(sources);
+    let (own_views, sources, notifications) =
+        join3(own_views(&client, &view), sources(&client, &view), notifications(&client, &view)).await;
+    let mut status = Status::new(&view, &own_views).with_sources(sources).with_notifications(notifications);
     if let Err(error) = status.add_records(&client, &view, &own_views).await {
         status.problems.push(format!("cannot get the counts of Kafka records: {error}"));
     }
@@ -77,7 +79,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
         Format::Csv => status.partitions_table(|id| id.to_string(), " ").to_csv(),
     })?;
     if arguments.check && format != Format::Table {
-        status.record_warnings().for_each(|warning| tell(format_args!("warning: {warning}")));
+        status.unchecked_warnings().for_each(|warning| tell(format_args!("warning: {warning}")));
     }
     let (all, led) = (view.partitions.len(), cluster_view::led(&view));
     if led == all {
@@ -114,6 +116,17 @@ async fn sources(client: &Client, view: &ClusterView) -> Result<Vec<SourceStatus
     Ok(client.ask::<SourceStatuses>("/v1/cluster/sources", NODE_TIMEOUT).await?.sources)
 }
 
+/// Returns the state of notifications, or `None` if the cluster is below their feature level.
+async fn notifications(
+    client: &Client,
+    view: &ClusterView,
+) -> Result<Option<NotificationHealth>, hourmark_client::Error> {
+    if view.feature_level < Some(LEVEL_INCIDENTS) {
+        return Ok(None);
+    }
+    client.ask("/v1/notifications", NODE_TIMEOUT).await.map(Some)
+}
+
 /// Describes what makes the cluster less tolerant of failures than it should be.
 fn problems(view: &ClusterView, own_views: &BTreeMap<u64, ClusterView>) -> Vec<String> {
     let names = NodeNames::of(view);
@@ -147,6 +160,9 @@ struct Status {
     source_records: SourceRecords,
     /// By the name of each node that has a Kafka port.
     producer_records: BTreeMap<String, ProducerRecords>,
+    notifications: Option<NotificationHealth>,
+    #[serde(skip)]
+    notification_warnings: Vec<String>,
     needs_key: bool,
     nodes_encrypted: bool,
     warnings: Vec<Warning>,
@@ -227,6 +243,8 @@ impl Status {
             sources: Vec::new(),
             source_records: SourceRecords::default(),
             producer_records: BTreeMap::new(),
+            notifications: None,
+            notification_warnings: Vec::new(),
         }
     }
 
@@ -236,6 +254,15 @@ impl Status {
             Err(error) => self.problems.push(format!("cannot get the state of the sources: {error}")),
         }
         self.problems.extend(self.sources.iter().filter_map(source_view::problem));
+        self
+    }
+
+    fn with_notifications(mut self, health: Result<Option<NotificationHealth>, hourmark_client::Error>) -> Status {
+        match health {
+            Ok(health) => self.notifications = health,
+            Err(error) => self.notification_warnings.push(format!("cannot get the state of notifications: {error}")),
+        }
+        self.notification_warnings.extend(self.notifications.iter().flat_map(receiver_view::warnings));
         self
     }
 
@@ -259,12 +286,13 @@ impl Status {
         Ok(())
     }
 
-    /// These are not problems of the cluster: one bad record must not fail `--check`.
-    fn record_warnings(&self) -> impl Iterator<Item = String> {
+    /// These are not problems of the cluster: one bad record, or the outage of a receiver, must not fail `--check`.
+    fn unchecked_warnings(&self) -> impl Iterator<Item = String> {
         let rejections = self.sources.iter().filter_map(source_view::rejections);
         rejections
             .chain(record_view::source_warnings(&self.source_records))
             .chain(record_view::producer_warnings(&self.producer_records))
+            .chain(self.notification_warnings.iter().cloned())
     }
 
     fn to_text(&self) -> String {
@@ -278,8 +306,12 @@ impl Status {
         let protections = protections.into_iter().filter(|(holds, _)| *holds).map(|(_, line)| line.to_owned());
         let warnings =
             self.warnings.iter().map(|Warning { node, text }| format!("\nwarning: {}: {text}", self.names.name(*node)));
-        let problems =
-            self.problems.iter().cloned().chain(self.record_warnings()).map(|problem| format!("\nwarning: {problem}"));
+        let problems = self
+            .problems
+            .iter()
+            .cloned()
+            .chain(self.unchecked_warnings())
+            .map(|problem| format!("\nwarning: {problem}"));
         let notes: String = protections.chain(problems).chain(warnings).collect();
         // With the names that CSV has, it would not fit 80 columns.
         let mut partitions = self.partitions_table(|id| self.names.name(id), ", ");
@@ -433,6 +465,19 @@ mod tests {
         let status = status.with_sources(Ok(serde_json::from_value(sources).unwrap()));
         let text = status.to_text();
         assert!(text.contains("source api has rejected 9 of 10 records, most recently with missing_app_id"), "{text}");
+        assert_eq!(status.problems, problems);
+    }
+
+    #[test]
+    fn a_failing_receiver_and_a_muted_cluster_are_warnings_that_do_not_fail_the_check() {
+        let failing = json!([{"name": "team", "since": "2026-11-22T20:05:00Z", "pending": 2, "error": "timed out"}]);
+        let health = json!({"open_incidents": 2, "receivers": 1, "failing": failing, "muted": true});
+        let status = Status::new(&view(100, None), &BTreeMap::new());
+        let problems = status.problems.clone();
+        let status = status.with_notifications(Ok(serde_json::from_value(health).unwrap()));
+        let text = status.to_text();
+        assert!(text.contains("receiver team has been failing since 2026-11-22T20:05:00Z: timed out\n"), "{text}");
+        assert!(text.contains("\nwarning: all notifications are muted"), "{text}");
         assert_eq!(status.problems, problems);
     }
 

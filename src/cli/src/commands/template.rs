@@ -3,7 +3,7 @@
 use crate::confirm::{new_key, tell_pending_settings};
 use hourmark_api::{TemplatesChange, TemplatesResponse};
 use hourmark_client::{Client, Method};
-use hourmark_console::connection::Connection;
+use hourmark_console::connection::{Connection, DEFAULT_TIMEOUT};
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::openapi;
 use hourmark_console::output::{self, Format, Output, Table, json};
@@ -11,12 +11,8 @@ use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::time::Duration;
 
 const PATH: &str = "/v1/templates";
-
-/// Longer than an election and the wait for all nodes.
-const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Group paths into routes with your own templates
 ///
@@ -83,7 +79,7 @@ impl Selection {
 }
 
 async fn list(client: &Client, format: Format) -> Outcome {
-    let response: TemplatesResponse = client.ask(PATH, TIMEOUT).await?;
+    let response: TemplatesResponse = client.ask(PATH, DEFAULT_TIMEOUT).await?;
     let mut table = Table::new(["template"]);
     table.rows.extend(response.templates.iter().map(|template| vec![template.clone()]));
     output::print(&match format {
@@ -96,7 +92,7 @@ async fn list(client: &Client, format: Format) -> Outcome {
 async fn remove(selection: &Selection) -> Outcome {
     let remove = selection.all()?;
     let client = selection.connection.client()?;
-    let current: TemplatesResponse = client.ask(PATH, TIMEOUT).await?;
+    let current: TemplatesResponse = client.ask(PATH, DEFAULT_TIMEOUT).await?;
     if let Some(unknown) = selection.templates.iter().find(|template| !current.templates.contains(*template)) {
         return Err(Failure::new(
             Exit::NotFound,
@@ -108,7 +104,7 @@ async fn remove(selection: &Selection) -> Outcome {
 
 async fn change(client: &Client, change: TemplatesChange) -> Outcome {
     let response: TemplatesResponse =
-        client.change_once(Method::Post, PATH, &json(&change), &new_key(), TIMEOUT).await?;
+        client.change_once(Method::Post, PATH, &json(&change), &new_key(), DEFAULT_TIMEOUT).await?;
     let count = response.templates.len();
     tell(format_args!("the cluster now has {count} route template{}", if count == 1 { "" } else { "s" }));
     tell_pending_settings(client, &response.pending_nodes).await;

@@ -130,12 +130,18 @@ impl<'a> QueryClient<'a> {
     fn path(&self, what: &str, mut parameters: Parameters) -> String {
         let consistency = (self.flags.consistency == Consistency::Local).then(|| "local".to_owned());
         parameters.extend([("consistency", consistency), ("after", self.flags.after.clone())]);
-        let given = parameters.into_iter().filter_map(|(name, value)| Some(format!("{name}={}", encode(&value?))));
-        format!("/v1/{what}?{}", given.collect::<Vec<_>>().join("&"))
+        with_query(&format!("/v1/{what}"), parameters)
     }
 }
 
-fn failure(error: Error) -> Failure {
+/// Appends the parameters that have a value to a path.
+pub fn with_query(path: &str, parameters: Parameters) -> String {
+    let given = parameters.into_iter().filter_map(|(name, value)| Some(format!("{name}={}", encode(&value?))));
+    format!("{path}?{}", given.collect::<Vec<_>>().join("&"))
+}
+
+/// Converts an error, and names flags instead of query parameters in its message.
+pub fn failure(error: Error) -> Failure {
     let reworded = match &error {
         Error::Refused(response) if response.code == "bad_parameter" => in_flags(&response.detail),
         _ => None,

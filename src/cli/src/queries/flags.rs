@@ -241,6 +241,15 @@ pub fn as_flags(parameters: &Parameters) -> String {
     parameters.iter().filter_map(|(name, value)| Some(format!(" {} {}", flag(name), quoted(value.as_ref()?)))).collect()
 }
 
+/// Describes an app, or the apps with a prefix, for a message.
+pub fn describe_apps(app: Option<&str>, prefix: Option<&str>) -> String {
+    match (app, prefix) {
+        (Some(app), _) => format!("app {app:?}"),
+        (None, None | Some("")) => "all apps".to_owned(),
+        (None, Some(prefix)) => format!("apps with prefix {prefix:?}"),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -9,15 +9,11 @@ use crate::codec::{
 };
 use bytes::Bytes;
 use cluster_base::environment::{Environment, Stream};
+use cluster_base::tls_client::TlsClient;
 use hourmark_model::format::{Brokers, Sasl, SaslMechanism};
-use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::{ClientConfig, RootCertStore};
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::AsyncWriteExt as _;
 use tokio::time::{Instant, timeout};
-use tokio_rustls::TlsConnector;
 
 const CLIENT_ID: &str = "hourmark";
 /// For the connection, the TLS handshake and the login together.
@@ -30,7 +26,7 @@ const RESPONSE_BYTES_MAX: usize = 64 << 20;
 /// Opens connections to the brokers of one cluster.
 pub struct Connector {
     environment: Environment,
-    tls: Option<TlsConnector>,
+    tls: Option<TlsClient>,
     sasl: Option<Sasl>,
 }
 
@@ -49,7 +45,9 @@ impl Connector {
         let mut tls = None;
         if brokers.tls {
             let ca = brokers.ca.clone();
-            tls = Some(environment.tasks.blocking(move || tls_connector(ca.as_deref())).await?);
+            let loaded = environment.tasks.blocking(move || TlsClient::load(ca.as_deref())).await;
+            let missing = "no CA certificate was found for the brokers; pass one in PEM format with --kafka-ca";
+            tls = Some(loaded.ok_or(missing)?);
         }
         Ok(Connector { environment: environment.clone(), tls, sasl: brokers.sasl.clone() })
     }
@@ -72,14 +70,12 @@ impl Connector {
         let mut stream = stream.map_err(|error| format!("cannot connect to broker {address}: {error}"))?;
         if let Some(tls) = &self.tls {
             let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
-            let name = ServerName::try_from(host.to_owned()).map_err(|error| format!("broker {address}: {error}"))?;
-            let encrypted = tls.connect(name, stream).await.map_err(|error| {
+            stream = tls.connect(host, stream).await.map_err(|error| {
                 format!(
                     "TLS with broker {address} failed: {error}; check that the port uses TLS, and check --kafka-ca; \
                      the broker's certificate must be X.509 version 3, with {host} as a subject alternative name"
                 )
             })?;
-            stream = Box::new(encrypted);
         }
         let mut connection = Connection {
             address: address.to_owned(),
@@ -163,20 +159,4 @@ impl Connection {
         }
         Ok(response.token)
     }
-}
-
-/// Blocks, because it may read the certificates of the operating system.
-fn tls_connector(ca: Option<&str>) -> Result<TlsConnector, String> {
-    let mut roots = RootCertStore::empty();
-    match ca {
-        Some(pem) => roots.add_parsable_certificates(CertificateDer::pem_slice_iter(pem.as_bytes()).flatten()),
-        None => roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs),
-    };
-    if roots.is_empty() {
-        return Err("no CA certificate was found for the brokers; pass one in PEM format with --kafka-ca".to_owned());
-    }
-    #[allow(deprecated, reason = "it has no post-quantum key exchange; Cargo.toml says why it is used")]
-    let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
-    let builder = builder.with_safe_default_protocol_versions().expect("ring supports the default versions");
-    Ok(TlsConnector::from(Arc::new(builder.with_root_certificates(roots).with_no_client_auth())))
 }

@@ -33,7 +33,10 @@ pub const LEVEL_ROUTE_ERASURES: u16 = 8;
 /// Labels: their column in batches, their series in runs and backups, scans and erasures of them, and their settings.
 pub const LEVEL_LABELS: u16 = 9;
 
+/// Records in the metadata: incidents, objectives, receivers and their outbox.
+pub const LEVEL_INCIDENTS: u16 = 10;
+
 const _: () = assert!(cluster_base::PROTECTION_LEVEL <= FEATURE_LEVEL);
 
 /// The highest level that this build understands.
-pub const FEATURE_LEVEL: u16 = LEVEL_LABELS;
+pub const FEATURE_LEVEL: u16 = LEVEL_INCIDENTS;

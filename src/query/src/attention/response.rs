@@ -2,11 +2,12 @@
 
 use crate::response::AsOf;
 use crate::response::body::{Csv, Tabular};
+use hourmark_detect::{FindingView, Numbers};
 use hourmark_table::{Cell, Milliseconds, Row, Value, with_reference};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// The apps that are failing, silent, or slower than usual.
+/// The apps that need attention.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, ToSchema)]
 pub struct AttentionResponse {
     /// The time that the list describes, in UTC.
@@ -34,84 +35,53 @@ pub struct AttentionResponse {
 /// An app and its worst problem.
 #[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
 pub struct AttentionApp {
-    /// The app.
-    pub app_id: String,
-    /// What is wrong.
-    pub problem: AttentionProblem,
-    /// The minute in which the problem began, in UTC.
-    #[schema(format = DateTime, example = "2026-11-22T20:05:00Z")]
-    pub since: String,
-    /// Whether the problem began at or before `since`, which is then the limit of the search.
-    pub began_earlier: bool,
-    /// The route that explains most of the problem. For a silent app, the route that is usually the busiest.
-    #[schema(required = true)]
-    pub route: Option<String>,
-    /// Whether `current` and `usual` describe `route` instead of the whole app.
-    pub of_route: bool,
-    /// The last minutes, or for a silent app the time from `since`.
-    pub current: AttentionNumbers,
-    /// What is usual for an equally long span. Null if there is no history.
-    #[schema(required = true)]
-    pub usual: Option<AttentionNumbers>,
-}
-
-/// What is wrong with an app.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, ToSchema)]
-#[serde(rename_all = "lowercase")]
-pub enum AttentionProblem {
-    /// More requests fail than usual, or most requests fail.
-    Failing,
-    /// Events have stopped arriving.
-    Silent,
-    /// Many requests take much longer than usual.
-    Slower,
-}
-
-/// The rate, errors and duration of an app or route.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, ToSchema)]
-pub struct AttentionNumbers {
-    /// The number of events.
-    pub count: u64,
-    /// The fraction of failures among the events with a known outcome. Null if there are none.
-    #[schema(required = true)]
-    pub error_rate: Option<f64>,
-    /// The 95th percentile of the response times. Null without events.
-    #[schema(required = true)]
-    pub p95_ms: Option<f64>,
+    /// The problem.
+    #[serde(flatten)]
+    pub finding: FindingView,
+    /// The ID of its incident. Null if the cluster had not recorded one at that time.
+    pub id: Option<String>,
 }
 
 impl Tabular for AttentionResponse {
     fn to_csv(&self) -> Csv {
         let keys = "app_id,problem,since,began_earlier,route,of_route";
-        Csv::of(&self.apps, &[keys, "count,error_rate,p95_ms", "usual_count,usual_error_rate,usual_p95_ms"])
+        Csv::of(
+            &self.apps,
+            &[
+                keys,
+                "count,error_rate,p95_ms",
+                "usual_count,usual_error_rate,usual_p95_ms",
+                "cause_label,cause_value,id,summary",
+            ],
+        )
     }
 }
 
 impl Row for AttentionApp {
     fn cells(&self) -> Vec<Cell<'_>> {
-        let problem = match self.problem {
-            AttentionProblem::Failing => "failing",
-            AttentionProblem::Silent => "silent",
-            AttentionProblem::Slower => "slower",
-        };
+        let finding = &self.finding;
         let keys = vec![
-            Cell::new("app_id", Value::text(&self.app_id)),
-            Cell::new("problem", Value::text(problem)),
-            Cell::new("since", Value::TimeText(&self.since)),
-            Cell::new("began_earlier", Value::text(self.began_earlier.to_string())),
-            Cell::nullable("route", self.route.as_deref(), Value::text),
-            Cell::new("of_route", Value::text(self.of_route.to_string())),
+            Cell::new("app_id", Value::text(&finding.app_id)),
+            Cell::new("problem", Value::text(finding.problem.as_str())),
+            Cell::new("since", Value::TimeText(&finding.since)),
+            Cell::new("began_earlier", Value::text(finding.began_earlier.to_string())),
+            Cell::nullable("route", finding.route.as_deref(), Value::text),
+            Cell::new("of_route", Value::text(finding.of_route.to_string())),
         ];
-        [keys, with_reference(self.current.cells(), "usual_", self.usual.as_ref().map(Row::cells))].concat()
+        let explanation = vec![
+            Cell::nullable("cause_label", finding.cause.as_ref().map(|cause| cause.label.as_str()), Value::text),
+            Cell::nullable("cause_value", finding.cause.as_ref().map(|cause| cause.value.as_str()), Value::text),
+            Cell::nullable("id", self.id.as_deref(), Value::text),
+            Cell::new("summary", Value::text(&finding.summary)),
+        ];
+        [keys, with_reference(cells(finding.current), "usual_", finding.usual.map(cells)), explanation].concat()
     }
 }
 
-impl Row for AttentionNumbers {
-    fn cells(&self) -> Vec<Cell<'_>> {
-        vec![
-            Cell::new("count", Value::Count(self.count)),
-            Cell::nullable("error_rate", self.error_rate, Value::Ratio),
-            Cell::nullable("p95_ms", self.p95_ms, |ms| Value::Ms(Milliseconds::Near(ms))),
-        ]
-    }
+fn cells(numbers: Numbers) -> Vec<Cell<'static>> {
+    vec![
+        Cell::new("count", Value::Count(numbers.count)),
+        Cell::nullable("error_rate", numbers.error_rate, Value::Ratio),
+        Cell::nullable("p95_ms", numbers.p95_ms, |ms| Value::Ms(Milliseconds::Near(ms))),
+    ]
 }

@@ -1,9 +1,8 @@
-//! Replays incidents and steady traffic with seeded noise.
+//! Replays incidents with seeded noise, through scans and without records.
 
 use super::*;
-use crate::testing::{Fake, app};
-use hourmark_model::domain::{Details, Event, Hour, Outcome, ResponseTime, Rollup, SketchConfig};
-use hourmark_scan::SeriesRollups;
+use crate::testing::Fake;
+use hourmark_model::domain::{Details, Event, Hour, Outcome, ResponseTime};
 use std::f64::consts::TAU;
 use std::ops::Range;
 
@@ -79,12 +78,11 @@ async fn check(fake: &Fake, minute: u32) -> AttentionResponse {
     fake.query().attention(all, Minute(minute).start(), 20, &Consistency::Linearizable).await.unwrap().0
 }
 
-fn names(response: &AttentionResponse) -> Vec<(&str, AttentionProblem)> {
-    response.apps.iter().map(|entry| (entry.app_id.as_str(), entry.problem)).collect()
+fn names(response: &AttentionResponse) -> Vec<(&str, &str)> {
+    response.apps.iter().map(|entry| (entry.finding.app_id.as_str(), entry.finding.problem.as_str())).collect()
 }
 
-const INCIDENTS: [(&str, AttentionProblem); 3] =
-    [("cart", AttentionProblem::Failing), ("mail", AttentionProblem::Silent), ("checkout", AttentionProblem::Slower)];
+const INCIDENTS: [(&str, &str); 3] = [("cart", "failing"), ("mail", "silent"), ("checkout", "slower")];
 
 /// Returns a cluster with history in which the [`INCIDENTS`] last for these minutes.
 fn with_incidents(minutes: Range<u32>) -> Fake {
@@ -108,10 +106,15 @@ async fn incidents_are_listed_within_three_minutes_and_leave_when_they_end() {
         assert_eq!(names(&response), INCIDENTS);
         assert_eq!((response.app_count, response.flagged_count, response.all_silent), (4, 3, false));
         let since = Minute(start).to_string();
-        assert!(response.apps.iter().all(|entry| entry.since == since && !entry.began_earlier), "{response:?}");
-        let routes: Vec<_> = response.apps.iter().map(|entry| (entry.route.as_deref(), entry.of_route)).collect();
-        assert_eq!(routes[1..], [(Some("/list"), false), (Some("/quick"), true)]);
-        assert_eq!((response.apps[0].current.count, routes[0].0.is_some()), (90, true));
+        assert!(
+            response.apps.iter().all(|entry| entry.finding.since == since && !entry.finding.began_earlier),
+            "{response:?}"
+        );
+        let routes: Vec<_> =
+            response.apps.iter().map(|entry| (entry.finding.route.as_deref(), entry.finding.of_route)).collect();
+        assert_eq!(routes[1..], [(None, false), (Some("/quick"), true)]);
+        assert_eq!((response.apps[0].finding.current.count, routes[0].0), (90, None));
+        assert!(response.apps[..2].iter().all(|entry| entry.finding.on_all_routes), "{response:?}");
         for app_id in ["cart", "mail", "checkout", "steady"] {
             send(&fake, app_id, start + 3..start + 6, Traffic::Normal);
         }
@@ -124,7 +127,7 @@ async fn incidents_stay_listed_for_hours_but_not_forever() {
     let fake = with_incidents(EVENING..EVENING + 150);
     let response = check(&fake, EVENING + 150).await;
     assert_eq!(names(&response), INCIDENTS);
-    assert!(response.apps.iter().all(|entry| entry.began_earlier), "{response:?}");
+    assert!(response.apps.iter().all(|entry| entry.finding.began_earlier), "{response:?}");
     assert!(check(&fake, EVENING + 155).await.all_silent);
     assert!(check(&fake, EVENING + 150 + DAY).await.apps.is_empty());
 }
@@ -135,7 +138,7 @@ async fn the_usual_count_of_a_silent_app_covers_the_whole_silence() {
     send(&fake, "mail", EVENING - 60..EVENING + 1, Traffic::Normal);
     for minutes in [3, 20, 75] {
         let response = check(&fake, EVENING + 1 + minutes).await;
-        assert_eq!(response.apps[0].usual.map(|usual| usual.count), Some(30 * u64::from(minutes)));
+        assert_eq!(response.apps[0].finding.usual.map(|usual| usual.count), Some(30 * u64::from(minutes)));
     }
 }
 
@@ -163,53 +166,5 @@ async fn a_new_app_is_compared_with_its_first_minutes() {
     send(&fake, "cart", EVENING + 45..EVENING + 50, Traffic::Failing);
     let response = check(&fake, EVENING + 50).await;
     assert_eq!(names(&response), [INCIDENTS[0], INCIDENTS[2]]);
-    assert_eq!(response.apps[0].usual, None);
-}
-
-/// Returns a day of minutes with a daily cycle, and with a rate, a speed and an error rate that vary from minute to minute.
-fn noisy_day(random: &mut Random, rate: f64, sketch: &SketchConfig) -> Vec<Rollup> {
-    let mut wobble = 1.0_f64;
-    let minute = |minute: u32| {
-        let load = 1.0 + 0.6 * (TAU * f64::from(minute) / f64::from(DAY)).sin();
-        wobble = wobble.powf(0.8) * random.log_normal(0.08);
-        let error_rate = 0.02 * random.log_normal(0.3);
-        let mut rollup = Rollup::default();
-        let mut arrivals = rate * load * random.log_normal(0.2) + random.uniform().ln();
-        while arrivals > 0.0 {
-            let (time, outcome) = random.request(100.0 * wobble * load.powf(0.3), error_rate);
-            rollup.record_with(outcome, std::iter::once(time), 0, sketch);
-            arrivals += random.uniform().ln();
-        }
-        rollup
-    };
-    (0..DAY).map(minute).collect()
-}
-
-#[test]
-fn steady_noisy_traffic_is_not_flagged_in_any_minute_of_a_week() {
-    let sketch = SketchConfig::default();
-    let mut random = Random(1);
-    let midnight = EVENING - 20 * 60;
-    // Each day of the week has another rate. Only the three days that a check reads are generated.
-    for rate in [0.05, 0.3, 1.0, 3.0, 10.0, 30.0, 60.0] {
-        let days = [(); 3].map(|()| noisy_day(&mut random, rate, &sketch));
-        let mut merged: BTreeMap<(usize, Minute), Rollup> = BTreeMap::new();
-        for minute in midnight..midnight + DAY {
-            let windows = Windows::new(Minute(minute).start()).unwrap();
-            let mut rollups = Vec::new();
-            for (place, period) in windows.spans.0.iter().enumerate() {
-                let rollup = merged.entry((place, period.start)).or_insert_with(|| {
-                    let mut rollup = Rollup::default();
-                    for minute in period.start.0..period.end.0 {
-                        rollup.merge_whole(&days[place.min(2)][(minute % DAY) as usize], &sketch);
-                    }
-                    rollup
-                });
-                rollups.extend((rollup.count() > 0).then(|| (place, rollup.clone())));
-            }
-            let series = SeriesRollups { app: app("steady"), route: None, rollups };
-            let check = Check { series: &series, windows: &windows, sketch: &sketch };
-            assert_eq!(check.finding(), None, "{rate} events a minute, at {}", Minute(minute));
-        }
-    }
+    assert_eq!(response.apps[0].finding.usual, None);
 }

@@ -6,7 +6,7 @@ use hourmark_auth::key::{Key, Right};
 use hourmark_backup::protocol;
 
 /// The roots of the query routes.
-const QUERIES: [&str; 10] = [
+const QUERIES: [&str; 13] = [
     "/v1/apps",
     "/v1/hours",
     "/v1/summary",
@@ -17,6 +17,9 @@ const QUERIES: [&str; 10] = [
     "/v1/labels",
     "/v1/deploys",
     "/v1/compare",
+    "/v1/incidents",
+    "/v1/objectives",
+    "/v1/links",
 ];
 
 /// What a request needs in a closed cluster.
@@ -53,6 +56,7 @@ impl Requirement {
                 | "/v1/cluster/source-records"
                 | "/v1/cluster/producer-records"
                 | "/v1/digest"
+                | "/v1/notifications"
                 | "/v1/settings"
                 | "/v1/templates",
             ) => Requirement::ForAllApps(Right::Read),

@@ -1,4 +1,4 @@
-//! `GET /v1/attention`: lists the apps that are failing, silent, or slower than usual.
+//! `GET /v1/attention`: lists the apps that need attention.
 
 use super::consistency;
 use super::limited::Limited;
@@ -46,9 +46,10 @@ pub struct AttentionParameters {
     pub after: Option<String>,
 }
 
-/// Lists the apps that are failing, silent, or slower than usual.
+/// Lists the apps that need attention.
 ///
-/// The last minutes of each app are compared with the previous hour, and with the same time yesterday and last week.
+/// The list has the open incidents, and problems that are not recorded yet. The last minutes of each app are compared with its
+/// earlier ones, and with the same time on earlier days.
 #[utoipa::path(
     get,
     path = "/v1/attention",

@@ -10,10 +10,10 @@ mod compare;
 mod deploys;
 mod export;
 mod labels;
-mod limited;
+pub(crate) mod limited;
 mod prometheus;
-mod respond;
-mod series;
+pub(crate) mod respond;
+pub(crate) mod series;
 mod shared;
 mod shortcut;
 #[cfg(test)]

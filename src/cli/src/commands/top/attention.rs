@@ -1,5 +1,6 @@
-//! `hourmark top --attention`: shows the apps that are failing, silent, or slower than usual.
+//! `hourmark top --attention`: shows the apps that have a problem, and the causes.
 
+use crate::finding_view;
 use crate::queries::client::QueryClient;
 use crate::queries::flags::Parameters;
 use hourmark_console::failure::unreadable;
@@ -9,7 +10,7 @@ use hourmark_console::output::statistics::{Statistic, decimals};
 use hourmark_console::output::table::{Cell, Color, Column, NEEDED};
 use hourmark_console::output::times::Clock;
 use hourmark_console::output::{self, Format, Table, json, table};
-use hourmark_table::csv::escape_formula;
+use hourmark_detect::{FindingView, Numbers};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
@@ -26,21 +27,9 @@ struct List {
 
 #[derive(Deserialize)]
 struct Entry {
-    app_id: String,
-    problem: String,
-    since: String,
-    began_earlier: bool,
-    route: Option<String>,
-    of_route: bool,
-    current: Numbers,
-    usual: Option<Numbers>,
-}
-
-#[derive(Clone, Copy, Deserialize)]
-struct Numbers {
-    count: u64,
-    error_rate: Option<f64>,
-    p95_ms: Option<f64>,
+    #[serde(flatten)]
+    finding: FindingView,
+    id: Option<String>,
 }
 
 /// Requests the list and prints it.
@@ -58,35 +47,8 @@ pub async fn run(client: &QueryClient<'_>, parameters: Parameters, format: Forma
 }
 
 fn csv(list: &List) -> String {
-    let mut table = Table::new([
-        "app_id",
-        "problem",
-        "since",
-        "began_earlier",
-        "route",
-        "of_route",
-        "count",
-        "error_rate",
-        "p95_ms",
-        "usual_count",
-        "usual_error_rate",
-        "usual_p95_ms",
-    ]);
-    let decimal = |value: Option<f64>| value.map(|value| format!("{value:?}")).unwrap_or_default();
-    let fields = |numbers: Numbers| [numbers.count.to_string(), decimal(numbers.error_rate), decimal(numbers.p95_ms)];
-    for entry in &list.apps {
-        let mut row = vec![
-            escape_formula(&entry.app_id),
-            entry.problem.clone(),
-            entry.since.clone(),
-            entry.began_earlier.to_string(),
-            escape_formula(entry.route.as_deref().unwrap_or_default()),
-            entry.of_route.to_string(),
-        ];
-        row.extend(fields(entry.current));
-        row.extend(entry.usual.map(fields).unwrap_or_default());
-        table.rows.push(row);
-    }
+    let mut table = Table::new(finding_view::CSV_HEADER);
+    table.rows.extend(list.apps.iter().map(|entry| finding_view::csv_row(&entry.finding, entry.id.as_deref())));
     table.to_csv()
 }
 
@@ -106,34 +68,39 @@ fn text(list: &List, clock: &Clock, screen: &Screen) -> String {
     if list.all_silent {
         title += &screen.wrap("No app is sending events. Check the senders and their connection to the cluster.");
     }
-    let since = |entry: &Entry| {
-        let time = clock.at(&entry.since).strftime("%R").to_string();
-        if entry.began_earlier { format!("before {time}") } else { time }
-    };
-    let columns = [
-        Column::left(
-            "problem",
-            NEEDED,
-            apps.iter().map(|entry| Cell { text: entry.problem.clone(), tone: Color::Bad }),
-        ),
-        Column::left("since", NEEDED, apps.iter().map(since)),
-        Column::left("now", NEEDED, apps.iter().map(|entry| entry.describe(Some(entry.current)))),
-        Column::left("usual", NEEDED, apps.iter().map(|entry| entry.describe(entry.usual))),
-        Column::left("route", NEEDED, apps.iter().map(|entry| entry.route.clone().unwrap_or_default())),
-    ];
-    title + &table::text(&Column::left("app", NEEDED, apps.iter().map(|entry| entry.app_id.clone())), &columns, screen)
+    let findings = || apps.iter().map(|entry| &entry.finding);
+    let problems = findings().map(|finding| Cell { text: finding.problem.clone(), tone: Color::Bad });
+    let since = findings().map(|finding| {
+        let start = clock.at(&finding.since);
+        let time = start.strftime(if start.date() == clock.at(&list.at).date() { "%R" } else { "%F %R" }).to_string();
+        if finding.began_earlier { format!("before {time}") } else { time }
+    });
+    let mut columns = vec![Column::left("problem", NEEDED, problems), Column::left("since", NEEDED, since)];
+    let is_older_node = findings().all(|finding| finding.detail.is_empty());
+    if is_older_node {
+        columns.extend([
+            Column::left("now", NEEDED, findings().map(|finding| describe(&finding.problem, Some(finding.current)))),
+            Column::left("usual", NEEDED, findings().map(|finding| describe(&finding.problem, finding.usual))),
+            Column::left("route", NEEDED, findings().map(finding_view::cause)),
+        ]);
+    } else {
+        columns.extend([
+            Column::left("detail", NEEDED, findings().map(|finding| finding.detail.clone())),
+            Column::left("cause", NEEDED, findings().map(finding_view::cause)),
+        ]);
+    }
+    let names = Column::left("app", NEEDED, findings().map(|finding| finding.app_id.clone()));
+    title + &table::text(&names, &columns, screen)
 }
 
-impl Entry {
-    /// Formats the number that shows the problem.
-    fn describe(&self, numbers: Option<Numbers>) -> String {
-        let text = numbers.and_then(|numbers| match self.problem.as_str() {
-            "failing" => numbers.error_rate.map(|rate| format!("{} errors", Statistic::ErrorRate.text(rate, 0))),
-            "slower" => numbers.p95_ms.map(|ms| format!("p95 {ms:.*} ms", decimals(std::iter::once(ms)))),
-            _ => Some(format!("{} events", numbers.count)),
-        });
-        text.unwrap_or_default()
-    }
+/// Formats the number that shows a problem, for a node that sends no `detail`.
+fn describe(problem: &str, numbers: Option<Numbers>) -> String {
+    let text = numbers.and_then(|numbers| match problem {
+        "failing" => numbers.error_rate.map(|rate| format!("{} errors", Statistic::ErrorRate.text(rate, 0))),
+        "slower" => numbers.p95_ms.map(|ms| format!("p95 {ms:.*} ms", decimals(std::iter::once(ms)))),
+        _ => Some(format!("{} events", numbers.count)),
+    });
+    text.unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -145,6 +112,32 @@ mod tests {
         let list = json!({"at": "2026-11-22T20:20:31Z", "app_count": 30, "flagged_count": apps.len(),
             "all_silent": false, "apps": apps});
         serde_json::from_value(list).unwrap()
+    }
+
+    #[test]
+    fn the_table_shows_the_detail_and_the_cause() {
+        let entry = |route: Value, cause: Value| {
+            json!({"app_id": "a", "problem": "rejecting", "since": "2026-11-21T20:05:00Z", "began_earlier": false,
+                "on_all_routes": route.is_null(), "route": route, "of_route": false, "current": {"count": 9}, "cause": cause,
+                "detail": "40% 4xx", "id": "9f2c4e07b1d85a36", "summary": "=a"})
+        };
+        let flagged = list(&[
+            entry(Value::Null, Value::Null),
+            entry(json!("/pay"), json!({"label": "route", "value": "/pay"})),
+            entry(json!("/pay"), json!({"label": "version", "value": "=2"})),
+        ]);
+        let table = text(&flagged, &Clock::new(None), &Screen::plain(100, false));
+        for cause in ["all routes", "/pay", "version =2 on /pay"] {
+            assert!(table.contains(&format!("rejecting  2026-11-21 20:05  40% 4xx  {cause}\n")), "{table}");
+        }
+        assert!(csv(&flagged).ends_with(",/pay,false,9,,,,,,version,'=2,9f2c4e07b1d85a36,'=a\n"));
+    }
+
+    #[test]
+    fn a_problem_of_a_later_release_is_shown_by_its_name() {
+        let entry = json!({"app_id": "a", "problem": "flapping", "since": "2026-11-22T20:05:00Z", "began_earlier": false,
+            "of_route": false, "current": {"count": 9}});
+        assert!(csv(&list(&[entry])).contains("\na,flapping,"));
     }
 
     #[test]
@@ -167,7 +160,9 @@ mod tests {
                 "=a slower 20:05 p95 631 ms p95 176 ms /pay",
             ]
         );
-        assert!(csv(&flagged).contains("\n'=a,failing,2026-11-22T20:05:00Z,false,/pay,false,0,0.6,631.0,90,,176.0\n"));
+        assert!(
+            csv(&flagged).contains("\n'=a,failing,2026-11-22T20:05:00Z,false,/pay,false,0,0.6,631.0,90,,176.0,,,,\n")
+        );
         assert_eq!(show(&list(&[])), "Nothing needs attention at 2026-11-22 20:20 UTC (30 apps checked).\n");
     }
 }

@@ -30,7 +30,7 @@ const CURVES_MAX: u16 = 200;
 Examples:
   # The slowest apps of the last hour, by p99
   hourmark top
-  # Apps that are failing, silent, or slower than usual
+  # Apps that have a problem now, and the causes
   hourmark top --attention
   # Apps that got slower this week
   hourmark top --compare week --by p95_change
@@ -51,7 +51,8 @@ events for a stable result. Tables round values and omit columns that do not fit
 
 The exit code is 3 if there are no events in the range. With --attention, it is 0 whether or not any app needs attention.")]
 pub struct Arguments {
-    /// List the apps that are failing, silent, or slower than usual. With --to, show the list as it was at that time
+    /// List the apps that are failing, silent, rejecting requests, slower or quieter than usual, or burning their error budget.
+    /// With --to, show the list as it was at that time
     #[arg(long, conflicts_with_all = [
         "by", "compare", "order", "count_min", "last", "from", "since", "group_by", "route", "outcome", "quantiles",
         "below", "slo", "apdex", "labels",

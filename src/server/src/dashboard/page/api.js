@@ -5,6 +5,8 @@ const KEY_ITEM = `hourmark-key:${location.pathname}`;
 const RESPONSE_MS_MAX = 60_000;
 /** These are codes and not statuses, because a proxy's 401 is not about an API key. */
 const KEY_ERROR_CODES = ["key_required", "unknown_key", "key_expired", "not_allowed"];
+/** With these statuses, no request gets through to the node, so the last results must stay. */
+const UNREACHED_STATUSES = [0, 401, 502, 504];
 
 /** An error response. The status is 0 if there was no response. */
 export class ApiError extends Error {
@@ -87,6 +89,22 @@ export async function get(path, params, signal) {
   signal?.throwIfAborted();
   if (!body) throw new ApiError(0, "", "the response is incomplete or not JSON; check your proxy");
   return body;
+}
+
+/**
+ * Turns an error response into `undefined`. That includes status 403, which an old node may return for a route that it does not know.
+ * @template T @param {Promise<T>} response
+ */
+export function ifAvailable(response) {
+  return response.catch(error => {
+    if (error instanceof ApiError && !UNREACHED_STATUSES.includes(error.status)) return undefined;
+    throw error;
+  });
+}
+
+/** Requests a part that the view can do without. @param {string} path @param {Params} params @param {AbortSignal} signal */
+export function getOptional(path, params, signal) {
+  return ifAvailable(get(path, params, signal));
 }
 
 /** These queries are unavailable during an upgrade, which says nothing about the majority. @param {string} path @param {Params} params */

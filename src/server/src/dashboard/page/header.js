@@ -45,8 +45,8 @@ function searchField(state) {
   const field = h("input", {
     id: "search",
     type: "search",
-    placeholder: "Search apps",
-    "aria-label": "Search apps",
+    placeholder: "Search apps, routes",
+    "aria-label": "Search apps and routes",
     autocomplete: "off",
     spellcheck: "false",
     maxlength: 200,

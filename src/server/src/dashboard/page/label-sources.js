@@ -1,6 +1,6 @@
 // The queries about labels, deploys and environments. They fail during an upgrade, so every view must work without their results.
 
-import { ApiError, query, serverNow } from "./api.js";
+import { ifAvailable, query, serverNow } from "./api.js";
 import { DAY, HOUR, MINUTE, iso, localTime, parseLocalTime, spanOf } from "./components/format.js";
 import { rowName } from "./components/ranking.js";
 import { SPLIT_COLORS } from "./components/split.js";
@@ -12,17 +12,6 @@ import { canGroupBy, filterOf } from "./state.js";
 const STANDARD_LABELS = ["version", "instance", "region", "environment"];
 /** The most values in a dropdown. */
 const CHOICES_MAX = 200;
-
-/**
- * Turns a node's error into `undefined`. That includes status 403, which an old node may return for a route that it does not know.
- * @template T @param {Promise<T>} response
- */
-function ifAvailable(response) {
-  return response.catch(error => {
-    if (error instanceof ApiError && error.code && error.status !== 401) return undefined;
-    throw error;
-  });
-}
 
 /** @param {State} state @param {string} path @param {Params} params @param {AbortSignal} signal @returns {Promise<any>} */
 function readIfAvailable(state, path, params, signal) {

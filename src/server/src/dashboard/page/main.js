@@ -19,7 +19,7 @@ const RETRY_MS = 2000;
 const PAUSE_FACTOR = 10;
 const PAUSE_MS_MAX = 120_000;
 /** The results of this many sources are kept, so that sorting and the back button need not wait for the rest. */
-const RESULTS_MAX = 40;
+const RESULTS_MAX = 80;
 
 const main = byId("main");
 /** By the key of the source, oldest first. @type {Map<string, {value: unknown, at: number}>} */

@@ -1,12 +1,12 @@
 // The queries behind the views. They choose the step for a time range, and fall back to hours where minutes are missing.
 
-import { ApiError, query, serverNow, unless } from "./api.js";
+import { ApiError, ifAvailable, query, serverNow, unless } from "./api.js";
 import { DAY, HOUR, MINUTE, iso, spanOf, timeZone } from "./components/format.js";
 import { rowName } from "./components/ranking.js";
 import { QUANTILES } from "./components/statistics.js";
 import { activeTime, isDense, loadsOf, timelineOf, totalCount } from "./components/timeline.js";
 import { findExtent } from "./extent.js";
-import { RANGES, ROWS_MAX, comparisonOf, prefixOf, rangeName, selectedSpan, sortingOf, widen } from "./state.js";
+import { RANGES, ROWS_MAX, absoluteRange, comparisonOf, prefixOf, rangeName, selectedSpan, sortingOf, widen } from "./state.js";
 
 /** @type {Record<string, number>} */
 export const STEPS = { "1m": MINUTE, "5m": 5 * MINUTE, "15m": 15 * MINUTE, hour: HOUR, day: DAY, week: 7 * DAY };
@@ -100,24 +100,61 @@ export function curveStep(state) {
   return STEPS[step] < STEPS[finest] ? finest : step;
 }
 
+/**
+ * Queries a series in steps of `wanted`, or of an hour where minutes are missing.
+ * @param {State} state @param {string} wanted @param {Params} extra @param {AbortSignal} signal
+ */
+async function readTimeline(state, wanted, extra, signal) {
+  const selection = selectionParams(state);
+  const paramsFor = (/** @type {string} */ step) => ({ ...selection, ...rangeParams(state, Math.min(STEPS[step], HOUR)), step });
+  const read = (/** @type {string} */ step) => query("v1/series", { ...paramsFor(step), ...extra }, signal);
+  /** @type {SeriesResponse | undefined} */
+  const first = await (STEPS[wanted] < HOUR ? unless(400, read(wanted)) : read(wanted));
+  const isHourly = !first || (STEPS[wanted] < HOUR && startsLate(first));
+  const step = isHourly ? "hour" : wanted;
+  return { timeline: timelineOf(isHourly ? await read(step) : first, STEPS[step], serverNow()), isHourly, params: paramsFor(step) };
+}
+
 /** @param {State} state @returns {Source<SeriesResult>} */
 export function seriesSource(state) {
   const selection = selectionParams(state);
   return {
     key: ["series", selection, rangeParams(state, MINUTE)],
     async load(signal) {
-      const paramsFor = (/** @type {string} */ step) => ({ ...selection, ...rangeParams(state, Math.min(STEPS[step], HOUR)), step });
-      const read = (/** @type {string} */ step) => query("v1/series", { ...paramsFor(step), histogram: state.app && "true" }, signal);
       const isCrowded = await hasManyApps(state, signal);
       if (isCrowded) await attentionLoaded;
-      const wanted = chartStep(state, isCrowded);
-      /** @type {SeriesResponse | undefined} */
-      const first = await (STEPS[wanted] < HOUR ? unless(400, read(wanted)) : read(wanted));
-      const isHourly = !first || (STEPS[wanted] < HOUR && startsLate(first));
-      const step = isHourly ? "hour" : wanted;
-      const timeline = timelineOf(isHourly ? await read(step) : first, STEPS[step], serverNow());
-      return { timeline, isHourly, params: paramsFor(step), activeMs: await measureSeries(timeline, step, selection, signal) };
+      const series = await readTimeline(state, chartStep(state, isCrowded), { histogram: state.app && "true" }, signal);
+      return { ...series, activeMs: await measureSeries(series.timeline, series.params.step, selection, signal) };
     },
+  };
+}
+
+/** Returns how far back the usual values are. Whole days and weeks keep the daily and weekly patterns aligned. @param {State} state */
+function usualShift(state) {
+  const { from, to } = selectedSpan(state);
+  if (to - from <= DAY && state.compare !== "week") return { shiftMs: DAY, name: "day before" };
+  const weeks = Math.ceil((to - from) / STEPS.week);
+  return { shiftMs: weeks * STEPS.week, name: weeks === 1 ? "week before" : `${weeks} weeks before` };
+}
+
+/** @param {State} state @returns {Source<Usual | undefined>} */
+export function usualSource(state) {
+  const { shiftMs, name } = usualShift(state);
+  const read = async (/** @type {AbortSignal} */ signal) => {
+    const isCrowded = await hasManyApps(state, signal);
+    if (isCrowded) await attentionLoaded;
+    const { from, to } = selectedSpan(state);
+    // A live range moves on while the result is kept.
+    const earlier = { ...state, ...absoluteRange({ from: from - shiftMs, to: to - shiftMs + MINUTE }) };
+    const step = chartStep(state, isCrowded);
+    const { timeline } = await readTimeline(earlier, isCrowded && STEPS[step] < HOUR ? "hour" : step, {}, signal);
+    return { timeline, shiftMs, name };
+  };
+  return {
+    key: ["usual", selectionParams(state), rangeParams(state, MINUTE), shiftMs],
+    isOptional: true,
+    keepMs: MINUTE,
+    load: signal => ifAvailable(read(signal)),
   };
 }
 

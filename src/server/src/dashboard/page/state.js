@@ -138,10 +138,11 @@ export function link(changes) {
  * Returns the link to an app, a route or, without either, the overview. The time range is kept.
  * @param {string} app
  * @param {string} route
+ * @param {Partial<State>} changes
  */
-export function subjectLink(app = "", route = "") {
-  const reset = app === currentState().app ? {} : { by: "", order: "", rows: "", min: "", ...NO_LABELS };
-  return link({ ...reset, view: "", app, route });
+export function subjectLink(app = "", route = "", changes = {}) {
+  const reset = app === currentState().app ? {} : { by: "", order: "", rows: "", min: "", slo: "", below: "", ...NO_LABELS };
+  return link({ ...reset, view: "", app, route, ...changes });
 }
 
 /** @param {Partial<State>} changes */

@@ -31,6 +31,7 @@ interface Change {
 }
 interface Comparison {
   before: Statistics;
+  count: Change;
   median: Change;
   quantiles: Change[];
   error_rate?: Change;
@@ -93,20 +94,41 @@ interface CompareResponse {
   total: VersionRow;
   routes: VersionRow[];
 }
-interface Traffic {
-  count: number;
-  error_rate: number | null;
-  p95_ms: number | null;
-}
 interface Finding {
   app_id: string;
-  problem: "failing" | "slower" | "silent";
+  problem: string;
   since: string;
   began_earlier: boolean;
   route: string | null;
   of_route: boolean;
-  current: Traffic;
-  usual: Traffic | null;
+  cause?: { label: string; value: string } | null;
+  on_all_routes?: boolean;
+  deploy?: { version: string; first_seen: string } | null;
+  detail?: string;
+}
+interface Incident extends Finding {
+  until: string | null;
+  ending: string | null;
+}
+interface IncidentList {
+  incidents: Incident[];
+  truncated: boolean;
+}
+interface ObjectiveStatus {
+  route: string | null;
+  objective: number;
+  below_ms: number | null;
+  budget: { days: number; count: number; bad_count: number; remaining: number | null } | null;
+}
+interface ObjectiveList {
+  objectives: ObjectiveStatus[];
+}
+interface LinkList {
+  links: { name: string; url: string }[];
+}
+interface RouteMatch {
+  app_id: string;
+  route: string;
 }
 interface AttentionResponse {
   at: string;
@@ -164,6 +186,12 @@ interface SourceStatus {
 interface SourceStatuses {
   sources: SourceStatus[];
 }
+interface NotificationHealth {
+  open_incidents: number;
+  receivers: number;
+  failing: { name: string; since: string; pending: number; error: string }[];
+  muted: boolean;
+}
 interface QuarantineResponse {
   entries: { partition: number; offset: number; events: number; bytes: number; reason: string }[];
 }
@@ -188,10 +216,19 @@ interface Timeline extends Span {
 interface Load extends Span {
   count: number;
 }
-/** What the time charts of a view share. `since` marks the start of a problem. */
+/** The time of an incident, and its row in a tooltip. */
+interface Band extends Span, TooltipRow {}
+/** The period that charts compare with. It is `shiftMs` earlier. */
+interface Usual {
+  timeline: Timeline;
+  shiftMs: number;
+  name: string;
+}
+/** What the time charts of a view share. */
 interface ChartOptions {
   isLog?: boolean;
-  since?: number;
+  bands?: Band[];
+  usual?: Usual;
   deploys?: Deploy[];
   onZoom?: (span: Span) => void;
   onZoomOut?: () => void;
@@ -201,7 +238,7 @@ interface ChartSeries {
   /** The name of a CSS variable, without the dashes. */
   color: string;
   values: (number | null)[];
-  shape: "line" | "area" | "bars" | "none";
+  shape: "line" | "dashed" | "area" | "bars" | "none";
 }
 interface TooltipRow {
   label: string;
@@ -259,6 +296,7 @@ type State = Record<
 type Params = Record<string, string | number | undefined>;
 type Child = Node | string | false | null | undefined | Child[];
 type Attributes = Record<string, string | number | boolean | undefined | ((event: any) => void)>;
+type SubjectHref = (app: string, route: string, changes: Partial<State>) => string;
 type Tone = "good" | "warn" | "bad" | "plain";
 
 /** One part of a view's data. Equal keys mean equal requests. `load` may publish a preliminary result before it returns. */
@@ -332,4 +370,23 @@ interface DetailData {
   curves?: { split?: Split };
   labels: LabelsResult;
   versions: VersionsResult;
+  usual?: Usual;
+  incidents?: IncidentList;
+  objectives?: ObjectiveList;
+  links?: LinkList;
+}
+interface OverviewData {
+  attention: AttentionResponse;
+  ranking: RankingResult;
+  series: SeriesResult;
+  environments: string[];
+  usual?: Usual;
+  incidents?: IncidentList;
+  matches?: RouteMatch[];
+}
+interface ClusterData {
+  status: { cluster?: ClusterResponse };
+  quarantined: { quarantine?: QuarantineResponse };
+  kafka: { statuses?: SourceStatuses };
+  notifications?: NotificationHealth;
 }

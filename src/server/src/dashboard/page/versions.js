@@ -3,6 +3,7 @@
 import { h } from "./components/dom.js";
 import { compact, counted, durationText, moment, shortName, visibleName, whole } from "./components/format.js";
 import { errorRateText } from "./components/statistics.js";
+import { hasOtherStatuses, rejectsMore } from "./components/statuses.js";
 import { card, dropdown, head, nameText, table } from "./components/widgets.js";
 import { nameChoices } from "./labels.js";
 import { go, subjectLink } from "./state.js";
@@ -35,8 +36,9 @@ function versionRow({ route, current, baseline, significant }, app) {
   const name = route === undefined ? "All requests" : h("a", { href: subjectLink(app, route), title: visibleName(route) }, nameText(route));
   const cells = VERSION_COLUMNS.map(({ text, test }) => {
     const verdict = test && significant[test];
-    // Requests that fail quickly make a version faster, which is not good news.
-    const betterTone = significant.errors === "worse" ? "plain" : "good";
+    // Requests that fail or are rejected quickly make a version faster, which is not good news.
+    const isMisleading = test === "errors" ? rejectsMore(current, baseline) : hasOtherStatuses(current, baseline);
+    const betterTone = significant.errors === "worse" || isMisleading ? "plain" : "good";
     return h(
       "td.number",
       {},
@@ -55,6 +57,8 @@ function versionVerdict(rows, pair) {
   if (!rows.some(row => row.current)) return `${version} has no requests here in this time range.`;
   if (!rows.some(row => row.baseline)) return `${baseline} has no requests here in this time range.`;
   const verdict = /** @type {const} */ (["worse", "better"]).find(one => rows.some(row => hasVerdict(row, one)));
+  // The first row covers all others.
+  if (verdict !== "worse" && rejectsMore(rows[0].current, rows[0].baseline)) return `${version} has a higher 4xx rate than ${baseline}.`;
   if (!verdict) return `No difference between ${version} and ${baseline} is beyond chance.`;
   const routes = rows.filter(row => row.route !== undefined && hasVerdict(row, verdict));
   return `${version} is ${verdict} than ${baseline}${routes.length ? ` on ${counted(routes.length, "route")}` : ""}.`;

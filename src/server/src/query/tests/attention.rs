@@ -1,4 +1,4 @@
-//! `/v1/attention` as clients see it. The rules are tested in `hourmark-query`.
+//! `/v1/attention` as clients see it. The rules are tested in `hourmark-detect`.
 
 use super::Router as _;
 use crate::http::testing::{ask, send};
@@ -30,7 +30,9 @@ fn fake() -> Fake {
 async fn the_most_severe_app_comes_first_in_json_and_csv() {
     let router = fake().router();
     let cart = json!({"app_id": "=cart", "problem": "failing", "since": "2026-11-22T20:28:00Z", "began_earlier": false,
-        "route": "/pay", "of_route": false, "current": {"count": 30, "error_rate": 1.0, "p95_ms": 2.0}, "usual": null});
+        "route": "/pay", "of_route": false, "usual": null, "id": null, "cause": null, "on_all_routes": false, "deploy": null,
+        "current": {"count": 30, "error_rate": 1.0, "p95_ms": 2.0, "p99_ms": 2.0, "rejection_rate": 0.0}, "detail": "100% errors",
+        "summary": "=cart has been failing since 20:28 UTC, on /pay: 100% errors."});
     assert_eq!(
         ask(&router, "/v1/attention?limit=1").await.json(),
         json!({"at": "2026-11-22T20:30:00Z", "app_count": 2, "flagged_count": 2, "all_silent": false, "apps": [cart]})
@@ -39,7 +41,10 @@ async fn the_most_severe_app_comes_first_in_json_and_csv() {
     let seen = send(&router, request).await;
     let csv = std::str::from_utf8(&seen.body).unwrap();
     let row = csv.lines().nth(1).unwrap();
-    assert!(row.starts_with("'=cart,failing,") && row.ends_with(",false,/pay,false,30,1.0,2.0,,,"), "{csv}");
+    assert!(
+        row.starts_with("'=cart,failing,") && row.contains(",false,/pay,false,30,1.0,2.0,,,,,,,\"'=cart has"),
+        "{csv}"
+    );
 }
 
 #[tokio::test]

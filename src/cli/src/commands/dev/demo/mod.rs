@@ -4,8 +4,9 @@ mod shop;
 mod traffic;
 
 use super::child::Plan;
+use crate::confirm::new_key;
 use cluster::environment::{SystemClock, WallClock};
-use hourmark_client::{Client, Error, Events, batch_media_type};
+use hourmark_client::{Client, Error, Events, Method, batch_media_type};
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::output;
 use hourmark_console::process::{program, tell};
@@ -23,6 +24,9 @@ const NOTICE: &str = "Demo: all data is generated";
 
 /// A little more than a week, so that the last hours can be compared with the week before.
 const HISTORY: u64 = 7 * DAY + 4 * HOUR;
+
+/// Checkout meets this objective, except during the staged incident.
+const OBJECTIVE: &str = r#"{"app_id": "checkout", "objective": 99, "below_ms": 1000}"#;
 
 /// How long a query may wait, which includes aggregating the history on a slow machine.
 const TIMEOUT: Duration = Duration::from_secs(300);
@@ -56,6 +60,7 @@ pub async fn run(plans: &[Plan]) -> Outcome {
     // A query waits until all acknowledged events are aggregated.
     feed.client.ask::<Value>("/v1/top?limit=1", TIMEOUT).await?;
     bar.finish_and_clear();
+    feed.client.change_once::<Value>(Method::Put, "/v1/objectives", OBJECTIVE, &new_key(), TIMEOUT).await?;
     output::print(&banner(plans, &program()))?;
 
     // Returning would delete the cluster, although the user may only have created an API key.
@@ -151,6 +156,8 @@ fn banner(plans: &[Plan], program: &str) -> String {
          slower, and POST /charges fails on one instance of payments. The incident lasts\n\
          {length} minutes, and returns every {period} hours.\n\n\
          Show what needs attention:\n  {program} top --attention --server {url}\n\
+         List the incidents, and show the error budget of checkout:\n  {program} incidents --server {url}\n  \
+         {program} slo list checkout --server {url}\n\
          Rank the routes of checkout:\n  {program} top --app checkout --group-by route --last 10m --server {url}\n\n\
          Ctrl-C stops all nodes and deletes the data.\n",
         addresses = super::banner::addresses(plans),

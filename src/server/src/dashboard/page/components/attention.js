@@ -1,66 +1,79 @@
-// Shows the apps that are failing, slower than usual or silent.
+// Shows the problems of apps, with their causes.
 
 import { h } from "./dom.js";
-import { DAY, MINUTE, counted, durationText, elapsed, growth, moment, percent, sentence, timeOfDay, whole } from "./format.js";
+import { DAY, MINUTE, counted, elapsed, moment, sentence, shortName, timeOfDay, visibleName, whole } from "./format.js";
 import { icon, nameText } from "./widgets.js";
 
-/** @type {Record<Finding["problem"], {label: string, tone: Tone, sign: "alert" | "clock" | "silent"}>} */
+/** @type {Record<string, {label: string, tone: Tone, sign: Parameters<typeof icon>[0]}>} */
 const PROBLEMS = {
   failing: { label: "Failing", tone: "bad", sign: "alert" },
-  slower: { label: "Slower", tone: "warn", sign: "clock" },
   silent: { label: "Silent", tone: "warn", sign: "silent" },
+  rejecting: { label: "Rejecting", tone: "warn", sign: "lock" },
+  slower: { label: "Slower", tone: "warn", sign: "clock" },
+  quieter: { label: "Quieter", tone: "warn", sign: "down" },
+  burning: { label: "Burning budget", tone: "warn", sign: "pulse" },
 };
+
+/** A newer node may report a problem that this page does not know. @param {Finding} finding */
+export function problemOf({ problem }) {
+  return PROBLEMS[problem] ?? { label: problem, tone: "warn", sign: "alert" };
+}
 
 /** @param {Finding} finding */
 export function problemChip(finding) {
-  const { label, tone, sign } = PROBLEMS[finding.problem];
+  const { label, tone, sign } = problemOf(finding);
   return h(`span.chip.problem.${tone}`, {}, icon(sign), label);
 }
 
-/** @param {Finding} finding @param {number} lastedMs @returns {[string, string]} what is wrong, and what is usual */
-function evidence({ problem, current, usual }, lastedMs) {
-  if (problem === "silent") return [`No events for ${elapsed(lastedMs)}`, usual ? `expected about ${whole(usual.count)}` : ""];
-  if (problem === "failing") {
-    return [`${percent(current.error_rate ?? 0)} errors`, usual?.error_rate == null ? "" : `usually ${percent(usual.error_rate)}`];
-  }
-  const p95 = current.p95_ms ?? 0;
-  if (!usual?.p95_ms) return [`p95 ${durationText(p95)}`, ""];
+/** Returns the most severe finding of each app or route. @param {"app_id" | "route"} field @param {Finding[]} findings the worst first */
+export function findingsBy(field, findings = []) {
+  return new Map(findings.toReversed().map(finding => [finding[field] ?? "", finding]));
+}
+
+/** Says where a problem is, and which deploy came before it. @param {Finding} finding @param {SubjectHref} href */
+function explanation({ app_id: app, route, cause, deploy, on_all_routes: isOnAllRoutes }, href) {
+  const culprit = (/** @type {string} */ words, /** @type {string} */ address, /** @type {string} */ name) =>
+    h("span.culprit", {}, words, h("a.route", { href: address }, nameText(name)));
+  const label = cause?.label === "route" ? undefined : cause;
+  const isDeployNamed = label?.label === "version" && label.value === deploy?.version;
+  const version = deploy && !isDeployNamed && ["version ", h("bdi", {}, shortName(deploy.version)), " "];
   return [
-    `p95 ${durationText(p95)}`,
-    `${p95 > usual.p95_ms ? `up ${growth(p95 / usual.p95_ms)}, ` : ""}usually ${durationText(usual.p95_ms)}`,
+    route !== null && culprit(cause && !label ? " only on " : " on ", href(app, route, { label: "" }), route),
+    route === null && !cause && isOnAllRoutes && h("span", {}, " on all routes"),
+    label && culprit(" only on ", href(app, "", { label: `${label.label}:${label.value}` }), `${label.label} ${label.value}`),
+    deploy && h("span", {}, " · ", version, `deployed at ${timeOfDay(Date.parse(deploy.first_seen))}`),
   ];
 }
 
-/** @param {Finding} finding @param {number} at @param {(app: string, route: string) => string} href */
-function findingRow(finding, at, href) {
-  const { app_id: app, route } = finding;
-  const since = Math.floor(Date.parse(finding.since) / MINUTE) * MINUTE;
-  const lastedMs = Math.max(at - since, MINUTE);
-  const [wrong, usual] = evidence(finding, lastedMs);
-  const start = lastedMs < DAY / 2 ? timeOfDay(since) : moment(since);
-  const usualNote = usual && h("span", {}, ` (${usual})`);
-  const routeLink = route !== null && h("a.route", { href: href(app, route) }, nameText(route));
-  const culprit = routeLink && h("span.culprit", {}, finding.of_route ? " on " : " mostly on ", routeLink);
+/** @param {Finding} finding @param {Child} when @param {SubjectHref} href */
+export function findingRow(finding, when, href) {
+  const { app_id: app, detail = "" } = finding;
+  // The page of the cause shows a higher rate.
+  const isDiluted = finding.cause && !finding.of_route && ["failing", "rejecting"].includes(finding.problem);
   return h(
-    `li.${PROBLEMS[finding.problem].tone}`,
+    `li.${problemOf(finding).tone}`,
     {},
     problemChip(finding),
-    h("a.app", { href: href(app, "") }, nameText(app)),
-    h("p.evidence", {}, h("b", {}, wrong), finding.of_route ? [culprit, usualNote] : [usualNote, culprit]),
-    h(
-      "p.since",
-      {},
-      finding.began_earlier ? `since ${start} or earlier` : [`since ${start}`, h("span.wide", {}, ` · ${elapsed(lastedMs)}`)],
-    ),
+    h("a.app", { href: href(app, "", { label: "" }) }, nameText(app)),
+    h("p.evidence", {}, h("b", {}, visibleName(detail)), isDiluted && h("span", {}, " (whole app)"), explanation(finding, href)),
+    h("p.since", {}, when),
   );
 }
 
-/** @param {Finding[]} findings @param {string} at @param {(app: string, route: string) => string} href */
+/** @param {Finding} finding @param {number} at */
+function sinceText(finding, at) {
+  const since = Math.floor(Date.parse(finding.since) / MINUTE) * MINUTE;
+  const lastedMs = Math.max(at - since, MINUTE);
+  const start = lastedMs < DAY / 2 ? timeOfDay(since) : moment(since);
+  return finding.began_earlier ? `since ${start} or earlier` : [`since ${start}`, h("span.wide", {}, ` · ${elapsed(lastedMs)}`)];
+}
+
+/** @param {Finding[]} findings @param {string} at @param {SubjectHref} href */
 export function findingList(findings, at, href) {
   return h(
     "ul.findings",
     {},
-    findings.map(finding => findingRow(finding, Date.parse(at), href)),
+    findings.map(finding => findingRow(finding, sinceText(finding, Date.parse(at)), href)),
   );
 }
 
@@ -71,7 +84,7 @@ export function attentionSection(...body) {
 
 /**
  * @param {AttentionResponse | undefined} attention absent while it is loading
- * @param {{href: (app: string, route: string) => string, rows: number, moreHref: string, isLive: boolean}} options
+ * @param {{href: SubjectHref, rows: number, moreHref: string, isLive: boolean}} options
  */
 export function attentionCard(attention, { href, rows, moreHref, isLive }) {
   if (!attention) return attentionSection(h("p.calm", {}, icon("pulse"), "Checking for problems…"));
@@ -79,13 +92,14 @@ export function attentionCard(attention, { href, rows, moreHref, isLive }) {
   const when = isLive ? "now" : `at ${moment(Math.floor(Date.parse(attention.at) / MINUTE) * MINUTE)}`;
   if (!attention.apps.length) {
     if (!attention.app_count) return attentionSection(h("p.calm", {}, icon("pulse"), `No app has recent events to check ${when}.`));
-    const detail = `No app is failing, slower than usual or silent. ${counted(attention.app_count, "app")} checked.`;
+    const detail = `${counted(attention.app_count, "app")} checked.`;
     return attentionSection(
       h("p.calm.good", {}, icon("check"), h("span", {}, h("b", {}, `Nothing needs attention ${when}. `), h("span.wide", {}, detail))),
     );
   }
   const shown = attention.apps.slice(0, rows);
-  const hidden = attention.flagged_count - shown.length;
+  // An app may have several problems.
+  const hidden = Math.max(attention.flagged_count, attention.apps.length) - shown.length;
   return attentionSection(
     h(
       "header",

@@ -4,6 +4,7 @@ import { h } from "./dom.js";
 import { durationText, percent, spanText, throughput, whole } from "./format.js";
 import { chart } from "./plot.js";
 import { PERCENTILES } from "./statistics.js";
+import { rejectionRate } from "./statuses.js";
 import { card, placeholder } from "./widgets.js";
 
 /** With this many events, even a p99 is worth showing. */
@@ -35,24 +36,57 @@ function settledPoints({ steps }) {
   return steps.map((step, index) => (isUnsettled(steps, counts, index) ? undefined : step.point));
 }
 
+/**
+ * Returns a dashed line of the earlier period, or no line if that period has no values. Its steps may have another length.
+ * @param {Timeline} timeline @param {Usual | undefined} usual @param {string} label @param {string} color
+ * @param {(step: Step) => number | null | undefined} valueOf
+ * @returns {ChartSeries[]}
+ */
+function usualLines(timeline, usual, label, color, valueOf) {
+  if (!usual) return [];
+  const values = timeline.steps.map(({ from, to }) => {
+    const middle = (from + to) / 2 - usual.shiftMs;
+    const step = usual.timeline.steps.find(one => one.from <= middle && middle < one.to);
+    return (step && valueOf(step)) ?? null;
+  });
+  return values.some(value => value !== null) ? [{ label: `${label}, ${usual.name}`, color, shape: "dashed", values }] : [];
+}
+
+/** @param {ChartSeries[]} series @param {number} index @param {(value: number) => string} format @returns {TooltipRow[]} */
+export function seriesRows(series, index, format) {
+  return series.map(({ label, color, values }) => ({ label, color, value: values[index] === null ? "–" : format(values[index]) }));
+}
+
+/** @param {string} color @param {string} name */
+export function legendEntry(color, name) {
+  return h("span.legend", {}, h("i", { style: `background: var(--${color})` }), name);
+}
+
 /** @param {Timeline} timeline @param {ChartOptions} options */
 function rateChart(timeline, options) {
   const values = timeline.steps.map(step => step.rate);
   const largest = Math.max(0, ...values.map(Number));
   // The axis is scaled, so that its ticks are round numbers in either unit.
   const factor = largest >= 1 ? 1 : 60;
+  const usual = usualLines(timeline, options.usual, "Rate", "soft", step => step.rate && step.rate * factor);
   return chart({
     ...timeAxis(timeline, options),
     isLog: false,
     label: "Rate",
-    series: [{ label: "Rate", color: "accent", shape: "area", values: values.map(value => value && value * factor) }],
+    series: [{ label: "Rate", color: "accent", shape: "area", values: values.map(value => value && value * factor) }, ...usual],
     format: value => throughput(value / factor, largest).join(""),
     describe: index => {
       const step = timeline.steps[index];
       const rate = step.rate === null ? [] : [{ label: "Rate", value: throughput(step.rate, largest).join(" "), color: "accent" }];
-      return { title: stepTitle(step), rows: [...rate, { label: "Requests", value: whole(step.point?.count ?? 0) }] };
+      const before = seriesRows(usual, index, value => throughput(value / factor, largest).join(" "));
+      return { title: stepTitle(step), rows: [...rate, ...before, { label: "Requests", value: whole(step.point?.count ?? 0) }] };
     },
   });
+}
+
+/** @param {Timeline} timeline */
+function hasRejections({ steps }) {
+  return steps.some(({ point }) => point && rejectionRate(point) > 0);
 }
 
 /** @param {Timeline} timeline @param {ChartOptions} options */
@@ -61,11 +95,14 @@ function errorChart(timeline, options) {
   if (values.every(value => value === null)) {
     return placeholder(["To see errors, send events with a ", h("code", {}, "status"), " or ", h("code", {}, "error"), " field."]);
   }
+  const rejections = settledPoints(timeline).map(point => (point?.statuses ? rejectionRate(point) : null));
+  const others = usualLines(timeline, options.usual, "Error rate", "soft", step => step.point?.error_rate);
+  if (hasRejections(timeline)) others.push({ label: "4xx", color: "amber", shape: "line", values: rejections });
   return chart({
     ...timeAxis(timeline, options),
     isLog: false,
     label: "Errors",
-    series: [{ label: "Error rate", color: "errors", shape: "area", values }],
+    series: [{ label: "Error rate", color: "errors", shape: "area", values }, ...others],
     format: percent,
     // Without a minimum, a single failure would look like an outage.
     yAtLeast: 0.05,
@@ -74,7 +111,8 @@ function errorChart(timeline, options) {
       const step = timeline.steps[index];
       const value = values[index];
       const rate = { label: "Error rate", value: value === null ? "–" : percent(value), color: "errors" };
-      return { title: stepTitle(step), rows: [rate, { label: "Failed", value: whole(step.point?.error_count ?? 0) }] };
+      const failed = { label: "Failed", value: whole(step.point?.error_count ?? 0) };
+      return { title: stepTitle(step), rows: [rate, failed, ...seriesRows(others, index, percent)] };
     },
   });
 }
@@ -88,6 +126,7 @@ function durationChart(timeline, options) {
     shape: "line",
     values: settledPoints(timeline).map(point => (point ? PERCENTILES[label].of(point) : null)),
   }));
+  series.push(...usualLines(timeline, options.usual, "p95", "p95", ({ point }) => point && PERCENTILES.p95.of(point)));
   return chart({
     ...timeAxis(timeline, options),
     label: "Duration",
@@ -95,26 +134,31 @@ function durationChart(timeline, options) {
     format: durationText,
     describe: index => ({
       title: stepTitle(timeline.steps[index]),
-      rows: series.map(({ label, color, values }) => ({ label, color, value: values[index] === null ? "–" : durationText(values[index]) })),
+      rows: seriesRows(series, index, durationText),
     }),
   });
 }
 
 export function percentileLegend() {
-  return Object.keys(PERCENTILES).map(name => h("span.legend", {}, h("i", { style: `background: var(--${name})` }), name));
+  return Object.keys(PERCENTILES).map(name => legendEntry(name, name));
 }
 
 /**
  * @param {Timeline | undefined} timeline absent while it is loading
- * @param {ChartOptions} options
+ * @param {ChartOptions} given
  * @param {{rate?: Child, errors?: Child, duration?: Child}} asides what the header of each card shows beside the title
  */
-export function redCharts(timeline, options, asides) {
+export function redCharts(timeline, given, asides) {
+  // A period before the first event would look like a usual rate of zero.
+  const usual = given.usual?.timeline.steps.some(step => step.point) ? given.usual : undefined;
+  const options = { ...given, usual };
+  const rejections = timeline && hasRejections(timeline) && legendEntry("amber", "4xx");
   return h(
     "div.charts",
     {},
     card("Rate", asides.rate, timeline ? rateChart(timeline, options) : placeholder()),
-    card("Errors", asides.errors, timeline ? errorChart(timeline, options) : placeholder()),
+    card("Errors", [rejections, asides.errors], timeline ? errorChart(timeline, options) : placeholder()),
     card("Duration", [percentileLegend(), asides.duration], timeline ? durationChart(timeline, options) : placeholder()),
+    usual && h("p.lines", {}, h("span.legend", {}, `Dashed lines: rate, error rate and p95, ${usual.name}`)),
   );
 }

@@ -50,7 +50,7 @@ export function heatmap(timeline, options) {
   const largest = buckets.reduce((most, bucket) => Math.max(most, bucket.count), 1);
   return chart({
     ...timeAxis(timeline, options),
-    since: undefined,
+    bands: [],
     label: "Latency heatmap",
     isLog: true,
     yRange: [bucketBound(low), bucketBound(high)],

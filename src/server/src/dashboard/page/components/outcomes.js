@@ -1,53 +1,129 @@
 // Shows how requests ended: their status codes, and the error budget of an SLO.
 
+import { legendEntry, stepTitle, timeAxis } from "./charts.js";
 import { h } from "./dom.js";
-import { compact, growth, percent, whole } from "./format.js";
+import { compact, durationText, growth, percent, whole } from "./format.js";
+import { chart } from "./plot.js";
+import { rejectionRate, rejectsMore, statusClass, statusShare } from "./statuses.js";
 import { totalCount } from "./timeline.js";
-import { meter } from "./widgets.js";
+import { card, meter, nameText, placeholder } from "./widgets.js";
 
 const STATUS_ROWS_MAX = 6;
+/** From the bottom of the chart to its top. @type {Record<string, string>} */
+const STATUS_COLORS = { "5xx": "errors", "4xx": "amber", other: "soft", "3xx": "p50", "2xx": "faint" };
+/** @type {Record<string, string>} */
+const STATUS_TONES = { "5xx": "bad", "4xx": "warn", other: "plain" };
 
-/** @param {Statistics} statistics */
-export function statusCodes(statistics) {
-  const all = Object.entries(statistics.statuses ?? {}).map(([code, count]) => ({ code, count }));
-  if (!all.length) return h("p.remark", {}, "To see status codes, send events with a ", h("code", {}, "status"), " field.");
+/** Returns the most frequent statuses in ascending order, and then the sum of the others. @param {Statistics | undefined} statistics */
+function statusRows(statistics) {
+  const all = Object.entries(statistics?.statuses ?? {}).map(([code, count]) => ({ code, count }));
   all.sort((one, other) => other.count - one.count);
   const rest = all.length > STATUS_ROWS_MAX ? all.slice(STATUS_ROWS_MAX - 1) : [];
   const rows = all.slice(0, all.length - rest.length).toSorted((one, other) => Number(one.code) - Number(other.code));
   if (rest.length) rows.push({ code: "Other", count: totalCount(rest) });
+  return rows.map(row => ({ ...row, share: row.count / totalCount(all) }));
+}
+
+/** @param {Statistics} statistics */
+export function statusCodes(statistics) {
+  const rows = statusRows(statistics);
+  if (!rows.length) return h("p.remark", {}, "To see status codes, send events with a ", h("code", {}, "status"), " field.");
   return h(
     "ul.statuses",
     {},
-    rows.map(({ code, count }) => {
-      const share = count / totalCount(all);
-      const tone = /^5\d\d$/.test(code) ? "bad" : /^[23]\d\d$/.test(code) ? "" : "plain";
+    rows.map(({ code, count, share }) => {
+      const tone = STATUS_TONES[statusClass(code)];
       return h("li", {}, h("b", {}, code), " ", meter(share, tone), h("span", {}, compact(count)), " ", h("span.unit", {}, percent(share)));
     }),
   );
 }
 
+/** Stacks the shares of the classes of statuses. @param {Timeline} timeline @param {ChartOptions} options */
+function statusChart(timeline, options) {
+  return chart({
+    ...timeAxis(timeline, options),
+    label: "Statuses",
+    isLog: false,
+    yRange: [0, 1],
+    series: [{ label: "Requests", color: "accent", shape: "none", values: timeline.steps.map(() => 0) }],
+    format: percent,
+    draw: (plot, color) => {
+      const pixel = (/** @type {number} */ value, /** @type {string} */ scale) => Math.round(plot.valToPos(value, scale, true));
+      plot.ctx.save();
+      for (const { from, to, point } of timeline.steps) {
+        if (!point) continue;
+        const width = Math.max(pixel(to, "x") - pixel(from, "x"), 1);
+        let stacked = 0;
+        for (const [name, paint] of Object.entries(STATUS_COLORS)) {
+          const bottom = pixel(stacked, "y");
+          stacked += statusShare(point, code => statusClass(code) === name);
+          plot.ctx.fillStyle = color(paint);
+          plot.ctx.fillRect(pixel(from, "x"), bottom, width > 6 ? width - 1 : width, pixel(stacked, "y") - bottom);
+        }
+      }
+      plot.ctx.restore();
+    },
+    describe: index => ({
+      title: stepTitle(timeline.steps[index]),
+      rows: statusRows(timeline.steps[index].point).map(({ code, count, share }) => ({
+        label: code,
+        value: `${percent(share)} (${compact(count)})`,
+        color: STATUS_COLORS[statusClass(code)],
+      })),
+    }),
+  });
+}
+
+/** @param {Statistics | undefined} total @param {Timeline | undefined} timeline @param {ChartOptions} options */
+export function statusCards(total, timeline, options) {
+  const classes = new Set(Object.keys(total?.statuses ?? {}).map(statusClass));
+  const list = card("Status codes", null, total && statusCodes(total));
+  if (!classes.size) return list;
+  const legend = [...classes].map(name => legendEntry(STATUS_COLORS[name], name));
+  return h("div.charts.distribution", {}, card("Statuses", legend, timeline ? statusChart(timeline, options) : placeholder()), list);
+}
+
+/** @param {number} spent the fraction of the budget @param {string} tone @param {string} verdict */
+function budgetMeter(spent, tone, verdict) {
+  const words = ` of the error budget remains${spent >= 2 ? ` (${growth(spent)} spent)` : ""}`;
+  return [h("p", {}, h("strong", {}, percent(Math.max(0, 1 - spent))), words, h(`span.chip.${tone}`, {}, verdict)), meter(1 - spent, tone)];
+}
+
 /**
- * @param {Statistics} statistics of a query with `below` and `slo`
- * @param {"example" | "chosen"} origin missing an objective that nobody chose is no reason for a color
+ * @param {Compared} statistics of a query with `below` and `slo`
+ * @param {"example" | "chosen"} origin missing an objective that nobody chose is no reason for red
  */
-export function errorBudget({ slo, count }, origin) {
+export function errorBudget(statistics, origin) {
+  const { slo, count, change } = statistics;
   if (!slo) return null;
   const bad = Math.round(slo.spent * slo.budget);
-  const [tone, verdict] = { met: ["good", "Met"], missed: ["bad", "Missed"], within_bounds: ["warn", "Too close to tell"] }[slo.state];
-  const shownTone = origin === "chosen" ? tone : "plain";
+  const [tone, verdict] = {
+    met: [origin === "chosen" && !rejectsMore(statistics, change?.before) ? "good" : "plain", "Met"],
+    missed: [origin === "chosen" ? "bad" : "warn", "Missed"],
+    within_bounds: ["warn", "Too close to tell"],
+  }[slo.state];
   const allowed = `the budget for this range is ${whole(Math.floor(slo.budget))}`;
-  const overspent = slo.spent >= 2 ? ` (${growth(slo.spent)} spent)` : "";
+  const rejected = rejectionRate(statistics);
   return h(
     "div.budget",
     {},
-    h(
-      "p",
-      {},
-      h("strong", {}, percent(Math.max(0, 1 - slo.spent))),
-      ` of the error budget remains${overspent}`,
-      h(`span.chip.${shownTone}`, {}, verdict),
-    ),
-    meter(1 - slo.spent, origin === "chosen" ? tone : ""),
-    h("p", {}, `${percent(1 - bad / count)} of requests were good. ${whole(bad)} failed or were too slow, and ${allowed}.`),
+    budgetMeter(slo.spent, tone, verdict),
+    h("p", {}, `${whole(bad)} of ${whole(count)} requests (${percent(bad / count)}) failed or were too slow, and ${allowed}.`),
+    rejected > 0 && h("p", {}, `${percent(rejected)} had a 4xx status, which by default is not a failure.`),
+  );
+}
+
+/** @param {ObjectiveStatus} status */
+export function storedBudget({ route, objective, below_ms: belowMs, budget }) {
+  const goal = `: ${objective}% of requests succeed${belowMs ? ` in under ${durationText(belowMs)}` : ""}`;
+  const title = h("p", {}, h("b", {}, route ? nameText(route) : "Whole app"), goal);
+  if (budget?.remaining == null) return h("div.budget", {}, title, budget && h("p", {}, `No requests in the last ${budget.days} days.`));
+  const [tone, verdict] = budget.remaining < 0 ? ["bad", "Missed"] : ["good", "Met"];
+  return h(
+    "div.budget",
+    {},
+    title,
+    budgetMeter(1 - budget.remaining, tone, verdict),
+    h("p", {}, `${whole(budget.bad_count)} of ${whole(budget.count)} requests were bad in the last ${budget.days} days.`),
   );
 }

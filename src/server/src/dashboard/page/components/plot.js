@@ -1,5 +1,6 @@
 // Wraps uPlot in an element that adds the theme, a tooltip, a shared cursor, zooming and keyboard access.
 
+import { bandRows, bandsIn, drawBands } from "./bands.js";
 import { deployRows, deploysIn, drawDeploys } from "./deploys.js";
 import { fill, h } from "./dom.js";
 import { DAY, dayName, timeOfDay, timeZone } from "./format.js";
@@ -144,7 +145,7 @@ class ChartElement extends HTMLElement {
       },
       hooks: {
         drawAxes: [(/** @type {uPlot} */ plot) => this.spec.draw?.(plot, this.#color)],
-        draw: [(/** @type {uPlot} */ plot) => this.#markProblem(plot), (/** @type {uPlot} */ plot) => this.#markDeploys(plot)],
+        draw: [(/** @type {uPlot} */ plot) => this.#mark(plot)],
         setCursor: [(/** @type {uPlot} */ plot) => this.#showTooltip(plot)],
         setSelect: [(/** @type {uPlot} */ plot) => this.#zoom(plot)],
       },
@@ -181,6 +182,7 @@ class ChartElement extends HTMLElement {
     const solid = () => this.#color(color);
     const tint = (/** @type {number} */ alpha) => () => solid().replace("rgb(", "rgba(").replace(")", `, ${alpha})`);
     if (shape === "none") return { paths: () => null, points: { show: false } };
+    if (shape === "dashed") return { stroke: tint(0.55), width: 1, dash: [4 * uPlot.pxRatio, 3 * uPlot.pxRatio], points: { show: false } };
     if (shape === "bars") return { fill: tint(0.8), width: 0, paths: uPlot.paths.bars({ size: [0.86, 48] }), points: { show: false } };
     return {
       stroke: solid,
@@ -190,32 +192,20 @@ class ChartElement extends HTMLElement {
     };
   }
 
-  /** Shades the time since a problem began. @param {uPlot} plot */
-  #markProblem(plot) {
-    const { since, xRange } = this.spec;
-    if (since === undefined || since >= xRange[1]) return;
-    const { ctx: canvas, bbox: area } = plot;
-    const left = plot.valToPos(Math.max(since, xRange[0]), "x", true);
-    canvas.save();
-    canvas.fillStyle = this.#color("bad");
-    canvas.globalAlpha = 0.06;
-    canvas.fillRect(left, area.top, area.left + area.width - left, area.height);
-    canvas.globalAlpha = 0.55;
-    if (since > xRange[0]) canvas.fillRect(Math.round(left), area.top, uPlot.pxRatio, area.height);
-    canvas.restore();
-  }
-
-  /** @param {uPlot} plot */
-  #markDeploys(plot) {
-    const { deploys = [], xRange } = this.spec;
-    drawDeploys(plot, deploysIn(deploys, { from: xRange[0], to: xRange[1] }), this.#color);
+  /** Draws incidents and deploys. @param {uPlot} plot */
+  #mark(plot) {
+    const { bands = [], deploys = [], xRange } = this.spec;
+    const span = { from: xRange[0], to: xRange[1] };
+    drawBands(plot, bands, span, this.#color("bad"));
+    drawDeploys(plot, deploysIn(deploys, span), this.#color);
   }
 
   /** @param {number} index @param {number} [y] */
   #describe(index, y) {
-    const { deploys, steps } = this.spec;
+    const { bands = [], deploys = [], steps } = this.spec;
     const { title, rows } = this.spec.describe(index, y);
-    return { title, rows: deploys && steps ? [...rows, ...deployRows(deploysIn(deploys, steps[index]))] : rows };
+    if (!steps) return { title, rows };
+    return { title, rows: [...rows, ...deployRows(deploysIn(deploys, steps[index])), ...bandRows(bandsIn(bands, steps[index]))] };
   }
 
   /** @param {uPlot} plot */

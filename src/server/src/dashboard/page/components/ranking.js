@@ -2,9 +2,13 @@
 
 import { problemChip } from "./attention.js";
 import { h } from "./dom.js";
-import { compact, duration, throughput, visibleName } from "./format.js";
-import { PERCENTILES, changeTone, errorRateText, latencyBadge } from "./statistics.js";
+import { compact, duration, percent, throughput, visibleName } from "./format.js";
+import { PERCENTILES, changeTone, errorRateText, latencyBadge, rateBadge } from "./statistics.js";
+import { rejectionRate, rejectsMore } from "./statuses.js";
 import { amount, head, meter, nameText, table } from "./widgets.js";
+
+/** This error rate is red even if it has not risen, as in a new app. */
+const HIGH_ERROR_RATE = 0.05;
 
 /** @param {TopRow} row */
 export function rowName(row) {
@@ -34,10 +38,22 @@ function latencyCell(name) {
   return (/** @type {TopRow} */ row) => amount(duration(PERCENTILES[name].of(row)));
 }
 
-/** Any app has some errors, so only a significant rise is red. @param {TopRow} row */
+/** Points out a slow tail that the column of changes does not show. @param {TopRow} row */
+function tailCell(row) {
+  const hasRisen = (/** @type {string} */ name) => changeTone(row.change && PERCENTILES[name].change(row.change)) === "bad";
+  return [hasRisen("p99") && !hasRisen("p95") && [latencyBadge(row, "p99"), " "], latencyCell("p99")(row)];
+}
+
+/** Any app has some errors, so only a significant rise or a high rate is red. @param {TopRow} row */
 function errorCell(row) {
-  const isRising = changeTone(row.change?.error_rate) === "bad";
-  return h(`span.errors.${isRising ? "bad" : row.error_rate ? "" : "plain"}`, {}, errorRateText(row));
+  const isBad = changeTone(row.change?.error_rate) === "bad" || (row.error_rate ?? 0) >= HIGH_ERROR_RATE;
+  return h(`span.errors.${isBad ? "bad" : row.error_rate ? "" : "plain"}`, {}, errorRateText(row));
+}
+
+/** @param {TopRow} row */
+function rejectionCell(row) {
+  const rate = rejectionRate(row);
+  return h(`span.errors.${rejectsMore(row, row.change?.before) ? "warn" : rate ? "" : "plain"}`, {}, row.statuses ? percent(rate) : "–");
 }
 
 /**
@@ -57,21 +73,23 @@ export function rankingTable(rows, { subject, title = `${subject}s`, selected, r
   const largestSum = Math.max(...rows.map(row => row.sum_ms)) || 1;
   const rateCell = (/** @type {number | undefined} */ rate) => (rate === undefined ? "–" : amount(throughput(rate, largestRate)));
   /** A phone has no room for the wide columns. @type {[by: string, label: string, classes: string, cell: (row: TopRow) => Child][]} */
-  const columns = [
+  const allColumns = [
     ["count", "Requests", "wider", row => `${row.estimated ? "≈" : ""}${compact(row.count)}`],
-    ["rate", "Rate", "wide", row => rateCell(rates.get(rowName(row)))],
+    ["rate", "Rate", "wide", row => [rateBadge(row.change), " ", rateCell(rates.get(rowName(row)))]],
     ["error_rate", "Errors", "", errorCell],
+    ["", "4xx", "wide", rejectionCell],
     ["median", "p50", "wide", latencyCell("p50")],
     ["p95", "p95", "", latencyCell("p95")],
-    ["p99", "p99", "wide", latencyCell("p99")],
+    ["p99", "p99", "wide", tailCell],
     ["sum", "Total time", "wide", row => [amount(duration(row.sum_ms)), meter(row.sum_ms / largestSum, "wider")]],
-    ["p95_change", "p95 change", "versus", row => latencyBadge(row.change, "p95")],
+    ["p95_change", "p95 change", "versus", row => latencyBadge(row, "p95")],
   ];
+  const columns = allColumns.filter(([, label]) => label !== "4xx" || rows.some(rejectionRate));
   const sortHead = (/** @type {string} */ by, /** @type {string} */ label, /** @type {string} */ classes) =>
     h(
       `th.${classes}`,
       { scope: "col", "aria-sort": sorting.by === by && (sorting.order === "asc" ? "ascending" : "descending") },
-      h("a", { href: sortHref(by) }, label),
+      by ? h("a", { href: sortHref(by) }, label) : label,
     );
   const body = rows.map(row => {
     const name = rowName(row);

@@ -1,6 +1,6 @@
 // The charts of rate, errors and duration with a line for each value of a label.
 
-import { isUnsettled, stepTitle, timeAxis } from "./charts.js";
+import { isUnsettled, seriesRows, stepTitle, timeAxis } from "./charts.js";
 import { h } from "./dom.js";
 import { durationText, elapsed, percent, shortName, throughput, visibleName, whole } from "./format.js";
 import { chart } from "./plot.js";
@@ -29,7 +29,7 @@ function splitChart({ timeline, lines }, valuesOf, spec) {
     series,
     describe: index => ({
       title: stepTitle(timeline.steps[index]),
-      rows: series.map(({ label, color, values }) => ({ label, color, value: values[index] === null ? "–" : spec.format(values[index]) })),
+      rows: seriesRows(series, index, spec.format),
     }),
   });
 }

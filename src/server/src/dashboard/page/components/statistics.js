@@ -2,6 +2,7 @@
 
 import { h } from "./dom.js";
 import { compact, counted, duration, durationText, elapsed, growth, percent, throughput } from "./format.js";
+import { hasOtherStatuses, rejectionRate, rejectsMore } from "./statuses.js";
 import { amount, tile } from "./widgets.js";
 
 /** The `q` parameter of every query. `PERCENTILES` relies on this order. */
@@ -16,6 +17,8 @@ export const PERCENTILES = {
 
 /** With enough events, even a tiny change is significant. A change below this factor is not worth a color. */
 const NOTABLE_RATIO = 1.2;
+/** Traffic follows the time of day, so only a drop to this fraction gets a color. */
+const RATE_DROP_RATIO = 0.5;
 
 /** @param {Change | undefined} change of a statistic for which lower is better @returns {Tone} */
 export function changeTone(change) {
@@ -38,12 +41,27 @@ export function changeBadge(change, tone = changeTone(change)) {
   );
 }
 
-/** @param {Comparison | undefined} comparison @param {string} name of a percentile */
-export function latencyBadge(comparison, name) {
+/** @param {Compared} statistics @param {string} name of a percentile */
+export function latencyBadge(statistics, name) {
+  const comparison = statistics.change;
   const change = comparison && PERCENTILES[name].change(comparison);
-  // Requests that fail quickly make an app faster, which is not good news.
-  const isMisleading = changeTone(change) === "good" && changeTone(comparison?.error_rate) === "bad";
-  return changeBadge(change, isMisleading ? "plain" : changeTone(change));
+  if (changeTone(change) !== "good") return changeBadge(change);
+  // Requests that fail or are rejected quickly make an app faster, which is not good news.
+  const isMisleading = changeTone(comparison?.error_rate) === "bad" || hasOtherStatuses(statistics, comparison?.before);
+  return changeBadge(change, isMisleading ? "plain" : "good");
+}
+
+/** A rejected request has no chance to fail. @param {Compared} statistics */
+export function errorRateBadge(statistics) {
+  const { change } = statistics;
+  const tone = changeTone(change?.error_rate);
+  return changeBadge(change?.error_rate, tone === "good" && rejectsMore(statistics, change?.before) ? "plain" : tone);
+}
+
+/** Shows only a notable change. More traffic is neither good nor bad. @param {Comparison | undefined} comparison */
+export function rateBadge(comparison) {
+  const change = comparison?.count;
+  return changeTone(change) !== "plain" && changeBadge(change, (change?.ratio ?? 1) <= RATE_DROP_RATIO ? "warn" : "plain");
 }
 
 /** @param {Statistics} statistics */
@@ -59,22 +77,25 @@ export function errorRateText(statistics) {
 export function statisticTiles(statistics, rate, versus) {
   const { change, count, error_count: errors } = statistics;
   const note = (/** @type {string} */ name) =>
-    change ? [latencyBadge(change, name), h("span.wide", {}, `vs. ${versus}`)] : "no earlier data";
+    change ? [latencyBadge(statistics, name), h("span.wide", {}, `vs. ${versus}`)] : "no earlier data";
   const requests = `${statistics.estimated ? "about " : ""}${count < 100_000 ? counted(count, "request") : `${compact(count)} requests`}`;
+  const rejected = rejectionRate(statistics);
+  const rejectionTone = rejectsMore(statistics, change?.before) ? "warn" : "plain";
+  const rejections = rejected > 0 && h(`span.change.${rejectionTone}`, {}, `4xx: ${percent(rejected)}`);
   return h(
     "dl.tiles.six",
     {},
     tile(
       "Rate",
       rate ? amount(throughput(rate.perSecond)) : "…",
-      h("span", {}, requests, rate && h("span.wide", {}, ` in ${elapsed(rate.activeMs)}`)),
+      [rateBadge(change), h("span", {}, requests, rate && h("span.wide", {}, ` in ${elapsed(rate.activeMs)}`))],
     ),
     tile(
       "Error rate",
       errorRateText(statistics),
       errors === null
         ? "not reported"
-        : [change?.error_rate?.is_significant && changeBadge(change.error_rate), h("span.wide", {}, `${compact(errors)} failed`)],
+        : [change?.error_rate?.is_significant && errorRateBadge(statistics), h("span.wide", {}, `${compact(errors)} failed`), rejections],
     ),
     Object.entries(PERCENTILES).map(([name, percentile]) => tile(name, amount(duration(percentile.of(statistics))), note(name))),
     tile("Total time", amount(duration(statistics.sum_ms)), `average ${durationText(statistics.average_ms)}`),

@@ -4,7 +4,7 @@ import { percentileLegend, redCharts } from "../components/charts.js";
 import { heatmap, histogram } from "../components/distribution.js";
 import { byId, fill, h } from "../components/dom.js";
 import { counted, durationText, elapsed, spanOf, spanText, whole } from "../components/format.js";
-import { statusCodes } from "../components/outcomes.js";
+import { statusCards, statusCodes } from "../components/outcomes.js";
 import { rankingTable, rowName } from "../components/ranking.js";
 import { PERCENTILES, statisticTiles } from "../components/statistics.js";
 import { timelineOf } from "../components/timeline.js";
@@ -46,6 +46,14 @@ function runTimeline(points) {
   return timelineOf({ from: all[0].from, to: all[all.length - 1].to, points }, DATA.step_ms);
 }
 
+/** Aligns the start of the baseline with that of the run. @param {Point[]} points @returns {Usual | undefined} */
+function baselineOf(points) {
+  const all = DATA.total.baseline_points;
+  if (!DATA.baseline_step_ms) return undefined;
+  const timeline = timelineOf({ from: all[0].from, to: all[all.length - 1].to, points }, DATA.baseline_step_ms);
+  return { timeline, shiftMs: Date.parse(DATA.total.points[0].from) - timeline.from, name: "baseline" };
+}
+
 /** Returns the p95 over time, with the highest value of each group of steps. @param {Point[]} points */
 function curveOf(points) {
   const { steps } = runTimeline(points);
@@ -71,7 +79,7 @@ function summaryTiles(row) {
 /** @param {ReportRow} row @param {ReportCharts} charts */
 function chartCards(row, charts) {
   const timeline = runTimeline(charts.points);
-  const options = { isLog: Boolean(setting("scale")) };
+  const options = { isLog: Boolean(setting("scale")), usual: baselineOf(charts.baseline_points) };
   const toggle = () => location.assign(reportLink({ scale: options.isLog ? "" : "log" }));
   const asides = {
     rate: h("span.unit", {}, `steps of ${elapsed(DATA.step_ms)}`),
@@ -82,12 +90,13 @@ function chartCards(row, charts) {
     [percentileLegend(), h("span.unit.wider", {}, `max ${durationText(row.max_ms)}`)],
     histogram({ ...row, histogram: charts.histogram }),
   );
+  const hasHeatmap = charts.points === DATA.total.points;
   const legend = h("span.legend", {}, "fewer", h("i.ramp"), "more requests");
   return [
     charts.points.length > 0
       ? redCharts(timeline, options, asides)
       : h("p.remark", {}, "Only the first apps of the input have charts over time."),
-    h("div.charts.distribution", {}, charts === DATA.total ? [card("Latency heatmap", legend, heatmap(timeline, options)), bars] : bars),
+    h("div.charts.distribution", {}, hasHeatmap ? [card("Latency heatmap", legend, heatmap(timeline, options)), bars] : bars),
   ];
 }
 
@@ -150,9 +159,10 @@ function baselineCard(apps, missing) {
   return REPORT.compared && differencesCard(subjects, names);
 }
 
-/** @param {ReportRow} row */
-function statusCard(row) {
-  return Object.keys(row.statuses ?? {}).length > 0 && card("Status codes", null, statusCodes(row));
+/** @param {ReportRow} row @param {Point[]} points */
+function statusCard(row, points = []) {
+  if (!Object.keys(row.statuses ?? {}).length) return undefined;
+  return points.length ? statusCards(row, runTimeline(points), {}) : card("Status codes", null, statusCodes(row));
 }
 
 function runContent() {
@@ -166,15 +176,16 @@ function runContent() {
     rowsCard("App", rows, REPORT.app_count, app => reportLink({ app }), []),
     REPORT.app_count === 1 && routesCard(REPORT.apps[0]),
     baselineCard(REPORT.apps, REPORT.missing ?? []),
-    statusCard(total),
+    statusCard(total, DATA.total.points),
   ];
 }
 
 /** @param {ReportApp} app */
 function appContent(app) {
-  const charts = REPORT.app_count === 1 ? DATA.total : DATA.apps[REPORT.apps.indexOf(app)];
+  const own = DATA.apps[REPORT.apps.indexOf(app)];
+  const charts = REPORT.app_count === 1 ? { ...own, points: DATA.total.points } : own;
   const missing = (REPORT.missing ?? []).filter(({ app_id }) => app_id === app.app_id);
-  return [summaryTiles(app), chartCards(app, charts), routesCard(app), baselineCard([app], missing), statusCard(app)];
+  return [summaryTiles(app), chartCards(app, charts), routesCard(app), baselineCard([app], missing), statusCard(app, charts.points)];
 }
 
 /** @param {string} app @param {Child} text */

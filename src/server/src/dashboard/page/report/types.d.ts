@@ -28,11 +28,13 @@ interface RunReport extends RunSource {
 interface ReportCharts {
   histogram: Bucket[];
   points: Point[];
+  baseline_points: Point[];
 }
 /** `apps` is in the order of `report.apps`. */
 interface ReportData {
   report: RunReport;
   step_ms: number;
+  baseline_step_ms: number | null;
   total: ReportCharts;
   apps: ReportCharts[];
 }

@@ -2,7 +2,7 @@
 
 import { h } from "../components/dom.js";
 import { counted, durationText, visibleName, whole } from "../components/format.js";
-import { PERCENTILES, changeBadge, errorRateText, latencyBadge } from "../components/statistics.js";
+import { PERCENTILES, errorRateBadge, errorRateText, latencyBadge } from "../components/statistics.js";
 import { card, head, nameText, statusText, table } from "../components/widgets.js";
 
 const DIFFERENCES_MAX = 50;
@@ -33,9 +33,9 @@ function differenceRows(name, now) {
   if (!change) return [];
   const differences = Object.entries(PERCENTILES)
     .filter(([, percentile]) => percentile.change(change).is_significant)
-    .map(([label, { of }]) => [label, durationText(of(change.before)), durationText(of(now)), latencyBadge(change, label)]);
+    .map(([label, { of }]) => [label, durationText(of(change.before)), durationText(of(now)), latencyBadge(now, label)]);
   if (change.error_rate?.is_significant) {
-    differences.unshift(["Error rate", errorRateText(change.before), errorRateText(now), changeBadge(change.error_rate)]);
+    differences.unshift(["Error rate", errorRateText(change.before), errorRateText(now), errorRateBadge(now)]);
   }
   return differences.map(cells =>
     h(

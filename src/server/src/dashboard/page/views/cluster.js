@@ -1,9 +1,9 @@
-// The view of the cluster: nodes, partitions, sources, lag, disk and quarantine.
+// The view of the cluster: nodes, partitions, sources, notifications, lag, disk and quarantine.
 
-import { get, unless } from "../api.js";
+import { get, getOptional, unless } from "../api.js";
 import { h } from "../components/dom.js";
-import { bytes, compact, counted, whole } from "../components/format.js";
-import { amount, card, head, message, pageHeading, statusText, table, tile } from "../components/widgets.js";
+import { bytes, compact, counted, moment, whole } from "../components/format.js";
+import { amount, card, head, message, nameText, pageHeading, statusText, table, tile } from "../components/widgets.js";
 import { csvButton } from "../download.js";
 
 /** Returns nothing if the API key is limited to some apps. @param {AbortSignal} signal */
@@ -161,6 +161,29 @@ function sourcesCard(sources, { nodes }) {
   return card("Kafka sources", null, table("Kafka sources", heads, rows), errors);
 }
 
+/** @param {NotificationHealth} health */
+function notificationsCard({ receivers, failing, muted, open_incidents: open }) {
+  const heads = [head("Receiver", "name"), head("Failing since", "text"), head("Pending"), head("Error", "text")];
+  const rows = failing.map(({ name, since, pending, error }) =>
+    h(
+      "tr",
+      {},
+      h("th.name", { scope: "row" }, nameText(name)),
+      h("td", {}, moment(Date.parse(since))),
+      h("td.number", {}, whole(pending)),
+      h("td.wraps", {}, error),
+    ),
+  );
+  const advice = !receivers && [" To be notified of incidents, run ", h("code", {}, "hourmark notify add"), "."];
+  return card(
+    "Notifications",
+    failing.length > 0 && statusText("bad", `${counted(failing.length, "receiver")} failing`),
+    h("p.remark", {}, `${counted(receivers, "receiver")}, ${counted(open, "open incident")}.`, advice),
+    muted && h("p.remark.warn", {}, "All notifications are muted. To resume, run ", h("code", {}, "hourmark notify unmute --all"), "."),
+    failing.length > 0 && table("Failing receivers", heads, rows),
+  );
+}
+
 /** @param {QuarantineResponse | undefined} quarantine absent if the API key may not read it */
 function quarantineCard(quarantine) {
   if (!quarantine) return card("Quarantine", null, h("p.remark", {}, "Viewing quarantined entries requires an admin key for all apps."));
@@ -208,12 +231,13 @@ async function partitionsCsv({ partitions }) {
   return new Blob(["partition,leader,replicas,lag_events,log_bytes\n", ...rows.map(row => `${row.join(",")}\n`)], { type: "text/csv" });
 }
 
-/** @type {View<{status: {cluster?: ClusterResponse}, quarantined: {quarantine?: QuarantineResponse}, kafka: {statuses?: SourceStatuses}}>} */
+/** @type {View<ClusterData>} */
 export const clusterView = {
   sources: () => ({
     status: { key: "cluster", load: async signal => ({ cluster: await fetchCluster(signal) }) },
     quarantined: { key: "quarantine", load: async signal => ({ quarantine: await unless(403, get("v1/quarantine", {}, signal)) }) },
     kafka: { key: "kafka", load: async signal => ({ statuses: await unless(403, get("v1/cluster/sources", {}, signal)) }) },
+    notifications: { key: "notifications", isOptional: true, load: signal => getOptional("v1/notifications", {}, signal) },
   }),
 
   heading(_state, { status }) {
@@ -223,7 +247,7 @@ export const clusterView = {
     return pageHeading("Cluster", health && statusText(health.tone, health.text), download);
   },
 
-  content(_state, { status, quarantined, kafka }) {
+  content(_state, { status, quarantined, kafka, notifications }) {
     if (!status) return null;
     const { cluster } = status;
     if (!cluster) {
@@ -236,6 +260,7 @@ export const clusterView = {
     return [
       clusterTiles(cluster),
       nodesCard(cluster),
+      h("div.stack", {}, notifications && notificationsCard(notifications)),
       partitionsCard(cluster),
       sourcesCard(kafka?.statuses?.sources ?? [], cluster),
       h("div.halves", {}, quarantined && quarantineCard(quarantined.quarantine), securityCard(cluster)),

@@ -1,57 +1,27 @@
 // The view of one app, or of one of its routes.
 
-import { attentionSection, findingList } from "../components/attention.js";
+import { attentionSection, findingList, findingsBy } from "../components/attention.js";
 import { percentileLegend, redCharts } from "../components/charts.js";
 import { heatmap, histogram } from "../components/distribution.js";
 import { h } from "../components/dom.js";
 import { durationText } from "../components/format.js";
-import { errorBudget, statusCodes } from "../components/outcomes.js";
+import { statusCards } from "../components/outcomes.js";
 import { splitCharts } from "../components/split.js";
 import { statisticTiles } from "../components/statistics.js";
 import { averageRate } from "../components/timeline.js";
 import { card, nameText, pageHeading, placeholder } from "../components/widgets.js";
 import { chartOptions, coverage, scaleToggle, timeControls } from "../controls.js";
 import { csvButton, fetchCsv } from "../download.js";
+import { findingsInView, incidentBands, incidentsSource, pastIncidentsCard } from "../incidents.js";
 import { labelsSource, splitSource, versionsSource } from "../label-sources.js";
 import { filterBar, labelCards, mixedEnvironmentsNotice } from "../labels.js";
-import { attentionSource, rankingSource, seriesSource, summarySource } from "../sources.js";
-import { canGroupBy, comparisonOf, go, link, subjectLink } from "../state.js";
+import { linkBar, linksSource } from "../links.js";
+import { objectiveCards, objectiveOf, objectivesSource } from "../objectives.js";
+import { attentionSource, rankingSource, seriesSource, summarySource, usualSource } from "../sources.js";
+import { canGroupBy, comparisonOf, link, subjectLink } from "../state.js";
 import { COMPARISONS, rankingCard, rankingCsv } from "../table.js";
 import { versionsCard } from "../versions.js";
 import { emptyRange } from "./empty.js";
-
-/** @param {State} state */
-function objectiveOf(state) {
-  return { slo: state.slo || "99", below: state.below || "1000" };
-}
-
-/** @param {State} state @param {SummaryResponse | undefined} summary */
-function sloCard(state, summary) {
-  const objective = objectiveOf(state);
-  const field = (/** @type {"slo" | "below"} */ name, /** @type {string} */ label, /** @type {Attributes} */ limits) =>
-    h("input.control", {
-      type: "number",
-      required: true,
-      "aria-label": label,
-      value: objective[name],
-      ...limits,
-      onchange: ({ target }) => target.reportValidity() && go({ ...objective, [name]: String(target.valueAsNumber) }),
-    });
-  const isChosen = state.slo || state.below;
-  return card(
-    "SLO",
-    !isChosen && h("span.unit", {}, "Example objective. Enter your own."),
-    h(
-      "p.objective",
-      {},
-      field("slo", "Objective in percent", { min: 1, max: 99.9999, step: "any" }),
-      "% of requests succeed in under",
-      field("below", "Latency limit in ms", { min: 0.001, max: 999_999_999, step: "any" }),
-      "ms",
-    ),
-    summary && errorBudget(summary, isChosen ? "chosen" : "example"),
-  );
-}
 
 /** @param {string} href @param {Child} name */
 function crumb(href, name) {
@@ -89,12 +59,15 @@ export const detailView = {
     totals: summarySource(state, objectiveOf(state)),
     series: seriesSource(state),
     ...(showsRoutes(state) ? { routes: rankingSource(state) } : {}),
-    ...(state.split ? { curves: splitSource(state) } : {}),
+    ...(state.split ? { curves: splitSource(state) } : { usual: usualSource(state) }),
     labels: labelsSource(state),
     versions: versionsSource(state),
+    incidents: incidentsSource(state),
+    objectives: objectivesSource(state),
+    links: linksSource(),
   }),
 
-  heading: (state, { totals, series, labels }) => [
+  heading: (state, { totals, series, labels, links }) => [
     pageHeading(
       breadcrumbs(state),
       coverage(state, totals?.summary, series),
@@ -103,21 +76,25 @@ export const detailView = {
     ),
     filterBar(state, labels),
     mixedEnvironmentsNotice(state, labels),
+    linkBar(state, links),
   ],
 
-  content(state, { attention, totals, series, routes, curves, labels, versions }) {
-    const finding = attention?.apps.find(({ route }) => !state.route || route === null || route === state.route);
-    const problem = attentionSection(attention && finding && findingList([finding], attention.at, subjectLink));
-    if (totals?.latest) return [problem, emptyRange(state, totals.latest)];
+  content(state, { attention, totals, series, routes, curves, usual, labels, versions, incidents, objectives }) {
+    const findings = findingsInView(state, attention?.apps);
+    const scope = (state.route || state.label) && h("footer", {}, "These numbers cover the last minutes. The tiles cover the time range.");
+    const problem = attentionSection(attention && findings.length > 0 && [findingList(findings, attention.at, subjectLink), scope]);
+    if (totals?.latest) return [problem, emptyRange(state, totals.latest), pastIncidentsCard(state, incidents)];
     const summary = totals?.summary;
     const timeline = series?.timeline;
-    const options = { ...chartOptions(state, timeline), since: finding && Date.parse(finding.since), deploys: versions?.deploys };
+    const bands = incidentBands(state, attention, incidents);
+    const options = { ...chartOptions(state, timeline), bands, usual, deploys: versions?.deploys };
     const rate = series && { perSecond: averageRate(series), activeMs: series.activeMs };
     const routesCsv = routes && csvButton("Download routes as CSV", `${downloadName(state)} routes`, () => rankingCsv(routes));
     return [
       problem,
       summary ? statisticTiles(summary, rate, COMPARISONS[comparisonOf(state)]) : h("dl.tiles.pending"),
       timeCharts(state, { series, curves }, options),
+      pastIncidentsCard(state, incidents),
       h("div.stack", {}, versionsCard(state, versions)),
       h(
         "div.charts.distribution",
@@ -133,9 +110,10 @@ export const detailView = {
           summary ? histogram(summary) : placeholder(),
         ),
       ),
-      showsRoutes(state) && rankingCard(state, routes, new Map(finding?.route ? [[finding.route, finding]] : []), routesCsv),
+      showsRoutes(state) && rankingCard(state, routes, findingsBy("route", findings), routesCsv),
+      statusCards(summary, timeline, options),
       h("div.stack", {}, labelCards(state, labels)),
-      h("div.halves", {}, card("Status codes", null, summary && statusCodes(summary)), sloCard(state, summary)),
+      h("div.halves", {}, objectiveCards(state, objectives, summary)),
     ];
   },
 };

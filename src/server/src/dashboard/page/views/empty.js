@@ -40,6 +40,8 @@ function gettingStarted() {
   });
   const authorization = session.key ? ['-H "Authorization: Bearer $HOURMARK_KEY"'] : [];
   const curl = [`curl -sS '${address}/v1/events'`, "-H 'Content-Type: application/x-ndjson'", ...authorization, `-d '${event}'`];
+  const exporter = [`export OTEL_EXPORTER_OTLP_ENDPOINT=${address} OTEL_SERVICE_NAME=checkout`];
+  if (session.key) exporter.push('export OTEL_EXPORTER_OTLP_HEADERS="authorization=Bearer%20$HOURMARK_KEY"');
   const keyHint = session.key ? " First set HOURMARK_KEY to an API key that can write to the app “checkout”." : "";
   return message(
     "pulse",
@@ -51,6 +53,7 @@ function gettingStarted() {
       {},
       recipe("Explore a demo", "Start a cluster with a week of generated data and an incident.", "hourmark dev --demo"),
       recipe("Import a file of any size", "The format is detected automatically.", `hourmark send --server ${address} FILE`),
+      recipe("Connect OpenTelemetry", `Restart an instrumented service with these variables.${keyHint}`, exporter.join("\n")),
       recipe("Send an event over HTTP", `Post one JSON object per line.${keyHint}`, curl.join(" \\\n  ")),
     ),
   );

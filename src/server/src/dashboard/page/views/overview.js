@@ -1,30 +1,35 @@
 // The view of all apps: what needs attention, their combined charts, and a row for each.
 
-import { attentionCard } from "../components/attention.js";
+import { attentionCard, findingsBy } from "../components/attention.js";
 import { redCharts } from "../components/charts.js";
 import { h } from "../components/dom.js";
 import { compact, throughput, visibleName } from "../components/format.js";
-import { errorRateText } from "../components/statistics.js";
+import { errorRateText, rateBadge } from "../components/statistics.js";
 import { averageRate } from "../components/timeline.js";
 import { amount, pageHeading } from "../components/widgets.js";
 import { chartOptions, coverage, scaleToggle, timeControls } from "../controls.js";
 import { csvButton } from "../download.js";
+import { incidentBands, incidentsSource, pastIncidentsCard } from "../incidents.js";
 import { environmentsSource } from "../label-sources.js";
 import { environmentBar } from "../labels.js";
-import { attentionSource, rankingSource, seriesSource } from "../sources.js";
+import { routeMatchesCard, routeMatchesSource } from "../route-search.js";
+import { attentionSource, rankingSource, seriesSource, usualSource } from "../sources.js";
 import { link, subjectLink } from "../state.js";
 import { rankingCard, rankingCsv } from "../table.js";
 import { emptyRange } from "./empty.js";
 
 const FINDING_ROWS = 5;
 
-/** @type {View<{attention: AttentionResponse, ranking: RankingResult, series: SeriesResult, environments: string[]}>} */
+/** @type {View<OverviewData>} */
 export const overviewView = {
   sources: state => ({
     attention: attentionSource(state),
     ranking: rankingSource(state),
     series: seriesSource(state),
     environments: environmentsSource(state),
+    usual: usualSource(state),
+    incidents: incidentsSource(state),
+    ...(state.search && !state.wall ? { matches: routeMatchesSource(state) } : {}),
   }),
 
   heading: (state, { ranking, series, environments }) => [
@@ -37,14 +42,18 @@ export const overviewView = {
     environmentBar(state, environments),
   ],
 
-  content(state, { attention, ranking, series }) {
+  content(state, { attention, ranking, series, usual, incidents, matches }) {
     const rows = state.flagged ? Infinity : FINDING_ROWS;
     const problems = attentionCard(attention, { href: subjectLink, rows, moreHref: link({ flagged: "all" }), isLive: !state.from });
-    if (ranking?.latest) return [Boolean(attention?.apps.length) && problems, emptyRange(state, ranking.latest)];
+    const routes = h("div.stack", {}, routeMatchesCard(matches));
+    const past = pastIncidentsCard(state, incidents);
+    if (ranking?.latest) return [routes, Boolean(attention?.apps.length) && problems, emptyRange(state, ranking.latest), past];
+    const options = { ...chartOptions(state, series?.timeline), bands: incidentBands(state, attention, incidents), usual };
     const total = ranking?.top.total;
     const asides = {
       rate: [
         total && h("span.unit", {}, `${compact(total.count)} total`),
+        rateBadge(ranking?.top.change),
         series && h("strong", {}, amount(throughput(averageRate(series)))),
       ],
       errors: total?.error_count != null && [
@@ -54,9 +63,11 @@ export const overviewView = {
       duration: scaleToggle(state),
     };
     return [
+      routes,
       problems,
-      redCharts(series?.timeline, chartOptions(state, series?.timeline), asides),
-      rankingCard(state, ranking, new Map(attention?.apps.map(finding => [finding.app_id, finding]))),
+      redCharts(series?.timeline, options, asides),
+      past,
+      rankingCard(state, ranking, findingsBy("app_id", attention?.apps)),
     ];
   },
 };

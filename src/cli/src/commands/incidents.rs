@@ -1,0 +1,179 @@
+//! `hourmark incidents`: lists the open and past incidents, and closes them.
+
+use crate::finding_view;
+use crate::queries::client::{failure, with_query};
+use crate::queries::flags::{Range, Selection};
+use hourmark_api::IncidentList;
+use hourmark_client::Method;
+use hourmark_console::connection::{Connection, DEFAULT_TIMEOUT};
+use hourmark_console::failure::Outcome;
+use hourmark_console::output::screen::Screen;
+use hourmark_console::output::table::{Cell, Color, Column, NEEDED};
+use hourmark_console::output::times::Clock;
+use hourmark_console::output::{self, Format, Output, Table, json, table};
+use hourmark_console::process::tell;
+use hourmark_console::runtime::block_on;
+use hourmark_detect::{Ending, IncidentId, IncidentView};
+
+/// List open and past incidents with their causes
+///
+/// The cluster opens an incident when an app has a problem, and closes it when the app has recovered. The list has the incidents
+/// that overlap the time range, newest first. The default range is the last 7 days.
+#[derive(Debug, clap::Args)]
+#[command(
+    args_conflicts_with_subcommands = true,
+    mut_arg("last", |flag| flag.help("Time range ending now: 30m, 24h, 7d, 2w")),
+    mut_arg("to", |flag| flag.help("End of the range, exclusive")),
+    after_help = "\
+Examples:
+  # The open incidents
+  hourmark incidents --open
+  # Yesterday's incidents of one app
+  hourmark incidents --app checkout --from yesterday --to today
+  # Close an incident, because the change is intended
+  hourmark incidents close 9f2c4e07b1d85a36
+
+The exit code is 0 whether or not there are incidents."
+)]
+pub struct Arguments {
+    #[command(subcommand)]
+    action: Option<Action>,
+    /// List only open incidents
+    #[arg(long)]
+    open: bool,
+    /// Number of incidents to show, up to 1000
+    #[arg(short = 'n', long, value_name = "NUMBER", default_value_t = 100, value_parser = clap::value_parser!(u16).range(1..=1000))]
+    limit: u16,
+    #[command(flatten)]
+    connection: Connection,
+    #[command(flatten)]
+    output: Output,
+    #[command(flatten)]
+    range: Range,
+    #[command(flatten)]
+    selection: Selection,
+    /// Select only this app
+    #[arg(long, value_name = "APP", conflicts_with_all = ["prefix", "contains"])]
+    app: Option<String>,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Action {
+    /// Close an incident although the app has not recovered. Needs an admin key
+    Close {
+        /// ID of the incident
+        #[arg(value_parser = incident_id)]
+        id: IncidentId,
+        #[command(flatten)]
+        connection: Connection,
+    },
+}
+
+/// Lists the incidents, or runs the subcommand.
+pub fn run(arguments: &Arguments) -> Outcome {
+    match &arguments.action {
+        None => block_on(list(arguments)),
+        Some(Action::Close { id, connection }) => block_on(close(*id, connection)),
+    }
+}
+
+async fn list(arguments: &Arguments) -> Outcome {
+    let own = vec![
+        ("app_id", arguments.app.clone()),
+        ("open", arguments.open.then(|| "true".to_owned())),
+        ("limit", Some(arguments.limit.to_string())),
+    ];
+    let path =
+        with_query("/v1/incidents", [own, arguments.selection.parameters(), arguments.range.parameters(None)].concat());
+    let list: IncidentList = arguments.connection.client()?.ask(&path, DEFAULT_TIMEOUT).await.map_err(failure)?;
+    output::print(&match arguments.output.format() {
+        Format::Table => text(&list.incidents, &arguments.range.clock(), &Screen::of_stdout()),
+        Format::Csv => csv(&list.incidents),
+        Format::Json => json(&list),
+    })?;
+    if list.truncated {
+        tell("note: there are more incidents; raise --limit, or choose a shorter range");
+    }
+    Ok(())
+}
+
+async fn close(id: IncidentId, connection: &Connection) -> Outcome {
+    let path = format!("/v1/incidents/{id}/close");
+    let incident: IncidentView = connection.client()?.change(Method::Post, &path, DEFAULT_TIMEOUT).await?;
+    tell(format_args!("incident {id} is closed: {}", incident.finding.summary));
+    Ok(())
+}
+
+fn text(incidents: &[IncidentView], clock: &Clock, screen: &Screen) -> String {
+    if incidents.is_empty() {
+        return "No incidents found.\n".to_owned();
+    }
+    let findings = || incidents.iter().map(|incident| &incident.finding);
+    let since = findings().map(|finding| {
+        let time = clock.minute(&finding.since);
+        if finding.began_earlier { format!("before {time}") } else { time }
+    });
+    let until = incidents.iter().map(|incident| match (&incident.until, incident.ending) {
+        (Some(until), Some(Ending::Recovered)) => Cell::from(clock.minute(until)),
+        (Some(until), Some(ending)) => Cell::from(format!("{} ({})", clock.minute(until), ending_name(ending))),
+        _ => Cell { text: "open".to_owned(), tone: Color::Bad },
+    });
+    let columns = [
+        Column::left("app", NEEDED, findings().map(|finding| finding.app_id.clone())),
+        Column::left("problem", NEEDED, findings().map(|finding| finding.problem.clone())),
+        Column::left(format!("since ({})", clock.zone()), NEEDED, since),
+        Column::left("until", NEEDED, until),
+        Column::left("cause", NEEDED, findings().map(finding_view::cause)),
+        Column::left("detail", NEEDED, findings().map(|finding| finding.detail.clone())),
+    ];
+    table::text(&Column::left("id", NEEDED, incidents.iter().map(|incident| incident.id.clone())), &columns, screen)
+}
+
+fn csv(incidents: &[IncidentView]) -> String {
+    let mut table = Table::new(finding_view::CSV_HEADER);
+    table.header.extend(["until", "ending"].map(str::to_owned));
+    for incident in incidents {
+        let mut row = finding_view::csv_row(&incident.finding, Some(&incident.id));
+        row.push(incident.until.clone().unwrap_or_default());
+        row.push(incident.ending.map_or("", ending_name).to_owned());
+        table.rows.push(row);
+    }
+    table.to_csv()
+}
+
+fn ending_name(ending: Ending) -> &'static str {
+    match ending {
+        Ending::Recovered => "recovered",
+        Ending::Withdrawn => "withdrawn",
+        Ending::Dismissed => "dismissed",
+        Ending::Expired => "expired",
+        Ending::Superseded => "superseded",
+    }
+}
+
+fn incident_id(text: &str) -> Result<IncidentId, &'static str> {
+    IncidentId::parse(text).ok_or("expected 16 hexadecimal digits, as shown by `hourmark incidents`")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn a_closed_incident_shows_its_end_in_the_time_zone_and_its_app_as_text() {
+        let incidents = json!([{
+            "id": "9f2c4e07b1d85a36", "app_id": "=a\u{202e}", "problem": "quieter", "since": "2026-11-22T20:05:00Z",
+            "began_earlier": false, "of_route": false, "current": {"count": 9}, "on_all_routes": true, "detail": "few",
+            "until": "2026-11-22T20:30:00Z", "ending": "dismissed",
+        }]);
+        let incidents: Vec<IncidentView> = serde_json::from_value(incidents).unwrap();
+        let table = text(&incidents, &Clock::new("+01:00".parse().ok()), &Screen::plain(140, false));
+        assert_eq!(
+            table.lines().nth(1).unwrap(),
+            r"9f2c4e07b1d85a36  =a\u{202e}  quieter  2026-11-22 21:05  2026-11-22 21:30 (dismissed)  all routes  few"
+        );
+        let csv = csv(&incidents);
+        assert!(csv.contains(",until,ending\n'=a") && csv.ends_with(",2026-11-22T20:30:00Z,dismissed\n"), "{csv}");
+    }
+}

@@ -1,0 +1,153 @@
+//! `hourmark notify`: manages the receivers of notifications.
+
+mod add;
+mod mute;
+
+use crate::receiver_view;
+use hourmark_api::{ReceiverList, ReceiverStatus, ReceiverTest};
+use hourmark_auth::check_name;
+use hourmark_client::{Client, Method};
+use hourmark_console::connection::{Connection, DEFAULT_TIMEOUT};
+use hourmark_console::failure::{Exit, Failure, Outcome};
+use hourmark_console::output::{self, Format, Output, Table, json};
+use hourmark_console::process::tell;
+use hourmark_console::runtime::block_on;
+use hourmark_table::csv::escape_formula;
+
+/// Send incidents to Slack, PagerDuty, Alertmanager or a webhook
+///
+/// The cluster notifies its receivers when an incident opens, gets much worse, or closes, and retries failed deliveries. These
+/// commands need an admin key.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  # Post all incidents to Slack, with the URL in a file, and send a test
+  hourmark notify add team --slack @slack-url.txt
+  hourmark notify test team
+  # Page for the apps of the shop
+  hourmark notify add on-call --pagerduty @routing-key.txt --prefix shop-
+  # Call a webhook, and save the secret that signs its requests
+  hourmark notify add bot --webhook https://bot.example.com/hook > secret.txt
+  # Mute an app during maintenance
+  hourmark notify mute checkout --for 2h")]
+pub struct Arguments {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Action {
+    Add(Box<add::Arguments>),
+    /// List the receivers and mutes, without secrets
+    List {
+        #[command(flatten)]
+        connection: Connection,
+        #[command(flatten)]
+        output: Output,
+    },
+    /// Send a test notification. The exit code is 1 if it is not delivered
+    Test(Target),
+    /// Remove a receiver, and discard its pending notifications
+    Remove(Target),
+    /// Mute notifications. Incidents are still recorded
+    Mute {
+        #[command(flatten)]
+        apps: mute::Apps,
+        /// How long the mute lasts: 30m, 2h, 7d [default: until you unmute]
+        #[arg(long = "for", value_name = "DURATION")]
+        duration: Option<String>,
+        #[command(flatten)]
+        connection: Connection,
+    },
+    /// Remove the mute that was set with the same arguments
+    Unmute {
+        #[command(flatten)]
+        apps: mute::Apps,
+        #[command(flatten)]
+        connection: Connection,
+    },
+}
+
+#[derive(Debug, clap::Args)]
+struct Target {
+    /// Name of the receiver
+    name: String,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+/// Runs the subcommand.
+pub fn run(arguments: &Arguments) -> Outcome {
+    block_on(async {
+        match &arguments.action {
+            Action::Add(add) => add.run().await,
+            Action::List { connection, output } => list(&connection.client()?, output.format()).await,
+            Action::Test(target) => target.test().await,
+            Action::Remove(target) => target.remove().await,
+            Action::Mute { apps, duration, connection } => apps.mute(&connection.client()?, duration.clone()).await,
+            Action::Unmute { apps, connection } => apps.unmute(&connection.client()?).await,
+        }
+    })
+}
+
+async fn list(client: &Client, format: Format) -> Outcome {
+    let list: ReceiverList = client.ask("/v1/receivers", DEFAULT_TIMEOUT).await?;
+    output::print(&match format {
+        Format::Table => table(&list.receivers, str::to_owned).fitted(1),
+        Format::Csv => table(&list.receivers, escape_formula).to_csv(),
+        Format::Json => json(&list),
+    })?;
+    for receiver in &list.receivers {
+        if let (Some(since), Some(error)) = (&receiver.failing_since, &receiver.error) {
+            tell(format_args!("warning: {}", receiver_view::failure(&receiver.name, since, error)));
+        }
+    }
+    mute::tell_all(&list.mutes);
+    Ok(())
+}
+
+/// Returns a row for each receiver. `text` formats the fields that can have any text.
+fn table(receivers: &[ReceiverStatus], text: fn(&str) -> String) -> Table {
+    let mut table = Table::new(["name", "kind", "host", "prefix", "pending", "dropped", "last_delivery"]);
+    table.rows.extend(receivers.iter().map(|receiver| {
+        vec![
+            receiver.name.clone(),
+            receiver.kind.to_string(),
+            text(&receiver.host),
+            text(&receiver.prefix),
+            receiver.pending.to_string(),
+            receiver.dropped.to_string(),
+            receiver.last_delivery.clone().unwrap_or_default(),
+        ]
+    }));
+    table
+}
+
+impl Target {
+    async fn test(&self) -> Outcome {
+        let path = self.path()? + "/test";
+        let test: ReceiverTest = self.connection.client()?.change(Method::Post, &path, DEFAULT_TIMEOUT).await?;
+        let name = &self.name;
+        if !test.delivered {
+            let why = test.error.unwrap_or_default();
+            return Err(Failure::new(
+                Exit::Failed,
+                format!("the test notification was not delivered to {name}: {why}"),
+            ));
+        }
+        tell(format_args!("delivered a test notification to {name}"));
+        Ok(())
+    }
+
+    async fn remove(&self) -> Outcome {
+        let _: ReceiverList = self.connection.client()?.change(Method::Delete, &self.path()?, DEFAULT_TIMEOUT).await?;
+        tell(format_args!("removed receiver {}", self.name));
+        Ok(())
+    }
+
+    /// The error leaves the name out, because a user may have passed the receiver's URL instead.
+    fn path(&self) -> Result<String, Failure> {
+        check_name(&self.name).map_err(|why| Failure::new(Exit::Usage, format!("invalid receiver name: {why}")))?;
+        Ok(format!("/v1/receivers/{}", self.name))
+    }
+}

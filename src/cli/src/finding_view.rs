@@ -1,0 +1,56 @@
+//! Shows findings, for `hourmark top --attention` and `hourmark incidents`.
+
+use hourmark_detect::{FindingView, Numbers};
+use hourmark_table::csv::escape_formula;
+
+/// The CSV columns of `/v1/attention`.
+pub const CSV_HEADER: [&str; 16] = [
+    "app_id",
+    "problem",
+    "since",
+    "began_earlier",
+    "route",
+    "of_route",
+    "count",
+    "error_rate",
+    "p95_ms",
+    "usual_count",
+    "usual_error_rate",
+    "usual_p95_ms",
+    "cause_label",
+    "cause_value",
+    "id",
+    "summary",
+];
+
+/// Returns the fields for [`CSV_HEADER`]. `id` is that of the finding's incident.
+pub fn csv_row(finding: &FindingView, id: Option<&str>) -> Vec<String> {
+    let decimal = |value: Option<f64>| value.map(|value| format!("{value:?}")).unwrap_or_default();
+    let fields = |numbers: Numbers| [numbers.count.to_string(), decimal(numbers.error_rate), decimal(numbers.p95_ms)];
+    let cause = finding.cause.as_ref().map(|cause| [escape_formula(&cause.label), escape_formula(&cause.value)]);
+    let mut row = vec![
+        escape_formula(&finding.app_id),
+        finding.problem.clone(),
+        finding.since.clone(),
+        finding.began_earlier.to_string(),
+        escape_formula(finding.route.as_deref().unwrap_or_default()),
+        finding.of_route.to_string(),
+    ];
+    row.extend(fields(finding.current));
+    row.extend(finding.usual.map(fields).unwrap_or_default());
+    row.extend(cause.unwrap_or_default());
+    row.extend([id.unwrap_or_default().to_owned(), escape_formula(&finding.summary)]);
+    row
+}
+
+/// Names the affected part of the app, such as `version 1.5.0 on POST /orders`. Empty if that is unknown.
+pub fn cause(finding: &FindingView) -> String {
+    match (&finding.cause, &finding.route) {
+        (Some(cause), _) if cause.label == "route" => cause.value.clone(),
+        (Some(cause), Some(route)) => format!("{} {} on {route}", cause.label, cause.value),
+        (Some(cause), None) => format!("{} {}", cause.label, cause.value),
+        (None, Some(route)) => route.clone(),
+        (None, None) if finding.on_all_routes => "all routes".to_owned(),
+        (None, None) => String::new(),
+    }
+}

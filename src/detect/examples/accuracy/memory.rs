@@ -1,0 +1,175 @@
+//! A [`Source`] that keeps rollups in memory. Tests include this file, so it uses no other module of the example.
+
+use async_trait::async_trait;
+use futures::{StreamExt, stream};
+use hourmark_detect::{Error, Group, Pages, Selection, Source};
+use hourmark_model::domain::{AppId, Label, Minute, Outcome, ResponseTime, Rollup, Route, SketchConfig};
+use hourmark_scan::{LabelFilter, RouteFilter, SeriesRollups, Spans, group_name};
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::OnceLock;
+
+/// The widths of the cached windows. Without the shorter ones, each round would merge the same minutes again.
+const WINDOW_MINUTES: [u32; 3] = [60, 15, 5];
+
+/// The rollups of apps, routes and label values. Nothing expires, and there are no limits.
+#[derive(Default)]
+pub struct Memory {
+    apps: BTreeMap<AppId, App>,
+    sketch: SketchConfig,
+}
+
+#[derive(Default)]
+struct App {
+    total: Series,
+    groups: BTreeMap<Group, Series>,
+}
+
+#[derive(Default)]
+struct Series {
+    minutes: BTreeMap<u32, Rollup>,
+    /// For each width, the windows that have events, by their first minute. They are merged when they are first read.
+    windows: [BTreeMap<u32, OnceLock<Rollup>>; WINDOW_MINUTES.len()],
+}
+
+impl Memory {
+    /// Adds an event to its app, its route and each of its labels.
+    pub fn record(
+        &mut self,
+        app: &AppId,
+        minute: Minute,
+        route: Option<&Route>,
+        labels: &[Label],
+        time: ResponseTime,
+        outcome: Outcome,
+    ) {
+        self.record_in(app, None, minute, &[(outcome, time)]);
+        for group in labels.iter().cloned().map(Group::Label).chain(route.cloned().map(Group::Route)) {
+            self.record_in(app, Some(&group), minute, &[(outcome, time)]);
+        }
+    }
+
+    /// Adds events to one group only, or with `None` to the app's total only. It is fastest if they are sorted by outcome.
+    pub fn record_in(
+        &mut self,
+        app: &AppId,
+        group: Option<&Group>,
+        minute: Minute,
+        events: &[(Outcome, ResponseTime)],
+    ) {
+        if events.is_empty() {
+            return;
+        }
+        let app = self.apps.entry(app.clone()).or_default();
+        let series = match group {
+            Some(group) => app.groups.entry(group.clone()).or_default(),
+            None => &mut app.total,
+        };
+        let rollup = series.minutes.entry(minute.0).or_default();
+        for alike in events.chunk_by(|one, next| one.0 == next.0) {
+            rollup.record_with(alike[0].0, alike.iter().map(|(_, time)| *time), 0, &self.sketch);
+        }
+        for (windows, width) in series.windows.iter_mut().zip(WINDOW_MINUTES) {
+            windows.insert(minute.0 / width * width, OnceLock::new());
+        }
+    }
+
+    fn rollups(&self, parts: &[&Series], periods: &Spans) -> Vec<(usize, Rollup)> {
+        let sums = periods.0.iter().map(|period| {
+            let mut sum = Rollup::default();
+            for series in parts {
+                series.add_to(&mut sum, period.start.0..period.end.0, &self.sketch);
+            }
+            sum
+        });
+        sums.enumerate().filter(|(_, sum)| sum.count() > 0).collect()
+    }
+}
+
+#[async_trait]
+impl Source for Memory {
+    async fn scan(&self, selection: Selection) -> Result<Pages, Error> {
+        assert_valid(&selection);
+        let mut page = Vec::new();
+        for (id, app) in &self.apps {
+            if selection.apps.iter().any(|filter| filter.has(id.as_str())) {
+                for (route, parts) in app.select(&selection) {
+                    page.push(SeriesRollups {
+                        app: id.clone(),
+                        route,
+                        rollups: self.rollups(&parts, &selection.periods),
+                    });
+                }
+            }
+        }
+        page.retain(|series| !series.rollups.is_empty());
+        Ok(stream::iter([Ok(page)]).boxed())
+    }
+
+    async fn compute(&self, work: Box<dyn FnOnce() + Send>) {
+        work();
+    }
+
+    fn sketch(&self) -> &SketchConfig {
+        &self.sketch
+    }
+}
+
+/// Rejects what a cluster could not scan.
+fn assert_valid(selection: &Selection) {
+    let Selection { routes, labels, periods, .. } = selection;
+    assert!(*routes == RouteFilter::Merged || *labels == LabelFilter::Merged, "routes and labels: {selection:?}");
+    assert!(periods.0.iter().all(|period| period.start < period.end), "an empty period: {selection:?}");
+    assert!(
+        periods.0.is_sorted_by(|one, next| one.end <= next.start),
+        "overlapping or unordered periods: {selection:?}"
+    );
+}
+
+impl App {
+    /// Returns the series that add up to the total (`None`) and to each group of a scan.
+    fn select(&self, selection: &Selection) -> BTreeMap<Option<Route>, Vec<&Series>> {
+        let total = match (&selection.routes, &selection.labels) {
+            (RouteFilter::One(route), _) => self.groups.get(&Group::Route(route.clone())),
+            (_, LabelFilter::One(label)) => self.groups.get(&Group::Label(label.clone())),
+            _ => Some(&self.total),
+        };
+        let mut selected = BTreeMap::from([(None, Vec::from_iter(total))]);
+        for (group, series) in &self.groups {
+            let name = match (group, &selection.labels) {
+                (Group::Route(route), _) if selection.routes == RouteFilter::Each => route.clone(),
+                (Group::Label(label), LabelFilter::Each(name)) if label.name == *name => label.value.clone(),
+                (Group::Label(label), LabelFilter::Names) => group_name(label.name.as_str().as_bytes()),
+                _ => continue,
+            };
+            selected.entry(Some(name)).or_default().push(series);
+        }
+        selected
+    }
+}
+
+impl Series {
+    /// Merges the events of `minutes` into `sum`, from the widest windows that fit.
+    fn add_to(&self, sum: &mut Rollup, minutes: Range<u32>, sketch: &SketchConfig) {
+        let fitting = self
+            .windows
+            .iter()
+            .zip(WINDOW_MINUTES)
+            .find(|(_, width)| minutes.start.next_multiple_of(*width) + *width <= minutes.end);
+        let Some((windows, width)) = fitting else {
+            self.minutes.range(minutes).for_each(|(_, rollup)| sum.merge_whole(rollup, sketch));
+            return;
+        };
+        let covered = minutes.start.next_multiple_of(width)..minutes.end / width * width;
+        for (&start, window) in windows.range(covered.clone()) {
+            let window = window.get_or_init(|| {
+                let mut merged = Rollup::default();
+                self.minutes.range(start..start + width).for_each(|(_, rollup)| merged.merge_whole(rollup, sketch));
+                merged
+            });
+            sum.merge_whole(window, sketch);
+        }
+        self.add_to(sum, minutes.start..covered.start, sketch);
+        self.add_to(sum, covered.end..minutes.end, sketch);
+    }
+}

@@ -1,0 +1,321 @@
+//! Runs the steps of a check, and bounds its work.
+
+use crate::burn::Burn;
+use crate::history::{CURRENT_MINUTES, DAY_MINUTES, Now, WEEK_DAYS};
+use crate::incident::{Closure, ESCALATION_FACTOR, Ending, Finding, Group, Incident, Problem};
+use crate::known::Known;
+use crate::reader::{Reader, spans};
+use crate::screen::{Screen, Suspicion};
+use crate::source::{Error, Selection, Source};
+use crate::usual::RISES;
+use futures::TryStreamExt as _;
+use futures::future::try_join_all;
+use hourmark_model::domain::{AppId, EventTime, Minute, SketchConfig};
+use hourmark_scan::{AppFilter, RouteFilter, SeriesRollups};
+use std::collections::BTreeMap;
+
+/// How many apps are read at a time.
+const APPS_AT_ONCE: usize = 8;
+
+/// No further app is examined after this many findings. The next check goes on, because they are known by then.
+const FINDINGS_MAX: usize = 1000;
+
+/// The most suspicious routes of an app that are examined for one problem.
+const ROUTES_MAX: usize = 3;
+
+/// The work that each step may take with [`Effort::Bounded`]: about 25,000 routes, or 100 new findings.
+const STEP_WORK_MAX: usize = 200_000;
+
+/// For so long after it opened, an incident without a cause is examined again, because the evidence grows.
+const YOUNG_MS: u64 = 15 * 60_000;
+
+/// How much a check reads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Effort {
+    /// It only looks for apps that fail most requests or have just stopped, and leaves open incidents as they are.
+    Outages,
+    /// Someone waits for it. All apps are screened as a whole, and the other steps end early in a large cluster.
+    Bounded,
+    /// It reads everything.
+    Full,
+}
+
+/// The result of a check.
+#[derive(Debug, Default)]
+pub struct Report {
+    /// How many apps were screened.
+    pub app_count: u64,
+    /// Whether any of them is sending events.
+    pub has_events: bool,
+    /// The incidents that were open, with their current numbers or their closure.
+    pub followed: Vec<Incident>,
+    /// The new findings. One may have the problem of an open incident, if that is young or has become much worse.
+    pub findings: Vec<Finding>,
+    /// The work, in rollups.
+    pub work: usize,
+}
+
+struct Check<'a> {
+    reader: Reader<'a>,
+    apps: &'a [AppFilter],
+    effort: Effort,
+    screen: Screen,
+}
+
+/// The result of the screening.
+#[derive(Default)]
+struct Screened {
+    app_count: u64,
+    has_events: bool,
+    /// For each problem, the whole app comes first, and then its worst routes.
+    suspects: BTreeMap<AppId, Vec<Suspicion>>,
+}
+
+/// Checks some apps at a time. Fails with [`Error::NoMinutes`] unless the last [`RECENT_MINUTES`](crate::RECENT_MINUTES) have minutes.
+pub async fn check(
+    source: &dyn Source,
+    apps: &[AppFilter],
+    at: EventTime,
+    known: &Known,
+    effort: Effort,
+) -> Result<Report, Error> {
+    let now = Now(at);
+    if now.ago((WEEK_DAYS + 1) * DAY_MINUTES) == 0 {
+        return Err(Error::NoMinutes(at.hour()));
+    }
+    let screen = if effort == Effort::Outages { Screen::for_outages(now) } else { Screen::for_all(now, 0) };
+    let mut check = Check { reader: Reader::new(source, now, known), apps, effort, screen };
+    let Screened { app_count, has_events, suspects } = match check.screen_all().await {
+        Err(Error::NoMinutes(hour)) => {
+            check.screen = Screen::for_all(now, Minute::all_of(hour).end.0);
+            check.screen_all().await?
+        }
+        screened => screened?,
+    };
+    let mut followed = check.follow_all().await?;
+    let mut findings = check.examine_all(suspects, &followed).await?;
+    if effort != Effort::Outages {
+        match check.reader.burns(apps, &known.objectives).await {
+            Err(Error::NoMinutes(_)) => {}
+            burns => findings.extend(check.follow_budgets(burns?, &mut followed).await?),
+        }
+    }
+    Ok(Report { app_count, has_events, followed, findings, work: check.reader.work() })
+}
+
+impl Check<'_> {
+    /// Returns the work at which a step that begins now has to end.
+    fn work_max(&self) -> usize {
+        if self.effort == Effort::Bounded { self.reader.work() + STEP_WORK_MAX } else { usize::MAX }
+    }
+
+    async fn screen_all(&self) -> Result<Screened, Error> {
+        if self.effort != Effort::Outages {
+            let work_max = self.work_max();
+            let screened = self.screen_series(RouteFilter::Each, work_max).await?;
+            if self.reader.work() < work_max {
+                return Ok(screened);
+            }
+        }
+        self.screen_series(RouteFilter::Merged, usize::MAX).await
+    }
+
+    async fn screen_series(&self, routes: RouteFilter, work_max: usize) -> Result<Screened, Error> {
+        let selection = Selection { routes, ..Selection::new(self.apps.to_vec(), spans(&self.screen.periods)) };
+        let mut pages = self.reader.pages(selection).await?;
+        let mut screened = Screened::default();
+        while self.reader.work() < work_max
+            && let Some(page) = pages.try_next().await?
+        {
+            let screen = self.screen.clone();
+            screened = self.reader.compute(move |sketch| screened.with(&page, &screen, sketch)).await;
+        }
+        Ok(screened)
+    }
+
+    async fn follow_all(&self) -> Result<Vec<Incident>, Error> {
+        let is_selected = |incident: &&Incident| {
+            incident.closure.is_none() && self.apps.iter().any(|apps| apps.has(incident.finding.app.as_str()))
+        };
+        let mut open: Vec<Incident> = self.reader.known.incidents.iter().filter(is_selected).cloned().collect();
+        open.sort_by(|one, other| one.finding.by_severity(&other.finding));
+        let work_max = self.work_max();
+        for chunk in open.chunks_mut(APPS_AT_ONCE) {
+            if self.effort == Effort::Outages || self.reader.work() >= work_max {
+                break;
+            }
+            let reads: Vec<_> = chunk.iter_mut().map(|incident| self.follow(incident)).collect();
+            try_join_all(reads).await?;
+        }
+        Ok(open)
+    }
+
+    async fn follow(&self, incident: &mut Incident) -> Result<(), Error> {
+        let end = self.reader.follow(&mut incident.finding).await?;
+        incident.closure = end.map(|(end, ending)| Closure { end: Minute(end), closed: self.reader.now.0, ending });
+        Ok(())
+    }
+
+    async fn examine_all(
+        &self,
+        suspects: BTreeMap<AppId, Vec<Suspicion>>,
+        followed: &[Incident],
+    ) -> Result<Vec<Finding>, Error> {
+        let mut by_app: BTreeMap<&AppId, Vec<&Incident>> = BTreeMap::new();
+        followed.iter().for_each(|incident| by_app.entry(&incident.finding.app).or_default().push(incident));
+        let mut suspects = Vec::from_iter(suspects);
+        // If the check ends early, it has seen the apps without an incident, and of those the most affected.
+        suspects.sort_by_cached_key(|(app, suspicions)| {
+            let excesses =
+                suspicions.iter().filter(|suspicion| !suspicion.is_faint).map(|suspicion| suspicion.excess as u64);
+            (by_app.contains_key(app), std::cmp::Reverse(excesses.max()))
+        });
+        let work_max = self.work_max();
+        let mut findings = Vec::new();
+        for chunk in suspects.chunks(APPS_AT_ONCE) {
+            if findings.len() >= FINDINGS_MAX || self.reader.work() >= work_max {
+                break;
+            }
+            let reads: Vec<_> = chunk
+                .iter()
+                .map(|(app, suspicions)| self.examine_app(app, suspicions, by_app.get(app).map_or(&[], Vec::as_slice)))
+                .collect();
+            findings.extend(try_join_all(reads).await?.into_iter().flatten());
+        }
+        Ok(findings)
+    }
+
+    async fn examine_app(
+        &self,
+        app: &AppId,
+        suspicions: &[Suspicion],
+        followed: &[&Incident],
+    ) -> Result<Vec<Finding>, Error> {
+        let mut findings: Vec<Finding> = Vec::new();
+        // The next check knows the end of the incident, and examines only the minutes after it.
+        if followed.iter().any(|incident| incident.closure.is_some_and(|closure| closure.ending != Ending::Withdrawn)) {
+            return Ok(findings);
+        }
+        let followed: Vec<&Incident> = followed.iter().copied().filter(|incident| incident.closure.is_none()).collect();
+        for problem in Problem::ALL {
+            let incident = followed.iter().find(|incident| incident.finding.problem == problem);
+            let is_news = |suspicion: &&Suspicion| {
+                suspicion.problem == problem && incident.is_none_or(|incident| self.may_change(incident, suspicion))
+            };
+            let suspicions: Vec<&Suspicion> = suspicions.iter().filter(is_news).collect();
+            let Some(finding) = self.confirm(app, &suspicions).await? else { continue };
+            let is_covered =
+                followed.iter().map(|incident| &incident.finding).chain(&findings).any(|other| covers(other, &finding));
+            if !is_covered {
+                findings.extend(self.complete(finding).await?);
+            }
+        }
+        Ok(findings)
+    }
+
+    /// Returns whether a suspicion could add something to the incident that its problem has.
+    fn may_change(&self, incident: &Incident, suspicion: &Suspicion) -> bool {
+        let is_young = self.reader.now.0.0 < incident.opened.0 + YOUNG_MS;
+        let may_be_explained = is_young
+            && self.effort != Effort::Outages
+            && incident.finding.cause.is_none()
+            && suspicion.problem != Problem::Silent;
+        may_be_explained || incident.is_exceeded_by(suspicion.scope.as_ref(), suspicion.excess)
+    }
+
+    /// Examines the suspicions about one problem: the whole app, then its routes, and then its labels.
+    async fn confirm(&self, app: &AppId, suspicions: &[&Suspicion]) -> Result<Option<Finding>, Error> {
+        for suspicion in suspicions {
+            if !suspicion.is_faint
+                && let Some(finding) = self.reader.examine(app, suspicion).await?
+            {
+                return Ok(Some(finding));
+            }
+        }
+        match suspicions.first() {
+            Some(first) if RISES.contains(&first.problem) && self.effort != Effort::Outages => {
+                self.reader.examine_labels(app, first.problem, &self.screen).await
+            }
+            _ => Ok(None),
+        }
+    }
+
+    /// Closes the incidents of budgets that no longer burn, and returns the findings for new ones.
+    async fn follow_budgets(
+        &self,
+        mut burns: BTreeMap<AppId, Burn>,
+        followed: &mut [Incident],
+    ) -> Result<Vec<Finding>, Error> {
+        let now = self.reader.now;
+        let objectives = &self.reader.known.objectives;
+        for Incident { finding, closure, .. } in
+            followed.iter_mut().filter(|incident| incident.finding.problem == Problem::Burning)
+        {
+            if let Some(burn) = burns.remove(&finding.app) {
+                finding.criterion = burn.criterion();
+                continue;
+            }
+            let has_objective =
+                objectives.iter().any(|objective| objective.applies_to(finding.app.as_str(), objectives));
+            let ending = if has_objective { Ending::Recovered } else { Ending::Expired };
+            *closure = Some(Closure { end: Minute(now.ago(0)), closed: now.0, ending });
+        }
+        let work_max = self.work_max();
+        let mut findings = Vec::new();
+        for (app, burn) in &burns {
+            if burn.is_alarming && findings.len() < FINDINGS_MAX && self.reader.work() < work_max {
+                findings.extend(self.complete(self.reader.examine_burn(app, burn).await?).await?);
+            }
+        }
+        Ok(findings)
+    }
+
+    /// Adds the explanation and the numbers, unless closed incidents account for the finding.
+    async fn complete(&self, finding: Finding) -> Result<Option<Finding>, Error> {
+        let Some(mut finding) = self.reader.known.admit(finding, self.reader.now) else { return Ok(None) };
+        self.reader.explain(&mut finding).await?;
+        // The worst of many instances is always somewhat worse than usual, so it must also differ from the others.
+        if matches!(finding.scope, Some(Group::Label(_))) && finding.cause.is_none() {
+            return Ok(None);
+        }
+        self.reader.describe(finding).await.map(Some)
+    }
+}
+
+impl Screened {
+    fn with(mut self, page: &[SeriesRollups], screen: &Screen, sketch: &SketchConfig) -> Screened {
+        for series in page {
+            self.app_count += u64::from(series.route.is_none());
+            self.has_events |= screen.is_sending(series);
+            for suspicion in screen.suspicions(series, sketch) {
+                let problem = suspicion.problem;
+                let kept = self.suspects.entry(series.app.clone()).or_default();
+                kept.push(suspicion);
+                kept.sort_by(|one, other| {
+                    one.scope.is_some().cmp(&other.scope.is_some()).then(other.excess.total_cmp(&one.excess))
+                });
+                let surplus = (0..kept.len())
+                    .filter(|index| kept[*index].problem == problem && kept[*index].scope.is_some())
+                    .nth(ROUTES_MAX);
+                if let Some(index) = surplus {
+                    kept.remove(index);
+                }
+            }
+        }
+        self
+    }
+}
+
+/// Returns whether a finding is only another side of a more severe one, as when an overloaded app is both failing and slow.
+fn covers(severe: &Finding, finding: &Finding) -> bool {
+    // While a silence ends, its average looks like a drop.
+    if (severe.problem, finding.problem) == (Problem::Silent, Problem::Quieter)
+        && (severe.scope.is_none() || severe.scope == finding.scope)
+    {
+        return true;
+    }
+    let is_simultaneous = finding.began_earlier || severe.start.0.abs_diff(finding.start.0) <= CURRENT_MINUTES;
+    severe.problem < finding.problem
+        && is_simultaneous
+        && (RISES.contains(&finding.problem) || finding.excess < ESCALATION_FACTOR * severe.excess)
+}

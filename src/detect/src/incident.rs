@@ -1,0 +1,291 @@
+//! Findings and incidents. They are stored with postcard, so fields and variants keep their order.
+
+use crate::symptom::{Symptom, quantile_ms};
+use hourmark_model::domain::{AppId, EventTime, Label, LabelValue, Minute, Rollup, Route, SketchConfig};
+use serde::{Deserialize, Serialize};
+use std::cmp::Ordering;
+use std::fmt;
+use utoipa::ToSchema;
+
+/// A problem is much worse if it has this many times the affected requests.
+pub const ESCALATION_FACTOR: f64 = 4.0;
+
+/// A finding that the cluster has recorded. An app has at most one open incident for each [`Problem`].
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Incident {
+    /// Never changes.
+    pub id: IncidentId,
+    /// When it was found.
+    pub opened: EventTime,
+    /// What was found. Its app, problem and start never change.
+    pub finding: Finding,
+    /// The [`Finding::excess`] when it opened or last escalated.
+    pub announced_excess: f64,
+    /// `None` while it is open.
+    pub closure: Option<Closure>,
+}
+
+/// Identifies an incident. It is written as 16 hexadecimal digits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct IncidentId(pub u64);
+
+/// When and why an incident was closed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Closure {
+    /// The first minute without the problem.
+    pub end: Minute,
+    /// When that was recorded.
+    pub closed: EventTime,
+    /// Why.
+    pub ending: Ending,
+}
+
+/// Why an incident was closed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+#[schema(as = IncidentEnding)]
+pub enum Ending {
+    /// The app is as it was before.
+    Recovered,
+    /// The missing events arrived late, so there was no problem.
+    Withdrawn,
+    /// An operator has accepted the change.
+    Dismissed,
+    /// There is nothing left to check: the events have stopped for long, or the objective was removed.
+    Expired,
+    /// A much larger incident of the same kind has taken its place.
+    Superseded,
+}
+
+/// A problem of an app.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Finding {
+    /// The app.
+    pub app: AppId,
+    /// What is wrong.
+    pub problem: Problem,
+    /// When it began.
+    pub start: Minute,
+    /// Whether `start` is only the limit of the search.
+    pub began_earlier: bool,
+    /// The part of the app in which it was found; `None` for the whole app.
+    pub scope: Option<Group>,
+    /// What `scope` has to return to.
+    pub criterion: Criterion,
+    /// The affected requests per minute, beyond the usual ones.
+    pub excess: f64,
+    /// The route or label that explains it best.
+    pub cause: Option<Group>,
+    /// The route that it is confined to, or the app's only route.
+    pub route: Option<Route>,
+    /// Whether the app has several routes, and they are all affected.
+    pub on_all_routes: bool,
+    /// A version that appeared shortly before `start`.
+    pub deploy: Option<Deploy>,
+    /// Whether `current` and `usual` describe `route` instead of the whole app.
+    pub of_route: bool,
+    /// The last minutes. For a silence, the time from `start`.
+    pub current: Numbers,
+    /// What is usual for an equally long span.
+    pub usual: Option<Numbers>,
+    /// The length of that span.
+    pub span_minutes: f64,
+}
+
+/// What is wrong with an app, the most severe first. Later releases may add values.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+#[schema(as = AttentionProblem)]
+pub enum Problem {
+    /// More requests fail than usual, or most requests fail.
+    Failing,
+    /// The events of the app or of a route have stopped.
+    Silent,
+    /// More requests get a status from 400 to 499 than usual.
+    Rejecting,
+    /// Requests take much longer than usual.
+    Slower,
+    /// Traffic has dropped.
+    Quieter,
+    /// The error budget of an objective is being spent too quickly.
+    Burning,
+}
+
+/// A part of an app's events.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Group {
+    /// Those of a route.
+    Route(Route),
+    /// Those with one value of a label.
+    Label(Label),
+}
+
+/// What was usual before a problem began. It is kept, so that a lasting problem does not become usual.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub enum Criterion {
+    /// The share of bad requests has risen.
+    Share {
+        /// Which requests are bad.
+        symptom: Symptom,
+        /// Their usual share.
+        usual: f64,
+        /// The highest share that is no problem.
+        tolerated: f64,
+        /// The share that was found.
+        found: f64,
+    },
+    /// Requests are missing.
+    Traffic {
+        /// The requests per minute before the start.
+        rate: f64,
+        /// That rate, divided by the rate at the same time on earlier days; `None` without such days.
+        scale: Option<f64>,
+        /// The fraction of the rate that was left.
+        left: f64,
+    },
+    /// An objective is being missed.
+    Budget {
+        /// The objective, in percent.
+        percent: f64,
+        /// The share of bad requests, divided by the share that the objective allows.
+        burn_rate: f64,
+    },
+}
+
+/// A new version.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Deploy {
+    /// Its name.
+    pub version: LabelValue,
+    /// Its first minute with events.
+    pub first_seen: Minute,
+}
+
+/// The rate, errors and duration of an app or route.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[schema(as = AttentionNumbers)]
+pub struct Numbers {
+    /// The number of events.
+    pub count: u64,
+    /// The fraction of failures among the events with a known outcome. Null if there are none.
+    #[schema(required = true)]
+    pub error_rate: Option<f64>,
+    /// The 95th percentile of the response times. Null without events.
+    #[schema(required = true)]
+    pub p95_ms: Option<f64>,
+    /// The 99th percentile. Null without events.
+    pub p99_ms: Option<f64>,
+    /// The fraction of statuses from 400 to 499 among the events that have not failed. Null without known outcomes.
+    pub rejection_rate: Option<f64>,
+}
+
+impl Incident {
+    /// Opens an incident.
+    pub fn open(finding: Finding, at: EventTime) -> Incident {
+        let identity = format!("{} {} {}", finding.app, finding.problem, at.0);
+        let id = IncidentId(xxhash_rust::xxh3::xxh3_64(identity.as_bytes()));
+        Incident { id, opened: at, announced_excess: finding.excess, finding, closure: None }
+    }
+
+    /// Returns whether its problem is much worse with this scope and excess than was announced.
+    pub(crate) fn is_exceeded_by(&self, scope: Option<&Group>, excess: f64) -> bool {
+        let has_all_stopped =
+            self.finding.problem == Problem::Silent && self.finding.scope.is_some() && scope.is_none();
+        has_all_stopped || excess >= ESCALATION_FACTOR * self.announced_excess
+    }
+}
+
+impl Finding {
+    /// Returns a finding about a whole app, without numbers and without an explanation.
+    pub fn new(app: AppId, problem: Problem, start: Minute, criterion: Criterion) -> Finding {
+        Finding {
+            app,
+            problem,
+            start,
+            began_earlier: false,
+            scope: None,
+            criterion,
+            excess: 0.0,
+            cause: None,
+            route: None,
+            on_all_routes: false,
+            deploy: None,
+            of_route: false,
+            current: Numbers::default(),
+            usual: None,
+            span_minutes: 1.0,
+        }
+    }
+
+    /// Replaces the current numbers, and scales the usual count to their span.
+    pub(crate) fn measure(&mut self, current: Numbers, span_minutes: f64) {
+        if let Some(usual) = &mut self.usual {
+            usual.count = (usual.count as f64 * span_minutes / self.span_minutes).round() as u64;
+        }
+        self.current = current;
+        self.span_minutes = span_minutes;
+    }
+
+    /// Returns the part of the app that the numbers describe.
+    pub(crate) fn measured(&self) -> Option<Group> {
+        self.route.clone().filter(|_| self.of_route).map(Group::Route)
+    }
+
+    /// Orders by the problem, and then by the affected requests, the most severe first.
+    pub fn by_severity(&self, other: &Finding) -> Ordering {
+        self.problem
+            .cmp(&other.problem)
+            .then(other.excess.total_cmp(&self.excess))
+            .then_with(|| self.app.cmp(&other.app))
+    }
+}
+
+impl Numbers {
+    pub(crate) fn of(rollup: &Rollup, sketch: &SketchConfig) -> Numbers {
+        let percentile = |q: f64| (rollup.count() > 0).then(|| quantile_ms(rollup, q, sketch));
+        Numbers {
+            count: rollup.count(),
+            error_rate: rollup.error_rate(),
+            p95_ms: percentile(0.95),
+            p99_ms: percentile(0.99),
+            rejection_rate: rollup.error_rate().map(|_| Symptom::Rejected.tally(rollup, sketch).share()),
+        }
+    }
+}
+
+impl Problem {
+    /// All problems, the most severe first.
+    pub const ALL: [Problem; 6] =
+        [Problem::Failing, Problem::Silent, Problem::Rejecting, Problem::Slower, Problem::Quieter, Problem::Burning];
+
+    /// Returns its name in JSON.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Problem::Failing => "failing",
+            Problem::Silent => "silent",
+            Problem::Rejecting => "rejecting",
+            Problem::Slower => "slower",
+            Problem::Quieter => "quieter",
+            Problem::Burning => "burning",
+        }
+    }
+}
+
+impl fmt::Display for Problem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.as_str())
+    }
+}
+
+impl IncidentId {
+    /// Reads what `Display` writes.
+    pub fn parse(text: &str) -> Option<IncidentId> {
+        u64::from_str_radix(text, 16).ok().map(IncidentId).filter(|id| id.to_string() == text)
+    }
+}
+
+impl fmt::Display for IncidentId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:016x}", self.0)
+    }
+}

@@ -1,0 +1,42 @@
+//! Finds incidents and their causes. `docs/guides/attention.md` states the rules.
+//!
+//! A [`check`] has no state of its own. It reads rollups from a [`Source`], and is told which incidents are [`Known`]:
+//!
+//! 1. It *follows* each open incident, against what was usual before that began (`recovery`).
+//! 2. It *screens* all apps and routes with a few coarse periods (`screen`). This is lenient, and yields suspects.
+//! 3. It *examines* the minutes of each suspect, today and on earlier days (`rise` for bad requests, `traffic` for missing ones).
+//! 4. It *explains* each finding by a route or a label, if the evidence allows (`cause`).
+//!
+//! The [`Evaluator`] turns checks into changes of [`Incident`] records.
+
+mod burn;
+mod cause;
+mod check;
+mod evaluator;
+mod examine;
+mod explain;
+mod history;
+mod incident;
+mod known;
+mod objective;
+mod reader;
+mod recovery;
+mod rise;
+mod screen;
+mod source;
+mod statistics;
+mod symptom;
+mod traffic;
+mod usual;
+mod view;
+
+pub use check::{Effort, Report, check};
+pub use evaluator::{Change, Evaluator, ROUND_INTERVAL};
+pub use incident::{Closure, Criterion, Deploy, Ending, Finding, Group, Incident, IncidentId, Numbers, Problem};
+pub use known::Known;
+pub use objective::{Objective, ObjectiveTarget};
+pub use screen::RECENT_MINUTES;
+pub use source::{Error, Pages, Selection, Source};
+pub use statistics::log_likelihood_ratio;
+pub use symptom::Symptom;
+pub use view::{FindingView, IncidentCause, IncidentDeploy, IncidentView};

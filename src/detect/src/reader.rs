@@ -1,0 +1,146 @@
+//! Reads from a [`Source`] for one check, and counts the work.
+
+use crate::history::{DAY_MINUTES, DAYS_AGO, Now, Timeline};
+use crate::incident::Group;
+use crate::known::Known;
+use crate::source::{Error, Pages, Selection, Source};
+use futures::channel::oneshot;
+use futures::{StreamExt as _, TryStreamExt as _};
+use hourmark_model::domain::{AppId, LabelName, Minute, Rollup, SketchConfig};
+use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, SeriesRollups, Spans};
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+/// Work is counted in rollups, so that it does not depend on the machine. Starting a scan costs about as much as this many.
+const SCAN_WORK: usize = 200;
+
+pub struct Reader<'a> {
+    source: &'a dyn Source,
+    pub now: Now,
+    pub known: &'a Known,
+    work: Arc<AtomicUsize>,
+}
+
+/// Selects an app, or a part of it as if there were no other.
+pub fn select(app: &AppId, scope: Option<&Group>, periods: &[Range<u32>]) -> Selection {
+    let whole = Selection::new(vec![AppFilter::named(app)], spans(periods));
+    match scope {
+        None => whole,
+        Some(Group::Route(route)) => Selection { routes: RouteFilter::One(route.clone()), ..whole },
+        Some(Group::Label(label)) => Selection { labels: LabelFilter::One(label.clone()), ..whole },
+    }
+}
+
+/// Only the last period may be empty, as the running minute is at its start.
+pub fn spans(periods: &[Range<u32>]) -> Spans {
+    Spans(
+        periods
+            .iter()
+            .filter(|period| !period.is_empty())
+            .map(|period| Minute(period.start)..Minute(period.end))
+            .collect(),
+    )
+}
+
+impl<'a> Reader<'a> {
+    pub fn new(source: &'a dyn Source, now: Now, known: &'a Known) -> Reader<'a> {
+        Reader { source, now, known, work: Arc::default() }
+    }
+
+    pub fn work(&self) -> usize {
+        self.work.load(Ordering::Relaxed)
+    }
+
+    pub fn sketch(&self) -> &SketchConfig {
+        self.source.sketch()
+    }
+
+    /// Runs work that takes too long for an async thread.
+    pub async fn compute<T: Send + 'static>(&self, work: impl FnOnce(&SketchConfig) -> T + Send + 'static) -> T {
+        let sketch = self.sketch().clone();
+        let (sender, receiver) = oneshot::channel();
+        self.source.compute(Box::new(move || drop(sender.send(work(&sketch))))).await;
+        receiver.await.expect("the source has run the work")
+    }
+
+    pub async fn pages(&self, selection: Selection) -> Result<Pages, Error> {
+        let work = self.work.clone();
+        work.fetch_add(SCAN_WORK, Ordering::Relaxed);
+        let count = move |page: &Vec<SeriesRollups>| {
+            work.fetch_add(page.iter().map(|series| series.rollups.len()).sum(), Ordering::Relaxed);
+        };
+        Ok(self.source.scan(selection).await?.inspect_ok(count).boxed())
+    }
+
+    /// Returns all series of a selection of one app.
+    pub async fn series(&self, selection: Selection) -> Result<Vec<SeriesRollups>, Error> {
+        self.pages(selection).await?.try_concat().await
+    }
+
+    /// Returns the names of the labels that an app has in the hours of these minutes.
+    pub async fn label_names(&self, app: &AppId, minutes: Range<u32>) -> Result<Vec<LabelName>, Error> {
+        let hours = Minute::of(Minute(minutes.start).hour()).0..Minute::of(Minute(minutes.end).next_hour()).0;
+        let names = self.series(Selection { labels: LabelFilter::Names, ..select(app, None, &[hours]) }).await?;
+        Ok(names.into_iter().filter_map(|series| LabelName::try_from(series.route?.to_string()).ok()).collect())
+    }
+
+    /// Returns so many whole minutes and the running one, as far as the cluster has minutes.
+    pub async fn today(&self, app: &AppId, scope: Option<&Group>, minutes: u32) -> Result<Timeline, Error> {
+        let mut timelines = self.timelines(app, scope, self.now.last(minutes), &[0]).await?;
+        timelines.pop().ok_or(Error::NoMinutes(self.now.0.hour()))
+    }
+
+    /// Returns these minutes on the earlier days that have events in them. The last `days_skipped` days do not count.
+    pub async fn days(
+        &self,
+        app: &AppId,
+        scope: Option<&Group>,
+        minutes: Range<u32>,
+        days_skipped: u32,
+    ) -> Result<Vec<Timeline>, Error> {
+        let mut days = self.timelines(app, scope, minutes, &DAYS_AGO.map(|days| days + days_skipped)).await?;
+        days.retain(|day| day.active().next().is_some());
+        Ok(days)
+    }
+
+    async fn timelines(
+        &self,
+        app: &AppId,
+        scope: Option<&Group>,
+        minutes: Range<u32>,
+        days_ago: &[u32],
+    ) -> Result<Vec<Timeline>, Error> {
+        let mut kept_from = 0;
+        loop {
+            let mut timelines = Vec::new();
+            let mut periods = Vec::new();
+            for &days_ago in days_ago {
+                let shift = days_ago * DAY_MINUTES;
+                let kept = minutes.start.max(kept_from + shift)..minutes.end;
+                if !kept.is_empty() {
+                    timelines.push(Timeline {
+                        days_ago,
+                        start: kept.start,
+                        minutes: vec![Rollup::default(); kept.len()],
+                    });
+                    periods.extend(kept.map(|minute| minute - shift..minute - shift + 1));
+                }
+            }
+            match self.series(select(app, scope, &periods)).await {
+                Ok(found) => {
+                    let mut places: Vec<_> = timelines.iter_mut().flat_map(|timeline| &mut timeline.minutes).collect();
+                    found
+                        .into_iter()
+                        .flat_map(|series| series.rollups)
+                        .for_each(|(place, rollup)| *places[place] = rollup);
+                    return Ok(timelines);
+                }
+                Err(Error::NoMinutes(hour)) if Minute::all_of(hour).end.0 > kept_from => {
+                    kept_from = Minute::all_of(hour).end.0
+                }
+                Err(error) => return Err(error),
+            }
+        }
+    }
+}

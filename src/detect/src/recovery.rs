@@ -1,0 +1,109 @@
+//! Follows an open incident: decides whether its series is as it was before the incident began.
+
+use crate::examine::measure;
+use crate::history::{CURRENT_MINUTES, DAY_MINUTES, History, WEEK_DAYS};
+use crate::incident::{Criterion, Ending, Finding, Group};
+use crate::reader::Reader;
+use crate::source::Error;
+use crate::statistics::{CERTAIN, Tally, highest, suffixes};
+use crate::traffic::daily_rate;
+use hourmark_model::domain::SketchConfig;
+
+/// How many minutes are read. A series without events in them has no bad requests left to check.
+const FOLLOWED_MINUTES: u32 = 60;
+
+/// The evidence that the usual share is back.
+const RECOVERED: f64 = CERTAIN / 2.0;
+
+/// Traffic that has been missing for so long is gone for good, and the days to compare it with have expired.
+const MISSING_DAYS_MAX: u32 = WEEK_DAYS;
+
+/// The first minute without a problem, and why it has ended.
+pub type End = (u32, Ending);
+
+impl Reader<'_> {
+    /// Updates the numbers of a finding, and returns its end if it has one. Budgets are followed with their objectives.
+    pub async fn follow(&self, finding: &mut Finding) -> Result<Option<End>, Error> {
+        let now = self.now;
+        let age = now.ago(0).saturating_sub(finding.start.0);
+        let minutes = age.clamp(1, FOLLOWED_MINUTES);
+        let today = self.today(&finding.app, finding.scope.as_ref(), minutes).await?;
+        let mut history =
+            History { now, today, days: Vec::new(), from: finding.start.0, is_part: finding.scope.is_some() };
+        if matches!(finding.criterion, Criterion::Traffic { .. }) && history.today.active().next().is_some() {
+            // The days since the start have the problem too.
+            history.days =
+                self.days(&finding.app, finding.scope.as_ref(), now.last(minutes), age / DAY_MINUTES).await?;
+        }
+        let end = end(finding, &history, self.sketch());
+        if end.is_none() {
+            if finding.measured() != finding.scope {
+                history.today = self.today(&finding.app, finding.measured().as_ref(), minutes).await?;
+            }
+            measure(finding, &history, self.sketch());
+        }
+        Ok(end)
+    }
+}
+
+fn end(finding: &Finding, history: &History, sketch: &SketchConfig) -> Option<End> {
+    let History { now, today, .. } = history;
+    match finding.criterion {
+        Criterion::Share { symptom, usual, tolerated, found } => {
+            let tallies = symptom.tallies(&today.minutes, sketch);
+            let Some(last) = tallies.iter().rposition(|tally| tally.trials > 0.0) else {
+                return Some((today.start, Ending::Expired));
+            };
+            let idle_from = today.start + last as u32 + 1;
+            // A bad version is rolled back, and a bad instance is taken out.
+            let is_removed = matches!(finding.scope, Some(Group::Label(_)))
+                && now.since(idle_from) * finding.excess / found >= CERTAIN
+                && idle_from <= now.ago(CURRENT_MINUTES);
+            let end = if is_removed {
+                idle_from
+            } else {
+                today.start + healthy_from(&tallies, usual, tolerated, found)? as u32
+            };
+            (end <= now.ago(CURRENT_MINUTES)).then_some((end, Ending::Recovered))
+        }
+        Criterion::Traffic { .. } if now.ago(MISSING_DAYS_MAX * DAY_MINUTES) > finding.start.0 => {
+            Some((now.ago(0), Ending::Expired))
+        }
+        Criterion::Traffic { rate, scale, left } => {
+            let end = traffic_back_from(history, rate, scale, left)?;
+            if end <= finding.start.0 {
+                return Some((finding.start.0, Ending::Withdrawn));
+            }
+            (end <= now.ago(CURRENT_MINUTES)).then_some((end, Ending::Recovered))
+        }
+        Criterion::Budget { .. } => None,
+    }
+}
+
+/// Returns the position from which the share is tolerable, and clearly the usual one.
+fn healthy_from(tallies: &[Tally], usual: f64, tolerated: f64, found: f64) -> Option<usize> {
+    // A relapse in the newest minutes would be diluted by the healthy ones before it.
+    if suffixes(tallies).take(CURRENT_MINUTES as usize).any(|(_, sum)| sum.evidence_for(found, usual) >= RECOVERED) {
+        return None;
+    }
+    // A problem is found when it is at its worst, so half of it is still a problem.
+    let found = found.midpoint(usual);
+    let tolerable = suffixes(tallies).filter(|(_, sum)| sum.share() <= tolerated);
+    let (index, sum) = highest(tolerable, |(_, sum)| sum.evidence_for(usual, found))?;
+    // A quiet series may never gather the evidence.
+    let is_all_healthy = tallies.len() >= FOLLOWED_MINUTES as usize
+        && tallies.iter().copied().sum::<Tally>().share() <= tolerated.min(found.midpoint(usual));
+    if is_all_healthy { Some(0) } else { (sum.evidence_for(usual, found) >= RECOVERED).then_some(index) }
+}
+
+/// Returns the minute from which the rate is closer to the expected one than to the dropped one.
+fn traffic_back_from(history: &History, rate: f64, scale: Option<f64>, left: f64) -> Option<u32> {
+    let History { now, today, days, .. } = history;
+    let end = now.settled();
+    let daily = daily_rate(days, &(end - 2 * CURRENT_MINUTES..end));
+    let border = left.midpoint(1.0) * daily.zip(scale).map_or(rate, |(daily, scale)| daily * scale);
+    let surplus = |start: &u32| (today.rate(*start..end) - border) * f64::from(end - start);
+    let start = highest(today.start..end, surplus)?;
+    // The surplus must exceed two standard deviations of a Poisson count.
+    (surplus(&start) > 2.0 * (left * border * f64::from(end - start)).sqrt()).then_some(start)
+}

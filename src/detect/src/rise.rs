@@ -1,0 +1,156 @@
+//! Decides from the minutes of a series whether its share of bad requests has risen, and since when. Pure.
+//!
+//! A rise must be certain, which protects quiet series, and larger than tolerated, which protects busy ones: their traffic varies far
+//! more than independent samples would. It must also have lasted, go on, and be no daily pattern.
+
+use crate::history::{History, LASTING_MINUTES, Timeline, merged};
+use crate::incident::Problem;
+use crate::statistics::{CERTAIN, LIKELY, Tally, change_point, highest, suffixes};
+use crate::usual::{FIRST_DAY, Level, OUTAGE, OUTAGE_SHARE, REFERENCE_SAMPLES_MIN, Reference, levels};
+use hourmark_model::domain::{Rollup, SketchConfig};
+
+/// The longest window that is tested.
+pub const WINDOW_MINUTES_MAX: u32 = 30;
+
+/// How long an outage must last.
+const OUTAGE_MINUTES: f64 = 0.75;
+
+/// A single client's retries can make fewer bad requests.
+const HITS_MIN: f64 = 5.0;
+
+/// The evidence that the newest minutes are usual again.
+const OVER: f64 = 5.0;
+
+/// A rise is over if the series has had no events for this long.
+const IDLE_MINUTES: u32 = 15;
+
+/// At most so many minutes of a rise are looked for on earlier days.
+const PATTERN_MINUTES: usize = 10;
+
+/// A share of bad requests that is too high.
+#[derive(Debug, Clone, Copy)]
+pub struct Rise {
+    pub level: Level,
+    pub start: u32,
+    pub share: f64,
+    evidence: f64,
+}
+
+/// Returns the periods that show what is usual: the earlier days, and the older half of today's minutes.
+pub fn reference_minutes(history: &History) -> Vec<&[Rollup]> {
+    let today = &history.today;
+    let older_half =
+        today.active().next().map(|first| today.within(first..first.midpoint(history.now.ago(LASTING_MINUTES))));
+    let periods = history.days.iter().map(|day| day.minutes.as_slice()).chain(older_half);
+    periods.filter(|minutes| minutes.iter().map(Rollup::events).sum::<u64>() >= REFERENCE_SAMPLES_MIN).collect()
+}
+
+/// Returns the clearest rise of `today` above what is usual in `history`.
+pub fn find(problem: Problem, today: &Timeline, history: &History, sketch: &SketchConfig) -> Option<Rise> {
+    let rises = usual_levels(problem, history, sketch)
+        .into_iter()
+        .filter_map(|level| above(level, today, history, has_lasted, sketch));
+    highest(rises, |rise| rise.evidence).filter(|rise| !is_pattern(rise, history, sketch))
+}
+
+/// Like [`find`] for the failures of a whole app, which are also too many if they have been so from its start.
+pub fn find_failures(history: &History, sketch: &SketchConfig) -> Option<Rise> {
+    let today = &history.today;
+    let first_day = history.days.is_empty().then_some(FIRST_DAY);
+    // An outage comes first, so that it gets its own start even if it follows a smaller rise.
+    if let Some(outage) = above(OUTAGE, today, history, is_outage, sketch) {
+        // The app has to return to its own level, unless that is an outage too.
+        let mut levels = usual_levels(Problem::Failing, history, sketch).into_iter().chain(first_day);
+        return Some(Rise { level: levels.find(|level| level.tolerated < OUTAGE_SHARE).unwrap_or(OUTAGE), ..outage });
+    }
+    find(Problem::Failing, today, history, sketch).or_else(|| above(first_day?, today, history, has_lasted, sketch))
+}
+
+fn usual_levels(problem: Problem, history: &History, sketch: &SketchConfig) -> Vec<Level> {
+    let in_blocks = |minutes: &[Rollup]| {
+        let blocks: Vec<Rollup> = minutes.chunks(LASTING_MINUTES as usize).map(|block| merged(block, sketch)).collect();
+        (merged(&blocks, sketch), blocks)
+    };
+    let periods: Vec<_> = reference_minutes(history).into_iter().map(in_blocks).collect();
+    let references: Vec<_> = periods.iter().map(|(whole, blocks)| Reference { whole, blocks }).collect();
+    let levels = levels(problem, &references, sketch);
+    if history.is_part { levels.into_iter().map(Level::for_part).collect() } else { levels }
+}
+
+/// The minutes from a possible start until now.
+struct Window<'a> {
+    tallies: &'a [Tally],
+    sum: Tally,
+    elapsed_minutes: f64,
+    usual: f64,
+}
+
+/// Tests every window that ends now, and takes the one with the most evidence.
+fn above(
+    level: Level,
+    today: &Timeline,
+    history: &History,
+    is_serious: fn(&Window<'_>) -> bool,
+    sketch: &SketchConfig,
+) -> Option<Rise> {
+    today.active().next_back().filter(|last| *last >= history.now.ago(IDLE_MINUTES))?;
+    let tallies = level.symptom.tallies(&today.minutes, sketch);
+    let has_risen = |&(index, sum): &(usize, Tally)| {
+        let elapsed_minutes = history.now.since(today.start + index as u32);
+        let window = Window { tallies: &tallies[index..], sum, elapsed_minutes, usual: level.usual };
+        sum.hits >= HITS_MIN
+            && level.above_usual(sum) >= CERTAIN
+            && level.above_tolerated(sum) >= LIKELY
+            && is_serious(&window)
+            && !window.is_over()
+    };
+    // A window counts only if its first minutes add evidence. Otherwise healthy minutes would make a burst look lasting.
+    let mut evidence_max = 0.0;
+    let adds_evidence = |(_, sum): &(usize, Tally)| {
+        let adds = level.above_usual(*sum) > evidence_max;
+        evidence_max = level.above_usual(*sum).max(evidence_max);
+        adds
+    };
+    let length_max = today.end().saturating_sub(history.from).min(WINDOW_MINUTES_MAX);
+    let (index, sum) = suffixes(&tallies).take(length_max as usize).filter(adds_evidence).filter(has_risen).last()?;
+    let start = today.start + change_point(&tallies[..index], level.usual, sum.share()) as u32;
+    Some(Rise { level, start, share: sum.share(), evidence: level.above_usual(sum) })
+}
+
+fn is_outage(window: &Window<'_>) -> bool {
+    window.sum.share() >= OUTAGE_SHARE && window.elapsed_minutes >= OUTAGE_MINUTES
+}
+
+/// A burst of up to a minute touches two of them, so the rise must remain without its two worst minutes.
+fn has_lasted(window: &Window<'_>) -> bool {
+    let mut tallies = window.tallies.to_vec();
+    tallies.sort_by(|one, other| other.excess(window.usual).total_cmp(&one.excess(window.usual)));
+    let rest: Tally = tallies.into_iter().skip(2).sum();
+    window.elapsed_minutes >= f64::from(LASTING_MINUTES)
+        && window.shows_in(rest)
+        && rest.evidence_for(rest.share(), window.usual) >= LIKELY
+}
+
+impl Window<'_> {
+    /// Returns whether a part of it has at least a third of its rise.
+    fn shows_in(&self, part: Tally) -> bool {
+        part.excess(self.usual + (self.sum.share() - self.usual) / 3.0) >= 0.0
+    }
+
+    fn is_over(&self) -> bool {
+        let newest_third = self.tallies.iter().rev().take(self.tallies.len() / 3 + 1).copied().sum();
+        !self.shows_in(newest_third)
+            || suffixes(self.tallies).any(|(_, newest)| newest.evidence_for(self.usual, self.sum.share()) >= OVER)
+    }
+}
+
+/// Returns whether earlier days had at least a third of the rise at about this time.
+fn is_pattern(rise: &Rise, history: &History, sketch: &SketchConfig) -> bool {
+    let Level { symptom, usual, .. } = rise.level;
+    let length = (history.now.since(rise.start) as usize).clamp(1, PATTERN_MINUTES);
+    let is_alike = |minutes: &[Tally]| {
+        let sum: Tally = minutes.iter().copied().sum();
+        sum.share() >= usual + (rise.share - usual) / 3.0 && rise.level.above_usual(sum) >= CERTAIN / 3.0
+    };
+    history.is_pattern(|day| symptom.tallies(&day.minutes, sketch).windows(length).any(is_alike))
+}

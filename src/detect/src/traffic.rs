@@ -1,0 +1,143 @@
+//! Decides from the minutes of a series whether its traffic has stopped or dropped, and since when. Pure.
+//!
+//! Today's minutes show a [`Gap`]. Earlier days then tell an incident from the end of a job, of a spike or of office hours.
+
+use crate::history::{History, LASTING_MINUTES, Now, Timeline, WEEK_DAYS};
+use crate::statistics::{CERTAIN, DEVIATIONS, LIKELY, evidence_below, excess_deviation, highest, median};
+use std::ops::Range;
+
+/// Traffic may fall to this fraction.
+pub const TOLERATED_FRACTION: f64 = 0.7;
+
+/// The traffic of one route may fall to this fraction, because the mix of routes changes for many reasons.
+pub const ROUTE_FRACTION: f64 = 0.25;
+
+/// The minutes before a gap that give the expected rate. A series must have been active for as long: a short load test is not.
+pub const BEFORE_MINUTES: u32 = 30;
+
+/// The shortest silence. It leaves room for a sender that flushes once a minute.
+const SILENT_MINUTES: f64 = 1.4;
+
+/// The evidence for a gap, which for a silence is the number of missing samples. It is more than [`CERTAIN`], because requests come
+/// in bursts.
+const GAP_CERTAIN: f64 = 18.0;
+
+/// A drop must leave less than this fraction of the traffic of earlier days.
+const DAILY_FRACTION: f64 = 0.6;
+
+/// How much earlier or later than today a daily gap may have begun.
+const SHIFT_MINUTES: u32 = 25;
+
+/// Requests that are missing.
+#[derive(Debug, Clone, Copy)]
+pub struct Gap {
+    pub start: u32,
+    /// The requests per minute before it.
+    pub rate: f64,
+    /// The fraction of them that is left.
+    pub left: f64,
+}
+
+/// Returns the minutes that give the expected rate of a gap.
+pub fn before(start: u32) -> Range<u32> {
+    start.saturating_sub(BEFORE_MINUTES)..start
+}
+
+/// Returns the time since the last event as a gap, unless the series often pauses for so long.
+pub fn silence(today: &Timeline, now: Now) -> Option<Gap> {
+    let active: Vec<u32> = today.active().collect();
+    let last = *active.last().filter(|_| active.len() >= BEFORE_MINUTES as usize)?;
+    let start = last + 1;
+    let rate = today.rate(before(start));
+    // The count of the last minute tells when in that minute the events stopped.
+    let pause = now.since(last) - (today.rate(last..start) / rate).min(1.0);
+    // A job that has just ended must not raise what is expected of the remaining traffic.
+    let mut samples: Vec<f64> = before(last).step_by(5).map(|minute| today.samples(minute..minute + 5) / 5.0).collect();
+    samples.sort_by(f64::total_cmp);
+    let missing = pause * samples[1];
+    let is_silent = pause >= SILENT_MINUTES && missing >= GAP_CERTAIN && pause >= plausible_pause(&active);
+    is_silent.then_some(Gap { start, rate, left: 0.0 })
+}
+
+/// Returns the silence of a series that has long had no events, although it was steady at this time yesterday and a week ago.
+pub fn absence(history: &History) -> Option<Gap> {
+    let around = history.now.ago(BEFORE_MINUTES / 2)..history.now.end() + BEFORE_MINUTES / 2;
+    let steady = |days_ago: u32| {
+        let day = history.days.iter().find(|day| day.days_ago == days_ago)?;
+        day.within(around.clone()).iter().all(|minute| minute.count() > 0).then(|| day.rate(around.clone()))
+    };
+    let start = history.today.active().next_back().map_or(history.today.start, |last| last + 1);
+    Some(Gap { start, rate: steady(1)?.min(steady(WEEK_DAYS)?), left: 0.0 })
+}
+
+/// Returns the clearest drop that goes on. A drop to nothing is left to [`silence`].
+pub fn drop(today: &Timeline, now: Now) -> Option<Gap> {
+    let end = now.settled();
+    let steady_from = today.active().nth(BEFORE_MINUTES as usize)?;
+    let newest_rate = today.rate(end - 2..end);
+    let test = |start: u32| {
+        let rate = today.rate(before(start));
+        let left = today.rate(start..end) / rate;
+        let expected = today.samples(before(start)) * f64::from(end - start) / f64::from(BEFORE_MINUTES);
+        // The earlier rate is an estimate too.
+        let certainty = f64::from(BEFORE_MINUTES) / f64::from(BEFORE_MINUTES + end - start);
+        let expected = certainty * expected;
+        let evidence = evidence_below(left * expected, expected);
+        let earlier_rates =
+            today.active().take_while(|minute| *minute < start).map(|minute| today.rate(minute..minute + 1));
+        let has_dropped = evidence >= GAP_CERTAIN
+            && evidence_below(left * expected, tolerated_fraction(today, start) * expected) >= LIKELY
+            && newest_rate > 0.0
+            && [newest_rate, today.rate(start..start + 1)].iter().all(|low| *low <= left.midpoint(1.0) * rate)
+            // The end of a spike is no drop.
+            && median(earlier_rates).is_some_and(|usual| left * rate <= TOLERATED_FRACTION * usual);
+        has_dropped.then_some((Gap { start, rate, left }, evidence))
+    };
+    highest((steady_from..=end - LASTING_MINUTES).filter_map(test), |(_, evidence)| *evidence).map(|(gap, _)| gap)
+}
+
+/// Returns whether a gap is part of the series' daily rhythm.
+pub fn is_expected(gap: Gap, history: &History) -> bool {
+    if history.days.is_empty() {
+        // Without earlier days, only a sudden drop can be told from an evening.
+        let rate_from = |start: u32| history.today.rate(start..start + LASTING_MINUTES);
+        return rate_from(gap.start) > TOLERATED_FRACTION * rate_from(gap.start - 2 * LASTING_MINUTES);
+    }
+    let length = history.now.settled().saturating_sub(gap.start).max(1);
+    // What is left may be all that is usual, after an unusually busy hour.
+    let usual = daily_rate(&history.days, &(gap.start..gap.start + length)).unwrap_or(0.0);
+    gap.left * gap.rate > DAILY_FRACTION * usual
+        || history.is_pattern(|day| {
+            let starts = (gap.start - SHIFT_MINUTES).max(day.start)..=gap.start + SHIFT_MINUTES;
+            let lowest = starts.map(|start| day.rate(start..start + length)).fold(f64::INFINITY, f64::min);
+            // The day was about as quiet, or fell by most of the same factor.
+            lowest <= 1.1 * gap.left * gap.rate || lowest <= gap.left.powf(0.7).max(0.05) * day.rate(before(gap.start))
+        })
+}
+
+/// Returns the rate of earlier days in these minutes; `None` without such days.
+pub fn daily_rate(days: &[Timeline], minutes: &Range<u32>) -> Option<f64> {
+    median(days.iter().map(|day| day.rate(minutes.clone())))
+}
+
+/// Returns the longest pause that chance explains, if the lengths of pauses have a geometric distribution.
+fn plausible_pause(active: &[u32]) -> f64 {
+    let mut pauses: Vec<u32> = active.windows(2).map(|pair| pair[1] - pair[0] - 1).filter(|pause| *pause > 0).collect();
+    pauses.sort_unstable();
+    // The longest pause of a mostly active series may have been an outage too.
+    pauses.pop_if(|longest| 2 * (*longest as usize) < active.len());
+    if pauses.is_empty() {
+        return 0.0;
+    }
+    let goes_on = 1.0 - pauses.len() as f64 / (f64::from(pauses.iter().sum::<u32>()) + 0.5);
+    CERTAIN / -goes_on.ln()
+}
+
+/// Lowers [`TOLERATED_FRACTION`] for a series whose rate varied much before `start`.
+fn tolerated_fraction(today: &Timeline, start: u32) -> f64 {
+    let blocks = before(start)
+        .step_by(LASTING_MINUTES as usize)
+        .map(|minute| 1.0 + today.samples(minute..minute + LASTING_MINUTES));
+    let deviation = excess_deviation(blocks.map(|samples| (samples.ln(), 1.0 / samples)));
+    TOLERATED_FRACTION.min((-DEVIATIONS * deviation).exp())
+}

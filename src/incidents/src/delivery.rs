@@ -1,0 +1,157 @@
+//! Sends the notifications of one receiver, in order and at least once: a notification leaves the outbox only after it was sent.
+
+use crate::handle::Incidents;
+use crate::state::{Receiver, State};
+use crate::views::NO_DESTINATION;
+use cluster::environment::Backoff;
+use cluster::planted;
+use hourmark_detect::IncidentId;
+use hourmark_metrics::IncidentMetrics;
+use hourmark_notify::{Destination, Notification, SendError};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// The least time between two messages, which is Slack's rate limit.
+const PAUSE_MIN: Duration = Duration::from_secs(1);
+/// How late a receiver that has recovered may get its notifications. It also limits `Retry-After`.
+const PAUSE_MAX: Duration = Duration::from_mins(1);
+
+/// The task of one receiver.
+struct Delivery {
+    incidents: Incidents,
+    metrics: IncidentMetrics,
+    is_evaluating: Arc<AtomicBool>,
+    /// When the next heartbeat or repetition of the open incidents is due.
+    repeat_at: Instant,
+    /// How far a repetition has come that needs several messages.
+    repeated: Option<IncidentId>,
+    /// The size of batches from a rejection until the outbox is empty.
+    reduced_batch_max: Option<usize>,
+}
+
+/// Serves the receiver with this ID until it is removed. `is_evaluating` says whether the last round has succeeded.
+pub async fn deliver(incidents: Incidents, metrics: IncidentMetrics, is_evaluating: Arc<AtomicBool>, id: u64) {
+    let mut delivery = Delivery {
+        incidents,
+        metrics,
+        is_evaluating,
+        repeat_at: Instant::now(),
+        repeated: None,
+        reduced_batch_max: None,
+    };
+    let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
+    let mut pause = PAUSE_MIN;
+    loop {
+        // The first pause lets a new leader apply the last deliveries of the previous one.
+        sleep(pause).await;
+        let state = delivery.incidents.state();
+        let Some((name, receiver)) = state.receiver_by_id(id) else { return };
+        let Err(error) = delivery.step(&state, receiver).await else {
+            backoff.reset();
+            pause = PAUSE_MIN;
+            continue;
+        };
+        if receiver.failure.is_none() {
+            tracing::warn!(receiver = %name, error = %error.message, "cannot deliver notifications");
+        }
+        pause = backoff.next_wait().max(error.retry_after.unwrap_or_default()).min(PAUSE_MAX);
+    }
+}
+
+impl Delivery {
+    /// Sends at most one message.
+    async fn step(&mut self, state: &State, receiver: &Receiver) -> Result<(), SendError> {
+        if state.mute_of_all(self.incidents.now()).is_some_and(|mute| mute.is_of_restore) {
+            return Ok(());
+        }
+        let Some(destination) = &receiver.recipient.destination else {
+            let outcome = Err(SendError { message: NO_DESTINATION.to_owned(), retry_after: None, is_rejected: false });
+            self.commit(receiver, 0, &outcome).await;
+            return outcome;
+        };
+        let batch = state.batch(receiver, self.reduced_batch_max.unwrap_or(destination.batch_max()));
+        if batch.is_empty() {
+            self.reduced_batch_max = None;
+            return self.repeat(state, receiver, destination).await;
+        }
+        let end = receiver.queue.start + batch.len() as u64;
+        if planted::has("acknowledges-before-sending") {
+            self.commit(receiver, end, &Ok(())).await;
+        }
+        self.send(receiver, destination, &batch, end).await
+    }
+
+    /// Sends a heartbeat, or the next part of the open incidents, if that is due.
+    async fn repeat(&mut self, state: &State, receiver: &Receiver, destination: &Destination) -> Result<(), SendError> {
+        let Some(interval) = destination.repeat_interval() else { return Ok(()) };
+        let is_heartbeat = matches!(destination, Destination::Heartbeat { .. });
+        let is_evaluating = self.is_evaluating.load(Ordering::Relaxed);
+        if Instant::now() < self.repeat_at || (is_heartbeat && !is_evaluating) {
+            return Ok(());
+        }
+        let batch = state.repeats(receiver.id, self.repeated, destination.batch_max());
+        // A leader that is cut off does not step down, but its rounds fail. It must not repeat incidents that its successor has closed.
+        if !is_evaluating && !batch.is_empty() && !self.incidents.confirm_state().await {
+            return Ok(());
+        }
+        if is_heartbeat || !batch.is_empty() {
+            self.send(receiver, destination, &batch, 0).await?;
+        }
+        self.repeated = batch.last().map(|notification| notification.incident.id);
+        if self.repeated.is_none() {
+            self.repeat_at = Instant::now() + interval;
+        }
+        Ok(())
+    }
+
+    /// `end` is the sequence number after the batch, or 0 if the batch is not from the outbox.
+    async fn send(
+        &mut self,
+        receiver: &Receiver,
+        destination: &Destination,
+        batch: &[Notification],
+        end: u64,
+    ) -> Result<(), SendError> {
+        let outcome = self.incidents.sender.send(destination, self.incidents.dashboard_url(receiver), batch).await;
+        self.metrics.deliveries.inc();
+        self.metrics.deliveries_failed.inc_by(u64::from(outcome.is_err()));
+        let smaller = smaller_batch(destination, batch.len(), &outcome);
+        self.reduced_batch_max = smaller.or(self.reduced_batch_max);
+        self.commit(receiver, if smaller.is_some() { 0 } else { end }, &outcome).await;
+        outcome
+    }
+
+    /// Retries for as long as this node leads, because giving up would send the batch again.
+    async fn commit(&self, receiver: &Receiver, end: u64, outcome: &Result<(), SendError>) {
+        let now = self.incidents.now();
+        while let Err(error) = self.incidents.change(|state| state.record_attempt(receiver.id, end, outcome, now)).await
+        {
+            tracing::debug!(%error, "cannot record a delivery at the moment");
+            sleep(PAUSE_MIN).await;
+        }
+    }
+}
+
+/// Returns the size at which to retry a rejected batch. A webhook may limit the size of a body, or reject only one of its entries.
+fn smaller_batch(destination: &Destination, count: usize, outcome: &Result<(), SendError>) -> Option<usize> {
+    let is_rejected = outcome.as_ref().is_err_and(|error| error.is_rejected);
+    (is_rejected && count > 1 && matches!(destination, Destination::Webhook { .. })).then_some(count / 2)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_batch_that_a_webhook_rejects_is_halved_until_it_has_one_notification() {
+        let webhook = Destination::Webhook { url: String::new(), secret: String::new() };
+        for (count, is_rejected, smaller) in
+            [(100, true, Some(50)), (3, true, Some(1)), (1, true, None), (100, false, None)]
+        {
+            let outcome = Err(SendError { message: String::new(), retry_after: None, is_rejected });
+            assert_eq!(smaller_batch(&webhook, count, &outcome), smaller);
+        }
+    }
+}

@@ -1,0 +1,29 @@
+//! Stores incidents, objectives, receivers, mutes and links in the cluster's records, and runs the evaluator and the outbox.
+//!
+//! ```text
+//!  leader: a round of the evaluator ─▶ one commit: the incident and its notifications ─▶ delivery: send, then commit the delivery
+//! ```
+//!
+//! Every change is a pure function of the `State`, which [`Incidents`] commits with compare-and-set. The leader of the metadata
+//! group evaluates and delivers. If two nodes believe that they lead, a notification may be sent twice, but none is lost.
+
+mod backup;
+mod delivery;
+mod erasure;
+mod error;
+mod handle;
+mod leader;
+mod outbox;
+mod settings;
+mod state;
+mod table;
+#[cfg(test)]
+mod tests;
+mod transitions;
+mod views;
+
+pub use backup::{for_backup, for_restore};
+pub use error::Error;
+pub use handle::Incidents;
+pub use leader::{OpenSource, start};
+pub use state::{Apps, Recipient, State};

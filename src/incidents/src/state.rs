@@ -1,0 +1,193 @@
+//! The decoded records. The rows are stored with postcard, so their fields and variants keep their order.
+
+use crate::table::{Records, Table, Writes};
+use bytes::Bytes;
+use hourmark_api::ReceiverKind;
+use hourmark_detect::{Incident, Objective};
+use hourmark_model::domain::EventTime;
+use hourmark_model::format::codec;
+use hourmark_notify::{Destination, Notification};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::fmt;
+use std::ops::Range;
+
+/// Half of what one commit may have. The other half is room for the step that passes this limit.
+pub const WRITES_BYTES_MAX: usize = 256 << 10;
+
+/// All records at one revision. Cheap to clone.
+///
+/// Each transition can be repeated without harm. One with many steps stops when a commit is full, and continues when it is repeated.
+#[derive(Clone)]
+pub struct State {
+    /// By ID.
+    pub(crate) incidents: Table<Tracked>,
+    /// By name.
+    pub(crate) receivers: Table<Receiver>,
+    /// By [`Receiver::outbox_key`].
+    pub(crate) outbox: Table<Notification>,
+    /// By target.
+    pub(crate) objectives: Table<Objective>,
+    /// By [`Apps::key`].
+    pub(crate) mutes: Table<Mute>,
+    /// URL templates by name.
+    pub(crate) links: Table<String>,
+    /// By name.
+    pub(crate) counters: Table<u64>,
+    /// The size of the writes at which a commit is full.
+    pub(crate) writes_bytes_max: usize,
+}
+
+/// An incident, and who knows of it.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub struct Tracked {
+    pub incident: Incident,
+    /// The IDs of the receivers whose outbox got the opening, but not yet the closing.
+    pub told: BTreeSet<u64>,
+}
+
+/// What an admin defines of a receiver.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Recipient {
+    /// The kind of the destination.
+    pub kind: ReceiverKind,
+    /// The host of the destination.
+    pub host: String,
+    /// `None` after a restore, because backups have no secrets.
+    pub destination: Option<Destination>,
+    /// The beginning of the names of its apps.
+    pub prefix: String,
+    /// `None` for the address of the sending node.
+    pub dashboard_url: Option<String>,
+}
+
+/// A receiver and the progress of its deliveries.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub struct Receiver {
+    /// Tells it from earlier receivers of the same name.
+    pub id: u64,
+    pub recipient: Recipient,
+    /// The sequence numbers of its notifications in the outbox. None is used twice.
+    pub queue: Range<u64>,
+    pub dropped: u64,
+    pub last_delivery: Option<EventTime>,
+    pub failure: Option<Failure>,
+}
+
+/// Why the last delivery failed.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub struct Failure {
+    /// The first failure since the last success.
+    pub since: EventTime,
+    pub message: String,
+}
+
+/// One app, or all apps with a prefix.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Apps {
+    /// The name, or its beginning.
+    pub text: String,
+    /// Whether it is the beginning.
+    pub is_prefix: bool,
+}
+
+/// Apps whose openings and escalations are not announced.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub struct Mute {
+    pub apps: Apps,
+    pub until: Option<EventTime>,
+    /// Whether it also stops heartbeats, so that a restored copy cannot hide that the original cluster is down.
+    pub is_of_restore: bool,
+}
+
+impl State {
+    pub(crate) fn decode(records: &Records) -> Result<State, codec::Error> {
+        Ok(State {
+            incidents: Table::decode("incident/", records)?,
+            receivers: Table::decode("receiver/", records)?,
+            outbox: Table::decode("outbox/", records)?,
+            objectives: Table::decode("objective/", records)?,
+            mutes: Table::decode("mute/", records)?,
+            links: Table::decode("link/", records)?,
+            counters: Table::decode("counter/", records)?,
+            writes_bytes_max: WRITES_BYTES_MAX,
+        })
+    }
+
+    pub(crate) fn empty() -> State {
+        State::decode(&Records::new()).expect("there is nothing to decode")
+    }
+
+    /// Returns the records that have changed since decoding.
+    pub(crate) fn changes(&self) -> Vec<(String, Option<Bytes>)> {
+        self.writes().into_iter().flat_map(|writes| writes.records.clone()).collect()
+    }
+
+    /// Returns whether further steps have to wait for the next commit.
+    pub(crate) fn is_commit_full(&self) -> bool {
+        self.writes().into_iter().map(|writes| writes.bytes).sum::<usize>() >= self.writes_bytes_max
+    }
+
+    fn writes(&self) -> [&Writes; 7] {
+        let State { incidents, receivers, outbox, objectives, mutes, links, counters, .. } = self;
+        [
+            &incidents.writes,
+            &receivers.writes,
+            &outbox.writes,
+            &objectives.writes,
+            &mutes.writes,
+            &links.writes,
+            &counters.writes,
+        ]
+    }
+}
+
+impl Receiver {
+    pub fn new(id: u64, recipient: Recipient) -> Receiver {
+        Receiver { id, recipient, queue: 0..0, dropped: 0, last_delivery: None, failure: None }
+    }
+
+    /// Returns whether it is notified about an app.
+    pub fn covers(&self, app: &str) -> bool {
+        let Recipient { kind, destination, prefix, .. } = &self.recipient;
+        *kind != ReceiverKind::Heartbeat && destination.is_some() && app.starts_with(prefix.as_str())
+    }
+
+    pub fn pending(&self) -> u64 {
+        self.queue.end - self.queue.start
+    }
+
+    pub fn outbox_key(&self, sequence: u64) -> String {
+        format!("{:016x}/{sequence:016x}", self.id)
+    }
+}
+
+impl Apps {
+    pub(crate) fn all() -> Apps {
+        Apps { text: String::new(), is_prefix: true }
+    }
+
+    pub(crate) fn has(&self, app: &str) -> bool {
+        if self.is_prefix { app.starts_with(&self.text) } else { app == self.text }
+    }
+
+    pub(crate) fn key(&self) -> String {
+        format!("{}{}", if self.is_prefix { '*' } else { '=' }, self.text)
+    }
+}
+
+impl fmt::Display for Apps {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (self.is_prefix, self.text.as_str()) {
+            (true, "") => f.write_str("all apps"),
+            (true, prefix) => write!(f, "apps with prefix {prefix:?}"),
+            (false, app) => write!(f, "app {app:?}"),
+        }
+    }
+}
+
+impl Mute {
+    pub fn is_active(&self, now: EventTime) -> bool {
+        self.until.is_none_or(|until| now < until)
+    }
+}

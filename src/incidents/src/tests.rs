@@ -1,0 +1,263 @@
+//! Runs the transitions through the stored bytes.
+
+use crate::settings::{LINKS_MAX, MUTES_MAX, OBJECTIVES_MAX, RECEIVERS_MAX};
+use crate::state::Receiver;
+use crate::table::Records;
+use crate::transitions::{CLOSED_MAX, CLOSED_RETENTION_MS, PENDING_MAX};
+use crate::{Apps, Error, Recipient, State, for_backup, for_restore};
+use hourmark_api::ReceiverKind;
+use hourmark_detect::{
+    Change, Closure, Criterion, Deploy, Ending, Finding, Group, Incident, Numbers, Objective, ObjectiveTarget, Problem,
+    Symptom,
+};
+use hourmark_model::domain::{AppId, ErasedSeries, EventTime, Hour, Label, Minute, ResponseTime, Route, Selection};
+use hourmark_model::format::{codec, golden};
+use hourmark_notify::{Destination, Event, SendError};
+
+const NOW: EventTime = EventTime(1_795_377_600_000);
+const LATER: EventTime = EventTime(NOW.0 + 600_000);
+
+struct Stored(Records);
+
+impl Stored {
+    /// Has the receiver `ops` with the ID 1.
+    fn new() -> Stored {
+        let mut stored = Stored(Records::new());
+        stored.change(|state| state.add_receiver("ops", &receiver(1, ""), NOW).unwrap());
+        stored
+    }
+
+    fn state(&self) -> State {
+        State::decode(&self.0).unwrap()
+    }
+
+    /// Returns the number of written records.
+    fn change(&mut self, transition: impl Fn(&mut State)) -> usize {
+        let mut state = self.state();
+        transition(&mut state);
+        let changes = state.changes();
+        let sizes = changes.iter().map(|(key, value)| key.len() + value.as_ref().map_or(0, bytes::Bytes::len));
+        assert!(sizes.sum::<usize>() < 512 << 10);
+        for (key, value) in &changes {
+            self.0.remove(key);
+            self.0.extend(value.clone().map(|value| (key.clone(), value)));
+        }
+        changes.len() + if state.is_commit_full() { self.change(transition) } else { 0 }
+    }
+
+    fn round(&mut self, changes: &[Change], now: EventTime) -> usize {
+        self.change(|state| state.apply(changes, now))
+    }
+
+    fn pending(&self, name: &str) -> Vec<String> {
+        let state = self.state();
+        let batch = state.batch(state.receiver(name).unwrap(), usize::MAX);
+        batch.iter().map(|pending| format!("{:?} {}", pending.event, pending.incident.finding.app)).collect()
+    }
+
+    fn has_text(&self, text: &str) -> bool {
+        self.0.values().any(|value| String::from_utf8_lossy(value).contains(text))
+    }
+}
+
+fn receiver(id: u64, prefix: &str) -> Receiver {
+    let recipient = Recipient {
+        kind: ReceiverKind::Slack,
+        host: "127.0.0.1".to_owned(),
+        destination: Some(Destination::Slack { url: "http://127.0.0.1/token".to_owned() }),
+        prefix: prefix.to_owned(),
+        dashboard_url: None,
+    };
+    Receiver::new(id, recipient)
+}
+
+fn incident(app: &str) -> Incident {
+    let criterion = Criterion::Traffic { rate: 100.0, scale: None, left: 0.0 };
+    Incident::open(Finding::new(AppId::new(app).unwrap(), Problem::Silent, Minute::at(NOW), criterion), NOW)
+}
+
+fn opened(app: &str) -> Change {
+    Change::Opened(incident(app))
+}
+
+fn escalated(app: &str) -> Change {
+    Change::Escalated(Incident { announced_excess: 1000.0, ..incident(app) })
+}
+
+fn closed(app: &str) -> Change {
+    let closure = Closure { end: Minute::at(LATER), closed: LATER, ending: Ending::Recovered };
+    Change::Closed(Incident { closure: Some(closure), ..incident(app) })
+}
+
+#[test]
+fn a_stale_evaluator_neither_duplicates_nor_revives_an_incident() {
+    let mut stored = Stored::new();
+    let second = Change::Opened(Incident::open(incident("cart").finding, EventTime(NOW.0 + 1)));
+    let changes = [opened("cart"), second, escalated("cart"), Change::Updated(incident("cart"))];
+    stored.round(&changes, NOW);
+    assert_eq!(stored.round(&changes, NOW), 0);
+    stored.change(|state| state.dismiss(incident("cart").id, LATER));
+    assert_eq!(stored.round(&changes, LATER), 0);
+    assert_eq!(stored.round(&[closed("cart")], LATER), 0);
+    assert_eq!(stored.pending("ops"), ["Opened cart", "Escalated cart", "Closed cart"]);
+}
+
+#[test]
+fn a_mute_delays_openings_but_not_the_closing_of_an_announced_incident() {
+    let mut stored = Stored::new();
+    stored.round(&[opened("cart")], NOW);
+    stored.change(|state| state.mute(&Apps::all(), Some(LATER), NOW).unwrap());
+    stored.round(&[escalated("cart"), opened("brief"), opened("lasting")], NOW);
+    assert_eq!(stored.state().repeats(1, None, 10).len(), 1);
+    stored.round(&[closed("cart"), closed("brief")], NOW);
+    assert_eq!(stored.pending("ops"), ["Opened cart", "Closed cart"]);
+    stored.round(&[], LATER);
+    assert_eq!(stored.pending("ops"), ["Opened cart", "Closed cart", "Opened lasting"]);
+}
+
+#[test]
+fn a_new_receiver_is_told_of_the_open_incidents_of_its_apps() {
+    let mut stored = Stored::new();
+    stored.round(&[opened("cart"), opened("checkout"), closed("checkout"), opened("login")], NOW);
+    stored.change(|state| state.add_receiver("shop", &receiver(2, "c"), NOW).unwrap());
+    assert_eq!(stored.pending("shop"), ["Opened cart"]);
+    assert_eq!(stored.change(|state| state.add_receiver("shop", &receiver(3, "c"), NOW).unwrap()), 0, "a retry");
+    assert_eq!(stored.state().add_receiver("shop", &receiver(3, ""), NOW), Err(Error::ReceiverExists("shop".into())));
+    stored.change(|state| state.remove_receiver("ops"));
+    assert_eq!(stored.state().outbox.len(), 1);
+}
+
+#[test]
+fn a_notification_stays_until_it_is_delivered_or_rejected_and_repeated_outcomes_write_nothing() {
+    let mut stored = Stored::new();
+    stored.round(&[opened("cart"), opened("login")], NOW);
+    let failure = |is_rejected| Err(SendError { message: "failed".to_owned(), retry_after: None, is_rejected });
+    for (end, outcome, pending, dropped) in [(1, failure(false), 2, 0), (1, Ok(()), 1, 0), (2, failure(true), 0, 1)] {
+        stored.change(|state| state.record_attempt(1, end, &outcome, NOW));
+        assert_eq!(stored.change(|state| state.record_attempt(1, end, &outcome, LATER)), 0);
+        let state = stored.state();
+        assert_eq!((state.outbox.len(), state.receiver("ops").unwrap().dropped), (pending, dropped));
+        assert_eq!(state.health(NOW).failing.is_empty(), outcome.is_ok());
+    }
+}
+
+#[test]
+fn the_outbox_and_the_history_are_bounded() {
+    let mut stored = Stored::new();
+    let apps: Vec<_> = (0..=CLOSED_MAX).map(|number| format!("app-{number}")).collect();
+    stored.round(&apps.iter().map(|app| opened(app)).collect::<Vec<_>>(), NOW);
+    stored.round(&apps.iter().map(|app| closed(app)).collect::<Vec<_>>(), LATER);
+    let state = stored.state();
+    let ops = state.receiver("ops").unwrap();
+    assert_eq!((ops.pending(), ops.dropped), (2 * PENDING_MAX, apps.len() as u64 - PENDING_MAX));
+    assert_eq!(state.incidents.len(), CLOSED_MAX);
+    stored.round(&[], EventTime(LATER.0 + CLOSED_RETENTION_MS));
+    assert!(stored.state().incidents.is_empty());
+}
+
+#[test]
+fn settings_are_bounded() {
+    let mut state = State::empty();
+    for number in 0..=OBJECTIVES_MAX {
+        let name = number.to_string();
+        let target = ObjectiveTarget { app: name.clone(), is_prefix: false, route: None };
+        assert_eq!(
+            state.set_objective(&Objective { target, percent: 99.0, below: None }).is_ok(),
+            number < OBJECTIVES_MAX
+        );
+        assert_eq!(state.add_receiver(&name, &receiver(number as u64, ""), NOW).is_ok(), number < RECEIVERS_MAX);
+        assert_eq!(state.set_link(&name, "").is_ok(), number < LINKS_MAX);
+        assert_eq!(state.mute(&Apps { text: name, is_prefix: false }, None, NOW).is_ok(), number < MUTES_MAX);
+    }
+    assert_eq!(state.set_link("0", "replaced"), Ok(()));
+}
+
+#[test]
+fn erased_names_leave_the_records_and_their_incidents_are_still_closed() {
+    let mut stored = Stored::new();
+    let label = Label::new("tenant", "acme").unwrap();
+    let mut caused = incident("cart");
+    caused.finding.cause = Some(Group::Label(label.clone()));
+    stored.round(&[Change::Opened(caused), opened("login")], NOW);
+    let until = |end| Selection::Prefix(String::new(), Hour(0)..end);
+    stored.change(|state| state.erase(&until(NOW.hour()), None, NOW));
+    assert!(stored.has_text("acme"), "other hours were erased");
+    stored.change(|state| state.erase(&until(Hour(u32::MAX)), Some(&ErasedSeries::Value(label.clone())), NOW));
+    assert!(!stored.has_text("acme"));
+    assert_eq!(stored.pending("ops"), ["Opened cart", "Opened login", "Closed cart"]);
+    stored.change(|state| state.erase(&until(Hour(u32::MAX)), None, NOW));
+    assert!(!stored.has_text("login") && !stored.has_text("cart"));
+    assert_eq!(stored.pending("ops")[3], "Closed (erased)");
+}
+
+#[test]
+fn a_restored_cluster_has_no_secret_and_no_outbox_and_is_muted() {
+    let mut stored = Stored::new();
+    stored.round(&[opened("cart")], NOW);
+    let mut restored = Stored(for_restore(for_backup(&stored.0).unwrap()));
+    assert!(stored.has_text("token") && !restored.has_text("token"));
+    assert!(restored.state().receivers(NOW).receivers[0].error.is_some());
+    restored.change(|state| state.add_receiver("ops", &receiver(2, ""), NOW).unwrap());
+    assert!(restored.state().outbox.is_empty() && restored.state().health(NOW).muted);
+    restored.change(|state| state.unmute(&Apps::all(), NOW));
+    assert_eq!(restored.pending("ops"), ["Opened cart"]);
+}
+
+#[test]
+fn the_layouts_of_records_are_stable() {
+    let route = Route::new("GET /cart");
+    let label = Label::new("version", "1.5.0").unwrap();
+    let finding = Finding {
+        scope: route.clone().map(Group::Route),
+        excess: 12.0,
+        deploy: Some(Deploy { version: label.value.clone(), first_seen: Minute(7) }),
+        cause: Some(Group::Label(label)),
+        route: route.clone(),
+        of_route: true,
+        usual: Some(Numbers {
+            count: 9,
+            error_rate: Some(0.1),
+            p95_ms: Some(95.0),
+            p99_ms: Some(99.0),
+            rejection_rate: Some(0.4),
+        }),
+        ..incident("cart").finding
+    };
+    let target = ObjectiveTarget { app: "c".to_owned(), is_prefix: true, route };
+    let objective = Objective { target, percent: 99.9, below: Some(ResponseTime(300)) };
+    let mut stored = Stored::new();
+    stored.round(&[Change::Opened(Incident::open(finding, NOW)), opened("login"), closed("login")], NOW);
+    stored.change(|state| {
+        state.record_attempt(1, 1, &Ok(()), NOW);
+        state.record_attempt(1, 2, &Err(SendError::from("failed".to_owned())), LATER);
+        state.set_objective(&objective).unwrap();
+        state.mute(&Apps::all(), Some(LATER), NOW).unwrap();
+        state.set_link("Logs", "https://logs.example").unwrap();
+        state.counters.put("erasures", 3);
+    });
+    golden::check("incident-records-v1", &codec::seal_value(1, &stored.0));
+    assert_eq!(stored.pending("ops"), ["Opened login", "Closed login"]);
+}
+
+#[test]
+fn stored_variants_keep_their_numbers_and_fields() {
+    let url = || "url".to_owned();
+    let receivers = [
+        (ReceiverKind::Webhook, Destination::Webhook { url: url(), secret: "secret".to_owned() }),
+        (ReceiverKind::Slack, Destination::Slack { url: url() }),
+        (ReceiverKind::PagerDuty, Destination::PagerDuty { url: url(), routing_key: "key".to_owned() }),
+        (ReceiverKind::Alertmanager, Destination::Alertmanager { url: url() }),
+        (ReceiverKind::Heartbeat, Destination::Heartbeat { url: url() }),
+    ];
+    let shares = [Symptom::Failed, Symptom::Rejected, Symptom::SlowerThan(ResponseTime(300))]
+        .map(|symptom| Criterion::Share { symptom, usual: 0.1, tolerated: 0.2, found: 0.3 });
+    let budget = Criterion::Budget { percent: 99.9, burn_rate: 6.0 };
+    let problems =
+        [Problem::Failing, Problem::Silent, Problem::Rejecting, Problem::Slower, Problem::Quieter, Problem::Burning];
+    let endings = [Ending::Recovered, Ending::Withdrawn, Ending::Dismissed, Ending::Expired, Ending::Superseded];
+    let events = [Event::Opened, Event::Escalated, Event::Closed];
+    golden::check(
+        "incident-variants-v1",
+        &codec::seal_value(1, &(receivers, shares, budget, problems, endings, events)),
+    );
+}

@@ -1,0 +1,143 @@
+//! Opens, changes, closes and expires incidents, and decides who is notified. No I/O.
+//!
+//! - An app has at most one open incident for each problem, and a closed incident never changes.
+//! - A receiver gets the closing of an incident exactly if it got the opening.
+
+use crate::state::{State, Tracked};
+use hourmark_detect::{Change, Closure, Ending, Incident, IncidentId};
+use hourmark_model::domain::{EventTime, MS_PER_HOUR, Minute};
+use hourmark_notify::Event;
+use std::collections::BTreeSet;
+
+/// The pending notifications of a receiver at which openings wait and escalations are dropped. Closings are still added, at most
+/// one for each open incident.
+pub const PENDING_MAX: u64 = 1000;
+/// Every node has all closed incidents in memory.
+pub const CLOSED_MAX: usize = 5000;
+pub const CLOSED_RETENTION_MS: u64 = 90 * 24 * MS_PER_HOUR;
+
+impl State {
+    /// Applies the changes of a round, except for those that a newer state contradicts.
+    pub(crate) fn apply(&mut self, changes: &[Change], now: EventTime) {
+        for change in changes {
+            if self.is_commit_full() {
+                return;
+            }
+            match change {
+                Change::Opened(incident) => self.open(incident, now),
+                Change::Escalated(incident) => self.escalate(incident, now),
+                Change::Updated(incident) => self.revise(incident),
+                Change::Closed(incident) => self.close(incident, now),
+            }
+        }
+        self.announce_open(now);
+        self.expire_mutes(now);
+        self.expire_closed(now);
+    }
+
+    /// Closes an incident for an operator, if it is open.
+    pub(crate) fn dismiss(&mut self, id: IncidentId, now: EventTime) {
+        let Some(Tracked { mut incident, .. }) = self.find_open(id) else { return };
+        let end = Minute::at(now).max(incident.finding.start);
+        incident.closure = Some(Closure { end, closed: now, ending: Ending::Dismissed });
+        self.close(&incident, now);
+    }
+
+    /// Announces the open incidents that a receiver has missed because it was new, muted or too far behind.
+    pub(crate) fn announce_open(&mut self, now: EventTime) {
+        for tracked in self.incidents.rows().values() {
+            if tracked.incident.closure.is_none() && !self.is_commit_full() {
+                self.announce(tracked, now);
+            }
+        }
+    }
+
+    /// Stores a closed incident in place of the open one.
+    pub(crate) fn close(&mut self, incident: &Incident, now: EventTime) {
+        let Some(stored) = self.find_open(incident.id) else { return };
+        let app = incident.finding.app.as_str();
+        for (name, receiver) in self.receivers.rows().iter() {
+            if stored.told.contains(&receiver.id) {
+                self.enqueue(name, Event::Closed, incident);
+            } else if receiver.pending() >= PENDING_MAX && receiver.covers(app) && !self.is_muted(app, now) {
+                self.receivers.update(name, |receiver| receiver.dropped += 1);
+            }
+        }
+        self.incidents.put(&incident.id.to_string(), Tracked { incident: incident.clone(), told: BTreeSet::new() });
+    }
+
+    fn open(&mut self, incident: &Incident, now: EventTime) {
+        let key = incident.id.to_string();
+        // The evaluator cannot have known of a closing after the start of its round.
+        let contradicts = |other: &Incident| {
+            other.closure.is_none_or(|closure| closure.closed > incident.opened)
+                && other.finding.problem == incident.finding.problem
+                && other.finding.app == incident.finding.app
+        };
+        if self.incidents.contains_key(&key) || self.incidents().any(contradicts) {
+            return;
+        }
+        let tracked = Tracked { incident: incident.clone(), told: BTreeSet::new() };
+        self.incidents.put(&key, tracked.clone());
+        self.announce(&tracked, now);
+    }
+
+    fn announce(&mut self, tracked: &Tracked, now: EventTime) {
+        let Tracked { incident, told } = tracked;
+        let app = incident.finding.app.as_str();
+        for (name, receiver) in self.receivers.rows().iter() {
+            if told.contains(&receiver.id) || !receiver.covers(app) || receiver.pending() >= PENDING_MAX {
+                continue;
+            }
+            if self.is_muted(app, now) {
+                return;
+            }
+            self.enqueue(name, Event::Opened, incident);
+            let receivers = &self.receivers;
+            self.incidents.update(&incident.id.to_string(), |stored| {
+                stored.told.retain(|id| receivers.values().any(|other| other.id == *id));
+                stored.told.insert(receiver.id);
+            });
+        }
+    }
+
+    fn escalate(&mut self, incident: &Incident, now: EventTime) {
+        let Some(stored) = self.find_open(incident.id) else { return };
+        self.incidents.update(&incident.id.to_string(), |tracked| tracked.incident = incident.clone());
+        let is_repeat = stored.incident == *incident;
+        if is_repeat || self.is_muted(incident.finding.app.as_str(), now) {
+            return;
+        }
+        for (name, receiver) in self.receivers.rows().iter().filter(|(_, receiver)| stored.told.contains(&receiver.id))
+        {
+            match receiver.pending() < PENDING_MAX {
+                true => self.enqueue(name, Event::Escalated, incident),
+                false => self.receivers.update(name, |receiver| receiver.dropped += 1),
+            }
+        }
+    }
+
+    fn revise(&mut self, incident: &Incident) {
+        self.incidents.update(&incident.id.to_string(), |stored| {
+            if stored.incident.closure.is_none() && stored.incident.announced_excess <= incident.announced_excess {
+                stored.incident = incident.clone();
+            }
+        });
+    }
+
+    fn expire_closed(&mut self, now: EventTime) {
+        let mut closed: Vec<_> =
+            self.incidents().filter_map(|incident| Some((incident.closure?.closed, incident.id))).collect();
+        closed.sort_unstable();
+        let expired = closed.partition_point(|(at, _)| at.0 + CLOSED_RETENTION_MS <= now.0);
+        for (_, id) in &closed[..expired.max(closed.len().saturating_sub(CLOSED_MAX))] {
+            if !self.is_commit_full() {
+                self.incidents.delete(&id.to_string());
+            }
+        }
+    }
+
+    fn find_open(&self, id: IncidentId) -> Option<Tracked> {
+        self.incidents.get(&id.to_string()).filter(|tracked| tracked.incident.closure.is_none()).cloned()
+    }
+}

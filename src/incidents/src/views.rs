@@ -1,0 +1,93 @@
+//! What the state shows to the HTTP API and to the evaluator. None of it has a secret.
+
+use crate::error::Error;
+use crate::state::{Receiver, State};
+use hourmark_api::{FailingReceiver, Link, LinkList, Mute, NotificationHealth, ReceiverList, ReceiverStatus};
+use hourmark_detect::{Incident, IncidentId, Known, Objective};
+use hourmark_model::domain::EventTime;
+
+/// The error of a receiver that comes from a backup.
+pub const NO_DESTINATION: &str = "backups have no URLs and secrets: repeat `hourmark notify add` for this receiver";
+
+impl State {
+    /// Returns the open and closed incidents, ascending by ID.
+    pub fn incidents(&self) -> impl Iterator<Item = &Incident> {
+        self.incidents.values().map(|tracked| &tracked.incident)
+    }
+
+    /// Returns one incident.
+    pub fn incident(&self, id: IncidentId) -> Option<&Incident> {
+        self.incidents.get(&id.to_string()).map(|tracked| &tracked.incident)
+    }
+
+    /// Returns the objectives of prefixes and then those of apps, each sorted by name and route.
+    pub fn objectives(&self) -> Vec<Objective> {
+        self.objectives.values().cloned().collect()
+    }
+
+    /// Returns the receivers and the active mutes.
+    pub fn receivers(&self, now: EventTime) -> ReceiverList {
+        let receivers = self.receivers.iter().map(|(name, receiver)| status(name, receiver)).collect();
+        ReceiverList { receivers, mutes: self.mutes(now) }
+    }
+
+    /// Returns the active mutes.
+    pub fn mutes(&self, now: EventTime) -> Vec<Mute> {
+        let mutes = self.mutes.values().filter(|mute| mute.is_active(now)).map(|mute| Mute {
+            app_id: (!mute.apps.is_prefix).then(|| mute.apps.text.clone()),
+            prefix: mute.apps.is_prefix.then(|| mute.apps.text.clone()),
+            until: mute.until.map(in_seconds),
+        });
+        mutes.collect()
+    }
+
+    /// Returns the links.
+    pub fn links(&self) -> LinkList {
+        LinkList { links: self.links.iter().map(|(name, url)| Link { name: name.clone(), url: url.clone() }).collect() }
+    }
+
+    /// Returns whether notifications are being delivered.
+    pub fn health(&self, now: EventTime) -> NotificationHealth {
+        let failing = self.receivers.iter().filter_map(|(name, receiver)| {
+            let ReceiverStatus { name, pending, failing_since, error, .. } = status(name, receiver);
+            Some(FailingReceiver { name, since: failing_since?, pending, error: error? })
+        });
+        NotificationHealth {
+            open_incidents: self.incidents().filter(|incident| incident.closure.is_none()).count() as u64,
+            receivers: self.receivers.len() as u64,
+            failing: failing.collect(),
+            muted: self.mute_of_all(now).is_some(),
+        }
+    }
+
+    pub(crate) fn receiver(&self, name: &str) -> Result<&Receiver, Error> {
+        self.receivers.get(name).ok_or_else(|| Error::NotFound(format!("receiver {name}")))
+    }
+
+    pub(crate) fn known(&self) -> Known {
+        Known { incidents: self.incidents().cloned().collect(), objectives: self.objectives() }
+    }
+}
+
+pub fn status(name: &str, receiver: &Receiver) -> ReceiverStatus {
+    let Receiver { recipient, failure, .. } = receiver;
+    let error = match recipient.destination {
+        Some(_) => failure.as_ref().map(|failure| failure.message.clone()),
+        None => Some(NO_DESTINATION.to_owned()),
+    };
+    ReceiverStatus {
+        name: name.to_owned(),
+        kind: recipient.kind,
+        host: recipient.host.clone(),
+        prefix: recipient.prefix.clone(),
+        pending: receiver.pending(),
+        dropped: receiver.dropped,
+        last_delivery: receiver.last_delivery.map(in_seconds),
+        failing_since: failure.as_ref().map(|failure| in_seconds(failure.since)),
+        error,
+    }
+}
+
+fn in_seconds(time: EventTime) -> String {
+    EventTime(time.0 - time.0 % 1000).to_string()
+}

@@ -1,0 +1,126 @@
+//! An HTTP/1.1 client on the network of an [`Environment`], with one connection per request.
+//!
+//! It follows no redirects and reads no response body. Errors contain nothing of the URL but its host.
+
+use crate::address;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use cluster_base::environment::{Environment, Stream};
+use cluster_base::tls_client::TlsClient;
+use hyper::client::conn::http1;
+use hyper::{Method, Response, header};
+use hyper_util::rt::TokioIo;
+use percent_encoding::percent_decode_str;
+use serde_json::Value;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::OnceCell;
+use tokio::time::timeout;
+use url::{Position, Url};
+
+/// From the DNS lookup to the response's headers. A test must fail before the command line gives up, after 15 seconds.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// For each address of a host, so that an unreachable one leaves time for the next. Allows two lost SYN packets.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
+
+/// A POST if it has `json`, and otherwise a GET.
+#[derive(Default)]
+pub struct Request {
+    pub headers: Vec<(&'static str, String)>,
+    pub json: Option<String>,
+}
+
+#[derive(Clone)]
+pub struct Client {
+    environment: Environment,
+    /// Loaded on first use, because most nodes never need it.
+    tls: Arc<OnceCell<TlsClient>>,
+}
+
+impl Request {
+    pub fn post(json: Value) -> Request {
+        Request { headers: Vec::new(), json: Some(json.to_string()) }
+    }
+
+    fn build(self, url: &Url) -> hyper::http::Result<hyper::Request<String>> {
+        let mut builder = hyper::Request::builder()
+            .uri(&url[Position::BeforePath..Position::AfterQuery])
+            .header(header::HOST, &url[Position::BeforeHost..Position::AfterPort])
+            .header(header::USER_AGENT, "hourmark")
+            .header(header::CONNECTION, "close");
+        if !url.username().is_empty() || url.password().is_some() {
+            let encoded = format!("{}:{}", url.username(), url.password().unwrap_or_default());
+            let credentials: Vec<u8> = percent_decode_str(&encoded).collect();
+            builder = builder.header(header::AUTHORIZATION, format!("Basic {}", STANDARD.encode(credentials)));
+        }
+        if self.json.is_some() {
+            builder = builder.method(Method::POST).header(header::CONTENT_TYPE, "application/json");
+        }
+        for (name, value) in self.headers {
+            builder = builder.header(name, value);
+        }
+        builder.body(self.json.unwrap_or_default())
+    }
+}
+
+impl Client {
+    pub fn new(environment: &Environment) -> Client {
+        Client { environment: environment.clone(), tls: Arc::default() }
+    }
+
+    /// Returns the status and the headers of the response. `url` must come from [`address::parse`].
+    pub async fn send(&self, url: &Url, request: Request) -> Result<Response<()>, String> {
+        let response = timeout(REQUEST_TIMEOUT, self.connect_and_send(url, request)).await;
+        response.unwrap_or_else(|_| Err(format!("no response within {} seconds", REQUEST_TIMEOUT.as_secs())))
+    }
+
+    async fn connect_and_send(&self, url: &Url, request: Request) -> Result<Response<()>, String> {
+        let request = request.build(url).map_err(|error| format!("the URL is invalid: {error}"))?;
+        let host = url.host_str().expect("an HTTP URL has a host");
+        let name = format!("{host}:{}", url.port_or_known_default().expect("HTTP has a default port"));
+        let mut stream = self.connect(&name).await.map_err(|error| format!("cannot connect: {error}"))?;
+        if url.scheme() == "https" {
+            let tls = self.tls.get_or_try_init(|| self.load_tls()).await?;
+            stream = tls.connect(host, stream).await.map_err(|error| format!("TLS failed: {error}"))?;
+        }
+        exchange(stream, request).await.map_err(|error| format!("the request failed: {error}"))
+    }
+
+    /// Connects to a checked address instead of the name, because a second lookup could return another address.
+    async fn connect(&self, name: &str) -> io::Result<Box<dyn Stream>> {
+        let network = &self.environment.network;
+        let Some(addresses) = network.resolve(name).await? else { return network.connect(name).await };
+        let mut failure = io::Error::other("the host has no address");
+        for resolved in addresses {
+            if let Err(reason) = address::check(resolved.ip()) {
+                failure = io::Error::other(reason);
+                continue;
+            }
+            failure = match timeout(CONNECT_TIMEOUT, network.connect(&resolved.to_string())).await {
+                Ok(Ok(stream)) => return Ok(stream),
+                Ok(Err(error)) => error,
+                Err(elapsed) => elapsed.into(),
+            };
+        }
+        Err(failure)
+    }
+
+    async fn load_tls(&self) -> Result<TlsClient, String> {
+        let loaded = self.environment.tasks.blocking(|| TlsClient::load(None)).await;
+        loaded.ok_or_else(|| "the node has no CA certificates; install ca-certificates or set SSL_CERT_FILE".to_owned())
+    }
+}
+
+/// Drives the connection in the same future as the request, so that dropping the future closes the connection.
+async fn exchange(stream: Box<dyn Stream>, request: hyper::Request<String>) -> hyper::Result<Response<()>> {
+    let (mut sender, connection) = http1::handshake::<_, String>(TokioIo::new(stream)).await?;
+    let mut pending = std::pin::pin!(sender.send_request(request));
+    let response = tokio::select! {
+        biased;
+        response = &mut pending => response,
+        // A connection that ends passes its response or its error to the request.
+        _ = connection => pending.await,
+    };
+    Ok(response?.map(drop))
+}

@@ -1,0 +1,22 @@
+//! Sends incidents to webhooks, Slack, PagerDuty and Alertmanager.
+//!
+//! A [`Sender`] makes one attempt. Its caller keeps the outbox, retries, and repeats. Each kind of receiver has a module of pure
+//! functions that build its messages.
+
+mod address;
+mod alertmanager;
+mod destination;
+mod http;
+mod notification;
+mod pagerduty;
+mod sender;
+mod slack;
+#[cfg(test)]
+mod tests;
+mod webhook;
+
+pub use destination::Destination;
+pub use notification::{Event, Notification};
+pub use pagerduty::PAGERDUTY_URL;
+pub use sender::{SendError, Sender};
+pub use webhook::new_secret;

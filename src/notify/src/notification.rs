@@ -1,0 +1,123 @@
+//! Notifications, and the text and the link that all receivers get.
+
+use hourmark_detect::{Criterion, Finding, Incident, IncidentView, Problem, Symptom};
+use hourmark_model::domain::{AppId, EventTime, Minute};
+use serde::{Deserialize, Serialize};
+use url::form_urlencoded::byte_serialize;
+
+/// The minutes before an incident that its link shows for comparison.
+const LEAD_MINUTES: u32 = 30;
+/// Some of the dashboard's relative ranges (`RANGES` in its `state.js`), with their hours.
+const RANGES: [(&str, u32); 5] = [("1h", 1), ("3h", 3), ("6h", 6), ("24h", 24), ("7d", 168)];
+
+/// News about an incident. It is stored with postcard.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Notification {
+    /// What has happened.
+    pub event: Event,
+    /// The incident afterwards.
+    pub incident: Incident,
+}
+
+/// What has happened to an incident. It is stored with postcard, so variants keep their order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Event {
+    /// It was found.
+    Opened,
+    /// It has become much worse.
+    Escalated,
+    /// It is over.
+    Closed,
+    /// It was made up to test a receiver.
+    Test,
+}
+
+/// A notification as receivers see it. Its JSON is an element of a webhook's `incidents`.
+#[derive(Serialize)]
+pub struct Entry {
+    pub event: Event,
+    #[serde(flatten)]
+    pub view: IncidentView,
+    pub url: String,
+    #[serde(skip)]
+    pub incident: Incident,
+}
+
+impl Notification {
+    pub(crate) fn test(now: EventTime) -> Notification {
+        let app = AppId::new("hourmark-test").expect("the name is valid");
+        let criterion = Criterion::Share { symptom: Symptom::Failed, usual: 0.0, tolerated: 0.0, found: 0.0 };
+        let finding = Finding::new(app, Problem::Failing, Minute::at(now), criterion);
+        Notification { event: Event::Test, incident: Incident::open(finding, now) }
+    }
+}
+
+impl Entry {
+    pub fn new(notification: &Notification, dashboard_url: &str, now: EventTime) -> Entry {
+        let Notification { event, incident } = notification.clone();
+        let mut view = IncidentView::from(&incident);
+        let mut url = format!("{}/", dashboard_url.trim_end_matches('/'));
+        if event == Event::Test {
+            view.finding.summary = "This is a test notification from Hourmark. No action is needed.".to_owned();
+        } else {
+            let app: String = byte_serialize(view.finding.app_id.as_bytes()).collect();
+            url += &format!("#app={app}&{}", time_range(&incident, now));
+        }
+        Entry { event, view, url, incident }
+    }
+
+    /// Returns the summary, marked with the event.
+    pub fn text(&self) -> String {
+        let mark = match self.event {
+            Event::Opened | Event::Test => "",
+            Event::Escalated => "Worse: ",
+            Event::Closed => "Closed: ",
+        };
+        format!("{mark}{}", self.view.finding.summary)
+    }
+
+    /// Returns a severity that PagerDuty accepts. It never changes during an incident.
+    pub fn severity(&self) -> &'static str {
+        match self.incident.finding.problem {
+            _ if self.event == Event::Test => "info",
+            Problem::Failing | Problem::Silent | Problem::Burning => "critical",
+            Problem::Rejecting | Problem::Slower | Problem::Quieter => "warning",
+        }
+    }
+}
+
+/// Describes a whole message in one line.
+pub fn headline(entries: &[Entry]) -> String {
+    if let [entry] = entries {
+        return entry.text();
+    }
+    let mut parts = Vec::new();
+    for (event, verb) in [(Event::Opened, "opened"), (Event::Escalated, "got worse"), (Event::Closed, "closed")] {
+        match entries.iter().filter(|entry| entry.event == event).count() {
+            0 => {}
+            1 => parts.push(format!("1 incident {verb}")),
+            count => parts.push(format!("{count} incidents {verb}")),
+        }
+    }
+    parts.join(", ") + "."
+}
+
+/// Shortens a text to at most `bytes_max` bytes.
+pub fn truncate(text: &str, bytes_max: usize) -> String {
+    if text.len() <= bytes_max {
+        return text.to_owned();
+    }
+    format!("{}…", &text[..text.floor_char_boundary(bytes_max - '…'.len_utf8())])
+}
+
+/// An open incident gets a relative range, so that its page keeps updating.
+fn time_range(incident: &Incident, now: EventTime) -> String {
+    let from = Minute(incident.finding.start.0.saturating_sub(LEAD_MINUTES));
+    if let Some(closure) = incident.closure {
+        return format!("from={from}&to={}", Minute(Minute::at(closure.closed).0 + 1));
+    }
+    let needed_hours = Minute::at(now).0.saturating_sub(from.0).div_ceil(60);
+    let range = RANGES.into_iter().find(|(_, hours)| *hours >= needed_hours);
+    format!("range={}", range.map_or("30d", |(name, _)| name))
+}

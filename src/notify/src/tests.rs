@@ -1,0 +1,206 @@
+//! What each kind of receiver gets. The network is in memory, so no test opens a socket.
+
+use crate::destination::Destination;
+use crate::notification::{Event, Notification};
+use crate::sender::Sender;
+use crate::webhook::new_secret;
+use async_trait::async_trait;
+use cluster_base::environment::{Clock, Environment, Listener, Network, Stream, WallClock};
+use hourmark_detect::{Closure, Ending, Group, Incident};
+use hourmark_model::domain::{AppId, EventTime, Minute, Route};
+use serde_json::Value;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader, DuplexStream};
+use tokio::sync::mpsc;
+
+/// 1970-01-01T10:00:00Z.
+const NOW: EventTime = EventTime(36_000_000);
+const DASHBOARD: &str = "https://hourmark.example";
+const URL: &str = "http://user:p%40ss@receiver.example/token";
+
+struct Stopped;
+
+impl Clock for Stopped {
+    fn since_epoch(&self) -> Duration {
+        Duration::from_millis(NOW.0)
+    }
+}
+
+struct Pipes(mpsc::Sender<DuplexStream>);
+
+#[async_trait]
+impl Network for Pipes {
+    async fn listen(&self, _: &str) -> io::Result<Box<dyn Listener>> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    async fn connect(&self, address: &str) -> io::Result<Box<dyn Stream>> {
+        assert_eq!(address, "127.0.0.1:80", "the name must not be resolved twice");
+        let (near, far) = tokio::io::duplex(1 << 16);
+        self.0.try_send(far).unwrap();
+        Ok(Box::new(near))
+    }
+
+    async fn resolve(&self, _: &str) -> io::Result<Option<Vec<SocketAddr>>> {
+        Ok(Some(vec![SocketAddr::from(([127, 0, 0, 1], 80))]))
+    }
+}
+
+struct Server(mpsc::Receiver<DuplexStream>);
+
+impl Server {
+    /// Serves one request, and returns its head and its body.
+    async fn respond(&mut self, status: &str) -> (String, Value) {
+        let mut stream = BufReader::new(self.0.recv().await.unwrap());
+        let mut head = String::new();
+        while stream.read_line(&mut head).await.unwrap() > "\r\n".len() {}
+        let mut body = vec![0; header(&head, "content-length").map_or(0, |length| length.parse().unwrap())];
+        stream.read_exact(&mut body).await.unwrap();
+        stream.write_all(format!("HTTP/1.1 {status}\r\ncontent-length: 7\r\n\r\nprivate").as_bytes()).await.unwrap();
+        (head, serde_json::from_slice(&body).unwrap_or_default())
+    }
+}
+
+fn header<'a>(head: &'a str, name: &str) -> Option<&'a str> {
+    head.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "))
+}
+
+fn system() -> Environment {
+    Environment::system(std::env::temp_dir()).unwrap()
+}
+
+fn connected() -> (Sender, Server) {
+    let (connections, accepted) = mpsc::channel(1);
+    let environment = Environment { network: Arc::new(Pipes(connections)), clock: WallClock::new(Stopped), ..system() };
+    (Sender::new(&environment), Server(accepted))
+}
+
+async fn deliver(destination: &Destination, notifications: &[Notification]) -> (String, Value) {
+    let (sender, mut server) = connected();
+    let (sent, request) = tokio::join!(sender.send(destination, DASHBOARD, notifications), server.respond("200 OK"));
+    sent.unwrap();
+    request
+}
+
+fn webhook() -> Destination {
+    Destination::Webhook { url: URL.to_owned(), secret: new_secret(&system()) }
+}
+
+fn opened(app: &str) -> Notification {
+    let mut finding = Notification::test(NOW).incident.finding;
+    finding.app = AppId::new(app).unwrap();
+    finding.start = Minute(580);
+    Notification { event: Event::Opened, incident: Incident::open(finding, NOW) }
+}
+
+fn closed(app: &str) -> Notification {
+    let mut incident = opened(app).incident;
+    incident.finding.cause = Route::new("GET /cart").map(Group::Route);
+    incident.closure = Some(Closure { end: Minute(595), closed: NOW, ending: Ending::Recovered });
+    Notification { event: Event::Closed, incident }
+}
+
+#[tokio::test]
+async fn a_webhook_gets_one_message_with_links_and_a_stable_id() {
+    let notifications = [opened("a&b #1"), closed("shop")];
+    let (head, body) = deliver(&webhook(), &notifications).await;
+    assert!(head.starts_with("POST /token HTTP/1.1"), "{head}");
+    assert_eq!(header(&head, "host"), Some("receiver.example"));
+    assert_eq!(header(&head, "authorization"), Some("Basic dXNlcjpwQHNz"));
+    assert_eq!(header(&head, "webhook-timestamp"), Some("36000"));
+    assert_eq!(body["summary"], "1 incident opened, 1 incident closed.");
+    let incidents = &body["incidents"];
+    assert_eq!(incidents[0]["event"], "opened");
+    assert_eq!(incidents[0]["url"], format!("{DASHBOARD}/#app=a%26b+%231&range=1h"));
+    assert_eq!(incidents[1]["url"], format!("{DASHBOARD}/#app=shop&from=1970-01-01T09:10:00Z&to=1970-01-01T10:01:00Z"));
+
+    let (retry, _) = deliver(&webhook(), &notifications).await;
+    let (other, _) = deliver(&webhook(), &[opened("a&b #1"), opened("shop")]).await;
+    assert_eq!(header(&head, "webhook-id"), header(&retry, "webhook-id"));
+    assert_ne!(header(&head, "webhook-id"), header(&other, "webhook-id"));
+}
+
+#[tokio::test]
+async fn slack_gets_names_as_text_and_a_bounded_list() {
+    let slack = Destination::Slack { url: URL.to_owned() };
+    let (_, body) = deliver(&slack, &[opened("<!channel> <http://a|b>")]).await;
+    let text = body.to_string();
+    assert!(text.contains("&lt;!channel&gt;") && !text.contains("<!") && !text.contains("<http://a"), "{text}");
+
+    let mut many = vec![closed("a"); 99];
+    many.push(opened("shop"));
+    let (_, body) = deliver(&slack, &many).await;
+    assert!(body["blocks"].as_array().unwrap().len() <= 50);
+    assert!(body["blocks"][1].to_string().contains("shop has been failing"), "{body}");
+    assert!(body.to_string().contains("and 90 more"), "{body}");
+}
+
+#[tokio::test]
+async fn pagerduty_resolves_what_it_has_triggered_also_in_a_test() {
+    let pagerduty = Destination::PagerDuty { url: URL.to_owned(), routing_key: "k".repeat(32) };
+    let real = (deliver(&pagerduty, &[opened("shop")]).await, deliver(&pagerduty, &[closed("shop")]).await);
+    let (sender, mut server) = connected();
+    let serving = async { (server.respond("202 Accepted").await, server.respond("202 Accepted").await) };
+    let (sent, test) = tokio::join!(sender.test(&pagerduty, DASHBOARD), serving);
+    sent.unwrap();
+    for ((_, first), (_, second)) in [real, test] {
+        assert_eq!(first["event_action"], "trigger");
+        assert_eq!(second["event_action"], "resolve");
+        assert_eq!(first["dedup_key"].as_str().unwrap(), second["dedup_key"]);
+    }
+}
+
+#[tokio::test]
+async fn an_alert_keeps_its_labels_when_the_cause_changes_and_always_has_an_end() {
+    for path in ["", "/", "/api/v2/alerts"] {
+        let alertmanager = Destination::Alertmanager { url: format!("{URL}{path}") };
+        let (head, alerts) = deliver(&alertmanager, &[opened("shop"), closed("shop"), Notification::test(NOW)]).await;
+        assert!(head.starts_with("POST /token/api/v2/alerts HTTP"), "{head}");
+        assert_eq!(alerts[0]["labels"], alerts[1]["labels"]);
+        assert_eq!(alerts[1]["annotations"]["cause_value"], "GET /cart");
+        for (index, end) in ["10:15", "09:55", "10:01"].into_iter().enumerate() {
+            assert_eq!(alerts[index]["endsAt"], format!("1970-01-01T{end}:00.000Z"));
+        }
+    }
+}
+
+#[tokio::test]
+async fn an_error_says_whether_and_when_to_retry_and_reveals_nothing() {
+    let slack = Destination::Slack { url: URL.to_owned() };
+    let webhook = webhook();
+    for (destination, status, is_rejected, seconds) in [
+        (&slack, "400 private", true, None),
+        (&slack, "429 private\r\nretry-after: 30", false, Some(30)),
+        (&webhook, "400 private", false, None),
+        (&webhook, "503 private", false, None),
+        (&webhook, "307 private\r\nlocation: /private", false, None),
+    ] {
+        let (sender, mut server) = connected();
+        let (sent, _) = tokio::join!(sender.test(destination, DASHBOARD), server.respond(status));
+        let error = sent.unwrap_err();
+        assert_eq!((error.is_rejected, error.retry_after), (is_rejected, seconds.map(Duration::from_secs)), "{status}");
+        let shown = format!("{destination:?} {error:?}");
+        assert!(shown.contains(&status[..3]), "{shown}");
+        assert!(!["private", "token", "user", "whsec"].into_iter().any(|secret| shown.contains(secret)), "{shown}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_heartbeat_is_a_get_that_times_out_without_a_response() {
+    let heartbeat = Destination::Heartbeat { url: format!("{URL}?up=1") };
+    assert!(deliver(&heartbeat, &[]).await.0.starts_with("GET /token?up=1 HTTP"));
+    let (sender, _server) = connected();
+    assert_eq!(sender.send(&heartbeat, DASHBOARD, &[]).await.unwrap_err().message, "no response within 10 seconds");
+}
+
+#[test]
+fn malformed_secrets_are_rejected() {
+    assert_eq!(webhook().validate(), Ok(()));
+    for secret in ["", "password", "whsec_c2hvcnQ="] {
+        assert!(Destination::Webhook { url: URL.to_owned(), secret: secret.to_owned() }.validate().is_err());
+        assert!(Destination::PagerDuty { url: URL.to_owned(), routing_key: secret.to_owned() }.validate().is_err());
+    }
+}

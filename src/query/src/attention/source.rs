@@ -1,0 +1,80 @@
+//! Lets the detector read through scans.
+
+use crate::error::Error;
+use crate::execute::Query;
+use crate::request::Consistency;
+use crate::response::AsOf;
+use crate::scan::accumulator::Reduction;
+use crate::scan::{Page, Scan};
+use async_trait::async_trait;
+use cluster_base::environment::lock;
+use futures::{StreamExt as _, TryStreamExt as _};
+use hourmark_detect::{Pages, Selection, Source};
+use hourmark_model::domain::SketchConfig;
+use hourmark_scan::LabelFilter;
+use std::sync::{Arc, Mutex};
+
+/// The scans of one check.
+pub struct Scans {
+    query: Query,
+    consistency: Consistency,
+    /// The oldest state of each partition that was read at this node, ascending by partition.
+    as_of: Arc<Mutex<Vec<AsOf>>>,
+}
+
+impl Query {
+    /// Returns linearizable scans for the evaluator; `None` while the cluster keeps no minutes.
+    pub fn detection_source(&self) -> Option<impl Source + use<>> {
+        self.conditions().minutes_from().map(|_| Scans::new(self, Consistency::Linearizable))
+    }
+}
+
+impl Scans {
+    pub fn new(query: &Query, consistency: Consistency) -> Scans {
+        Scans { query: query.clone(), consistency, as_of: Arc::default() }
+    }
+
+    pub fn as_of(&self) -> Vec<AsOf> {
+        lock(&self.as_of).clone()
+    }
+}
+
+#[async_trait]
+impl Source for Scans {
+    async fn scan(&self, selection: Selection) -> Result<Pages, hourmark_detect::Error> {
+        let Selection { apps, routes, labels, periods } = selection;
+        // Until an upgrade is complete, no event has labels.
+        if periods.0.is_empty() || (labels != LabelFilter::Merged && !self.query.conditions().has_labels()) {
+            return Ok(futures::stream::empty().boxed());
+        }
+        let scan = Scan { routes, labels, ..Scan::new(apps, periods, Reduction::Apps) };
+        let pages = self.query.pages(scan, &self.consistency).await.map_err(convert)?;
+        let as_of = self.as_of.clone();
+        let series = move |(page, at): Page| {
+            let mut as_of = lock(&as_of);
+            if let Some(at) = at
+                && let Err(index) = as_of.binary_search_by_key(&at.partition, |known| known.partition)
+            {
+                as_of.insert(index, at);
+            }
+            page.series
+        };
+        Ok(pages.map_ok(series).map_err(convert).boxed())
+    }
+
+    async fn compute(&self, work: Box<dyn FnOnce() + Send>) {
+        self.query.compute(work).await;
+    }
+
+    fn sketch(&self) -> &SketchConfig {
+        &self.query.settings().sketch
+    }
+}
+
+fn convert(error: Error) -> hourmark_detect::Error {
+    match error {
+        Error::Undivided(hour) => hourmark_detect::Error::NoMinutes(hour),
+        Error::Failed(reason) => hourmark_detect::Error::Failed(reason),
+        other => hourmark_detect::Error::Unavailable(other.to_string()),
+    }
+}

@@ -1,0 +1,140 @@
+//! `/v1/incidents`: lists open and past incidents, and closes one.
+
+use crate::access::{Audit, Caller};
+use crate::http::{Problem, flag, read_parameters};
+use crate::query::series::apps;
+use axum::Json;
+use axum::extract::rejection::PathRejection;
+use axum::extract::{Path, State};
+use axum::http::Uri;
+use hourmark_api::IncidentList;
+use hourmark_detect::{Ending, Incident, IncidentId, IncidentView};
+use hourmark_incidents::{Error, Incidents};
+use hourmark_model::domain::Resolution;
+use hourmark_query::request::parse_limit;
+use hourmark_query::request::time_range::{RangeParameters, TimeRange};
+use serde::Deserialize;
+use std::cmp::Reverse;
+use std::time::Duration;
+use utoipa::IntoParams;
+
+// The descriptions of the parameters name these numbers.
+const INCIDENTS_DEFAULT: usize = 100;
+const INCIDENTS_MAX: usize = 1000;
+const RANGE_DEFAULT: Duration = Duration::from_hours(7 * 24);
+
+type Id = Result<Path<String>, PathRejection>;
+
+#[derive(Debug, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+struct Parameters {
+    /// Select only this app.
+    app_id: Option<String>,
+    /// Filter apps by name prefix.
+    prefix: Option<String>,
+    /// Filter apps by a substring of the name, ignoring the case of ASCII letters.
+    contains: Option<String>,
+    /// The start of the time range, written as for `/v1/series`. Default: 7 days before `to`.
+    from: Option<String>,
+    /// The end of the time range. Default: now.
+    to: Option<String>,
+    /// A time range that ends now. Use it instead of `from` and `to`.
+    #[param(example = "24h")]
+    last: Option<String>,
+    /// The time zone for dates and for times without an offset. Default: `UTC`.
+    tz: Option<String>,
+    /// List only open incidents.
+    #[param(value_type = Option<bool>)]
+    open: Option<String>,
+    /// The number of incidents to return.
+    #[param(value_type = Option<u32>, minimum = 1, maximum = 1000, default = 100)]
+    limit: Option<String>,
+}
+
+/// Lists the incidents that overlap a time range.
+///
+/// Incidents that were withdrawn as false alarms are left out.
+#[utoipa::path(get, path = "/v1/incidents", tag = "incidents", params(Parameters), responses(
+    (status = 200, description = "The incidents, newest first", body = IncidentList),
+    (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json")
+))]
+pub async fn list_incidents(
+    State(incidents): State<Incidents>,
+    caller: Caller,
+    uri: Uri,
+) -> Result<Json<IncidentList>, Problem> {
+    let Parameters { app_id, prefix, contains, from, to, last, tz, open, limit } = read_parameters(&uri)?;
+    let filters = apps(&caller, app_id, prefix, contains)?;
+    let range = TimeRange::parse(&RangeParameters { from, to, last, tz }, incidents.now())?;
+    let period = range.or_last(RANGE_DEFAULT).or_until_now().period(Resolution::Minute);
+    let is_only_open = flag("open", open.as_deref())?;
+    let limit = parse_limit(limit.as_deref(), INCIDENTS_DEFAULT, INCIDENTS_MAX)?;
+    let is_selected = |incident: &&Incident| {
+        incident.finding.start < period.end
+            && incident.closure.is_none_or(|closure| {
+                !is_only_open && closure.ending != Ending::Withdrawn && closure.end > period.start
+            })
+            && filters.iter().any(|filter| filter.has(incident.finding.app.as_str()))
+    };
+    let state = incidents.state();
+    let mut found: Vec<&Incident> = state.incidents().filter(is_selected).collect();
+    found.sort_by_key(|incident| Reverse((incident.finding.start, incident.opened)));
+    let truncated = found.len() > limit;
+    Ok(Json(IncidentList { incidents: found.into_iter().take(limit).map(IncidentView::from).collect(), truncated }))
+}
+
+/// Returns an incident.
+#[utoipa::path(get, path = "/v1/incidents/{id}", tag = "incidents",
+    params(("id" = String, Path, description = "The incident's ID")),
+    responses(
+        (status = 200, description = "The incident", body = IncidentView),
+        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
+        (status = 404, description = "`no_such_item`", body = Problem, content_type = "application/problem+json")
+    )
+)]
+pub async fn get_incident(
+    State(incidents): State<Incidents>,
+    caller: Caller,
+    path: Id,
+) -> Result<Json<IncidentView>, Problem> {
+    find(&incidents, &caller, parse_id(path)?)
+}
+
+/// Closes an incident, to accept an intended change.
+///
+/// An incident that is already closed stays as it is.
+#[utoipa::path(post, path = "/v1/incidents/{id}/close", tag = "incidents",
+    params(("id" = String, Path, description = "The incident's ID")),
+    responses(
+        (status = 200, description = "The closed incident", body = IncidentView),
+        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
+        (status = 404, description = "`no_such_item`", body = Problem, content_type = "application/problem+json"),
+        (status = 409, description = "`feature_level`", body = Problem, content_type = "application/problem+json"),
+        (status = 503, description = "`unavailable`: the change may or may not have been applied", body = Problem, content_type = "application/problem+json")
+    )
+)]
+pub async fn close_incident(
+    State(incidents): State<Incidents>,
+    caller: Caller,
+    audit: Audit,
+    path: Id,
+) -> Result<Json<IncidentView>, Problem> {
+    let id = parse_id(path)?;
+    audit.begin(&format!("close incident {id}"), false).await?;
+    incidents.dismiss(id).await?;
+    find(&incidents, &caller, id)
+}
+
+fn parse_id(path: Id) -> Result<IncidentId, Problem> {
+    let Path(text) = path.map_err(|_| Problem::unreadable_path("id"))?;
+    IncidentId::parse(&text).ok_or_else(|| Problem::bad_parameter("id", "must be 16 lowercase hexadecimal digits"))
+}
+
+/// An incident outside the key's scope is not found, because `app_not_allowed` would name its app.
+fn find(incidents: &Incidents, caller: &Caller, id: IncidentId) -> Result<Json<IncidentView>, Problem> {
+    let state = incidents.state();
+    let found = state.incident(id).filter(|incident| caller.0.check_app(incident.finding.app.as_str()).is_ok());
+    let incident = found.ok_or_else(|| Error::NotFound(format!("incident {id}")))?;
+    Ok(Json(IncidentView::from(incident)))
+}

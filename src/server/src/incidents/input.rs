@@ -1,0 +1,67 @@
+//! Checks the values that several of these routes accept.
+
+use crate::http::Problem;
+use axum::http::uri::Authority;
+use hourmark_incidents::Apps;
+use hourmark_model::domain::AppId;
+use serde::{Deserialize, Deserializer};
+
+/// Enough for a URL that has a whole query of Grafana.
+const URL_BYTES_MAX: usize = 2048;
+
+/// Reads `app_id` and `prefix`, of which exactly one is required.
+pub fn apps(app_id: Option<String>, prefix: Option<String>) -> Result<Apps, Problem> {
+    match (app_id, prefix) {
+        (Some(text), None) => {
+            AppId::check(&text).map_err(|error| Problem::bad_parameter("app_id", error))?;
+            Ok(Apps { text, is_prefix: false })
+        }
+        (None, Some(text)) => Ok(Apps { text: checked_prefix(text)?, is_prefix: true }),
+        _ => Err(Problem::bad_parameter("app_id", "exactly one of `app_id` and `prefix` is required")),
+    }
+}
+
+/// An empty prefix selects all apps.
+pub fn checked_prefix(prefix: String) -> Result<String, Problem> {
+    if !prefix.is_empty() {
+        AppId::check(&prefix).map_err(|error| Problem::bad_parameter("prefix", error))?;
+    }
+    Ok(prefix)
+}
+
+/// Keeps a parameter without a value, which otherwise counts as not given.
+pub fn keep_empty<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
+    Ok(Some(Option::<String>::deserialize(deserializer)?.unwrap_or_default()))
+}
+
+/// Checks the address of a page that people open. Events must not be able to choose its host, so that has no placeholder.
+pub fn check_page_url(parameter: &str, url: &str) -> Result<(), Problem> {
+    let rest = url.strip_prefix("https://").or(url.strip_prefix("http://")).unwrap_or_default();
+    let host = rest.split(['/', '?', '#']).next().unwrap_or_default();
+    if host.contains(['@', '{']) || !host.parse::<Authority>().is_ok_and(|authority| !authority.host().is_empty()) {
+        let why = "must start with http:// or https:// and a host, without a login or a placeholder in the host";
+        return Err(Problem::bad_parameter(parameter, why));
+    }
+    if url.len() > URL_BYTES_MAX || url.contains(char::is_control) {
+        return Err(Problem::bad_parameter(
+            parameter,
+            format!("must have at most {URL_BYTES_MAX} bytes, and no control characters"),
+        ));
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_page_has_a_fixed_http_host() {
+        for url in ["http://[::1]:3600", r#"https://logs.example/?q={"app": "{app}"}"#] {
+            assert_eq!(check_page_url("url", url), Ok(()));
+        }
+        for url in ["", "ftp://logs.example", "https://{app}.example", "https:///{app}", "https://me:pw@logs.example"] {
+            assert!(check_page_url("url", url).is_err(), "{url}");
+        }
+    }
+}

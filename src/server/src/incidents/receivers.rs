@@ -1,0 +1,127 @@
+//! `/v1/receivers` and `/v1/notifications`. Errors and audit records have no secret, and only the host of a URL.
+
+use super::input::{check_page_url, checked_prefix};
+use crate::access::Audit;
+use crate::http::{Problem, read_json};
+use axum::Json;
+use axum::body::Body;
+use axum::extract::rejection::PathRejection;
+use axum::extract::{Path, State};
+use axum::http::{HeaderMap, StatusCode};
+use hourmark_api::{CreatedReceiver, NewReceiver, NotificationHealth, ReceiverKind, ReceiverList, ReceiverTest};
+use hourmark_auth::check_name;
+use hourmark_incidents::{Incidents, Recipient};
+use hourmark_notify::{Destination, PAGERDUTY_URL};
+
+type Name = Result<Path<String>, PathRejection>;
+
+/// Returns whether notifications are being delivered.
+///
+/// Unlike the routes for receivers, this one needs no admin key.
+#[utoipa::path(get, path = "/v1/notifications", tag = "incidents", responses(
+    (status = 200, description = "The number of open incidents, and the failing receivers", body = NotificationHealth)
+))]
+pub async fn notification_health(State(incidents): State<Incidents>) -> Json<NotificationHealth> {
+    Json(incidents.state().health(incidents.now()))
+}
+
+/// Lists the receivers and the mutes, without URLs and secrets.
+#[utoipa::path(get, path = "/v1/receivers", tag = "incidents", responses(
+    (status = 200, description = "The receivers, sorted by name", body = ReceiverList)
+))]
+pub async fn list_receivers(State(incidents): State<Incidents>) -> Json<ReceiverList> {
+    Json(incidents.state().receivers(incidents.now()))
+}
+
+/// Adds a receiver.
+///
+/// It is also notified of the incidents that are already open. A receiver of the same name that comes from a backup is replaced.
+#[utoipa::path(post, path = "/v1/receivers", tag = "incidents", request_body = NewReceiver, responses(
+    (status = 201, description = "The receiver was added", body = CreatedReceiver),
+    (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
+    (status = 409, description = "`receiver_exists`, `too_many_items`, `feature_level`", body = Problem, content_type = "application/problem+json"),
+    (status = 503, description = "`unavailable`: the change may or may not have been applied", body = Problem, content_type = "application/problem+json")
+))]
+pub async fn add_receiver(
+    State(incidents): State<Incidents>,
+    audit: Audit,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<(StatusCode, Json<CreatedReceiver>), Problem> {
+    let NewReceiver { name, kind, url, secret, prefix, dashboard_url } = read_json(&headers, body).await?;
+    check_name(&name).map_err(|why| Problem::bad_parameter("name", why))?;
+    let prefix = checked_prefix(prefix.unwrap_or_default())?;
+    if let Some(url) = &dashboard_url {
+        check_page_url("dashboard_url", url)?;
+    }
+    let generated = (kind == ReceiverKind::Webhook && secret.is_none()).then(|| incidents.new_secret());
+    let destination = destination(kind, url, secret.or(generated.clone()))?;
+    let host = destination.host();
+    audit.begin(&format!("add receiver {name}: {kind} at {host}"), false).await?;
+    let recipient = Recipient { kind, host, destination: Some(destination), prefix, dashboard_url };
+    let receiver = incidents.add_receiver(&name, recipient).await?;
+    Ok((StatusCode::CREATED, Json(CreatedReceiver { receiver, secret: generated })))
+}
+
+/// Removes a receiver and its pending notifications.
+#[utoipa::path(delete, path = "/v1/receivers/{name}", tag = "incidents",
+    params(("name" = String, Path, description = "The receiver's name")),
+    responses(
+        (status = 200, description = "The remaining receivers", body = ReceiverList),
+        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
+        (status = 404, description = "`no_such_item`", body = Problem, content_type = "application/problem+json"),
+        (status = 503, description = "`unavailable`: the change may or may not have been applied", body = Problem, content_type = "application/problem+json")
+    )
+)]
+pub async fn remove_receiver(
+    State(incidents): State<Incidents>,
+    audit: Audit,
+    path: Name,
+) -> Result<Json<ReceiverList>, Problem> {
+    let name = checked_name(path)?;
+    audit.begin(&format!("remove receiver {name}"), false).await?;
+    incidents.remove_receiver(&name).await?;
+    Ok(Json(incidents.state().receivers(incidents.now())))
+}
+
+/// Sends a test notification from this node, regardless of mutes.
+#[utoipa::path(post, path = "/v1/receivers/{name}/test", tag = "incidents",
+    params(("name" = String, Path, description = "The receiver's name")),
+    responses(
+        (status = 200, description = "Whether the receiver accepted the notification", body = ReceiverTest),
+        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
+        (status = 404, description = "`no_such_item`", body = Problem, content_type = "application/problem+json"),
+        (status = 503, description = "`unavailable`: there is no majority", body = Problem, content_type = "application/problem+json")
+    )
+)]
+pub async fn test_receiver(
+    State(incidents): State<Incidents>,
+    audit: Audit,
+    path: Name,
+) -> Result<Json<ReceiverTest>, Problem> {
+    let name = checked_name(path)?;
+    audit.begin(&format!("test receiver {name}"), false).await?;
+    Ok(Json(incidents.test_receiver(&name).await?))
+}
+
+fn checked_name(path: Name) -> Result<String, Problem> {
+    let Path(name) = path.map_err(|_| Problem::unreadable_path("name"))?;
+    check_name(&name).map_err(|why| Problem::bad_parameter("name", why))?;
+    Ok(name)
+}
+
+fn destination(kind: ReceiverKind, url: Option<String>, secret: Option<String>) -> Result<Destination, Problem> {
+    let url = url.or_else(|| (kind == ReceiverKind::PagerDuty).then(|| PAGERDUTY_URL.to_owned()));
+    let url = url.ok_or_else(|| Problem::bad_parameter("url", format!("is required for the kind {kind}")))?;
+    let destination = match (kind, secret) {
+        (ReceiverKind::Webhook, Some(secret)) => Destination::Webhook { url, secret },
+        (ReceiverKind::PagerDuty, Some(routing_key)) => Destination::PagerDuty { url, routing_key },
+        (ReceiverKind::Slack, None) => Destination::Slack { url },
+        (ReceiverKind::Alertmanager, None) => Destination::Alertmanager { url },
+        (ReceiverKind::Heartbeat, None) => Destination::Heartbeat { url },
+        (_, Some(_)) => return Err(Problem::bad_parameter("secret", format!("is not used by the kind {kind}"))),
+        (_, None) => return Err(Problem::bad_parameter("secret", format!("is required for the kind {kind}"))),
+    };
+    destination.validate().map_err(|why| Problem::new(StatusCode::BAD_REQUEST, "bad_parameter", why))?;
+    Ok(destination)
+}

@@ -1,0 +1,91 @@
+"""Follows an incident to its cause, its objective and other tools. The tests use the events of dashboard_labels.py."""
+
+import re
+from urllib.parse import quote, urlencode
+
+from browsing import DAY, MINUTE, Event, cells, chart, click, hourmark, iso, loaded, send, tile
+from dashboard_incidents import link_state
+from dashboard_labels import DEPLOY, END, ODD_POD, RANGE, START, table
+from playwright.sync_api import expect
+
+# The feature level of incidents.
+LEVEL = 10
+
+
+def a_past_incident_leads_to_its_cause(page, url):
+    # Only live traffic gets recorded incidents.
+    shared = {"app_id": "orders", "since": iso(DEPLOY), "until": iso(END), "ending": "recovered", "route": None}
+    explained = {"cause": {"label": "instance", "value": ODD_POD}, "deploy": {"version": "1.10", "first_seen": iso(DEPLOY)}}
+    incidents = [
+        {**shared, **explained, "problem": "failing", "detail": "25% errors"},
+        {**shared, "problem": "quieter", "detail": "4 events a minute", "on_all_routes": True},
+    ]
+    page.route(re.compile("/v1/incidents"), lambda route: route.fulfill(json={"incidents": incidents, "truncated": False}))
+    page.goto(f"{url}/#app=orders&{RANGE}")
+    page.reload()
+    past = page.get_by_role("region", name="Past incidents").get_by_role("listitem")
+    expect(past).to_contain_text([f"only on instance {ODD_POD} · version 1.10 deployed at {iso(DEPLOY)[11:16]}", "a minute on all routes"])
+    expect(chart(page, "Rate")).to_have_attribute("aria-valuetext", re.compile("Quieter orders"))
+    click(past.first, f"instance {ODD_POD}")
+    expect(tile(page, "Error rate")).to_have_text("25%")
+    assert link_state(page)["from"] == iso(DEPLOY - 30 * MINUTE)
+
+
+def a_flood_of_401s_is_no_improvement(page, url):
+    usual = [Event("login", END - MINUTE - DAY, 100, 200)] * 1000
+    send(url, usual + [Event("login", END - MINUTE, 2, 401)] * 270 + [Event("login", END - MINUTE, 100, 200)] * 30)
+    page.goto(f"{url}/#search=login&compare=day&{RANGE}")
+    expect(cells(page, "login").locator(".warn")).to_have_text(["↓70% lower", "90%"])
+    click(table(page, "Apps"), "login")
+    expect(chart(page, "Statuses")).to_have_attribute("aria-valuetext", re.compile(r"200 10% \(30\), 401 90% \(270\)"))
+    expect(chart(page, "Duration")).to_have_attribute("aria-valuetext", re.compile("p95, day before 100 ms"))
+    expect(page.locator("main .good")).to_have_count(0)
+
+
+def an_app_has_its_objectives_and_links(page, url):
+    hourmark(url, "slo", "set", "orders", "--route", "/pay", "--objective", "50")
+    hourmark(url, "link", "set", "Logs", f"{url}/logs?q={{app}}+{{label}}:{{value}}&from={{from_ms}}&keep={{other}}")
+    page.goto(f"{url}/#app=orders&slo=90&{urlencode({'label': f'instance:{ODD_POD}'})}&{RANGE}")
+    page.reload()
+    expect(page.locator(".budget", has_text="/pay")).to_contain_text("50% of the error budget remains")
+    filled = f"{url}/logs?q=orders+instance:{quote(ODD_POD, safe='')}&from={START}&keep={{other}}"
+    expect(page.get_by_role("link", name="Logs")).to_have_attribute("href", filled)
+    click(page.get_by_role("navigation"), "Apps")
+    expect(table(page, "Apps")).to_be_visible()
+    assert "slo" not in link_state(page)
+
+
+def the_search_finds_routes(page, url):
+    page.goto(f"{url}/#range=6h")
+    page.get_by_role("searchbox").fill("T/{id")
+    click(page, "cart /cart/{id}")
+    expect(page.locator("h1 bdi")).to_have_text(["cart", "/cart/{id}"])
+
+
+def failing_receivers_are_listed(page, url):
+    failing = [{"name": "on-call", "since": iso(START), "pending": 3, "error": "status 500"}]
+    health = {"open_incidents": 1, "receivers": 2, "failing": failing, "muted": False}
+    page.route("**/v1/notifications", lambda route: route.fulfill(json=health))
+    page.goto(f"{url}/#view=cluster")
+    expect(table(page, "Failing receivers").get_by_role("row", name="on-call")).to_contain_text("status 500")
+
+
+def pages_work_without_the_routes_for_incidents(page, url):
+    page.route(re.compile("/v1/incidents"), lambda route: route.fulfill(status=503, json={"code": "unavailable"}))
+    page.route(re.compile("/v1/objectives"), lambda route: route.fulfill(status=403, json={"code": "not_allowed"}))
+    page.route(re.compile("/v1/links"), lambda route: route.fulfill(status=404))
+    page.goto(f"{url}/#app=orders&{RANGE}")
+    page.reload()
+    loaded(page)
+    expect(table(page, "Routes")).to_be_visible()
+    assert not page.get_by_role("status").text_content()
+
+
+TESTS = [
+    a_past_incident_leads_to_its_cause,
+    a_flood_of_401s_is_no_improvement,
+    an_app_has_its_objectives_and_links,
+    the_search_finds_routes,
+    failing_receivers_are_listed,
+    pages_work_without_the_routes_for_incidents,
+]

@@ -1,0 +1,148 @@
+//! Incidents and their notifications, objectives and links. Events are backdated, so the next round of the evaluator finds them.
+
+use crate::support::{HANG_GUARD, Node, hourmark, serve, single};
+use axum::http::{HeaderMap, StatusCode};
+use axum::routing::post;
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use jiff::{Timestamp, ToSpan as _};
+use ring::hmac;
+use serde_json::{Value, json};
+use std::sync::mpsc::{Receiver, channel};
+
+/// The secret part of the receivers' URLs.
+const TOKEN: &str = "correct-horse-battery";
+
+/// Runs a command against a node, and checks its exit code. Returns its stdout followed by its stderr.
+fn run(node: &Node, code: i32, line: &str) -> String {
+    let arguments: Vec<&str> = line.split(' ').chain(["--server", node.http.as_str()]).collect();
+    let output = hourmark(&arguments);
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert!(output.status.code() == Some(code) && !text.contains(TOKEN), "{line}: {}\n{text}", output.status);
+    text
+}
+
+/// Runs a command that prints a secret, and returns the secret.
+fn create(node: &Node, line: &str) -> String {
+    run(node, 0, line).lines().next().unwrap().to_owned()
+}
+
+fn events(time: Timestamp, status: u16) -> String {
+    let event = json!({"app_id": "cart", "timestamp": time.to_string(), "response_time_ms": 5, "route": "/pay", "status": status});
+    format!("{event}\n").repeat(100)
+}
+
+/// A receiver on loopback. Its response has [`TOKEN`] as the body, which must not be shown either.
+struct Webhook {
+    url: String,
+    requests: Receiver<(HeaderMap, String)>,
+}
+
+impl Webhook {
+    fn start(status: StatusCode) -> Webhook {
+        let (sender, requests) = channel();
+        let handler = move |headers: HeaderMap, body: String| {
+            let _ = sender.send((headers, body));
+            std::future::ready((status, TOKEN))
+        };
+        let address = serve(axum::Router::new().route(&format!("/{TOKEN}"), post(handler)));
+        Webhook { url: format!("http://{address}/{TOKEN}"), requests }
+    }
+
+    /// Waits for a request, verifies its signature, and returns its first incident.
+    fn receive(&self, secret: &str) -> Value {
+        let (headers, body) = self.requests.recv_timeout(HANG_GUARD).unwrap();
+        let header = |name: &str| headers[name].to_str().unwrap().to_owned();
+        let key = BASE64_STANDARD.decode(secret.strip_prefix("whsec_").unwrap()).unwrap();
+        let signed = format!("{}.{}.{body}", header("webhook-id"), header("webhook-timestamp"));
+        let signature = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &key), signed.as_bytes());
+        assert_eq!(header("webhook-signature"), format!("v1,{}", BASE64_STANDARD.encode(signature)));
+        serde_json::from_str::<Value>(&body).unwrap()["incidents"][0].take()
+    }
+}
+
+#[test]
+fn an_outage_notifies_a_webhook_and_its_incident_survives_a_restart() {
+    let mut cluster = single(&[]);
+    let node = &mut cluster.nodes[0];
+    node.wait_for_breakdowns();
+    let webhook = Webhook::start(StatusCode::OK);
+    let secret = create(node, &format!("notify add bot --webhook {}", webhook.url));
+    run(node, 0, &format!("notify add bot --webhook {} --secret {secret}", webhook.url));
+    run(node, 0, "notify test bot");
+    assert_eq!(webhook.receive(&secret)["event"], "test");
+
+    let start = Timestamp::now() - 8.minutes();
+    node.post_surely("test", 1, &events(start, 500));
+    let opened = webhook.receive(&secret);
+    assert_eq!([&opened["event"], &opened["app_id"], &opened["problem"]], ["opened", "cart", "failing"]);
+    let id = opened["id"].as_str().unwrap();
+    assert!(run(node, 0, "incidents --open -o table").contains(id));
+    assert!(run(node, 0, "top --attention -o csv").contains(id));
+
+    node.signal("KILL");
+    node.start();
+    // The last events are in the future, so that no minute is empty if the machine is slow.
+    let healthy: String = (1..=12_i64).map(|minute| events(start + minute.minutes(), 200)).collect();
+    node.post_surely("test", 2, &healthy);
+    let mut closed = webhook.receive(&secret);
+    // The node may have been killed before it recorded the delivery.
+    if closed["event"] == "opened" {
+        assert_eq!(closed["id"], id);
+        closed = webhook.receive(&secret);
+    }
+    assert_eq!([&closed["event"], &closed["id"], &closed["ending"]], ["closed", id, "recovered"]);
+    assert!(!run(node, 0, "incidents --open").contains(id));
+
+    for text in [run(node, 0, "notify list"), run(node, 0, "audit"), node.told()] {
+        assert!(!text.contains(TOKEN) && !text.contains(&secret), "{text}");
+    }
+    let owner = create(node, "key create owner --can read --apps cart");
+    let other = create(node, "key create other --can read --apps mail");
+    create(node, "key create operator --can admin");
+    assert!(run(node, 0, &format!("incidents --key {owner}")).contains(id));
+    assert!(!run(node, 0, &format!("incidents --key {other}")).contains(id));
+    let close = format!("incidents close {id}");
+    for command in
+        [close.as_str(), "notify list", "notify mute cart", "slo set cart --objective 99", "link remove Logs"]
+    {
+        assert!(run(node, 2, &format!("{command} --key {owner}")).contains("key"), "{command}");
+    }
+}
+
+#[test]
+fn objectives_links_receivers_and_mutes_are_set_listed_and_removed() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    node.post_surely("test", 1, &events(Timestamp::now() - 2.hours(), 200));
+
+    run(node, 0, "slo set --prefix ca --route /pay --objective 99.9 --below 0.3s");
+    assert!(run(node, 0, "slo list cart -o csv").contains("\n,ca,/pay,99.9,300,30,100,0,1\n"));
+    assert!(run(node, 0, "slo list cart -o table").contains("100.0% left"));
+    run(node, 0, "slo remove --prefix ca --route /pay");
+    assert_eq!(node.query("/v1/objectives"), json!({"objectives": []}));
+
+    run(node, 0, "link set Logs https://logs.example.com/{app}");
+    run(node, 2, "link set Logs ftp://logs.example.com/{app}");
+    assert!(run(node, 0, "link list -o csv").contains("\nLogs,https://logs.example.com/{app}\n"));
+    run(node, 0, "link remove Logs");
+    assert_eq!(node.query("/v1/links"), json!({"links": []}));
+
+    let url = Webhook::start(StatusCode::BAD_GATEWAY).url;
+    for mistake in [url.clone(), format!("--slack @{url}"), format!("--slack x{url}")] {
+        run(node, 2, &format!("notify add team {mistake}"));
+    }
+    let file = cluster.directory.path().join("url");
+    std::fs::write(&file, url + "\n").unwrap();
+    run(node, 0, &format!("notify add team --slack @{}", file.display()));
+    assert!(run(node, 1, "notify test team").contains("502"));
+
+    run(node, 0, "notify mute --all --for 2h");
+    cluster.wait_whole(1);
+    assert!(run(node, 0, "status --check").contains("all notifications are muted"));
+    run(node, 0, "notify unmute --all");
+    run(node, 0, "notify remove team");
+    assert_eq!(node.query("/v1/receivers"), json!({"receivers": [], "mutes": []}));
+    run(node, 3, "notify test team");
+    run(node, 3, "incidents close 0123456789abcdef");
+}
