@@ -220,7 +220,8 @@ impl Check<'_> {
             && self.effort != Effort::Outages
             && incident.finding.cause.is_none()
             && suspicion.problem != Problem::Silent;
-        may_be_explained || incident.is_exceeded_by(suspicion.scope.as_ref(), suspicion.excess)
+        let scope = suspicion.scope.as_ref();
+        may_be_explained || incident.lacks_other_traffic(scope) || incident.is_exceeded_by(scope, suspicion.excess)
     }
 
     /// Examines the suspicions about one problem: the whole app, then its routes, and then its labels.
@@ -315,7 +316,11 @@ fn covers(severe: &Finding, finding: &Finding) -> bool {
         return true;
     }
     let is_simultaneous = finding.began_earlier || severe.start.0.abs_diff(finding.start.0) <= CURRENT_MINUTES;
+    let is_overload = finding.problem == Problem::Slower && RISES.contains(&severe.problem) && !severe.of_route;
+    let is_elsewhere =
+        matches!(finding.scope, Some(Group::Route(_))) && severe.of_route && severe.measured() != finding.scope;
     severe.problem < finding.problem
         && is_simultaneous
-        && (RISES.contains(&finding.problem) || finding.excess < ESCALATION_FACTOR * severe.excess)
+        && !is_elsewhere
+        && (is_overload || finding.excess < ESCALATION_FACTOR * severe.excess)
 }

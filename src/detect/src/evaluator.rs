@@ -1,6 +1,7 @@
 //! Turns checks into changes of incidents, and paces them.
 
 use crate::check::{Effort, Report, check};
+use crate::history::LASTING_MINUTES;
 use crate::incident::{Closure, Ending, Finding, Incident};
 use crate::known::Known;
 use crate::source::{Error, Source};
@@ -98,7 +99,16 @@ fn changes(report: Report, known: &Known, at: EventTime) -> Vec<Change> {
 /// Returns what a new finding changes about the open incident with its app and problem.
 fn revise(incident: Incident, finding: Finding, at: EventTime) -> Vec<Change> {
     let Finding { start, began_earlier, .. } = incident.finding;
-    if !incident.is_exceeded_by(finding.scope.as_ref(), finding.excess) {
+    let is_exceeded = incident.is_exceeded_by(finding.scope.as_ref(), finding.excess);
+    let is_later = |minutes: u32| !finding.began_earlier && finding.start.0 >= start.0 + minutes;
+    // With the old start, traffic that has stopped since would seem to have arrived late.
+    let has_more_stopped =
+        incident.lacks_other_traffic(finding.scope.as_ref()) && is_later(if is_exceeded { 1 } else { LASTING_MINUTES });
+    if has_more_stopped || (is_exceeded && is_later(SEPARATE_MINUTES)) {
+        let closure = Some(Closure { end: finding.start, closed: at, ending: Ending::Superseded });
+        return vec![Change::Closed(Incident { closure, ..incident }), Change::Opened(Incident::open(finding, at))];
+    }
+    if !is_exceeded {
         if incident.finding.cause.is_some() || finding.cause.is_none() {
             return Vec::new();
         }
@@ -108,10 +118,7 @@ fn revise(incident: Incident, finding: Finding, at: EventTime) -> Vec<Change> {
             ..incident
         })];
     }
-    if !finding.began_earlier && finding.start.0 >= start.0 + SEPARATE_MINUTES {
-        let closure = Some(Closure { end: finding.start, closed: at, ending: Ending::Superseded });
-        return vec![Change::Closed(Incident { closure, ..incident }), Change::Opened(Incident::open(finding, at))];
-    }
+
     let finding = Finding { start, began_earlier, ..finding };
     vec![Change::Escalated(Incident { announced_excess: finding.excess, finding, ..incident })]
 }

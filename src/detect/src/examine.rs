@@ -29,7 +29,10 @@ impl Reader<'_> {
             };
             Some(Finding { scope, ..of_rise(app, problem, rise?, &history) })
         };
-        Ok(self.compute(find).await)
+        match self.compute(find).await {
+            Some(finding) if self.is_change_of_mix(&finding).await? => Ok(None),
+            found => Ok(found),
+        }
     }
 
     /// Looks for a value of a label that has a problem, although its app is within the tolerance.
@@ -138,7 +141,7 @@ impl Reader<'_> {
             return Ok(None);
         }
         if let (Some(gap), Some(_)) = (gap, &scope)
-            && !self.has_stopped_alone(app, gap).await?
+            && (!self.has_stopped_alone(app, gap).await? || self.is_replaced(app, gap).await?)
         {
             return Ok(None);
         }

@@ -187,6 +187,12 @@ impl Incident {
         Incident { id, opened: at, announced_excess: finding.excess, finding, closure: None }
     }
 
+    /// Returns whether it is about the missing traffic of a part of its app, and `scope` is not that part.
+    pub(crate) fn lacks_other_traffic(&self, scope: Option<&Group>) -> bool {
+        matches!(self.finding.criterion, Criterion::Traffic { .. })
+            && self.finding.scope.as_ref().is_some_and(|own| Some(own) != scope)
+    }
+
     /// Returns whether its problem is much worse with this scope and excess than was announced.
     pub(crate) fn is_exceeded_by(&self, scope: Option<&Group>, excess: f64) -> bool {
         let has_all_stopped =

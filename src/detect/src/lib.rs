@@ -18,6 +18,7 @@ mod explain;
 mod history;
 mod incident;
 mod known;
+mod mix;
 mod objective;
 mod reader;
 mod recovery;

@@ -37,6 +37,13 @@ impl Reader<'_> {
         }
         let end = end(finding, &history, self.sketch());
         if end.is_none() {
+            // A problem that outlasts its version or instance has another cause by now.
+            if matches!((&finding.cause, finding.criterion), (Some(Group::Label(_)), Criterion::Share { .. }))
+                && finding.cause != finding.scope
+                && self.today(&finding.app, finding.cause.as_ref(), CURRENT_MINUTES).await?.active().next().is_none()
+            {
+                finding.cause = None;
+            }
             if finding.measured() != finding.scope {
                 history.today = self.today(&finding.app, finding.measured().as_ref(), minutes).await?;
             }

@@ -8,7 +8,7 @@ use crate::rise::WINDOW_MINUTES_MAX;
 use crate::statistics::{CERTAIN, Tally, evidence_below, highest, suffixes};
 use crate::traffic::{ROUTE_FRACTION, TOLERATED_FRACTION};
 use crate::usual::{FIRST_DAY, Level, OUTAGE, REFERENCE_SAMPLES_MIN, RISES, Reference, levels};
-use hourmark_model::domain::{Rollup, SketchConfig};
+use hourmark_model::domain::{Rollup, Route, SketchConfig, UNMATCHED};
 use hourmark_scan::SeriesRollups;
 use std::ops::Range;
 
@@ -95,7 +95,9 @@ impl Screen {
                 suspect(problem, excess, true);
             }
         }
-        if let Some(missing) = self.missing(series) {
+        // These two collect erased routes and scanners, whose end is no problem.
+        let is_catch_all = matches!(series.route.as_ref().map(Route::as_str), Some(Route::OTHER | UNMATCHED));
+        if !is_catch_all && let Some(missing) = self.missing(series) {
             if series.of(self.running()).is_none() {
                 suspect(Problem::Silent, missing, false);
             }

@@ -175,7 +175,8 @@ fn summary(finding: &Finding, end: Option<Minute>) -> String {
 fn detail(finding: &Finding) -> String {
     let rates = |name: &str, rate: fn(Numbers) -> Option<f64>| {
         let usually = finding.usual.and_then(rate).map(|usual| format!(", usually {}", percent(usual)));
-        format!("{} {name}{}", percent(rate(finding.current).unwrap_or(0.0)), usually.unwrap_or_default())
+        let whose = if matches!(finding.cause, Some(Group::Label(_))) { " overall" } else { "" };
+        format!("{} {name}{whose}{}", percent(rate(finding.current).unwrap_or(0.0)), usually.unwrap_or_default())
     };
     match finding.criterion {
         Criterion::Share { symptom: Symptom::Failed, .. } => rates("errors", |numbers| numbers.error_rate),

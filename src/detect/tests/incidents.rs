@@ -102,7 +102,7 @@ impl Shop {
             fault(&mut request);
             let labels = [Label::new("instance", instance).unwrap(), Label::new("version", request.version).unwrap()];
             if let Some(status) = request.status {
-                self.record(minute, Route::new(route), &labels, request.ms, status);
+                self.record(minute, Route::new(request.route), &labels, request.ms, status);
             }
         }
     }
@@ -236,6 +236,43 @@ fn a_small_or_dismissed_incident_does_not_hide_an_outage() {
         shop.only_incident();
         shop.live(START + 40..START + 42, |request| request.status = Some(503));
         assert_eq!(shop.endings(), [(Problem::Failing, Some(ending)), (Problem::Failing, None)]);
+    }
+}
+
+#[test]
+fn a_stopped_route_does_not_hide_what_stops_later() {
+    for fault in [SILENT, |request| request.respond_if(request.route != "/list", None)] {
+        let mut shop = Shop::new();
+        shop.live(START..START + 8, |request| request.respond_if(request.route == "/ping", None));
+        shop.live(START + 8..START + 18, fault);
+        assert_eq!(shop.endings(), [(Problem::Silent, Some(Ending::Superseded)), (Problem::Silent, None)]);
+        assert_eq!(shop.known.incidents[1].finding.start, Minute(START + 8));
+    }
+}
+
+#[test]
+fn a_small_problem_of_one_route_does_not_hide_a_large_one() {
+    let mut shop = Shop::new();
+    shop.live(START..START + 6, |request| {
+        request.respond_if(request.route != "/ping", Some(401));
+        request.respond_if(request.number >= 95, Some(500));
+    });
+    assert_eq!(shop.endings(), [(Problem::Failing, None), (Problem::Rejecting, None)]);
+}
+
+#[test]
+fn traffic_that_moves_between_routes_is_no_incident() {
+    let renamed: Fault = |request| request.route = if request.route == "/pay" { "/v2/pay" } else { request.route };
+    let more_payments: Fault = |request| {
+        if request.number < 42 {
+            request.route = "/pay";
+            request.ms *= 3.0;
+        }
+    };
+    for fault in [renamed, more_payments] {
+        let mut shop = Shop::new();
+        shop.live(START..START + 12, fault);
+        assert_eq!(shop.endings(), []);
     }
 }
 

@@ -76,10 +76,14 @@ async fn evaluate(incidents: Incidents, open: OpenSource, metrics: IncidentMetri
         let outcome = round(&incidents, &mut evaluator, &open).await;
         metrics.rounds.inc();
         metrics.round_seconds.observe(began.elapsed().as_secs_f64());
-        is_evaluating.store(outcome.is_ok(), Ordering::Relaxed);
+        let was_evaluating = is_evaluating.swap(outcome.is_ok(), Ordering::Relaxed);
         if let Err(error) = outcome {
             metrics.rounds_failed.inc();
-            tracing::debug!(%error, "cannot check for incidents at the moment");
+            if was_evaluating {
+                tracing::warn!(%error, "cannot check for incidents at the moment");
+            } else {
+                tracing::debug!(%error, "cannot check for incidents yet");
+            }
         }
         sleep_until(began + ROUND_INTERVAL).await;
     }
