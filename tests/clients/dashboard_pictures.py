@@ -36,12 +36,12 @@ def main() -> None:
         with demo() as url:
             with tab(browser) as page:
                 page.goto(url)
-                page.locator(".findings .route").nth(1).wait_for()
+                page.locator(".findings li:has(.route)").nth(1).wait_for()
             findings = {finding["problem"]: finding for finding in harness.get(f"{url}/v1/attention")[1]["apps"]}
             slower, failing = findings["slower"], findings["failing"]
             views: dict[str, tuple[dict[str, str], dict[str, Any]]] = {
-                "overview": ({}, {"height": 936}),
-                "app": ({"app": slower["app_id"]}, {"height": 912}),
+                "overview": ({}, {"height": 968}),
+                "app": ({"app": slower["app_id"]}, {"height": 924}),
                 "route": ({"app": slower["app_id"], "route": slower["route"] or "", "scale": "log"}, {"height": 1040}),
                 "incident": ({"app": failing["app_id"], "range": "30m", "slo": "99.9", "below": "500"}, {"height": 1300}),
                 "deploy": ({"app": slower["app_id"], "split": "version"}, {"height": 1900}),

@@ -45,7 +45,7 @@ function searchField(state) {
   const field = h("input", {
     id: "search",
     type: "search",
-    placeholder: "Search apps, routes",
+    placeholder: "Find app or route",
     "aria-label": "Search apps and routes",
     autocomplete: "off",
     spellcheck: "false",

@@ -30,26 +30,30 @@ export function findingsBy(field, findings = []) {
   return new Map(findings.toReversed().map(finding => [finding[field] ?? "", finding]));
 }
 
+/** @param {string} words @param {string} address @param {string} name */
+function culprit(words, address, name) {
+  return h("span.culprit", {}, words, h("a.route", { href: address }, nameText(name)));
+}
+
 /** Says where a problem is, and which deploy came before it. @param {Finding} finding @param {SubjectHref} href */
 function explanation({ app_id: app, route, cause, deploy, on_all_routes: isOnAllRoutes }, href) {
-  const culprit = (/** @type {string} */ words, /** @type {string} */ address, /** @type {string} */ name) =>
-    h("span.culprit", {}, words, h("a.route", { href: address }, nameText(name)));
   const label = cause?.label === "route" ? undefined : cause;
   const isDeployNamed = label?.label === "version" && label.value === deploy?.version;
   const version = deploy && !isDeployNamed && ["version ", h("bdi", {}, shortName(deploy.version)), " "];
   return [
     route !== null && culprit(cause && !label ? " only on " : " on ", href(app, route, { label: "" }), route),
     route === null && !cause && isOnAllRoutes && h("span", {}, " on all routes"),
+    label && route !== null && h("span.wide", {}, " ·"),
     label && culprit(" only on ", href(app, "", { label: `${label.label}:${label.value}` }), `${label.label} ${label.value}`),
-    deploy && h("span", {}, " · ", version, `deployed at ${timeOfDay(Date.parse(deploy.first_seen))}`),
+    deploy && h("span", {}, h("span.wide", {}, " ·"), " ", version, `deployed at ${timeOfDay(Date.parse(deploy.first_seen))}`),
   ];
 }
 
 /** @param {Finding} finding @param {Child} when @param {SubjectHref} href */
 export function findingRow(finding, when, href) {
   const { app_id: app, detail = "" } = finding;
-  // The page of the cause shows a higher rate.
-  const isDiluted = finding.cause && !finding.of_route && ["failing", "rejecting"].includes(finding.problem);
+  // The page of the cause shows a higher rate. If the cause is a label, the detail already says "overall".
+  const isDiluted = finding.cause?.label === "route" && !finding.of_route && ["failing", "rejecting"].includes(finding.problem);
   return h(
     `li.${problemOf(finding).tone}`,
     {},

@@ -16,20 +16,18 @@ export function bandRows(bands) {
 /** @param {uPlot} plot @param {Band[]} bands @param {Span} span of the chart @param {string} color */
 export function drawBands(plot, bands, span, color) {
   const { ctx: canvas, bbox: area } = plot;
-  // With one path, overlapping bands are no darker than a single one.
-  const shade = new Path2D();
-  const starts = new Path2D();
-  for (const { from, to } of bandsIn(bands, span)) {
-    const left = Math.round(plot.valToPos(Math.max(from, span.from), "x", true));
-    const right = Math.round(plot.valToPos(Math.min(to, span.to), "x", true));
-    shade.rect(left, area.top, right - left, area.height);
-    if (from > span.from) starts.rect(left, area.top, uPlot.pxRatio, area.height);
-  }
+  const position = (/** @type {number} */ time) => Math.round(plot.valToPos(time, "x", true));
   canvas.save();
   canvas.fillStyle = color;
-  canvas.globalAlpha = 0.06;
-  canvas.fill(shade);
   canvas.globalAlpha = 0.55;
-  canvas.fill(starts);
+  // With one path, overlapping bands are no darker than a single one.
+  canvas.beginPath();
+  for (const { from, to } of bandsIn(bands, span)) {
+    const left = position(Math.max(from, span.from));
+    canvas.rect(left, area.top, position(Math.min(to, span.to)) - left, area.height);
+    if (from > span.from) canvas.fillRect(left, area.top, uPlot.pxRatio, area.height);
+  }
+  canvas.globalAlpha = 0.06;
+  canvas.fill();
   canvas.restore();
 }

@@ -152,12 +152,12 @@ export function redCharts(timeline, given, asides) {
   // A period before the first event would look like a usual rate of zero.
   const usual = given.usual?.timeline.steps.some(step => step.point) ? given.usual : undefined;
   const options = { ...given, usual };
-  const rejections = timeline && hasRejections(timeline) && legendEntry("amber", "4xx");
+  const errorLegend = timeline && hasRejections(timeline) && [legendEntry("amber", "4xx"), legendEntry("errors", "errors")];
   return h(
     "div.charts",
     {},
     card("Rate", asides.rate, timeline ? rateChart(timeline, options) : placeholder()),
-    card("Errors", [rejections, asides.errors], timeline ? errorChart(timeline, options) : placeholder()),
+    card("Errors", [errorLegend, asides.errors], timeline ? errorChart(timeline, options) : placeholder()),
     card("Duration", [percentileLegend(), asides.duration], timeline ? durationChart(timeline, options) : placeholder()),
     usual && h("p.lines", {}, h("span.legend", {}, `Dashed lines: rate, error rate and p95, ${usual.name}`)),
   );

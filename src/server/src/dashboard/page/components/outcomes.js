@@ -44,7 +44,8 @@ function statusChart(timeline, options) {
     ...timeAxis(timeline, options),
     label: "Statuses",
     isLog: false,
-    yRange: [0, 1],
+    // The names of versions need room above the bars.
+    yRange: [0, options.deploys?.length ? 1.12 : 1],
     series: [{ label: "Requests", color: "accent", shape: "none", values: timeline.steps.map(() => 0) }],
     format: percent,
     draw: (plot, color) => {

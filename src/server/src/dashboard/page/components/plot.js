@@ -122,7 +122,7 @@ class ChartElement extends HTMLElement {
       width: this.clientWidth,
       height: this.clientHeight,
       ms: 1,
-      padding: [8, 14, 0, 0],
+      padding: [8, 18, 0, 0],
       tzDate: (/** @type {number} */ ms) => uPlot.tzDate(new Date(ms), timeZone()),
       legend: { show: false },
       scales: {
@@ -161,6 +161,8 @@ class ChartElement extends HTMLElement {
       ticks.map(tick => this.spec.xTicks?.format(tick) ?? timeLabel(tick, increment));
     /** @type {(plot: uPlot, axis: number, low: number, high: number) => number[]} */
     const ySplits = (plot, _axis, low, high) => logTicks(low, high, Math.max(3, plot.height / (2.6 * em)));
+    /** Leaves out every other tick if the labels would touch. @param {uPlot} plot */
+    const xSplits = plot => this.spec.xTicks?.values.filter((_, index, all) => index % 2 === 0 || plot.width >= 5.5 * em * all.length);
     const xAxis = { ...shared, size: 2.2 * em, gap: 6, space: 5.5 * em, grid: { show: false }, values: xLabels };
     const yAxis = {
       ...shared,
@@ -172,7 +174,7 @@ class ChartElement extends HTMLElement {
       values: (/** @type {uPlot} */ _, /** @type {number[]} */ ticks) => ticks.map(tick => (tick ? this.spec.format(tick) : "0")),
     };
     return [
-      this.spec.xTicks ? { ...xAxis, splits: () => this.spec.xTicks?.values } : xAxis,
+      this.spec.xTicks ? { ...xAxis, splits: xSplits } : xAxis,
       this.spec.isLog ? { ...yAxis, splits: ySplits } : yAxis,
     ];
   }

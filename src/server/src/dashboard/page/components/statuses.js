@@ -9,8 +9,7 @@ const STATUS_SHIFT_MIN = 0.05;
  */
 export function statusShare({ statuses }, matches) {
   const entries = Object.entries(statuses ?? {});
-  const sum = (/** @type {typeof entries} */ some) => some.reduce((total, [, count]) => total + count, 0);
-  return sum(entries.filter(([code]) => matches(code))) / (sum(entries) || 1);
+  return statusTotal(entries.filter(([code]) => matches(code))) / (statusTotal(entries) || 1);
 }
 
 /** @param {string} code */
@@ -33,4 +32,9 @@ export function hasOtherStatuses(now, before) {
   if (!now?.statuses || !before?.statuses) return false;
   const gain = (/** @type {string} */ code) => statusShare(now, one => one === code) - statusShare(before, one => one === code);
   return Object.keys(now.statuses).reduce((sum, code) => sum + Math.max(gain(code), 0), 0) >= STATUS_SHIFT_MIN;
+}
+
+/** @param {[string, number][]} entries */
+function statusTotal(entries) {
+  return entries.reduce((total, [, count]) => total + count, 0);
 }
