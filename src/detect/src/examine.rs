@@ -145,7 +145,10 @@ impl Reader<'_> {
         {
             return Ok(None);
         }
-        let days = self.days(app, scope.as_ref(), now.ago(HISTORY_MINUTES)..now.end() + JITTER_MINUTES, 0).await?;
+        let mut days = self.days(app, scope.as_ref(), now.ago(HISTORY_MINUTES)..now.end() + JITTER_MINUTES, 0).await?;
+        if let Some(gap) = gap {
+            traffic::remove_days_off(&mut days, gap);
+        }
         let history = History { now, today, days, from: self.known.last_recovery(app), is_part: scope.is_some() };
         let gap = match gap {
             Some(gap) => Some(gap)

@@ -23,7 +23,10 @@ const SILENT_MINUTES: f64 = 1.4;
 const GAP_CERTAIN: f64 = 18.0;
 
 /// A drop must leave less than this fraction of the traffic of earlier days.
-const DAILY_FRACTION: f64 = 0.6;
+const DAILY_FRACTION: f64 = 0.7;
+
+/// A day off has less than this fraction of today's traffic.
+const DAY_OFF_FRACTION: f64 = 0.05;
 
 /// How much earlier or later than today a daily gap may have begun.
 const SHIFT_MINUTES: u32 = 25;
@@ -94,6 +97,14 @@ pub fn drop(today: &Timeline, now: Now) -> Option<Gap> {
         has_dropped.then_some((Gap { start, rate, left }, evidence))
     };
     highest((steady_from..=end - LASTING_MINUTES).filter_map(test), |(_, evidence)| *evidence).map(|(gap, _)| gap)
+}
+
+/// Removes the days that had hardly any traffic, unless all did. Otherwise a weekend would explain any gap on the two days after it.
+pub fn remove_days_off(days: &mut Vec<Timeline>, gap: Gap) {
+    let was_busy = |day: &Timeline| day.rate(day.start..day.end()) >= DAY_OFF_FRACTION * gap.rate;
+    if days.iter().any(was_busy) {
+        days.retain(was_busy);
+    }
 }
 
 /// Returns whether a gap is part of the series' daily rhythm.
