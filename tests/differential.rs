@@ -1,4 +1,4 @@
-//! Compares the fast parsers of a line with the exact one: same verdict and same value, for generated and damaged lines.
+//! Compares the executor with the reference reader of the native format: same result and same value, for generated and damaged lines.
 //!
 //! By default this takes 300,000 lines. To run more of them:
 //!
@@ -208,7 +208,7 @@ fn body(random: &mut Random) -> Vec<u8> {
     body
 }
 
-/// What the exact parser makes of a body: its batch, and the refused lines.
+/// What the reference reader makes of a body: its batch, and the refused lines.
 fn exact(body: &[u8], limits: &TimeLimits) -> (Vec<u8>, Vec<(u64, Reason)>) {
     let (mut builder, mut refused) = (BatchBuilder::default(), Vec::new());
     let body = body.strip_suffix(b"\n").unwrap_or(body);

@@ -31,6 +31,21 @@ pub struct Seen {
     kind: Option<Vec<u8>>,
 }
 
+/// All that the warnings about a record depend on. A second record with the same profile adds none.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Profile {
+    lacks_weight: bool,
+    status: Option<OddStatus>,
+    has_request_field: bool,
+    kind: Vec<u8>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum OddStatus {
+    NoResponse,
+    NotHttp,
+}
+
 impl Doubts {
     pub fn new(choice: &Choice, options: &Options) -> Doubts {
         let may_be_mixed = choice.statuses.is_none() && options.filter.is_none();
@@ -47,57 +62,64 @@ impl Doubts {
         }
     }
 
-    /// Checks a record that counts.
+    /// Returns the profile of a record that counts.
     #[inline]
-    pub fn check(
-        &self,
-        cells: &Cells<'_>,
-        optional: &Optional<'_>,
-        statuses: Statuses,
-        seen: &mut Seen,
-        warnings: &mut Rejections,
-    ) {
+    pub fn profile(&self, cells: &Cells<'_>, optional: &Optional<'_>, statuses: Statuses) -> Profile {
         let evidence = &optional.evidence;
-        if optional.lacks_weight() {
+        let status = match evidence.status {
+            _ if !evidence.has_only_status() || !matches!(statuses, Statuses::Http | Statuses::Unknown) => None,
+            Status::Missing | Status::Word(Some(_)) => None,
+            Status::Number(number) if HTTP_STATUSES.contains(&number) => None,
+            Status::Number(NO_RESPONSE) if self.is_load_test => None,
+            Status::Number(NO_RESPONSE) if statuses == Statuses::Http => Some(OddStatus::NoResponse),
+            Status::Number(_) | Status::Word(None) => Some(OddStatus::NotHttp),
+        };
+        let has_request_field = match self.has_status_field {
+            true => evidence.status != Status::Missing || !evidence.has_only_status(),
+            false => !optional.route().is_empty(),
+        };
+        let kind = if self.kind_field.is_some() { cells[KIND].to_vec() } else { Vec::new() };
+        Profile { lacks_weight: optional.lacks_weight(), status, has_request_field, kind }
+    }
+
+    /// Adds the warnings about a record.
+    #[inline]
+    pub fn check(&self, profile: &Profile, seen: &mut Seen, warnings: &mut Rejections) {
+        if profile.lacks_weight {
             warnings.warn("sampled spans are counted without weights", || {
                 let option = OptionStyle::Both.option("weight-field", "tracestate");
                 format!("if your own sampler sets the rate in their tracestate, pass {option}.")
             });
         }
-        if evidence.has_only_status() && matches!(statuses, Statuses::Http | Statuses::Unknown) {
-            self.check_status(evidence.status, statuses, warnings);
+        if let Some(status) = profile.status {
+            self.warn_of_status(status, warnings);
         }
-        if let Some(name) = &self.request_field {
-            let has_field = match self.has_status_field {
-                true => evidence.status != Status::Missing || !evidence.has_only_status(),
-                false => !optional.route().is_empty(),
-            };
-            if *seen.has_request_field.get_or_insert(has_field) != has_field {
-                warnings.warn(MIXED, || {
-                    format!(
-                        "only some have the field {name}. If the others are not requests, pass {}.",
-                        self.filter(name, "*")
-                    )
-                });
-            }
+        if let Some(name) = &self.request_field
+            && *seen.has_request_field.get_or_insert(profile.has_request_field) != profile.has_request_field
+        {
+            warnings.warn(MIXED, || {
+                let filter = self.filter(name, "*");
+                format!("only some have the field {name}. If the others are not requests, pass {filter}.")
+            });
         }
         if let Some((field, name)) = &self.kind_field {
-            self.check_kind(*field, name, &cells[KIND], seen, warnings);
+            self.check_kind(*field, name, &profile.kind, seen, warnings);
         }
     }
 
-    #[inline]
-    fn check_status(&self, status: Status, statuses: Statuses, warnings: &mut Rejections) {
+    fn warn_of_status(&self, status: OddStatus, warnings: &mut Rejections) {
         match status {
-            Status::Missing | Status::Word(Some(_)) => {}
-            Status::Number(number) if HTTP_STATUSES.contains(&number) => {}
-            Status::Number(NO_RESPONSE) if self.is_load_test => {}
-            Status::Number(NO_RESPONSE) if statuses == Statuses::Http => warnings.warn("requests with status 0 count as failures", || {
-                format!("no response was sent. If they are WebSocket connections, pass {}.", self.option_style.option("exclude", "ROUTE"))
+            OddStatus::NoResponse => warnings.warn("requests with status 0 count as failures", || {
+                let exclude = self.option_style.option("exclude", "ROUTE");
+                format!("no response was sent. If they are WebSocket connections, pass {exclude}.")
             }),
-            Status::Number(_) | Status::Word(None) => warnings.warn("the status field has values that are not HTTP statuses", || {
-                let [field, errors] = [("status-field", "FIELD"), ("error-status", "LIST")].map(|(flag, value)| self.option_style.option(flag, value));
-                format!("with an unknown word or a number below 100, the outcome is unknown. Select another field with {field}, or list the numbers that are failures with {errors}.")
+            OddStatus::NotHttp => warnings.warn("the status field has values that are not HTTP statuses", || {
+                let field = self.option_style.option("status-field", "FIELD");
+                let errors = self.option_style.option("error-status", "LIST");
+                format!(
+                    "with an unknown word or a number below 100, the outcome is unknown. Select another field with \
+                     {field}, or list the numbers that are failures with {errors}."
+                )
             }),
         }
     }

@@ -1,7 +1,7 @@
-//! Validates and skips JSON within one line, eight bytes at a time.
+//! Validates and skips JSON, eight bytes at a time.
 //!
-//! The functions take a text and a position, and return the position after what they read, or `None` if that is not valid JSON. A line
-//! feed is not whitespace here, so no function reads beyond its line. The caller checks that the text is UTF-8.
+//! The functions take a text and a position, and return the position after what they read, or `None` if that is not valid JSON. The
+//! caller checks that the text is UTF-8.
 //!
 //! Source of the tests on words: S. E. Anderson, "Bit Twiddling Hacks", "Determine if a word has a byte less than n".
 
@@ -22,7 +22,7 @@ pub struct Name {
 /// Skips whitespace.
 #[inline(always)]
 pub fn spaces(text: &[u8], mut at: usize) -> usize {
-    while text.get(at).is_some_and(|byte| *byte <= b' ' && matches!(byte, b' ' | b'\t' | b'\r')) {
+    while text.get(at).is_some_and(|byte| *byte <= b' ' && matches!(byte, b' ' | b'\t' | b'\r' | b'\n')) {
         at += 1;
     }
     at
@@ -92,7 +92,9 @@ fn string(text: &[u8], mut at: usize) -> Option<(usize, bool)> {
     }
 }
 
-fn escape(text: &[u8], at: usize) -> Option<usize> {
+/// Skips an escape in a string, from its backslash.
+#[inline]
+pub fn escape(text: &[u8], at: usize) -> Option<usize> {
     match text.get(at..)? {
         [b'\\', b'"' | b'\\' | b'/' | b'b' | b'f' | b'n' | b'r' | b't', ..] => Some(at + 2),
         [b'\\', b'u', code @ ..] if code.get(..4)?.iter().all(u8::is_ascii_hexdigit) => Some(at + 6),
@@ -225,7 +227,7 @@ mod tests {
 
     #[test]
     fn every_character_is_judged_at_every_place_in_a_word() {
-        for letter in (0..=0x17f).filter_map(char::from_u32).filter(|letter| *letter != '\n') {
+        for letter in (0..=0x17f).filter_map(char::from_u32) {
             for before in (0..18).map(|count| "1".repeat(count)) {
                 assert_agrees_with_serde(&format!("\"{before}{letter}#!]\""));
                 assert_agrees_with_serde(&format!("\"{before}\\{letter}\""));
@@ -241,11 +243,6 @@ mod tests {
             assert_agrees_with_serde(&format!("{open}1{close}"));
             assert_agrees_with_serde(&format!("[{open}1{close}}}"));
         }
-    }
-
-    #[test]
-    fn a_value_ends_with_its_line() {
-        assert_eq!(value(b"[1,\n2]", 0), None);
     }
 
     proptest! {

@@ -1,47 +1,40 @@
 //! Visits the members of a JSON object or array without parsing their values.
 
-use crate::json::scalar;
-use serde::de::{Deserializer, MapAccess, SeqAccess, Visitor};
-use serde_json::value::RawValue;
-use std::fmt;
+use crate::json::{self, scalar, spaces};
 
 /// Calls `each` with the name and the JSON of every field; false if the text is not one object.
 pub fn entries<'a>(object: &'a str, each: &mut dyn FnMut(&str, &'a str)) -> bool {
-    // The parser would format an error message that nobody reads.
-    if !object.trim_ascii_start().starts_with('{') {
-        return false;
-    }
-    let mut json = serde_json::Deserializer::from_str(object);
-    json.deserialize_map(Each(each)).and_then(|()| json.end()).is_ok()
+    members(object, each) == Some(object.len())
 }
 
 /// Calls `each` with the JSON of every element, if the text is an array.
 pub fn elements<'a>(array: &'a str, each: &mut dyn FnMut(&'a str)) {
-    if array.trim_ascii_start().starts_with('[') {
-        let _ = serde_json::Deserializer::from_str(array).deserialize_seq(Each(&mut |_, element| each(element)));
-    }
+    list(array.as_bytes(), *b"[]", |at| json::value(array.as_bytes(), at).inspect(|end| each(&array[at..*end])));
 }
 
-struct Each<'f, 'a>(&'f mut dyn FnMut(&str, &'a str));
+/// Like [`entries`] for the object at the start of a text. Returns the position after it and its spaces.
+#[inline]
+pub fn members<'a>(text: &'a str, mut each: impl FnMut(&str, &'a str)) -> Option<usize> {
+    list(text.as_bytes(), *b"{}", |at| {
+        let name = json::name(text.as_bytes(), at)?;
+        let end = json::value(text.as_bytes(), name.value)?;
+        let decoded = if name.has_escapes { scalar(&text[at..name.end]) } else { text[at + 1..name.end - 1].into() };
+        each(&decoded, &text[name.value..end]);
+        Some(end)
+    })
+}
 
-impl<'a> Visitor<'a> for Each<'_, 'a> {
-    type Value = ();
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("an object or an array")
+/// Reads the items between two brackets. `item` gets the start of one, and returns its end.
+#[inline]
+fn list(text: &[u8], [open, close]: [u8; 2], mut item: impl FnMut(usize) -> Option<usize>) -> Option<usize> {
+    let after = |at: usize, byte: u8| (text.get(at) == Some(&byte)).then(|| spaces(text, at + 1));
+    let mut at = after(spaces(text, 0), open)?;
+    if let Some(end) = after(at, close) {
+        return Some(end);
     }
-
-    fn visit_map<A: MapAccess<'a>>(self, mut object: A) -> Result<(), A::Error> {
-        while let Some((name, value)) = object.next_entry::<&'a RawValue, &'a RawValue>()? {
-            (self.0)(&scalar(name.get()), value.get());
-        }
-        Ok(())
-    }
-
-    fn visit_seq<A: SeqAccess<'a>>(self, mut array: A) -> Result<(), A::Error> {
-        while let Some(element) = array.next_element::<&'a RawValue>()? {
-            (self.0)("", element.get());
-        }
-        Ok(())
+    loop {
+        let end = spaces(text, item(at)?);
+        let Some(next) = after(end, b',') else { return after(end, close) };
+        at = next;
     }
 }

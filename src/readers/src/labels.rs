@@ -17,7 +17,7 @@ const FIELDS_BYTES_TYPICAL: usize = 128;
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct RawLabels<'a> {
     /// The valid JSON of [`LABELS_FIELD`], which may have any type; empty if the record does not have the field.
-    pub json: &'a [u8],
+    pub json: Cow<'a, [u8]>,
     /// A line `NAME:VALUE` for each field that the user has selected. These take precedence.
     fields: String,
 }
@@ -27,6 +27,11 @@ impl RawLabels<'_> {
     #[inline]
     pub fn is_empty(&self) -> bool {
         self.json.is_empty() && self.fields.is_empty()
+    }
+
+    /// Returns a copy that outlives the line.
+    pub fn to_static(&self) -> RawLabels<'static> {
+        RawLabels { json: Cow::Owned(self.json.to_vec()), fields: self.fields.clone() }
     }
 
     /// Adds a label whose value is the cell of a table or a log.
@@ -42,7 +47,7 @@ impl RawLabels<'_> {
     /// Returns the number of these labels in `sets`. Calls `on_malformed` if they are new, and some of them are ignored.
     #[inline]
     pub fn number(&self, sets: &mut LabelSets, on_malformed: impl FnOnce()) -> LabelSet {
-        let key: Cow<'_, [u8]> = match (self.json, self.fields.as_bytes()) {
+        let key: Cow<'_, [u8]> = match (&*self.json, self.fields.as_bytes()) {
             (only, []) | ([], only) => Cow::Borrowed(only),
             (json, fields) => Cow::Owned([json, fields].join(&0_u8)),
         };
@@ -63,7 +68,7 @@ impl RawLabels<'_> {
 
     #[inline(never)]
     fn parse(&self, sets: &mut LabelSets, on_malformed: impl FnOnce()) -> LabelSet {
-        let json = std::str::from_utf8(self.json).unwrap_or_default();
+        let json = std::str::from_utf8(&self.json).unwrap_or_default();
         let mut members = Vec::new();
         let mut is_malformed = false;
         let is_object = entries(json, &mut |name, raw| {

@@ -3,24 +3,23 @@
 use crate::Rejections;
 use crate::cells::number::Marks;
 use crate::detect::columns::{Choice, likely_labels};
+use crate::executor::Pool;
 use crate::formats::objects;
 use crate::formats::table::Table;
 use crate::formats::wrappers::Wrapper;
 use crate::left_out::LeftOut;
 use crate::mapped::{Mapped, Shape, lines};
 use crate::mapping::{DateOrder, DecimalMark};
-use crate::ndjson::{Parser, check_time};
-use crate::optional::Optional;
 use crate::options::{LabelField, Options};
+use crate::reference::{self, Syntax};
 use crate::sink::Sink;
-use crate::stages::encoding;
 use crate::stages::quoted_lines::BREAK;
 use crate::stages::rows::Rows;
-use crate::text::TextReader;
 use bytes::Bytes;
-use hourmark_model::domain::{AppId, Event, EventTime, ResponseTime, RouteKind, RouteTemplates};
+use hourmark_model::domain::{Event, EventTime, ResponseTime, RouteKind, RouteTemplates};
 use hourmark_model::format::BatchBuilder;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// The form of an input's lines. By default that of the usual lines of NDJSON.
 #[derive(Debug, Clone, Default)]
@@ -29,6 +28,8 @@ pub struct Layout {
     mapped: Option<Box<Mapped>>,
     weight_field: Option<String>,
     templates: RouteTemplates,
+    /// The executors for `mapped`, which clones share.
+    pool: Arc<Pool>,
 }
 
 /// The events of some lines.
@@ -46,12 +47,12 @@ impl Layout {
     /// A layout that has learned from `head` what the options leave open. The error says what it could not learn.
     pub(crate) fn new(shape: Shape, choice: &Choice, options: &Options, head: &[u8]) -> Result<Layout, String> {
         let mapped = Some(Box::new(Mapped::new(shape, choice, options, head)?));
-        Ok(Layout { mapped, weight_field: choice.weight_name.clone(), templates: RouteTemplates::default() })
+        Ok(Layout { mapped, weight_field: choice.weight_name.clone(), ..Layout::default() })
     }
 
     /// Takes each line out of this wrapper before it is read. The layout must not be the native one.
     pub(crate) fn wrap(&mut self, wrapper: &Wrapper) {
-        if let Some(mapped) = &mut self.mapped {
+        if let Some(mapped) = self.mapped_mut() {
             mapped.wrapper = Some(*wrapper);
         }
     }
@@ -59,7 +60,7 @@ impl Layout {
     /// Also reads the weight of each event from this field or column, if one is given. Where it is missing, the weight is 1.
     pub fn with_weights(mut self, field: Option<&str>) -> Layout {
         let Some(field) = field else { return self };
-        match self.mapped.as_deref_mut().map(|mapped| &mut mapped.shape) {
+        match self.mapped_mut().map(|mapped| &mut mapped.shape) {
             Some(Shape::Table(table)) => table.use_weights(field),
             Some(Shape::Objects(objects)) => objects.use_weights(field),
             Some(Shape::Log(_) | Shape::Gatling(_)) | None => {}
@@ -71,7 +72,7 @@ impl Layout {
     /// There must be at most [`LABEL_FIELDS_MAX`](crate::LABEL_FIELDS_MAX) fields. Not part of the stable interface.
     #[doc(hidden)]
     pub fn with_labels(mut self, fields: &[LabelField]) -> Layout {
-        if let Some(Shape::Objects(objects)) = self.mapped.as_deref_mut().map(|mapped| &mut mapped.shape) {
+        if let Some(Shape::Objects(objects)) = self.mapped_mut().map(|mapped| &mut mapped.shape) {
             objects.use_labels(fields);
         }
         self
@@ -137,6 +138,20 @@ impl Layout {
         self.table().is_some_and(|table| table.is_optional(column))
     }
 
+    pub(crate) fn syntax(&self) -> Syntax<'_> {
+        self.mapped.as_deref().map_or(Syntax::Native { weight_field: self.weight_field.as_deref() }, Syntax::Mapped)
+    }
+
+    pub(crate) fn templates(&self) -> &RouteTemplates {
+        &self.templates
+    }
+
+    /// Also forgets the executors, which a change would outdate.
+    fn mapped_mut(&mut self) -> Option<&mut Mapped> {
+        self.pool = Arc::default();
+        self.mapped.as_deref_mut()
+    }
+
     /// The table whose rows the lines are. Within a wrapper, each line is read on its own instead.
     fn table(&self) -> Option<&Table> {
         self.mapped.as_ref().filter(|mapped| mapped.wrapper.is_none())?.table()
@@ -165,27 +180,26 @@ impl Layout {
 
     /// Reads lines into a sink.
     pub fn read(&self, text: &[u8], sink: &mut Sink<'_>) {
-        match &self.mapped {
-            Some(mapped) => mapped.read(text, sink, |sink, row| mapped.push(sink, row)),
-            None => TextReader::new(sink, self.weight_field.as_deref(), &mut |_| {}).read_lines(text),
-        }
+        self.read_counting_hits(text, sink);
+    }
+
+    /// Like [`Layout::read`], and returns how many lines did not need the reference reader. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn read_counting_hits(&self, text: &[u8], sink: &mut Sink<'_>) -> u64 {
+        let pool = if self.is_usual() { Pool::native() } else { &self.pool };
+        pool.read(self.syntax(), text, sink)
+    }
+
+    /// Like [`Layout::read`] with the reference reader alone. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn read_by_reference(&self, text: &[u8], sink: &mut Sink<'_>) {
+        reference::read(self.syntax(), text, sink, &mut |sink, record| record.push_to(sink));
     }
 
     /// Like [`Layout::read`], and returns the batch of [`Layout::encode_without_details`], whatever the sink has accepted.
     pub fn read_and_encode(&self, text: &[u8], sink: &mut Sink<'_>) -> Bytes {
-        let Some(mapped) = &self.mapped else {
-            self.read(text, sink);
-            return self.encode_without_details(text).batch;
-        };
-        let mut builder = BatchBuilder::default();
-        mapped.read(text, sink, |sink, row| {
-            mapped.push(sink, row)?;
-            if !builder.add_known(row.app, row.time, row.response_time) {
-                builder.add(&encoding::text(row.app), row.time, row.response_time);
-            }
-            Ok(())
-        });
-        if builder.is_empty() { Bytes::new() } else { builder.finish() }
+        self.read(text, sink);
+        self.encode_without_details(text).batch
     }
 
     /// Reads lines into a batch.
@@ -252,52 +266,14 @@ impl Layout {
     ) -> (Rejections, BTreeMap<LeftOut, u64>) {
         let mut builder = BatchBuilder::default();
         let mut sink = Sink::unlimited(&mut builder);
-        match &self.mapped {
-            Some(mapped) => mapped.read(text, &mut sink, |sink, row| {
-                let app = mapped.checked_app(row, &mut sink.rejections)?;
-                sink.rejections.warn_if_implausible(&app, row.response_time);
-                each(row.number, &row.event(&app), row.route_kind);
-                Ok(())
-            }),
-            None => self.for_each_native(text, &mut sink, |line, event| each(line, event, RouteKind::Raw)),
-        }
+        reference::read(self.syntax(), text, &mut sink, &mut |sink, record| {
+            if let Ok(event) = &record.event {
+                sink.rejections.warn_if_implausible(event.app_id, event.response_time);
+                each(record.number, event, record.optional.route_kind);
+            }
+        });
         let left_out = sink.left_out().clone();
         (sink.finish().1, left_out)
-    }
-
-    /// `sink` gets only the rejections and warnings.
-    fn for_each_native(&self, text: &[u8], sink: &mut Sink<'_>, mut each: impl FnMut(u64, &Event<'_>)) {
-        let limits = sink.limits();
-        let mut parser = Parser::with_weights(limits, self.weight_field.as_deref());
-        let mut rest = text;
-        let mut number = 0;
-        while !rest.is_empty() {
-            number += 1;
-            let mut optional = Optional::default();
-            let quick = parser.like_previous(rest).or_else(|| parser.like_previous_with(rest, &mut optional));
-            if let Some((event, next)) = quick
-                && let Ok(app_id) = std::str::from_utf8(event.app_id)
-                && AppId::check(app_id).is_ok()
-                && check_time(&limits, event.time.0).is_ok()
-            {
-                let details = optional.details(number, event.time, event.response_time);
-                sink.rejections.warn_if_implausible(app_id, event.response_time);
-                each(number, &Event { app_id, time: event.time, response_time: event.response_time, details });
-                rest = next;
-                continue;
-            }
-            let (parsed, next) = parser.first_record(rest);
-            match parsed {
-                Ok(Some(record)) => {
-                    let event = record.event(number);
-                    sink.rejections.warn_if_implausible(event.app_id, event.response_time);
-                    each(number, &event);
-                }
-                Ok(None) => {}
-                Err(reason) => sink.rejections.add_text(number, reason, "the line", &rest[..rest.len() - next.len()]),
-            }
-            rest = next;
-        }
     }
 
     /// The line of each event in the batch of a text: apps in the order in which they first occur, the events of an app in the order

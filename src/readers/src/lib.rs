@@ -1,7 +1,7 @@
 //! Parses events from every supported input format, and detects the format from the first bytes.
 //!
 //! The native format is NDJSON with the fields `app_id`, `timestamp` and `response_time_ms`, and the optional fields `route`, `method`,
-//! `status`, `error` and `labels`. [`TextReader`] parses a whole body of it with the parsers in [`ndjson`]. The events of all formats go into a
+//! `status`, `error` and `labels`. [`TextReader`] reads a whole body of it, by the rules in [`ndjson`]. The events of all formats go into a
 //! [`Sink`]. Any other input takes these steps:
 //!
 //! | step | module | result |
@@ -11,8 +11,10 @@
 //! | the layout unwraps and splits each line (table, JSON object, log) | `layout`, `mapped`, `formats` | cells |
 //! | rules parse the cells as the user's [`Options`] say | `cells` | events, [`Rejections`] and counts of what is [`LeftOut`] |
 //!
-//! Stages run in order over the whole input, in bounded memory. A layout has no state, so chunks of lines can be parsed in parallel, and
-//! parsing a chunk again gives the same result. This crate opens no files and reads no clock, so nodes and the command line share it.
+//! The last two steps, and [`ndjson`], are the `reference` reader. Most lines skip it, because the `executor` remembers its results.
+//!
+//! Stages run in order over the whole input, in bounded memory. Chunks of lines can be parsed in parallel, and parsing a chunk again
+//! gives the same result. This crate opens no files and reads no clock, so nodes and the command line share it.
 //!
 //! Ambiguous input is rejected with a message that shows each interpretation and the option that selects one.
 
@@ -20,6 +22,7 @@ mod app_names;
 mod cells;
 mod detect;
 mod doubts;
+mod executor;
 mod expired;
 mod formats;
 mod json;
@@ -35,9 +38,12 @@ mod optional;
 mod options;
 mod outcome;
 mod reason;
+mod record;
+mod reference;
 mod rejections;
 mod requests;
 pub mod sampling;
+mod scanner;
 mod sink;
 pub mod spans;
 mod stages;
@@ -45,11 +51,13 @@ mod syntax;
 #[cfg(test)]
 mod tests;
 mod text;
+mod vector;
 
 pub use detect::unsupported::{PARQUET_MAGIC, compression_of};
 pub use detect::{
     DetectError, HEAD_BYTES, Plan, Records, has_own_names, recognise, recognise_lines, recognise_parquet_rows,
 };
+pub use executor::Series;
 pub use expired::Expired;
 pub use layout::{Encoded, Layout};
 pub use left_out::LeftOut;
@@ -59,6 +67,7 @@ pub use options::{FieldFilter, LABEL_FIELDS_MAX, LabelField, Options, RoutePatte
 pub use outcome::ErrorStatuses;
 pub use reason::{Field, Reason};
 pub use rejections::{REJECTIONS_LISTED_MAX, Rejections};
+pub use scanner::Scanner;
 pub use sink::{Batches, Sink, without_details, without_labels};
 pub use stages::HELD_BYTES_MAX;
 pub use stages::rows::ColumnsChange;

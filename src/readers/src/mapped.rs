@@ -1,8 +1,9 @@
-//! The loop that turns the lines of every format but the native one into events.
+//! The reference reader for the lines of every format but the native one.
 
 use crate::app_names::AppNames;
 use crate::cells::record::{APP, Cells, KIND, KindField, VALUE, shown};
 use crate::cells::rules::{Detail, RowError, Rules, app_fault};
+use crate::cells::time::LastDay;
 use crate::detect::columns::{Choice, unknown_unit};
 use crate::doubts::{Doubts, Seen};
 use crate::formats::gatling;
@@ -11,18 +12,18 @@ use crate::formats::logs::Log;
 use crate::formats::objects::Objects;
 use crate::formats::table::Table;
 use crate::formats::wrappers::Wrapper;
-use crate::labels::RawLabels;
 use crate::left_out::LeftOut;
-use crate::ndjson::{AMBIGUOUS_MIN, LINE_BYTES_MAX};
+use crate::ndjson::LINE_BYTES_MAX;
 use crate::optional::Optional;
 use crate::options::{LabelField, Options};
 use crate::outcome::{ErrorStatuses, HTTP_STATUSES, Statuses};
+use crate::record::{Each, Record, Skip};
 use crate::requests::Requests;
 use crate::sink::Sink;
 use crate::stages::encoding::text;
 use crate::syntax::BYTE_ORDER_MARK;
 use crate::{Field, REJECTIONS_LISTED_MAX, Reason, Rejections};
-use hourmark_model::domain::{AppId, Details, Event, EventTime, NS_PER_MS, Outcome, ResponseTime, RouteKind, Weight};
+use hourmark_model::domain::{AppId, Details, Event, NS_PER_MS, Outcome, ResponseTime, Weight};
 use hourmark_model::zone::Zone;
 use std::borrow::Cow;
 use std::cell::OnceCell;
@@ -63,17 +64,16 @@ pub enum Shape {
     Gatling(gatling::Lines),
 }
 
-/// An event whose app has not been checked.
-#[derive(Clone, Copy)]
-pub struct Row<'a> {
-    pub number: u64,
-    pub app: &'a [u8],
-    pub time: EventTime,
-    pub response_time: ResponseTime,
-    pub details: Details<'a>,
-    pub route_kind: RouteKind,
-    labels: &'a RawLabels<'a>,
-    detail: Detail,
+/// What is kept between the lines of one text.
+#[derive(Default)]
+pub struct TextState<'t> {
+    text: &'t [u8],
+    last_day: LastDay,
+    seen: Seen,
+    labels: OnceCell<Labels>,
+    /// Scratch memory.
+    unwrapped: Vec<u8>,
+    name: String,
 }
 
 /// A record of the head.
@@ -91,7 +91,7 @@ pub fn lines(text: &[u8]) -> impl Iterator<Item = (u64, &[u8])> + Clone {
 
 /// A line without its end and its byte-order mark; `None` if it is blank.
 #[inline]
-fn trimmed(mut line: &[u8]) -> Option<&[u8]> {
+pub fn trimmed(mut line: &[u8]) -> Option<&[u8]> {
     while let [rest @ .., b'\r'] = line {
         line = rest;
     }
@@ -235,96 +235,69 @@ impl Mapped {
         self.rules.describe() + &self.notes
     }
 
-    /// Calls `each` with every request, and tells `sink` of the lines that are rejected or left out.
-    #[inline]
-    pub fn read<'s>(
+    /// Calls `each` with the record of a line without its line feed, and tells `sink` if it is rejected or left out.
+    pub fn read_line(
         &self,
-        text: &[u8],
-        sink: &mut Sink<'s>,
-        mut each: impl FnMut(&mut Sink<'s>, &Row<'_>) -> Result<(), RowError>,
+        number: u64,
+        line: &[u8],
+        state: &mut TextState<'_>,
+        sink: &mut Sink<'_>,
+        each: &mut Each<'_>,
     ) {
-        let mut last_day = None;
-        let mut unwrapped = Vec::new();
-        let mut seen = Seen::default();
-        let labels = OnceCell::new();
-        let mut name = String::new();
-        for (number, line) in lines(text) {
-            let is_listed = sink.rejections.listed.len() < REJECTIONS_LISTED_MAX;
-            let detail = if is_listed { Detail::Message } else { Detail::ReasonOnly };
-            let line = match &self.wrapper {
-                None => line,
-                Some(wrapper) => match wrapper.unwrap(line, &mut unwrapped).map(trimmed) {
-                    Ok(Some(inner)) => inner,
-                    Ok(None) => continue,
-                    Err(why) => {
-                        self.reject(sink, number, line, b"", detail.error(Reason::InvalidRow, || why.to_owned()));
-                        continue;
-                    }
-                },
-            };
-            let mut optional = Optional::default();
-            // Matched by reference, because moving the cells would copy 120 bytes for each line.
-            let found = self.shape.cells(line, detail, &mut optional);
-            let cells = match &found {
-                Ok(Some(cells)) if self.is_wanted_metric(cells) => cells,
-                Ok(_) => continue,
-                Err(row_error) => {
-                    self.reject(sink, number, line, b"", row_error.clone());
-                    continue;
-                }
-            };
-            if let Some(kind) =
-                self.requests.left_out(cells, &optional, || labels.get_or_init(|| self.labels(text)), &mut name)
-            {
-                if self.is_record(line) {
-                    sink.leave_out(kind);
-                }
-                continue;
+        let TextState { text, last_day, seen, labels, unwrapped, name } = state;
+        let is_listed = sink.rejections.listed.len() < REJECTIONS_LISTED_MAX;
+        let detail = if is_listed { Detail::Message } else { Detail::ReasonOnly };
+        let Some(line) = trimmed(line) else { return };
+        let line = match self.wrapper.map_or(Ok(Some(line)), |wrapper| wrapper.unwrap(line, unwrapped).map(trimmed)) {
+            Ok(Some(inner)) => inner,
+            Ok(None) => return,
+            Err(why) => {
+                return self.reject(sink, number, line, b"", detail.error(Reason::InvalidRow, || why.to_owned()));
             }
-            let is_grpc_metric = !self.rules.kinds.is_empty() && cells[KIND].starts_with(b"grpc");
-            let statuses = if is_grpc_metric { Statuses::GrpcClient } else { self.statuses };
-            let app = self.app_of(cells, &optional, &mut name);
-            let added = self.rules.read(cells, &mut last_day, detail).and_then(|(time, response_time)| {
-                self.doubts.check(cells, &optional, statuses, &mut seen, &mut sink.rejections);
-                let outcome = self.error_statuses.apply(optional.status(), optional.evidence.outcome(statuses));
-                let details = optional.details_with(outcome, number, time, response_time);
-                let row = Row {
-                    number,
-                    app,
-                    time,
-                    response_time,
-                    details,
-                    route_kind: optional.route_kind,
-                    labels: &optional.labels,
-                    detail,
-                };
-                match optional.samples {
-                    0 | 1 => each(sink, &row),
-                    _ => split_sum(&row, &optional).iter().try_for_each(|part| each(sink, part)),
-                }
-            });
-            if let Err(row_error) = added {
-                self.reject(sink, number, line, app, row_error);
+        };
+        let mut optional = Optional::default();
+        // Matched by reference, because moving the cells would copy 120 bytes for each line.
+        let found = self.shape.cells(line, detail, &mut optional);
+        let is_repeatable = optional.has_whole_weight() && optional.samples <= 1;
+        let mut record =
+            Record { number, event: Err(Skip::OtherMetric), optional: &optional, profile: None, is_repeatable };
+        let cells = match &found {
+            Ok(Some(cells)) if self.is_wanted_metric(cells) => cells,
+            Ok(Some(_)) => return each(sink, &record),
+            Ok(None) => return,
+            Err(row_error) => return self.reject(sink, number, line, b"", row_error.clone()),
+        };
+        let nearby = || {
+            record.is_repeatable = false;
+            labels.get_or_init(|| self.labels(text))
+        };
+        if let Some(kind) = self.requests.left_out(cells, &optional, nearby, name) {
+            if self.is_record(line) {
+                sink.leave_out(kind);
+                each(sink, &Record { event: Err(Skip::LeftOut(kind)), ..record });
             }
+            return;
         }
-    }
-
-    /// Gives the sink the event of a row.
-    #[inline]
-    pub fn push(&self, sink: &mut Sink<'_>, row: &Row<'_>) -> Result<(), RowError> {
-        sink.set_route_kind(row.route_kind);
-        if row.response_time < AMBIGUOUS_MIN
-            && !sink.may_rename(row.labels)
-            && sink.push_known(row.app, row.time, row.response_time)
-        {
-            sink.describe_last(&row.details);
-            sink.label_last(row.labels);
-        } else {
-            let app = self.checked_app(row, &mut sink.rejections)?;
-            let labels = sink.label_set(row.labels);
-            sink.push_labeled(row.number, &row.event(&app), labels);
+        let is_grpc_metric = !self.rules.kinds.is_empty() && cells[KIND].starts_with(b"grpc");
+        let statuses = if is_grpc_metric { Statuses::GrpcClient } else { self.statuses };
+        let app = self.app_of(cells, &optional, name);
+        let added = self.rules.read(cells, last_day, detail).and_then(|(time, response_time)| {
+            let profile = self.doubts.profile(cells, &optional, statuses);
+            self.doubts.check(&profile, seen, &mut sink.rejections);
+            let app_id = &self.checked_app(app, detail, &mut sink.rejections)?;
+            let outcome = self.error_statuses.apply(optional.status(), optional.evidence.outcome(statuses));
+            let details = optional.details_with(outcome, number, time, response_time);
+            let event = Event { app_id, time, response_time, details };
+            let mut add = |event| each(sink, &Record { event: Ok(event), profile: Some(&profile), ..record });
+            match optional.samples {
+                0 | 1 => add(event),
+                _ => split_sum(event, &optional).into_iter().for_each(add),
+            }
+            Ok(())
+        });
+        if let Err(row_error) = added {
+            self.reject(sink, number, line, app, row_error);
         }
-        Ok(())
     }
 
     #[inline]
@@ -348,14 +321,19 @@ impl Mapped {
 
     /// The app of a row, if it is valid.
     #[inline]
-    pub fn checked_app<'a>(&self, row: &Row<'a>, rejections: &mut Rejections) -> Result<Cow<'a, str>, RowError> {
-        let app = text(row.app);
+    fn checked_app<'a>(
+        &self,
+        app: &'a [u8],
+        detail: Detail,
+        rejections: &mut Rejections,
+    ) -> Result<Cow<'a, str>, RowError> {
+        let app = text(app);
         if app.is_empty() {
-            return Err(self.rules.missing(Field::AppId, APP, row.detail));
+            return Err(self.rules.missing(Field::AppId, APP, detail));
         }
         if let Err(error) = AppId::check(&app) {
             let message = || format!("{} {} {}", self.rules.names[APP], shown(&app), app_fault(error));
-            return Err(row.detail.error(Reason::BadAppId, message));
+            return Err(detail.error(Reason::BadAppId, message));
         }
         if matches!(app, Cow::Owned(_)) {
             rejections.warn("the input is not valid UTF-8", || {
@@ -381,11 +359,9 @@ impl Mapped {
     }
 }
 
-impl Row<'_> {
-    /// The event of the row, with its app as text.
-    #[inline]
-    pub fn event<'e>(&'e self, app_id: &'e str) -> Event<'e> {
-        Event { app_id, time: self.time, response_time: self.response_time, details: self.details }
+impl TextState<'_> {
+    pub fn new(text: &[u8]) -> TextState<'_> {
+        TextState { text, ..TextState::default() }
     }
 }
 
@@ -399,16 +375,16 @@ fn whole_number<'a>(records: &'a [Cells<'_>]) -> Option<&'a [u8]> {
 
 /// The events of a row that has the sum of several response times: one for its successes and one for its failures, with the average.
 #[cold]
-fn split_sum<'a>(row: &Row<'a>, optional: &Optional<'_>) -> Vec<Row<'a>> {
+fn split_sum<'a>(sum: Event<'a>, optional: &Optional<'_>) -> Vec<Event<'a>> {
     let Optional { samples, failures, .. } = *optional;
-    let response_time = ResponseTime(row.response_time.0 / u64::from(samples));
+    let response_time = ResponseTime(sum.response_time.0 / u64::from(samples));
     let part = |count: u32, outcome: Outcome| {
         let weight = NonZeroU16::new(u16::try_from(count).unwrap_or(u16::MAX)).map_or(Weight::ONE, Weight);
-        Row { response_time, details: Details { outcome, weight, ..row.details }, ..*row }
+        Event { response_time, details: Details { outcome, weight, ..sum.details }, ..sum }
     };
     if (1..samples).contains(&failures) {
         vec![part(samples - failures, Outcome::new(None, Some(false))), part(failures, Outcome::new(None, Some(true)))]
     } else {
-        vec![part(samples, row.details.outcome)]
+        vec![part(samples, sum.details.outcome)]
     }
 }

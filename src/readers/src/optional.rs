@@ -3,7 +3,7 @@
 //! A reader gives each value that it finds to [`Optional`], which turns them into [`Details`].
 
 use crate::json::has_escapes;
-use crate::labels::RawLabels;
+use crate::labels::{LABELS_FIELD, RawLabels};
 use crate::left_out::LeftOut;
 use crate::outcome::{self, Evidence, Status, Statuses, has_error};
 use crate::stages::encoding::text;
@@ -59,22 +59,12 @@ pub enum OptionalField {
 }
 
 impl OptionalField {
-    /// The fields of the native format, in the order of their numbers.
-    pub const ALL: [OptionalField; 6] =
-        [Self::Route, Self::Method, Self::Status, Self::Error, Self::Weight, Self::Labels];
-
-    /// Returns the field with exactly this name. `weight_field` is the name that the user has chosen for weights.
+    /// Returns the fields of the native format with their names. `weight_field` is the name that the user has chosen for weights.
     #[inline]
-    pub fn named(name: &[u8], weight_field: Option<&str>) -> Option<OptionalField> {
-        match name {
-            b"route" => Some(Self::Route),
-            b"method" => Some(Self::Method),
-            b"status" => Some(Self::Status),
-            b"error" => Some(Self::Error),
-            _ if weight_field.is_some_and(|weight| weight.as_bytes() == name) => Some(Self::Weight),
-            b"labels" => Some(Self::Labels),
-            _ => None,
-        }
+    pub fn native(weight_field: Option<&str>) -> impl Iterator<Item = (&str, OptionalField)> {
+        let fixed =
+            [("route", Self::Route), ("method", Self::Method), ("status", Self::Status), ("error", Self::Error)];
+        fixed.into_iter().chain(weight_field.map(|name| (name, Self::Weight))).chain([(LABELS_FIELD, Self::Labels)])
     }
 }
 
@@ -137,6 +127,11 @@ impl<'a> Optional<'a> {
     #[inline]
     pub fn lacks_weight(&self) -> bool {
         self.is_sampled && self.weight.is_none()
+    }
+
+    /// Returns whether the weight needs no rounding, which differs from event to event.
+    pub fn has_whole_weight(&self) -> bool {
+        self.weight.is_none_or(|weight| requests(weight).fract() == 0.0)
     }
 
     /// Returns the route as it is written; empty if the record has none.
@@ -263,7 +258,7 @@ impl<'a> Optional<'a> {
     pub fn set_json(&mut self, field: OptionalField, json: &'a str) {
         self.clear(field);
         match json.as_bytes() {
-            any if field == OptionalField::Labels => self.labels.json = any,
+            any if field == OptionalField::Labels => self.labels.json = any.into(),
             [b'"', ..] if has_escapes(json.as_bytes()) => match serde_json::from_str::<String>(json) {
                 Ok(value) => self.set_text(field, Cow::Owned(value)),
                 // A lone surrogate, as in an error message that was truncated.
@@ -327,7 +322,7 @@ pub fn request_parts(request: &str) -> Option<(&str, &str)> {
     }
     let (method, rest) = request.split_at(request.bytes().take_while(u8::is_ascii_uppercase).count());
     let rest = rest.strip_prefix(' ').filter(|rest| is_target(rest))?;
-    let end = memchr::memrchr(b' ', rest.as_bytes()).filter(|space| rest[*space..].starts_with(" HTTP/"));
+    let end = memchr::memrchr2(b' ', b'?', rest.as_bytes()).filter(|space| rest[*space..].starts_with(" HTTP/"));
     Some((method, &rest[..end.unwrap_or(rest.len())]))
 }
 

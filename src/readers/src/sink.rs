@@ -129,7 +129,9 @@ impl<'s> Sink<'s> {
         if response_time > ResponseTime::MAX {
             return self.reject(record, Reason::ResponseTimeOutOfRange, app_id);
         }
-        if !self.push_known(app_id.as_bytes(), time, response_time) {
+        if self.check(app_id.as_bytes(), time).is_err()
+            || !self.builder.add_known(app_id.as_bytes(), time, response_time)
+        {
             let checked = AppId::check(app_id).map_err(|_| Reason::BadAppId);
             if let Err(reason) = checked.and_then(|()| self.check(app_id.as_bytes(), time)) {
                 return self.reject(record, reason, app_id);
@@ -146,7 +148,7 @@ impl<'s> Sink<'s> {
     pub fn push_labeled(&mut self, record: u64, event: &Event<'_>, labels: LabelSet) {
         let events_before = self.builder.len();
         if labels != LabelSet::EMPTY && self.splits_environments {
-            self.in_environment(event.app_id, labels, |sink, app_id| sink.push(record, &Event { app_id, ..*event }));
+            self.push_in_environment(record, event, labels);
         } else {
             self.push(record, event);
         }
@@ -233,52 +235,58 @@ impl<'s> Sink<'s> {
         self.limits
     }
 
-    /// Accepts an event whose app is that of an earlier event, and so needs no check. Returns false, and does nothing, if the event
-    /// needs [`Sink::push`].
-    #[inline(always)]
-    pub(crate) fn push_known(&mut self, app: &[u8], time: EventTime, response_time: ResponseTime) -> bool {
-        self.check(app, time).is_ok() && self.builder.add_known(app, time, response_time)
+    pub(crate) fn templates(&mut self) -> &RouteTemplates {
+        self.builder.templates()
     }
 
-    /// Like [`Sink::push_known`], but also accepts the first event of an app if its ID is valid.
-    #[inline(always)]
-    pub(crate) fn push_if_valid(&mut self, app: &[u8], time: EventTime, response_time: ResponseTime) -> bool {
-        self.check(app, time).is_ok()
-            && (self.builder.add_known(app, time, response_time) || self.add_if_valid(app, time, response_time))
+    pub(crate) fn route_kind(&self) -> RouteKind {
+        self.route_kind
     }
 
-    /// Like [`Sink::push_if_valid`] for an event that may have labels. It does not store them.
-    #[inline(always)]
-    pub(crate) fn push_if_valid_with(
+    /// Like [`Sink::push_labeled`] with the final name of a route. Returns the numbers of the app and the route of an accepted event.
+    pub(crate) fn push_named(
         &mut self,
-        labels: &RawLabels<'_>,
-        app: &[u8],
-        time: EventTime,
-        response_time: ResponseTime,
-    ) -> bool {
-        if !self.may_rename(labels) {
-            return self.push_if_valid(app, time, response_time);
-        }
-        let Ok(app) = std::str::from_utf8(app) else { return false };
-        let set = self.number_labels(labels);
-        self.in_environment(app, set, |sink, app| sink.push_if_valid(app.as_bytes(), time, response_time))
+        record: u64,
+        event: &Event<'_>,
+        route: &str,
+        labels: LabelSet,
+    ) -> Option<[u32; 2]> {
+        let events_before = self.builder.len();
+        self.push_labeled(record, event, labels);
+        (self.builder.len() > events_before)
+            .then(|| self.builder.name_last(if self.keeps_details { route } else { "" }))
     }
 
-    /// Returns whether these labels can change the app of their event, which [`Sink::push_known`] would not do.
+    /// Returns whether an event may have expired or be renamed, which takes the name of its app.
     #[inline(always)]
-    pub(crate) fn may_rename(&self, labels: &RawLabels<'_>) -> bool {
-        self.splits_environments && !labels.is_empty()
+    pub(crate) fn needs_app(&self, time: EventTime, labels: LabelSet) -> bool {
+        self.expired.may_contain(time) || (self.splits_environments && labels != LabelSet::EMPTY)
     }
 
-    /// Calls `push` with the name that an app has in the environment of these labels.
+    /// Accepts an event within the limits, with numbers from [`Sink::push_named`]. Neither event may [need its app](Sink::needs_app).
+    #[inline(always)]
+    pub(crate) fn push_numbered(
+        &mut self,
+        app: u32,
+        time: EventTime,
+        value: ResponseTime,
+        detail: Detail,
+        labels: LabelSet,
+    ) {
+        self.builder.add_numbered(app, time, value, if self.keeps_details { detail } else { Detail::default() });
+        if labels != LabelSet::EMPTY && self.keeps_labels {
+            self.builder.label_last(labels);
+        }
+    }
+
+    /// Pushes an event under the name that its app has in the environment of these labels.
     #[inline(never)]
-    fn in_environment<T>(&mut self, app: &str, labels: LabelSet, push: impl FnOnce(&mut Self, &str) -> T) -> T {
+    fn push_in_environment(&mut self, record: u64, event: &Event<'_>, labels: LabelSet) {
         let mut name = std::mem::take(&mut self.app_name);
-        let renamed = app_in_environment(app, self.builder.label_sets().environment(labels), &mut name);
+        let renamed = app_in_environment(event.app_id, self.builder.label_sets().environment(labels), &mut name);
         self.has_renamed_apps |= renamed.is_some();
-        let pushed = push(self, renamed.unwrap_or(app));
+        self.push(record, &Event { app_id: renamed.unwrap_or(event.app_id), ..*event });
         self.app_name = name;
-        pushed
     }
 
     /// Pushes the events of a batch with labels one by one, because the events of one app may belong to several environments.
@@ -300,29 +308,14 @@ impl<'s> Sink<'s> {
         });
     }
 
-    #[cold]
-    fn add_if_valid(&mut self, app: &[u8], time: EventTime, response_time: ResponseTime) -> bool {
-        let app = std::str::from_utf8(app).ok().filter(|app| AppId::check(app).is_ok());
-        app.inspect(|app| self.builder.add(app, time, response_time)).is_some()
-    }
-
     /// Sets the optional fields of the event that was just accepted.
     #[inline]
-    pub(crate) fn describe_last(&mut self, details: &Details<'_>) {
+    fn describe_last(&mut self, details: &Details<'_>) {
         let has_weight = details.weight != Weight::ONE;
         if !self.keeps_details {
             self.has_dropped_weights |= has_weight;
         } else if has_weight || !details.route.is_empty() || details.outcome != Outcome::UNKNOWN {
             self.builder.describe_last_as(self.route_kind, details);
-        }
-    }
-
-    /// Sets the labels of the event that was just accepted.
-    #[inline]
-    pub(crate) fn label_last(&mut self, labels: &RawLabels<'_>) {
-        let set = self.label_set(labels);
-        if set != LabelSet::EMPTY && self.keeps_labels {
-            self.builder.label_last(set);
         }
     }
 

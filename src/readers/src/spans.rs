@@ -3,6 +3,8 @@
 //! A reader skips the spans that are not requests, and gives the attributes of the others to [`Attributes`]. Both the current and
 //! the older names of OpenTelemetry's semantic conventions are known, as are the tags of OpenTracing and Zipkin.
 
+pub mod json;
+
 /// The JSON scanner of the trace file readers, for protocols that carry the same documents.
 pub use crate::json::scalar;
 pub use crate::json_members::{elements, entries};
@@ -133,7 +135,7 @@ pub fn is_queue_poll(kind: Kind, name: &str, attributes: &Attributes<'_>) -> boo
 }
 
 /// Returns whether the status code of a span, as a name or a number, means an error.
-pub fn is_error_status(code: &str) -> bool {
+fn is_error_status(code: &str) -> bool {
     span_has_failed(code.as_bytes()) == Some(true)
 }
 

@@ -3,8 +3,9 @@
 //! Events and rejected lines go into a [`Sink`], each with its number from 1: blank lines count, the
 //! elements of an array count one by one, and a single object is line 1.
 
-use super::ndjson::{Parsed, Parser};
-use super::optional::Optional;
+use super::executor::Pool;
+use super::ndjson::exact_record;
+use super::reference::Syntax;
 use super::sink::Sink;
 use super::syntax::BYTE_ORDER_MARK;
 use crate::Reason;
@@ -12,64 +13,28 @@ use serde::de::{Deserializer, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 use std::fmt;
 
-/// The size of the blocks that [`TextReader::on_block`] is called with: small enough to be still in the CPU's cache when their lines are
-/// read.
-const BLOCK_BYTES: usize = 64 * 1024;
-
 /// Reads one body.
 pub struct TextReader<'r, 's> {
     sink: &'r mut Sink<'s>,
-    parser: Parser,
+    weight_field: Option<String>,
     on_block: &'r mut dyn FnMut(&[u8]),
 }
 
 impl<'r, 's> TextReader<'r, 's> {
-    /// Reads events into `sink`, with the weights in `weight_field` if there is one. `on_block` is called with each block of the body, in
-    /// order, just before it is read.
+    /// Reads events into `sink`, with the weights in `weight_field` if there is one. `on_block` is called with the body, in one
+    /// or more blocks, before it is read.
     pub fn new(
         sink: &'r mut Sink<'s>,
         weight_field: Option<&str>,
         on_block: &'r mut dyn FnMut(&[u8]),
     ) -> TextReader<'r, 's> {
-        let parser = Parser::with_weights(sink.limits(), weight_field);
-        TextReader { sink, parser, on_block }
+        TextReader { sink, weight_field: weight_field.map(str::to_owned), on_block }
     }
 
     /// Reads one event a line.
-    pub fn read_lines(mut self, body: &[u8]) {
-        let (mut rest, mut number, mut bytes_after_block) = (body, 0, body.len());
-        for block in body.chunks(BLOCK_BYTES) {
-            (self.on_block)(block);
-            bytes_after_block -= block.len();
-            // The lines that begin in this block.
-            while rest.len() > bytes_after_block {
-                number += 1;
-                // Most lines have the form of the line before them.
-                if let Some((event, next)) = self.parser.like_previous(rest)
-                    && self.sink.push_if_valid(event.app_id, event.time, event.response_time)
-                {
-                    rest = next;
-                    continue;
-                }
-                rest = self.read_other_line(number, rest);
-            }
-        }
-    }
-
-    /// Reads the first line of `body`, and returns the following lines. Not inlined, to keep the loop for three fields small.
-    #[inline(never)]
-    fn read_other_line<'a>(&mut self, number: u64, body: &'a [u8]) -> &'a [u8] {
-        let mut optional = Optional::default();
-        if let Some((event, next)) = self.parser.like_previous_with(body, &mut optional)
-            && self.sink.push_if_valid_with(&optional.labels, event.app_id, event.time, event.response_time)
-        {
-            self.sink.describe_last(&optional.details(number, event.time, event.response_time));
-            self.sink.label_last(&optional.labels);
-            return next;
-        }
-        let (parsed, next) = self.parser.first_record(body);
-        self.push(number, &parsed, "the line", &body[..body.len() - next.len()]);
-        next
+    pub fn read_lines(self, body: &[u8]) {
+        (self.on_block)(body);
+        Pool::native().read(Syntax::Native { weight_field: self.weight_field.as_deref() }, body, self.sink);
     }
 
     /// Reads one object or an array of them.
@@ -88,19 +53,16 @@ impl<'r, 's> TextReader<'r, 's> {
                     self.sink.rejections.explain(format_args!("the array (after {complete} complete elements)"), body);
                 }
             }
-            object => {
-                let parsed = self.parser.record(object);
-                self.push(1, &parsed, "the body", body);
-            }
+            object => self.read_object(1, object, "the body", body),
         }
     }
 
     /// Gives the sink the event of a record, or its rejection. `what` is how the message names the record's `text`.
     #[inline]
-    fn push(&mut self, number: u64, parsed: &Parsed<'_>, what: &str, text: &[u8]) {
-        match parsed {
+    fn read_object(&mut self, number: u64, object: &[u8], what: &str, text: &[u8]) {
+        match &exact_record(object, &self.sink.limits(), self.weight_field.as_deref()) {
             Ok(Some(record)) => {
-                let labels = self.sink.label_set(record.labels());
+                let labels = self.sink.label_set(&record.optional.labels);
                 self.sink.push_labeled(number, &record.event(number), labels);
             }
             Ok(None) => {}
@@ -135,8 +97,7 @@ impl<'a> Visitor<'a> for &mut Elements<'_, '_, '_> {
     fn visit_seq<A: SeqAccess<'a>>(self, mut elements: A) -> Result<(), A::Error> {
         while let Some(element) = elements.next_element::<&'a RawValue>()? {
             let text = element.get().as_bytes();
-            let parsed = self.reader.parser.record(text);
-            self.reader.push(self.number, &parsed, "the element", text);
+            self.reader.read_object(self.number, text, "the element", text);
             self.number += 1;
         }
         Ok(())

@@ -38,6 +38,13 @@ pub struct Series {
     route_count: usize,
 }
 
+impl Series {
+    /// Returns its number and that of its app.
+    pub fn numbers(&self) -> [u32; 2] {
+        [self.number as u32, self.app_number as u32]
+    }
+}
+
 impl Catalog {
     /// Like [`Catalog::lookup`], but leaves each 404 response for an unknown route to [`Catalog::admit_event`].
     #[inline]

@@ -13,7 +13,7 @@ use hourmark_console::process::tell;
 use hourmark_model::domain::{EventTime, ROUTES_MAX, Rollup, Route, SketchConfig};
 use hourmark_query::request::measures::{MeasureParameters, Measures};
 use hourmark_readers::{ColumnsChange, Layout};
-use hourmark_send::{Fields, Input, name_of};
+use hourmark_send::{Fields, Input, Source, name_of, prefetch};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, IsTerminal as _, Read, Seek as _, Write as _};
@@ -61,13 +61,13 @@ impl Run {
     pub fn read(paths: &[PathBuf], fields: &Fields, job: &Job, messages: &mut Messages) -> Result<Run, Failure> {
         let mut scan = Scan::new(job, None);
         let mut spools = Vec::new();
-        for path in paths {
-            spools.push(read_first(path, fields, job, &mut scan, messages)?);
+        for (path, prefetched) in prefetch(paths) {
+            spools.push(read_first(path, prefetched, fields, job, &mut scan, messages)?);
         }
         if let Some(start) = scan.missed_start() {
             scan = Scan::new(job, Some(start));
-            for (path, spool) in paths.iter().zip(spools) {
-                read_again(path, spool, fields, &mut scan, messages)?;
+            for ((path, prefetched), spool) in prefetch(paths).zip(spools) {
+                read_again(path, prefetched, spool, fields, &mut scan, messages)?;
             }
         }
         Run::of(paths.iter().map(|path| name_of(Some(path.as_path()))).collect(), scan, job)
@@ -153,6 +153,7 @@ impl Run {
 /// Reads an input, and returns its copy if [`read_again`] would need one.
 fn read_first(
     path: &Path,
+    prefetched: Option<Source>,
     fields: &Fields,
     job: &Job,
     scan: &mut Scan<'_>,
@@ -162,7 +163,7 @@ fn read_first(
         tell("reading events from the terminal, one per line; press Ctrl-D to finish");
     }
     let name = name_of(Some(path));
-    let Input { lines, plan, position, length, change, .. } = Input::open(Some(path), fields, None)?;
+    let Input { lines, plan, position, length, change, .. } = Input::open(Some(path), prefetched, fields, None)?;
     let copy = (job.window.has_offsets() && length.is_none()).then(tempfile::tempfile).transpose();
     let copy = copy.map_err(|error| Failure::io(format!("reading {name}"), &copy_error(&error)))?;
     messages.begin(&name, length);
@@ -183,6 +184,7 @@ fn read_first(
 /// Reads an input without repeating the messages about its lines.
 fn read_again(
     path: &Path,
+    prefetched: Option<Source>,
     spool: Option<Spool>,
     fields: &Fields,
     scan: &mut Scan<'_>,
@@ -193,7 +195,7 @@ fn read_again(
         file.rewind().map_err(|error| Failure::io(format!("reading the copy of {name}"), &error))?;
         return scan.read(&name, file, &layout, &mut |_| Ok(()));
     }
-    let Input { lines, plan, position, length, .. } = Input::open_quietly(Some(path), fields, None)?;
+    let Input { lines, plan, position, length, .. } = Input::open_quietly(Some(path), prefetched, fields, None)?;
     messages.begin(&name, length);
     let outcome = scan.read(&name, lines, &plan.layout, &mut |remarks: Remarks| {
         messages.progress(&remarks, position.load(Ordering::Relaxed));

@@ -4,7 +4,7 @@
 //! calling thread, which handles the chunks in that order: rejected lines, and events whose series the worker's catalog lacks. So the
 //! same names get a place with any number of threads.
 
-use super::catalog::Catalog;
+use super::catalog::{Catalog, Series};
 use super::labels::LabelFlags;
 use super::recorder::Sample;
 use super::tally::Tally;
@@ -12,9 +12,9 @@ use super::timeline::Timeline;
 use super::window::Window;
 use cluster_base::environment::lock;
 use hourmark_console::failure::{Failure, Outcome};
-use hourmark_model::domain::{Details, EventTime, SketchConfig};
+use hourmark_model::domain::{EventTime, SketchConfig};
 use hourmark_model::format::Batch;
-use hourmark_readers::{Layout, LeftOut, Reason, Rejections};
+use hourmark_readers::{Layout, LeftOut, Reason, Rejections, Scanner};
 use hourmark_send::{Chunker, Piece};
 use std::collections::BTreeMap;
 use std::io::{self, Read};
@@ -79,6 +79,7 @@ struct Worker<'a> {
     start: &'a OnceLock<EventTime>,
     shared_catalog: &'a Mutex<Catalog>,
     layout: Layout,
+    scanner: Scanner,
     catalog: Catalog,
     tally: Tally,
 }
@@ -124,6 +125,7 @@ impl<'a> Scan<'a> {
                     start,
                     shared_catalog: catalog,
                     layout: layout.clone(),
+                    scanner: Scanner::new(layout),
                     catalog: Catalog::default(),
                     tally: job.new_tally(),
                 };
@@ -138,7 +140,7 @@ impl<'a> Scan<'a> {
                 for (app, route, value, sample) in &parsed.unlisted {
                     let value = value.as_deref().map(|value| lock(catalog).admit_value(value));
                     let app = job.labels.name(app, value, &mut buffer);
-                    tally.record(lock(catalog).admit_event(app, route, sample.outcome), sample);
+                    tally.record(lock(catalog).admit_event(app, route, sample.outcome).numbers(), sample);
                 }
                 if let Some((first, last)) = parsed.extent {
                     *extent = Some(extent.map_or((first, last), |known| (known.0.min(first), known.1.max(last))));
@@ -197,18 +199,21 @@ impl Worker<'_> {
         }
         let mut first = EventTime(u64::MAX);
         let mut last = EventTime(0);
-        let (rejections, left_out) = self.layout.for_each_named(&body.bytes, |event, route| {
+        let (rejections, left_out) = self.scanner.read(&body.bytes, |series, time, value| {
             parsed.remarks.events += 1;
-            first = first.min(event.time);
-            last = last.max(event.time);
-            if !range.contains(&event.time) {
+            first = first.min(time);
+            last = last.max(time);
+            if !range.contains(&time) {
                 return;
             }
-            let Details { outcome, weight, .. } = event.details;
-            let sample = Sample { time: event.time, value: event.response_time, outcome, weight };
-            match self.catalog.lookup_event(event.app_id, route, outcome) {
-                Some(series) => self.tally.record(series, &sample),
-                None => parsed.unlisted.push((event.app_id.to_owned(), route.to_owned(), None, sample)),
+            if series.numbers.is_none() {
+                series.numbers =
+                    self.catalog.lookup_event(series.app(), series.route(), series.outcome).map(Series::numbers);
+            }
+            let sample = Sample { time, value, outcome: series.outcome, weight: series.weight };
+            match series.numbers {
+                Some(numbers) => self.tally.record(numbers, &sample),
+                None => parsed.unlisted.push((series.app().to_owned(), series.route().to_owned(), None, sample)),
             }
         });
         parsed.extent = (first <= last).then_some((first, last));
@@ -239,7 +244,7 @@ impl Worker<'_> {
                 listed => catalog.lookup_event(labels.name(app, listed.flatten(), &mut buffer), route, sample.outcome),
             };
             match series {
-                Some(series) => tally.record(series, &sample),
+                Some(series) => tally.record(series.numbers(), &sample),
                 None => parsed.unlisted.push((app.to_owned(), route.to_owned(), value.map(str::to_owned), sample)),
             }
         });

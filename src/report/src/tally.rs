@@ -1,7 +1,6 @@
 //! What one thread has counted. Merged tallies give the same result however the events were divided among them.
 
 use super::activity::Activity;
-use super::catalog::Series;
 use super::recorder::{Recorders, Sample};
 use super::timeline::Timeline;
 use hourmark_model::domain::SketchConfig;
@@ -21,11 +20,11 @@ impl Tally {
     }
 
     #[inline]
-    pub fn record(&mut self, series: &Series, sample: &Sample) {
-        self.recorders.record(series.number, sample, &self.sketch);
+    pub fn record(&mut self, [series, app]: [u32; 2], sample: &Sample) {
+        self.recorders.record(series as usize, sample, &self.sketch);
         self.activity.add(sample.time);
         if let Some(timeline) = &mut self.timeline {
-            timeline.record(series.app_number, sample, &self.sketch);
+            timeline.record(app as usize, sample, &self.sketch);
         }
     }
 

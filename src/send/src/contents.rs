@@ -3,12 +3,15 @@
 //! They are counted from the batch of each body, so that the parsers do no additional work.
 
 use super::encode::Encoded;
+use hashbrown::HashTable;
 use hourmark_client::Receipt;
 use hourmark_console::connection::Connection;
 use hourmark_model::domain::{EventTime, MS_PER_MINUTE, Outcome, OutcomeKind, Weight};
 use hourmark_model::format::Batch;
 use hourmark_readers::{Layout, LeftOut};
 use std::collections::BTreeMap;
+use std::ops::Range;
+use xxhash_rust::xxh3::xxh3_64;
 
 /// Apps beyond this number are not told apart, which bounds the memory.
 const APPS_MAX: usize = 100_000;
@@ -19,12 +22,28 @@ const NAMED_MAX: usize = 5;
 /// With fewer apps, single events are more likely a small sample than IDs in the names.
 const SUSPICIOUS_APPS_MIN: usize = 20;
 
-/// The counts for a body, or for a whole run.
+/// The counts for a body.
 #[derive(Debug, Default)]
 pub struct Contents {
-    events: u64,
+    /// The names of the apps, concatenated. A body can have thousands, so they share one allocation.
+    names: String,
+    /// The position of an app in `names`, and a number of its events. An app may be listed more than once.
+    apps: Vec<(Range<usize>, u64)>,
+    counts: Counts,
+}
+
+/// The counts for a whole run.
+#[derive(Debug, Default)]
+pub struct RunContents {
     /// The number of events of each app.
-    apps: BTreeMap<String, u64>,
+    apps: HashTable<(String, u64)>,
+    counts: Counts,
+}
+
+/// The counts over all apps.
+#[derive(Debug, Default)]
+struct Counts {
+    events: u64,
     /// The earliest and the latest event time.
     times: Option<(EventTime, EventTime)>,
     /// The requests whose outcome is known. An event counts as often as its weight says.
@@ -37,65 +56,75 @@ pub struct Contents {
 impl Contents {
     /// Counts the events of a body.
     pub fn of(encoded: &Encoded) -> Contents {
-        let mut contents = Contents { left_out: encoded.left_out.clone(), ..Contents::default() };
+        let mut contents = Contents::default();
+        contents.counts.left_out.clone_from(&encoded.left_out);
         let Ok(batch) = Batch::decode(&encoded.batch) else { return contents };
-        contents.has_environments = batch.labels().has_environments();
+        contents.counts.has_environments = batch.labels().has_environments();
         batch.for_each_app_with_details(|app, events, details| {
             contents.add_events(app, events.len() as u64);
-            details.iter().for_each(|detail| contents.add_outcome(detail.outcome, detail.weight));
+            details.iter().for_each(|detail| contents.counts.add_outcome(detail.outcome, detail.weight));
         });
-        batch.times().min().into_iter().chain(batch.times().max()).for_each(|time| contents.add_time(time));
+        batch.times().for_each(|time| contents.counts.add_time(time));
         contents
     }
 
     /// Removes the events that a node has rejected, for example for their time. `lines` are those of the body.
     pub fn without_rejected(self, receipt: &Receipt, lines: &[u8], layout: &Layout) -> Contents {
-        if receipt.accepted + receipt.duplicate == self.events {
+        if receipt.accepted + receipt.duplicate == self.counts.events {
             return self;
         }
-        let mut contents =
-            Contents { left_out: self.left_out, has_environments: self.has_environments, ..Contents::default() };
+        let mut contents = Contents::default();
+        contents.counts.left_out = self.counts.left_out;
+        contents.counts.has_environments = self.counts.has_environments;
         if receipt.accepted + receipt.duplicate == 0 {
             return contents;
         }
         layout.for_each_event(lines, &mut |line, event| {
             if receipt.errors.binary_search_by_key(&line, |error| error.line).is_err() {
                 contents.add_events(event.app_id, 1);
-                contents.add_outcome(event.details.outcome, event.details.weight);
-                contents.add_time(event.time);
+                contents.counts.add_outcome(event.details.outcome, event.details.weight);
+                contents.counts.add_time(event.time);
             }
         });
         contents
     }
 
-    /// Adds the counts of another body.
-    pub fn add(&mut self, other: Contents) {
-        other.apps.iter().for_each(|(app, events)| self.add_events(app, *events));
-        other.times.into_iter().flat_map(|(first, last)| [first, last]).for_each(|time| self.add_time(time));
-        self.known += other.known;
-        self.failed += other.failed;
-        self.has_environments |= other.has_environments;
-        other.left_out.into_iter().for_each(|(kind, count)| *self.left_out.entry(kind).or_default() += count);
+    fn add_events(&mut self, app: &str, count: u64) {
+        let start = self.names.len();
+        self.names.push_str(app);
+        self.apps.push((start..self.names.len(), count));
+        self.counts.events += count;
+    }
+}
+
+impl RunContents {
+    /// Adds the counts of a body.
+    pub fn add(&mut self, body: Contents) {
+        for (name, events) in body.apps {
+            self.add_events(&body.names[name], events);
+        }
+        self.counts.add(body.counts);
     }
 
     /// One message for each kind of record that was left out.
     pub fn left_out(&self) -> impl Iterator<Item = String> + '_ {
-        self.left_out.iter().map(|(kind, count)| {
+        self.counts.left_out.iter().map(|(kind, count)| {
             format!("{}{}", if kind.is_requested() { "" } else { "warning: " }, kind.describe(*count))
         })
     }
 
     /// The messages that describe the events, and say where to see them.
     pub fn summary(&self, connection: &Connection) -> Vec<String> {
-        let Some((first, last)) = self.times else { return Vec::new() };
-        let events = if self.events == 1 { "event" } else { "events" };
-        let failures = match self.known {
+        let Some((first, last)) = self.counts.times else { return Vec::new() };
+        let events = if self.counts.events == 1 { "event" } else { "events" };
+        let failures = match self.counts.known {
             0 => String::new(),
-            known => format!("; {} of {known} failed", self.failed),
+            known => format!("; {} of {known} failed", self.counts.failed),
         };
         let range = format!("from {} to {}", in_seconds(first), in_seconds(last));
-        let mut messages = vec![format!("Sent {} {events} of {} {range}{failures}.", self.events, self.named_apps())];
-        if self.has_environments {
+        let mut messages =
+            vec![format!("Sent {} {events} of {} {range}{failures}.", self.counts.events, self.named_apps())];
+        if self.counts.has_environments {
             // A key that can only write cannot read the setting.
             let note = "If the cluster splits environments, events with that label count for ENVIRONMENT/APP.";
             messages.push(note.to_owned());
@@ -112,12 +141,50 @@ impl Contents {
     }
 
     fn add_events(&mut self, app: &str, count: u64) {
-        self.events += count;
-        if let Some(events) = self.apps.get_mut(app) {
+        let hash = xxh3_64(app.as_bytes());
+        if let Some((_, events)) = self.apps.find_mut(hash, |(name, _)| name == app) {
             *events += count;
         } else if self.apps.len() < APPS_MAX {
-            self.apps.insert(app.to_owned(), count);
+            self.apps.insert_unique(hash, (app.to_owned(), count), |(name, _)| xxh3_64(name.as_bytes()));
         }
+    }
+
+    fn named_apps(&self) -> String {
+        let names = || {
+            let mut names: Vec<_> = self.apps.iter().map(|(name, _)| name.as_str()).collect();
+            names.sort_unstable();
+            names.join(", ")
+        };
+        match self.apps.len() {
+            1 => format!("1 app ({})", names()),
+            count @ ..=NAMED_MAX => format!("{count} apps ({})", names()),
+            APPS_MAX => format!("at least {APPS_MAX} apps"),
+            count => format!("{count} apps"),
+        }
+    }
+
+    fn warning(&self) -> Option<String> {
+        let singles = || self.apps.iter().filter(|(_, events)| *events == 1);
+        let count = singles().count();
+        let (example, _) = singles().min()?;
+        (self.apps.len() >= SUSPICIOUS_APPS_MIN && 2 * count > self.apps.len()).then(|| {
+            format!(
+                "warning: {count} of the {} apps have a single event, such as {example:?}. If the names contain IDs, undo the \
+                 import, and send it with --again and either --fixed-app NAME or --app FIELD. IDs in routes are grouped automatically.",
+                self.apps.len()
+            )
+        })
+    }
+}
+
+impl Counts {
+    fn add(&mut self, other: Counts) {
+        self.events += other.events;
+        other.times.into_iter().flat_map(|(first, last)| [first, last]).for_each(|time| self.add_time(time));
+        self.known += other.known;
+        self.failed += other.failed;
+        self.has_environments |= other.has_environments;
+        other.left_out.into_iter().for_each(|(kind, count)| *self.left_out.entry(kind).or_default() += count);
     }
 
     fn add_outcome(&mut self, outcome: Outcome, weight: Weight) {
@@ -129,29 +196,6 @@ impl Contents {
     fn add_time(&mut self, time: EventTime) {
         let (first, last) = self.times.unwrap_or((time, time));
         self.times = Some((first.min(time), last.max(time)));
-    }
-
-    fn named_apps(&self) -> String {
-        let names = || self.apps.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
-        match self.apps.len() {
-            1 => format!("1 app ({})", names()),
-            count @ ..=NAMED_MAX => format!("{count} apps ({})", names()),
-            APPS_MAX => format!("at least {APPS_MAX} apps"),
-            count => format!("{count} apps"),
-        }
-    }
-
-    fn warning(&self) -> Option<String> {
-        let mut singles = self.apps.iter().filter(|(_, events)| **events == 1);
-        let count = singles.clone().count();
-        let (example, _) = singles.next()?;
-        (self.apps.len() >= SUSPICIOUS_APPS_MIN && 2 * count > self.apps.len()).then(|| {
-            format!(
-                "warning: {count} of the {} apps have a single event, such as {example:?}. If the names contain IDs, undo the \
-                 import, and send it with --again and either --fixed-app NAME or --app FIELD. IDs in routes are grouped automatically.",
-                self.apps.len()
-            )
-        })
     }
 }
 
@@ -184,7 +228,7 @@ mod tests {
     #[test]
     fn the_warning_needs_many_apps_of_which_most_have_one_event() {
         for (singles, others, is_warned) in [(19, 0, false), (20, 0, true), (30, 30, false), (31, 30, true)] {
-            let mut contents = Contents::default();
+            let mut contents = RunContents::default();
             (0..singles + others)
                 .for_each(|app: u64| contents.add_events(&app.to_string(), 1 + u64::from(app >= singles)));
             assert_eq!(contents.warning().is_some(), is_warned, "{singles} and {others}");

@@ -89,16 +89,28 @@ pub fn waiting(recognised: &Result<Plan, DetectError>, name: &str, lines: usize)
 
 impl Input {
     /// Opens a file, or stdin for `None` and `-`, and prints the detected format. A pipe is live if there is a `stop`.
-    pub fn open(path: Option<&Path>, fields: &Fields, stop: Option<Stop>) -> Result<Input, Failure> {
-        let input = Input::open_quietly(path, fields, stop)?;
+    ///
+    /// `prefetched` is the source that [`prefetch`](crate::prefetch()) has opened for this path, if any.
+    pub fn open(
+        path: Option<&Path>,
+        prefetched: Option<Source>,
+        fields: &Fields,
+        stop: Option<Stop>,
+    ) -> Result<Input, Failure> {
+        let input = Input::open_quietly(path, prefetched, fields, stop)?;
         input.plan.describe().into_iter().for_each(|what| tell(format_args!("reading {} as {what}", name_of(path))));
         Ok(input)
     }
 
     /// Like [`Input::open`], without the message.
-    pub fn open_quietly(path: Option<&Path>, fields: &Fields, stop: Option<Stop>) -> Result<Input, Failure> {
+    pub fn open_quietly(
+        path: Option<&Path>,
+        prefetched: Option<Source>,
+        fields: &Fields,
+        stop: Option<Stop>,
+    ) -> Result<Input, Failure> {
         let name = name_of(path);
-        let source = Source::open_until(path, stop);
+        let source = prefetched.map_or_else(|| Source::open_until(path, stop), Ok);
         let Source { mut reader, position, length, is_compressed } =
             source.map_err(|error| Failure::new(Exit::Usage, format!("cannot open {name}: {error}")))?;
         let failed = |error: io::Error| Failure::io(format!("reading {name}"), &error);

@@ -26,6 +26,7 @@ mod lines;
 mod parquet;
 mod parquet_depth;
 mod pipe;
+mod prefetch;
 mod preview;
 mod rejects;
 mod report;
@@ -35,6 +36,7 @@ mod source;
 pub use chunk::{Chunker, Piece};
 pub use fields::Fields;
 pub use input::{Input, name_of};
+pub use prefetch::prefetch;
 pub use rejects::Written;
 pub use report::{SHOWN_MAX, bar as progress_bar};
 pub use source::Source;
@@ -213,10 +215,10 @@ async fn execute(arguments: &Arguments) -> Outcome {
         next_steps: Vec::new(),
     };
     let (mut failure, mut is_any_unread) = (None, false);
-    for (number, path) in (1..).zip(paths) {
+    for (number, (path, prefetched)) in (1..).zip(prefetch(paths)) {
         // A pipe under a given producer is cut by its content alone, so that it makes the same requests each time.
         let stop = (arguments.producer.is_none() && (path == &stdin[0] || !path.is_file())).then(Stop::default);
-        match run.open(path, stop.clone()).await? {
+        match run.open(path, prefetched, stop.clone()).await? {
             Ok(input) => failure = run.send(path, input, stop).await.err(),
             Err(unread) if number == paths.len() => failure = Some(unread),
             Err(unread) => {
@@ -353,12 +355,18 @@ struct Run<'a> {
 
 impl Run<'_> {
     /// The inner error concerns this input alone.
-    async fn open(&mut self, path: &Path, stop: Option<Stop>) -> Result<Result<Input, Failure>, Failure> {
+    async fn open(
+        &mut self,
+        path: &Path,
+        prefetched: Option<Source>,
+        stop: Option<Stop>,
+    ) -> Result<Result<Input, Failure>, Failure> {
         if self.arguments.files.is_empty() && io::stdin().is_terminal() {
             tell("reading events from the terminal, one per line; press Ctrl-D to finish");
         }
         let (tasks, path, fields, its_stop) = (tasks(), path.to_owned(), self.arguments.fields.clone(), stop.clone());
-        let mut opening = std::pin::pin!(tasks.blocking(move || Input::open(Some(&path), &fields, its_stop)));
+        let mut opening =
+            std::pin::pin!(tasks.blocking(move || Input::open(Some(&path), prefetched, &fields, its_stop)));
         loop {
             tokio::select! {
                 opened = &mut opening => return Ok(opened),
@@ -448,7 +456,7 @@ impl Run<'_> {
                     break (ledger, change);
                 }
                 Err(Abort::NeedsSmallBodies) => {
-                    input = Input::open_quietly(Some(path), &arguments.fields, None)?;
+                    input = Input::open_quietly(Some(path), None, &arguments.fields, None)?;
                     body_bytes = BODY_BYTES;
                 }
                 Err(Abort::Final(failure)) => return Err(failure),

@@ -119,7 +119,7 @@ impl Preview {
     fn of(path: &Path, fields: &Fields) -> Result<Preview, Failure> {
         let file = name_of(Some(path));
         let stop = (path == Path::new("-") || !path.is_file()).then(Stop::default);
-        let input = Input::open_quietly(Some(path), fields, stop)?;
+        let input = Input::open_quietly(Some(path), None, fields, stop)?;
         let read_as = input.plan.describe().unwrap_or_else(|| "NDJSON in the native format".to_owned());
         tell(format_args!("reading {file} as {read_as}"));
         let mut preview = Preview { file, read_as, ..Preview::default() };

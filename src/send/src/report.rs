@@ -2,7 +2,7 @@
 
 use super::advice::RUNS_MAX;
 use super::chunk::Body;
-use super::contents::Contents;
+use super::contents::RunContents;
 use super::ledger::{Ledger, Totals};
 use super::lines::Lines;
 use super::rejects::{RejectedLines, Written};
@@ -26,7 +26,7 @@ const FOR_TIME: [Reason; 3] = [Reason::TimestampInFuture, Reason::TimestampOutOf
 /// Prints progress, warnings and rejected lines.
 pub struct Report {
     /// What the acknowledged bodies of all inputs contained.
-    pub contents: Contents,
+    pub contents: RunContents,
     bar: ProgressBar,
     is_terminal: bool,
     started: Instant,
@@ -59,7 +59,7 @@ impl Report {
     /// Starts the report, with the files of `--rejects` and `--rejected-lines`.
     pub fn new(reasons: Option<Written>, rejected_lines_file: Option<Written>) -> Report {
         Report {
-            contents: Contents::default(),
+            contents: RunContents::default(),
             bar: ProgressBar::hidden(),
             is_terminal: std::io::stderr().is_terminal(),
             started: Instant::now(),

@@ -1,9 +1,10 @@
 //! Opens the events to send, from a file or stdin. Compression is detected from the first bytes.
 
 use super::pipe::{Pipe, Stop, is_stop};
+use flate2::bufread::MultiGzDecoder;
 use hourmark_readers::{Encoding, compression_of};
 use std::fs::File;
-use std::io::{self, Cursor, Read};
+use std::io::{self, BufReader, Cursor, Read};
 use std::os::fd::AsFd as _;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
@@ -13,7 +14,10 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use xxhash_rust::xxh3::Xxh3Default;
 
 /// The number of bytes needed to detect compression.
-const MAGIC_BYTES: usize = 4;
+pub const MAGIC_BYTES: usize = 4;
+
+/// The compressed bytes that are read at a time. zstd reads as many by default.
+const GZIP_BUFFER_BYTES: usize = 128 << 10;
 
 /// The bytes that a thread reads and then hashes at a time. They fit into the cache of its core.
 const HASHED_BYTES: usize = 1 << 20;
@@ -76,7 +80,7 @@ pub fn decompressed(mut raw: impl Read + Send + 'static) -> io::Result<(Box<dyn 
     let compression = compression_of(&start);
     let whole = Cursor::new(start).chain(raw);
     Ok(match compression {
-        Encoding::Gzip => (Box::new(flate2::read::MultiGzDecoder::new(whole)), true),
+        Encoding::Gzip => (Box::new(MultiGzDecoder::new(BufReader::with_capacity(GZIP_BUFFER_BYTES, whole))), true),
         Encoding::Zstd => (Box::new(zstd::stream::read::Decoder::new(whole)?), true),
         Encoding::Identity => (Box::new(whole), false),
     })

@@ -21,6 +21,8 @@ use bytes::Bytes;
 use cluster::environment::{Clock, Entropy, Environment, Listener, Network, Stream, TaskRunner, Tasks, WallClock};
 use futures::future::BoxFuture;
 use hourmark::domain::{EventTime, SketchConfig, TimeLimits};
+use hourmark::format::BatchBuilder;
+use hourmark::ingest::readers::{Expired, Layout, Sink};
 use simulation::environment::SimulatedDisk;
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -53,6 +55,24 @@ pub fn piece<'a>(input: &mut &'a [u8]) -> Option<&'a [u8]> {
     let (piece, rest) = rest.split_at(length);
     *input = rest;
     Some(piece)
+}
+
+/// Asserts that the executor and the reference reader give the same results for these lines.
+pub fn compare_readers(layout: &Layout, lines: &[u8]) {
+    let mut text = lines.to_vec();
+    if !text.ends_with(b"\n") {
+        text.push(b'\n');
+    }
+    // The executor skips texts under 1 KiB. The first copy fills its cache, and the end of the last one goes to the reference reader.
+    let text = text.repeat((1024 / text.len() + 1).max(3));
+    let output = |read: &dyn Fn(&mut Sink<'_>)| {
+        let mut builder = BatchBuilder::default();
+        let mut sink = Sink::new(&mut builder, LIMITS, Expired::default(), &|_| 0);
+        read(&mut sink);
+        let left_out = sink.left_out().clone();
+        (sink.finish(), left_out)
+    };
+    assert_eq!(output(&|sink| layout.read(&text, sink)), output(&|sink| layout.read_by_reference(&text, sink)));
 }
 
 /// Runs a future to its end on one thread. Time only passes when all tasks wait.

@@ -1,13 +1,15 @@
 //! Bodies of lines: every line has one verdict, whichever parser handles it.
 //!
-//! The body is parsed as a whole, where parsers learn the form of lines from earlier ones; then each line alone; then each
-//! line with an additional field that only the exact parser understands. All three must give the same.
+//! The body is parsed as a whole; then each line alone; then each line with an additional field. All three must give the same.
+//! The executor must also agree with the reference reader.
 
-use super::LIMITS;
+use super::{LIMITS, compare_readers};
 use hourmark::format::Batch;
+use hourmark::ingest::readers::Layout;
 use hourmark::ingest::{Format, Reason, Request};
 
 pub fn check(body: &[u8]) {
+    compare_readers(&Layout::default(), body);
     let whole = read(body);
     let mut numbered = Vec::new();
     let mut events = 0;
@@ -24,7 +26,7 @@ pub fn check(body: &[u8]) {
     assert!(json.rejections.count + count(&json) <= 1 + body.len() as u64);
 }
 
-/// The fast parsers do not handle a name with an escape, and no rule knows this field.
+/// An unknown field with an escape in its name changes nothing.
 fn check_slowly(line: &[u8], alone: &Request) {
     let Some(rest) = line.strip_prefix(b"{") else { return };
     if !matches!(rest.trim_ascii_start().first(), Some(b'"')) {

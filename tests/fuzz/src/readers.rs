@@ -1,7 +1,9 @@
 //! Files of any kind: what is recognised is read alike however its bytes arrive and wherever its lines are cut, into a valid batch.
+//! The executor must agree with the reference reader.
 //!
 //! The length of the input chooses the options and a wrapper, so that the corpus is of plain files.
 
+use super::compare_readers;
 use hourmark::domain::EventTime;
 use hourmark::format::Batch;
 use hourmark::ingest::readers::{Mapping, Options, Plan, without_details};
@@ -84,6 +86,7 @@ fn check_with(input: &[u8], options: &Options) {
     let lines = lines_of(&plan, input, usize::MAX);
     assert_eq!(lines, lines_of(&plan, input, 1 + input.len() / 5));
     let Some(lines) = lines else { return };
+    compare_readers(&plan.layout, &lines);
     let (whole, left_out) = plan.layout.encode_counting(&lines);
     // `--dry-run` and `report` must see what `send` sends.
     let mut visited = 0;

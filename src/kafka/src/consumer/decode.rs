@@ -6,15 +6,19 @@ use crate::values::{Mapper, Values};
 use cluster_base::PartitionId;
 use hourmark_ingest::{Permit, Source as _};
 use hourmark_model::domain::{Expiry, RouteTemplates, TimeLimits, slot_of};
-use hourmark_model::format::{Batch, BatchBuilder, CountedOffsets, RecordCounts, WEIGHTED_BATCH_BYTES_MAX};
+use hourmark_model::format::{
+    BATCH_BYTES_MAX, Batch, BatchBuilder, CountedOffsets, RecordCounts, WEIGHTED_BATCH_BYTES_MAX,
+};
 use hourmark_readers::{Batches, Expired, Reason, Rejections, Sink};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// The values in a chunk, unless it is a single record. Their events fit into any batch, even if `{id}` makes all routes longer.
-const CHUNK_BYTES_MAX: usize = WEIGHTED_BATCH_BYTES_MAX / 4;
+/// The values in a chunk, unless it is a single record. Their events fit into a batch, even if `{id}` makes all routes longer.
+/// Large chunks are faster, because each chunk repeats the names of its apps and routes, and every replica looks them up.
+const CHUNK_BYTES_MAX: usize = BATCH_BYTES_MAX / 4;
+const WEIGHTED_CHUNK_BYTES_MAX: usize = WEIGHTED_BATCH_BYTES_MAX / 4;
 
 /// Takes the place of the partition for events that a restored backup already has.
 const COUNTED: u16 = u16::MAX;
@@ -84,6 +88,7 @@ impl Decoder {
     ) -> Result<Vec<Chunk>, records::Error> {
         let FetchedPartition { index, aborted, records: mut bytes, .. } = fetched;
         let mut aborted = Aborted::new(aborted);
+        let bytes_max = if self.mapper.layout().has_weights() { WEIGHTED_CHUNK_BYTES_MAX } else { CHUNK_BYTES_MAX };
         let mut chunks = Vec::new();
         let mut values = Values::new(self.mapper.clone());
         // `values` has the records of `start..end`.
@@ -110,12 +115,12 @@ impl Decoder {
                     let offset = u64::try_from(record.offset).ok().filter(|offset| (end..wanted.end).contains(offset));
                     offsets_present += u64::from(offset.is_some());
                     let Some(offset) = offset.filter(|_| is_visible) else { continue };
-                    if start < offset && values.bytes() + record.value.map_or(0, <[u8]>::len) > CHUNK_BYTES_MAX {
+                    if start < offset && values.bytes() + record.value.map_or(0, <[u8]>::len) > bytes_max {
                         let full = std::mem::replace(&mut values, Values::new(self.mapper.clone()));
                         chunks.push(self.finish(index, offset, epoch, full, permit)?);
                         start = offset;
                     }
-                    values.push(&record);
+                    values.push_unhashed(&record);
                     end = offset + 1;
                 }
                 // Compaction may have removed the last records of the batch.

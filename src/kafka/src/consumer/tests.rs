@@ -270,10 +270,10 @@ async fn bad_records_gaps_and_large_batches_do_not_hold_the_reader_up() {
         partition.append(0, -1, None, &["{\"app_id\":".to_owned()]);
         // Compaction leaves such gaps.
         partition.end += 100;
-        partition.produce(3, -1, 0..4000);
+        partition.produce(3, -1, 0..12_000);
     });
     world.catch_up().await;
-    world.assert_counted(0..4000);
+    world.assert_counted(0..12_000);
     assert_eq!(world.bad_records.list().len(), 1);
 }
 

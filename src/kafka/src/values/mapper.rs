@@ -3,12 +3,10 @@
 use crate::records::Record;
 use hourmark_model::domain::{APP_ID_BYTES_MAX, EventTime};
 use hourmark_model::format::RecordCounts;
+use hourmark_readers::spans::entries;
 use hourmark_readers::{Field, FieldFilter, LABEL_FIELDS_MAX, LabelField, Layout, Options};
 use memchr::memmem::Finder;
-use serde::de::{Deserializer, MapAccess, Visitor};
-use serde_json::value::RawValue;
 use serde_json::{Map, Value};
-use std::fmt;
 
 /// How the values of records are read. By default, they have the native fields.
 #[derive(Debug, Clone)]
@@ -113,19 +111,26 @@ impl Mapper {
         Mapper { layout: self.layout.with_weights(field), weight: field.map(Name::new), ..self }
     }
 
-    pub(super) fn layout(&self) -> &Layout {
+    pub(crate) fn layout(&self) -> &Layout {
         &self.layout
     }
 
-    /// Counts the named fields that an object lacks, and returns whether it has the app and the time.
-    pub(super) fn check_fields(&self, object: &[u8], counts: &mut RecordCounts) -> [bool; 2] {
+    /// Counts the named optional fields that an object lacks.
+    pub(super) fn count_missing_fields(&self, object: &[u8], counts: &mut RecordCounts) {
+        self.check_fields(object, [None; 2], counts);
+    }
+
+    /// Like [`Mapper::count_missing_fields`], and returns whether the object has the app and the time, if their names are given.
+    fn check_fields(&self, object: &[u8], [app, time]: [Option<&Name>; 2], counts: &mut RecordCounts) -> [bool; 2] {
         let [b'{', inside @ .., b'}'] = object else { return [true; 2] };
-        let names =
-            [self.app.as_ref(), Some(&self.time), self.route.as_ref(), self.status.as_ref(), self.weight.as_ref()];
-        let [has_app, has_time, has_route, has_status, has_weight] = match memchr::memchr2(b'{', b'\\', inside) {
-            None => names.map(|name| name.is_some_and(|name| name.is_in_flat(object))),
-            Some(_) => has_paths(object, names.map(|name| Some(name?.path.as_str()))),
-        };
+        let names = [app, time, self.route.as_ref(), self.status.as_ref(), self.weight.as_ref()];
+        // The names usually come before any labels, route template or escape. Then the object need not be parsed.
+        let flat = &inside[..memchr::memchr2(b'{', b'\\', inside).unwrap_or(inside.len())];
+        let mut found = names.map(|name| name.is_none_or(|name| name.is_in_flat(flat)));
+        if flat.len() < inside.len() && found != [true; 5] {
+            found = has_paths(str::from_utf8(object).unwrap_or_default(), names.map(|name| Some(name?.path.as_str())));
+        }
+        let [has_app, has_time, has_route, has_status, has_weight] = found;
         counts.no_route_field += u64::from(self.route.is_some() && !has_route);
         counts.no_status_field += u64::from(self.status.is_some() && !has_status);
         counts.no_weight_field += u64::from(self.weight.is_some() && !has_weight);
@@ -140,8 +145,9 @@ impl Mapper {
         record: &Record<'_>,
         counts: &mut RecordCounts,
     ) {
-        let [has_app, has_time] = self.check_fields(&lines[start..], counts);
-        let app = self.app.as_ref().zip(record.key).filter(|_| !has_app);
+        let app = self.app.as_ref().filter(|_| record.key.is_some());
+        let [has_app, has_time] = self.check_fields(&lines[start..], [app, Some(&self.time)], counts);
+        let app = app.zip(record.key).filter(|_| !has_app);
         // A key that cannot be an app is left out, so the record is rejected for its missing app.
         let app = app.and_then(|(name, key)| {
             Some((name, std::str::from_utf8(key).ok().filter(|key| key.len() <= APP_ID_BYTES_MAX)?))
@@ -163,10 +169,16 @@ impl Name {
         Name { path: path.to_owned(), quoted: Finder::new(Value::from(path).to_string().as_bytes()).into_owned() }
     }
 
-    /// Like [`has_paths`] for an object without inner objects and escapes, without parsing it.
-    fn is_in_flat(&self, object: &[u8]) -> bool {
-        let is_name = |at: usize| object[at + self.quoted.needle().len()..].trim_ascii_start().starts_with(b":");
-        self.quoted.find_iter(object).any(is_name)
+    /// Like [`has_paths`] for the first fields of an object, which must have no inner objects and no escapes.
+    fn is_in_flat(&self, mut fields: &[u8]) -> bool {
+        // `find_iter` would copy the finder for each record.
+        while let Some(at) = self.quoted.find(fields) {
+            fields = fields[at + self.quoted.needle().len()..].trim_ascii_start();
+            if fields.starts_with(b":") {
+                return true;
+            }
+        }
+        false
     }
 
     /// Adds this field to the object with which `lines` ends. The readers also accept a dotted path as one name.
@@ -183,33 +195,13 @@ impl Name {
 }
 
 /// Returns whether an object has a field at each path. Invalid JSON counts as having all, so that it is reported as it was sent.
-fn has_paths<const N: usize>(object: &[u8], paths: [Option<&str>; N]) -> [bool; N] {
-    serde_json::Deserializer::from_slice(object).deserialize_map(HasPaths(paths)).unwrap_or([true; N])
-}
-
-struct HasPaths<'p, const N: usize>([Option<&'p str>; N]);
-
-impl<'a, const N: usize> Visitor<'a> for HasPaths<'_, N> {
-    type Value = [bool; N];
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("an object")
-    }
-
-    fn visit_map<A: MapAccess<'a>>(self, mut object: A) -> Result<[bool; N], A::Error> {
-        let mut found = [false; N];
-        while let Some((name, value)) = object.next_entry::<&'a RawValue, &'a RawValue>()? {
-            let unescaped: String;
-            let mut name = name.get().trim_matches('"');
-            if name.contains('\\') {
-                unescaped = serde_json::from_str(&format!("\"{name}\"")).unwrap_or_default();
-                name = &unescaped;
-            }
-            let rests = self.0.map(|path| path?.strip_prefix(name));
-            let inner = rests.map(|rest| rest?.strip_prefix('.').filter(|_| value.get().starts_with('{')));
-            let has_inner = if inner == [None; N] { [false; N] } else { has_paths(value.get().as_bytes(), inner) };
-            found = std::array::from_fn(|at| found[at] || has_inner[at] || rests[at] == Some(""));
-        }
-        Ok(found)
-    }
+fn has_paths<const N: usize>(object: &str, paths: [Option<&str>; N]) -> [bool; N] {
+    let mut found = [false; N];
+    let is_object = entries(object, &mut |name, value| {
+        let rests = paths.map(|path| path?.strip_prefix(name));
+        let inner = rests.map(|rest| rest?.strip_prefix('.').filter(|_| value.starts_with('{')));
+        let has_inner = if inner == [None; N] { [false; N] } else { has_paths(value, inner) };
+        found = std::array::from_fn(|at| found[at] || has_inner[at] || rests[at] == Some(""));
+    });
+    if is_object { found } else { [true; N] }
 }

@@ -1,4 +1,4 @@
-//! Turns the values of records into lines of JSON for the readers.
+//! Joins the values of records into one text, so that the readers can parse them in bulk.
 //!
 //! A value is one JSON object, or several with one on each line. If a single object lacks the app or the time, the record's key or
 //! timestamp is added under the name of that field. The events of a record never depend on other records.
@@ -65,6 +65,12 @@ impl Values {
     pub fn push(&mut self, record: &Record<'_>) {
         let value = record.value.unwrap_or_default();
         self.hash = xxh3_64_with_seed(value, xxh3_64_with_seed(record.key.unwrap_or_default(), self.hash));
+        self.push_unhashed(record);
+    }
+
+    /// Like [`Values::push`] for a record that is identified by its offset. The values must not be submitted as a [`Source`].
+    pub(crate) fn push_unhashed(&mut self, record: &Record<'_>) {
+        let value = record.value.unwrap_or_default();
         match format::text_of(value) {
             Ok(text) => self.push_text(text, record),
             Err(reason) => {
@@ -113,7 +119,7 @@ impl Values {
             Some(end) if text[..end].trim_ascii_end().ends_with(b"}") && is_object(&text[end..]) => {
                 self.line_count += memchr::memchr_iter(b'\n', text).count() as u64;
                 for line in text.split(|byte| *byte == b'\n') {
-                    self.mapper.check_fields(line.trim_ascii(), &mut self.counts);
+                    self.mapper.count_missing_fields(line.trim_ascii(), &mut self.counts);
                 }
             }
             // One object that is formatted for people.

@@ -39,6 +39,9 @@ fn the_key_and_the_timestamp_stand_in_only_for_missing_fields() {
         (r#""timestamp":1795348700000"#, "k\"ey", OWN_MS),
         (r#""note":"app_id","other":"timestamp""#, "k\"ey", RECORD_MS),
         (r#""inner":{"app_id":"no","timestamp":1}"#, "k\"ey", RECORD_MS),
+        (r#""app_id":"own","timestamp":1795348700000,"route":"/{id}""#, "own", OWN_MS),
+        (r#""app_id":"own","route":"/{id}","timestamp":1795348700000"#, "own", OWN_MS),
+        (r#""note":"app_id","app_id":"own","labels":{"timestamp":1}"#, "own", RECORD_MS),
         (r#""inner":{},"app_id":"own""#, "own", RECORD_MS),
         (r#""note":"\"app_id\":""#, "k\"ey", RECORD_MS),
     ] {

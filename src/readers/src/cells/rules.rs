@@ -46,7 +46,7 @@ pub struct Rules {
     pub kinds: &'static [&'static str],
     pub times: Times,
     pub marks: Marks,
-    unit: Option<Unit>,
+    pub unit: Option<Unit>,
     /// See [`Choice::is_value_end`].
     is_value_end: bool,
     /// The start and the unit of times that are offsets.
@@ -88,6 +88,11 @@ impl Rules {
             (Some(None), _) | (None, Some(b';' | b'\t' | b'|')) => Marks::Unknown,
             (None, _) => Marks::PointAssumed,
         };
+    }
+
+    /// Returns whether the time is a timestamp and the response time a duration, so that each can be read alone.
+    pub fn has_independent_cells(&self) -> bool {
+        self.offsets.is_none() && !self.is_value_end
     }
 
     /// The time and the response time of a record.

@@ -6,6 +6,6 @@ pub mod jmeter_labels;
 pub mod jmeter_xml;
 pub mod logs;
 pub mod objects;
-pub mod separators;
 pub mod table;
+pub mod target;
 pub mod wrappers;

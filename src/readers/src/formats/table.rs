@@ -3,9 +3,9 @@
 //! Rows are split here, and not by a library for CSV: those take a stray quote for the start of a cell of many lines, which swallows the
 //! rows after it without a word, and cannot say where a file may be cut so that its parts are read in parallel.
 
-use super::separators;
+use super::target::Target;
 use crate::Reason;
-use crate::cells::record::{CELLS, Cell, Cells, TIME, VALUE, shown};
+use crate::cells::record::{Cell, Cells, VALUE, shown};
 use crate::cells::rules::{Detail, RowError, time_of};
 use crate::cells::time::looks_like_time;
 use crate::detect::columns::{AmbiguousColumns, COLUMNS_MAX, Choice, Column, choose, is_usual_name, tool_of};
@@ -16,6 +16,7 @@ use crate::optional::{Optional, OptionalField};
 use crate::options::Options;
 use crate::stages::encoding::text;
 use crate::syntax::BYTE_ORDER_MARK;
+use crate::vector::{find, positions};
 use hourmark_model::domain::LabelName;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -93,13 +94,13 @@ pub struct Unclosed;
 
 /// Calls `each` with the number and the text of every cell. Returns how many there are.
 ///
-/// This defines how a row is read. [`separators::split`] is faster, and leaves unusual rows to it.
+/// This defines how a row is read. The executor is faster, and leaves unusual rows to it.
 pub fn split<'a>(line: &'a [u8], separator: u8, mut each: impl FnMut(usize, Cell<'a>)) -> Result<usize, Unclosed> {
     let (mut rest, mut number) = (line, 0);
     loop {
         let in_quotes = if matches!(rest, [b'"' | b' ', ..]) { quoted(rest, separator)? } else { None };
         let (cell, end) = in_quotes.unwrap_or_else(|| {
-            let end = memchr::memchr(separator, rest).unwrap_or(rest.len());
+            let end = find(rest, 0, [separator]).unwrap_or(rest.len());
             (Cow::Borrowed(rest[..end].trim_ascii()), end)
         });
         each(number, cell);
@@ -142,55 +143,6 @@ impl Table {
         detail: Detail,
         optional: &mut Optional<'a>,
     ) -> Result<Option<Cells<'a>>, RowError> {
-        match self.quick_cells(line, optional) {
-            Some([app, time, clock, value, kind, filter]) => {
-                Ok(Some([app.into(), time.into(), clock.into(), value.into(), kind.into(), filter.into()]))
-            }
-            None => self.any_cells(line, detail, optional),
-        }
-    }
-
-    /// The cells of a row of the table's width that has a time. `None` leaves a row to [`Table::any_cells`].
-    #[inline]
-    fn quick_cells<'a>(&self, line: &'a [u8], optional: &mut Optional<'a>) -> Option<[&'a [u8]; CELLS]> {
-        let mut cells = [&line[..0]; CELLS];
-        let mut is_escaped = false;
-        let roles = &self.roles[..];
-        let count = separators::split(line, self.separator, roles.len(), |column, cell| {
-            let role = roles[column];
-            if role == Role::default() {
-                return;
-            }
-            let cell = match cell {
-                [b'"', inner @ .., b'"'] => {
-                    is_escaped |= inner.contains(&b'"');
-                    inner
-                }
-                plain => plain.trim_ascii(),
-            };
-            let mut places = role.cells;
-            while places != 0 {
-                cells[places.trailing_zeros() as usize] = cell;
-                places &= places - 1;
-            }
-            if role.is_label {
-                self.add_labels(column, cell, optional);
-            }
-            if let Some(field) = role.optional {
-                optional.set_cell(field, Cow::Borrowed(cell));
-            }
-        })?;
-        (count == self.width && !is_escaped && !cells[TIME].is_empty()).then_some(cells)
-    }
-
-    #[inline(never)]
-    fn any_cells<'a>(
-        &self,
-        line: &'a [u8],
-        detail: Detail,
-        optional: &mut Optional<'a>,
-    ) -> Result<Option<Cells<'a>>, RowError> {
-        *optional = Optional::default();
         // IIS does not quote, so a client may put a quote anywhere. Tomcat quotes cells that have spaces.
         let is_unquoted = self.is_w3c && split(line, self.separator, |_, _| {}) != Ok(self.width);
         let (mut cells, mut filled) = (Cells::default(), 0);
@@ -199,7 +151,7 @@ impl Table {
                 filled = column + 1;
             }
             let role = self.roles.get(column).copied().unwrap_or_default();
-            for place in (0..cells.len()).filter(|place| role.cells & (1 << place) != 0) {
+            for place in positions(role.cells.into()) {
                 cells[place] = cell.clone();
             }
             if role.is_label {
@@ -292,6 +244,16 @@ impl Table {
         self.top.iter().any(|line| {
             self.cells(line, Detail::ReasonOnly, &mut Optional::default()).ok().flatten().is_some_and(is_row)
         })
+    }
+
+    /// Returns the used columns and their uses.
+    pub fn targets(&self) -> Vec<(usize, Target)> {
+        let labels = self.labels.iter().enumerate().map(|(index, (_, column))| (*column, Target::Label(index)));
+        let others = self.roles.iter().enumerate().flat_map(|(column, role)| {
+            let targets = positions(role.cells.into()).map(Target::Cell).chain(role.optional.map(Target::Optional));
+            targets.map(move |target| (column, target))
+        });
+        others.chain(labels).collect()
     }
 
     /// Whether events are made of this column.
@@ -506,42 +468,4 @@ fn without_header(row: &[String], mapping: &Mapping) -> Option<Vec<String>> {
     };
     let name = |column: usize| known.get(column).map_or(format!("column {}", column + 1), |name| (*name).to_owned());
     (is_jmeter || mapping.value.as_deref().is_some_and(is_number)).then(|| (0..row.len()).map(name).collect())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use proptest::prelude::*;
-
-    /// Plain, quoted and malformed cells, long enough to cross the blocks of the fast path at every place.
-    const CELL: &str = r#"[a1 ]{1,40}|"([a,; ]|""){0,40}"|"[a,]{0,70}"|[a1]{0,3}|[a" ]{0,3}"#;
-
-    proptest! {
-        #[test]
-        fn the_fast_path_reads_rows_like_the_reference(
-            row in prop::collection::vec(CELL, 3..9),
-            separator in prop::sample::select(vec![",", ";", " "]),
-            wanted in 0..10_usize,
-        ) {
-            let line = row.join(separator);
-            let (line, separator) = (line.as_bytes(), separator.as_bytes()[0]);
-            let (mut expected, mut found) = (Vec::new(), Vec::new());
-            let width = split(line, separator, |_, cell| expected.push(cell.into_owned()));
-            let count = separators::split(line, separator, wanted, |_, cell| {
-                found.push(match cell {
-                    [b'"', inner @ .., b'"'] => text(inner).replace("\"\"", "\"").into_bytes(),
-                    plain => plain.trim_ascii().to_vec(),
-                });
-            });
-            let is_quoted = |cell: &str| {
-                let inner = cell.strip_prefix('"').and_then(|cell| cell.strip_suffix('"'));
-                inner.is_some_and(|inner| !inner.replace("\"\"", "").contains('"'))
-            };
-            prop_assert!(count.is_some() || row.iter().any(|cell| cell.contains('"') && !is_quoted(cell)));
-            if let Some(count) = count {
-                expected.truncate(wanted);
-                prop_assert_eq!((Ok(count), found), (width, expected));
-            }
-        }
-    }
 }

@@ -3,8 +3,7 @@
 use crate::Reason;
 use hourmark_model::domain::ResponseTime;
 
-/// A response time of a day is more likely a shorter one in another unit. The fast parsers leave it to the exact one, so that the
-/// usual lines are not checked for it.
+/// A response time of a day is more likely a shorter one in another unit.
 pub const AMBIGUOUS_MIN: ResponseTime = ResponseTime(86_400_000_000_000);
 
 const NANOSECONDS_MAX: u64 = ResponseTime::MAX.0;
@@ -30,17 +29,6 @@ const _: () =
 /// `None` for a number with a sign, an exponent or more than 19 digits, for one of [`AMBIGUOUS_MIN`] or more, and for invalid JSON.
 #[inline]
 pub(super) fn fast(text: &[u8]) -> Option<(u64, &[u8])> {
-    up_to::<{ AMBIGUOUS_MIN.0 - 1 }>(text)
-}
-
-/// The text after a number in a field that is ignored, such as a count of bytes.
-#[inline]
-pub(super) fn skip(text: &[u8]) -> Option<&[u8]> {
-    up_to::<NANOSECONDS_MAX>(text).map(|(_, rest)| rest)
-}
-
-#[inline]
-fn up_to<const MAX: u64>(text: &[u8]) -> Option<(u64, &[u8])> {
     let (whole, rest) = digits(text, 0);
     let whole_digits = text.len() - rest.len();
     if whole_digits == 0 || (text[0] == b'0' && whole_digits > 1) {
@@ -63,12 +51,12 @@ fn up_to<const MAX: u64>(text: &[u8]) -> Option<(u64, &[u8])> {
         let unit = POWERS[fraction_digits - 6];
         round_half_even(mantissa / unit, (mantissa % unit).cmp(&(unit / 2)), mantissa.is_multiple_of(unit))?
     };
-    (nanoseconds <= MAX).then_some((nanoseconds, rest))
+    (nanoseconds < AMBIGUOUS_MIN.0).then_some((nanoseconds, rest))
 }
 
 /// [`fast`], but without a loop for numbers of at most seven bytes, such as `1234.56`.
 #[inline(always)]
-pub(super) fn fast_short(text: &[u8]) -> Option<(u64, &[u8])> {
+pub(crate) fn fast_short(text: &[u8]) -> Option<(u64, &[u8])> {
     const HIGHS: u64 = u64::from_le_bytes([0x80; 8]);
     let Some(eight) = text.first_chunk::<8>() else { return fast(text) };
     let digits = u64::from_le_bytes(*eight) ^ u64::from_le_bytes([b'0'; 8]);
@@ -93,7 +81,7 @@ pub(super) fn fast_short(text: &[u8]) -> Option<(u64, &[u8])> {
 
 /// The value of eight digits, the first in the lowest byte; each byte is 0 to 9.
 #[inline]
-fn eight_digits(digits: u64) -> u64 {
+pub(super) fn eight_digits(digits: u64) -> u64 {
     let pairs = (digits * 10 + (digits >> 8)) & 0x00ff_00ff_00ff_00ff;
     let fours = (pairs * 100 + (pairs >> 16)) & 0x0000_ffff_0000_ffff;
     (fours * 10_000 + (fours >> 32)) & 0xffff_ffff

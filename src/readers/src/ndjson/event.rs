@@ -1,7 +1,6 @@
-//! One event, as every parser returns it.
+//! One event of the native format.
 
 use crate::Reason;
-use crate::labels::RawLabels;
 use crate::optional::Optional;
 use hourmark_model::domain::{self, EventTime, ResponseTime, TimeLimits};
 use std::borrow::Cow;
@@ -21,7 +20,7 @@ pub struct Event<'a> {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Record<'a> {
     pub(super) required: Event<'a>,
-    pub(super) optional: Optional<'a>,
+    pub(crate) optional: Optional<'a>,
 }
 
 impl Record<'_> {
@@ -31,12 +30,6 @@ impl Record<'_> {
         let Event { time, response_time, .. } = self.required;
         let details = self.optional.details(number, time, response_time);
         domain::Event { app_id: &self.required.app_id, time, response_time, details }
-    }
-
-    /// Returns the labels of the event.
-    #[inline]
-    pub(crate) fn labels(&self) -> &RawLabels<'_> {
-        &self.optional.labels
     }
 }
 

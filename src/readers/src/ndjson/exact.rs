@@ -1,4 +1,4 @@
-//! The exact parser: all of JSON, with the rules checked in the order of [`Reason`].
+//! Parses all of JSON, with the rules checked in the order of [`Reason`].
 //!
 //! Values are taken as their raw text, so that numbers of any length keep all their digits, unknown fields are skipped at
 //! any depth without recursion, and a string that no Unicode text can hold (a lone surrogate) makes only its own field invalid.
@@ -7,13 +7,13 @@ use super::event::{Event, Record, check_time};
 use super::{decimal, timestamp};
 use crate::cells::rules::app_fault;
 use crate::formats::objects::read_optional;
+use crate::json::has_escapes;
+use crate::json_members::members;
 use crate::optional::Optional;
 use crate::{Field, Reason};
 use hourmark_model::domain::{AppId, ResponseTime, TimeLimits};
-use serde::de::{Deserializer, IgnoredAny, MapAccess, Visitor};
-use serde_json::value::RawValue;
+use serde::de::IgnoredAny;
 use std::borrow::Cow;
-use std::fmt;
 
 /// Reads one line that is neither blank nor too long.
 pub(super) fn record<'a>(
@@ -28,7 +28,7 @@ pub(super) fn record<'a>(
     let response_time = fields.response_time.ok_or(Reason::MissingField(Field::ResponseTime))?;
     let app_id = string(app_id).filter(|app_id| AppId::check(app_id).is_ok()).ok_or(Reason::BadAppId)?;
     let time = check_time(limits, time_ms(timestamp)?)?;
-    let response_time = ResponseTime(nanoseconds(response_time)?);
+    let response_time = self::response_time(response_time.as_bytes())?;
     Ok(Record { required: Event { app_id, time, response_time }, optional: fields.optional })
 }
 
@@ -53,15 +53,21 @@ fn fields_of_rejected(line: &[u8]) -> Fields<'_> {
     text.and_then(|text| fields(text.trim_start_matches('\u{feff}'), None).ok()).unwrap_or_default()
 }
 
-fn time_ms(raw: &str) -> Result<u64, Reason> {
+/// Reads the JSON of a timestamp.
+pub(crate) fn time_ms(raw: &str) -> Result<u64, Reason> {
     if is_number(raw) {
-        return timestamp::epoch_ms(raw);
+        return timestamp::thirteen_digits(raw.as_bytes()).map_or_else(|| timestamp::epoch_ms(raw), Ok);
     }
     timestamp::with_any_offset(string(raw).ok_or(Reason::BadTimestamp)?.as_bytes())
 }
 
-fn nanoseconds(raw: &str) -> Result<u64, Reason> {
-    if is_number(raw) { decimal::nanoseconds(raw) } else { Err(Reason::BadResponseTime) }
+/// Reads the JSON of a response time.
+pub(crate) fn response_time(raw: &[u8]) -> Result<ResponseTime, Reason> {
+    if let Some((nanoseconds, [])) = decimal::fast(raw) {
+        return Ok(ResponseTime(nanoseconds));
+    }
+    let number = str::from_utf8(raw).ok().filter(|raw| is_number(raw)).ok_or(Reason::BadResponseTime)?;
+    decimal::nanoseconds(number).map(ResponseTime)
 }
 
 fn is_number(raw: &str) -> bool {
@@ -71,7 +77,11 @@ fn is_number(raw: &str) -> bool {
 /// The text of a JSON string; `None` for another kind of value and for text with a lone surrogate.
 fn string(raw: &str) -> Option<Cow<'_, str>> {
     let inside = raw.strip_prefix('"')?.strip_suffix('"')?;
-    if inside.contains('\\') { serde_json::from_str(raw).ok().map(Cow::Owned) } else { Some(Cow::Borrowed(inside)) }
+    if has_escapes(inside.as_bytes()) {
+        serde_json::from_str(raw).ok().map(Cow::Owned)
+    } else {
+        Some(Cow::Borrowed(inside))
+    }
 }
 
 /// The raw JSON of the three required fields, and the optional fields.
@@ -92,44 +102,26 @@ fn fields<'a>(text: &'a str, weight_field: Option<&str>) -> Result<Fields<'a>, R
             Err(_) => Err(Reason::InvalidJson),
         };
     }
-    let mut json = serde_json::Deserializer::from_str(text);
-    let fields = json.deserialize_map(FieldsVisitor { weight_field }).map_err(|_| Reason::InvalidJson)?;
-    if let Some(field) = fields.duplicate {
-        return Err(Reason::DuplicateField(field));
+    let mut fields = Fields::default();
+    let end = members(text, |name, value| fields.add(name, value, weight_field)).ok_or(Reason::InvalidJson)?;
+    match fields.duplicate {
+        Some(field) => Err(Reason::DuplicateField(field)),
+        None if end < text.len() => Err(Reason::InvalidJson),
+        None => Ok(fields),
     }
-    json.end().map_err(|_| Reason::InvalidJson)?;
-    Ok(fields)
 }
 
-struct FieldsVisitor<'w> {
-    weight_field: Option<&'w str>,
-}
-
-impl<'de> Visitor<'de> for FieldsVisitor<'_> {
-    type Value = Fields<'de>;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("an event")
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut object: A) -> Result<Fields<'de>, A::Error> {
-        let mut fields = Fields::default();
-        while let Some((name, value)) = object.next_entry::<&'de RawValue, &'de RawValue>()? {
-            let name = string(name.get());
-            let (field, place) = match name.as_deref() {
-                Some("app_id") => (Field::AppId, &mut fields.app_id),
-                Some("timestamp") => (Field::Timestamp, &mut fields.timestamp),
-                Some("response_time_ms") => (Field::ResponseTime, &mut fields.response_time),
-                Some(name) => {
-                    read_optional(name, value.get(), self.weight_field, &mut fields.optional);
-                    continue;
-                }
-                None => continue,
-            };
-            if place.replace(value.get()).is_some() {
-                fields.duplicate.get_or_insert(field);
-            }
+impl<'a> Fields<'a> {
+    #[inline]
+    fn add(&mut self, name: &str, value: &'a str, weight_field: Option<&str>) {
+        let (field, place) = match name {
+            "app_id" => (Field::AppId, &mut self.app_id),
+            "timestamp" => (Field::Timestamp, &mut self.timestamp),
+            "response_time_ms" => (Field::ResponseTime, &mut self.response_time),
+            _ => return read_optional(name, value, weight_field, &mut self.optional),
+        };
+        if place.replace(value).is_some() {
+            self.duplicate.get_or_insert(field);
         }
-        Ok(fields)
     }
 }

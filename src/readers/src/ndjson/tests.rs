@@ -1,9 +1,11 @@
-//! Lines by the rules, and the fast parser compared with the exact one.
+//! Lines by the rules, and the executor compared with them.
 
 use super::*;
-use crate::Field;
-use hourmark_model::domain::AppId;
+use crate::{Field, Layout, Sink};
+use hourmark_model::domain::{EventTime, ResponseTime};
+use hourmark_model::format::BatchBuilder;
 use proptest::prelude::*;
+use std::borrow::Cow;
 
 const GOOD: &str = r#"{"app_id":"a","timestamp":"2024-02-29T12:00:00Z","response_time_ms":12.5}"#;
 const NOON: EventTime = EventTime(1_709_208_000_000);
@@ -156,7 +158,7 @@ fn nearly_common() -> impl Strategy<Value = String> {
     (prop::collection::vec(field, 0..5), space()).prop_map(|(fields, end)| format!("{{{}}}{end}", fields.join(",")))
 }
 
-/// Common lines, which the fast parser reads.
+/// Common lines, which the executor reads.
 fn common_line() -> impl Strategy<Value = String> {
     let time = prop_oneof![
         r#""20(24|23)-(0[1-9]|1[0-2])-(0[1-9]|2[0-9])T1[0-9]:[0-5][0-9]:[0-5][0-9](\.[0-9]{1,9})?(Z|[+-]0[01]:30)""#,
@@ -204,48 +206,37 @@ fn detailed_line() -> impl Strategy<Value = String> {
     })
 }
 
-/// Reads a line with both parsers; true if the fast one handles it.
+/// Reads a line with both readers; true if the executor handles it.
 fn agree(line: &[u8]) -> Result<bool, TestCaseError> {
-    let mut parser = Parser::with_weights(TimeLimits::NONE, Some("n"));
-    let fast = parser.fast(line).filter(|(_, _, rest)| rest.is_empty());
-    let is_fast = fast.is_some();
-    if let Some((record, _, _)) = fast {
-        prop_assert_eq!(parser.exact(line), Ok(Some(record)), "{}", String::from_utf8_lossy(line));
-    }
-    Ok(is_fast)
+    agree_after(GOOD, line)
 }
 
-/// If the template of the line `learned` fits `line`, it reads what the exact parser reads. Returns whether it fits.
-fn template_agrees(learned: &str, line: &[u8]) -> Result<bool, TestCaseError> {
-    let mut parser = Parser::with_weights(TimeLimits::NONE, Some("n"));
-    let _ = parser.first_record(format!("{learned}\n").as_bytes());
-    let body = [line, b"\n", &[b' '; 40]].concat();
-    let mut optional = Optional::default();
-    let read = parser.like_previous(&body).or_else(|| parser.like_previous_with(&body, &mut optional));
-    let Some((UncheckedEvent { app_id, time, response_time }, next)) = read else { return Ok(false) };
-    // The sink leaves an invalid app to the other parsers.
-    if let Some(app_id) = std::str::from_utf8(app_id).ok().filter(|app_id| AppId::check(app_id).is_ok()) {
-        let record = Record { required: Event { app_id: app_id.into(), time, response_time }, optional };
-        let line = &body[..body.len() - next.len() - 1];
-        prop_assert_eq!(parser.exact(line), Ok(Some(record)), "{}", String::from_utf8_lossy(line));
-    }
-    Ok(true)
+/// Like [`agree`] for a line that follows `learned`, and then repeats.
+fn agree_after(learned: &str, line: &[u8]) -> Result<bool, TestCaseError> {
+    let text = [learned.as_bytes(), line, line, line, &[b' '; 1024]].join(&b'\n');
+    let layout = Layout::default().with_weights(Some("n"));
+    let mut builders: [BatchBuilder; 2] = Default::default();
+    let [mut found, mut expected] = builders.each_mut().map(Sink::unlimited);
+    let hits = layout.read_counting_hits(&text, &mut found);
+    layout.read_by_reference(&text, &mut expected);
+    prop_assert_eq!(found.finish(), expected.finish(), "{}", String::from_utf8_lossy(line));
+    Ok(hits >= 2)
 }
 
 #[test]
-fn one_template_reads_any_labels() {
+fn the_executor_reads_any_labels() {
     let with = |labels: &str| GOOD.replace('}', &format!(r#","labels":{labels}}}"#));
     let learned = with(r#"{"v":1}"#);
     for labels in [r#"{"v":1}"#, r#"{ "pod": "}\"é", "a": [{}] }"#, "{}", "null", "-7"] {
-        assert!(template_agrees(&learned, with(labels).as_bytes()).unwrap(), "{labels}");
+        assert!(agree_after(&learned, with(labels).as_bytes()).unwrap(), "{labels}");
     }
     for labels in [r#"{"v":}"#, r#"{"v":1"#, "{\n}"] {
-        assert!(!template_agrees(&learned, with(labels).as_bytes()).unwrap(), "{labels}");
+        assert!(!agree_after(&learned, with(labels).as_bytes()).unwrap(), "{labels}");
     }
 }
 
 #[test]
-fn one_template_reads_any_plain_values_of_the_optional_fields() {
+fn the_executor_reads_any_plain_values_of_the_optional_fields() {
     let with = |route: &str, status: &str, error: &str, weight: &str| {
         GOOD.replace(
             '}',
@@ -253,8 +244,8 @@ fn one_template_reads_any_plain_values_of_the_optional_fields() {
         )
     };
     let learned = with("\"/a\"", "200", "false", "1");
-    for line in [with("\"/cart/7\"", "503", "\"timeout\"", "2.5"), with("null", "\"404\"", "true", "null")] {
-        assert!(template_agrees(&learned, line.as_bytes()).unwrap(), "{line}");
+    for line in [with("\"/cart/7\"", "503", "\"timeout\"", "0.25"), with("null", "\"404\"", "true", "null")] {
+        assert!(agree_after(&learned, line.as_bytes()).unwrap(), "{line}");
     }
 }
 
@@ -262,19 +253,19 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(2048))]
 
     #[test]
-    fn both_parsers_agree_on_common_lines(line in common_line()) {
+    fn both_readers_agree_on_common_lines(line in common_line()) {
         let is_fast = agree(line.as_bytes())?;
         let is_good = read(line.as_bytes()).is_ok_and(|event| event.is_some_and(|event| event.response_time < AMBIGUOUS_MIN));
         prop_assert_eq!(is_fast, is_good, "{}", line);
     }
 
     #[test]
-    fn both_parsers_agree_on_nearly_common_lines(line in prop_oneof![nearly_common(), detailed_line()]) {
+    fn both_readers_agree_on_nearly_common_lines(line in prop_oneof![nearly_common(), detailed_line()]) {
         agree(line.as_bytes())?;
     }
 
     #[test]
-    fn both_parsers_agree_on_mutated_lines(
+    fn both_readers_agree_on_mutated_lines(
         learned in prop_oneof![common_line(), nearly_common(), detailed_line()],
         spoils in prop::collection::vec((any::<prop::sample::Index>(), prop_oneof![
             any::<u8>(),
@@ -292,7 +283,7 @@ proptest! {
             if line.is_empty() { break; }
         }
         agree(&line)?;
-        template_agrees(&learned, &line)?;
+        agree_after(&learned, &line)?;
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Converts RFC 3339 text, or numbers, to milliseconds since the Unix epoch.
 
+use super::decimal::eight_digits;
 use crate::Reason;
 use hourmark_model::domain::{EventTime, fraction_ms, parse_rfc3339};
 
@@ -31,7 +32,7 @@ impl Minute {
 /// Remembers the day of the last `YYYY-MM-DDThh:mm:ss.mmmZ`, the form that most programs write. The time of day is then read from fixed
 /// positions.
 #[derive(Debug, Default)]
-pub(super) struct Day {
+pub(crate) struct Day {
     /// The words that hold `YYYY-MM-DDT`.
     words: Option<[u64; 2]>,
     start_ms: u64,
@@ -42,7 +43,7 @@ impl Day {
     /// Reads the time at the start of `text`, which ends at a quote. Returns it with the text from that quote on. `None` for what
     /// [`rfc3339`] refuses.
     #[inline(always)]
-    pub(super) fn rfc3339<'a>(&mut self, text: &'a [u8]) -> Option<(u64, &'a [u8])> {
+    pub(crate) fn rfc3339<'a>(&mut self, text: &'a [u8]) -> Option<(u64, &'a [u8])> {
         if let Some((time, rest)) = text.split_first_chunk::<24>()
             && let Some((words, within_ms)) = within_day(time)
         {
@@ -166,18 +167,15 @@ pub(crate) fn epoch_ms(number: &str) -> Result<u64, Reason> {
     time_ms.ok_or(Reason::TimestampOutOfRange)
 }
 
-/// Reads an integer of milliseconds since the epoch at the start of `text`. Returns it with the text after it. `None` for anything but 11
-/// to 15 digits within the range: fewer may be seconds.
-#[inline]
-pub(super) fn fast_epoch_ms(text: &[u8]) -> Option<(u64, &[u8])> {
-    let (mut time_ms, mut rest) = (0, text);
-    while let [digit @ b'0'..=b'9', after @ ..] = rest {
-        time_ms = u64::wrapping_add(u64::wrapping_mul(time_ms, 10), u64::from(digit - b'0'));
-        rest = after;
-    }
-    let digits = text.len() - rest.len();
-    let is_fast = (11..=15).contains(&digits) && text[0] != b'0' && !matches!(rest.first(), Some(b'.' | b'e' | b'E'));
-    if is_fast { in_range(time_ms).map(|time_ms| (time_ms, rest)) } else { None }
+/// Reads milliseconds since the epoch of the years 2001 to 2255, without a loop. `None` for any other text.
+#[inline(always)]
+pub(crate) fn thirteen_digits(text: &[u8]) -> Option<u64> {
+    let text @ [b'1'..=b'8', ..]: &[u8; 13] = text.as_array()? else { return None };
+    let values = |eight: &[u8; 8]| u64::from_le_bytes(*eight) ^ u64::from_le_bytes([b'0'; 8]);
+    let high = values(text.first_chunk()?) << 24;
+    let low = values(text.last_chunk()?);
+    let nines = u64::from_le_bytes([9; 8]);
+    (is_at_most(high, nines) && is_at_most(low, nines)).then(|| eight_digits(high) * 100_000_000 + eight_digits(low))
 }
 
 #[cfg(test)]
@@ -281,11 +279,11 @@ mod tests {
         ] {
             assert_eq!(epoch_ms(text), expected, "{text}");
         }
-        assert_eq!(fast_epoch_ms(b"1709164800000,"), Some((1_709_164_800_000, &b","[..])));
+        assert_eq!(thirteen_digits(b"1709164800000"), Some(1_709_164_800_000));
         for text in
             ["", "-1", "1709164800", "01709164800000", "1.0", "1e12", "9214646400000", "10000000000000000000000000"]
         {
-            assert_eq!(fast_epoch_ms(text.as_bytes()), None, "{text}");
+            assert_eq!(thirteen_digits(text.as_bytes()), None, "{text}");
         }
     }
 

@@ -12,6 +12,9 @@ pub const HELD_BYTES_MAX: usize = 64 << 20;
 
 const BLOCK_BYTES: usize = 128 << 10;
 
+/// Usually enough to complete the line that crosses the end of the caller's buffer.
+const SMALL_BLOCK_BYTES: usize = 2 << 10;
+
 /// How often a source may say `WouldBlock` while the same lines are held back. A live pipe says it 20 times a second.
 const WAITS_MAX: usize = 20;
 
@@ -24,6 +27,16 @@ pub trait Stage: Send {
     /// Like [`Stage::step`] for whole lines that it holds back while their source pauses or fails: it stops waiting for what follows.
     fn give_up(&mut self, _lines: &[u8], _out: &mut Vec<u8>) -> io::Result<usize> {
         Ok(0)
+    }
+
+    /// Whether it implements [`Stage::pass`]. Its input is then read directly into the caller's buffer.
+    fn can_pass(&self) -> bool {
+        false
+    }
+
+    /// Uses bytes at the start of `input` that [`Stage::step`] would only copy, and returns how many. It may stop early.
+    fn pass(&mut self, _input: &[u8]) -> usize {
+        0
     }
 }
 
@@ -77,6 +90,43 @@ impl<R> Staged<R> {
     }
 }
 
+impl<R: Read> Staged<R> {
+    /// Reads from the source once. Returns how many bytes have passed the stage and are at the start of `buffer`. The others are held.
+    fn read_source(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if !self.stage.can_pass() {
+            return self.hold_more(BLOCK_BYTES).map(|()| 0);
+        }
+        if buffer.len() < self.held + SMALL_BLOCK_BYTES {
+            // The reads grow with a long line, because the stage scans it again after each one.
+            return self.hold_more(self.held.clamp(SMALL_BLOCK_BYTES, BLOCK_BYTES)).map(|()| 0);
+        }
+        let end = buffer.len().min(self.held + BLOCK_BYTES);
+        let count = self.source.read(&mut buffer[self.held..end])?;
+        self.is_at_end = count == 0;
+        buffer[..self.held].copy_from_slice(&self.input[..self.held]);
+        let input = &buffer[..self.held + count];
+        let passed = self.stage.pass(input);
+        self.held = input.len() - passed;
+        self.reserve(self.held);
+        self.input[..self.held].copy_from_slice(&input[passed..]);
+        Ok(passed)
+    }
+
+    fn hold_more(&mut self, bytes_max: usize) -> io::Result<()> {
+        let end = self.held + bytes_max;
+        self.reserve(end);
+        let count = self.source.read(&mut self.input[self.held..end])?;
+        self.is_at_end = count == 0;
+        self.held += count;
+        Ok(())
+    }
+
+    fn reserve(&mut self, bytes: usize) {
+        // Unlike `resize`, this is also fast without optimization.
+        self.input.append(&mut vec![0; bytes.saturating_sub(self.input.len())]);
+    }
+}
+
 impl<R: Read> Read for Staged<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         while self.taken == self.output.len() {
@@ -89,18 +139,12 @@ impl<R: Read> Read for Staged<R> {
             if self.held > HELD_BYTES_MAX {
                 return Err(invalid("a record is larger than 64 MiB; split it into smaller records"));
             }
-            let end = self.held + BLOCK_BYTES;
-            // Unlike `resize`, this is also fast without optimization.
-            self.input.append(&mut vec![0; end.saturating_sub(self.input.len())]);
-            let read = self.source.read(&mut self.input[self.held..end]);
-            self.held += *read.as_ref().unwrap_or(&0);
+            let read = self.read_source(buffer);
+            let passed = *read.as_ref().unwrap_or(&0);
             self.output.clear();
             self.taken = 0;
             let used = match read {
-                Ok(count) => {
-                    self.is_at_end = count == 0;
-                    self.stage.step(&self.input[..self.held], self.is_at_end, &mut self.output)
-                }
+                Ok(_) => self.stage.step(&self.input[..self.held], self.is_at_end, &mut self.output),
                 Err(error) => self.after_error(error),
             };
             match used {
@@ -111,6 +155,10 @@ impl<R: Read> Read for Staged<R> {
                     self.waits = 0;
                 }
                 Err(error) => (self.error, self.is_at_end) = (Some(error), true),
+            }
+            if passed > 0 {
+                self.waits = 0;
+                return Ok(passed);
             }
         }
         let count = (&self.output[self.taken..]).read(buffer)?;

@@ -38,7 +38,7 @@ impl Stage for QuotedLines {
             let start = memrchr(b'\n', &lines[at..quote]).map_or(at, |before| at + before + 1);
             at = end_of_line(lines, quote);
             let line = &lines[start..at];
-            if has_even_quotes(line) || split(line.trim_ascii_end(), self.separator, |_, _| {}) != Err(Unclosed) {
+            if has_even_quotes(line) || !ends_within_cell(line, self.separator) {
                 continue;
             }
             match self.row(lines, start, at, is_end || is_too_long) {
@@ -91,10 +91,21 @@ impl QuotedLines {
     }
 }
 
+/// Whether a line ends within a quoted cell.
+pub fn ends_within_cell(line: &[u8], separator: u8) -> bool {
+    split(line.trim_ascii_end(), separator, |_, _| {}) == Err(Unclosed)
+}
+
+/// Counts the quotes of a line, modulo 256. A sum of single bytes lets the compiler use vector instructions.
+#[inline]
+pub fn count_quotes(line: &[u8]) -> u8 {
+    line.iter().fold(0_u8, |count, byte| count.wrapping_add(u8::from(*byte == b'"')))
+}
+
 fn end_of_line(lines: &[u8], from: usize) -> usize {
     memchr(b'\n', &lines[from..]).map_or(lines.len(), |end| from + end + 1)
 }
 
 fn has_even_quotes(line: &[u8]) -> bool {
-    memchr_iter(b'"', line).count().is_multiple_of(2)
+    count_quotes(line).is_multiple_of(2)
 }

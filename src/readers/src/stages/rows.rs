@@ -1,10 +1,10 @@
 //! Makes one row a line of a table, and ends it where another header begins: the rows below that would be read by the wrong columns.
 
 use super::Stage;
-use super::quoted_lines::QuotedLines;
+use super::quoted_lines::{QuotedLines, count_quotes, ends_within_cell};
 use crate::formats::table::Table;
 use crate::ndjson::LINE_BYTES_MAX;
-use memchr::{memchr_iter, memrchr};
+use memchr::{memchr, memchr_iter, memrchr};
 use std::io;
 
 /// The error at a header with other columns. All lines before it are handed on.
@@ -66,5 +66,35 @@ impl Stage for Rows {
 
     fn give_up(&mut self, lines: &[u8], out: &mut Vec<u8>) -> io::Result<usize> {
         self.step(lines, true, out)
+    }
+
+    fn can_pass(&self) -> bool {
+        true
+    }
+
+    fn pass(&mut self, input: &[u8]) -> usize {
+        if self.is_mid_line {
+            return 0;
+        }
+        let mut start = 0;
+        // Lines that end before this position have no quotes that matter.
+        let mut unquoted_end = if self.table.is_w3c { input.len() } else { 0 };
+        for end in memchr_iter(b'\n', input) {
+            let line = &input[start..end];
+            if end > unquoted_end {
+                let quotes = count_quotes(line);
+                if quotes == 0 {
+                    unquoted_end = memchr(b'"', &input[end..]).map_or(input.len(), |quote| end + quote);
+                } else if !quotes.is_multiple_of(2) && ends_within_cell(line, self.table.separator) {
+                    break;
+                }
+            }
+            if self.table.is_other_header(line) {
+                break;
+            }
+            self.lines += 1;
+            start = end + 1;
+        }
+        start
     }
 }

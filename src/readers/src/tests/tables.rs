@@ -207,3 +207,27 @@ fn a_gatling_message_without_an_end_is_skipped() {
     let log = [run, record(b"\0\0\0\x01\0\0\0\x01a\0", no_end), record(&[0xFF; 4], 20)].concat();
     assert_eq!(events(log, ""), ["a 2026-12-22T20:15:03.000Z 20"]);
 }
+
+#[test]
+fn rows_do_not_depend_on_the_size_of_the_buffer() {
+    let notes = ["plain", "\"a,b\"", "5\" disk", "\"two\nlines\"", "plain", "\"open"];
+    let rows = notes.map(|note| format!("a,1797970503,1,x\na,1797970503,1,{note}\n").repeat(70)).concat();
+    let plan = recognise(format!("{HEADER}a,1797970503,1,x\n").as_bytes(), true, &mapping("")).unwrap();
+    let header_line = rows.lines().count() as u64 + 2;
+    let text = format!("{HEADER}{rows}time,app,latency_ms\n1797970503,a,1\n");
+    let expected = plan.records(text.as_bytes(), true).lines;
+    for (size, step) in [(7, usize::MAX), (2100, usize::MAX), (5000, 13), (5000, 300), (100_000, usize::MAX)] {
+        let mut reader = plan.lines(Dribble(text.as_bytes(), step));
+        let mut buffer = vec![0; size];
+        let mut lines = Vec::new();
+        let error = loop {
+            match reader.read(&mut buffer) {
+                Ok(0) => panic!("the second header was not found"),
+                Ok(count) => lines.extend_from_slice(&buffer[..count]),
+                Err(error) => break error,
+            }
+        };
+        assert!(lines == expected, "{size}, {step}");
+        assert_eq!(ColumnsChange::of(&error).unwrap().line, header_line);
+    }
+}

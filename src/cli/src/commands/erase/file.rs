@@ -26,7 +26,7 @@ impl FileHours {
     /// Also returns the hours for a cluster that splits environments, if they differ.
     pub fn read(path: &Path, fields: &Fields) -> Result<(FileHours, Option<FileHours>), Failure> {
         let input =
-            Input::open(Some(path), fields, None).map_err(|failure| Failure { exit: Exit::Usage, ..failure })?;
+            Input::open(Some(path), None, fields, None).map_err(|failure| Failure { exit: Exit::Usage, ..failure })?;
         let (mut chunker, mut found) = (Chunker::new(input.lines, CHUNK_BYTES), FileHours::default());
         let mut split = FileHours::default();
         let mut name = String::new();

@@ -100,11 +100,25 @@ impl BatchBuilder {
     #[inline]
     pub fn describe_last_as(&mut self, kind: RouteKind, details: &Details<'_>) {
         let route = self.routes.number(kind, details.method, details.route);
-        let detail = Detail { route, outcome: details.outcome, weight: details.weight };
-        if detail != Detail::default() {
-            self.details.resize(self.events.len(), Detail::default());
-            *self.details.last_mut().expect("an event was added") = detail;
-        }
+        self.set_last_detail(Detail { route, outcome: details.outcome, weight: details.weight });
+    }
+
+    /// Gives the last event a route whose name is final, or empty. Returns the numbers of its app and its route, for
+    /// [`BatchBuilder::add_numbered`]. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn name_last(&mut self, route: &str) -> [u32; 2] {
+        let app = self.events.last().expect("an event was added").app;
+        let route = self.routes.number_of_name(route);
+        self.set_last_detail(Detail { route, ..self.details.get(self.events.len() - 1).copied().unwrap_or_default() });
+        [app, route]
+    }
+
+    /// Adds an event whose app and route have these numbers in this builder. Not part of the stable interface.
+    #[doc(hidden)]
+    #[inline(always)]
+    pub fn add_numbered(&mut self, app: u32, time: EventTime, value: ResponseTime, detail: Detail) {
+        self.push(app, time, value);
+        self.set_last_detail(detail);
     }
 
     /// Returns what numbers the sets of labels. The numbers are valid until the builder is emptied. Not part of the stable interface.
@@ -118,8 +132,7 @@ impl BatchBuilder {
     #[doc(hidden)]
     #[inline]
     pub fn label_last(&mut self, set: LabelSet) {
-        self.labels.resize(self.events.len(), LabelSet::EMPTY);
-        *self.labels.last_mut().expect("an event was added") = set;
+        set_last(&mut self.labels, self.events.len(), set);
     }
 
     /// Forgets the routes, outcomes, weights and labels of the events so far, for a cluster that cannot store them yet.
@@ -199,7 +212,14 @@ impl BatchBuilder {
         self.drop_details();
     }
 
-    #[inline]
+    #[inline(always)]
+    fn set_last_detail(&mut self, detail: Detail) {
+        if detail != Detail::default() {
+            set_last(&mut self.details, self.events.len(), detail);
+        }
+    }
+
+    #[inline(always)]
     fn push(&mut self, app: u32, time: EventTime, value: ResponseTime) {
         match self.counts.get_mut(app as usize) {
             Some(count) => *count += 1,
@@ -242,6 +262,15 @@ impl BatchBuilder {
             *place += 1;
         }
     }
+}
+
+/// Sets the entry of the last of so many events in an optional column.
+#[inline(always)]
+fn set_last<T: Clone + Default>(column: &mut Vec<T>, events: usize, value: T) {
+    if column.len() + 1 != events {
+        column.resize(events.checked_sub(1).expect("an event was added"), T::default());
+    }
+    column.push(value);
 }
 
 /// Encodes a batch. `directory`: apps with the number of their events; `events`: all events, app by app; `names_bytes`: at least

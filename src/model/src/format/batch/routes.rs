@@ -57,6 +57,11 @@ impl Routes {
         number
     }
 
+    /// Like [`Routes::number`] for a name that is final.
+    pub fn number_of_name(&mut self, name: &str) -> u32 {
+        number_in(&mut self.names, name)
+    }
+
     /// Returns the names, in the order of their numbers.
     pub fn names(&self) -> Vec<&[u8]> {
         self.names.iter().collect()
@@ -77,6 +82,10 @@ impl Routes {
 
     fn name_and_number(&mut self, kind: RouteKind, method: &str, path: &str) -> u32 {
         self.templates.write_name(kind, method, path, &mut self.name);
-        if self.name.is_empty() { 0 } else { self.names.number(self.name.as_bytes()) + 1 }
+        number_in(&mut self.names, &self.name)
     }
+}
+
+fn number_in(names: &mut Names, name: &str) -> u32 {
+    if name.is_empty() { 0 } else { names.number(name.as_bytes()) + 1 }
 }

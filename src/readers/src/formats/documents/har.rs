@@ -1,8 +1,9 @@
 //! Makes a line of each entry of an HTTP Archive (HAR 1.2), as browsers and proxies export it.
 
-use super::span::{Names, fields, put_object};
+use super::span::{Names, put_object};
 use crate::json::scalar;
 use crate::optional::OptionalField;
+use crate::spans::json::fields;
 
 pub const NAMES: Names = Names { app: "host", name: "pageref", time: "startedDateTime", value: "time" };
 

@@ -2,7 +2,6 @@
 
 use super::queue::{NESTED_FIELD, POLL_FIELD, Queue};
 use crate::json::scalar;
-use crate::json_members::entries;
 use crate::optional::OptionalField;
 use crate::spans::{Attributes, Kind, Nesting, StandardLabels, UNKNOWN_SERVICE, is_queue_poll};
 use crate::stages::{HELD_BYTES_MAX, put_json_string};
@@ -136,19 +135,6 @@ pub fn put_object<'a>(out: &mut Vec<u8>, fields: impl IntoIterator<Item = (&'a s
         put_json_string(out, value);
     }
     out.push(b'}');
-}
-
-/// The JSON of the fields with these names, in any case and also with underscores. Empty for one that is absent, and for all if the text
-/// is not a valid object.
-pub fn fields<'a, const N: usize>(object: &'a str, names: [&str; N]) -> [&'a str; N] {
-    let mut found = [""; N];
-    let is_object = entries(object, &mut |name, value| {
-        let letters = || name.bytes().filter(|byte| *byte != b'_').map(|byte| byte.to_ascii_lowercase());
-        if let Some(place) = names.iter().position(|wanted| letters().eq(wanted.bytes())) {
-            found[place] = value;
-        }
-    });
-    if is_object { found } else { [""; N] }
 }
 
 /// Like [`scalar`], and the text of a boolean.

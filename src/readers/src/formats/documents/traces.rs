@@ -1,11 +1,12 @@
 //! Finds the spans in the records of OTLP, Zipkin v2 and Jaeger. Each function returns false for a record that is not of its format.
 
 use super::queue::Queue;
-use super::span::{Names, Pairs, Service, Span, fields, text_of};
+use super::span::{Names, Pairs, Service, Span, text_of};
 use crate::json::scalar;
 use crate::json_members::{elements, entries};
 use crate::sampling;
-use crate::spans::{Kind, is_error_status};
+use crate::spans::Kind;
+use crate::spans::json::{OtlpSpan, fields, for_each_attribute, for_each_span};
 use hourmark_model::domain::{EventTime, NS_PER_MS, ResponseTime};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -53,63 +54,33 @@ fn otlp_resource(resource: &str, scope_lists: [&str; 2], queue: &mut Queue, out:
     let name = attributes.iter().rfind(|(key, _)| key == "service.name").map(|(_, name)| &**name);
     let service = Service::new(name, &attributes);
     for scopes in scope_lists {
-        elements(scopes, &mut |scope| {
-            elements(fields(scope, ["spans"])[0], &mut |span| otlp_span(span, &service, queue, out));
-        });
+        for_each_span(scopes, |span| otlp_span(&span.unwrap_or_default(), &service, queue, out));
     }
 }
 
-fn otlp_span(span: &str, service: &Service, queue: &mut Queue, out: &mut Vec<u8>) {
-    let [name, kind, trace, own, parent, start, end, status, attributes, trace_state] = fields(
-        span,
-        [
-            "name",
-            "kind",
-            "traceid",
-            "spanid",
-            "parentspanid",
-            "starttimeunixnano",
-            "endtimeunixnano",
-            "status",
-            "attributes",
-            "tracestate",
-        ],
-    );
-    let (kind, parent) = (Kind::from_name(&scalar(kind)), scalar(parent));
+fn otlp_span(found: &OtlpSpan<'_>, service: &Service, queue: &mut Queue, out: &mut Vec<u8>) {
+    let kind = Kind::from_name(&found.kind);
+    let ids @ [_, _, parent] = found.ids.each_ref().map(|id| &**id);
     if !kind.is_request(!parent.is_empty()) {
         return;
     }
-    let start = time(start);
-    let duration = start.zip(time(end)).map(|(start, end)| end - start);
+    let [start, end] = found.times.map(time);
+    let duration = start.zip(end).map(|(start, end)| end - start);
     let weight = start.zip(duration).and_then(|(start, duration)| {
-        let span_id = u64::from_str_radix(&scalar(own), 16).unwrap_or(0);
-        sampling::weight(
-            &scalar(trace_state),
-            span_id,
-            EventTime(start as u64 / NS_PER_MS),
-            ResponseTime(duration as u64),
-        )
+        let start = EventTime(start as u64 / NS_PER_MS);
+        sampling::weight(&found.trace_state, found.number(), start, ResponseTime(duration as u64))
     });
-    let span = Span {
-        service,
-        name: scalar(name),
-        kind,
-        ids: [&scalar(trace), &scalar(own), &parent],
-        start,
-        duration,
-        weight,
-        has_error_status: is_error_status(&scalar(fields(status, ["code"])[0])),
-        attributes: otlp_attributes(attributes),
-    };
+    let has_error_status = found.has_error_status();
+    let attributes = otlp_attributes(found.attributes);
+    let span =
+        Span { service, name: found.name.clone(), kind, ids, start, duration, weight, has_error_status, attributes };
     span.write(OTLP, queue, out);
 }
 
 fn otlp_attributes(list: &str) -> Pairs<'_> {
     let mut pairs = Pairs::new();
-    elements(list, &mut |attribute| {
-        let [key, value] = fields(attribute, ["key", "value"]);
-        let values = fields(value, ["stringvalue", "intvalue", "boolvalue", "doublevalue"]);
-        pairs.extend(values.into_iter().find(|value| !value.is_empty()).map(|value| (scalar(key), text_of(value))));
+    for_each_attribute(list, |key, values| {
+        pairs.extend(values.into_iter().find(|value| !value.is_empty()).map(|value| (key, text_of(value))));
     });
     pairs
 }

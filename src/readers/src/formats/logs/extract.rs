@@ -7,9 +7,10 @@ use super::words::Words;
 use crate::cells::number::{Marks, list_sum, response_time};
 use crate::cells::record::{CELLS, Cell, Cells, VALUE, shown};
 use crate::cells::rules::{Detail, RowError};
+use crate::formats::target::Target;
 use crate::mapping::Unit;
 use crate::optional::{Optional, OptionalField};
-use crate::outcome::haproxy_was_cut_off;
+use crate::outcome::{envoy_was_cut_off, haproxy_was_cut_off};
 use crate::stages::encoding::text;
 use crate::{LeftOut, Reason};
 use hourmark_model::domain::{LabelName, parse_rfc3339};
@@ -102,6 +103,14 @@ pub enum Writer {
     },
 }
 
+/// What the fields that only a proxy has say about a line.
+#[derive(Debug, Clone, Copy)]
+pub struct ProxyFlags {
+    pub was_cut_off: bool,
+    /// Whether it is a TCP connection of HAProxy, or a request that another Envoy logs too.
+    pub is_other: bool,
+}
+
 impl Log {
     /// The cells of a line; `None` for a line that is not meant to be an event. Sets the `optional` fields that the line has.
     #[inline]
@@ -111,16 +120,16 @@ impl Log {
         detail: Detail,
         optional: &mut Optional<'a>,
     ) -> Result<Option<Cells<'a>>, RowError> {
-        if matches!(self.writer, Writer::Heroku) && memmem::find(line, b" dyno=").is_none() {
+        if self.is_of_other_program(line) {
             return Ok(None);
         }
         let mut fields = Fields::new(line);
-        let (is_entry, mismatch) = match &self.splitter {
-            Splitter::Words(words) => (words.split(&mut fields), "the line is not an access log entry"),
-            Splitter::Template(template) => (template.split(&mut fields), "the line does not match the log format"),
-            Splitter::Pairs(pairs) => (pairs.split(&mut fields), "the line has no key-value pairs"),
-        };
-        if !is_entry {
+        if !self.split(&mut fields) {
+            let mismatch = match self.splitter {
+                Splitter::Words(_) => "the line is not an access log entry",
+                Splitter::Template(_) => "the line does not match the log format",
+                Splitter::Pairs(_) => "the line has no key-value pairs",
+            };
             let is_notice = matches!(self.writer, Writer::Haproxy { .. }) && is_haproxy_notice(line);
             if self.writer == Writer::Gin && !line.starts_with(GIN_START) {
                 optional.left_out = Some(LeftOut::Message);
@@ -147,13 +156,65 @@ impl Log {
         for (name, part) in &self.labels {
             optional.labels.add_cell(name, fields.part(part, request));
         }
-        self.writer.add_own_fields(&fields, optional);
+        if let Some(flags) = self.proxy_flags(&fields) {
+            self.writer.apply(flags, optional);
+        }
         Ok(Some(cells))
+    }
+
+    /// Returns the used parts and their uses.
+    pub fn targets(&self) -> Vec<(Part, Target)> {
+        let mut targets = Vec::new();
+        if let Some(RequestField::Line(part) | RequestField::Target(part)) = &self.request {
+            targets.push((part.clone(), Target::Optional(OptionalField::Request)));
+        }
+        targets.extend(
+            self.cells.iter().enumerate().filter_map(|(place, part)| Some((part.clone()?, Target::Cell(place)))),
+        );
+        targets.extend(self.optional.iter().map(|(field, part)| (part.clone(), Target::Optional(*field))));
+        targets.extend(self.labels.iter().enumerate().map(|(index, (_, part))| (part.clone(), Target::Label(index))));
+        targets
+    }
+
+    /// Heroku's log also has the output of the app.
+    #[inline(always)]
+    pub fn is_of_other_program(&self, line: &[u8]) -> bool {
+        matches!(self.writer, Writer::Heroku) && memmem::find(line, b" dyno=").is_none()
+    }
+
+    /// Returns false if the line does not have the layout.
+    #[inline(always)]
+    pub fn split(&self, fields: &mut Fields<'_>) -> bool {
+        match &self.splitter {
+            Splitter::Words(words) => words.split(fields),
+            Splitter::Template(template) => template.split(fields),
+            Splitter::Pairs(pairs) => pairs.split(fields),
+        }
+    }
+
+    /// Returns `None` unless a proxy has written the log.
+    #[inline]
+    pub fn proxy_flags(&self, fields: &Fields<'_>) -> Option<ProxyFlags> {
+        match &self.writer {
+            Writer::Other | Writer::Heroku | Writer::Gin => None,
+            Writer::Haproxy { .. } => {
+                let is_other = is_haproxy_connection(fields);
+                Some(ProxyFlags { was_cut_off: !is_other && haproxy_was_cut_off(fields.raw(8)), is_other })
+            }
+            Writer::Envoy { authority, inbound } => {
+                // With these flags the request has not reached the other sidecar, so this is its only line.
+                let is_undelivered = |flag: &[u8]| matches!(flag, b"UF" | b"UH" | b"UO" | b"NR" | b"NC");
+                let is_other = fields.raw(authority + 2).starts_with(b"outbound|")
+                    && inbound.contains(fields.get(*authority))
+                    && !fields.raw(3).split(|byte| *byte == b',').any(is_undelivered);
+                Some(ProxyFlags { was_cut_off: envoy_was_cut_off(fields.raw(3)), is_other })
+            }
+        }
     }
 
     /// Adds the unit to the response time, or replaces it by the sum of several times.
     #[inline]
-    fn finish_value<'a>(&self, fields: &Fields<'a>, cell: &mut Cell<'a>, detail: Detail) -> Result<(), RowError> {
+    pub fn finish_value<'a>(&self, fields: &Fields<'a>, cell: &mut Cell<'a>, detail: Detail) -> Result<(), RowError> {
         let Some(part) = &self.cells[VALUE] else { return Ok(()) };
         if self.value.is_processing_times {
             *cell = Cow::Owned(format!("{}ns", balancer_time(fields, detail)?).into_bytes());
@@ -230,27 +291,16 @@ impl Spelling {
 }
 
 impl Writer {
-    #[inline]
-    fn add_own_fields<'a>(&self, fields: &Fields<'a>, optional: &mut Optional<'a>) {
+    fn apply(&self, flags: ProxyFlags, optional: &mut Optional<'_>) {
+        optional.evidence.add_fault(flags.was_cut_off.then_some(true));
         match self {
-            Writer::Other | Writer::Heroku | Writer::Gin => {}
+            _ if !flags.is_other => {}
             // In TCP mode, the size stands in the place of the status.
-            Writer::Haproxy { has_requests } if is_haproxy_connection(fields) => {
+            Writer::Haproxy { has_requests } => {
                 optional.set_cell(OptionalField::Status, Cow::Borrowed(b""));
                 optional.left_out = has_requests.then_some(LeftOut::Connection);
             }
-            Writer::Haproxy { .. } => optional.evidence.add_fault(haproxy_was_cut_off(fields.raw(8)).then_some(true)),
-            Writer::Envoy { authority, inbound } => {
-                optional.set_cell(OptionalField::ResponseFlags, Cow::Borrowed(fields.raw(3)));
-                // With these flags the request has not reached the other sidecar, so this is its only line.
-                let is_undelivered = |flag: &[u8]| matches!(flag, b"UF" | b"UH" | b"UO" | b"NR" | b"NC");
-                if fields.raw(authority + 2).starts_with(b"outbound|")
-                    && inbound.contains(fields.get(*authority))
-                    && !fields.raw(3).split(|byte| *byte == b',').any(is_undelivered)
-                {
-                    optional.left_out = Some(LeftOut::OutboundSidecar);
-                }
-            }
+            _ => optional.left_out = Some(LeftOut::OutboundSidecar),
         }
     }
 }

@@ -2,7 +2,8 @@
 
 use crate::cells::number::list_items;
 use crate::mapping::Unit;
-use memchr::{memchr, memchr2, memchr3, memmem};
+use crate::vector::find;
+use memchr::{memchr, memchr3, memmem};
 
 /// Further fields of a line are ignored.
 pub const FIELDS_MAX: usize = 64;
@@ -72,7 +73,7 @@ impl<'a> Fields<'a> {
         &self.line[..self.spans[0][0] as usize]
     }
 
-    #[inline]
+    #[inline(always)]
     pub fn part(&self, part: &Part, request: Request<'a>) -> &'a [u8] {
         let is_slash = |byte: &u8| *byte == b'/';
         match part {
@@ -148,14 +149,10 @@ pub fn bare(field: &[u8]) -> &[u8] {
 }
 
 /// The position of the first quote from `at` on that no backslash escapes.
-#[inline]
+#[inline(always)]
 pub fn closing_quote(line: &[u8], mut at: usize) -> Option<usize> {
-    // Most referrers are `"-"`, which is not worth a vector search.
-    if let [b'-', b'"', ..] = line.get(at..)? {
-        return Some(at + 1);
-    }
     loop {
-        at += memchr2(b'"', b'\\', line.get(at..)?)?;
+        at = find(line, at, [b'"', b'\\'])?;
         if line[at] == b'"' {
             return Some(at);
         }

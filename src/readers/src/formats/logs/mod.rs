@@ -20,6 +20,7 @@ mod words;
 mod writers;
 
 pub use extract::Log;
+pub use fields::{Fields, Part, Request};
 pub use select::Recognised;
 
 use crate::Options;

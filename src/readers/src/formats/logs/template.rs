@@ -1,7 +1,7 @@
 //! Splits a line at the literal text between the variables of a format string.
 
 use super::fields::{Fields, closing_quote};
-use memchr::memchr;
+use crate::vector::find;
 
 /// A compiled format string. It has at most [`FIELDS_MAX`](super::fields::FIELDS_MAX) slots.
 #[derive(Debug, Clone, Default)]
@@ -50,7 +50,7 @@ impl Slot {
         let Some(&first) = self.end.first() else { return Some(line.len()) };
         let mut blanks = if first == b' ' { self.blanks } else { 0 };
         loop {
-            at = if first == b'"' { closing_quote(line, at)? } else { at + memchr(first, &line[at..])? };
+            at = if first == b'"' { closing_quote(line, at)? } else { find(line, at, [first])? };
             let (before, rest) = line.split_at(at);
             let may_continue = self.is_list && first == b' ';
             if blanks > 0 {

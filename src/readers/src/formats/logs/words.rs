@@ -3,7 +3,7 @@
 //! Word 0 is the timestamp, because the text before it varies: syslog prefixes, lists of addresses, user names with blanks.
 
 use super::fields::{FIELDS_MAX, Fields, closing_quote};
-use memchr::{memchr, memchr_iter};
+use crate::vector::find;
 
 /// No timestamp is longer. The limit keeps the search linear in a line that is full of brackets.
 const TIME_BYTES_MAX: usize = 64;
@@ -19,7 +19,7 @@ pub struct Words {
 
 impl Words {
     /// Returns false if the line has no timestamp.
-    #[inline]
+    #[inline(always)]
     pub fn split(self, fields: &mut Fields<'_>) -> bool {
         let line = fields.line;
         let time = if self.is_time_bare { bare_time(line) } else { bracketed_time(line) };
@@ -35,13 +35,13 @@ impl Words {
 }
 
 /// The start of the first word from `at` on.
-#[inline]
+#[inline(always)]
 pub fn next_word(line: &[u8], at: usize) -> Option<usize> {
     line[at..].iter().position(|byte| !is_blank(*byte)).map(|blanks| at + blanks)
 }
 
 /// The end of the word at `start`, or of the list that starts with this word.
-#[inline]
+#[inline(always)]
 pub fn list_end(line: &[u8], start: usize) -> usize {
     let mut end = word_end(line, start);
     loop {
@@ -54,38 +54,43 @@ pub fn list_end(line: &[u8], start: usize) -> usize {
 }
 
 /// The end of the timestamp in brackets that starts at `start`, if there is one.
-#[inline]
+#[inline(always)]
 pub fn time_end(line: &[u8], start: usize) -> Option<usize> {
     let rest = &line[start..line.len().min(start + TIME_BYTES_MAX)];
     let [b'[', b'0'..=b'9', ..] = rest else { return None };
-    let length = memchr(b']', rest)? + 1;
+    let length = find(rest, 0, [b']'])? + 1;
     let is_word = line.get(start + length).is_none_or(|byte| is_blank(*byte));
     (is_word && is_date(&rest[1..length])).then_some(start + length)
 }
 
-#[inline]
+#[inline(always)]
 fn word_end(line: &[u8], start: usize) -> usize {
-    let closing = |byte: u8| memchr(byte, &line[start..]).map_or(line.len(), |length| start + length);
     let mut at = match line[start] {
-        b'[' => closing(b']'),
-        b'{' => closing(b'}'),
-        _ => start,
+        b'[' => find(line, start, [b']']),
+        b'{' => find(line, start, [b'}']),
+        _ => Some(start),
     };
-    while let Some(byte) = line.get(at) {
-        at = match byte {
-            b' ' | b'\t' => break,
-            b'"' => closing_quote(line, at + 1).map_or(line.len(), |quote| quote + 1),
-            _ => at + 1,
+    while let Some(from) = at {
+        at = match line.get(from) {
+            Some(b' ' | b'\t') => return from,
+            Some(b'"') => closing_quote(line, from + 1).map(|quote| quote + 1),
+            _ => find(line, from, [b' ', b'\t', b'"']),
         };
     }
-    at
+    line.len()
 }
 
-#[inline]
+#[inline(always)]
 fn bracketed_time(line: &[u8]) -> Option<(usize, usize)> {
-    memchr_iter(b'[', line)
-        .filter(|start| *start == 0 || is_blank(line[start - 1]))
-        .find_map(|start| Some((start, time_end(line, start)?)))
+    let mut start = find(line, 0, [b'['])?;
+    loop {
+        if (start == 0 || is_blank(line[start - 1]))
+            && let Some(end) = time_end(line, start)
+        {
+            return Some((start, end));
+        }
+        start = find(line, start + 1, [b'['])?;
+    }
 }
 
 fn bare_time(line: &[u8]) -> Option<(usize, usize)> {
@@ -100,13 +105,13 @@ fn bare_time(line: &[u8]) -> Option<(usize, usize)> {
     None
 }
 
-#[inline]
+#[inline(always)]
 fn is_date(text: &[u8]) -> bool {
     matches!(text, [_, _, b'/', _, _, _, b'/', _, _, _, _, b':', ..])
         || (text.iter().filter(|byte| matches!(byte, b'/' | b'-')).count() >= 2 && text.contains(&b':'))
 }
 
-#[inline]
+#[inline(always)]
 fn is_blank(byte: u8) -> bool {
     matches!(byte, b' ' | b'\t')
 }

@@ -2,6 +2,9 @@
 
 mod paths;
 
+pub use paths::DEPTH_MAX;
+
+use super::target::Target;
 use crate::cells::record::{APP, CELLS, CLOCK, Cells, FILTER, KIND, TIME, VALUE};
 use crate::cells::rules::{Detail, RowError};
 use crate::detect::columns::{COLUMNS_MAX, Choice, Column, tool_of};
@@ -12,10 +15,10 @@ use crate::labels::LABELS_FIELD;
 use crate::optional::{Optional, OptionalField};
 use crate::{Field, LabelField, LeftOut, Options, Reason, syntax};
 use hourmark_model::domain::{LabelName, ResponseTime};
-use paths::{DEPTH_MAX, Paths};
+use paths::Paths;
 use serde::de::IgnoredAny;
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The longest path that detection lists.
 const PATH_BYTES_MAX: usize = 256;
@@ -27,16 +30,6 @@ pub struct Objects {
     names: [Option<String>; CELLS],
     paths: Paths<Target>,
     labels: Vec<LabelName>,
-}
-
-/// What the value at a path is.
-#[derive(Debug, Clone, Copy)]
-enum Target {
-    Cell(usize),
-    Optional(OptionalField),
-    /// An index into the names of the labels.
-    Label(usize),
-    LeftOut(LeftOut),
 }
 
 impl Objects {
@@ -81,6 +74,11 @@ impl Objects {
     /// Leaves out the lines that have this field.
     pub fn leave_out(&mut self, path: &str, kind: LeftOut) {
         self.paths.add(path, Target::LeftOut(kind));
+    }
+
+    /// Returns the paths and their uses; `None` if the order of the fields decides between two values of a label.
+    pub fn targets(&self) -> Option<&[(String, Target)]> {
+        (BTreeSet::from_iter(&self.labels).len() == self.labels.len()).then(|| self.paths.all())
     }
 
     /// The cells of a line. Sets its `optional` fields. It allocates only for labels, and for a needed value that has escapes.
@@ -160,7 +158,8 @@ fn not_an_object(line: &[u8], detail: Detail) -> RowError {
 
 /// Reads a top-level field of an object, if it is an optional field or contains the weight.
 pub fn read_optional<'a>(name: &str, value: &'a str, weight_field: Option<&str>, optional: &mut Optional<'a>) {
-    match (OptionalField::named(name.as_bytes(), weight_field), weight_field) {
+    let field = OptionalField::native(weight_field).find_map(|(known, field)| (known == name).then_some(field));
+    match (field, weight_field) {
         (Some(OptionalField::Labels), Some(path)) => {
             optional.set_json(OptionalField::Labels, value);
             read_nested_weight(name, value, path, 1, optional);

@@ -44,6 +44,10 @@ impl<T: Copy> Paths<T> {
         self.paths.push((path.to_owned(), target));
     }
 
+    pub fn all(&self) -> &[(String, T)] {
+        &self.paths
+    }
+
     /// Removes the paths whose targets fail the test.
     pub fn retain(&mut self, is_kept: impl Fn(T) -> bool) {
         for (path, target) in std::mem::replace(self, Paths::new()).paths {

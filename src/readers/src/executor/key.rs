@@ -1,0 +1,211 @@
+//! Joins fields into a key. The markers between them are bytes that UTF-8 does not have, so different fields give different keys.
+
+use super::plan::{Cell, Ids, Split};
+use crate::vector::{after_last, before, first, load_64, positions};
+use fearless_simd::Simd;
+
+/// Longer keys are not cached.
+const KEY_BYTES_MAX: usize = 1024;
+
+/// Short texts are copied with this many bytes, which takes one instruction.
+const COPY_BYTES: usize = 32;
+
+/// The length from which a hexadecimal segment with a digit is always an ID, without and with hyphens.
+const HEX_BYTES_MIN: usize = 8;
+const UUID_BYTES_MIN: usize = 13;
+
+const ID: u8 = 0xfb;
+const QUERY: u8 = 0xfc;
+const REMARKS: u8 = 0xfd;
+/// These two end a field, and its slot follows.
+const QUOTED_END: u8 = 0xfe;
+const END: u8 = 0xff;
+
+/// The unit in which keys are hashed and compared.
+pub type Word = [u8; 16];
+
+/// The key of the last line.
+pub struct Key {
+    bytes: [u8; KEY_BYTES_MAX + COPY_BYTES],
+    words: usize,
+}
+
+/// Writes a key. Its methods return `None` if the key gets too long, or a cell has too few bytes after it.
+pub struct Writer<'k> {
+    key: &'k mut Key,
+    length: usize,
+}
+
+impl Key {
+    pub fn new() -> Key {
+        Key { bytes: [0; _], words: 0 }
+    }
+
+    #[inline(always)]
+    pub fn write(&mut self) -> Writer<'_> {
+        Writer { key: self, length: 0 }
+    }
+
+    #[inline(always)]
+    pub fn clear(&mut self) {
+        self.words = 0;
+    }
+
+    #[inline(always)]
+    pub fn words(&self) -> &[Word] {
+        &self.bytes.as_chunks().0[..self.words]
+    }
+
+    /// Returns whether an ID or a query was left out.
+    pub fn is_masked(&self) -> bool {
+        memchr::memchr2(ID, QUERY, self.words().as_flattened()).is_some()
+    }
+}
+
+impl Writer<'_> {
+    #[inline(always)]
+    pub fn remarks(&mut self, remarks: &[u8]) -> Option<()> {
+        if !remarks.is_empty() {
+            self.copy(remarks, remarks.len())?;
+            self.mark([REMARKS])?;
+        }
+        Some(())
+    }
+
+    #[inline(always)]
+    pub fn text(&mut self, slot: usize, cell: Cell<'_>) -> Option<()> {
+        self.copy(cell.padded, cell.length)?;
+        self.mark([END, slot as u8])
+    }
+
+    /// Appends a path, a URL or a request line. It masks the segments that are plainly IDs, and leaves all others in the key.
+    #[inline(always)]
+    pub fn path<S: Simd, P: Split>(&mut self, simd: S, slot: usize, cell: Cell<'_>, ids: Ids) -> Option<()> {
+        let mut rest = P::content(cell);
+        let end = if rest.length == cell.length { END } else { QUOTED_END };
+        while rest.length > 0 {
+            let used = self.segments::<S, P>(simd, rest, ids)?;
+            rest = Cell::new(rest.padded, used, rest.length);
+        }
+        self.mark([end, slot as u8])
+    }
+
+    /// Pads the key with zeros.
+    #[inline(always)]
+    pub fn finish(mut self) -> Option<()> {
+        self.key.words = self.length.div_ceil(size_of::<Word>());
+        self.mark(Word::default())
+    }
+
+    /// Appends the segments within the first 64 bytes. Returns how many bytes are done.
+    #[inline(always)]
+    fn segments<S: Simd, P: Split>(&mut self, simd: S, path: Cell<'_>, ids: Ids) -> Option<usize> {
+        let block = load_64(simd, path.padded, 0)?;
+        let question = first(block.any_of([b'?']));
+        let has_query = question < 64 && path.bytes().get(question + 1).is_some_and(starts_parameter);
+        let length = if has_query { question } else { path.length };
+        let inside = before(length);
+        let slashes = block.any_of([b'/']) & inside;
+        let digits = block.within(b'0'..=b'9');
+        let hex = (digits | block.within_or(b'a'..=b'f', [b'-']) | block.within(b'A'..=b'F')) & inside;
+        let mut borders = slashes | block.any_of([b' ']) | !inside;
+        if P::ESCAPES_SLASHES {
+            borders |= block.any_of([b'\\']) & (slashes >> 1);
+        }
+        // The carry of the addition runs from the start of a segment to its first byte that is not hexadecimal.
+        let ends = if ids == Ids::None { 0 } else { hex.wrapping_add((slashes << 1) & hex) & !hex & borders };
+        let mut copied = 0;
+        for end in positions(ends) {
+            let start = after_last(slashes & before(end));
+            let segment = before(end) & !before(start);
+            if segment & !digits == 0 || (segment & digits != 0 && is_long_enough(&path.padded[start..end])) {
+                self.copy(&path.padded[copied..], start - copied)?;
+                self.mark([ID])?;
+                copied = end;
+            }
+        }
+        // The next block starts with the last slash, because its segment may go on.
+        let used = match after_last(slashes) {
+            _ if length < 64 => length,
+            after if after > copied.max(1) => after - 1,
+            _ => 64,
+        };
+        self.copy(&path.padded[copied..], used - copied)?;
+        if has_query { self.mark([QUERY]).and(Some(path.length)) } else { Some(used) }
+    }
+
+    #[inline(always)]
+    fn copy(&mut self, padded: &[u8], length: usize) -> Option<()> {
+        let room = self.room()?;
+        match padded.first_chunk::<COPY_BYTES>() {
+            Some(short) if length <= COPY_BYTES => *room.first_chunk_mut()? = *short,
+            _ => copy_long(room, &padded[..length])?,
+        }
+        self.length += length;
+        Some(())
+    }
+
+    #[inline(always)]
+    fn mark<const N: usize>(&mut self, marker: [u8; N]) -> Option<()> {
+        *self.room()?.first_chunk_mut()? = marker;
+        self.length += N;
+        Some(())
+    }
+
+    #[inline(always)]
+    fn room(&mut self) -> Option<&mut [u8]> {
+        (self.length <= KEY_BYTES_MAX).then(|| &mut self.key.bytes[self.length..])
+    }
+}
+
+/// Returns whether masking is right for a route as the reference reader has found it: every text that differs only in what is masked
+/// gets the same name. That is not so for the host of a database URL, a password with a slash, or a regular expression.
+pub fn may_mask(route: &str, ids: Ids) -> bool {
+    let (url, query) = route.split_once('?').map_or((route, None), |(url, query)| (url, Some(query)));
+    let Some(slash) = url.find('/') else { return route.is_empty() };
+    let (head, path) = url.split_at(slash);
+    let is_plain_host = |rest: &str| {
+        let host = rest.split('/').next().unwrap_or_default();
+        host.split_once(':').is_none_or(|(_, port)| port.parse::<u16>().is_ok())
+    };
+    let is_web = matches!(head.rsplit(' ').next(), Some("http:" | "https:"));
+    let section = path[1..].split('/').next().unwrap_or_default();
+    (!head.contains([':', '#', ';']) || (is_web && path.strip_prefix("//").is_some_and(is_plain_host)))
+        && !path.contains([' ', '('])
+        && query.is_none_or(|query| query.as_bytes().first().is_some_and(starts_parameter))
+        && !(ids == Ids::AfterSection && may_be_id(section))
+}
+
+/// Returns whether a user's template can match some masked segments but not others, as `/api/3/{name}` and `/{from}-{to}` do.
+pub fn tells_ids_apart(template: &str) -> bool {
+    template.split('/').any(|segment| {
+        let literal: String = segment.split(['{', '}']).step_by(2).collect();
+        if literal == segment { may_be_id(segment) } else { !literal.is_empty() && is_hex(&literal) }
+    })
+}
+
+fn may_be_id(segment: &str) -> bool {
+    is_hex(segment) && segment.bytes().any(|byte| byte.is_ascii_digit())
+}
+
+fn is_hex(text: &str) -> bool {
+    text.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b'-')
+}
+
+#[inline(always)]
+fn is_long_enough(hex: &[u8]) -> bool {
+    hex.len() >= UUID_BYTES_MIN || (hex.len() >= HEX_BYTES_MIN && !hex.contains(&b'-'))
+}
+
+/// Before other characters, a question mark may be part of a template.
+#[inline(always)]
+fn starts_parameter(byte: &u8) -> bool {
+    byte.is_ascii_alphanumeric() || *byte == b'_'
+}
+
+/// Not inlined, or the compiler would turn the short copy into the same call.
+#[inline(never)]
+fn copy_long(room: &mut [u8], text: &[u8]) -> Option<()> {
+    room.get_mut(..text.len())?.copy_from_slice(text);
+    Some(())
+}

@@ -1,0 +1,79 @@
+//! Where the executor's events go.
+
+use super::cache::{Entries, Series};
+use crate::record::Record;
+use crate::sink::Sink;
+use hourmark_model::domain::{Details, Event, EventTime, ResponseTime};
+use hourmark_model::format::{Detail, LabelSet};
+
+/// A line that was found in the cache.
+pub struct Hit {
+    /// It is within the limits of the sink.
+    pub time: EventTime,
+    /// It needs no warning.
+    pub response_time: ResponseTime,
+    /// An index into [`Entries::series`].
+    pub series: u32,
+    /// An index into [`Entries::labels`], or beyond them for a line without labels.
+    pub labels: u32,
+}
+
+/// Receives the valid lines of a text, in order.
+pub trait Output {
+    /// Receives consecutive lines, of which the first has the number `first`.
+    fn hits(&mut self, first: u64, hits: &[Hit], entries: &mut Entries, sink: &mut Sink<'_>);
+
+    /// Receives a line from the reference reader.
+    fn record(&mut self, record: &Record<'_>, sink: &mut Sink<'_>);
+
+    /// Is called at the end of the text.
+    fn finish(&mut self, _entries: &mut Entries) {}
+}
+
+/// Appends to the columns of the sink's batch. It lists the entries that hold numbers of this batch.
+#[derive(Default)]
+pub struct Columns {
+    series: Vec<u32>,
+    labels: Vec<u32>,
+}
+
+impl Output for Columns {
+    fn hits(&mut self, first: u64, hits: &[Hit], entries: &mut Entries, sink: &mut Sink<'_>) {
+        for (number, hit) in (first..).zip(hits) {
+            let Some(series) = entries.series[hit.series as usize].unless_skipped(sink) else { continue };
+            let labels = entries.labels.get_mut(hit.labels as usize).map_or(LabelSet::EMPTY, |(labels, set)| {
+                *set.get_or_insert_with(|| {
+                    self.labels.push(hit.labels);
+                    sink.label_set(labels)
+                })
+            });
+            match series.numbers {
+                _ if sink.needs_app(hit.time, labels) => drop(push_named(number, hit, series, labels, sink)),
+                Some([app, route]) => {
+                    let detail = Detail { route, outcome: series.outcome, weight: series.weight };
+                    sink.push_numbered(app, hit.time, hit.response_time, detail, labels);
+                }
+                None => {
+                    series.numbers = push_named(number, hit, series, labels, sink);
+                    self.series.push(hit.series);
+                }
+            }
+        }
+    }
+
+    fn record(&mut self, record: &Record<'_>, sink: &mut Sink<'_>) {
+        record.push_to(sink);
+    }
+
+    fn finish(&mut self, entries: &mut Entries) {
+        self.series.iter().for_each(|index| entries.series[*index as usize].numbers = None);
+        self.labels.iter().for_each(|index| entries.labels[*index as usize].1 = None);
+    }
+}
+
+#[inline(never)]
+fn push_named(number: u64, hit: &Hit, series: &Series, labels: LabelSet, sink: &mut Sink<'_>) -> Option<[u32; 2]> {
+    let details = Details { outcome: series.outcome, weight: series.weight, ..Details::default() };
+    let event = Event { app_id: series.app(), time: hit.time, response_time: hit.response_time, details };
+    sink.push_named(number, &event, series.route(), labels)
+}

@@ -1,0 +1,64 @@
+//! Keeps executors between texts, because one request or chunk is too short to fill a cache.
+
+use super::output::Columns;
+use super::runner::Executor;
+use crate::reference::{self, Syntax};
+use crate::sink::Sink;
+use hourmark_model::domain::{RouteKind, RouteTemplates};
+use std::fmt;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// A few lines are not worth an executor.
+const TEXT_BYTES_MIN: usize = 1024;
+
+/// So many idle executors are kept for other settings. Beyond them, a pool has one for each thread that has used it at the same time.
+const SPARE_MAX: usize = 3;
+
+/// The idle executors of one layout.
+#[derive(Default)]
+pub struct Pool(Mutex<Vec<(Settings, Box<Executor>)>>);
+
+/// What may differ between the texts of a pool: the templates, and the weight field of the native format.
+type Settings = (RouteTemplates, Option<String>);
+
+impl Pool {
+    /// Returns the pool of the native format.
+    pub fn native() -> &'static Pool {
+        static NATIVE: Pool = Pool(Mutex::new(Vec::new()));
+        &NATIVE
+    }
+
+    /// Reads lines into a sink. Returns how many of them did not need the reference reader.
+    pub fn read(&self, syntax: Syntax<'_>, text: &[u8], sink: &mut Sink<'_>) -> u64 {
+        // Cached names are those of raw routes.
+        if text.len() < TEXT_BYTES_MIN || sink.route_kind() != RouteKind::Raw {
+            reference::read(syntax, text, sink, &mut |sink, record| record.push_to(sink));
+            return 0;
+        }
+        let weight_field = if let Syntax::Native { weight_field } = syntax { weight_field } else { None };
+        let settings = (sink.templates().clone(), weight_field.map(str::to_owned));
+        let mut executor = self.take(&settings).unwrap_or_else(|| Box::new(Executor::new(syntax, &settings.0)));
+        let hits = executor.read(syntax, text, sink, &mut Columns::default());
+        self.idle().push((settings, executor));
+        hits
+    }
+
+    fn take(&self, settings: &Settings) -> Option<Box<Executor>> {
+        let mut idle = self.idle();
+        let found = idle.iter().rposition(|(known, _)| known == settings);
+        if found.is_none() && idle.len() > SPARE_MAX {
+            idle.remove(0);
+        }
+        found.map(|index| idle.remove(index).1)
+    }
+
+    fn idle(&self) -> MutexGuard<'_, Vec<(Settings, Box<Executor>)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl fmt::Debug for Pool {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Pool").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,170 @@
+//! The loop over the lines that fit the plan. It is compiled for each splitter and instruction set.
+
+use super::cache::Cache;
+use super::key::{Key, may_mask, tells_ids_apart};
+use super::logs::Logs;
+use super::objects::Objects;
+use super::output::Hit;
+use super::plan::{Cell, Ids, Plan, Split};
+use super::rows::Rows;
+use super::values::Values;
+use crate::mapped::Shape;
+use crate::ndjson::{AMBIGUOUS_MIN, check_time};
+use crate::record::Record;
+use crate::reference::Syntax;
+use crate::vector::positions;
+use fearless_simd::{Level, Simd, dispatch};
+use hourmark_model::domain::{EventTime, ResponseTime, RouteKind, RouteTemplates, TimeLimits};
+use std::collections::BTreeSet;
+
+/// A run pauses after so many bytes, while its hits are still in the processor's cache.
+pub const RUN_BYTES: usize = 16 << 10;
+
+/// A compiled layout.
+pub struct Program {
+    level: Level,
+    splitter: Splitter,
+    steps: Steps,
+}
+
+/// Why a run has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Stop {
+    Paused,
+    /// The next line does not fit the plan.
+    Declined,
+    /// The keys of the next line are not in the cache.
+    Missed,
+}
+
+enum Splitter {
+    Objects(Box<Objects>),
+    Rows(Box<Rows>),
+    Logs(Box<Logs>),
+}
+
+/// What follows the splitting.
+struct Steps {
+    plan: Plan,
+    values: Values,
+    key: Key,
+    label_key: Key,
+}
+
+impl Program {
+    /// Returns `None` for a layout that only the reference reader can read.
+    pub fn compile(syntax: Syntax<'_>, templates: &RouteTemplates) -> Option<Program> {
+        let (mut plan, splitter) = Splitter::compile(syntax)?;
+        if BTreeSet::from(templates.clone()).iter().any(|template: &String| tells_ids_apart(template)) {
+            plan.ids = Ids::None;
+        }
+        let values = Values::new(if let Syntax::Mapped(mapped) = syntax { Some(mapped.rules.clone()) } else { None });
+        Some(Program {
+            level: Level::new(),
+            splitter,
+            steps: Steps { plan, values, key: Key::new(), label_key: Key::new() },
+        })
+    }
+
+    /// Replaces `hits` by the first lines of a valid UTF-8 text, and returns their length.
+    pub fn run(&mut self, text: &[u8], limits: TimeLimits, cache: &Cache, hits: &mut Vec<Hit>) -> (usize, Stop) {
+        let Program { level, splitter, steps } = self;
+        hits.clear();
+        match splitter {
+            Splitter::Objects(objects) => {
+                dispatch!(*level, simd => steps.run(simd, &mut **objects, text, limits, cache, hits))
+            }
+            Splitter::Rows(rows) => dispatch!(*level, simd => steps.run(simd, &mut **rows, text, limits, cache, hits)),
+            Splitter::Logs(logs) => dispatch!(*level, simd => steps.run(simd, &mut **logs, text, limits, cache, hits)),
+        }
+    }
+
+    /// Caches the record of the line that was [missed](Stop::Missed), if all lines with its keys mean the same.
+    pub fn remember(&self, record: &Record<'_>, templates: &RouteTemplates, cache: &mut Cache) {
+        let Steps { plan, key, label_key, .. } = &self.steps;
+        let may_mask = || record.optional.route_kind == RouteKind::Raw && may_mask(record.optional.route(), plan.ids);
+        if record.is_repeatable && (!key.is_masked() || may_mask()) {
+            cache.insert(key, label_key, record, templates);
+        }
+    }
+}
+
+impl Splitter {
+    fn compile(syntax: Syntax<'_>) -> Option<(Plan, Splitter)> {
+        let objects = |(plan, objects)| (plan, Splitter::Objects(Box::new(objects)));
+        match syntax {
+            Syntax::Native { weight_field } => Objects::native(weight_field).map(objects),
+            Syntax::Mapped(mapped) => match &mapped.shape {
+                Shape::Objects(shape) => Objects::compile(shape.targets()?).map(objects),
+                Shape::Table(table) => Rows::compile(table).map(|(plan, rows)| (plan, Splitter::Rows(Box::new(rows)))),
+                Shape::Log(log) => Logs::compile(log).map(|(plan, logs)| (plan, Splitter::Logs(Box::new(logs)))),
+                Shape::Gatling(_) => None,
+            },
+        }
+    }
+}
+
+impl Steps {
+    #[inline(always)]
+    fn run<S: Simd>(
+        &mut self,
+        simd: S,
+        splitter: &mut impl Split,
+        text: &[u8],
+        limits: TimeLimits,
+        cache: &Cache,
+        hits: &mut Vec<Hit>,
+    ) -> (usize, Stop) {
+        let mut at = 0;
+        while at < RUN_BYTES {
+            let rest = &text[at..];
+            if let Some(length) = splitter.split(simd, rest)
+                && self.write_keys(simd, splitter, rest).is_some()
+                && let Some((time, response_time)) = self.parse(splitter, rest)
+                && check_time(&limits, time.0).is_ok()
+                && response_time < AMBIGUOUS_MIN
+            {
+                let Some((series, labels)) = cache.find(&self.key, &self.label_key) else { return (at, Stop::Missed) };
+                hits.push(Hit { time, response_time, series, labels });
+                at += length;
+            } else {
+                return (at, Stop::Declined);
+            }
+        }
+        (at, Stop::Paused)
+    }
+
+    #[inline(always)]
+    fn write_keys<S: Simd, P: Split>(&mut self, simd: S, splitter: &P, text: &[u8]) -> Option<()> {
+        let present = splitter.present();
+        let mut key = self.key.write();
+        key.remarks(splitter.remarks())?;
+        for slot in positions(self.plan.texts & present) {
+            key.text(slot, splitter.cell(text, slot))?;
+        }
+        for slot in positions(self.plan.paths & present) {
+            key.path::<S, P>(simd, slot, splitter.cell(text, slot), self.plan.ids)?;
+        }
+        key.finish()?;
+        self.label_key.clear();
+        if self.plan.labels & present != 0 {
+            let mut key = self.label_key.write();
+            for slot in positions(self.plan.labels & present) {
+                key.text(slot, splitter.cell(text, slot))?;
+            }
+            key.finish()?;
+        }
+        Some(())
+    }
+
+    #[inline(always)]
+    fn parse<P: Split>(&mut self, splitter: &P, text: &[u8]) -> Option<(EventTime, ResponseTime)> {
+        let time = splitter.cell(text, self.plan.time);
+        let value = splitter.cell(text, self.plan.value);
+        if self.plan.clock.is_none() && self.values.are_independent() {
+            return Some((self.values.time::<P>(time)?, self.values.response_time::<P>(value)?));
+        }
+        let clock = self.plan.clock.map_or(Cell::default(), |slot| P::content(splitter.cell(text, slot)));
+        self.values.together(P::content(time), clock, P::content(value))
+    }
+}

@@ -1,0 +1,98 @@
+//! Divides the lines of a text between the compiled program and the reference reader.
+
+use super::cache::Cache;
+use super::output::{Hit, Output};
+use super::program::{Program, RUN_BYTES, Stop};
+use crate::formats::wrappers::Wrapper;
+use crate::mapped::trimmed;
+use crate::reference::{self, Reference, Syntax, first_line};
+use crate::sink::Sink;
+use hourmark_model::domain::RouteTemplates;
+
+/// How far ahead UTF-8 is validated. That also brings the text into the processor's cache. Longer lines go to the reference reader.
+const AHEAD_BYTES: usize = 2 * RUN_BYTES;
+
+/// A line end, and room for the last vector.
+const PADDING: [u8; 128] = [b'\n'; _];
+
+/// Reads texts of one layout, with one set of templates.
+pub struct Executor {
+    program: Option<Program>,
+    cache: Cache,
+    hits: Vec<Hit>,
+}
+
+/// The line within a container's wrapper.
+#[derive(Default)]
+struct Unwrapped {
+    decoded: Vec<u8>,
+    padded: Vec<u8>,
+}
+
+impl Executor {
+    pub fn new(syntax: Syntax<'_>, templates: &RouteTemplates) -> Executor {
+        Executor { program: Program::compile(syntax, templates), cache: Cache::default(), hits: Vec::new() }
+    }
+
+    /// Gives `output` the valid lines, and tells `sink` of the others. Returns how many lines did not need the reference reader.
+    pub fn read(&mut self, syntax: Syntax<'_>, text: &[u8], sink: &mut Sink<'_>, output: &mut dyn Output) -> u64 {
+        let Executor { program: Some(program), cache, hits } = self else {
+            reference::read(syntax, text, sink, &mut |sink, record| output.record(record, sink));
+            return 0;
+        };
+        let wrapper = if let Syntax::Mapped(mapped) = syntax { mapped.wrapper } else { None };
+        let mut reference = Reference::new(syntax, text);
+        let mut unwrapped = Unwrapped::default();
+        let mut at = 0;
+        let mut valid_end = 0;
+        let mut number = 1;
+        let mut hit_count = 0;
+        cache.begin();
+        while at < text.len() {
+            let (used, stop) = if let Some(wrapper) = wrapper {
+                let line = first_line(&text[at..]);
+                match program.run(unwrapped.of(wrapper, line).unwrap_or_default(), sink.limits(), cache, hits) {
+                    (0, stop) => (0, stop),
+                    _ => (line.len(), Stop::Paused),
+                }
+            } else {
+                valid_end = valid_end.max(at);
+                valid_end += valid_length(&text[valid_end..text.len().min(at + AHEAD_BYTES)]);
+                program.run(&text[at..valid_end], sink.limits(), cache, hits)
+            };
+            output.hits(number, hits, &mut cache.entries, sink);
+            at += used;
+            number += hits.len() as u64;
+            hit_count += hits.len() as u64;
+            if stop == Stop::Paused {
+                continue;
+            }
+            let line = first_line(&text[at..]);
+            reference.read_line(number, line, sink, &mut |sink, record| {
+                output.record(record, sink);
+                if stop == Stop::Missed {
+                    program.remember(record, sink.templates(), cache);
+                }
+            });
+            at += line.len();
+            number += 1;
+        }
+        output.finish(&mut cache.entries);
+        hit_count
+    }
+}
+
+impl Unwrapped {
+    fn of(&mut self, wrapper: Wrapper, line: &[u8]) -> Option<&[u8]> {
+        let outer = trimmed(line.strip_suffix(b"\n").filter(|line| line.len() < AHEAD_BYTES)?)?;
+        let inner = trimmed(wrapper.unwrap(outer, &mut self.decoded).ok()?)?;
+        self.padded.clear();
+        self.padded.extend_from_slice(inner);
+        self.padded.extend_from_slice(&PADDING);
+        Some(&self.padded[..valid_length(&self.padded)])
+    }
+}
+
+fn valid_length(text: &[u8]) -> usize {
+    simdutf8::compat::from_utf8(text).map_or_else(|error| error.valid_up_to(), str::len)
+}

@@ -1,0 +1,62 @@
+//! Reads lines for a caller that aggregates the events itself.
+
+use crate::executor::{Entries, Executor, Hit, Output, Series};
+use crate::layout::Layout;
+use crate::record::Record;
+use crate::{LeftOut, Rejections, Sink};
+use hourmark_model::domain::{EventTime, ResponseTime};
+use hourmark_model::format::BatchBuilder;
+use std::collections::BTreeMap;
+
+/// Reads the chunks of one input on one thread.
+pub struct Scanner {
+    layout: Layout,
+    executor: Executor,
+}
+
+struct Visitor<F> {
+    each: F,
+    /// Scratch memory for an event of the reference reader.
+    series: Series,
+}
+
+impl Scanner {
+    /// Creates a scanner for lines of this layout.
+    pub fn new(layout: &Layout) -> Scanner {
+        Scanner { layout: layout.clone(), executor: Executor::new(layout.syntax(), layout.templates()) }
+    }
+
+    /// Calls `each` with every event, in order. Later events of a series usually come with the [`Series::numbers`] that it sets.
+    ///
+    /// Returns the rejected lines, and how many records of each kind were left out.
+    pub fn read(
+        &mut self,
+        text: &[u8],
+        each: impl FnMut(&mut Series, EventTime, ResponseTime),
+    ) -> (Rejections, BTreeMap<LeftOut, u64>) {
+        let mut builder = BatchBuilder::default();
+        let mut sink = Sink::unlimited(&mut builder);
+        sink.use_templates(self.layout.templates().clone());
+        self.executor.read(self.layout.syntax(), text, &mut sink, &mut Visitor { each, series: Series::default() });
+        let left_out = sink.left_out().clone();
+        (sink.finish().1, left_out)
+    }
+}
+
+impl<F: FnMut(&mut Series, EventTime, ResponseTime)> Output for Visitor<F> {
+    fn hits(&mut self, _: u64, hits: &[Hit], entries: &mut Entries, sink: &mut Sink<'_>) {
+        for hit in hits {
+            if let Some(series) = entries.series[hit.series as usize].unless_skipped(sink) {
+                (self.each)(series, hit.time, hit.response_time);
+            }
+        }
+    }
+
+    fn record(&mut self, record: &Record<'_>, sink: &mut Sink<'_>) {
+        if let Ok(event) = &record.event {
+            sink.rejections.warn_if_implausible(event.app_id, event.response_time);
+            self.series.set(record, sink.templates());
+            (self.each)(&mut self.series, event.time, event.response_time);
+        }
+    }
+}

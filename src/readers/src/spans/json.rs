@@ -1,0 +1,87 @@
+//! Walks OTLP's JSON, for both trace files and export requests. Values of any depth are skipped without recursion.
+//!
+//! Callers decide which spans are requests and how numbers are read, because files and requests have different rules for both.
+
+use super::is_error_status;
+use crate::json::scalar;
+use crate::json_members::{elements, entries};
+use std::borrow::Cow;
+
+/// The fields of a span. Absent ones are empty.
+#[derive(Debug, Default)]
+pub struct OtlpSpan<'a> {
+    /// The name of the operation.
+    pub name: Cow<'a, str>,
+    /// A name or a number.
+    pub kind: Cow<'a, str>,
+    /// The IDs of the trace, the span and its parent.
+    pub ids: [Cow<'a, str>; 3],
+    /// The W3C `tracestate`.
+    pub trace_state: Cow<'a, str>,
+    /// The JSON of the start and the end, in nanoseconds since 1970.
+    pub times: [&'a str; 2],
+    /// The list for [`for_each_attribute`].
+    pub attributes: &'a str,
+    status: &'a str,
+}
+
+impl<'a> OtlpSpan<'a> {
+    /// Returns the span's ID as a number, or 0 if the ID is invalid.
+    pub fn number(&self) -> u64 {
+        u64::from_str_radix(&self.ids[1], 16).unwrap_or(0)
+    }
+
+    /// Returns whether the span's own status is Error.
+    pub fn has_error_status(&self) -> bool {
+        is_error_status(&scalar(fields(self.status, ["code"])[0]))
+    }
+
+    fn parse(object: &'a str) -> Option<OtlpSpan<'a>> {
+        let names = [
+            "name",
+            "kind",
+            "traceState",
+            "traceId",
+            "spanId",
+            "parentSpanId",
+            "startTimeUnixNano",
+            "endTimeUnixNano",
+            "attributes",
+            "status",
+        ];
+        let [texts @ .., start, end, attributes, status] = checked_fields(object, names)?;
+        let [name, kind, trace_state, ids @ ..] = texts.map(scalar);
+        Some(OtlpSpan { name, kind, ids, trace_state, times: [start, end], attributes, status })
+    }
+}
+
+/// Calls `each` for every span in a list of scopes, with `None` for a span that is not an object.
+pub fn for_each_span<'a>(scopes: &'a str, mut each: impl FnMut(Option<OtlpSpan<'a>>)) {
+    elements(scopes, &mut |scope| elements(fields(scope, ["spans"])[0], &mut |span| each(OtlpSpan::parse(span))));
+}
+
+/// Calls `each` with the key of every attribute, and the JSON of its string, integer, boolean and double. Absent values are empty.
+pub fn for_each_attribute<'a>(list: &'a str, mut each: impl FnMut(Cow<'a, str>, [&'a str; 4])) {
+    elements(list, &mut |attribute| {
+        let [key, value] = fields(attribute, ["key", "value"]);
+        each(scalar(key), fields(value, ["stringValue", "intValue", "boolValue", "doubleValue"]));
+    });
+}
+
+/// Like [`checked_fields`], but all fields are empty if the text is not a valid object.
+pub fn fields<'a, const N: usize>(object: &'a str, names: [&str; N]) -> [&'a str; N] {
+    checked_fields(object, names).unwrap_or([""; N])
+}
+
+/// Returns the JSON of each named field, which is empty if the field is absent, or `None` if the text is not a valid object. Names match
+/// in any case and also in snake_case, as in the collector.
+pub fn checked_fields<'a, const N: usize>(object: &'a str, names: [&str; N]) -> Option<[&'a str; N]> {
+    let mut found = [""; N];
+    let is_object = entries(object, &mut |name, value| {
+        let name = if name.contains('_') { Cow::Owned(name.replace('_', "")) } else { Cow::Borrowed(name) };
+        if let Some(index) = names.iter().position(|wanted| wanted.eq_ignore_ascii_case(&name)) {
+            found[index] = value;
+        }
+    });
+    is_object.then_some(found)
+}
