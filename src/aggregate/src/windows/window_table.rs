@@ -163,6 +163,8 @@ impl WindowTable {
                 config,
                 minutes: minutes.clone(),
                 routes,
+                last_series: vec![None; batch.routes().len()],
+                app_number: 0,
                 labels,
                 label_table,
                 newest_ms: 0,
@@ -305,6 +307,7 @@ impl WindowTable {
         if is_new {
             self.bytes += app_id.len() + 4;
         }
+        pass.app_number += 1;
         let Arrival { stamp_ms, sealed_hours, .. } = pass.arrival;
         let (oldest, newest) =
             events.iter().fold((u64::MAX, 0), |(oldest, newest), (time, _)| (oldest.min(time.0), newest.max(time.0)));
@@ -325,7 +328,8 @@ impl WindowTable {
             gaps = history.imports.gaps(app_id, events.iter().map(|(time, _)| time.hour()), pass.arrival, filled);
         }
         let (length, config, mut late) = (self.window, pass.config, 0);
-        let window_at = |time_ms: u64| WindowKey::at(EventTime(time_ms), length, &pass.minutes);
+        let minutes = pass.minutes.clone();
+        let window_at = |time_ms: u64| WindowKey::at(EventTime(time_ms), length, &minutes);
         // Live events of one request are nearly always in one window, which then is computed once.
         let is_one_window = details.is_empty() && window_at(oldest) == window_at(newest);
         let mut place = |time: EventTime, events: usize| {
@@ -383,12 +387,19 @@ struct Pass<'a> {
     minutes: Range<Minute>,
     /// The routes of its batch.
     routes: Vec<RouteName<'a>>,
+    /// For each route, the series of its last event, and what else that depended on. It saves most lookups by name.
+    last_series: Vec<Option<(SeriesContext, u32)>>,
+    /// Counts the apps so far.
+    app_number: u32,
     /// The labels of its batch, and the sets that refer to them.
     labels: Vec<HashedLabel<'a>>,
     label_table: &'a LabelTable<'a>,
     /// The time of its newest event so far.
     newest_ms: u64,
 }
+
+/// The number of an app in its batch, an hour and the labels.
+type SeriesContext = (u32, Hour, LabelSet);
 
 impl Pass<'_> {
     #[inline]
@@ -398,17 +409,8 @@ impl Pass<'_> {
 
     /// Adds an event to the series of its route and version. Returns about how many more bytes its cell takes in a checkpoint.
     #[inline(always)]
-    fn add_to_route(&self, app: &mut OpenApp, event: Placed, admission: &mut Admission<'_>) -> usize {
-        let hour = event.window.hour();
-        let mut series = 0;
-        if let Some(index) = event.detail.route.checked_sub(1) {
-            let mut route = self.routes[index as usize];
-            if event.detail.outcome.status() == Some(404) {
-                route = admission.routes.name_of_not_found(&app.id, hour.day(), route, admission.stored_routes);
-            }
-            let label = self.labels_of(event.labels).rfind(|label| label.is_version());
-            series = app.by_route.series.number(&app.id, SeriesName { route: Some(&route), label }, hour, admission);
-        }
+    fn add_to_route(&mut self, app: &mut OpenApp, event: Placed, admission: &mut Admission<'_>) -> usize {
+        let series = if event.detail.route == 0 { 0 } else { self.series_of_route(app, event, admission) };
         app.by_route.add_detailed(
             CellKey::new(event.window, series),
             event.value,
@@ -416,6 +418,25 @@ impl Pass<'_> {
             event.is_late,
             self.config,
         )
+    }
+
+    #[inline(always)]
+    fn series_of_route(&mut self, app: &mut OpenApp, event: Placed, admission: &mut Admission<'_>) -> u32 {
+        let index = event.detail.route as usize - 1;
+        let hour = event.window.hour();
+        let context = (self.app_number, hour, event.labels);
+        let is_not_found = event.detail.outcome.status() == Some(404);
+        let route = match self.last_series[index] {
+            _ if is_not_found => {
+                admission.routes.name_of_not_found(&app.id, hour.day(), self.routes[index], admission.stored_routes)
+            }
+            Some((known, series)) if known == context => return series,
+            _ => self.routes[index],
+        };
+        let label = self.labels_of(event.labels).rfind(|label| label.is_version());
+        let series = app.by_route.series.number(&app.id, SeriesName { route: Some(&route), label }, hour, admission);
+        self.last_series[index] = (!is_not_found).then_some((context, series));
+        series
     }
 
     /// Like [`Pass::add_to_route`], for the series of its other labels.
