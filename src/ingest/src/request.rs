@@ -88,8 +88,7 @@ impl Request {
 
     /// [`Request::read`] with the memory of `builder`, which is cleared first and empty on return.
     ///
-    /// `on_block` is called with the whole body in order, in blocks, each just before it is read. Hashing the blocks there reads a large
-    /// body from memory once instead of twice.
+    /// `on_block` is called with the whole body in order, in one or more blocks, before it is read.
     pub fn read_with(
         builder: &mut BatchBuilder,
         body: &[u8],

@@ -188,15 +188,21 @@ impl<'s> Sink<'s> {
     ///
     /// The columns are copied without looking up the app of each event, which is what makes batches the fastest format.
     pub fn push_batch(&mut self, bytes: &[u8]) {
-        if bytes.is_empty() {
-            return;
+        match Batch::decode(bytes) {
+            Ok(batch) => self.push_decoded(batch),
+            Err(_) if bytes.is_empty() => {}
+            Err(_) => self.reject(1, Reason::InvalidBatch, ""),
         }
-        let Ok(mut batch) = Batch::decode(bytes) else { return self.reject(1, Reason::InvalidBatch, "") };
+    }
+
+    /// Like [`Sink::push_batch`] for a decoded batch. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn push_decoded(&mut self, mut batch: Batch<'_>) {
         if self.splits_environments && batch.labels().has_environments() {
             return self.push_each(&batch);
         }
         if !self.keeps_details {
-            self.has_dropped_weights = Batch::has_weights(bytes);
+            self.has_dropped_weights = Batch::has_weights(batch.bytes());
             batch.drop_details();
         }
         if !self.keeps_labels {
@@ -360,12 +366,7 @@ impl<'s> Sink<'s> {
 /// Encodes the events of a batch again without their optional fields, as versions without these fields would. Returns `None` for a batch
 /// that has no details or is invalid.
 pub fn without_details(batch: &[u8]) -> Option<Bytes> {
-    if !Batch::has_details(batch) {
-        return None;
-    }
-    let mut batch = Batch::decode(batch).ok()?;
-    batch.drop_details();
-    batch.split_by(|_| 0, |_, _| true).pop().map(|(_, _, bytes)| bytes)
+    Batch::decode(batch).ok()?.without_details()
 }
 
 /// Encodes the events of a batch again without their labels. Returns `None` for a batch that has no labels or is invalid.

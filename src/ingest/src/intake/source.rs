@@ -4,7 +4,8 @@ use super::Error;
 use crate::request::read_body;
 use bytes::Bytes;
 use hourmark_model::domain::RouteKind;
-use hourmark_readers::{Format, Layout, Sink, without_details};
+use hourmark_model::format::Batch;
+use hourmark_readers::{Format, Layout, Sink};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use xxhash_rust::xxh3::Xxh3Default;
 
@@ -79,17 +80,17 @@ impl Source for Native {
     }
 
     fn read(&self, sink: &mut Sink<'_>, hash: &mut BodyHash) -> Result<(), Error> {
-        // A batch has the same hash with and without its details. So a file that an older `hourmark send` has sent is recognized, and a
-        // client can fall back to version 1 under the same sequence number.
-        let plain = if self.format == Format::Batch && hash.is_needed() { without_details(&self.bytes) } else { None };
-        let weight_field = self.weight_field.as_deref();
         sink.set_route_kind(self.route_kind);
-        match plain {
-            Some(plain) => {
-                hash.update(&plain);
-                read_body(&self.bytes, self.format, weight_field, sink, &mut |_| {})?;
-            }
-            None => read_body(&self.bytes, self.format, weight_field, sink, &mut |block| hash.update(block))?,
+        if self.format == Format::Batch
+            && hash.is_needed()
+            && let Ok(batch) = Batch::decode(&self.bytes)
+        {
+            // A batch has the same hash with and without its details. So a file that an older `hourmark send` has sent is recognized,
+            // and a client can fall back to version 1 under the same sequence number.
+            hash.update(batch.without_details().as_ref().unwrap_or(&self.bytes));
+            sink.push_decoded(batch);
+        } else {
+            read_body(&self.bytes, self.format, self.weight_field.as_deref(), sink, &mut |block| hash.update(block))?;
         }
         hash.update(self.format.hash_suffix());
         Ok(())

@@ -173,6 +173,11 @@ impl<'a> Reader<'a> {
         Err(self.invalid("varint"))
     }
 
+    /// The remaining bytes, which stay unread.
+    pub(crate) fn peek(&self) -> &'a [u8] {
+        self.rest
+    }
+
     /// The next varint, below 2^128.
     pub fn varint_128(&mut self) -> Result<u128, Error> {
         let mut value = 0u128;

@@ -1,5 +1,6 @@
 //! Builds batches: numbers the apps, groups the events by these numbers with a counting sort, and writes them column by column.
 
+use super::column;
 use super::details::{self, Detail};
 use super::label_sets::{LabelSet, LabelSets, LabelTable};
 use super::labels;
@@ -7,7 +8,7 @@ use super::names::Names;
 use super::routes::Routes;
 use super::{Batch, SCALE_AT, SCALES, VERSION, VERSION_WITH_DETAILS};
 use crate::domain::{self, Details, EventTime, ResponseTime, RouteKind, RouteTemplates};
-use crate::format::codec::{self, VARINT_BYTES_MAX, put_bytes, put_varint, write_varint, zigzag};
+use crate::format::codec::{self, VARINT_BYTES_MAX, put_bytes, put_varint, zigzag};
 use bytes::Bytes;
 
 /// Collects events and encodes them, as one batch or as one for each share of the apps (a partition's, for example).
@@ -297,7 +298,7 @@ pub(super) fn encode<'a>(
         put_varint(&mut out, u128::from(count));
     }
     let mut before = 0;
-    put_column(&mut out, events, |(time, _)| {
+    column::put(&mut out, events, |(time, _)| {
         let time = time.0.cast_signed();
         let delta = zigzag(time.wrapping_sub(before));
         before = time;
@@ -322,33 +323,18 @@ pub(super) fn encode<'a>(
 /// own.
 fn put_values(out: &mut Vec<u8>, events: &[Grouped], scale: usize) {
     match scale {
-        6 => put_column(out, events, |(_, value)| value.0 / SCALES[6]),
-        5 => put_column(out, events, |(_, value)| value.0 / SCALES[5]),
-        4 => put_column(out, events, |(_, value)| value.0 / SCALES[4]),
-        3 => put_column(out, events, |(_, value)| value.0 / SCALES[3]),
-        2 => put_column(out, events, |(_, value)| value.0 / SCALES[2]),
-        1 => put_column(out, events, |(_, value)| value.0 / SCALES[1]),
-        _ => put_column(out, events, |(_, value)| value.0),
-    }
-}
-
-/// Appends a varint for each event.
-#[inline]
-fn put_column(out: &mut Vec<u8>, events: &[Grouped], mut number: impl FnMut(&Grouped) -> u64) {
-    /// Events that are encoded at a time, so that the length of `out` is checked once for all of them.
-    const STEP: usize = 64;
-    let mut column = [0; STEP * VARINT_BYTES_MAX];
-    for events in events.chunks(STEP) {
-        let mut end = 0;
-        for event in events {
-            end += write_varint(&mut column[end..], number(event));
-        }
-        out.extend_from_slice(&column[..end]);
+        6 => column::put(out, events, |(_, value)| value.0 / SCALES[6]),
+        5 => column::put(out, events, |(_, value)| value.0 / SCALES[5]),
+        4 => column::put(out, events, |(_, value)| value.0 / SCALES[4]),
+        3 => column::put(out, events, |(_, value)| value.0 / SCALES[3]),
+        2 => column::put(out, events, |(_, value)| value.0 / SCALES[2]),
+        1 => column::put(out, events, |(_, value)| value.0 / SCALES[1]),
+        _ => column::put(out, events, |(_, value)| value.0),
     }
 }
 
 /// The largest scale that divides all values.
-fn scale_of(events: &[Grouped]) -> usize {
+pub(super) fn scale_of(events: &[Grouped]) -> usize {
     fn divides<const UNIT: u64>(events: &[Grouped]) -> bool {
         events.iter().all(|(_, value)| value.0.is_multiple_of(UNIT))
     }

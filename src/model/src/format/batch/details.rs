@@ -6,6 +6,7 @@
 //! | weights | 2 | 1 to 65,535 |
 //! | routes | 4 | first the number of names, and the length and bytes of each; then for each event the number of its name, from 1, or 0 |
 
+use super::column;
 use crate::domain::{Outcome, Route, Weight};
 use crate::format::codec::{Error, Reader, put_bytes, put_varint};
 use std::num::NonZeroU16;
@@ -43,10 +44,10 @@ pub(super) fn columns(details: &[Detail]) -> u8 {
 /// with the fewest events become [`Route::OTHER`]: a scanner's URLs must not get a request rejected.
 pub(super) fn put(out: &mut Vec<u8>, details: &[Detail], columns: u8, routes: &[&[u8]], bytes_max: usize) {
     if columns & OUTCOMES != 0 {
-        details.iter().for_each(|detail| put_varint(out, detail.outcome.code().into()));
+        column::put(out, details, |detail| detail.outcome.code().into());
     }
     if columns & WEIGHTS != 0 {
-        details.iter().for_each(|detail| put_varint(out, detail.weight.get().into()));
+        column::put(out, details, |detail| detail.weight.get().into());
     }
     if columns & ROUTES != 0 {
         put_routes(out, details, routes, bytes_max);
@@ -72,7 +73,7 @@ fn put_routes(out: &mut Vec<u8>, details: &[Detail], routes: &[&[u8]], bytes_max
     }
     let mut numbers = vec![0; events.len()];
     used.iter().enumerate().for_each(|(place, route)| numbers[*route] = place.min(kept) + 1);
-    details.iter().for_each(|detail| put_varint(out, numbers[detail.route as usize] as u128));
+    column::put(out, details, |detail| numbers[detail.route as usize] as u64);
 }
 
 /// Reads the columns of `count` events, and the names of their routes.
@@ -83,24 +84,28 @@ pub(super) fn take<'a>(
 ) -> Result<(Vec<Detail>, Vec<&'a str>), Error> {
     let (mut details, mut routes) = (vec![Detail::default(); count], Vec::new());
     if columns & OUTCOMES != 0 {
-        for detail in &mut details {
-            detail.outcome = Outcome::from_code(reader.varint()?).ok_or_else(|| reader.invalid("outcome"))?;
-        }
+        // Most events have the outcome of the one before them.
+        let mut last = Outcome::UNKNOWN;
+        column::take(reader, &mut details, "outcome", |detail, code| {
+            let is_valid =
+                code == u64::from(last.code()) || Outcome::from_code(code).map(|outcome| last = outcome).is_some();
+            detail.outcome = last;
+            is_valid
+        })?;
     }
     if columns & WEIGHTS != 0 {
-        for detail in &mut details {
-            let weight = u16::try_from(reader.varint()?).ok().and_then(NonZeroU16::new);
-            detail.weight = Weight(weight.ok_or_else(|| reader.invalid("weight"))?);
-        }
+        column::take(reader, &mut details, "weight", |detail, weight| {
+            u16::try_from(weight).ok().and_then(NonZeroU16::new).map(|weight| detail.weight = Weight(weight)).is_some()
+        })?;
     }
     if columns & ROUTES != 0 {
         for _ in 0..reader.length()? {
             routes.push(Some(reader.text()?).filter(|name| Route::is_valid(name)).ok_or(reader.invalid("route"))?);
         }
-        for detail in &mut details {
-            let route = u32::try_from(reader.varint()?).ok().filter(|route| *route as usize <= routes.len());
-            detail.route = route.ok_or_else(|| reader.invalid("number of a route"))?;
-        }
+        column::take(reader, &mut details, "number of a route", |detail, route| {
+            detail.route = route as u32;
+            route <= routes.len() as u64
+        })?;
     }
     Ok((details, routes))
 }

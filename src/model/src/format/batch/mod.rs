@@ -15,6 +15,7 @@
 //! it.
 
 mod builder;
+mod column;
 mod details;
 mod label_sets;
 mod labels;
@@ -51,6 +52,12 @@ const SCALES: [u64; 7] = [1, 10, 100, 1000, 10_000, 100_000, 1_000_000];
 
 /// A batch that was decoded and checked.
 pub struct Batch<'a> {
+    /// What it was decoded from.
+    bytes: &'a [u8],
+    /// Where the optional columns begin in `bytes`.
+    plain_end: usize,
+    /// Whether `bytes` are outdated.
+    is_changed: bool,
     /// Each app with the number of its events.
     apps: Vec<(&'a str, usize)>,
     events: Vec<(EventTime, ResponseTime)>,
@@ -88,11 +95,12 @@ impl<'a> Batch<'a> {
         }
         let mut events = take_times(&mut reader, count)?;
         take_values(&mut reader, &mut events, scale)?;
+        let plain_end = bytes.len() - reader.remaining();
         let (details, routes) = details::take(&mut reader, columns, if columns == 0 { 0 } else { events.len() })?;
         let (label_table, labels) =
             if Batch::has_labels(bytes) { labels::take(&mut reader, events.len())? } else { Default::default() };
         reader.end()?;
-        Ok(Batch { apps, events, details, routes, labels, label_table })
+        Ok(Batch { bytes, plain_end, is_changed: false, apps, events, details, routes, labels, label_table })
     }
 
     /// Returns whether an encoded batch has the version with optional columns.
@@ -126,6 +134,13 @@ impl<'a> Batch<'a> {
     #[doc(hidden)]
     pub fn drop_labels(&mut self) {
         self.labels.clear();
+        self.is_changed = true;
+    }
+
+    /// Returns what it was decoded from. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn bytes(&self) -> &'a [u8] {
+        self.bytes
     }
 
     /// Returns what its sets of labels stand for. Not part of the stable interface.
@@ -192,29 +207,23 @@ fn take_times(reader: &mut Reader<'_>, count: u64) -> Result<Vec<(EventTime, Res
     let end = EventTime::end().0;
     let count = usize::try_from(count).map_err(|_| reader.invalid("count"))?;
     // Fresh memory each time: reusing it was no faster.
-    let mut events = Vec::with_capacity(count);
+    let mut events = vec![(EventTime(0), ResponseTime(0)); count];
     let mut before = 0i64;
-    for _ in 0..count {
-        before = before.wrapping_add(unzigzag(reader.varint()?));
-        if before.cast_unsigned() >= end {
-            return Err(reader.invalid("time"));
-        }
-        events.push((EventTime(before.cast_unsigned()), ResponseTime(0)));
-    }
+    column::take(reader, &mut events, "time", |(time, _), delta| {
+        before = before.wrapping_add(unzigzag(delta));
+        *time = EventTime(before.cast_unsigned());
+        time.0 < end
+    })?;
     Ok(events)
 }
 
 /// Reads the column of values into `events`.
 fn take_values(reader: &mut Reader<'_>, events: &mut [(EventTime, ResponseTime)], scale: u64) -> Result<(), Error> {
     let most = ResponseTime::MAX.0 / scale;
-    for (_, value) in events {
-        let scaled = reader.varint()?;
-        if scaled > most {
-            return Err(reader.invalid("value"));
-        }
-        *value = ResponseTime(scaled * scale);
-    }
-    Ok(())
+    column::take(reader, events, "value", |(_, value), scaled| {
+        *value = ResponseTime(scaled.wrapping_mul(scale));
+        scaled <= most
+    })
 }
 
 #[cfg(test)]

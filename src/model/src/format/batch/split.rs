@@ -1,8 +1,10 @@
 //! Splits a batch that a client encoded into one for each partition.
 
-use super::Batch;
-use super::builder::{Grouped, Optional, encode};
+use super::builder::{Grouped, Optional, encode, scale_of};
+use super::label_sets::LabelTable;
+use super::{Batch, SCALE_AT, VERSION};
 use crate::domain::{ErasedSeries, EventTime, Route, RouteKind, RouteTemplates};
+use crate::format::codec;
 use bytes::Bytes;
 
 impl Batch<'_> {
@@ -16,6 +18,29 @@ impl Batch<'_> {
         self.name_and_split(&RouteTemplates::default(), RouteKind::Raw, share_of, is_taken)
     }
 
+    /// Encodes its events without the optional columns; `None` if it has no such columns or no events. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn without_details(&self) -> Option<Bytes> {
+        if !Batch::has_details(self.bytes) || self.events.is_empty() {
+            return None;
+        }
+        let scale = self.bytes[SCALE_AT] & 15;
+        // The scale is the only choice that a writer has.
+        if usize::from(scale) != scale_of(&self.events) {
+            let none = Optional { details: &[], routes: &[], labels: &[], label_table: &LabelTable::default() };
+            return Some(encode(
+                self.apps.iter().map(|(app, count)| (app.as_bytes(), *count as u32)),
+                &self.events,
+                self.plain_end,
+                none,
+            ));
+        }
+        let mut out = codec::begin_for(VERSION, self.plain_end);
+        out.push(scale);
+        out.extend_from_slice(&self.bytes[SCALE_AT + 1..self.plain_end]);
+        Some(codec::seal(out))
+    }
+
     /// Encodes the batch again with `(other)` in place of erased routes or values; `None` if it has none. Not part of the stable interface.
     #[doc(hidden)]
     pub fn without_series(mut self, erased: &ErasedSeries) -> Option<Bytes> {
@@ -27,6 +52,7 @@ impl Batch<'_> {
             return None;
         }
         texts.into_iter().for_each(|text| *text = Route::OTHER);
+        self.is_changed = true;
         self.name_and_split(&RouteTemplates::default(), RouteKind::Named, |_| 0, |_, _| true)
             .pop()
             .map(|(.., bytes)| bytes)
@@ -49,10 +75,22 @@ impl Batch<'_> {
         }
         // A stable sort: the apps of a share stay in their order.
         groups.sort_by_key(|(share, _, _)| *share);
+        let routes: Vec<String> = self.routes.iter().map(|route| name(templates, kind, route)).collect();
+        // Labels are always encoded again, because that applies their limits.
+        if let Some((first, last)) = groups.first().zip(groups.last())
+            && first.0 == last.0
+            && !self.is_changed
+            && self.labels.is_empty()
+            && routes == self.routes
+            && groups
+                .iter()
+                .all(|(_, app, places)| self.events[places.clone()].iter().all(|(time, _)| is_taken(app, *time)))
+        {
+            return vec![(first.0, self.events.len() as u32, Bytes::copy_from_slice(self.bytes))];
+        }
         let mut events: Vec<Grouped> = Vec::with_capacity(self.events.len());
         let (mut batches, mut details) = (Vec::new(), Vec::with_capacity(self.details.len()));
         let mut labels = Vec::with_capacity(self.labels.len());
-        let routes: Vec<String> = self.routes.iter().map(|route| name(templates, kind, route)).collect();
         let routes: Vec<&[u8]> = routes.iter().map(String::as_bytes).collect();
         for groups in groups.chunk_by(|one, other| one.0 == other.0) {
             let mut directory: Vec<(&[u8], u32)> = Vec::with_capacity(groups.len());
@@ -88,7 +126,7 @@ impl Batch<'_> {
 
 /// A blank name stays as it is, because a name must not be empty.
 fn name(templates: &RouteTemplates, kind: RouteKind, route: &str) -> String {
-    let mut name = String::new();
+    let mut name = String::with_capacity(route.len());
     templates.write_name(kind, "", route, &mut name);
     if name.is_empty() { route.to_owned() } else { name }
 }
