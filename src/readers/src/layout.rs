@@ -28,7 +28,7 @@ pub struct Layout {
     mapped: Option<Box<Mapped>>,
     weight_field: Option<String>,
     templates: RouteTemplates,
-    /// The executors for `mapped`, which clones share.
+    /// Clones share it. The executors of the native format are in a pool of their own.
     pool: Arc<Pool>,
 }
 
@@ -209,7 +209,7 @@ impl Layout {
 
     /// Like [`Layout::encode`], and returns how many records of each kind were left out.
     pub fn encode_counting(&self, text: &[u8]) -> (Encoded, BTreeMap<LeftOut, u64>) {
-        self.encode_into(text, Sink::unlimited(&mut BatchBuilder::default()))
+        self.pool.with_builder(|builder| self.encode_into(text, Sink::unlimited(builder)))
     }
 
     /// Like [`Layout::encode`], without routes, outcomes, weights and labels.

@@ -211,6 +211,9 @@ pub fn has_succeeded(text: &[u8]) -> Option<bool> {
     is_any(text, &["false", "ko", "failure", "0", "f", "no", "falsch", "faux", "falso"]).then_some(false)
 }
 
+/// A text of at least this length in an `error` field is always an error.
+pub const MESSAGE_BYTES_MIN: usize = 12;
+
 /// Reads an `error` field.
 pub fn has_error(text: &[u8]) -> Option<bool> {
     (!is_missing(text)).then(|| !is_any(text, &["false", "f", "no", "0", "0.0"]))

@@ -23,7 +23,10 @@ struct Visitor<F> {
 impl Scanner {
     /// Creates a scanner for lines of this layout.
     pub fn new(layout: &Layout) -> Scanner {
-        Scanner { layout: layout.clone(), executor: Executor::new(layout.syntax(), layout.templates()) }
+        Scanner {
+            layout: layout.clone(),
+            executor: Executor::new(layout.syntax(), layout.templates()).without_labels(),
+        }
     }
 
     /// Calls `each` with every event, in order. Later events of a series usually come with the [`Series::numbers`] that it sets.

@@ -103,6 +103,18 @@ pub fn find<const N: usize>(text: &[u8], mut at: usize, bytes: [u8; N]) -> Optio
     text.get(at..)?.iter().position(|byte| bytes.contains(byte)).map(|length| at + length)
 }
 
+/// Returns the position of the first line feed from `at` on.
+#[inline(always)]
+pub fn line_end<S: Simd>(simd: S, text: &[u8], mut at: usize) -> Option<usize> {
+    while let Some(block) = load_64(simd, text, at) {
+        match block.any_of([b'\n']) {
+            0 => at += 64,
+            marks => return Some(at + first(marks)),
+        }
+    }
+    find(text, at, [b'\n'])
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

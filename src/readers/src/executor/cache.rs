@@ -16,8 +16,8 @@ const BYTES_MAX: usize = 16 << 20;
 /// The memory of an entry apart from its texts.
 const ENTRY_BYTES: usize = 128;
 
-/// A full cache is emptied after so many further misses. Keys that never repeat then seldom pay for an insertion.
-const OVERFLOWS_MAX: usize = 1 << 19;
+/// A full cache is emptied after so many further misses.  That makes room for the keys that are current.
+const OVERFLOWS_MAX: usize = 1 << 17;
 
 /// The index of the labels of a line that has none.
 pub const NO_LABELS: u32 = u32::MAX;

@@ -1,6 +1,7 @@
 //! Joins fields into a key. The markers between them are bytes that UTF-8 does not have, so different fields give different keys.
 
 use super::plan::{Cell, Ids, Split};
+use crate::outcome::MESSAGE_BYTES_MIN;
 use crate::vector::{after_last, before, first, load_64, positions};
 use fearless_simd::Simd;
 
@@ -14,6 +15,10 @@ const COPY_BYTES: usize = 32;
 const HEX_BYTES_MIN: usize = 8;
 const UUID_BYTES_MIN: usize = 13;
 
+/// An extension of up to this length is always kept after an ID.
+const EXTENSION_BYTES_MAX: usize = 5;
+
+const MESSAGE: u8 = 0xfa;
 const ID: u8 = 0xfb;
 const QUERY: u8 = 0xfc;
 const REMARKS: u8 = 0xfd;
@@ -64,9 +69,10 @@ impl Key {
 
 impl Writer<'_> {
     #[inline(always)]
-    pub fn remarks(&mut self, remarks: &[u8]) -> Option<()> {
-        if !remarks.is_empty() {
-            self.copy(remarks, remarks.len())?;
+    pub fn remarks(&mut self, remarks: u64) -> Option<()> {
+        if remarks != 0 {
+            self.mark(remarks.to_le_bytes())?;
+            self.length -= remarks.leading_zeros() as usize / 8;
             self.mark([REMARKS])?;
         }
         Some(())
@@ -76,6 +82,15 @@ impl Writer<'_> {
     pub fn text(&mut self, slot: usize, cell: Cell<'_>) -> Option<()> {
         self.copy(cell.padded, cell.length)?;
         self.mark([END, slot as u8])
+    }
+
+    /// Appends an error field. Messages often have IDs, and all mean the same.
+    #[inline(always)]
+    pub fn message<P: Split>(&mut self, slot: usize, cell: Cell<'_>) -> Option<()> {
+        match P::content(cell).bytes().first_chunk::<MESSAGE_BYTES_MIN>() {
+            Some(start) if !start.contains(&b'\\') => self.mark([MESSAGE, END, slot as u8]),
+            _ => self.text(slot, cell),
+        }
     }
 
     /// Appends a path, a URL or a request line. It masks the segments that are plainly IDs, and leaves all others in the key.
@@ -108,7 +123,8 @@ impl Writer<'_> {
         let slashes = block.any_of([b'/']) & inside;
         let digits = block.within(b'0'..=b'9');
         let hex = (digits | block.within_or(b'a'..=b'f', [b'-']) | block.within(b'A'..=b'F')) & inside;
-        let mut borders = slashes | block.any_of([b' ']) | !inside;
+        let extensions = block.any_of([b'.']) & ((block.within(b'a'..=b'z') & inside) >> 1);
+        let mut borders = slashes | extensions | block.any_of([b' ']) | !inside;
         if P::ESCAPES_SLASHES {
             borders |= block.any_of([b'\\']) & (slashes >> 1);
         }
@@ -169,9 +185,15 @@ pub fn may_mask(route: &str, ids: Ids) -> bool {
         host.split_once(':').is_none_or(|(_, port)| port.parse::<u16>().is_ok())
     };
     let is_web = matches!(head.rsplit(' ').next(), Some("http:" | "https:"));
-    let section = path[1..].split('/').next().unwrap_or_default();
+    let section = path[1..].split(['/', '.']).next().unwrap_or_default();
+    let has_odd_extension = |(stem, extension): (&str, &str)| {
+        may_be_id(stem)
+            && extension.starts_with(|first: char| first.is_ascii_lowercase())
+            && (extension.len() > EXTENSION_BYTES_MAX || !extension.bytes().all(|byte| byte.is_ascii_alphanumeric()))
+    };
     (!head.contains([':', '#', ';']) || (is_web && path.strip_prefix("//").is_some_and(is_plain_host)))
         && !path.contains([' ', '('])
+        && !path.split('/').filter_map(|segment| segment.split_once('.')).any(has_odd_extension)
         && query.is_none_or(|query| query.as_bytes().first().is_some_and(starts_parameter))
         && !(ids == Ids::AfterSection && may_be_id(section))
 }
@@ -180,7 +202,8 @@ pub fn may_mask(route: &str, ids: Ids) -> bool {
 pub fn tells_ids_apart(template: &str) -> bool {
     template.split('/').any(|segment| {
         let literal: String = segment.split(['{', '}']).step_by(2).collect();
-        if literal == segment { may_be_id(segment) } else { !literal.is_empty() && is_hex(&literal) }
+        let stem = literal.split('.').next().unwrap_or_default();
+        if literal == segment { may_be_id(stem) } else { stem.get(..1).is_some_and(is_hex) }
     })
 }
 

@@ -7,7 +7,7 @@ use crate::formats::logs::{Fields, Log, Part, Request};
 use crate::formats::target::Target;
 use crate::mapped::trimmed;
 use crate::optional::OptionalField;
-use crate::vector::{first, load_64};
+use crate::vector::line_end;
 use fearless_simd::Simd;
 use std::borrow::Cow;
 
@@ -21,7 +21,7 @@ pub struct Logs {
     /// The response time, if it is the sum of several.
     sum: Option<Vec<u8>>,
     /// What the fields of a proxy say: whether the response was cut off, and whether the line is no request.
-    remarks: Option<[u8; 1]>,
+    remarks: u64,
 }
 
 impl Logs {
@@ -47,7 +47,7 @@ impl Logs {
         // The slot of the response time is rewritten, so it can have no other use.
         (targets.iter().filter(|(part, _)| *part == parts[plan.value]).count() == 1).then_some(())?;
         let logs =
-            Logs { log: log.clone(), parts, spans: [[0; 2]; SLOTS], value_slot: plan.value, sum: None, remarks: None };
+            Logs { log: log.clone(), parts, spans: [[0; 2]; SLOTS], value_slot: plan.value, sum: None, remarks: 0 };
         Some((plan, logs))
     }
 
@@ -73,8 +73,10 @@ impl Logs {
             Cow::Borrowed(value) => *span = span_of(value),
             Cow::Owned(sum) => self.sum = Some(sum),
         }
-        self.remarks =
-            self.log.proxy_flags(&fields).map(|flags| [u8::from(flags.was_cut_off) | u8::from(flags.is_other) << 1]);
+        self.remarks = self
+            .log
+            .proxy_flags(&fields)
+            .map_or(0, |flags| u64::from(flags.was_cut_off) | u64::from(flags.is_other) << 1);
         Some(())
     }
 }
@@ -82,13 +84,7 @@ impl Logs {
 impl Split for Logs {
     #[inline(always)]
     fn split<S: Simd>(&mut self, simd: S, text: &[u8]) -> Option<usize> {
-        let mut at = 0;
-        let end = loop {
-            match load_64(simd, text, at)?.any_of([b'\n']) {
-                0 => at += 64,
-                line_ends => break at + first(line_ends),
-            }
-        };
+        let end = line_end(simd, text, 0)?;
         self.split_line(text, trimmed(&text[..end])?)?;
         Some(end + 1)
     }
@@ -108,7 +104,7 @@ impl Split for Logs {
     }
 
     #[inline(always)]
-    fn remarks(&self) -> &[u8] {
-        self.remarks.as_slice().as_flattened()
+    fn remarks(&self) -> u64 {
+        self.remarks
     }
 }

@@ -18,6 +18,9 @@ use fearless_simd::Simd;
 const PLACES: usize = 64;
 const HISTORIES: usize = 16;
 
+/// A quote, a vector, and the byte after it.
+const VALUE_BYTES: usize = 34;
+
 /// The splitter.
 pub struct Objects {
     steps: Box<[Step; PLACES * HISTORIES]>,
@@ -28,8 +31,8 @@ pub struct Objects {
     required: u64,
     spans: [[u32; 2]; SLOTS],
     present: u64,
-    /// The slots that came after a rival.
-    order: Vec<u8>,
+    /// The slots that came after a rival, each plus 1 in a byte.
+    order: u64,
 }
 
 struct Object {
@@ -107,7 +110,7 @@ impl Objects {
             required: 1 << plan.time | 1 << plan.value | plan.clock.map_or(0, |slot| 1 << slot),
             spans: [[0; 2]; SLOTS],
             present: 0,
-            order: Vec::new(),
+            order: 0,
         };
         splitter.add_object(None, &paths.iter().map(String::as_str).zip(0..).collect::<Vec<_>>())?;
         Some((plan, splitter))
@@ -184,16 +187,18 @@ impl Split for Objects {
     fn split<S: Simd>(&mut self, simd: S, text: &[u8]) -> Option<usize> {
         let mut at = 0;
         let mut index = 0;
+        let mut steps = &*self.steps;
         let mut state: State = 1;
         let mut present = 0;
-        self.order.clear();
+        self.order = 0;
         loop {
-            let step = &self.steps[index];
+            let mut step = &steps[index];
             if load_32(simd, text, at)?.common_prefix(&step.text) < step.length as usize || step.from != state {
                 std::hint::cold_path();
                 self.learn(index, state, &text[at..])?;
+                steps = &self.steps;
+                step = &steps[index];
             }
-            let step = &self.steps[index];
             at += step.length as usize;
             index = usize::from(step.next) % (PLACES * HISTORIES);
             state = step.to;
@@ -205,25 +210,26 @@ impl Split for Objects {
                 continue;
             }
             let mut start = at;
-            at = match *text.get(at)? {
-                b'"' => string_end(simd, text, at + 1)?,
-                b'0'..=b'9' => number_end(simd, text, at)?,
-                _ => {
-                    start = spaces(text, at);
-                    match (text.get(start)?, step.object) {
-                        (b'{', Some(_)) if step.bit != 0 => return None,
-                        (b'{', Some(object)) => {
-                            state = 2 * State::from(object) + 1;
-                            continue;
-                        }
-                        (b'"', _) => string_end(simd, text, start + 1)?,
-                        _ => value_end(text, start)?,
-                    }
-                }
-            };
-            if present & step.rivals != 0 {
+            if let Some(length) = short_value(simd, text.get(at..at + VALUE_BYTES)?.as_array()?) {
+                at += length;
+            } else {
                 std::hint::cold_path();
-                (present & step.bit == 0).then(|| self.order.push(step.slot))?;
+                start = spaces(text, at);
+                at = match (text.get(start)?, step.object) {
+                    (b'{', Some(_)) if step.bit != 0 => return None,
+                    (b'{', Some(object)) => {
+                        state = 2 * State::from(object) + 1;
+                        continue;
+                    }
+                    (b'"', _) => string_end(simd, text, start + 1)?,
+                    _ => value_end(text, start)?,
+                };
+            }
+            if present & step.rivals != 0 {
+                if present & step.bit != 0 {
+                    return None;
+                }
+                self.order = self.order.checked_mul(256)? + u64::from(step.slot) + 1;
             }
             present |= step.bit;
             self.spans[usize::from(step.slot) % SLOTS] = [start as u32, at as u32];
@@ -252,8 +258,8 @@ impl Split for Objects {
     }
 
     #[inline(always)]
-    fn remarks(&self) -> &[u8] {
-        &self.order
+    fn remarks(&self) -> u64 {
+        self.order
     }
 }
 
@@ -305,15 +311,20 @@ fn string_end<S: Simd>(simd: S, text: &[u8], mut at: usize) -> Option<usize> {
     }
 }
 
-/// Skips a number that starts with a digit. Whether it has a fraction is seldom predictable, so that takes no branch.
+/// Returns the length of a short string without escapes, or of a short number without a sign and an exponent.
 #[inline(always)]
-fn number_end<S: Simd>(simd: S, text: &[u8], at: usize) -> Option<usize> {
-    let block = load_32(simd, text, at)?;
+fn short_value<S: Simd>(simd: S, text: &[u8; VALUE_BYTES]) -> Option<usize> {
+    if text[0] == b'"' {
+        let end = 1 + (load_32(simd, text, 1)?.within_or(0..=0x1f, [b'"', b'\\']) as u32).trailing_zeros() as usize;
+        return (text[end] == b'"').then_some(end + 1);
+    }
+    let block = load_32(simd, text, 0)?;
     let digits = block.within(b'0'..=b'9');
+    // Whether a number has a fraction is seldom predictable, so that takes no branch.
     let point = block.any_of([b'.']) & (digits + 1) & (digits >> 1);
-    let end = at + first(!(digits | point));
-    let has_leading_zero = (text[at] == b'0') & (digits & 2 != 0);
-    if matches!(text.get(end), Some(b',' | b'}')) && !has_leading_zero { Some(end) } else { value_end(text, at) }
+    let end = ((digits | point) as u32).trailing_ones() as usize;
+    let leading_digits = digits & (1 | u64::from(text[0] == b'0') << 1);
+    (leading_digits == 1 && (text[end] == b',' || text[end] == b'}')).then_some(end)
 }
 
 #[inline(never)]

@@ -1,6 +1,6 @@
 //! The flat plan that the executor runs, and what it needs from a splitter.
 
-use crate::cells::record::{CLOCK, TIME, VALUE};
+use crate::cells::record::{CLOCK, KIND, TIME, VALUE};
 use crate::formats::target::Target;
 use crate::optional::OptionalField;
 use fearless_simd::Simd;
@@ -21,6 +21,11 @@ pub struct Plan {
     pub texts: u64,
     /// The set that is part of the key without IDs and queries.
     pub paths: u64,
+    /// The set of error messages. Their words make no difference.
+    pub messages: u64,
+    /// The slot with the name of a metric, and the metrics that are requests. The key of another metric has only its name.
+    pub kind: usize,
+    pub metrics: &'static [&'static str],
     /// The set that is the key of the labels.
     pub labels: u64,
     pub ids: Ids,
@@ -63,9 +68,9 @@ pub trait Split {
         u64::MAX
     }
 
-    /// Returns anything else that the meaning of the line depends on, in bytes below 128.
-    fn remarks(&self) -> &[u8] {
-        &[]
+    /// Returns anything else that the meaning of the line depends on, as a number whose bytes are below 128.
+    fn remarks(&self) -> u64 {
+        0
     }
 }
 
@@ -85,12 +90,20 @@ impl Plan {
                 Target::Cell(VALUE) => plan.value = slot,
                 Target::Optional(OptionalField::Route | OptionalField::Request) => plan.paths |= 1 << slot,
                 Target::Optional(OptionalField::Labels) | Target::Label(_) => plan.labels |= 1 << slot,
+                Target::Optional(OptionalField::Error | OptionalField::Exception | OptionalField::OtherError) => {
+                    plan.messages |= 1 << slot
+                }
+                Target::Cell(KIND) => {
+                    plan.kind = slot;
+                    plan.texts |= 1 << slot;
+                }
                 Target::Optional(OptionalField::Parent) => return None,
                 // It matters only to the neighbors of a line.
                 Target::Optional(OptionalField::Thread) => {}
                 _ => plan.texts |= 1 << slot,
             }
         }
+        plan.texts |= plan.paths & plan.messages;
         plan.paths &= !plan.texts;
         (plan.time != UNUSED && plan.value != UNUSED).then_some((plan, fields))
     }

@@ -5,6 +5,7 @@ use super::runner::Executor;
 use crate::reference::{self, Syntax};
 use crate::sink::Sink;
 use hourmark_model::domain::{RouteKind, RouteTemplates};
+use hourmark_model::format::BatchBuilder;
 use std::fmt;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -16,7 +17,11 @@ const SPARE_MAX: usize = 3;
 
 /// The idle executors of one layout.
 #[derive(Default)]
-pub struct Pool(Mutex<Vec<(Settings, Box<Executor>)>>);
+pub struct Pool {
+    executors: Mutex<Vec<(Settings, Box<Executor>)>>,
+    /// Growing a new builder takes about as long as filling it.
+    builders: Mutex<Vec<BatchBuilder>>,
+}
 
 /// What may differ between the texts of a pool: the templates, and the weight field of the native format.
 type Settings = (RouteTemplates, Option<String>);
@@ -24,7 +29,7 @@ type Settings = (RouteTemplates, Option<String>);
 impl Pool {
     /// Returns the pool of the native format.
     pub fn native() -> &'static Pool {
-        static NATIVE: Pool = Pool(Mutex::new(Vec::new()));
+        static NATIVE: Pool = Pool { executors: Mutex::new(Vec::new()), builders: Mutex::new(Vec::new()) };
         &NATIVE
     }
 
@@ -39,21 +44,25 @@ impl Pool {
         let settings = (sink.templates().clone(), weight_field.map(str::to_owned));
         let mut executor = self.take(&settings).unwrap_or_else(|| Box::new(Executor::new(syntax, &settings.0)));
         let hits = executor.read(syntax, text, sink, &mut Columns::default());
-        self.idle().push((settings, executor));
+        lock(&self.executors).push((settings, executor));
         hits
     }
 
+    /// Lends a builder, which may hold earlier events.
+    pub fn with_builder<T>(&self, work: impl FnOnce(&mut BatchBuilder) -> T) -> T {
+        let mut builder = lock(&self.builders).pop().unwrap_or_default();
+        let result = work(&mut builder);
+        lock(&self.builders).push(builder);
+        result
+    }
+
     fn take(&self, settings: &Settings) -> Option<Box<Executor>> {
-        let mut idle = self.idle();
+        let mut idle = lock(&self.executors);
         let found = idle.iter().rposition(|(known, _)| known == settings);
         if found.is_none() && idle.len() > SPARE_MAX {
             idle.remove(0);
         }
         found.map(|index| idle.remove(index).1)
-    }
-
-    fn idle(&self) -> MutexGuard<'_, Vec<(Settings, Box<Executor>)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -61,4 +70,8 @@ impl fmt::Debug for Pool {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Pool").finish_non_exhaustive()
     }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -10,7 +10,7 @@ use super::rows::Rows;
 use super::values::Values;
 use crate::mapped::Shape;
 use crate::ndjson::{AMBIGUOUS_MIN, check_time};
-use crate::record::Record;
+use crate::record::{Record, Skip};
 use crate::reference::Syntax;
 use crate::vector::positions;
 use fearless_simd::{Level, Simd, dispatch};
@@ -49,6 +49,8 @@ struct Steps {
     values: Values,
     key: Key,
     label_key: Key,
+    /// Whether `key` has only the name of a metric.
+    is_other_metric: bool,
 }
 
 impl Program {
@@ -58,12 +60,18 @@ impl Program {
         if BTreeSet::from(templates.clone()).iter().any(|template: &String| tells_ids_apart(template)) {
             plan.ids = Ids::None;
         }
-        let values = Values::new(if let Syntax::Mapped(mapped) = syntax { Some(mapped.rules.clone()) } else { None });
+        let rules = if let Syntax::Mapped(mapped) = syntax { Some(mapped.rules.clone()) } else { None };
+        plan.metrics = rules.as_ref().map_or(&[], |rules| rules.kinds);
+        let values = Values::new(rules);
         Some(Program {
             level: Level::new(),
             splitter,
-            steps: Steps { plan, values, key: Key::new(), label_key: Key::new() },
+            steps: Steps { plan, values, key: Key::new(), label_key: Key::new(), is_other_metric: false },
         })
+    }
+
+    pub fn ignore_labels(&mut self) {
+        self.steps.plan.labels = 0;
     }
 
     /// Replaces `hits` by the first lines of a valid UTF-8 text, and returns their length.
@@ -81,9 +89,10 @@ impl Program {
 
     /// Caches the record of the line that was [missed](Stop::Missed), if all lines with its keys mean the same.
     pub fn remember(&self, record: &Record<'_>, templates: &RouteTemplates, cache: &mut Cache) {
-        let Steps { plan, key, label_key, .. } = &self.steps;
+        let Steps { plan, key, label_key, is_other_metric, .. } = &self.steps;
+        let has_whole_key = !is_other_metric || matches!(record.event, Err(Skip::OtherMetric));
         let may_mask = || record.optional.route_kind == RouteKind::Raw && may_mask(record.optional.route(), plan.ids);
-        if record.is_repeatable && (!key.is_masked() || may_mask()) {
+        if record.is_repeatable && has_whole_key && (!key.is_masked() || may_mask()) {
             cache.insert(key, label_key, record, templates);
         }
     }
@@ -136,11 +145,20 @@ impl Steps {
 
     #[inline(always)]
     fn write_keys<S: Simd, P: Split>(&mut self, simd: S, splitter: &P, text: &[u8]) -> Option<()> {
-        let present = splitter.present();
+        let mut present = splitter.present();
+        if !self.plan.metrics.is_empty() {
+            let kind = Some(present & 1 << self.plan.kind).filter(|kind| *kind != 0)?;
+            let name = P::content(splitter.cell(text, self.plan.kind)).bytes();
+            self.is_other_metric = self.plan.metrics.iter().all(|metric| metric.as_bytes() != name);
+            present = if self.is_other_metric { kind } else { present };
+        }
         let mut key = self.key.write();
         key.remarks(splitter.remarks())?;
         for slot in positions(self.plan.texts & present) {
             key.text(slot, splitter.cell(text, slot))?;
+        }
+        for slot in positions(self.plan.messages & present) {
+            key.message::<P>(slot, splitter.cell(text, slot))?;
         }
         for slot in positions(self.plan.paths & present) {
             key.path::<S, P>(simd, slot, splitter.cell(text, slot), self.plan.ids)?;

@@ -12,6 +12,13 @@ use hourmark_model::domain::RouteTemplates;
 /// How far ahead UTF-8 is validated. That also brings the text into the processor's cache. Longer lines go to the reference reader.
 const AHEAD_BYTES: usize = 2 * RUN_BYTES;
 
+/// A hit saves about as much as two misses waste. The initial credit is enough to fill most caches.
+const HIT_CREDIT: usize = 2;
+const CREDIT_MAX: usize = 1 << 14;
+
+/// Without credit, the first so many lines of a text are tried, and then one in so many. A prime avoids the period of the lines.
+const PROBE_LINES: u64 = 17;
+
 /// A line end, and room for the last vector.
 const PADDING: [u8; 128] = [b'\n'; _];
 
@@ -20,6 +27,8 @@ pub struct Executor {
     program: Option<Program>,
     cache: Cache,
     hits: Vec<Hit>,
+    /// Hits raise it and misses lower it. At 0, trying a line costs more than it saves.
+    credit: usize,
 }
 
 /// The line within a container's wrapper.
@@ -31,12 +40,23 @@ struct Unwrapped {
 
 impl Executor {
     pub fn new(syntax: Syntax<'_>, templates: &RouteTemplates) -> Executor {
-        Executor { program: Program::compile(syntax, templates), cache: Cache::default(), hits: Vec::new() }
+        Executor {
+            program: Program::compile(syntax, templates),
+            cache: Cache::default(),
+            hits: Vec::new(),
+            credit: CREDIT_MAX,
+        }
+    }
+
+    /// For an output that does not read labels, whose values then cause no misses.
+    pub fn without_labels(mut self) -> Executor {
+        self.program.iter_mut().for_each(Program::ignore_labels);
+        self
     }
 
     /// Gives `output` the valid lines, and tells `sink` of the others. Returns how many lines did not need the reference reader.
     pub fn read(&mut self, syntax: Syntax<'_>, text: &[u8], sink: &mut Sink<'_>, output: &mut dyn Output) -> u64 {
-        let Executor { program: Some(program), cache, hits } = self else {
+        let Executor { program: Some(program), cache, hits, credit } = self else {
             reference::read(syntax, text, sink, &mut |sink, record| output.record(record, sink));
             return 0;
         };
@@ -49,7 +69,10 @@ impl Executor {
         let mut hit_count = 0;
         cache.begin();
         while at < text.len() {
-            let (used, stop) = if let Some(wrapper) = wrapper {
+            let (used, stop) = if *credit == 0 && number > PROBE_LINES && number % PROBE_LINES != 0 {
+                hits.clear();
+                (0, Stop::Declined)
+            } else if let Some(wrapper) = wrapper {
                 let line = first_line(&text[at..]);
                 match program.run(unwrapped.of(wrapper, line).unwrap_or_default(), sink.limits(), cache, hits) {
                     (0, stop) => (0, stop),
@@ -64,6 +87,7 @@ impl Executor {
             at += used;
             number += hits.len() as u64;
             hit_count += hits.len() as u64;
+            *credit = CREDIT_MAX.min(*credit + HIT_CREDIT * hits.len());
             if stop == Stop::Paused {
                 continue;
             }
@@ -76,6 +100,7 @@ impl Executor {
             });
             at += line.len();
             number += 1;
+            *credit = credit.saturating_sub(1);
         }
         output.finish(&mut cache.entries);
         hit_count

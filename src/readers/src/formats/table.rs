@@ -95,6 +95,7 @@ pub struct Unclosed;
 /// Calls `each` with the number and the text of every cell. Returns how many there are.
 ///
 /// This defines how a row is read. The executor is faster, and leaves unusual rows to it.
+#[inline]
 pub fn split<'a>(line: &'a [u8], separator: u8, mut each: impl FnMut(usize, Cell<'a>)) -> Result<usize, Unclosed> {
     let (mut rest, mut number) = (line, 0);
     loop {
@@ -150,7 +151,7 @@ impl Table {
             if !cell.is_empty() {
                 filled = column + 1;
             }
-            let role = self.roles.get(column).copied().unwrap_or_default();
+            let Some(role) = self.roles.get(column).filter(|role| **role != Role::default()) else { return };
             for place in positions(role.cells.into()) {
                 cells[place] = cell.clone();
             }
@@ -203,7 +204,7 @@ impl Table {
     }
 
     /// Whether a line is a header below which rows have other columns than this table's.
-    #[inline]
+    #[inline(always)]
     pub fn is_other_header(&self, line: &[u8]) -> bool {
         // Every line passes here on one thread. Most rows show the digits of their time early, and these are counted without a branch.
         let digits =

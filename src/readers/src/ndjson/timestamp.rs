@@ -175,7 +175,10 @@ pub(crate) fn thirteen_digits(text: &[u8]) -> Option<u64> {
     let high = values(text.first_chunk()?) << 24;
     let low = values(text.last_chunk()?);
     let nines = u64::from_le_bytes([9; 8]);
-    (is_at_most(high, nines) && is_at_most(low, nines)).then(|| eight_digits(high) * 100_000_000 + eight_digits(low))
+    if !is_at_most(high, nines) || !is_at_most(low, nines) {
+        return None;
+    }
+    Some(eight_digits(high) * 100_000_000 + eight_digits(low))
 }
 
 #[cfg(test)]

@@ -4,6 +4,8 @@ use super::Stage;
 use super::quoted_lines::{QuotedLines, count_quotes, ends_within_cell};
 use crate::formats::table::Table;
 use crate::ndjson::LINE_BYTES_MAX;
+use crate::vector::line_end;
+use fearless_simd::{Level, Simd, dispatch};
 use memchr::{memchr, memchr_iter, memrchr};
 use std::io;
 
@@ -73,13 +75,17 @@ impl Stage for Rows {
     }
 
     fn pass(&mut self, input: &[u8]) -> usize {
-        if self.is_mid_line {
-            return 0;
-        }
+        if self.is_mid_line { 0 } else { dispatch!(Level::new(), simd => self.pass_lines(simd, input)) }
+    }
+}
+
+impl Rows {
+    #[inline(always)]
+    fn pass_lines<S: Simd>(&mut self, simd: S, input: &[u8]) -> usize {
         let mut start = 0;
         // Lines that end before this position have no quotes that matter.
         let mut unquoted_end = if self.table.is_w3c { input.len() } else { 0 };
-        for end in memchr_iter(b'\n', input) {
+        while let Some(end) = line_end(simd, input, start) {
             let line = &input[start..end];
             if end > unquoted_end {
                 let quotes = count_quotes(line);

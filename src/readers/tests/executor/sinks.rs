@@ -9,11 +9,13 @@ use std::collections::BTreeMap;
 /// From 11:00 to 19:00 on the day of the clean lines, so that some are too old and some too new.
 const LIMITS: TimeLimits = TimeLimits { earliest: EventTime(1_792_926_000_000), latest: EventTime(1_792_954_800_000) };
 
-/// With the last two, the digits of an ID decide which template matches.
-const TEMPLATES: [&[&str]; 3] = [
+/// In those with digits, the digits of an ID decide which template matches.
+const TEMPLATES: [&[&str]; 5] = [
     &["/cart/{item}", "/api/{*rest}"],
     &["/cart/7", "/api/3/{name}", "/1/items/{item}"],
     &["/cart/1{rest}", "/api/{first}5/items"],
+    &["/cart/{item}.json", "/api/{name}.{type}"],
+    &["/cart/7.json", "/api/{first}5.json"],
 ];
 
 #[derive(Debug, Clone, Copy, Default)]
