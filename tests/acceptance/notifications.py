@@ -270,6 +270,8 @@ def test_failover(cluster: harness.Cluster, receivers: Receivers) -> None:
     wait_until("a new heartbeat", lambda: any(delivery.arrived > killed for delivery in receivers.deliveries["heartbeat"]))
     evaluator.start()
     wait_ready(cluster)
+    # Each node lists its own copy of the records.
+    wait_until("the restarted node's records", lambda: b"failover-after" in fetch(evaluator.url + "/v1/incidents"))
     for app, _, identifier in recorded(cluster):
         assert receivers.wait("hanging", app, after=killed)["id"] == identifier, app
     say(f"ok: a held delivery was repeated {repeated['arrived'] - killed:.0f} s after SIGKILL, and the hanging receiver lost nothing")
