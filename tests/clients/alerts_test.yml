@@ -303,6 +303,16 @@ tests:
         exp_samples:
           - {labels: '{alertname="HourmarkNotificationsFailing", job="hourmark"}', value: 1}
 
+  - name: a receiver that fails briefly is not reported
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hourmark", instance="a"}', values: 1x12}
+      - {series: 'hourmark_node_receivers_failing{job="hourmark", instance="a"}', values: 1x5 0x6}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 12m
+        exp_samples: []
+
   - name: a stopped source is reported although it moves to another node
     interval: 1m
     input_series:
