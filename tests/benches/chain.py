@@ -87,6 +87,8 @@ LOGBACK = """<configuration><appender name="OUT" class="ch.qos.logback.core.Cons
 TABLE = """CREATE TABLE bench.rollups (app text, date text, hour int, count bigint, average double, min double, max double, median double,
 PRIMARY KEY ((app, date), hour))"""
 COLUMNS = "app, date, hour, count, average, min, max, median"
+ROUTES_TABLE = """CREATE TABLE bench.routes (app text, date text, hour int, count bigint, average double, min double, max double,
+median double, route text, errors bigint, PRIMARY KEY ((app, date), hour, route))"""
 
 SPARK = {
     "spark.driver.memory": "4g", "spark.sql.shuffle.partitions": CORES, "spark.default.parallelism": CORES,
@@ -193,6 +195,7 @@ def start_cassandra(servers: Servers, storage: int, client: int) -> Iterator[Ses
     session.default_timeout = 60
     session.execute("CREATE KEYSPACE bench WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
     session.execute(TABLE)
+    session.execute(ROUTES_TABLE)
     try:
         yield session
     finally:
@@ -225,28 +228,34 @@ def start_spark(servers: Servers) -> Iterator[SparkSession]:
         pyspark.SparkContext._gateway = pyspark.SparkContext._jvm = None
 
 
-def rollups(spark: SparkSession, brokers: str, topic: str, in_lines: bool) -> DataFrame:
-    """The job: events of the topic to numbers by app and hour, in the order of the table's columns."""
+def rollups(spark: SparkSession, brokers: str, topic: str, in_lines: bool, has_routes: bool = False) -> DataFrame:
+    """The job: events of the topic to numbers by app, hour and optionally route, in the order of the table's columns."""
     f = side_by_side.module("pyspark.sql.functions", PIP)
     text = f.col("value").cast("string")
     line = f.explode(f.split(text, "\n")) if in_lines else text
-    event = f.from_json("line", "app_id STRING, timestamp TIMESTAMP, response_time_ms DOUBLE")
+    schema = "app_id STRING, timestamp TIMESTAMP, response_time_ms DOUBLE"
+    event = f.from_json("line", schema + (", method STRING, route STRING, error BOOLEAN" if has_routes else ""))
+    keys = ["method", "route"] if has_routes else []
+    errors = [f.count_if("error").alias("errors")] if has_routes else []
+    details = [f.concat_ws(" ", *keys), "errors"] if has_routes else []
     value = f.col("response_time_ms")
     return (
         spark.readStream.format("kafka").option("kafka.bootstrap.servers", brokers).option("subscribe", topic)
         .option("startingOffsets", "earliest").load()
         .select(line.alias("line")).select(event.alias("event")).select("event.*")
-        .withWatermark("timestamp", "1 day").groupBy("app_id", f.window("timestamp", "1 hour").alias("window"))
+        .withWatermark("timestamp", "1 day").groupBy("app_id", f.window("timestamp", "1 hour").alias("window"), *keys)
         .agg(f.count("*").alias("count"), f.avg(value).alias("average"), f.min(value).alias("min"), f.max(value).alias("max"),
-             f.percentile_approx(value, 0.5, 100).alias("median"))
-        .select("app_id", f.date_format("window.start", "yyyy-MM-dd"), f.hour("window.start"), "count", "average", "min", "max", "median")
+             f.percentile_approx(value, 0.5, 100).alias("median"), *errors)
+        .select("app_id", f.date_format("window.start", "yyyy-MM-dd"), f.hour("window.start"), "count", "average", "min", "max", "median",
+                *details)
     )
 
 
-def storing(table: Session, acks: list[float]) -> Callable[[DataFrame, int], None]:
+def storing(table: Session, acks: list[float], has_routes: bool = False) -> Callable[[DataFrame, int], None]:
     """What Spark does with the changed rows of a batch; the time of each last ack is appended to `acks`."""
     query, concurrent = (side_by_side.module(f"cassandra.{name}", PIP) for name in ("query", "concurrent"))
-    insert = table.prepare(f"INSERT INTO bench.rollups ({COLUMNS}) VALUES (?, ?, ?, ?, ?, ?, ?, ?)")
+    name, columns = ("routes", f"{COLUMNS}, route, errors") if has_routes else ("rollups", COLUMNS)
+    insert = table.prepare(f"INSERT INTO bench.{name} ({columns}) VALUES ({', '.join('?' for _ in columns.split())})")
 
     def store(batch: DataFrame, _: int) -> None:
         """Overwrites old numbers, so it can be repeated. Sends one request for each app and date, which are the partitions of the table."""

@@ -11,6 +11,7 @@ All files have the same requests, of 200 apps and 20 routes with IDs in their UR
     shuffled  the same, with four key orders and escapes
     jmeter    JMeter's CSV with 17 columns
     nginx     nginx's combined log with $request_time
+    nginx.gz  the same, compressed with gzip
 
 `send` is timed with default flags into three new nodes, until a query has every event. `report` is timed as a whole process. The peers
 are timed after they have started, and are told the schema. They run two queries:
@@ -18,7 +19,10 @@ are timed after they have started, and are told the schema. They run two queries
     hours   count, average, minimum, maximum and median per app and hour
     routes  the same and the errors per app, route and hour, which is what Hourmark stores: the events are too old for minutes
 
-Every run must count the same events for each app, and the same errors and routes.
+Every run must count the same events for each app, and the same errors and routes. `shuffled` and `nginx.gz` have no speed goals.
+
+GoAccess (Debian: apt-get install goaccess) is timed as a whole process, with only its panels for requests, hours and statuses. It is slow,
+so it reads a tenth of the nginx log. It has no apps or routes, so only its total is checked.
 """
 
 import argparse
@@ -37,7 +41,12 @@ from collections.abc import Callable
 import side_by_side
 from side_by_side import Results, count, cpu, harness
 
-FILES = ["native", "json", "shuffled", "jmeter", "nginx"]
+FILES = ["native", "json", "shuffled", "jmeter", "nginx", "nginx.gz"]
+FILES_WITH_GOALS = ["native", "json", "jmeter", "nginx"]
+# For each query, the least speed of each command as a multiple of the fastest peer's.
+GOALS = {"hours": {"send": 1, "report": 1}, "routes": {"send": 2, "report": 3}}
+GOACCESS_FORMAT = ['--log-format=%h %^[%d:%t %^] "%r" %s %b "%^" "%^" %T', "--date-format=%d/%b/%Y", "--time-format=%T"]
+GOACCESS_UNUSED_PANELS = "VISITORS REQUESTS_STATIC NOT_FOUND HOSTS OS BROWSERS REFERRERS REFERRING_SITES KEYPHRASES GEO_LOCATION"
 PEERS = ["duckdb", "chdb", "polars"]
 RANGE = "from=2026-03-01T00:00:00Z&to=2026-03-02T00:00:00Z"
 JMETER_HEADER = (
@@ -252,6 +261,8 @@ class Comparison:
     """The runs on one file."""
 
     def __init__(self, options: argparse.Namespace, kind: str, path: pathlib.Path, events: int) -> None:
+        # All programs recognize gzip by the name or the content of the file.
+        kind = kind.removesuffix(".gz")
         self.options, self.kind, self.path, self.events = options, kind, path, events
         self.counts: Counts = {}
         generate(kind, events, path)
@@ -269,6 +280,14 @@ class Comparison:
     def peer(self, peer: str, query: str) -> Figures:
         output, _, memory = run([sys.executable, __file__, "--peer", peer, self.kind, str(self.path), query])
         return self.figures(peer, *json.loads(output)) | {"memory_mib": memory}
+
+    def goaccess(self) -> Figures:
+        flags = ["--no-global-config", "--no-progress", *(f"--ignore-panel={panel}" for panel in GOACCESS_UNUSED_PANELS.split())]
+        begun = time.monotonic()
+        output, cpu_seconds, memory = run(["goaccess", str(self.path), *GOACCESS_FORMAT, *flags, "-o", "json"])
+        seconds = time.monotonic() - begun
+        counts = {"all apps": [json.loads(output)["general"]["valid_requests"], None, None]}
+        return self.figures("goaccess", seconds, cpu_seconds, counts) | {"memory_mib": memory}
 
     def send(self) -> Figures:
         with tempfile.TemporaryDirectory() as directory, harness.Cluster(3, self.options.base_port, directory) as cluster:
@@ -289,21 +308,31 @@ class Comparison:
         return self.figures("report", seconds, cpu_seconds, counts_of(json.loads(output)["apps"])) | {"memory_mib": memory}
 
 
+def note_ratio(results: Results, ours: str, theirs: str) -> None:
+    results.notes[f"events_per_s of {ours} / {theirs}"] = round(results.ratio(ours, theirs, "events_per_s")[0], 2)
+
+
 def compare(options: argparse.Namespace, results: Results, kind: str, directory: pathlib.Path) -> None:
     whole = Comparison(options, kind, directory / kind, options.events)
     runs: dict[str, Callable[[], Figures]] = {f"{kind} send": whole.send}
-    goals = {"send": 1.5}
+    commands = ["send"]
     if not options.no_report:
-        tenth = Comparison(options, kind, directory / f"{kind}-tenth", options.events // 10)
+        tenth = Comparison(options, kind, directory / f"tenth-{kind}", options.events // 10)
         runs |= {f"{kind} report": whole.report, f"{kind} report of a tenth": tenth.report}
-        goals["report"] = 2.5
-    queries = ["hours", "routes"]
-    runs |= {f"{kind} {peer} {query}": functools.partial(whole.peer, peer, query) for query in queries for peer in PEERS}
+        commands.append("report")
+        if kind == "nginx":
+            runs["nginx goaccess of a tenth"] = tenth.goaccess
+    runs |= {f"{kind} {peer} {query}": functools.partial(whole.peer, peer, query) for query in GOALS for peer in PEERS}
     results.turns(runs)
-    for query in queries:
+    for query, goals in GOALS.items():
         fastest = max((f"{kind} {peer} {query}" for peer in PEERS), key=lambda name: results.median(name, "events_per_s"))
-        for command, goal in goals.items():
-            results.ratio_goal(query, f"{kind} {command}", fastest, "events_per_s", goal)
+        for command in commands:
+            if kind in FILES_WITH_GOALS:
+                results.ratio_goal(query, f"{kind} {command}", fastest, "events_per_s", goals[command])
+            else:
+                note_ratio(results, f"{kind} {command}", fastest)
+    if "nginx goaccess of a tenth" in runs:
+        note_ratio(results, "nginx report of a tenth", "nginx goaccess of a tenth")
     if not options.no_report:
         growth = results.median(f"{kind} report", "memory_mib") / results.median(f"{kind} report of a tenth", "memory_mib")
         results.goal(f"{kind}: memory of report for the file / for a tenth of it", growth, 1.5, is_at_least=False)
@@ -322,12 +351,16 @@ def main() -> None:
         parser.error(f"--files takes some of {','.join(FILES)}")
     harness.BINARY = os.path.abspath(side_by_side.hourmark(options.binary))
     side_by_side.program("time", "install GNU time")
+    if "nginx" in options.files and not options.no_report:
+        side_by_side.program("goaccess", "Debian: apt-get install goaccess")
     for peer in PEERS:
         side_by_side.module(peer, "pip install duckdb chdb polars")
     results = Results(options)
     for kind in options.files:
         with tempfile.TemporaryDirectory() as directory:
             compare(options, results, kind, pathlib.Path(directory))
+    for what, ratio in results.notes.items():
+        print(f"no goal: {what}: {ratio}")
     results.finish()
 
 

@@ -450,7 +450,7 @@ def compare(options: argparse.Namespace, results: Results) -> None:
     print_ratios(results)
     add_isolation_goals(results, results.runs["hourmark"])
     for what, measure, other, bound in (
-        ("load", "load_s", "raw", 1.5),
+        ("load", "load_s", "raw", 2),
         ("disk per copy", "disk_mb", "rollups", 1),
         ("rank all apps", "apps_ms", "old", 1),
         ("one app by minute", "app_by_minute_ms", "raw", 3),

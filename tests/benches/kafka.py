@@ -2,6 +2,7 @@
 """Compares three Hourmark nodes with Kafka as the target of a producer, and with Spark as the reader of a topic.
 
     tests/benches/kafka.py [--only produce|read] [--records 4M] [--rounds 2] [--times live] [--binary target/dist/hourmark]
+    tests/benches/kafka.py --only read --times day --routes 20
 
 Runs alternate, and all processes share the machine's cores. Each record is one JSON event from `hourmark bench --save`.
 
@@ -14,6 +15,7 @@ Needs Java 17 and Maven.
 read: kcat fills a topic on three brokers. The Spark job of chain.py aggregates it into Cassandra, after a warm-up on another topic. Its
 time runs from the start of the query until Cassandra has acknowledged the last row. Hourmark's runs from `hourmark source add` on a new
 cluster until a query counts every record. `cpu_us` is that of the three nodes, or of Spark and Cassandra, without the brokers.
+With --routes, both sides also group by route and count errors. Spark computes only hours, and Hourmark also minutes.
 Needs the same as chain.py.
 
 Every run verifies its counts.
@@ -23,6 +25,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import json
 import os
 import pathlib
 import re
@@ -31,6 +34,7 @@ import subprocess
 import sys
 import tempfile
 import time
+import urllib.request
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
 
@@ -47,6 +51,9 @@ PAYLOADS = 100_000
 HANG_GUARD_SECONDS = 600
 
 Run = dict[str, float]
+# The events and the errors by app, route and hour (YYYY-MM-DDThh).
+Routes = dict[tuple[str, str, str], tuple[int, int]]
+Expected = chain.Hours | Routes
 
 
 def warm_up_records(options: argparse.Namespace) -> int:
@@ -72,7 +79,7 @@ def start_nodes(options: argparse.Namespace, flags: Callable[[harness.Node], lis
         for node in cluster.nodes:
             node.extra = flags(node)
         with cluster:
-            cluster.wait_level(harness.LEVEL_KAFKA)
+            cluster.wait_highest_level()
             yield cluster
 
 
@@ -136,22 +143,56 @@ def produce_to_hourmark(options: argparse.Namespace, payloads: pathlib.Path) -> 
 
 def compare_producing(options: argparse.Namespace, directory: pathlib.Path, results: Results) -> None:
     payloads = directory / "payloads"
-    side_by_side.save(options.binary, payloads, PAYLOADS, "--prefix", "service", *TIMES[options.times])
+    side_by_side.save(options.binary, payloads, PAYLOADS, "--prefix", "service", "--routes", options.routes, *TIMES[options.times])
     results.turns(
         {"kafka": lambda: produce_to_kafka(options, payloads), "hourmark-listener": lambda: produce_to_hourmark(options, payloads)}
     )
     results.ratio_goal("the same producer", "hourmark-listener", "kafka", "records_per_s", 2)
 
 
-def read_with_spark(options: argparse.Namespace, servers: chain.Servers, bootstrap: str, table: Session, hours: chain.Hours) -> Run:
+def exact_routes(path: pathlib.Path) -> Routes:
+    routes: Routes = {}
+    with path.open() as lines:
+        for event in map(json.loads, lines):
+            key = event["app_id"], f"{event['method']} {event['route']}", event["timestamp"][:13]
+            events, errors = routes.get(key, (0, 0))
+            routes[key] = events + 1, errors + event["error"]
+    return routes
+
+
+def differences(found: dict, expected: dict) -> int:
+    return sum(found.get(key) != expected.get(key) for key in found.keys() | expected.keys())
+
+
+def wrong_in_cassandra(options: argparse.Namespace, table: Session, expected: Expected) -> int:
+    if not options.routes:
+        return chain.wrong(table.execute(f"SELECT {chain.COLUMNS} FROM bench.rollups"), expected)
+    rows = table.execute("SELECT app, route, date, hour, count, errors FROM bench.routes")
+    return differences({(app, route, f"{date}T{hour:02}"): (events, errors) for app, route, date, hour, events, errors in rows}, expected)
+
+
+def wrong_in_hourmark(options: argparse.Namespace, cluster: harness.Cluster, expected: Expected) -> int:
+    if not options.routes:
+        counts = {(row["app_id"], row["date"], row["hour"]): row["count"] for row in harness.answers(cluster, levels=("hour",))}
+        return sum(counts.get(hour, 0) != len(expected.get(hour, ())) for hour in counts.keys() | expected.keys())
+    dates = {hour[:10] for _, _, hour in expected}
+    url = f"{cluster.urls[0]}/v1/export?from={min(dates)}&to={harness.next_day(max(dates))}&step=hour&group_by=route&format=ndjson"
+    with urllib.request.urlopen(url, timeout=HANG_GUARD_SECONDS) as lines:
+        found = {(row["app_id"], row["route"], row["from"][:13]): (row["count"], row["error_count"]) for row in map(json.loads, lines)}
+    return differences(found, expected)
+
+
+def read_with_spark(options: argparse.Namespace, servers: chain.Servers, bootstrap: str, table: Session, expected: Expected) -> Run:
+    has_routes = options.routes > 0
     with chain.start_spark(servers) as spark:
         processes = [os.getpid(), spark.sparkContext._gateway.proc.pid, *(process.pid for process in servers.running)]
 
         def read(topic: str) -> Run:
-            table.execute("TRUNCATE bench.rollups")
+            table.execute("TRUNCATE bench.routes" if has_routes else "TRUNCATE bench.rollups")
             acks: list[float] = []
-            job = chain.rollups(spark, bootstrap, topic, in_lines=False).writeStream.outputMode("update")
-            job = job.foreachBatch(chain.storing(table, acks)).option("checkpointLocation", tempfile.mkdtemp(dir=servers.directory))
+            job = chain.rollups(spark, bootstrap, topic, in_lines=False, has_routes=has_routes).writeStream.outputMode("update")
+            job = job.foreachBatch(chain.storing(table, acks, has_routes))
+            job = job.option("checkpointLocation", tempfile.mkdtemp(dir=servers.directory))
             cpu_before, started = cpu_of(processes), time.monotonic()
             job.trigger(availableNow=True).start().awaitTermination()
             cpu_seconds = cpu_of(processes) - cpu_before
@@ -159,10 +200,10 @@ def read_with_spark(options: argparse.Namespace, servers: chain.Servers, bootstr
 
         read(WARM_UP_TOPIC)
         run = read(TOPIC)
-    return run | {"wrong": chain.wrong(table.execute(f"SELECT {chain.COLUMNS} FROM bench.rollups"), hours)}
+    return run | {"wrong": wrong_in_cassandra(options, table, expected)}
 
 
-def read_with_hourmark(options: argparse.Namespace, bootstrap: str, hours: chain.Hours) -> Run:
+def read_with_hourmark(options: argparse.Namespace, bootstrap: str, expected: Expected) -> Run:
     with start_nodes(options, lambda _: []) as cluster:
         processes = [node.process.pid for node in cluster.nodes]
         cpu_before, started = cpu_of(processes), time.monotonic()
@@ -172,15 +213,14 @@ def read_with_hourmark(options: argparse.Namespace, bootstrap: str, hours: chain
         wait_until("the lag to reach 0", lambda: [s["lag_records"] for s in cluster.result("/v1/cluster/sources")["sources"]] == [0])
         wait_until("all records to be counted", lambda: count_events(cluster) >= options.records)
         seconds, cpu_seconds = time.monotonic() - started, cpu_of(processes) - cpu_before
-        counts = {(row["app_id"], row["date"], row["hour"]): row["count"] for row in harness.answers(cluster, levels=("hour",))}
-    wrong = sum(counts.get(hour, 0) != len(hours.get(hour, ())) for hour in counts.keys() | hours.keys())
+        wrong = wrong_in_hourmark(options, cluster, expected)
     return {"records_per_s": options.records / seconds, "cpu_us": cpu_seconds / options.records * 1e6, "wrong": wrong}
 
 
 def fill_topic(options: argparse.Namespace, kafka: kafka_cluster.KafkaCluster, topic: str, records: int, events: pathlib.Path) -> None:
     """Leaves the topic's events in the file `events`."""
     messages = events.with_name("messages")
-    side_by_side.save(options.binary, events, records, "--prefix", "service", *TIMES[options.times])
+    side_by_side.save(options.binary, events, records, "--prefix", "service", "--routes", options.routes, *TIMES[options.times])
     with events.open("rb") as source:
         chain.write_messages(source, records, 1, messages)
     kafka.create_topic(topic, chain.CORES)
@@ -197,14 +237,14 @@ def compare_reading(options: argparse.Namespace, directory: pathlib.Path, result
     ):
         fill_topic(options, kafka, WARM_UP_TOPIC, warm_up_records(options), events)
         fill_topic(options, kafka, TOPIC, options.records, events)
-        hours = chain.exact(events)
+        expected = exact_routes(events) if options.routes else chain.exact(events)
         events.unlink()
         # Otherwise, writing the brokers' files back would delay the first run's fsyncs.
         os.sync()
         results.turns(
             {
-                "spark": lambda: read_with_spark(options, servers, kafka.bootstrap, table, hours),
-                "hourmark-source": lambda: read_with_hourmark(options, kafka.bootstrap, hours),
+                "spark": lambda: read_with_spark(options, servers, kafka.bootstrap, table, expected),
+                "hourmark-source": lambda: read_with_hourmark(options, kafka.bootstrap, expected),
             }
         )
     results.ratio_goal("reading a topic", "hourmark-source", "spark", "records_per_s", 10)
@@ -218,6 +258,7 @@ def main() -> None:
     parser.add_argument("--partitions", type=int, default=6, help="produce: partitions of the topic, in Kafka and in Hourmark")
     parser.add_argument("--producer-property", nargs="+", default=[], metavar="NAME=VALUE", help="produce: such as batch.size=262144")
     parser.add_argument("--times", choices=TIMES, default="live", help="the last minute, the last 24 hours, or a day too old for minutes")
+    parser.add_argument("--routes", type=int, default=0, help="routes of each app; with 0, events have no routes or errors")
     options = parser.parse_args()
     harness.BINARY = side_by_side.hourmark(options.binary)
     side_by_side.program("java", "Debian: apt-get install openjdk-17-jre-headless")
