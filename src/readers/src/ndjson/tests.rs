@@ -247,6 +247,15 @@ fn the_executor_reads_any_plain_values_of_the_optional_fields() {
     for line in [with("\"/cart/7\"", "503", "\"timeout\"", "0.25"), with("null", "\"404\"", "true", "null")] {
         assert!(agree_after(&learned, line.as_bytes()).unwrap(), "{line}");
     }
+    // A fractional weight is rounded for each event, so it must not come from the cache.
+    assert!(!agree_after(&learned, with("\"/cart/7\"", "503", "\"timeout\"", "2.5").as_bytes()).unwrap());
+}
+
+#[test]
+fn a_value_ends_with_its_line() {
+    for member in ["\"x\":[1,\n2]", "\"x\":\n1", "\"x\"\n:1", "\n\"x\":1", "\"x\":1\n"] {
+        assert!(!agree(GOOD.replace('}', &format!(",{member}}}")).as_bytes()).unwrap(), "{member}");
+    }
 }
 
 proptest! {
