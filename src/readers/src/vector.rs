@@ -80,6 +80,12 @@ pub fn before(end: usize) -> u64 {
     if end < 64 { (1 << end) - 1 } else { u64::MAX }
 }
 
+/// Marks the positions from each odd-numbered mark up to, but not including, the next mark. For quotes, that is the quoted text.
+#[inline(always)]
+pub fn between_pairs(marks: u64) -> u64 {
+    [1_u32, 2, 4, 8, 16, 32].iter().fold(marks, |bits, shift| bits ^ (bits << shift))
+}
+
 /// Returns the positions of all marks.
 #[inline(always)]
 pub fn positions(mut marks: u64) -> impl Iterator<Item = usize> {

@@ -16,7 +16,7 @@ const BYTES_MAX: usize = 16 << 20;
 /// The memory of an entry apart from its texts.
 const ENTRY_BYTES: usize = 128;
 
-/// A full cache is emptied after so many further misses.  That makes room for the keys that are current.
+/// A full cache is emptied after so many further misses. That makes room for the keys that are current.
 const OVERFLOWS_MAX: usize = 1 << 17;
 
 /// The index of the labels of a line that has none.

@@ -1,6 +1,7 @@
 //! Finds the fields in the lines of a text log, with the splitter that detection has chosen.
 
 use super::plan::{Cell, Ids, Plan, SLOTS, Split};
+use super::words;
 use crate::cells::record::{CLOCK, TIME, VALUE};
 use crate::cells::rules::Detail;
 use crate::formats::logs::{Fields, Log, Part, Request};
@@ -53,14 +54,23 @@ impl Logs {
 
     /// `line` is within `text`.
     #[inline(always)]
-    fn split_line(&mut self, text: &[u8], line: &[u8]) -> Option<()> {
+    fn split_line<S: Simd>(&mut self, simd: S, text: &[u8], line: &[u8]) -> Option<()> {
         let span_of = |cell: &[u8]| {
             let start = if cell.is_empty() { 0 } else { cell.as_ptr().addr() - text.as_ptr().addr() };
             [start as u32, (start + cell.len()) as u32]
         };
         let mut fields = Fields::new(line);
-        if self.log.is_of_other_program(line) || !self.log.split(&mut fields) {
+        if self.log.is_of_other_program(line) {
             return None;
+        }
+        let padded = &text[span_of(line)[0] as usize..];
+        let is_split = match self.log.words() {
+            Some(words) => words::split(simd, words, padded, &mut fields).is_some(),
+            None => false,
+        };
+        if !is_split {
+            fields = Fields::new(line);
+            self.log.split(&mut fields).then_some(())?;
         }
         for (span, part) in self.spans.iter_mut().zip(&self.parts) {
             *span = span_of(fields.part(part, Request::default()));
@@ -85,7 +95,7 @@ impl Split for Logs {
     #[inline(always)]
     fn split<S: Simd>(&mut self, simd: S, text: &[u8]) -> Option<usize> {
         let end = line_end(simd, text, 0)?;
-        self.split_line(text, trimmed(&text[..end])?)?;
+        self.split_line(simd, text, trimmed(&text[..end])?)?;
         Some(end + 1)
     }
 

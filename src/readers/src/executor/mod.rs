@@ -10,7 +10,7 @@
 //! | step | module |
 //! |---|---|
 //! | the layout is compiled into a flat plan | `plan` |
-//! | a splitter validates a line and finds its fields | `objects`, `rows`, `logs` |
+//! | a splitter validates a line and finds its fields | `objects`, `rows`, `logs`, `words` |
 //! | the time and the response time are parsed | `values` |
 //! | the other used fields become a key, without the IDs and the query of the path | `key` |
 //! | one lookup gives the app, the route, the outcome and the weight, and a second one the labels | `cache` |
@@ -29,6 +29,7 @@ mod program;
 mod rows;
 mod runner;
 mod values;
+mod words;
 
 pub use cache::{Entries, Series};
 pub use output::{Hit, Output};

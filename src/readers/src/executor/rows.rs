@@ -5,7 +5,7 @@
 use super::plan::{Cell, Plan, SLOTS, Split};
 use crate::formats::table::Table;
 use crate::syntax::BYTE_ORDER_MARK;
-use crate::vector::{first, load_64};
+use crate::vector::{between_pairs, first, load_64};
 use fearless_simd::Simd;
 
 /// The splitter. It declines a quote that is neither at an end of a cell nor doubled within a quoted cell.
@@ -105,8 +105,7 @@ impl Quotes {
             self.may_open = separators >> 63;
             return Some(separators);
         }
-        let parity = [1_u32, 2, 4, 8, 16, 32].iter().fold(quotes, |bits, shift| bits ^ (bits << shift));
-        let inside = parity ^ self.inside;
+        let inside = between_pairs(quotes) ^ self.inside;
         let (opening, closing, separators) = (quotes & inside, quotes & !inside, separators & !inside);
         let may_open = ((separators | closing) << 1) | self.may_open;
         let after_closing = (closing << 1) | self.has_closed;

@@ -192,8 +192,14 @@ impl Log {
         }
     }
 
+    /// Returns the splitter of an access log.
+    #[inline(always)]
+    pub fn words(&self) -> Option<Words> {
+        if let Splitter::Words(words) = self.splitter { Some(words) } else { None }
+    }
+
     /// Returns `None` unless a proxy has written the log.
-    #[inline]
+    #[inline(always)]
     pub fn proxy_flags(&self, fields: &Fields<'_>) -> Option<ProxyFlags> {
         match &self.writer {
             Writer::Other | Writer::Heroku | Writer::Gin => None,
@@ -213,7 +219,7 @@ impl Log {
     }
 
     /// Adds the unit to the response time, or replaces it by the sum of several times.
-    #[inline]
+    #[inline(always)]
     pub fn finish_value<'a>(&self, fields: &Fields<'a>, cell: &mut Cell<'a>, detail: Detail) -> Result<(), RowError> {
         let Some(part) = &self.cells[VALUE] else { return Ok(()) };
         if self.value.is_processing_times {

@@ -20,8 +20,9 @@ mod words;
 mod writers;
 
 pub use extract::Log;
-pub use fields::{Fields, Part, Request};
+pub use fields::{FIELDS_MAX, Fields, Part, Request};
 pub use select::Recognised;
+pub use words::Words;
 
 use crate::Options;
 use crate::detect::columns::is_usual_name;

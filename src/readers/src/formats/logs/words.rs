@@ -22,8 +22,7 @@ impl Words {
     #[inline(always)]
     pub fn split(self, fields: &mut Fields<'_>) -> bool {
         let line = fields.line;
-        let time = if self.is_time_bare { bare_time(line) } else { bracketed_time(line) };
-        let Some((start, mut end)) = time else { return false };
+        let Some((start, mut end)) = self.time(line) else { return false };
         fields.set(0, start, end);
         for number in 1..FIELDS_MAX {
             let Some(start) = next_word(line, end) else { break };
@@ -31,6 +30,12 @@ impl Words {
             fields.set(number, start, end);
         }
         true
+    }
+
+    /// Returns the start and the end of the timestamp.
+    #[inline(always)]
+    pub fn time(self, line: &[u8]) -> Option<(usize, usize)> {
+        if self.is_time_bare { bare_time(line) } else { bracketed_time(line) }
     }
 }
 
