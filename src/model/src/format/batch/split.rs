@@ -99,13 +99,13 @@ impl Batch<'_> {
             labels.clear();
             for (_, app_id, places) in groups {
                 let before = events.len();
-                events.extend(self.events[places.clone()].iter().filter(|(time, _)| is_taken(app_id, *time)));
-                let described = self.details.get(places.clone()).unwrap_or_default().iter();
-                let described = described.zip(&self.events[places.clone()]);
-                details.extend(described.filter(|(_, (time, _))| is_taken(app_id, *time)).map(|(detail, _)| *detail));
-                if let Some(sets) = self.labels.get(places.clone()) {
-                    let labeled = sets.iter().zip(&self.events[places.clone()]);
-                    labels.extend(labeled.filter(|(_, (time, _))| is_taken(app_id, *time)).map(|(set, _)| *set));
+                let mut start = places.start;
+                for taken in self.events[places.clone()].split(|(time, _)| !is_taken(app_id, *time)) {
+                    let run = start..start + taken.len();
+                    start = run.end + 1;
+                    events.extend_from_slice(taken);
+                    details.extend_from_slice(self.details.get(run.clone()).unwrap_or_default());
+                    labels.extend_from_slice(self.labels.get(run).unwrap_or_default());
                 }
                 let count = u32::try_from(events.len() - before).expect("fewer events than a batch has bytes");
                 if count > 0 {
