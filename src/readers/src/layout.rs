@@ -209,7 +209,17 @@ impl Layout {
 
     /// Like [`Layout::encode`], and returns how many records of each kind were left out.
     pub fn encode_counting(&self, text: &[u8]) -> (Encoded, BTreeMap<LeftOut, u64>) {
-        self.pool.with_builder(|builder| self.encode_into(text, Sink::unlimited(builder)))
+        self.encode_inspecting(text, &mut |_| {})
+    }
+
+    /// Like [`Layout::encode_counting`], and passes the events to `inspect` before it encodes them. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn encode_inspecting(
+        &self,
+        text: &[u8],
+        inspect: &mut dyn FnMut(&BatchBuilder),
+    ) -> (Encoded, BTreeMap<LeftOut, u64>) {
+        self.pool.with_builder(|builder| self.encode_into(text, Sink::unlimited(builder), inspect))
     }
 
     /// Like [`Layout::encode`], without routes, outcomes, weights and labels.
@@ -217,12 +227,18 @@ impl Layout {
         let mut builder = BatchBuilder::default();
         let mut sink = Sink::unlimited(&mut builder);
         sink.drop_details();
-        self.encode_into(text, sink).0
+        self.encode_into(text, sink, &mut |_| {}).0
     }
 
-    fn encode_into(&self, text: &[u8], mut sink: Sink<'_>) -> (Encoded, BTreeMap<LeftOut, u64>) {
+    fn encode_into(
+        &self,
+        text: &[u8],
+        mut sink: Sink<'_>,
+        inspect: &mut dyn FnMut(&BatchBuilder),
+    ) -> (Encoded, BTreeMap<LeftOut, u64>) {
         sink.use_templates(self.templates.clone());
         self.read(text, &mut sink);
+        inspect(sink.events());
         let left_out = sink.left_out().clone();
         let (mut batches, rejections) = sink.finish();
         let (_, events, batch) = batches.pop().unwrap_or_default();

@@ -236,6 +236,11 @@ impl<'s> Sink<'s> {
         (self.builder.finish_by(self.partition_of), self.rejections)
     }
 
+    /// The events that were accepted one by one.
+    pub(crate) fn events(&self) -> &BatchBuilder {
+        self.builder
+    }
+
     /// The event times that are accepted.
     pub(crate) fn limits(&self) -> TimeLimits {
         self.limits

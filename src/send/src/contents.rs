@@ -1,13 +1,12 @@
 //! What the sent events were: their apps, times and outcomes. `hourmark send` ends with a summary of them.
 //!
-//! They are counted from the batch of each body, so that the parsers do no additional work.
+//! They are counted from the columns of each body before these are encoded, so that the parsers do no additional work.
 
-use super::encode::Encoded;
 use hashbrown::HashTable;
 use hourmark_client::Receipt;
 use hourmark_console::connection::Connection;
 use hourmark_model::domain::{EventTime, MS_PER_MINUTE, Outcome, OutcomeKind, Weight};
-use hourmark_model::format::Batch;
+use hourmark_model::format::BatchBuilder;
 use hourmark_readers::{Layout, LeftOut};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -55,17 +54,19 @@ struct Counts {
 
 impl Contents {
     /// Counts the events of a body.
-    pub fn of(encoded: &Encoded) -> Contents {
-        let mut contents = Contents::default();
-        contents.counts.left_out.clone_from(&encoded.left_out);
-        let Ok(batch) = Batch::decode(&encoded.batch) else { return contents };
-        contents.counts.has_environments = batch.labels().has_environments();
-        batch.for_each_app_with_details(|app, events, details| {
-            contents.add_events(app, events.len() as u64);
-            details.iter().for_each(|detail| contents.counts.add_outcome(detail.outcome, detail.weight));
-        });
-        batch.times().for_each(|time| contents.counts.add_time(time));
+    pub fn of(events: &BatchBuilder) -> Contents {
+        let mut counts = Counts { has_environments: events.labels().has_environments(), ..Counts::default() };
+        events.details().iter().for_each(|detail| counts.add_outcome(detail.outcome, detail.weight));
+        events.times().for_each(|time| counts.add_time(time));
+        let mut contents = Contents { counts, ..Contents::default() };
+        events.apps().for_each(|(app, count)| contents.add_events(app, count.into()));
         contents
+    }
+
+    /// Sets how many records of each kind are not requests.
+    pub fn with_left_out(mut self, left_out: BTreeMap<LeftOut, u64>) -> Contents {
+        self.counts.left_out = left_out;
+        self
     }
 
     /// Removes the events that a node has rejected, for example for their time. `lines` are those of the body.

@@ -3,12 +3,12 @@
 //! The lines are parsed by the node's own code, so they are rejected here for the same reasons as there. Checks that depend
 //! on the node's clock and limits are left to the node, which names a rejected event by its place in the batch.
 
+use super::contents::Contents;
 use bytes::Bytes;
 use hourmark_client::{LineError, Receipt};
 use hourmark_readers as readers;
-use hourmark_readers::{Layout, LeftOut, Rejections};
+use hourmark_readers::{Layout, Rejections};
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 
 /// Lines of up to this total size fit into one batch, because an event is longer as a line than in a batch.
 pub const LINES_BYTES_MAX: usize = hourmark_model::format::BATCH_BYTES_MAX;
@@ -18,8 +18,6 @@ pub const LINES_BYTES_MAX: usize = hourmark_model::format::BATCH_BYTES_MAX;
 pub struct Encoded {
     /// The batch; empty if no line is an event.
     pub batch: Bytes,
-    /// How many records of each kind are not requests.
-    pub left_out: BTreeMap<LeftOut, u64>,
     lines: Bytes,
     layout: Layout,
     events: u64,
@@ -28,11 +26,14 @@ pub struct Encoded {
     pub warnings: Vec<String>,
 }
 
-/// Encodes lines of up to [`LINES_BYTES_MAX`] bytes, a large body, or a single line.
-pub fn encode(lines: Bytes, layout: Layout) -> Encoded {
-    let (readers::Encoded { batch, events, rejections }, left_out) = layout.encode_counting(&lines);
+/// Encodes and counts lines of up to [`LINES_BYTES_MAX`] bytes, a large body, or a single line.
+pub fn encode(lines: Bytes, layout: Layout) -> (Encoded, Contents) {
+    let mut contents = Contents::default();
+    let (readers::Encoded { batch, events, rejections }, left_out) =
+        layout.encode_inspecting(&lines, &mut |events| contents = Contents::of(events));
     let rejected_lines = list_rejected(&lines, &layout, &rejections);
-    Encoded { batch, left_out, lines, layout, events, rejected_lines, warnings: rejections.warnings }
+    let encoded = Encoded { batch, lines, layout, events, rejected_lines, warnings: rejections.warnings };
+    (encoded, contents.with_left_out(left_out))
 }
 
 /// Lists all rejected lines. A large body can have more than `rejections` lists, and is then parsed again from the last listed line on.
@@ -103,7 +104,7 @@ mod tests {
     const SLOTS_ALL_ALIKE: [PartitionId; SLOTS as usize] = [PartitionId(0); SLOTS as usize];
 
     fn encode(lines: Bytes) -> Encoded {
-        super::encode(lines, Layout::default())
+        super::encode(lines, Layout::default()).0
     }
 
     fn line(app: &str, time: u64) -> String {

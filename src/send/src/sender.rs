@@ -53,7 +53,7 @@ pub struct Prepared {
 impl Prepared {
     /// Encodes lines as a batch.
     pub fn batch(lines: Bytes, layout: Layout) -> Prepared {
-        Prepared::of(encode(lines, layout))
+        Prepared::of(encode(lines, layout).0)
     }
 
     fn lines(lines: Bytes) -> Prepared {
@@ -89,10 +89,9 @@ impl Sender<'_> {
         let sends_lines = self.sends_lines(layout);
         let layout = layout.clone();
         let prepare = move || {
-            let mut encoded = encode(lines.clone(), layout);
+            let (mut encoded, contents) = encode(lines.clone(), layout);
             // The summary reports these with their counts.
             encoded.warnings.retain(|warning| !warning.contains(LEFT_OUT_WARNING));
-            let contents = Contents::of(&encoded);
             (if sends_lines { Prepared::lines(lines) } else { Prepared::of(encoded) }, contents)
         };
         self.tasks.in_turn(prepare).await

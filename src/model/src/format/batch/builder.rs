@@ -154,6 +154,31 @@ impl BatchBuilder {
         self.events.is_empty()
     }
 
+    /// Returns each app with the number of its events. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn apps(&self) -> impl Iterator<Item = (&str, u32)> {
+        let names = self.names.iter().map(|name| str::from_utf8(name).expect("only texts are taken in"));
+        names.zip(self.counts.iter().copied())
+    }
+
+    /// Returns the times of all events. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn times(&self) -> impl Iterator<Item = EventTime> {
+        self.events.iter().map(|event| event.time)
+    }
+
+    /// Returns the details of the events, up to the last one that has any. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn details(&self) -> &[Detail] {
+        &self.details
+    }
+
+    /// Returns what its sets of labels stand for. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn labels(&self) -> LabelTable<'_> {
+        self.label_sets.table()
+    }
+
     /// Bytes of memory that it keeps allocated, even while it is empty.
     pub fn memory_bytes(&self) -> usize {
         self.names.memory_bytes()
