@@ -245,7 +245,8 @@ fn minutes_go_only_after_confirmation_and_their_settings_survive_other_changes()
     eventually("the new revision", || (get(node, "/v1/settings").body["revision"] == 2).then_some(()));
     assert_eq!(minutes("/v1/settings?minutes=true"), json!(["8d", "3GiB"]));
     assert_eq!([&changed.body["settings"]["minute_disk_max"], &minutes("/v1/settings")[1]], [&json!(null); 2]);
-    assert_eq!(run(node, "settings --minute-retention off --yes").0, 0);
+    let (code, told) = run(node, "settings --minute-retention off --yes");
+    assert!(code == 0 && told.contains("detects no incidents"), "{code}: {told}");
     eventually("no minutes", || bytes().filter(|bytes| *bytes == 0.0));
     assert_eq!((minutes("/v1/settings?minutes=true"), count(node, "shop")), (json!(["off", "3GiB"]), 1));
 }

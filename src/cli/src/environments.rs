@@ -35,7 +35,7 @@ pub fn explain(is_split: bool) -> String {
     let name = if is_split { "ENVIRONMENT/APP" } else { "APP, not ENVIRONMENT/APP" };
     format!(
         "With this setting, new events with the label environment count for {name}. Stored events keep their apps, \
-         which will be reported as silent for a while.\n\
+         which will be reported as silent; see `hourmark notify mute` and `hourmark incidents close`.\n\
          The scopes and quotas of keys, the limit of apps and retention rules apply to the new names; \
          check `hourmark key list`."
     )

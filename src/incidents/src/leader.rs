@@ -19,6 +19,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const FIRST_ROUND_DELAY: Duration = Duration::from_secs(10);
 /// Much longer than a round takes, and short enough for missing heartbeats to reveal a stuck one.
 const ROUND_TIMEOUT: Duration = Duration::from_mins(1);
+/// The first rounds of a leader may fail while the cluster starts. If this round still fails, someone should know.
+const SETTLED_ROUND: u64 = 3;
 
 /// Returns what a round reads from; `None` while the cluster keeps no minutes.
 pub type OpenSource = Arc<dyn Fn() -> Option<Box<dyn Source>> + Send + Sync>;
@@ -71,7 +73,7 @@ async fn lead(incidents: &Incidents, source: &OpenSource, metrics: &IncidentMetr
 async fn evaluate(incidents: Incidents, open: OpenSource, metrics: IncidentMetrics, is_evaluating: Arc<AtomicBool>) {
     let mut evaluator = Evaluator::default();
     sleep(FIRST_ROUND_DELAY).await;
-    loop {
+    for number in 1.. {
         let began = Instant::now();
         let outcome = round(&incidents, &mut evaluator, &open).await;
         metrics.rounds.inc();
@@ -79,7 +81,7 @@ async fn evaluate(incidents: Incidents, open: OpenSource, metrics: IncidentMetri
         let was_evaluating = is_evaluating.swap(outcome.is_ok(), Ordering::Relaxed);
         if let Err(error) = outcome {
             metrics.rounds_failed.inc();
-            if was_evaluating {
+            if was_evaluating || number == SETTLED_ROUND {
                 tracing::warn!(%error, "cannot check for incidents at the moment");
             } else {
                 tracing::debug!(%error, "cannot check for incidents yet");

@@ -119,6 +119,9 @@ async fn execute(arguments: &Arguments) -> Outcome {
     } else {
         tell_pending_settings(&client, &change.expired.pending_nodes).await;
     }
+    if arguments.minute_retention.as_deref() == Some("off") {
+        tell("warning: without minutes, the cluster detects no incidents and sends no notifications about them");
+    }
     show(&change.settings, arguments.output.format())?;
     let Some(is_split) = arguments.split_environments else { return Ok(()) };
     tell(environments::explain(is_split));
