@@ -114,6 +114,8 @@ public class KafkaDriver {
         var settings = new HashMap<String, Object>(
             Map.of("bootstrap.servers", bootstrap, "max.block.ms", TIMEOUT_MS, "delivery.timeout.ms", TIMEOUT_MS));
         settings.put("compression.type", name.replace("transactional-", ""));
+        // If a new partition rejects the first batch but accepts the second, the broker rejects every retry of the first as out of order.
+        settings.put("max.in.flight.requests.per.connection", 1);
         if (isTransactional(name)) {
             settings.putAll(Map.of("transactional.id", name, "transaction.timeout.ms", TIMEOUT_MS));
         }
