@@ -12,22 +12,47 @@ const CONTINUES: u64 = u64::from_le_bytes([0x80; 8]);
 #[inline]
 pub(super) fn put<T>(out: &mut Vec<u8>, items: &[T], mut number: impl FnMut(&T) -> u64) {
     let mut column = [0; STEP * VARINT_BYTES_MAX];
+    let mut numbers = [0; STEP];
     for items in items.chunks(STEP) {
-        let mut end = 0;
-        for item in items {
-            end += match number(item) {
-                short @ ..0x1000_0000 => {
-                    let halves = (short & 0x3fff) | (short >> 14) << 16;
-                    let groups = (halves + (halves & 0x3f80_3f80)) as u32;
-                    let last = (groups | 1).ilog2() as usize / 8;
-                    column[end..end + 4].copy_from_slice(&(groups | [0, 0x80, 0x8080, 0x80_8080][last]).to_le_bytes());
-                    last + 1
-                }
-                long => write_varint(&mut column[end..], long),
-            };
+        let mut bits = 0;
+        for (place, item) in numbers.iter_mut().zip(items) {
+            *place = number(item);
+            bits |= *place;
         }
+        let write = if bits < 1 << 14 { write_small } else { write_any };
+        let end = write(&mut column, &numbers[..items.len()]);
         out.extend_from_slice(&column[..end]);
     }
+}
+
+/// Writes varints of one or two bytes, and returns their length. Outcomes, routes and whole milliseconds seldom need more.
+fn write_small(column: &mut [u8; STEP * VARINT_BYTES_MAX], numbers: &[u64]) -> usize {
+    let mut end = 0;
+    for number in numbers {
+        let continues = (number + 0x3f80) >> 14;
+        let groups = (number + (number & 0x3f80) + (continues << 7)) as u16;
+        column[end % (2 * STEP)..][..2].copy_from_slice(&groups.to_le_bytes());
+        end += 1 + continues as usize;
+    }
+    end
+}
+
+/// Writes varints of any length, and returns their length.
+fn write_any(column: &mut [u8; STEP * VARINT_BYTES_MAX], numbers: &[u64]) -> usize {
+    let mut end = 0;
+    for number in numbers {
+        end += match *number {
+            short @ ..0x1000_0000 => {
+                let halves = (short & 0x3fff) | (short >> 14) << 16;
+                let groups = (halves + (halves & 0x3f80_3f80)) as u32;
+                let last = (groups | 1).ilog2() as usize / 8;
+                column[end..end + 4].copy_from_slice(&(groups | [0, 0x80, 0x8080, 0x80_8080][last]).to_le_bytes());
+                last + 1
+            }
+            long => write_varint(&mut column[end..], long),
+        };
+    }
+    end
 }
 
 /// Reads a varint for each item. `set` returns false for an invalid number, which the error calls `what`.
@@ -44,20 +69,19 @@ pub(super) fn take<T>(
         if let Some(bytes) = reader.peek().first_chunk::<{ STEP + 4 }>()
             && let Some(items) = items.first_chunk_mut::<STEP>()
         {
-            let mut ends = short_ends(bytes);
-            let mut start = 0;
-            while ends != 0 {
-                let word = u32::from_le_bytes([bytes[start], bytes[start + 1], bytes[start + 2], bytes[start + 3]]);
-                // Adding 1 carries through the bytes that continue, up to the last one.
-                let filled = word | 0x7f7f_7f7f;
-                let groups = word & (filled ^ filled.wrapping_add(1)) & 0x7f7f_7f7f;
-                let halves = groups - ((groups & 0x7f00_7f00) >> 1);
-                is_valid &= set(&mut items[count % STEP], u64::from((halves & 0x3fff) | (halves >> 16) << 14));
+            let ends = short_ends(bytes);
+            let mut next = |number: u32| {
+                is_valid &= set(&mut items[count % STEP], number.into());
                 count += 1;
-                start = ends.trailing_zeros() as usize + 1;
-                ends &= ends - 1;
+            };
+            let are_small = !ends & (!ends << 1) == 0;
+            if are_small {
+                let numbers = read_small(bytes);
+                for_each_start(ends, |start| next(numbers[start].into()));
+            } else {
+                for_each_start(ends, |start| next(read_short(bytes, start)));
             }
-            reader.take(start)?;
+            reader.take(STEP - ends.leading_zeros() as usize)?;
         }
         // Long varints tend to come together.
         if count < STEP / 8 {
@@ -72,6 +96,38 @@ pub(super) fn take<T>(
         items = &mut items[count..];
     }
     Ok(())
+}
+
+/// Calls `each` with the position of each varint that has a bit in `ends`.
+#[inline(always)]
+fn for_each_start(mut ends: u64, mut each: impl FnMut(usize)) {
+    let mut start = 0;
+    while ends != 0 {
+        each(start % STEP);
+        start = ends.trailing_zeros() as usize + 1;
+        ends &= ends - 1;
+    }
+}
+
+/// Returns the varint of one or two bytes that would start at each position. The compiler makes vector instructions of this.
+#[inline]
+fn read_small(bytes: &[u8; STEP + 4]) -> [u16; STEP] {
+    let mut numbers = [0; STEP];
+    for ((number, low), high) in numbers.iter_mut().zip(bytes).zip(&bytes[1..]) {
+        *number = u16::from(low & 0x7f) + u16::from(low & 0x80) * u16::from(*high);
+    }
+    numbers
+}
+
+/// Reads a varint of up to four bytes.
+#[inline(always)]
+fn read_short(bytes: &[u8; STEP + 4], start: usize) -> u32 {
+    let word = u32::from_le_bytes([bytes[start], bytes[start + 1], bytes[start + 2], bytes[start + 3]]);
+    // Adding 1 carries through the bytes that continue, up to the last one.
+    let filled = word | 0x7f7f_7f7f;
+    let groups = word & (filled ^ filled.wrapping_add(1)) & 0x7f7f_7f7f;
+    let halves = groups - ((groups & 0x7f00_7f00) >> 1);
+    (halves & 0x3fff) | (halves >> 16) << 14
 }
 
 /// Returns a bit for the last byte of each varint, up to the first one that is padded or has more than four bytes.
@@ -98,9 +154,10 @@ mod tests {
         #[test]
         fn a_column_is_its_varints_one_by_one(
             numbers in prop::collection::vec((any::<u64>(), prop_oneof![30 => 36..64_u32, 1 => 0..36_u32]), 1..300),
+            bits_max in prop::sample::select(vec![7, 14, 15, 64]),
             zeroed: Option<prop::sample::Index>,
         ) {
-            let numbers: Vec<u64> = numbers.into_iter().map(|(number, shift)| number >> shift).collect();
+            let numbers: Vec<u64> = numbers.into_iter().map(|(number, shift)| number >> shift.max(64 - bits_max)).collect();
             let (mut bytes, mut expected) = (Vec::new(), Vec::new());
             put(&mut bytes, &numbers, |number| *number);
             numbers.iter().for_each(|number| put_varint(&mut expected, (*number).into()));
