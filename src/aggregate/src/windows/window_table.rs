@@ -331,7 +331,7 @@ impl WindowTable {
         let minutes = pass.minutes.clone();
         let window_at = |time_ms: u64| WindowKey::at(EventTime(time_ms), length, &minutes);
         // Live events of one request are nearly always in one window, which then is computed once.
-        let is_one_window = details.is_empty() && window_at(oldest) == window_at(newest);
+        let is_one_window = window_at(oldest) == window_at(newest);
         let mut place = |time: EventTime, events: usize| {
             let window = window_at(time.0);
             let is_late = is_late(window.hour(), sealed_hours, gaps);
@@ -346,8 +346,8 @@ impl WindowTable {
         while done < events.len() {
             let next = done..events.len().min(done + app.by_route.room(self.pending_max));
             done = next.end;
-            if is_one_window {
-                let (window, is_late) = place(EventTime(oldest), next.len());
+            let common = is_one_window.then(|| place(EventTime(oldest), next.len()));
+            if let Some((window, is_late)) = common.filter(|_| details.is_empty()) {
                 app.by_route.add_to_window(window, is_late, events[next].iter().map(|(_, value)| *value));
             } else if details.is_empty() {
                 for (time, value) in &events[next] {
@@ -356,7 +356,7 @@ impl WindowTable {
                 }
             } else {
                 for ((index, (time, value)), detail) in next.clone().zip(&events[next.clone()]).zip(&details[next]) {
-                    let (window, is_late) = place(*time, 1);
+                    let (window, is_late) = common.unwrap_or_else(|| place(*time, 1));
                     let labels = labels.get(index).copied().unwrap_or_default();
                     let event = Placed { window, is_late, value: *value, detail: *detail, labels };
                     self.bytes += pass.add_to_route(app, event, &mut history.admission);
