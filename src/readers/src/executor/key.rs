@@ -8,8 +8,9 @@ use fearless_simd::Simd;
 /// Longer keys are not cached.
 const KEY_BYTES_MAX: usize = 1024;
 
-/// Short texts are copied with this many bytes, which takes one instruction.
-const COPY_BYTES: usize = 32;
+/// Short texts and parts of paths are copied with this many bytes, which takes one or two instructions.
+const TEXT_BYTES: usize = 32;
+const PATH_BYTES: usize = 64;
 
 /// The length from which a hexadecimal segment with a digit is always an ID, without and with hyphens.
 const HEX_BYTES_MIN: usize = 8;
@@ -31,7 +32,7 @@ pub type Word = [u8; 16];
 
 /// The key of the last line.
 pub struct Key {
-    bytes: [u8; KEY_BYTES_MAX + COPY_BYTES],
+    bytes: [u8; KEY_BYTES_MAX + PATH_BYTES],
     words: usize,
 }
 
@@ -80,7 +81,7 @@ impl Writer<'_> {
 
     #[inline(always)]
     pub fn text(&mut self, slot: usize, cell: Cell<'_>) -> Option<()> {
-        self.copy(cell.padded, cell.length)?;
+        self.copy::<TEXT_BYTES>(cell.padded, cell.length)?;
         self.mark([END, slot as u8])
     }
 
@@ -135,7 +136,7 @@ impl Writer<'_> {
             let start = after_last(slashes & before(end));
             let segment = before(end) & !before(start);
             if segment & !digits == 0 || (segment & digits != 0 && is_long_enough(&path.padded[start..end])) {
-                self.copy(&path.padded[copied..], start - copied)?;
+                self.copy::<PATH_BYTES>(&path.padded[copied..], start - copied)?;
                 self.mark([ID])?;
                 copied = end;
             }
@@ -146,15 +147,15 @@ impl Writer<'_> {
             after if after > copied.max(1) => after - 1,
             _ => 64,
         };
-        self.copy(&path.padded[copied..], used - copied)?;
+        self.copy::<PATH_BYTES>(&path.padded[copied..], used - copied)?;
         if has_query { self.mark([QUERY]).and(Some(path.length)) } else { Some(used) }
     }
 
     #[inline(always)]
-    fn copy(&mut self, padded: &[u8], length: usize) -> Option<()> {
+    fn copy<const N: usize>(&mut self, padded: &[u8], length: usize) -> Option<()> {
         let room = self.room()?;
-        match padded.first_chunk::<COPY_BYTES>() {
-            Some(short) if length <= COPY_BYTES => *room.first_chunk_mut()? = *short,
+        match padded.first_chunk::<N>() {
+            Some(short) if length <= N => *room.first_chunk_mut()? = *short,
             _ => copy_long(room, &padded[..length])?,
         }
         self.length += length;
@@ -227,6 +228,7 @@ fn starts_parameter(byte: &u8) -> bool {
 }
 
 /// Not inlined, or the compiler would turn the short copy into the same call.
+#[cold]
 #[inline(never)]
 fn copy_long(room: &mut [u8], text: &[u8]) -> Option<()> {
     room.get_mut(..text.len())?.copy_from_slice(text);

@@ -8,6 +8,9 @@ use crate::syntax::BYTE_ORDER_MARK;
 use crate::vector::{between_pairs, first, load_64};
 use fearless_simd::Simd;
 
+/// Wider tables are left to the reference reader. A fixed limit saves the bounds checks for each cell.
+const WIDTH_MAX: usize = 1024;
+
 /// The splitter. It declines a quote that is neither at an end of a cell nor doubled within a quoted cell.
 pub struct Rows {
     separator: u8,
@@ -15,7 +18,7 @@ pub struct Rows {
     /// By slot.
     columns: [usize; SLOTS],
     /// Where each cell starts, and where another one would start after the row. It has room for one more block.
-    starts: Vec<u32>,
+    starts: [u32; WIDTH_MAX + 1 + 64],
 }
 
 /// What the blocks so far say about the first byte of the next one.
@@ -31,12 +34,12 @@ struct Quotes {
 impl Rows {
     pub fn compile(table: &Table) -> Option<(Plan, Rows)> {
         let (plan, columns) = Plan::compile(&table.targets())?;
-        Some((plan, Rows::new(table.separator, table.width, &columns)))
+        (table.width <= WIDTH_MAX).then(|| (plan, Rows::new(table.separator, table.width, &columns)))
     }
 
     fn new(separator: u8, width: usize, columns: &[usize]) -> Rows {
         let columns = std::array::from_fn(|slot| columns.get(slot).copied().unwrap_or(0));
-        Rows { separator, width, columns, starts: vec![0; width + 1 + 64] }
+        Rows { separator, width, columns, starts: [0; _] }
     }
 }
 
@@ -80,7 +83,7 @@ impl Split for Rows {
 
     #[inline(always)]
     fn cell<'a>(&'a self, text: &'a [u8], slot: usize) -> Cell<'a> {
-        let column = self.columns[slot % SLOTS];
+        let column = self.columns[slot % SLOTS] % WIDTH_MAX;
         Cell::new(text, self.starts[column] as usize, self.starts[column + 1] as usize - 1)
     }
 
@@ -127,6 +130,16 @@ mod tests {
 
     /// Plain, quoted and malformed cells, long enough to cross the blocks at every place.
     const CELL: &str = r#"[a1 ]{1,40}|"([a,; ]|""){0,40}"|"[a,]{0,70}"|[a1]{0,3}|[a" ]{0,3}"#;
+
+    #[test]
+    fn the_widest_table_is_split_and_longer_rows_are_declined() {
+        let mut rows = Rows::new(b',', WIDTH_MAX, &[WIDTH_MAX - 1]);
+        for width in [WIDTH_MAX, WIDTH_MAX + 1, 3 * WIDTH_MAX] {
+            let text = format!("{}last\n{:64}", ",".repeat(width - 1), "").into_bytes();
+            let last = dispatch!(Level::new(), simd => rows.split(simd, &text)).map(|_| rows.cell(&text, 0).bytes());
+            assert_eq!(last, (width == WIDTH_MAX).then_some(b"last".as_slice()));
+        }
+    }
 
     proptest! {
         #[test]

@@ -52,14 +52,14 @@ impl Values {
 
     #[inline(always)]
     pub fn time<P: Split>(&mut self, cell: Cell<'_>) -> Option<EventTime> {
+        if let Some(ms) = thirteen_digits(cell.bytes()) {
+            return Some(EventTime(ms));
+        }
         let content = P::content(cell);
         if (content.length == ISO_BYTES || self.rules.is_none() && content.length != cell.length)
             && let Some((ms, rest)) = self.day.rfc3339(content.padded)
             && ends_before(content, rest)
         {
-            return Some(EventTime(ms));
-        }
-        if let Some(ms) = thirteen_digits(cell.bytes()) {
             return Some(EventTime(ms));
         }
         match &self.last {
