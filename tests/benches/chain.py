@@ -58,7 +58,7 @@ KCAT = {"acks": "all", "enable.idempotence": "true", "linger.ms": 20, "batch.siz
         "compression.codec": "lz4"}
 END = b"\x1e"  # of a message, in the files that kcat reads
 
-# One node. Its log is synced every ten seconds, as Cassandra does by default.
+# One node. Its log is synced every ten seconds, as Cassandra does by default. Writes get more time, because Spark shares its cores.
 CASSANDRA = """
 cluster_name: bench
 partitioner: org.apache.cassandra.dht.Murmur3Partitioner
@@ -70,6 +70,7 @@ native_transport_port: {client}
 seed_provider: [{{class_name: org.apache.cassandra.locator.SimpleSeedProvider, parameters: [{{seeds: "127.0.0.1:{storage}"}}]}}]
 commitlog_sync: periodic
 commitlog_sync_period: 10000ms
+write_request_timeout: 60s
 """
 CASSANDRA_JAVA = ["-Xms2g", "-Xmx2g", "-Xss256k", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=300", "-Djdk.attach.allowAttachSelf=true",
                   "-Dio.netty.tryReflectionSetAccessible=true"]

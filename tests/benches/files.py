@@ -266,6 +266,8 @@ class Comparison:
         self.options, self.kind, self.path, self.events = options, kind, path, events
         self.counts: Counts = {}
         generate(kind, events, path)
+        # Otherwise the first runs would share the disk and the cores with the write-back of the file.
+        os.sync()
 
     def figures(self, who: str, seconds: float, cpu_seconds: float, counts: Counts) -> Figures:
         counted = sum(numbers[0] or 0 for numbers in counts.values())
