@@ -31,6 +31,7 @@ fn write_small(column: &mut [u8; STEP * VARINT_BYTES_MAX], numbers: &[u64]) -> u
     for number in numbers {
         let continues = (number + 0x3f80) >> 14;
         let groups = (number + (number & 0x3f80) + (continues << 7)) as u16;
+        // The remainder equals `end`, and saves a bounds check.
         column[end % (2 * STEP)..][..2].copy_from_slice(&groups.to_le_bytes());
         end += 1 + continues as usize;
     }
@@ -74,6 +75,7 @@ pub(super) fn take<T>(
                 is_valid &= set(&mut items[count % STEP], number.into());
                 count += 1;
             };
+            // A varint of three or more bytes has two bytes in a row that are not its end.
             let are_small = !ends & (!ends << 1) == 0;
             if are_small {
                 let numbers = read_small(bytes);
@@ -103,6 +105,7 @@ pub(super) fn take<T>(
 fn for_each_start(mut ends: u64, mut each: impl FnMut(usize)) {
     let mut start = 0;
     while ends != 0 {
+        // The remainder equals `start`, and saves the bounds checks in `each`.
         each(start % STEP);
         start = ends.trailing_zeros() as usize + 1;
         ends &= ends - 1;
@@ -151,6 +154,8 @@ mod tests {
     use proptest::prelude::*;
 
     proptest! {
+        #![proptest_config(ProptestConfig::with_cases(1024))]
+
         #[test]
         fn a_column_is_its_varints_one_by_one(
             numbers in prop::collection::vec((any::<u64>(), prop_oneof![30 => 36..64_u32, 1 => 0..36_u32]), 1..300),
