@@ -207,7 +207,7 @@ impl BatchBuilder {
         let share = |app| share_of(std::str::from_utf8(self.names.name(app)).expect("only texts are taken in"));
         self.order.clear();
         self.order.extend(apps.map(|app| (share(app), app)));
-        self.order.sort_unstable();
+        self.order.sort_unstable_by_key(|(share, app)| u64::from(*share) << 32 | u64::from(*app));
         self.group();
         let routes = self.routes.names();
         let label_table = self.label_sets.table();

@@ -5,6 +5,9 @@ use crate::format::codec::{Error, Reader, VARINT_BYTES_MAX, write_varint};
 /// How many varints are written, and how many bytes are read, at a time.
 const STEP: usize = 64;
 
+/// How many *short* varints, those of up to four bytes, are decoded at a time.
+const WORDS: usize = 4 * STEP;
+
 /// The bit of each byte that says that another byte follows.
 const CONTINUES: u64 = u64::from_le_bytes([0x80; 8]);
 
@@ -64,27 +67,10 @@ pub(super) fn take<T>(
     what: &'static str,
     mut set: impl FnMut(&mut T, u64) -> bool,
 ) -> Result<(), Error> {
+    let mut numbers = [0; WORDS];
     while !items.is_empty() {
-        let mut count = 0;
-        let mut is_valid = true;
-        if let Some(bytes) = reader.peek().first_chunk::<{ STEP + 4 }>()
-            && let Some(items) = items.first_chunk_mut::<STEP>()
-        {
-            let ends = short_ends(bytes);
-            let mut next = |number: u32| {
-                is_valid &= set(&mut items[count % STEP], number.into());
-                count += 1;
-            };
-            // A varint of three or more bytes has two bytes in a row that are not its end.
-            let are_small = !ends & (!ends << 1) == 0;
-            if are_small {
-                let numbers = read_small(bytes);
-                for_each_start(ends, |start| next(numbers[start].into()));
-            } else {
-                for_each_start(ends, |start| next(read_short(bytes, start)));
-            }
-            reader.take(STEP - ends.leading_zeros() as usize)?;
-        }
+        let mut count = read_shorts(reader, &mut numbers, items.len())?;
+        let mut is_valid = items.iter_mut().zip(&numbers[..count]).all(|(item, number)| set(item, (*number).into()));
         // Long varints tend to come together.
         if count < STEP / 8 {
             for item in items.iter_mut().skip(count).take(STEP) {
@@ -100,32 +86,35 @@ pub(super) fn take<T>(
     Ok(())
 }
 
-/// Calls `each` with the position of each varint that has a bit in `ends`.
-#[inline(always)]
-fn for_each_start(mut ends: u64, mut each: impl FnMut(usize)) {
-    let mut start = 0;
-    while ends != 0 {
-        // The remainder equals `start`, and saves the bounds checks in `each`.
-        each(start % STEP);
-        start = ends.trailing_zeros() as usize + 1;
-        ends &= ends - 1;
+/// Reads up to `limit` short varints, and returns how many. It leaves the last few of a column, and those among long ones.
+fn read_shorts(reader: &mut Reader<'_>, words: &mut [u32; WORDS], limit: usize) -> Result<usize, Error> {
+    let mut count = 0;
+    while count + STEP <= limit.min(WORDS)
+        && let Some(bytes) = reader.peek().first_chunk::<{ STEP + 4 }>()
+    {
+        let mut ends = short_ends(bytes);
+        let mut start = 0;
+        while ends != 0 {
+            // The remainder equals `count`, and saves a bounds check.
+            words[count % WORDS] =
+                u32::from_le_bytes([bytes[start], bytes[start + 1], bytes[start + 2], bytes[start + 3]]);
+            count += 1;
+            start = ends.trailing_zeros() as usize + 1;
+            ends &= ends - 1;
+        }
+        reader.take(start)?;
+        if start < STEP / 2 {
+            break;
+        }
     }
+    // In a loop of its own, this becomes vector instructions.
+    words[..count].iter_mut().for_each(|word| *word = decode_short(*word));
+    Ok(count)
 }
 
-/// Returns the varint of one or two bytes that would start at each position. The compiler makes vector instructions of this.
-#[inline]
-fn read_small(bytes: &[u8; STEP + 4]) -> [u16; STEP] {
-    let mut numbers = [0; STEP];
-    for ((number, low), high) in numbers.iter_mut().zip(bytes).zip(&bytes[1..]) {
-        *number = u16::from(low & 0x7f) + u16::from(low & 0x80) * u16::from(*high);
-    }
-    numbers
-}
-
-/// Reads a varint of up to four bytes.
+/// Returns the short varint at the start of a word.
 #[inline(always)]
-fn read_short(bytes: &[u8; STEP + 4], start: usize) -> u32 {
-    let word = u32::from_le_bytes([bytes[start], bytes[start + 1], bytes[start + 2], bytes[start + 3]]);
+fn decode_short(word: u32) -> u32 {
     // Adding 1 carries through the bytes that continue, up to the last one.
     let filled = word | 0x7f7f_7f7f;
     let groups = word & (filled ^ filled.wrapping_add(1)) & 0x7f7f_7f7f;
@@ -158,7 +147,7 @@ mod tests {
 
         #[test]
         fn a_column_is_its_varints_one_by_one(
-            numbers in prop::collection::vec((any::<u64>(), prop_oneof![30 => 36..64_u32, 1 => 0..36_u32]), 1..300),
+            numbers in prop::collection::vec((any::<u64>(), prop_oneof![30 => 36..64_u32, 1 => 0..36_u32]), 1..3 * WORDS),
             bits_max in prop::sample::select(vec![7, 14, 15, 64]),
             zeroed: Option<prop::sample::Index>,
         ) {
