@@ -154,6 +154,16 @@ impl Default for Index {
 impl Index {
     #[inline(always)]
     fn find(&self, key: &[Word]) -> Option<&Entry> {
+        // For a constant length, the compiler removes the loops.
+        match key.len() {
+            1 => self.probe(&key[..1]),
+            2 => self.probe(&key[..2]),
+            _ => self.probe(key),
+        }
+    }
+
+    #[inline(always)]
+    fn probe(&self, key: &[Word]) -> Option<&Entry> {
         // A loop over a few words is faster than a call of `memcmp`.
         let is_equal =
             |known: &[Word]| known.len() == key.len() && known.iter().zip(key).all(|(one, other)| one == other);

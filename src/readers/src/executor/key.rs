@@ -109,8 +109,9 @@ impl Writer<'_> {
     /// Pads the key with zeros.
     #[inline(always)]
     pub fn finish(mut self) -> Option<()> {
-        self.key.words = self.length.div_ceil(size_of::<Word>());
-        self.mark(Word::default())
+        self.mark(Word::default())?;
+        self.key.words = (self.length - 1) / size_of::<Word>();
+        Some(())
     }
 
     /// Appends the segments within the first 64 bytes. Returns how many bytes are done.

@@ -60,7 +60,7 @@ struct Step {
     from: State,
     to: State,
     /// The index of the prediction for the next step.
-    next: u16,
+    next: u32,
     /// Whether a value follows. Otherwise it closes an object.
     has_value: bool,
     slot: u8,
@@ -162,7 +162,7 @@ impl Objects {
             at = name.value;
         }
         let history = text[..at].iter().take(6).fold(index / PLACES + at, |hash, byte| 5 * hash + usize::from(*byte));
-        step.next = (history % HISTORIES * PLACES + (index + 1) % PLACES) as u16;
+        step.next = (history % HISTORIES * PLACES + (index + 1) % PLACES) as u32;
         step.length = at as u32;
         self.steps[index] = step;
         Some(())
@@ -185,7 +185,8 @@ impl Split for Objects {
 
     #[inline(always)]
     fn split<S: Simd>(&mut self, simd: S, text: &[u8]) -> Option<usize> {
-        let mut at = 0;
+        // With 32 bits, the end of a range needs no check for overflow. A run is far shorter than that.
+        let mut at: u32 = 0;
         let mut index = 0;
         let mut steps = &*self.steps;
         let mut state: State = 1;
@@ -193,28 +194,29 @@ impl Split for Objects {
         self.order = 0;
         loop {
             let mut step = &steps[index];
-            if load_32(simd, text, at)?.common_prefix(&step.text) < step.length as usize || step.from != state {
+            if load_32(simd, text, at as usize)?.common_prefix(&step.text) < step.length as usize || step.from != state
+            {
                 std::hint::cold_path();
-                self.learn(index, state, &text[at..])?;
+                self.learn(index, state, &text[at as usize..])?;
                 steps = &self.steps;
                 step = &steps[index];
             }
-            at += step.length as usize;
-            index = usize::from(step.next) % (PLACES * HISTORIES);
+            at += step.length;
             state = step.to;
+            index = step.next as usize % (PLACES * HISTORIES);
             if !step.has_value {
                 if state == NOWHERE {
                     self.present = present;
-                    return (present & self.required == self.required).then_some(at);
+                    return (present & self.required == self.required).then_some(at as usize);
                 }
                 continue;
             }
-            let mut start = at;
-            if let Some(length) = short_value(simd, text.get(at..at + VALUE_BYTES)?.as_array()?) {
-                at += length;
+            let mut start = at as usize;
+            if let Some(length) = short_value(simd, text.get(start..start + VALUE_BYTES)?.as_array()?) {
+                at += length as u32;
             } else {
                 std::hint::cold_path();
-                start = spaces(text, at);
+                start = spaces(text, start);
                 at = match (text.get(start)?, step.object) {
                     (b'{', Some(_)) if step.bit != 0 => return None,
                     (b'{', Some(object)) => {
@@ -223,16 +225,17 @@ impl Split for Objects {
                     }
                     (b'"', _) => string_end(simd, text, start + 1)?,
                     _ => value_end(text, start)?,
-                };
+                } as u32;
             }
             if present & step.rivals != 0 {
+                std::hint::cold_path();
                 if present & step.bit != 0 {
                     return None;
                 }
                 self.order = self.order.checked_mul(256)? + u64::from(step.slot) + 1;
             }
             present |= step.bit;
-            self.spans[usize::from(step.slot) % SLOTS] = [start as u32, at as u32];
+            self.spans[usize::from(step.slot) % SLOTS] = [start as u32, at];
         }
     }
 

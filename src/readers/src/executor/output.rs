@@ -1,6 +1,6 @@
 //! Where the executor's events go.
 
-use super::cache::{Entries, Series};
+use super::cache::Entries;
 use crate::record::Record;
 use crate::sink::Sink;
 use hourmark_model::domain::{Details, Event, EventTime, ResponseTime};
@@ -37,26 +37,41 @@ pub struct Columns {
     labels: Vec<u32>,
 }
 
+impl Columns {
+    /// Appends a line that is left out, or whose names the batch may not have yet.
+    #[cold]
+    #[inline(never)]
+    fn push_named(&mut self, number: u64, hit: &Hit, entries: &mut Entries, sink: &mut Sink<'_>) {
+        let Some(series) = entries.series[hit.series as usize].unless_skipped(sink) else { return };
+        let labels = entries.labels.get_mut(hit.labels as usize).map_or(LabelSet::EMPTY, |(labels, set)| {
+            *set.get_or_insert_with(|| {
+                self.labels.push(hit.labels);
+                sink.label_set(labels)
+            })
+        });
+        let details = Details { outcome: series.outcome, weight: series.weight, ..Details::default() };
+        let event = Event { app_id: series.app(), time: hit.time, response_time: hit.response_time, details };
+        let numbers = sink.push_named(number, &event, series.route(), labels);
+        if series.numbers.is_none() && !sink.needs_app(hit.time, labels) {
+            series.numbers = numbers;
+            self.series.push(hit.series);
+        }
+    }
+}
+
 impl Output for Columns {
     fn hits(&mut self, first: u64, hits: &[Hit], entries: &mut Entries, sink: &mut Sink<'_>) {
         for (number, hit) in (first..).zip(hits) {
-            let Some(series) = entries.series[hit.series as usize].unless_skipped(sink) else { continue };
-            let labels = entries.labels.get_mut(hit.labels as usize).map_or(LabelSet::EMPTY, |(labels, set)| {
-                *set.get_or_insert_with(|| {
-                    self.labels.push(hit.labels);
-                    sink.label_set(labels)
-                })
-            });
-            match series.numbers {
-                _ if sink.needs_app(hit.time, labels) => drop(push_named(number, hit, series, labels, sink)),
-                Some([app, route]) => {
-                    let detail = Detail { route, outcome: series.outcome, weight: series.weight };
-                    sink.push_numbered(app, hit.time, hit.response_time, detail, labels);
-                }
-                None => {
-                    series.numbers = push_named(number, hit, series, labels, sink);
-                    self.series.push(hit.series);
-                }
+            let series = &entries.series[hit.series as usize];
+            if let Some([app, route]) = series.numbers
+                && let Some(labels) =
+                    entries.labels.get(hit.labels as usize).map_or(Some(LabelSet::EMPTY), |(_, set)| *set)
+                && !sink.needs_app(hit.time, labels)
+            {
+                let detail = Detail { route, outcome: series.outcome, weight: series.weight };
+                sink.push_numbered(app, hit.time, hit.response_time, detail, labels);
+            } else {
+                self.push_named(number, hit, entries, sink);
             }
         }
     }
@@ -69,11 +84,4 @@ impl Output for Columns {
         self.series.iter().for_each(|index| entries.series[*index as usize].numbers = None);
         self.labels.iter().for_each(|index| entries.labels[*index as usize].1 = None);
     }
-}
-
-#[inline(never)]
-fn push_named(number: u64, hit: &Hit, series: &Series, labels: LabelSet, sink: &mut Sink<'_>) -> Option<[u32; 2]> {
-    let details = Details { outcome: series.outcome, weight: series.weight, ..Details::default() };
-    let event = Event { app_id: series.app(), time: hit.time, response_time: hit.response_time, details };
-    sink.push_named(number, &event, series.route(), labels)
 }

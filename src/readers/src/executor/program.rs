@@ -177,12 +177,15 @@ impl Steps {
 
     #[inline(always)]
     fn parse<P: Split>(&mut self, splitter: &P, text: &[u8]) -> Option<(EventTime, ResponseTime)> {
-        let time = splitter.cell(text, self.plan.time);
-        let value = splitter.cell(text, self.plan.value);
-        if self.plan.clock.is_none() && self.values.are_independent() {
-            return Some((self.values.time::<P>(time)?, self.values.response_time::<P>(value)?));
+        let Steps { plan, values, .. } = self;
+        if plan.clock.is_none() && values.are_independent() {
+            let time = values.time::<P>(splitter.cell(text, plan.time))?;
+            return Some((time, values.response_time::<P>(splitter.cell(text, plan.value))?));
         }
-        let clock = self.plan.clock.map_or(Cell::default(), |slot| P::content(splitter.cell(text, slot)));
-        self.values.together(P::content(time), clock, P::content(value))
+        let content = move |slot: usize| P::content(splitter.cell(text, slot));
+        let clock = plan.clock.map_or(Cell::default(), content);
+        // Returning the pair as it is would move the result above from registers to memory.
+        let (time, response_time) = values.together(content(plan.time), clock, content(plan.value))?;
+        Some((time, response_time))
     }
 }

@@ -6,15 +6,9 @@ use crate::cells::record::{CLOCK, Cells, TIME, VALUE};
 use crate::cells::rules::{Detail, Rules};
 use crate::cells::time::LastDay;
 use crate::mapping::{DecimalMark, Unit};
-use crate::ndjson::{self, Day, fast_short, thirteen_digits};
+use crate::ndjson::{self, Day, ISO_BYTES, fast_short, thirteen_digits};
 use crate::vector::find;
 use hourmark_model::domain::{EventTime, ResponseTime};
-
-/// The length of `2026-11-22T20:15:03.123Z`.
-const ISO_BYTES: usize = 24;
-
-/// A number of up to this length has no digits below a nanosecond, in seconds or in milliseconds.
-const SHORT_BYTES_MAX: usize = 7;
 
 /// The parsers of one layout. They return `None` for what the reference reader has to decide.
 pub struct Values {
@@ -56,29 +50,29 @@ impl Values {
             return Some(EventTime(ms));
         }
         let content = P::content(cell);
-        if (content.length == ISO_BYTES || self.rules.is_none() && content.length != cell.length)
-            && let Some((ms, rest)) = self.day.rfc3339(content.padded)
-            && ends_before(content, rest)
+        if let Some(time) = content.bytes().as_array()
+            && let Some(ms) = self.day.remembered(time)
         {
             return Some(EventTime(ms));
         }
         match &self.last {
             Some((last, time)) if ends(content.bytes()).as_ref() == Some(last) => Some(*time),
-            _ => self.any_time(cell, content),
+            _ => self.any_time::<P>(cell.padded, cell.length),
         }
     }
 
     #[inline(always)]
     pub fn response_time<P: Split>(&self, cell: Cell<'_>) -> Option<ResponseTime> {
-        if let Some(unit_ms) = self.unit_ms.filter(|_| cell.length <= SHORT_BYTES_MAX)
-            && let Some((ns, rest)) = fast_short(cell.padded)
-            && ends_before(cell, rest)
+        if let Some(unit_ms) = self.unit_ms
+            && let Some(text) = cell.padded.first_chunk()
+            && let Some(ns) = fast_short(text, cell.length)
         {
             return Some(ResponseTime(ns * unit_ms));
         }
-        self.any_response_time(cell, P::content(cell))
+        self.any_response_time(cell.bytes(), P::content(cell).bytes())
     }
 
+    #[cold]
     #[inline(never)]
     pub fn together(&mut self, time: Cell<'_>, clock: Cell<'_>, value: Cell<'_>) -> Option<(EventTime, ResponseTime)> {
         let mut cells = Cells::default();
@@ -88,8 +82,17 @@ impl Values {
         self.rules.as_ref()?.read(&cells, &mut self.last_day, Detail::ReasonOnly).ok()
     }
 
+    /// Takes the parts of a cell, which are passed in registers. A whole cell would be written to memory for every line.
+    #[cold]
     #[inline(never)]
-    fn any_time(&mut self, cell: Cell<'_>, content: Cell<'_>) -> Option<EventTime> {
+    fn any_time<P: Split>(&mut self, padded: &[u8], length: usize) -> Option<EventTime> {
+        let cell = Cell { padded, length };
+        let content = P::content(cell);
+        if (content.length == ISO_BYTES || self.rules.is_none() && content.length != cell.length)
+            && let Some(ms) = self.day.rfc3339(content.bytes())
+        {
+            return Some(EventTime(ms));
+        }
         let Some(rules) = &self.rules else {
             return ndjson::time_ms(str::from_utf8(cell.bytes()).ok()?).ok().map(EventTime);
         };
@@ -98,19 +101,15 @@ impl Values {
         Some(time)
     }
 
+    #[cold]
     #[inline(never)]
-    fn any_response_time(&self, cell: Cell<'_>, content: Cell<'_>) -> Option<ResponseTime> {
+    fn any_response_time(&self, cell: &[u8], content: &[u8]) -> Option<ResponseTime> {
         match &self.rules {
             // No number has a quote or a backslash, so escapes need no check.
-            Some(rules) => number::response_time(content.bytes(), rules.unit, rules.marks).ok(),
-            None => ndjson::response_time(cell.bytes()).ok(),
+            Some(rules) => number::response_time(content, rules.unit, rules.marks).ok(),
+            None => ndjson::response_time(cell).ok(),
         }
     }
-}
-
-#[inline(always)]
-fn ends_before(cell: Cell<'_>, rest: &[u8]) -> bool {
-    cell.length + rest.len() == cell.padded.len()
 }
 
 #[inline(always)]

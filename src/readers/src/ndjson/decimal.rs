@@ -54,37 +54,49 @@ pub(super) fn fast(text: &[u8]) -> Option<(u64, &[u8])> {
     (nanoseconds < AMBIGUOUS_MIN.0).then_some((nanoseconds, rest))
 }
 
-/// [`fast`], but without a loop for numbers of at most seven bytes, such as `1234.56`.
+/// Reads the first `length` bytes like [`fast`], without a loop. `None` unless they are a number of up to seven bytes, such as `1234.56`.
+///
+/// Such a number has no digits below a nanosecond.
 #[inline(always)]
-pub(crate) fn fast_short(text: &[u8]) -> Option<(u64, &[u8])> {
-    const HIGHS: u64 = u64::from_le_bytes([0x80; 8]);
-    let Some(eight) = text.first_chunk::<8>() else { return fast(text) };
-    let digits = u64::from_le_bytes(*eight) ^ u64::from_le_bytes([b'0'; 8]);
-    // The highest bit of each byte that is no digit.
-    let others = (((digits & !HIGHS) + u64::from_le_bytes([0x76; 8])) | digits) & HIGHS;
-    let whole_digits = others.trailing_zeros() / 8;
-    let (packed, length, fraction_digits) = match eight.get(whole_digits as usize) {
-        Some(b'.') => {
-            let end = (others & (others - 1)).trailing_zeros() / 8;
-            let low = (1u64 << (8 * whole_digits)) - 1;
-            ((digits & low) | ((digits >> 8) & !low), end, end.wrapping_sub(whole_digits + 1))
-        }
-        _ => (digits, whole_digits, 0),
-    };
-    let is_quick = whole_digits > 0 && length < 8 && (length == whole_digits || fraction_digits > 0);
-    if !is_quick || (eight[0] == b'0' && whole_digits > 1) || matches!(eight[length as usize], b'e' | b'E') {
-        return fast(text);
+pub(crate) fn fast_short(text: &[u8; 8], length: usize) -> Option<u64> {
+    const POINT: u8 = b'.' ^ b'0';
+    if !matches!((length, text), (1..8, [b'1'..=b'9', ..] | [b'0', b'.', ..]) | (1, [b'0', ..])) {
+        return None;
     }
-    let mantissa = eight_digits(packed << (8 * (8 - (whole_digits + fraction_digits))));
-    Some((mantissa * POWERS[6 - fraction_digits as usize], &text[length as usize..]))
+    // The shift drops what follows the number, and adds leading zeros.
+    let digits = (u64::from_le_bytes(*text) ^ u64::from_le_bytes([b'0'; 8])) << (64 - 8 * length);
+    let others = above(digits, [9; 8]) >> 7;
+    if others == 0 {
+        return Some(eight_digits(digits) * POWERS[6]);
+    }
+    let point = others.trailing_zeros() as usize;
+    if others & (others - 1) != 0 || (digits >> point) as u8 != POINT || !(16..56).contains(&point) {
+        return None;
+    }
+    let whole = digits & (others - 1);
+    let fraction = digits & (others << 8).wrapping_neg();
+    Some(eight_digits(whole << 8 | fraction) * POWERS[point / 8 - 1])
+}
+
+/// Returns the highest bit of each byte that is above its limit, which must be below 0x80. A byte that is not ASCII may mark the next too.
+#[inline(always)]
+pub(super) fn above(word: u64, limits: [u8; 8]) -> u64 {
+    const HIGHS: u64 = u64::from_le_bytes([0x80; 8]);
+    (word.wrapping_add(!HIGHS - u64::from_le_bytes(limits)) | word) & HIGHS
+}
+
+/// Replaces each digit by the value of the two digits that end with it.
+#[inline(always)]
+pub(super) fn pairs(digits: u64) -> u64 {
+    digits.wrapping_mul(10 << 8 | 1)
 }
 
 /// The value of eight digits, the first in the lowest byte; each byte is 0 to 9.
 #[inline]
 pub(super) fn eight_digits(digits: u64) -> u64 {
-    let pairs = (digits * 10 + (digits >> 8)) & 0x00ff_00ff_00ff_00ff;
-    let fours = (pairs * 100 + (pairs >> 16)) & 0x0000_ffff_0000_ffff;
-    (fours * 10_000 + (fours >> 32)) & 0xffff_ffff
+    let twos = (pairs(digits) >> 8) & 0x00ff_00ff_00ff_00ff;
+    let fours = (twos.wrapping_mul(100 << 16 | 1) >> 16) & 0x0000_ffff_0000_ffff;
+    fours.wrapping_mul(10_000 << 32 | 1) >> 32
 }
 
 /// Appends the leading digits of `text` to `mantissa`, and returns the text after them. Wraps: the caller limits their number.
@@ -226,8 +238,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn short_numbers_are_read_like_all_others(text in "[0-9.]{0,9}[0-9.eE,}+ -]{0,3}") {
-            prop_assert_eq!(fast_short(text.as_bytes()), fast(text.as_bytes()), "{}", text);
+        fn short_numbers_are_read_like_all_others(text in "[0-9.]{0,9}[0-9.eE,}+ é-]{0,3}[0-9.]{8}") {
+            let bytes = text.as_bytes();
+            for length in 0..=bytes.len() {
+                let expected = fast(&bytes[..length]).filter(|(_, rest)| rest.is_empty() && length < 8).map(|(value, _)| value);
+                prop_assert_eq!(fast_short(bytes.first_chunk().unwrap(), length), expected, "{} bytes of {}", length, text);
+            }
         }
 
         #[test]

@@ -11,7 +11,7 @@ pub use decimal::AMBIGUOUS_MIN;
 pub(crate) use decimal::{POWERS, digits, fast_short, nanoseconds};
 pub use event::{Event, Record, check_time};
 pub(crate) use exact::{app_and_time, explain_app, response_time, time_ms};
-pub(crate) use timestamp::{Day, epoch_ms, thirteen_digits};
+pub(crate) use timestamp::{Day, ISO_BYTES, epoch_ms, thirteen_digits};
 
 use super::syntax::BYTE_ORDER_MARK;
 use crate::Reason;

@@ -1,8 +1,14 @@
 //! Converts RFC 3339 text, or numbers, to milliseconds since the Unix epoch.
 
-use super::decimal::eight_digits;
+use super::decimal::{above, eight_digits, pairs};
 use crate::Reason;
 use hourmark_model::domain::{EventTime, fraction_ms, parse_rfc3339};
+
+/// The length of `2026-11-22T20:15:03.123Z`.
+pub(crate) const ISO_BYTES: usize = 24;
+
+/// The length of `2026-11-22T`.
+const DATE_BYTES: usize = 11;
 
 /// Remembers the minute of the last timestamp. The next one is mostly of the same minute, and needs no calendar then.
 #[derive(Debug, Default)]
@@ -31,78 +37,56 @@ impl Minute {
 
 /// Remembers the day of the last `YYYY-MM-DDThh:mm:ss.mmmZ`, the form that most programs write. The time of day is then read from fixed
 /// positions.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Day {
-    /// The words that hold `YYYY-MM-DDT`.
-    words: Option<[u64; 2]>,
+    /// The start of the day, in that form.
+    midnight: [u8; ISO_BYTES],
     start_ms: u64,
     minute: Minute,
 }
 
-impl Day {
-    /// Reads the time at the start of `text`, which ends at a quote. Returns it with the text from that quote on. `None` for what
-    /// [`rfc3339`] refuses.
-    #[inline(always)]
-    pub(crate) fn rfc3339<'a>(&mut self, text: &'a [u8]) -> Option<(u64, &'a [u8])> {
-        if let Some((time, rest)) = text.split_first_chunk::<24>()
-            && let Some((words, within_ms)) = within_day(time)
-        {
-            if self.words != Some(words) {
-                self.remember(time, words, within_ms)?;
-            }
-            return Some((self.start_ms + within_ms, rest));
-        }
-        self.other_form(text)
-    }
-
-    #[cold]
-    fn remember(&mut self, time: &[u8], words: [u64; 2], within_ms: u64) -> Option<()> {
-        *self = Day { words: Some(words), start_ms: rfc3339(time).ok()? - within_ms, minute: Minute::default() };
-        Some(())
-    }
-
-    #[inline(never)]
-    fn other_form<'a>(&mut self, text: &'a [u8]) -> Option<(u64, &'a [u8])> {
-        let length = text.iter().take(64).position(|byte| *byte == b'"')?;
-        let (time, rest) = text.split_at(length);
-        Some((self.minute.rfc3339(time).ok()?, rest))
+impl Default for Day {
+    fn default() -> Day {
+        Day { midnight: *b"1970-01-01T00:00:00.000Z", start_ms: 0, minute: Minute::default() }
     }
 }
 
-/// The first eleven bytes as two words, and the milliseconds within the day, of a text of the form
-/// `YYYY-MM-DDThh:mm:ss.mmmZ`. Year, month and day are not checked. `None` for any other form, and second 60.
+impl Day {
+    /// Reads a time of the remembered day and form.
+    #[inline(always)]
+    pub(crate) fn remembered(&self, time: &[u8; ISO_BYTES]) -> Option<u64> {
+        Some(self.start_ms + since(&self.midnight, time)?)
+    }
+
+    /// Reads a time like [`rfc3339`], and remembers its day.
+    pub(crate) fn rfc3339(&mut self, text: &[u8]) -> Option<u64> {
+        let time_ms = self.minute.rfc3339(text).ok()?;
+        if let Some(time) = text.as_array::<ISO_BYTES>() {
+            let mut midnight = self.midnight;
+            midnight[..DATE_BYTES].copy_from_slice(&time[..DATE_BYTES]);
+            if let Some(within_ms) = since(&midnight, time) {
+                self.midnight = midnight;
+                self.start_ms = time_ms - within_ms;
+            }
+        }
+        Some(time_ms)
+    }
+}
+
+/// Returns the milliseconds from `midnight` to `time`. `None` for another day, another form, and second 60.
 #[inline(always)]
-fn within_day(time: &[u8; 24]) -> Option<([u64; 2], u64)> {
-    const DATE: u64 = 0x0000_0000_00ff_ffff;
-    let (eights, _) = time.as_chunks::<8>();
-    let word = |i: usize| u64::from_le_bytes(eights[i]);
-    let (date, hours, seconds) = (word(0), word(1), word(2));
-    // "DDThh:mm" and ":ss.mmmZ": marks where they belong, digits everywhere else.
-    let hours_marks = u64::from_le_bytes([0, 0, 0, 0, 0, b':', 0, 0]);
-    let seconds_marks = u64::from_le_bytes([b':', 0, 0, b'.', 0, 0, 0, b'Z']);
-    let hours_digits = hours ^ (hours_marks | u64::from_le_bytes([0, 0, 0, b'0', b'0', 0, b'0', b'0']));
-    let seconds_digits = seconds ^ (seconds_marks | u64::from_le_bytes([0, b'0', b'0', 0, b'0', b'0', b'0', 0]));
-    let hours_digits = hours_digits & !DATE;
-    let digits_max = u64::from_le_bytes([0, 0, 0, 2, 9, 0, 5, 9]);
-    let seconds_max = u64::from_le_bytes([0, 5, 9, 0, 9, 9, 9, 0]);
-    let digit = |word: u64, at: u32| (word >> (8 * at)) & 0xff;
-    let hour = digit(hours_digits, 3) * 10 + digit(hours_digits, 4);
-    if !is_at_most(hours_digits, digits_max) || !is_at_most(seconds_digits, seconds_max) || hour > 23 {
+fn since(midnight: &[u8; ISO_BYTES], time: &[u8; ISO_BYTES]) -> Option<u64> {
+    let word = |text: &[u8; ISO_BYTES], index: usize| u64::from_le_bytes(text.as_chunks().0[index]);
+    // Of `YYYY-MM-`, `DDThh:mm` and `:ss.mmmZ`, this leaves only the digits of the time of day.
+    let digits = |index: usize| word(time, index) ^ word(midnight, index);
+    let (date, minutes, seconds) = (digits(0), digits(1), digits(2));
+    if date | above(minutes, [0, 0, 0, 2, 9, 0, 5, 9]) | above(seconds, [0, 5, 9, 0, 9, 9, 9, 0]) != 0 {
         return None;
     }
-    let minute = digit(hours_digits, 6) * 10 + digit(hours_digits, 7);
-    let second = digit(seconds_digits, 1) * 10 + digit(seconds_digits, 2);
-    let ms = digit(seconds_digits, 4) * 100 + digit(seconds_digits, 5) * 10 + digit(seconds_digits, 6);
-    Some(([date, hours & DATE], ((hour * 60 + minute) * 60 + second) * 1000 + ms))
-}
-
-/// Whether each byte of `word` is at most that of `most`, whose bytes are below 0x80.
-#[inline]
-fn is_at_most(word: u64, most: u64) -> bool {
-    const HIGHS: u64 = u64::from_le_bytes([0x80; 8]);
-    // With the highest bit set in each byte of the minuend no byte borrows from its neighbour.
-    let differences = (most | HIGHS).wrapping_sub(word & !HIGHS);
-    (word & HIGHS) == 0 && differences & HIGHS == HIGHS
+    let byte = |word: u64, at: u32| (word >> (8 * at)) & 0xff;
+    let minute = byte(pairs(minutes), 4) * 60 + byte(pairs(minutes), 7);
+    let ms = byte(pairs(seconds), 2) * 1000 + byte(pairs(seconds), 5) * 10 + byte(seconds, 6);
+    (minute < 24 * 60).then_some(minute * 60_000 + ms)
 }
 
 /// The milliseconds of `:ss[.digits]Z`; `None` for second 60, another zone or anything malformed.
@@ -174,8 +158,7 @@ pub(crate) fn thirteen_digits(text: &[u8]) -> Option<u64> {
     let values = |eight: &[u8; 8]| u64::from_le_bytes(*eight) ^ u64::from_le_bytes([b'0'; 8]);
     let high = values(text.first_chunk()?) << 24;
     let low = values(text.last_chunk()?);
-    let nines = u64::from_le_bytes([9; 8]);
-    if !is_at_most(high, nines) || !is_at_most(low, nines) {
+    if above(high, [9; 8]) | above(low, [9; 8]) != 0 {
         return None;
     }
     Some(eight_digits(high) * 100_000_000 + eight_digits(low))
@@ -185,6 +168,10 @@ pub(crate) fn thirteen_digits(text: &[u8]) -> Option<u64> {
 mod tests {
     use super::*;
     use proptest::prelude::*;
+
+    fn read(day: &mut Day, text: &[u8]) -> Option<u64> {
+        text.as_array().and_then(|time| day.remembered(time)).or_else(|| day.rfc3339(text))
+    }
 
     fn hour(text: &str) -> Result<u64, Reason> {
         rfc3339(text.as_bytes()).map(|time_ms| time_ms / 3_600_000)
@@ -290,6 +277,20 @@ mod tests {
         }
     }
 
+    #[test]
+    fn every_byte_of_a_time_on_the_remembered_day_is_checked() {
+        let time = *b"2024-02-29T23:59:50.987Z";
+        for (place, byte) in (0..ISO_BYTES).flat_map(|place| (0..=u8::MAX).map(move |byte| (place, byte))) {
+            let mut changed = time;
+            changed[place] = byte;
+            let mut day = Day::default();
+            for text in [time, changed, changed, time] {
+                assert_eq!(read(&mut day, &text), rfc3339(&text).ok(), "{}", changed.escape_ascii());
+            }
+            assert!(day.remembered(&time).is_some());
+        }
+    }
+
     proptest! {
         #[test]
         fn the_remembered_day_changes_nothing(
@@ -300,13 +301,7 @@ mod tests {
         ) {
             let mut day = Day::default();
             for text in texts {
-                let quoted = format!("{text}\"}}\n");
-                let expected = rfc3339(text.as_bytes()).ok();
-                let read = day.rfc3339(quoted.as_bytes()).map(|(time_ms, rest)| {
-                    assert_eq!(rest, b"\"}\n");
-                    time_ms
-                });
-                prop_assert_eq!(read, expected, "{}", text);
+                prop_assert_eq!(read(&mut day, text.as_bytes()), rfc3339(text.as_bytes()).ok(), "{}", text);
             }
         }
 
