@@ -43,7 +43,7 @@ impl AppId {
         match text.len() {
             0 => Err(AppIdError::Empty),
             length if length > APP_ID_BYTES_MAX => Err(AppIdError::TooLong),
-            _ if text.bytes().any(|byte| byte < 0x20 || byte == 0x7f) => Err(AppIdError::ControlCharacter),
+            _ if has_control_character(text.as_bytes()) => Err(AppIdError::ControlCharacter),
             _ => Ok(()),
         }
     }
@@ -56,6 +56,16 @@ impl AppId {
     /// The slot of this app, see [`slot_of`].
     pub fn slot(&self) -> u16 {
         slot_of(&self.0)
+    }
+}
+
+/// Every batch has the names of its apps, so they are checked eight bytes at a time.
+#[inline]
+fn has_control_character(text: &[u8]) -> bool {
+    let has_one = |eight: &[u8; 8]| eight.iter().fold(false, |found, byte| found | byte.is_ascii_control());
+    match text.last_chunk() {
+        Some(last) => has_one(last) || text.as_chunks().0.iter().any(has_one),
+        None => text.iter().any(u8::is_ascii_control),
     }
 }
 
@@ -93,6 +103,16 @@ impl From<AppId> for String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_control_character_is_found_at_every_place() {
+        for (before, after) in (0..18).flat_map(|before| (0..18).map(move |after| (before, after))) {
+            let check =
+                |character: char| AppId::check(&format!("{}{character}{}", "a".repeat(before), "b".repeat(after)));
+            assert_eq!(['\0', '\x1f', '\x7f'].map(check), [const { Err(AppIdError::ControlCharacter) }; 3]);
+            assert_eq!([' ', '~', 'é'].map(check), [const { Ok(()) }; 3]);
+        }
+    }
 
     #[test]
     fn slots_never_change() {

@@ -202,7 +202,6 @@ impl<'a> Reader<'a> {
     }
 
     /// The next bytes, whose length comes first (varint).
-    #[inline]
     pub fn bytes(&mut self) -> Result<&'a [u8], Error> {
         let length = self.length()?;
         self.take(length)

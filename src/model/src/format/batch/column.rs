@@ -70,7 +70,10 @@ pub(super) fn take<T>(
     let mut numbers = [0; WORDS];
     while !items.is_empty() {
         let mut count = read_shorts(reader, &mut numbers, items.len())?;
-        let mut is_valid = items.iter_mut().zip(&numbers[..count]).all(|(item, number)| set(item, (*number).into()));
+        let mut is_valid = true;
+        for (item, number) in items.iter_mut().zip(&numbers[..count]) {
+            is_valid &= set(item, (*number).into());
+        }
         // Long varints tend to come together.
         if count < STEP / 8 {
             for item in items.iter_mut().skip(count).take(STEP) {
