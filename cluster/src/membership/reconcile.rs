@@ -76,6 +76,11 @@ pub fn next_step(
     view.learners.iter().find(|node| !is_wanted(node)).map(|node| Step::RemoveLearner(*node))
 }
 
+/// Returns whether a group cannot survive a failure yet, and `node` is still to become one of its voters.
+pub fn needs_vote_of(node: NodeId, view: &View, wanted: &Wanted) -> bool {
+    wanted.voters.contains(&node) && view.voters.iter().any(|set| set.len() < 3 && !set.contains(&node))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -106,6 +111,17 @@ mod tests {
 
     fn step_where(is_alive: impl Fn(NodeId) -> bool, view: &View, wanted: &Wanted) -> Option<Step> {
         next_step(NodeId(1), view, wanted, is_alive, |node| view.matched.get(&node) >= Some(&Some(Offset(990))))
+    }
+
+    #[test]
+    fn a_small_group_needs_a_wanted_vote_until_its_change_is_complete() {
+        let needs = |voters: &[&[u64]], node| needs_vote_of(NodeId(node), &view(voters, &[], &[]), &wanted(&[1, 2, 3]));
+        assert!(needs(&[&[1]], 2));
+        assert!(needs(&[&[1, 2]], 3));
+        assert!(needs(&[&[1], &[1, 2, 3]], 3), "a joint configuration still depends on node 1");
+        assert!(!needs(&[&[1, 2]], 2));
+        assert!(!needs(&[&[1]], 4), "node 4 would wait forever");
+        assert!(!needs(&[&[1, 2, 4]], 3), "replacing a node must not wait");
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Changes the voters and learners of each group that this node leads, one step at a time, until they match the metadata.
 
 use super::{STEP_TIMEOUT, ticks};
-use crate::membership::reconcile::{Step, Wanted, next_step};
+use crate::membership::reconcile::{Step, Wanted, needs_vote_of, next_step};
 use crate::membership::state::State;
 use crate::node::Node;
 use crate::partition::Replica;
@@ -24,7 +24,9 @@ pub async fn tend(node: Arc<Node>, replica: Replica) {
         while replica.leading().is_some() {
             let view = replica.view();
             let Some(wanted) = wanted(&node.state(), replica.inner.group.id()) else { break };
-            let (is_alive, is_caught_up) = (|member| node.is_alive(member), |member| replica.is_caught_up(member));
+            let is_alive = |member| node.is_alive(member);
+            let is_caught_up =
+                |member| replica.is_caught_up(member) && !waits_for_metadata(&node, replica.inner.group.id(), member);
             let Some(step) = next_step(node.id(), &view, &wanted, is_alive, is_caught_up) else { break };
             tracing::info!(group = %GroupLabel(replica.inner.group.id()), "{}", describe(&node, &step));
             history::record(Observation::MembershipChanging { group: replica.inner.group.id() });
@@ -43,6 +45,16 @@ pub async fn tend(node: Arc<Node>, replica: Replica) {
             }
         }
     }
+}
+
+/// Returns whether a member must vote in the metadata group before it votes in `group`. Users see only the replicas of partitions, so a
+/// growing cluster would otherwise look fully replicated while it still depends on its first node.
+fn waits_for_metadata(node: &Node, group: GroupId, member: NodeId) -> bool {
+    let Some(metadata) = node.replica_of(GroupId::METADATA).filter(|_| group != GroupId::METADATA) else {
+        return false;
+    };
+    let wanted = wanted(&node.state(), GroupId::METADATA);
+    wanted.is_some_and(|wanted| needs_vote_of(member, &metadata.view(), &wanted))
 }
 
 /// The log message for a step.
