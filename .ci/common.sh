@@ -43,11 +43,15 @@ finish() {
 }
 
 clean_up() {
-  local group
+  local group name
   for group in "${background[@]}"; do
     kill -- "-$group" 2>/dev/null || true
   done
   wait
+  for name in "${!background[@]}"; do
+    printf '\n== last output of the background step %s\n' "$name"
+    tail -n 20 "$scratch/$name.log"
+  done
   if [ -f "$scratch/times" ]; then
     printf '\n== completed steps of %s\n' "$0"
     cat "$scratch/times"
