@@ -59,6 +59,20 @@ impl Breakdown {
         self.pending.extend(values.map(|value| Pending::new(cell, Outcome::UNKNOWN, is_late, value)));
     }
 
+    /// Records events of one window, without details, and does not buffer them. Returns about how many more bytes their cell takes in a
+    /// checkpoint.
+    pub fn record_in_window(
+        &mut self,
+        window: WindowKey,
+        is_late: bool,
+        values: impl ExactSizeIterator<Item = ResponseTime> + Clone,
+        config: &SketchConfig,
+    ) -> usize {
+        self.note_minute(window);
+        let late = if is_late { values.len() } else { 0 };
+        self.cells.change(CellKey::new(window, 0), |rollup| rollup.record_with(Outcome::UNKNOWN, values, late, config))
+    }
+
     /// Notes that it gets events with routes or outcomes.
     pub fn expect_details(&mut self) {
         self.has_details = true;
@@ -68,9 +82,14 @@ impl Breakdown {
     fn note_window(&mut self, window: WindowKey) {
         if self.pending.last().is_none_or(|last| last.cell().window() != window) {
             self.pending_runs += 1;
-            if window.minute().is_some() {
-                self.minute_hours |= 1 << (window.hour().0 % u128::BITS);
-            }
+            self.note_minute(window);
+        }
+    }
+
+    #[inline]
+    fn note_minute(&mut self, window: WindowKey) {
+        if window.minute().is_some() {
+            self.minute_hours |= 1 << (window.hour().0 % u128::BITS);
         }
     }
 

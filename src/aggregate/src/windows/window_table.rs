@@ -342,6 +342,12 @@ impl WindowTable {
         self.bytes -= app.pending_bytes();
         if !details.is_empty() {
             app.by_route.expect_details();
+        } else if is_one_window && events.len() >= PENDING_MAX {
+            // They would fill the buffer at once.
+            let (window, is_late) = place(EventTime(oldest), events.len());
+            self.bytes +=
+                app.by_route.record_in_window(window, is_late, events.iter().map(|(_, value)| *value), config);
+            done = events.len();
         }
         while done < events.len() {
             let next = done..events.len().min(done + app.by_route.room(self.pending_max));

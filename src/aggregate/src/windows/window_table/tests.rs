@@ -309,6 +309,23 @@ fn tables_that_record_immediately_and_others_hold_the_same() {
 }
 
 #[test]
+fn the_size_of_the_batches_does_not_change_the_rollups() {
+    let count = 2 * PENDING_MAX + 9;
+    for (time, late) in [(0, count as u64), (9 * HOUR, 0)] {
+        let events: Vec<_> = (0..count as u64).map(|i| ("a", time + i, i * 1000)).collect();
+        let [small, large, whole] = [7, PENDING_MAX, count].map(|size| {
+            let mut table = WindowTable::default();
+            let entry = entry(events.chunks(size).map(part).collect());
+            aggregate(&mut table, &entry, &Acceptance::All, &mut Watermark::new(10 * HOUR, HOUR)).unwrap();
+            assert_eq!(table.late(), late);
+            table.deltas(&SketchConfig::default())
+        });
+        assert_eq!(small, large);
+        assert_eq!(small, whole);
+    }
+}
+
+#[test]
 fn damaged_batch_leaves_nothing_of_its_entry_behind() {
     let (mut table, mut watermark) = (WindowTable::default(), Watermark::new(0, HOUR));
     let mut damaged = part(&[("b", 5, 1)]);
