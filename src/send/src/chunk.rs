@@ -150,7 +150,7 @@ impl<R: Read> Chunker<R> {
     fn fill_small(&mut self) -> io::Result<(usize, usize)> {
         self.fill(self.body_bytes)?;
         let window = self.body_bytes.min(self.rest.len());
-        Ok((window, memchr_iter(b'\n', &self.rest[..window]).count()))
+        Ok((window, bytecount::count(&self.rest[..window], b'\n')))
     }
 
     /// Like [`Chunker::fill_small`] for a large body.
@@ -162,7 +162,7 @@ impl<R: Read> Chunker<R> {
             self.fill(wanted)?;
             let end = wanted.min(self.rest.len());
             // An interrupted pipe drops its incomplete last line, which may have begun in an earlier step.
-            line_ends += memchr_iter(b'\n', &self.rest[window.min(end)..end]).count();
+            line_ends += bytecount::count(&self.rest[window.min(end)..end], b'\n');
             window = end;
             if end < wanted {
                 break;
@@ -275,7 +275,7 @@ fn counted_bytes(row: &[u8], uncounted_columns: &[bool]) -> usize {
 
 /// Number of lines; the last one may lack its line feed.
 fn count_lines(lines: &[u8]) -> usize {
-    let ends = memchr_iter(b'\n', lines).count();
+    let ends = bytecount::count(lines, b'\n');
     ends + usize::from(lines.last().is_some_and(|last| *last != b'\n'))
 }
 

@@ -11,7 +11,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
-use xxhash_rust::xxh3::Xxh3Default;
+use twox_hash::XxHash3_128;
 
 /// The number of bytes needed to detect compression.
 pub const MAGIC_BYTES: usize = 4;
@@ -94,23 +94,23 @@ pub fn fingerprint(path: &Path, more: &str) -> io::Result<u128> {
     let file = &File::open(path)?;
     let (to_even, from_odd) = channel();
     let (to_odd, from_even) = channel();
-    to_even.send(Xxh3Default::new()).expect("the receiver is still here");
+    to_even.send(XxHash3_128::new()).expect("the receiver is still here");
     let (even, odd) = std::thread::scope(|scope| {
         let odd = scope.spawn(move || hash_alternate_blocks(file, 1, from_even, to_even));
         (hash_alternate_blocks(file, 0, from_odd, to_odd), odd.join().expect("hashing does not panic"))
     });
     let mut hasher = even?.or(odd?).expect("one thread has reached the end of the file");
-    hasher.update(more.as_bytes());
-    Ok(hasher.digest128())
+    hasher.write(more.as_bytes());
+    Ok(hasher.finish_128())
 }
 
 /// Hashes every other block from `first` on. Returns the hasher if the file ends in one of these blocks.
 fn hash_alternate_blocks(
     file: &File,
     first: u64,
-    from_other: Receiver<Xxh3Default>,
-    to_other: Sender<Xxh3Default>,
-) -> io::Result<Option<Xxh3Default>> {
+    from_other: Receiver<XxHash3_128>,
+    to_other: Sender<XxHash3_128>,
+) -> io::Result<Option<XxHash3_128>> {
     let mut block = vec![0; HASHED_BYTES];
     for number in (first..).step_by(2) {
         let start = number * HASHED_BYTES as u64;
@@ -121,7 +121,7 @@ fn hash_alternate_blocks(
             length += count;
         }
         let Ok(mut hasher) = from_other.recv() else { break };
-        hasher.update(&block[..length]);
+        hasher.write(&block[..length]);
         if length < HASHED_BYTES {
             return Ok(Some(hasher));
         }
@@ -180,7 +180,7 @@ mod tests {
     fn the_fingerprint_is_the_hash_of_all_bytes_in_order() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let bytes: Vec<u8> = (0..=250).cycle().take(2 * HASHED_BYTES + 1).collect();
-        for length in [0, 7, HASHED_BYTES, HASHED_BYTES + 1, bytes.len()] {
+        for length in (0..300).chain([1020, 1024, HASHED_BYTES - 4, HASHED_BYTES, HASHED_BYTES + 1, bytes.len()]) {
             std::fs::write(file.path(), &bytes[..length]).unwrap();
             let expected = xxhash_rust::xxh3::xxh3_128(&[&bytes[..length], b"user".as_slice()].concat());
             assert_eq!(fingerprint(file.path(), "user").unwrap(), expected, "{length}");

@@ -262,9 +262,9 @@ impl BatchBuilder {
             self.places[*app as usize] = start;
             start += self.counts[*app as usize];
         }
-        if self.grouped.len() < self.events.len() {
-            self.grouped.resize(self.events.len(), (EventTime(0), ResponseTime(0)));
-        }
+        // Filling the memory in order brings it into the cache much faster than the scattered writes would.
+        self.grouped.clear();
+        self.grouped.resize(self.events.len(), (EventTime(0), ResponseTime(0)));
         self.grouped_labels.clear();
         if !self.labels.is_empty() {
             self.grouped_labels.resize(self.events.len(), LabelSet::EMPTY);
@@ -307,14 +307,29 @@ pub(super) fn encode<'a>(
     names_bytes: usize,
     optional: Optional<'_>,
 ) -> Bytes {
+    let scale = scale_of(events);
+    encode_with(directory, scale, names_bytes + events.len() * 6, optional, |out| {
+        let mut before = EventTime(0);
+        column::put(out, events, |(time, _)| time_delta(std::mem::replace(&mut before, *time), *time));
+        put_values(out, events, scale);
+    })
+}
+
+/// Like [`encode`], but `put_events` writes the times and the values. `plain_bytes` estimates their size together with that of the names.
+pub(super) fn encode_with<'a>(
+    directory: impl ExactSizeIterator<Item = (&'a [u8], u32)> + Clone,
+    scale: usize,
+    plain_bytes: usize,
+    optional: Optional<'_>,
+    put_events: impl FnOnce(&mut Vec<u8>),
+) -> Bytes {
     /// Scale, number of apps, and the first time, which is longer than the others because it is no difference.
     const HEAD_BYTES: usize = 2 * VARINT_BYTES_MAX;
     let details = optional.details;
     let counts = directory.clone().map(|(_, count)| count);
-    let scale = scale_of(events);
     let columns = details::columns(details);
     let version = if columns == 0 { VERSION } else { VERSION_WITH_DETAILS };
-    let bytes = names_bytes + directory.len() * 4 + events.len() * 6 + details.len() * 3 + HEAD_BYTES;
+    let bytes = plain_bytes + directory.len() * 4 + details.len() * 3 + HEAD_BYTES;
     let mut out = codec::begin_for(version, bytes);
     out.push(u8::try_from(scale).expect("a scale index") | columns << 4);
     put_varint(&mut out, directory.len() as u128);
@@ -322,14 +337,7 @@ pub(super) fn encode<'a>(
         put_bytes(&mut out, name);
         put_varint(&mut out, u128::from(count));
     }
-    let mut before = 0;
-    column::put(&mut out, events, |(time, _)| {
-        let time = time.0.cast_signed();
-        let delta = zigzag(time.wrapping_sub(before));
-        before = time;
-        delta
-    });
-    put_values(&mut out, events, scale);
+    put_events(&mut out);
     let bytes_max = Batch::bytes_max(&out);
     // The URLs of a scanner must leave room for the labels.
     let reserved = if optional.labels.is_empty() { 0 } else { bytes_max / 4 };
@@ -344,9 +352,15 @@ pub(super) fn encode<'a>(
     codec::seal(out)
 }
 
+/// Returns the entry of a time in its column.
+#[inline]
+pub(super) fn time_delta(before: EventTime, time: EventTime) -> u64 {
+    zigzag(time.0.wrapping_sub(before.0).cast_signed())
+}
+
 /// Writes the column of values. The compiler turns divisions by constants into multiplications, so each scale has a line of its
 /// own.
-fn put_values(out: &mut Vec<u8>, events: &[Grouped], scale: usize) {
+pub(super) fn put_values(out: &mut Vec<u8>, events: &[Grouped], scale: usize) {
     match scale {
         6 => column::put(out, events, |(_, value)| value.0 / SCALES[6]),
         5 => column::put(out, events, |(_, value)| value.0 / SCALES[5]),

@@ -54,7 +54,9 @@ const SCALES: [u64; 7] = [1, 10, 100, 1000, 10_000, 100_000, 1_000_000];
 pub struct Batch<'a> {
     /// What it was decoded from.
     bytes: &'a [u8],
-    /// Where the optional columns begin in `bytes`.
+    /// Where the times, the values and the optional columns begin in `bytes`.
+    times_start: usize,
+    values_start: usize,
     plain_end: usize,
     /// Whether `bytes` are outdated.
     is_changed: bool,
@@ -93,14 +95,28 @@ impl<'a> Batch<'a> {
             }
             apps.push((app_id, events as usize));
         }
+        let times_start = bytes.len() - reader.remaining();
         let mut events = take_times(&mut reader, count)?;
+        let values_start = bytes.len() - reader.remaining();
         take_values(&mut reader, &mut events, scale)?;
         let plain_end = bytes.len() - reader.remaining();
         let (details, routes) = details::take(&mut reader, columns, if columns == 0 { 0 } else { events.len() })?;
         let (label_table, labels) =
             if Batch::has_labels(bytes) { labels::take(&mut reader, events.len())? } else { Default::default() };
         reader.end()?;
-        Ok(Batch { bytes, plain_end, is_changed: false, apps, events, details, routes, labels, label_table })
+        Ok(Batch {
+            bytes,
+            times_start,
+            values_start,
+            plain_end,
+            is_changed: false,
+            apps,
+            events,
+            details,
+            routes,
+            labels,
+            label_table,
+        })
     }
 
     /// Returns whether an encoded batch has the version with optional columns.

@@ -1,11 +1,27 @@
 //! Splits a batch that a client encoded into one for each partition.
+//!
+//! Each number has only one valid encoding, so the bytes of times and values can be copied.
 
-use super::builder::{Grouped, Optional, encode, scale_of};
+use super::builder::{Optional, encode, encode_with, put_values, scale_of, time_delta};
+use super::column;
 use super::label_sets::LabelTable;
 use super::{Batch, SCALE_AT, VERSION};
 use crate::domain::{ErasedSeries, EventTime, Route, RouteKind, RouteTemplates};
-use crate::format::codec;
+use crate::format::codec::{self, VARINT_BYTES_MAX, put_varint};
 use bytes::Bytes;
+use std::ops::Range;
+
+/// One or more consecutive events of an app.
+struct Run<'a> {
+    share: u16,
+    /// An index into the directory.
+    app: u32,
+    places: Range<usize>,
+    /// The encoded times, except the first, which depends on the event before it.
+    times: &'a [u8],
+    /// The encoded values.
+    values: &'a [u8],
+}
 
 impl Batch<'_> {
     /// Encodes a batch for each share that has events whose app and time `is_taken`. `share_of` tells the share of an app. Returns
@@ -24,7 +40,7 @@ impl Batch<'_> {
         if !Batch::has_details(self.bytes) || self.events.is_empty() {
             return None;
         }
-        let scale = self.bytes[SCALE_AT] & 15;
+        let scale = self.scale();
         // The scale is the only choice that a writer has.
         if usize::from(scale) != scale_of(&self.events) {
             let none = Optional { details: &[], routes: &[], labels: &[], label_table: &LabelTable::default() };
@@ -67,61 +83,89 @@ impl Batch<'_> {
         share_of: impl Fn(&str) -> u16,
         is_taken: impl Fn(&str, EventTime) -> bool,
     ) -> Vec<(u16, u32, Bytes)> {
-        let mut groups: Vec<(u16, &str, std::ops::Range<usize>)> = Vec::with_capacity(self.apps.len());
-        let mut start = 0;
-        for &(app_id, count) in &self.apps {
-            groups.push((share_of(app_id), app_id, start..start + count));
-            start += count;
-        }
+        let mut runs = self.runs(share_of, is_taken);
         // A stable sort: the apps of a share stay in their order.
-        groups.sort_by_key(|(share, _, _)| *share);
+        runs.sort_by_key(|run| run.share);
         let routes: Vec<String> = self.routes.iter().map(|route| name(templates, kind, route)).collect();
         // Labels are always encoded again, because that applies their limits.
-        if let Some((first, last)) = groups.first().zip(groups.last())
-            && first.0 == last.0
-            && !self.is_changed
-            && self.labels.is_empty()
-            && routes == self.routes
-            && groups
-                .iter()
-                .all(|(_, app, places)| self.events[places.clone()].iter().all(|(time, _)| is_taken(app, *time)))
-        {
-            return vec![(first.0, self.events.len() as u32, Bytes::copy_from_slice(self.bytes))];
-        }
-        let mut events: Vec<Grouped> = Vec::with_capacity(self.events.len());
-        let (mut batches, mut details) = (Vec::new(), Vec::with_capacity(self.details.len()));
-        let mut labels = Vec::with_capacity(self.labels.len());
+        let is_unchanged = !self.is_changed && self.labels.is_empty() && routes == self.routes;
         let routes: Vec<&[u8]> = routes.iter().map(String::as_bytes).collect();
-        for groups in groups.chunk_by(|one, other| one.0 == other.0) {
-            let mut directory: Vec<(&[u8], u32)> = Vec::with_capacity(groups.len());
-            events.clear();
-            details.clear();
-            labels.clear();
-            for (_, app_id, places) in groups {
-                let before = events.len();
-                let mut start = places.start;
-                for taken in self.events[places.clone()].split(|(time, _)| !is_taken(app_id, *time)) {
-                    let run = start..start + taken.len();
-                    start = run.end + 1;
-                    events.extend_from_slice(taken);
-                    details.extend_from_slice(self.details.get(run.clone()).unwrap_or_default());
-                    labels.extend_from_slice(self.labels.get(run).unwrap_or_default());
+        let batch_of = |runs: &[Run<'_>]| {
+            let count = count_events(runs);
+            let is_copy = is_unchanged && u64::from(count) == self.events();
+            (runs[0].share, count, if is_copy { Bytes::copy_from_slice(self.bytes) } else { self.join(runs, &routes) })
+        };
+        runs.chunk_by(|one, other| one.share == other.share).map(batch_of).collect()
+    }
+
+    /// Returns the events that are taken, in order.
+    fn runs(&self, share_of: impl Fn(&str) -> u16, is_taken: impl Fn(&str, EventTime) -> bool) -> Vec<Run<'_>> {
+        let mut runs = Vec::with_capacity(self.apps.len());
+        let mut time_column = &self.bytes[self.times_start..self.values_start];
+        let mut value_column = &self.bytes[self.values_start..self.plain_end];
+        let mut start = 0;
+        for (app, &(app_id, count)) in (0..).zip(&self.apps) {
+            let share = share_of(app_id);
+            let end = start + count;
+            while start < end {
+                let rejected = self.events[start..end].iter().position(|(time, _)| !is_taken(app_id, *time));
+                let length = rejected.unwrap_or(end - start).max(1);
+                column::split_off(&mut time_column, 1);
+                let times = column::split_off(&mut time_column, length - 1);
+                let values = column::split_off(&mut value_column, length);
+                if rejected != Some(0) {
+                    runs.push(Run { share, app, places: start..start + length, times, values });
                 }
-                let count = u32::try_from(events.len() - before).expect("fewer events than a batch has bytes");
-                if count > 0 {
-                    directory.push((app_id.as_bytes(), count));
-                }
-            }
-            if !directory.is_empty() {
-                let names_bytes = directory.iter().map(|(name, _)| name.len()).sum();
-                let count = directory.iter().map(|(_, count)| count).sum();
-                let optional =
-                    Optional { details: &details, routes: &routes, labels: &labels, label_table: &self.label_table };
-                batches.push((groups[0].0, count, encode(directory.iter().copied(), &events, names_bytes, optional)));
+                start += length;
             }
         }
-        batches
+        assert!(time_column.is_empty() && value_column.is_empty(), "each column has one varint for each event");
+        runs
     }
+
+    /// Encodes one or more runs as a batch.
+    fn join(&self, runs: &[Run<'_>], routes: &[&[u8]]) -> Bytes {
+        let apps = runs.chunk_by(|one, other| one.app == other.app);
+        let directory: Vec<_> =
+            apps.map(|runs| (self.apps[runs[0].app as usize].0.as_bytes(), count_events(runs))).collect();
+        let plain_bytes = directory.iter().map(|(name, _)| name.len()).sum::<usize>()
+            + runs.iter().map(|run| VARINT_BYTES_MAX + run.times.len() + run.values.len()).sum::<usize>();
+        let optional = Optional {
+            details: &select(&self.details, runs),
+            routes,
+            labels: &select(&self.labels, runs),
+            label_table: &self.label_table,
+        };
+        // A part of the values may allow a larger scale than all of them. Usually the first run rules that out.
+        let scales = runs.iter().map(|run| scale_of(&self.events[run.places.clone()]));
+        let larger_scale =
+            if scales.clone().any(|scale| scale == usize::from(self.scale())) { None } else { scales.min() };
+        encode_with(directory.into_iter(), larger_scale.unwrap_or(self.scale().into()), plain_bytes, optional, |out| {
+            let mut before = EventTime(0);
+            for run in runs {
+                put_varint(out, time_delta(before, self.events[run.places.start].0).into());
+                out.extend_from_slice(run.times);
+                before = self.events[run.places.end - 1].0;
+            }
+            match larger_scale {
+                None => runs.iter().for_each(|run| out.extend_from_slice(run.values)),
+                Some(scale) => put_values(out, &select(&self.events, runs), scale),
+            }
+        })
+    }
+
+    fn scale(&self) -> u8 {
+        self.bytes[SCALE_AT] & 15
+    }
+}
+
+fn count_events(runs: &[Run<'_>]) -> u32 {
+    runs.iter().map(|run| run.places.len()).sum::<usize>().try_into().expect("fewer events than a batch has bytes")
+}
+
+/// Returns the entries of these runs in a column, or none if the column is empty.
+fn select<T: Copy>(column: &[T], runs: &[Run<'_>]) -> Vec<T> {
+    runs.iter().map_while(|run| column.get(run.places.clone())).collect::<Vec<_>>().concat()
 }
 
 /// A blank name stays as it is, because a name must not be empty.
@@ -141,13 +185,17 @@ mod tests {
     proptest! {
         #[test]
         fn splitting_a_batch_is_building_batches(
-            events in prop::collection::vec(("[a-f]{1,2}", 0u64..100, 0u64..1_000_000), 0..100),
+            events in prop::collection::vec(("[a-f]{1,2}", 0u64..100, 0u64..1_000_000), 0..400),
             latest in 0u64..120,
+            time_unit in prop::sample::select(vec![1, 1000, 1 << 32]),
+            scales in prop::array::uniform6(0u32..8),
         ) {
+            let latest = latest * time_unit;
             let share = |app: &str| u16::from(app.as_bytes()[0]) % 3;
             let (mut whole, mut taken) = (BatchBuilder::default(), BatchBuilder::default());
             for (app, time, value) in &events {
-                whole.add(app, EventTime(*time), ResponseTime(*value));
+                let unit = 10u64.pow(scales[usize::from(app.as_bytes()[0] - b'a')]);
+                whole.add(app, EventTime(time * time_unit), ResponseTime(value * unit));
             }
             // Apps keep the order of the whole batch, even if the first event of one is left out. So the expected batches are
             // built from the whole one.
