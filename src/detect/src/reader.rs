@@ -48,6 +48,11 @@ impl<'a> Reader<'a> {
         Reader { source, now, known, work: Arc::default() }
     }
 
+    /// Returns a reader for another time, whose work counts as this one's.
+    pub fn at(&self, now: Now) -> Reader<'a> {
+        Reader { now, work: self.work.clone(), ..*self }
+    }
+
     pub fn work(&self) -> usize {
         self.work.load(Ordering::Relaxed)
     }

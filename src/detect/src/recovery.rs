@@ -1,13 +1,13 @@
 //! Follows an open incident: decides whether its series is as it was before the incident began.
 
 use crate::examine::measure;
-use crate::history::{CURRENT_MINUTES, DAY_MINUTES, History, WEEK_DAYS};
+use crate::history::{CURRENT_MINUTES, DAY_MINUTES, History, Now, WEEK_DAYS};
 use crate::incident::{Criterion, Ending, Finding, Group};
 use crate::reader::Reader;
 use crate::source::Error;
 use crate::statistics::{CERTAIN, Tally, highest, suffixes};
 use crate::traffic::daily_rate;
-use hourmark_model::domain::SketchConfig;
+use hourmark_model::domain::{Minute, SketchConfig};
 
 /// How many minutes are read. A series without events in them has no bad requests left to check.
 const FOLLOWED_MINUTES: u32 = 60;
@@ -24,18 +24,13 @@ pub type End = (u32, Ending);
 impl Reader<'_> {
     /// Updates the numbers of a finding, and returns its end if it has one. Budgets are followed with their objectives.
     pub async fn follow(&self, finding: &mut Finding) -> Result<Option<End>, Error> {
-        let now = self.now;
-        let age = now.ago(0).saturating_sub(finding.start.0);
-        let minutes = age.clamp(1, FOLLOWED_MINUTES);
-        let today = self.today(&finding.app, finding.scope.as_ref(), minutes).await?;
-        let mut history =
-            History { now, today, days: Vec::new(), from: finding.start.0, is_part: finding.scope.is_some() };
-        if matches!(finding.criterion, Criterion::Traffic { .. }) && history.today.active().next().is_some() {
-            // The days since the start have the problem too.
-            history.days =
-                self.days(&finding.app, finding.scope.as_ref(), now.last(minutes), age / DAY_MINUTES).await?;
-        }
+        let mut history = self.followed_history(finding).await?;
         let end = end(finding, &history, self.sketch());
+        if let (Some((end, Ending::Recovered)), Criterion::Traffic { .. }) = (end, finding.criterion)
+            && self.age(finding) > FOLLOWED_MINUTES
+        {
+            return self.end_of_gap(finding, end).await.map(Some);
+        }
         if end.is_none() {
             // A problem that outlasts its version or instance has another cause by now.
             if matches!((&finding.cause, finding.criterion), (Some(Group::Label(_)), Criterion::Share { .. }))
@@ -45,11 +40,49 @@ impl Reader<'_> {
                 finding.cause = None;
             }
             if finding.measured() != finding.scope {
+                let minutes = self.followed_minutes(finding);
                 history.today = self.today(&finding.app, finding.measured().as_ref(), minutes).await?;
             }
             measure(finding, &history, self.sketch());
         }
         Ok(end)
+    }
+
+    /// Late events can fill more of a gap than one check reads, so this repeats earlier checks for as long as they find an earlier end.
+    async fn end_of_gap(&self, finding: &Finding, mut back_from: u32) -> Result<End, Error> {
+        loop {
+            let then = Minute(back_from.max(finding.start.0 + FOLLOWED_MINUTES));
+            let found = match self.at(Now(then.start())).followed_history(finding).await {
+                Err(Error::NoMinutes(_)) => None,
+                history => end(finding, &history?, self.sketch()),
+            };
+            match found {
+                Some(withdrawn @ (_, Ending::Withdrawn)) => return Ok(withdrawn),
+                Some((earlier, Ending::Recovered)) if earlier < back_from => back_from = earlier,
+                _ => return Ok((back_from, Ending::Recovered)),
+            }
+        }
+    }
+
+    async fn followed_history(&self, finding: &Finding) -> Result<History, Error> {
+        let (now, scope) = (self.now, finding.scope.as_ref());
+        let minutes = self.followed_minutes(finding);
+        let today = self.today(&finding.app, scope, minutes).await?;
+        let mut days = Vec::new();
+        if matches!(finding.criterion, Criterion::Traffic { .. }) && today.active().next().is_some() {
+            // The days since the start have the problem too.
+            days = self.days(&finding.app, scope, now.last(minutes), self.age(finding) / DAY_MINUTES).await?;
+        }
+        Ok(History { now, today, days, from: finding.start.0, is_part: scope.is_some() })
+    }
+
+    fn followed_minutes(&self, finding: &Finding) -> u32 {
+        self.age(finding).clamp(1, FOLLOWED_MINUTES)
+    }
+
+    /// Returns the whole minutes since a finding began.
+    fn age(&self, finding: &Finding) -> u32 {
+        self.now.ago(0).saturating_sub(finding.start.0)
     }
 }
 

@@ -290,6 +290,30 @@ fn a_sender_that_is_always_late_is_reported_only_twice() {
 }
 
 #[test]
+fn late_events_end_a_silence_where_they_begin_however_long_it_was() {
+    for (gap, lost) in [(30, 0), (60, 0), (61, 0), (80, 0), (200, 0), (30, 10), (80, 10), (200, 10), (200, 100)] {
+        let mut shop = Shop::new();
+        shop.send(START - DAY + 90..START - DAY + gap, HEALTHY);
+        shop.round(START + 5);
+        shop.send(START + lost..START + gap, HEALTHY);
+        shop.round(START + gap);
+        let ending = if lost == 0 { Ending::Withdrawn } else { Ending::Recovered };
+        assert_eq!(shop.endings(), [(Problem::Silent, Some(ending))], "{lost} of {gap} minutes lost");
+        assert_eq!(shop.known.incidents[0].closure.unwrap().end, Minute(START + lost), "{lost} of {gap} minutes lost");
+    }
+}
+
+#[test]
+fn a_problem_in_late_events_is_found_in_the_next_round() {
+    let mut shop = Shop::new();
+    shop.round(START + 5);
+    shop.send(START..START + 70, HEALTHY);
+    shop.send(START + 70..START + 80, FAILING);
+    shop.round(START + 80);
+    assert_eq!(shop.endings(), [(Problem::Silent, Some(Ending::Withdrawn)), (Problem::Failing, None)]);
+}
+
+#[test]
 fn the_most_specific_objective_decides_whether_a_budget_burns() {
     let objective = |app: &str, is_prefix, below_ms: u64| {
         let target = ObjectiveTarget { app: app.to_owned(), is_prefix, route: None };
