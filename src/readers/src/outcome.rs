@@ -25,6 +25,9 @@ pub const NO_RESPONSE: u64 = 0;
 const MISSING: [&str; 13] =
     ["", "-", "null", "none", "nil", "<nil>", r"\N", "na", "n/a", "#n/a", "<na>", "nan", "undefined"];
 
+/// The texts that mean false, in any letter case.
+const FALSE: [&str; 7] = ["false", "0", "f", "no", "falsch", "faux", "falso"];
+
 /// gRPC's codes in the order of their numbers, and whether they blame the server. The others are like HTTP's 4xx.
 const GRPC_CODES: [(&str, bool); 17] = [
     ("ok", false),
@@ -208,15 +211,26 @@ pub fn has_succeeded(text: &[u8]) -> Option<bool> {
     if text == b"true" || is_any(text, &["true", "ok", "success", "1", "t", "yes", "wahr", "vrai", "verdadero"]) {
         return Some(true);
     }
-    is_any(text, &["false", "ko", "failure", "0", "f", "no", "falsch", "faux", "falso"]).then_some(false)
+    (is_any(text, &FALSE) || is_any(text, &["ko", "failure"])).then_some(false)
 }
 
-/// A text of at least this length in an `error` field is always an error.
+/// A text of at least this length in an `error` field is always an error, unless it [may be zero](may_be_zero).
 pub const MESSAGE_BYTES_MIN: usize = 12;
 
 /// Reads an `error` field.
 pub fn has_error(text: &[u8]) -> Option<bool> {
-    (!is_missing(text)).then(|| !is_any(text, &["false", "f", "no", "0", "0.0"]))
+    (!is_missing(text)).then(|| !is_any(text, &FALSE) && !is_zero(text))
+}
+
+/// Returns whether a text begins like the number zero.
+#[inline]
+pub fn may_be_zero(text: &[u8]) -> bool {
+    matches!(text, [b'0', ..] | [b'-', b'0', ..])
+}
+
+/// Exports write zero with any number of decimals, with a decimal comma, or with an exponent.
+fn is_zero(text: &[u8]) -> bool {
+    may_be_zero(text) && str::from_utf8(text).is_ok_and(|text| text.replace(',', ".").parse() == Ok(0.0_f64))
 }
 
 /// Returns whether a JSON object or array says anything, unlike `[]` or `{"code": 0, "message": ""}`.

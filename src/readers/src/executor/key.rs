@@ -1,7 +1,7 @@
 //! Joins fields into a key. The markers between them are bytes that UTF-8 does not have, so different fields give different keys.
 
 use super::plan::{Cell, Ids, Split};
-use crate::outcome::MESSAGE_BYTES_MIN;
+use crate::outcome::{MESSAGE_BYTES_MIN, may_be_zero};
 use crate::vector::{after_last, before, first, load_64, positions};
 use fearless_simd::Simd;
 
@@ -89,7 +89,7 @@ impl Writer<'_> {
     #[inline(always)]
     pub fn message<P: Split>(&mut self, slot: usize, cell: Cell<'_>) -> Option<()> {
         match P::content(cell).bytes().first_chunk::<MESSAGE_BYTES_MIN>() {
-            Some(start) if !start.contains(&b'\\') => self.mark([MESSAGE, END, slot as u8]),
+            Some(start) if !start.contains(&b'\\') && !may_be_zero(start) => self.mark([MESSAGE, END, slot as u8]),
             _ => self.text(slot, cell),
         }
     }

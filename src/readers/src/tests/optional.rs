@@ -28,6 +28,25 @@ fn details(input: &str, weight_field: Option<&str>) -> Vec<String> {
 }
 
 #[test]
+fn every_spelling_of_zero_or_false_in_an_error_field_is_a_success() {
+    let successes = ["0", "0.0", "0.00", "-0.0", "0,00", "0E-8", "0.000000000000000000e+00", "FALSE", "FALSCH", "FAUX"];
+    let failures = ["1.00", "0.01", "-1", "0.000000000000000001", "0.0.0.0", "0 rows were found", "connection reset"];
+    // Enough lines for the executor, which must not take a long zero for a message.
+    let values = [&failures[..], &successes].concat().repeat(20);
+    let expected: Vec<_> =
+        values.iter().map(|value| if successes.contains(value) { "||ok|1" } else { "||error|1" }).collect();
+    let mut csv = "app;time;took_ms;error\n".to_owned();
+    let mut json = String::new();
+    for value in values {
+        csv += &format!("a;1797970503;1;{value}\n");
+        let value = if value.parse::<f64>().is_ok() { value.to_owned() } else { format!("{value:?}") };
+        json += &format!("{{\"app\":\"a\",\"time\":1797970503,\"took_ms\":1,\"error\":{value}}}\n");
+    }
+    assert_eq!(details(&csv, None), expected);
+    assert_eq!(details(&json, None), expected);
+}
+
+#[test]
 fn json_has_the_same_optional_fields_under_native_and_other_names() {
     for (fields, expected) in [
         (r#""route":"/cart/7?x=1","method":"get","status":200,"n":10"#, "GET /cart/{id}|200|ok|10"),
