@@ -81,7 +81,7 @@ const LARGE_FILE_BYTES: u64 = 16 << 20;
 
 /// Send events from files, stdin or a growing log
 ///
-/// The format is detected from the content and reported on stderr: NDJSON as in the example below, other JSON, CSV, Parquet,
+/// The format is detected from the content: NDJSON as in the example below, other JSON, CSV, Parquet,
 /// JMeter, k6, Gatling and Locust results, HAR, access logs, logfmt, container logs and traces. Input can be compressed with gzip or zstd.
 /// Use --dry-run to check how a file is read.
 ///
@@ -93,7 +93,7 @@ const LARGE_FILE_BYTES: u64 = 16 << 20;
 #[command(after_help = "\
 Event format:
   {\"app_id\":\"cart\",\"timestamp\":\"2026-11-22T20:15:03Z\",\"response_time_ms\":12.75}
-  Optional fields: route, method, status, error
+  Optional fields: route, method, status, error, labels
 
 Examples:
   hourmark send events.ndjson

@@ -13,8 +13,8 @@ use std::time::Duration;
 
 /// Show the audit log
 ///
-/// The audit log records who erased data, who changed the retention, API keys or join tokens, and which nodes joined,
-/// were drained or were removed. The cluster keeps the newest 4,096 records. They are printed oldest first.
+/// The audit log records who erased, backed up or restored data, who closed incidents, and who changed the cluster, such as its
+/// settings, API keys, receivers or nodes. The cluster keeps the newest 4,096 records. They are printed oldest first.
 ///
 /// If a record has no outcome, the operation is still in progress, or its node or client disconnected before the
 /// outcome was recorded.

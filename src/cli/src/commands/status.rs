@@ -32,7 +32,7 @@ const NODE_TIMEOUT: Duration = Duration::from_secs(2);
 ///
 /// CSV output lists only the partitions. JSON output includes everything. The exit code is 4 if any partition has no
 /// leader with a majority. Other problems are printed as warnings, and change the exit code only with --check.
-/// Failing receivers and muted notifications are warnings that never change it.
+/// Failing receivers, muted notifications and unfinished upgrades are warnings that never change it.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -293,6 +293,17 @@ impl Status {
             .chain(record_view::source_warnings(&self.source_records))
             .chain(record_view::producer_warnings(&self.producer_records))
             .chain(self.notification_warnings.iter().cloned())
+            .chain(self.upgrade_warnings())
+    }
+
+    /// Releases can share a version number, so the `version` column does not always show an unfinished upgrade.
+    fn upgrade_warnings(&self) -> impl Iterator<Item = String> {
+        let newest = self.nodes.iter().filter_map(|node| node.feature_level).max().unwrap_or_default();
+        self.nodes.iter().filter_map(move |node| {
+            let level = node.feature_level.filter(|level| *level < newest)?;
+            let name = self.names.name_and_number(node.id);
+            Some(format!("{name} needs an upgrade from feature level {level} to {newest}"))
+        })
     }
 
     fn to_text(&self) -> String {
@@ -479,6 +490,19 @@ mod tests {
         assert!(text.contains("receiver team has been failing since 2026-11-22T20:05:00Z: timed out\n"), "{text}");
         assert!(text.contains("\nwarning: all notifications are muted"), "{text}");
         assert_eq!(status.problems, problems);
+    }
+
+    #[test]
+    fn an_unfinished_upgrade_is_a_warning_that_does_not_fail_the_check() {
+        let [mixed, upgraded] = [7, 10].map(|level| {
+            let mut view = view(100, None);
+            view.nodes[0].feature_level = Some(level);
+            view.nodes[1].feature_level = Some(10);
+            Status::new(&view, &BTreeMap::new())
+        });
+        assert!(mixed.to_text().contains("\nwarning: node-1 (node 1) needs an upgrade from feature level 7 to 10\n"));
+        assert!(!upgraded.to_text().contains("upgrade"));
+        assert_eq!(mixed.problems, upgraded.problems);
     }
 
     #[test]

@@ -94,7 +94,7 @@ pub struct TopApp {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub change: Option<Comparison>,
-    /// The statistic that the `curve` parameter selected, for each of 24 hours. An hour without events is null.
+    /// The statistic that the `curve` parameter selected, for each of 24 hours or each `curve_step`. A step without events is null.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub curve: Option<Vec<Option<f64>>>,
@@ -113,7 +113,7 @@ pub struct TopRoute {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub change: Option<Comparison>,
-    /// The statistic that the `curve` parameter selected, for each of 24 hours. An hour without events is null.
+    /// The statistic that the `curve` parameter selected, for each of 24 hours or each `curve_step`. A step without events is null.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub curve: Option<Vec<Option<f64>>>,
