@@ -7,7 +7,7 @@
 mod cluster_items {
     use cluster::{
         AUDIT_RECORDS_MAX, Access, AppendError, Appended, AuditRecord, Begun, Build, CallError, Cluster, ClusterId,
-        Committed, Config, DeferredWork, Durable, Error, GroupId, HISTORY, Host, JoinToken, KeySource,
+        Committed, Config, DeferredWork, Durable, Error, GroupId, HISTORY, Host, JoinToken, KeySource, LIVE_BYTES_MAX,
         LOST_MAJORITY_ADVICE, LogPosition, NodeId, NodeState, NodeStatus, Offset, PAYLOAD_BYTES_MAX, PROTECTION_LEVEL,
         Pace, PartitionId, PartitionStatus, Payload, ReadError, ReaderPosition, Replica, SLOTS,
         SNAPSHOT_CHUNK_BYTES_MAX, Secret, SecretHash, Snapshot, SnapshotChunks, Standing, StateMachine, Status, Target,
@@ -207,10 +207,11 @@ mod hourmark_ingest_ndjson_items {
 
 mod hourmark_ingest_readers_items {
     use hourmark::ingest::readers::{
-        BYTE_ORDER_MARK, Batches, ColumnsChange, DateOrder, DecimalMark, DetectError, Encoded, Encoding, Expired,
-        Field, Format, HEAD_BYTES, HELD_BYTES_MAX, Layout, LeftOut, Mapping, OptionStyle, Options, PARQUET_MAGIC, Plan,
-        REJECTIONS_LISTED_MAX, Reason, Records, Rejections, RoutePattern, Sink, TextReader, Unit, Unread, Voice,
-        compression_of, has_own_names, look_up, recognise, recognise_lines, recognise_parquet_rows, without_details,
+        BYTE_ORDER_MARK, Batches, ColumnsChange, DateOrder, DecimalMark, DetectError, Encoded, Encoding, ErrorStatuses,
+        Expired, Field, FieldFilter, Format, HEAD_BYTES, HELD_BYTES_MAX, Layout, LeftOut, Mapping, OptionStyle,
+        Options, PARQUET_MAGIC, Plan, REJECTIONS_LISTED_MAX, Reason, Records, Rejections, RoutePattern, Sink,
+        TextReader, Unit, Unread, Voice, compression_of, has_own_names, look_up, recognise, recognise_lines,
+        recognise_parquet_rows, without_details,
     };
 }
 

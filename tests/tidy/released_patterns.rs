@@ -268,6 +268,15 @@ structs! {
     hourmark::metrics::SourceGauges { is_running is_paused lag_records }
     hourmark::metrics::StoreMetrics { dirty_rows rows_written write_out_seconds rebuilds }
     hourmark::node::Ready { node_name http_address cluster_address }
+    hourmark::query::AppAnswer { app_id first_hour last_hour }
+    hourmark::query::AppsAnswer { apps next as_of }
+    hourmark::query::AppsPage { apps has_more }
+    hourmark::query::AsOf { partition offset age_ms }
+    hourmark::query::AskError { 0 }
+    hourmark::query::HourRow { hour version stored }
+    hourmark::query::HoursPage { rows has_more is_known }
+    hourmark::query::Progress { consumed lag_events }
+    hourmark::query::Version { revision count late state }
     hourmark::rollup::Account { digest events tally pending erased }
     hourmark::rollup::Backlog { since dirty_rows dirty_bytes log_bytes }
     hourmark::rollup::Digest { consumed rollups identities counters }
@@ -389,6 +398,7 @@ enums! {
     hourmark::metrics::Resource { Connections Exports Queries QueryCpu QueryMemory Requests WriteCpu WriteMemory }
     hourmark::node::Error { Configuration(0) Failed(0) Removed(0) }
     hourmark::node::MissingPartitions { Reject Empty }
+    hourmark::query::HourState { Open Sealed Amended }
     hourmark::rollup::Engine { Sled(data_directory cache_bytes) Journal }
     hourmark::rollup::Error {
         Damaged(partition what) Newer(partition source) UnknownEntry(0) Broken(partition what) Snapshot(0) Replaced

@@ -102,6 +102,7 @@ impl Source for Implementor {
     }
 }
 const _: fn(&Implementor) -> Option<String> = <Implementor as Source>::notice;
+const _: fn(&Implementor, NodeId) -> Option<String> = <Implementor as Source>::pending_removal;
 const _: fn(&Implementor) -> BTreeMap<u16, MinuteGauges> = <Implementor as Source>::stored_minutes;
 const _: fn(&Implementor) -> u64 = <Implementor as Source>::last_backup_ms;
 async fn source_missing_for_removal(a: &Implementor, b: NodeId) -> Vec<NodeId> {
@@ -122,6 +123,13 @@ impl SourceManager for Implementor {
     async fn change(&self, _: &str, _: SourceAction) -> Result<(), SourceError> {
         unreachable!()
     }
+}
+async fn source_manager_add_sharing_topic(
+    a: &Implementor,
+    b: &str,
+    c: SourceRequest,
+) -> Result<SourceChange, SourceError> {
+    <Implementor as SourceManager>::add_sharing_topic(a, b, c).await
 }
 
 const _: fn(&Starting, &str) = Starting::waits_for;

@@ -30,6 +30,7 @@ use tokio::time::Instant;
 
 const _: usize = cluster::AUDIT_RECORDS_MAX;
 const _: &str = cluster::HISTORY;
+const _: usize = cluster::LIVE_BYTES_MAX;
 const _: &str = cluster::LOST_MAJORITY_ADVICE;
 const _: usize = cluster::PAYLOAD_BYTES_MAX;
 const _: u16 = cluster::PROTECTION_LEVEL;
@@ -83,6 +84,7 @@ const _: fn(&Cluster) -> Vec<PartitionId> = Cluster::partitions;
 const _: fn(&Cluster) -> String = Cluster::node_name;
 const _: fn(&Cluster) -> String = Cluster::cluster_address;
 const _: fn(&Cluster) -> u64 = Cluster::append_retries;
+const _: fn(&Cluster, NodeId) -> Option<String> = Cluster::pending_removal;
 const _: fn(&Cluster, PartitionId) -> Option<Replica> = Cluster::replica;
 const _: fn(&Cluster) -> Receiver<BTreeMap<PartitionId, Term>> = Cluster::leaderships;
 const _: fn(&Cluster) -> bool = Cluster::has_left;
@@ -106,6 +108,12 @@ async fn cluster_scrub_log(a: &Cluster) {
 }
 async fn cluster_append(a: &Cluster, b: PartitionId, c: Bytes, d: Instant) -> Result<Appended, AppendError> {
     Cluster::append(a, b, c, d).await
+}
+async fn cluster_append_bulk(a: &Cluster, b: PartitionId, c: Bytes, d: Instant) -> Result<Appended, AppendError> {
+    Cluster::append_bulk(a, b, c, d).await
+}
+async fn cluster_pending_for_settings(a: &Cluster, b: u64, c: Instant) -> Vec<NodeId> {
+    Cluster::pending_for_settings(a, b, c).await
 }
 async fn cluster_call(a: &Cluster, b: PartitionId, c: Target, d: Bytes, e: Instant) -> Result<Bytes, CallError> {
     Cluster::call(a, b, c, d, e).await

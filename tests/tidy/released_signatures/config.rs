@@ -2,7 +2,7 @@
 
 use cluster::Secret;
 use hourmark::config::{Config, Error, Flags, KafkaConfig, NodeConfig, OtlpConfig, Setting};
-use hourmark::ingest::readers::{Options, RoutePattern};
+use hourmark::ingest::readers::{ErrorStatuses, Options, RoutePattern};
 use hourmark::telemetry::LogFormat;
 use hourmark::{config, telemetry};
 use std::collections::BTreeMap;
@@ -37,6 +37,8 @@ fn node_config_load(a: &Flags, b: impl Fn(&str) -> Option<String>, c: Option<&Pa
     NodeConfig::load(a, b, c)
 }
 
+const _: fn(&OtlpConfig) -> Result<ErrorStatuses, String> = OtlpConfig::error_statuses;
+
 const _: fn(&Setting) -> String = Setting::flag;
 const _: fn(&Setting) -> String = Setting::variable;
 const _: fn(&Setting) -> String = Setting::default_text;
@@ -65,10 +67,10 @@ fields! {
     }
     KafkaConfig {
         address: String, advertised_address: String, topics: Vec<String>, partitions: u16, app: String, time: String,
-        value: String, unit: String, timezone: String, route_field: String, status_field: String,
+        value: String, unit: String, timezone: String, route_field: String, status_field: String, error_status: String,
     }
     NodeConfig { base: Config, log_format: LogFormat, otlp: OtlpConfig, kafka: KafkaConfig }
-    OtlpConfig { addresses: Vec<String>, exclude: Vec<RoutePattern> }
+    OtlpConfig { addresses: Vec<String>, exclude: Vec<RoutePattern>, weights: bool, error_status: String }
     Setting { name: &'static str, what: &'static str, why: &'static str, empty_default: &'static str, is_basic: bool }
 }
 

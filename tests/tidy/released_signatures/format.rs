@@ -248,6 +248,10 @@ const _: fn(SourceId) -> usize = SourceId::slot;
 const _: fn(SourceId) -> String = SourceId::producer_prefix;
 const _: fn(&str) -> Option<(SourceId, i32)> = SourceId::of_producer;
 
+const _: &str = SourceMode::DIVERGED;
+const _: fn(&SourceMode) -> Option<&str> = SourceMode::divergence;
+const _: fn(&mut SourceMode) = SourceMode::pause;
+
 const _: fn(&SourceRange) -> Identity = SourceRange::identity;
 const _: fn(&Identity) -> Option<Range<u64>> = SourceRange::offsets_of;
 

@@ -1,13 +1,13 @@
 //! The released signatures of `hourmark::ingest::ndjson` and `hourmark::ingest::readers`.
 
 use bytes::Bytes;
-use hourmark::domain::{EventTime, ResponseTime, TimeLimits};
+use hourmark::domain::{EventTime, Outcome, ResponseTime, TimeLimits};
 use hourmark::format::BatchBuilder;
 use hourmark::ingest::ndjson::{Event, Parser, Record};
 use hourmark::ingest::readers::spans::{Attributes, Kind, Request};
 use hourmark::ingest::readers::{
-    Batches, ColumnsChange, DateOrder, DecimalMark, DetectError, Encoded, Layout, LeftOut, Mapping, OptionStyle,
-    Options, Plan, Records, RoutePattern, Sink, TextReader, Unit, spans,
+    Batches, ColumnsChange, DateOrder, DecimalMark, DetectError, Encoded, ErrorStatuses, FieldFilter, Layout, LeftOut,
+    Mapping, OptionStyle, Options, Plan, Records, RoutePattern, Sink, TextReader, Unit, spans,
 };
 use hourmark::ingest::{Encoding, Expired, Reason, Rejections, ndjson, readers};
 use hourmark::zone::Zone;
@@ -51,6 +51,13 @@ fn record_methods<'a: 's, 's>() {
 
 const _: fn(&io::Error) -> Option<ColumnsChange> = ColumnsChange::of;
 
+const _: fn(&str) -> Result<ErrorStatuses, &'static str> = str::parse;
+const _: fn(&ErrorStatuses) -> bool = ErrorStatuses::is_empty;
+const _: fn(&ErrorStatuses, Option<u64>, Outcome) -> Outcome = ErrorStatuses::apply;
+
+const _: fn(&str) -> Result<FieldFilter, &'static str> = str::parse;
+const _: fn(&FieldFilter) -> &str = FieldFilter::field;
+
 const _: fn(Layout, Option<&str>) -> Layout = Layout::with_weights;
 const _: fn(&Layout) -> bool = Layout::has_weights;
 const _: fn(&Layout) -> bool = Layout::is_usual;
@@ -71,6 +78,21 @@ const _: fn(&Layout, &[u8], &mut dyn FnMut(u64, &hourmark::domain::Event<'_>)) -
 const _: fn(&Layout, &[u8]) -> Vec<u64> = Layout::places;
 
 const _: fn(LeftOut, u64) -> String = LeftOut::describe;
+const _: fn(LeftOut) -> bool = LeftOut::is_requested;
+const _: &[LeftOut] = &[
+    LeftOut::WebSocket,
+    LeftOut::Transaction,
+    LeftOut::NestedSpan,
+    LeftOut::OutboundSidecar,
+    LeftOut::Excluded,
+    LeftOut::Message,
+    LeftOut::Connection,
+    LeftOut::SubResult,
+    LeftOut::OtherTimer,
+    LeftOut::InnerSpan,
+    LeftOut::QueuePoll,
+    LeftOut::Filtered,
+];
 
 const _: fn(&Mapping) -> bool = Mapping::is_empty;
 
@@ -131,7 +153,7 @@ fields! {
     }
     Options {
         mapping: Mapping, log_format: Option<String>, start: Option<EventTime>, route: Option<String>,
-        status: Option<String>, exclude: Vec<RoutePattern>,
+        status: Option<String>, exclude: Vec<RoutePattern>, filter: Option<FieldFilter>, error_statuses: ErrorStatuses,
     }
     Plan { layout: Layout, name: String, has_event: bool, vague: Option<String> }
     Records { lines: Vec<u8>, used: usize, is_before_header: bool }
