@@ -1,5 +1,4 @@
-//! Data directories of earlier releases, with their responses. `tests/golden/data_directory.py` made them, and
-//! `tests/golden/routes_directory.py` the one with routes.
+//! Data directories of earlier releases, with their responses. The scripts in `tests/golden` made them.
 
 use crate::support::{Node, eventually, hourmark, single};
 use serde_json::{Value, json};
@@ -16,10 +15,14 @@ const ERROR_FIELDS: [&str; 4] = ["error_count", "error_rate", "outcome_count", "
 /// The last release that stored routes and minutes in sled. Its events are in the year 2200, so their minutes do not expire.
 const BEFORE_SEGMENTS: &str = "3dcaa15a";
 
-/// What a node logs when it begins to convert a partition of that release.
+/// The first release with segments, labels and incidents. `tests/golden/incidents_directory.py` explains why its incident stays open,
+/// and why its pending notification is never sent. A test must not unmute this fixture.
+const WITH_INCIDENTS: &str = "46bea7d3";
+
+/// What a node logs when it begins to convert a partition of [`BEFORE_SEGMENTS`].
 const CONVERTING: &str = "converting stored routes and minutes to segments";
 
-/// Returns a directory with `data`, `answers.json` and `request-0.ndjson`. That of [`BEFORE_SEGMENTS`] also has `backup`.
+/// Returns a directory with `data`, `answers.json` and `request-0.ndjson`. From [`BEFORE_SEGMENTS`] on, it also has `backup`.
 fn unpack(version: &str) -> TempDir {
     let directory = tempfile::tempdir().unwrap();
     let archive = File::open(format!("{}/tests/golden/data-{version}.tar.zst", env!("CARGO_MANIFEST_DIR"))).unwrap();
@@ -204,8 +207,8 @@ fn export_lines(node: &Node, path: &str) -> Value {
     json!(lines)
 }
 
-/// Asserts that a node has everything of the [`BEFORE_SEGMENTS`] fixture in `directory`: its responses, its source and its producer.
-fn check_routes_and_minutes(node: &Node, directory: &Path) {
+/// Asserts that a node gives the responses of the fixture in `directory`, remembers its producer, and passes `verify`.
+fn check_responses(node: &Node, directory: &Path) {
     let read = |name| std::fs::read_to_string(directory.join(name)).unwrap();
     let responses: BTreeMap<String, Value> = serde_json::from_str(&read("answers.json")).unwrap();
     assert!(responses.len() > 50);
@@ -217,15 +220,19 @@ fn check_routes_and_minutes(node: &Node, directory: &Path) {
         }
         assert_eq!(response, *expected, "{path}");
     }
+    assert_eq!(node.post_surely("golden", 0, &read("request-0.ndjson")).body["accepted"], 0);
+    let verified = hourmark(&["verify", "--server", &node.http, "--timeout", "120s"]);
+    assert!(verified.status.success(), "{verified:?}");
+}
 
+/// Asserts that a node has everything of the [`BEFORE_SEGMENTS`] fixture in `directory`: its responses, its source and its producer.
+fn check_routes_and_minutes(node: &Node, directory: &Path) {
+    check_responses(node, directory);
     let sources = node.query("/v1/sources");
     let source = &sources["sources"][0];
     assert_eq!(json!([source["name"], source["state"]]), json!(["requests", "paused"]));
     let offsets = source["partitions"].as_array().unwrap().iter().map(|one| one["offset"].as_u64().unwrap());
     assert_eq!(offsets.sum::<u64>(), 200);
-    assert_eq!(node.post_surely("golden", 0, &read("request-0.ndjson")).body["accepted"], 0);
-    let verified = hourmark(&["verify", "--server", &node.http, "--timeout", "120s"]);
-    assert!(verified.status.success(), "{verified:?}");
 }
 
 /// Returns the files in the `segments` directory, which may not exist yet.
@@ -271,9 +278,9 @@ fn a_conversion_to_segments_that_is_killed_repeatedly_keeps_the_responses() {
     }
 }
 
-#[test]
-fn backups_from_before_segments_restore_their_responses() {
-    let directory = unpack(BEFORE_SEGMENTS);
+/// Restores a fixture's own backup and a new backup of its data directory, and calls `check` for each restored node.
+fn check_backups(version: &str, check: fn(&Node, &Path)) {
+    let directory = unpack(version);
     let [data, by_old_release, of_old_directory] =
         ["data", "backup", "offline-backup"].map(|name| directory.path().join(name).display().to_string());
     let before = fingerprints(Path::new(&data));
@@ -287,6 +294,50 @@ fn backups_from_before_segments_restore_their_responses() {
         node.wait_for_breakdowns();
         let restored = hourmark(&["restore", &backup, "--server", &node.http]);
         assert!(restored.status.success(), "{backup}: {restored:?}");
-        check_routes_and_minutes(node, directory.path());
+        check(node, directory.path());
     }
+}
+
+#[test]
+fn backups_from_before_segments_restore_their_responses() {
+    check_backups(BEFORE_SEGMENTS, check_routes_and_minutes);
+}
+
+/// Returns the only receiver of the [`WITH_INCIDENTS`] fixture.
+fn receiver(node: &Node) -> Value {
+    eventually("the receiver", || node.query("/v1/receivers")["receivers"].get(0).cloned())
+}
+
+#[test]
+fn a_directory_with_incidents_keeps_its_responses_and_its_pending_notification() {
+    let directory = unpack(WITH_INCIDENTS);
+    let data = directory.path().join("data");
+    assert!(!segment_files(&data).is_empty());
+    let mut node = Node::moved(&data);
+    node.start();
+    check_responses(&node, directory.path());
+    for signal in ["KILL", "TERM"] {
+        node.signal(signal);
+        node.start();
+        check_responses(&node, directory.path());
+    }
+    assert!(!node.told().contains(CONVERTING));
+    let stored = receiver(&node);
+    assert_eq!(json!([stored["name"], stored["pending"], stored["error"]]), json!(["team", 1, null]));
+
+    // A receiver is notified of a closing only if the incident remembers that the receiver was notified of the opening.
+    let open = node.query("/v1/incidents?to=2200-01-03&open=true");
+    let closed =
+        hourmark(&["incidents", "close", open["incidents"][0]["id"].as_str().unwrap(), "--server", &node.http]);
+    assert!(closed.status.success(), "{closed:?}");
+    eventually("the notification of the closing", || (receiver(&node)["pending"] == 2).then_some(()));
+}
+
+#[test]
+fn backups_with_incidents_restore_their_responses_without_the_pending_notification() {
+    check_backups(WITH_INCIDENTS, |node, directory| {
+        let restored = receiver(node);
+        assert_eq!(json!([restored["name"], restored["pending"]]), json!(["team", 0]));
+        check_responses(node, directory);
+    });
 }

@@ -26,7 +26,7 @@ import time
 import urllib.error
 import urllib.parse
 import urllib.request
-from collections.abc import Iterator
+from collections.abc import Callable, Iterable, Iterator
 from unittest import mock
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "acceptance"))
@@ -100,7 +100,7 @@ def running(directory: pathlib.Path, clock: dict[str, str], partitions: int = 3)
         stack.push(cluster)
         with mock.patch.dict(os.environ, clock):
             cluster.__enter__()
-        cluster.wait_level(harness.LEVEL_BACKUPS)
+        cluster.wait_highest_level()
         yield cluster
 
 
@@ -176,33 +176,39 @@ def query_paths() -> Iterator[str]:
             yield f"/v1/series?app_id={app}&{hours}&step=1m&{route}"
 
 
-def responses(cluster: harness.Cluster) -> dict[str, object]:
+def query_all(cluster: harness.Cluster, paths: Iterable[str]) -> dict[str, object]:
     """Returns the sorted lines of each export, and the JSON of the other responses."""
     cluster.result("/v1/apps")
     found: dict[str, object] = {}
-    for path in query_paths():
+    for path in paths:
         try:
             with urllib.request.urlopen(cluster.urls[0] + path) as response:
                 text = response.read().decode()
         except urllib.error.HTTPError as error:
             raise SystemExit(f"{path} failed: {error.read().decode()}") from error
         found[path] = sorted(text.splitlines()) if path.startswith("/v1/export") else json.loads(text)
-    # Each cluster counts its own changes of the settings, and a source's other fields describe the running node.
-    del found["/v1/settings?minutes=true"]["revision"]
+        if path.startswith("/v1/settings"):
+            # Each cluster counts its own changes of the settings.
+            del found[path]["revision"]
+    return found
+
+
+def responses(cluster: harness.Cluster) -> dict[str, object]:
+    found = query_all(cluster, query_paths())
+    # A source's other fields describe the running node.
     (source,) = cluster.result("/v1/sources")["sources"]
     offsets = [partition["offset"] for partition in source["partitions"]]
     assert (source["state"], sum(offsets)) == ("paused", SOURCE_RECORDS), source
     return found
 
 
-def compare(cluster: harness.Cluster, expected: dict[str, object]) -> None:
-    different = [path for path, response in responses(cluster).items() if response != expected[path]]
+def compare(found: dict[str, object], expected: dict[str, object]) -> None:
+    different = [path for path, response in found.items() if response != expected[path]]
     assert not different, different
 
 
-def main() -> None:
-    if sys.argv[1:]:
-        raise SystemExit(__doc__)
+def write_archive(fill: Callable[[pathlib.Path, dict[str, str]], None], responses: Callable[[harness.Cluster], dict[str, object]]) -> None:
+    """Writes the directory that `fill` makes, its backup and its responses to stdout."""
     clock = future_clock(NOW_MS // 1000 - int(time.time()))
     with tempfile.TemporaryDirectory() as name:
         directory = pathlib.Path(name)
@@ -215,13 +221,15 @@ def main() -> None:
             expected = responses(cluster)
             command(cluster.urls[0], "backup", str(directory / "backup"))
         with running(directory / "present", {}) as cluster:
-            compare(cluster, expected)
+            compare(responses(cluster), expected)
         with running(directory / "restored", {}, partitions=2) as cluster:
             command(cluster.urls[0], "restore", str(directory / "backup"))
-            compare(cluster, expected)
+            compare(responses(cluster), expected)
         (directory / "answers.json").write_text(json.dumps(expected))
         subprocess.run(["tar", "-cC", name, "--numeric-owner", "data", "backup", "answers.json", "request-0.ndjson"], check=True)
 
 
 if __name__ == "__main__":
-    main()
+    if sys.argv[1:]:
+        raise SystemExit(__doc__)
+    write_archive(fill, responses)
