@@ -252,7 +252,7 @@ impl Cluster {
     }
 
     /// Has a request served by the product ([`Host::serve`]) at a replica. It may be served more than once. A request goes through
-    /// at most one other node. Request and answer are bounded as an append is.
+    /// at most one relay. Request and answer are bounded as an append is.
     pub async fn call(
         &self,
         partition: PartitionId,
@@ -339,7 +339,7 @@ impl Cluster {
         self.node.status()
     }
 
-    /// Whether reads and writes can be served; if not, why.
+    /// Checks that this node can serve some partition, and every partition of which it has a replica. The error says why not.
     pub fn ready(&self) -> Result<(), String> {
         if let Some(reason) = self.conflict() {
             return Err(reason);
@@ -360,7 +360,11 @@ impl Cluster {
                 });
             }
         }
-        match self.node.status().partitions.iter().find(|partition| partition.leader.is_none()) {
+        let partitions = self.node.status().partitions;
+        // If one partition made all nodes unready, a load balancer would cut off the healthy partitions too.
+        let serves_none = partitions.iter().all(|partition| partition.leader.is_none());
+        let mut needed = partitions.iter().filter(|partition| serves_none || self.replica(partition.id).is_some());
+        match needed.find(|partition| partition.leader.is_none()) {
             Some(partition) => Err(format!(
                 "partition {} has no leader, or a majority of its replicas is unreachable; {LOST_MAJORITY_ADVICE}",
                 partition.id
@@ -405,11 +409,14 @@ impl Cluster {
         self.node.transport().shutdown();
     }
 
-    /// Asks the voter with the longest log to take over, of those that are alive and have room on their disk.
+    /// Asks the voter with the longest log to take over, of those that are alive and have room on their disk. Distant voters
+    /// come last.
     async fn start_hand_over(&self, replica: &Replica) {
         let view = replica.view();
         let others = view.all_voters().into_iter().filter(|node| *node != self.node.id() && self.node.has_space(*node));
-        let best = others.max_by_key(|node| (view.matched.get(node).copied().flatten(), *node));
+        let best = others.max_by_key(|node| {
+            (!self.node.reports.is_distant(*node), view.matched.get(node).copied().flatten(), *node)
+        });
         if let Some(to) = best.filter(|_| view.is_leader) {
             let transferred = replica.inner.group.transfer(to).await;
             let (group, to) = (GroupLabel(replica.inner.group.id()), self.node.label(to));

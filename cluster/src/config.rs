@@ -145,6 +145,15 @@ impl Default for Config {
 }
 
 impl Config {
+    /// Returns how long a heartbeat that a majority has acknowledged lets the leader accept writes. No link with a longer round trip can
+    /// carry a leadership.
+    ///
+    /// A follower waits for the lease, and then for its election timeout. With seven eighths of the defaults that is 1.14 to 1.4 s, which
+    /// leaves time for the election within a second and a half.
+    pub(crate) fn lease(&self) -> Duration {
+        self.election_timeout_max * 7 / 8
+    }
+
     /// How long a starting node waits for one member's response. It is shorter than `stall_timeout`, because every restart waits
     /// this long for a member that is cut off.
     pub(crate) fn startup_reply_timeout(&self) -> Duration {

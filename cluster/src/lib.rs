@@ -23,7 +23,7 @@
 //! - `requests`: dispatches requests from other nodes.
 //! - `control`: admits nodes, opens and closes replicas, and changes the members and leaders of groups.
 //! - `router`: routes appends and calls to the right node.
-//! - `node`: this node's replicas, and its view of the other nodes (`status`).
+//! - `node`: this node's replicas, and its view of the other nodes (`status`, `round_trips`).
 //! - `membership`: the metadata group's state, and how a node joins the cluster.
 //! - `partition`: a replica as leader and as follower. `raft`: consensus, implemented with openraft.
 //! - `envelope`, `message`, [`transport`]: communication between nodes.
@@ -46,6 +46,7 @@ mod node;
 mod partition;
 mod raft;
 mod requests;
+mod round_trips;
 mod router;
 mod startup;
 mod status;

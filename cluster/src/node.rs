@@ -7,7 +7,8 @@ use crate::membership::machine::Machine;
 use crate::membership::state::State;
 use crate::membership::trust::Trust;
 use crate::partition::{Donors, Leaderships, Replica};
-use crate::raft::GroupContext;
+use crate::raft::{GroupContext, View};
+use crate::round_trips::RoundTrips;
 use crate::status::{LedReport, NodeStatus, PartitionStatus, Progress, Report, Reports, Status};
 use crate::transport::Transport;
 use cluster_base::environment::{Environment, lock, read_lock, write_lock};
@@ -43,6 +44,7 @@ pub struct Node {
     pub(crate) machine: Arc<Machine>,
     pub(crate) leaderships: Leaderships,
     pub(crate) reports: Arc<Reports>,
+    pub(crate) round_trips: RoundTrips,
     /// The processes that run as the other nodes.
     pub(crate) incarnations: Arc<Incarnations>,
     pub(crate) trust: Arc<Trust>,
@@ -76,6 +78,7 @@ impl Node {
             cluster,
             address,
             reports,
+            round_trips: RoundTrips::new(context.config.alive_timeout),
             context,
             machine,
             leaderships: Leaderships::default(),
@@ -261,6 +264,11 @@ impl Node {
         node == self.id() || answered().is_some_and(|at| at.elapsed() < self.config().alive_timeout)
     }
 
+    /// Returns whether a node has recently responded to this one within `limit`; always true for this node.
+    pub fn responds_within(&self, node: NodeId, limit: Duration) -> bool {
+        node == self.id() || self.round_trips.is_within(node, limit)
+    }
+
     /// Whether another node is alive, and has reported that its disk has room.
     pub fn has_space(&self, other: NodeId) -> bool {
         let reports = self.reports.fresh(self.config().alive_timeout);
@@ -379,8 +387,10 @@ impl Node {
         let term = here_term.max(newest.map(|(_, led)| led.term)).unwrap_or_default();
         // A leader of an older term than the newest known one does not lead any more.
         let reported = newest.filter(|(_, led)| led.term == term).map(|(node, _)| node);
-        let followed = view.as_ref().filter(|view| view.term == term).and_then(|view| view.leader);
-        let reachable = reported.or(followed).filter(|leader| self.is_alive(*leader));
+        let has_committed = |view: &&View| view.term == term && view.committed.is_some_and(|at| at.term == term);
+        let followed = view.as_ref().filter(has_committed).and_then(|view| view.leader);
+        let is_working = |leader: &NodeId| self.is_alive(*leader) && !self.reports.is_stalled(*leader, id.into());
+        let reachable = reported.or(followed).filter(is_working);
         let leader = reachable.filter(|_| match &view {
             Some(view) if view.is_member(self.id()) => view.voters.iter().all(|set| self.is_majority_alive(set)),
             _ => newest.is_none_or(|(_, led)| self.is_majority_alive(&led.voters)),

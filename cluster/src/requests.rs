@@ -192,6 +192,7 @@ fn accept(node: &Arc<Node>, from: Peer, request: Request, reply: Reply) {
                     node.machine.note_address(from, &address);
                 }
                 take_report(node, from, report);
+                node.reports.note_fitness(from, controller::decode_fitness(&request.header));
                 // After the report, so that an older report never passes for one that was made with this metadata.
                 if let Some(applied) = controller::decode_applied(&request.header) {
                     node.reports.note_applied(from, applied);

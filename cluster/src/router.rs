@@ -1,10 +1,13 @@
 //! Sends appends and calls to the node that can serve them, from any node.
 //!
 //! The leader is the one that this node's replica follows, or the node that last reported to lead. If that is wrong, the answer
-//! says who leads. A request goes through at most one other node. An append is tried again with the same bytes until its deadline,
+//! says who leads. An append is tried again with the same bytes until its deadline,
 //! even if the last attempt may have taken effect: entries carry an identity of their own, and the state machine counts each once.
 //!
 //! A leader that falls silent does not say so. What waits for it is sent to the next one as soon as this node knows of that.
+//!
+//! A leader can have a majority although its link to this node is cut or very slow. Requests then go through a *relay*: another replica,
+//! which forwards them once. Majorities overlap, so a node that reaches a majority of the replicas always reaches a working relay.
 
 use crate::node::Node;
 use crate::partition::{AppendError, Appended, Priority, Rejection};
@@ -68,6 +71,28 @@ struct Forward {
     flag: bool,
 }
 
+/// What the receiver of a forwarded request does if it does not lead. It follows the [`Forward`]; older builds neither send nor read it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+enum Role {
+    /// It rejects a request for the leader.
+    Destination,
+    /// It forwards the request to the leader.
+    Relay,
+}
+
+/// The node to which an attempt goes.
+#[derive(Debug, Clone, Copy)]
+struct Hop {
+    node: NodeId,
+    role: Role,
+}
+
+impl Hop {
+    fn to(node: NodeId) -> Hop {
+        Hop { node, role: Role::Destination }
+    }
+}
+
 /// Envelope of the answer; the payload is the message's body.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 enum Forwarded {
@@ -111,14 +136,10 @@ impl Node {
         let mut hint = None;
         let mut may_have_arrived = false;
         loop {
-            let attempt = match hint.take().or_else(|| self.leader_of(group)) {
-                Some(leader) if leader == self.id() => {
-                    let append = self.append_as_leader(group, priority, payload.clone(), deadline);
-                    self.while_leading(group, leader, append).await?
-                }
-                Some(leader) => {
-                    let append = self.append_at(leader, group, priority, payload.clone(), deadline);
-                    self.while_leading(group, leader, append).await?
+            let attempt = match self.hop_to_leader(group, hint.take()) {
+                Some(hop) => {
+                    let append = self.append_at(hop, group, priority, payload.clone(), deadline);
+                    self.while_leading(group, hop.node, append).await?
                 }
                 None => Attempt::Elsewhere(None),
             };
@@ -139,6 +160,39 @@ impl Node {
                 self.append_retries.fetch_add(1, Ordering::Relaxed);
             }
         }
+    }
+
+    /// Chooses the way to a group's leader. `hint`: the leader that the response to the last attempt has named.
+    fn hop_to_leader(&self, group: GroupId, hint: Option<NodeId>) -> Option<Hop> {
+        let leader = hint.or_else(|| self.leader_of(group));
+        let is_usable = |leader| self.is_linked(leader) && !self.reports.is_stalled(leader, group);
+        if !leader.is_some_and(is_usable)
+            && let Some(node) = self.choose_relay(group, leader)
+        {
+            return Some(Hop { node, role: Role::Relay });
+        }
+        leader.map(Hop::to)
+    }
+
+    /// Returns a random replica that this node has a link to. Returns `None` if it has links to all, because none knows better then.
+    fn choose_relay(&self, group: GroupId, leader: Option<NodeId>) -> Option<NodeId> {
+        let state = self.state();
+        let mut relays = match group.partition() {
+            Some(partition) => state.placement.get(&partition)?.clone(),
+            None => Vec::from_iter(state.members()),
+        };
+        if relays.iter().chain(&leader).all(|node| self.is_linked(*node)) || cluster_base::planted::has("never-relays")
+        {
+            return None;
+        }
+        relays.retain(|node| *node != self.id() && self.is_linked(*node));
+        let index = self.environment().entropy.next_u64().checked_rem(relays.len() as u64)?;
+        Some(relays[index as usize])
+    }
+
+    /// Returns whether the link to a node is as good as a leader's links to its majority have to be.
+    fn is_linked(&self, node: NodeId) -> bool {
+        self.responds_within(node, self.config().lease())
     }
 
     /// Makes an attempt at a leader. Gives it up when this node learns that another one leads.
@@ -187,18 +241,21 @@ impl Node {
 
     async fn append_at(
         &self,
-        leader: NodeId,
+        hop: Hop,
         group: GroupId,
         priority: Priority,
         payload: Bytes,
         deadline: Instant,
     ) -> Result<Attempt<Appended>, AppendError> {
+        if hop.node == self.id() {
+            return self.append_as_leader(group, priority, payload, deadline).await;
+        }
         let is_live = priority == Priority::Live;
-        let (answer, body) = match self.forward(message::FORWARD, leader, group, is_live, payload, deadline).await {
+        let (answer, body) = match self.forward(message::FORWARD, hop, group, is_live, payload, deadline).await {
             Ok(answer) => answer,
             Err(TransportError::TooLarge { .. }) => return Err(AppendError::TooLarge),
             Err(error) => {
-                tracing::debug!(%group, %leader, %error, "an append did not reach the leader");
+                tracing::debug!(%group, node = %hop.node, %error, "an append did not reach the leader");
                 history::record(Observation::ForwardFailed);
                 return Ok(if error.may_have_arrived() { Attempt::Again } else { Attempt::Elsewhere(None) });
             }
@@ -229,17 +286,16 @@ impl Node {
         let mut hint = None;
         loop {
             let at = match target {
-                Target::Leader => hint.take().or_else(|| self.leader_of(group)),
-                Target::Local => self.replica_holder(partition),
-                Target::Node(node) => Some(node),
+                Target::Leader => self.hop_to_leader(group, hint.take()),
+                Target::Local => self.replica_holder(partition).map(Hop::to),
+                Target::Node(node) => Some(Hop::to(node)),
             };
             let attempt = match at {
-                Some(node) if node == self.id() => self.serve_here(partition, target, request.clone()).await,
-                Some(node) => {
-                    let call = self.call_at(node, partition, target, request.clone(), deadline);
+                Some(hop) => {
+                    let call = self.call_at(hop, partition, target, request.clone(), deadline);
                     match target {
-                        Target::Leader => self.while_leading(group, node, call).await?,
-                        Target::Local | Target::Node(_) => call.await?,
+                        Target::Leader if hop.node != self.id() => self.while_leading(group, hop.node, call).await?,
+                        _ => call.await?,
                     }
                 }
                 None => Attempt::Elsewhere(None),
@@ -266,20 +322,23 @@ impl Node {
 
     async fn call_at(
         &self,
-        node: NodeId,
+        hop: Hop,
         partition: PartitionId,
         target: Target,
         request: Bytes,
         deadline: Instant,
     ) -> Result<Attempt<Bytes>, CallError> {
+        if hop.node == self.id() {
+            return Ok(self.serve_here(partition, target, request).await);
+        }
         let at_leader = target == Target::Leader;
-        match self.forward(message::CALL, node, partition.into(), at_leader, request, deadline).await {
+        match self.forward(message::CALL, hop, partition.into(), at_leader, request, deadline).await {
             Ok((Forwarded::Served, body)) => Ok(Attempt::Done(body)),
             Ok((Forwarded::NotLeader(leader), _)) => Ok(Attempt::Elsewhere(leader)),
             Ok(_) => Ok(Attempt::Again),
             Err(TransportError::TooLarge { .. }) => Err(CallError::TooLarge),
             Err(error) => {
-                tracing::debug!(%partition, %node, %error, "a request did not reach the node");
+                tracing::debug!(%partition, node = %hop.node, %error, "a request did not reach the node");
                 Ok(Attempt::Again)
             }
         }
@@ -295,7 +354,7 @@ impl Node {
     async fn forward(
         &self,
         kind: u8,
-        to: NodeId,
+        hop: Hop,
         group: GroupId,
         flag: bool,
         payload: Bytes,
@@ -305,8 +364,8 @@ impl Node {
         let forward = Forward { budget_ms: budget.as_millis() as u32, flag };
         // Calls must not wait behind bulk data; their answers are seldom large.
         let lane = if kind == message::CALL { Lane::Control } else { Lane::Bulk };
-        let request = Request { kind, group, header: envelope::encode(&forward), body: vec![payload] };
-        let response = self.transport().call(to, lane, request, Instant::now() + budget + GRACE).await?;
+        let request = Request { kind, group, header: envelope::encode(&(forward, hop.role)), body: vec![payload] };
+        let response = self.transport().call(hop.node, lane, request, Instant::now() + budget + GRACE).await?;
         let body = response.body.into_iter().next().unwrap_or_default();
         Ok((envelope::decode(&response.header).unwrap_or(Forwarded::Unknown), body))
     }
@@ -317,16 +376,19 @@ impl Node {
         let payload = request.body.into_iter().next().unwrap_or_default();
         let deadline = Instant::now() + Duration::from_millis(forward.budget_ms.into());
         let priority = if forward.flag { Priority::Live } else { Priority::Bulk };
+        let is_relay = matches!(envelope::decode::<(Forward, Role)>(&request.header), Ok((_, Role::Relay)));
+        let leader = is_relay.then(|| self.leader_of(request.group)).flatten();
+        let hop = Hop::to(leader.filter(|leader| self.is_linked(*leader)).unwrap_or(self.id()));
         let (answer, body) = match (request.kind, request.group.partition()) {
             (message::CALL, Some(partition)) => {
                 let target = if forward.flag { Target::Leader } else { Target::Local };
-                match self.serve_here(partition, target, payload).await {
-                    Attempt::Done(answer) => (Forwarded::Served, answer),
-                    Attempt::Elsewhere(leader) => (Forwarded::NotLeader(leader), Bytes::new()),
-                    Attempt::Again => (Forwarded::Unknown, Bytes::new()),
+                match self.call_at(hop, partition, target, payload, deadline).await {
+                    Ok(Attempt::Done(answer)) => (Forwarded::Served, answer),
+                    Ok(Attempt::Elsewhere(leader)) => (Forwarded::NotLeader(leader), Bytes::new()),
+                    Ok(Attempt::Again) | Err(_) => (Forwarded::Unknown, Bytes::new()),
                 }
             }
-            _ => match self.append_as_leader(request.group, priority, payload, deadline).await {
+            _ => match self.append_at(hop, request.group, priority, payload, deadline).await {
                 Ok(Attempt::Done(appended)) => (Forwarded::Appended(appended.offset), appended.answer),
                 Ok(Attempt::Elsewhere(leader)) => (Forwarded::NotLeader(leader), Bytes::new()),
                 Err(AppendError::DiskFull) => (Forwarded::DiskFull, Bytes::new()),

@@ -5,7 +5,7 @@
 
 use crate::config::Build;
 use cluster_base::environment::lock;
-use cluster_base::{ClusterId, LogPosition, NodeId, NodeState, Offset, PartitionId, Term};
+use cluster_base::{ClusterId, GroupId, LogPosition, NodeId, NodeState, Offset, PartitionId, Term};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
@@ -53,7 +53,7 @@ pub struct NodeStatus {
 pub struct PartitionStatus {
     /// Its number.
     pub id: PartitionId,
-    /// Its leader, if known and alive together with a majority of the voters.
+    /// Its leader, if it is known, is alive together with a majority of the voters, and can commit.
     pub leader: Option<NodeId>,
     /// Voters whose log has all but the newest entries, by id; empty while there is no leader to say so.
     pub replicas: Vec<NodeId>,
@@ -126,6 +126,15 @@ pub struct Applied {
     pub settings_revision: u64,
 }
 
+/// How fit a node is to lead. It follows the node's [`Applied`], except from older builds.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Fitness {
+    /// Whether it needs longer than a heartbeat interval to reach a majority of the nodes.
+    pub is_distant: bool,
+    /// The groups that it leads, but in which it cannot commit.
+    pub stalled: Vec<GroupId>,
+}
+
 /// The newest report of each node.
 #[derive(Debug, Default)]
 pub struct Reports {
@@ -133,6 +142,7 @@ pub struct Reports {
     builds: Mutex<BTreeMap<NodeId, Build>>,
     progress: Mutex<BTreeMap<NodeId, (Instant, Progress)>>,
     applied: Mutex<BTreeMap<NodeId, Applied>>,
+    fitness: Mutex<BTreeMap<NodeId, Fitness>>,
 }
 
 impl Reports {
@@ -170,6 +180,21 @@ impl Reports {
     /// Returns the metadata that a node has last reported; `None` if it has not reported, or its build does not say.
     pub fn applied(&self, node: NodeId) -> Option<Applied> {
         lock(&self.applied).get(&node).copied()
+    }
+
+    /// Remembers how fit a node is to lead. This node's own fitness is kept here too.
+    pub fn note_fitness(&self, of: NodeId, fitness: Fitness) {
+        lock(&self.fitness).insert(of, fitness);
+    }
+
+    /// See [`Fitness::is_distant`].
+    pub fn is_distant(&self, node: NodeId) -> bool {
+        lock(&self.fitness).get(&node).is_some_and(|fitness| fitness.is_distant)
+    }
+
+    /// Returns whether a leader has reported that it cannot commit.
+    pub fn is_stalled(&self, leader: NodeId, group: GroupId) -> bool {
+        lock(&self.fitness).get(&leader).is_some_and(|fitness| fitness.stalled.contains(&group))
     }
 
     /// What was last reported by each node, not older than `age_max`.

@@ -20,6 +20,7 @@ const CLUSTER_MODULES: &[&str] = &[
     "partition",
     "membership",
     "status",
+    "round_trips",
     "node",
     "router",
     "control",

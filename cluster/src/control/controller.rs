@@ -6,13 +6,14 @@
 //! lead, is remembered between two rounds. So a new leader continues where the last one stopped, and counts these times from the
 //! beginning.
 
+mod fitness;
 mod group_members;
 mod leaders;
 mod replicas;
 mod reports;
 
 pub use group_members::tend;
-pub use reports::{decode_applied, decode_report, report};
+pub use reports::{decode_applied, decode_fitness, decode_report, report};
 
 use crate::membership::command::{Command, Outcome};
 use crate::membership::machine;

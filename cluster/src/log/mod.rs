@@ -312,6 +312,14 @@ impl GroupLog {
         reader::read(&self.shared, self.group, offsets, bytes_max).await
     }
 
+    /// Returns the position and the kind of each existing entry of a range, without reading the disk.
+    pub(crate) fn kinds(&self, offsets: Range<Offset>) -> Vec<(LogPosition, u8)> {
+        let state = self.shared.lock();
+        let entries = state.groups.get(&self.group).into_iter().flat_map(|group| group.from(offsets.start));
+        let entries = entries.take_while(|entry| entry.position.offset < offsets.end);
+        entries.map(|entry| (entry.position, entry.entry_kind)).collect()
+    }
+
     /// The whole position of the entry at an offset (also of the last purged one), without reading it.
     pub fn position(&self, offset: Offset) -> Option<LogPosition> {
         let state = self.shared.lock();

@@ -5,10 +5,12 @@
 //! reaches, so that the log may be purged; the bytes of a state are captured when another replica needs them.
 
 use super::deferred::{Deferred, DeferredRun};
+use super::payloads::Payloads;
 use super::types::{
-    ApplyResult, Entry, LogId, Members, Snapshot, SnapshotData, SnapshotMeta, StoredMembership, TypeConfig, log_id,
-    position,
+    ApplyResult, Data, Entry, LogId, Members, Snapshot, SnapshotData, SnapshotMeta, StoredMembership, TypeConfig,
+    log_id, position,
 };
+use crate::log::GroupLog;
 use cluster_base::environment::{Tasks, lock};
 use cluster_base::history::{self, Observation};
 use cluster_base::label::GroupLabel;
@@ -37,6 +39,7 @@ pub struct Applier {
 
 struct Shared {
     group: GroupId,
+    log: GroupLog,
     machine: Arc<dyn StateMachine>,
     tasks: Tasks,
     applied: watch::Sender<Option<Offset>>,
@@ -64,12 +67,12 @@ struct State {
 
 impl Applier {
     /// `machine` at its durable state.
-    pub fn new(group: GroupId, machine: Arc<dyn StateMachine>, tasks: Tasks) -> io::Result<Applier> {
+    pub fn new(group: GroupId, log: GroupLog, machine: Arc<dyn StateMachine>, tasks: Tasks) -> io::Result<Applier> {
         let durable = machine.durable();
         let state = Mutex::new(State { applied: durable.position, members: members_of(group, &durable)? });
         let applied = watch::channel(durable.position.map(|position| position.offset)).0;
         let (is_opening, access) = (AtomicBool::new(false), tokio::sync::Mutex::default());
-        Ok(Applier { shared: Arc::new(Shared { group, machine, tasks, applied, state, is_opening, access }) })
+        Ok(Applier { shared: Arc::new(Shared { group, log, machine, tasks, applied, state, is_opening, access }) })
     }
 
     /// Waits for what is being applied or installed, deferred work included. On return nothing uses the machine, and nothing will.
@@ -115,7 +118,8 @@ impl Applier {
         assert!(last.is_none_or(|last| last.offset < at.offset), "entry {at} is applied after {last:?}");
         let payload = match entry.payload {
             EntryPayload::Blank => Payload::Blank,
-            EntryPayload::Normal(data) => Payload::Data(data.0),
+            EntryPayload::Normal(Data::Loaded(bytes)) => Payload::Data(bytes),
+            EntryPayload::Normal(Data::InLog) => panic!("entry {at} is applied without its payload"),
             EntryPayload::Membership(membership) => {
                 let members = Members::new(Some(at), &membership);
                 let bytes = members.encode();
@@ -234,12 +238,18 @@ impl RaftStateMachine<TypeConfig> for Applier {
         Ok((state.applied.map(log_id), state.members.stored()?))
     }
 
-    async fn apply<S>(&mut self, mut entries: S) -> io::Result<()>
+    async fn apply<S>(&mut self, entries: S) -> io::Result<()>
     where
         S: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
     {
         let mut access = self.begin_change().await?;
-        while let Some((entry, responder)) = entries.try_next().await? {
+        let batch: Vec<_> = entries.try_collect().await?;
+        let Some((last, _)) = batch.last() else { return Ok(()) };
+        let mut payloads = Payloads::new(&self.shared.log, Offset(last.log_id.index).next());
+        for (mut entry, responder) in batch {
+            if let EntryPayload::Normal(data @ Data::InLog) = &mut entry.payload {
+                *data = Data::Loaded(payloads.take(position(&entry.log_id)).await?);
+            }
             self.apply_one(&mut access, entry, responder).await?;
         }
         Ok(())

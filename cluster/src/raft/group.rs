@@ -41,8 +41,9 @@ const CUT_RETRY: Duration = Duration::from_millis(100);
 /// How often they are cut at most.
 const CUTS_MAX: usize = 10;
 
-/// If a majority has not answered by then, openraft confirms the leader by its own round.
-const CONFIRM_TIMEOUT: Duration = Duration::from_millis(200);
+/// For how many leases a leader without a majority stays silent, so that the followers that it still reaches can vote for another node.
+/// They need up to two leases to start an election, and the third is for the election itself.
+const SILENT_LEASES: u32 = 3;
 
 /// If a leader has not applied what it has committed by then, openraft is asked, which knows whether the group has stopped. It may take as
 /// long.
@@ -90,12 +91,13 @@ impl Group {
     pub async fn open(context: &GroupContext, id: GroupId, machine: Arc<dyn StateMachine>) -> io::Result<Group> {
         let environment = context.environment.clone();
         let log = context.log.group(id);
-        let applier = Applier::new(id, machine, environment.tasks.clone())?;
+        let applier = Applier::new(id, log.clone(), machine, environment.tasks.clone())?;
         let network = Network {
             group: id,
             transport: context.transport.clone(),
             entropy: environment.entropy.clone(),
             stall_timeout: context.config.stall_timeout,
+            lease: context.config.lease(),
             sending: Arc::new(AtomicUsize::new(0)),
             log: log.clone(),
             levels: context.levels.clone(),
@@ -136,6 +138,11 @@ impl Group {
         followed.zip(own.map(|own| own.offset)).max(self.server.last_committed())
     }
 
+    /// Returns how long ago this leader sent the last request that a majority has acknowledged; `None` if there is none.
+    pub fn unacknowledged_for(&self) -> Option<Duration> {
+        self.raft.metrics().borrow_watched().last_quorum_acked.map(|acked| acked.elapsed())
+    }
+
     /// The group as this node sees it now.
     pub fn view(&self) -> View {
         View::of(&self.raft.metrics().borrow_watched())
@@ -170,7 +177,8 @@ impl Group {
     pub async fn write_as(&self, term: Term, payload: Bytes) -> Result<Written, WriteError> {
         let Some(_room) = self.room_for([&payload]) else { return Err(WriteError::NotNow) };
         let (responder, done) = ProgressResponder::complete_only();
-        let request = self.raft.write(Data(payload)).responder(responder).with_leader(leadership(term, self.node));
+        let request =
+            self.raft.write(Data::Loaded(payload)).responder(responder).with_leader(leadership(term, self.node));
         request.await.map_err(|_| WriteError::Stopped)?;
         self.written(done.await.map_err(|_| WriteError::Stopped)?)
     }
@@ -181,7 +189,7 @@ impl Group {
         let Some(room) = self.room_for(&payloads) else {
             return stream::iter(payloads).map(|_| Err(WriteError::NotNow)).boxed();
         };
-        match self.raft.client_write_many(payloads.into_iter().map(Data), WriteOption::default()).await {
+        match self.raft.client_write_many(payloads.into_iter().map(Data::Loaded), WriteOption::default()).await {
             Ok(outcomes) => outcomes
                 .map(move |outcome| {
                     let _kept = &room;
@@ -238,7 +246,7 @@ impl Group {
     async fn read_index_from_voters(&self) -> Option<Offset> {
         let leadership = self.leadership().await?;
         let is_confirmed = leadership.is_confirmed(self.node, |voter| self.network.confirm(voter, &leadership.vote));
-        let is_confirmed = timeout(CONFIRM_TIMEOUT, is_confirmed).await.unwrap_or(false);
+        let is_confirmed = timeout(self.network.lease, is_confirmed).await.unwrap_or(false);
         if !is_confirmed || !follows(&self.log, &leadership.vote) {
             tracing::debug!(group = self.id.0, "not confirmed by the voters");
             history::record(Observation::LeadershipUnconfirmed);
@@ -310,7 +318,7 @@ impl Group {
     pub async fn transfer(&self, to: NodeId) -> io::Result<()> {
         let leadership = self.leadership().await.ok_or_else(|| io::Error::other("this node is not the leader yet"))?;
         assert_ne!(to, self.node, "group {} is handed over to its own leader", self.id());
-        let follows = timeout(CONFIRM_TIMEOUT, self.network.confirm(to, &leadership.vote)).await.unwrap_or(false);
+        let follows = timeout(self.network.lease, self.network.confirm(to, &leadership.vote)).await.unwrap_or(false);
         if !follows && !cluster_base::planted::has("hands-over-blindly") {
             return Err(io::Error::other(format!(
                 "{} did not confirm this node as its leader",
@@ -420,10 +428,11 @@ fn raft_config(config: &Config, group: GroupId, is_whole: bool) -> io::Result<Ar
     let raft_config = openraft::Config {
         cluster_name: format!("group {group}"),
         heartbeat_interval: millis(config.heartbeat_interval),
-        // A follower waits for the longest timeout, which is its leader's lease, and then for the one that it has drawn. With seven eighths
-        // of the defaults that is 1.14 to 1.4 s, which leaves time for the election within a second and a half.
+        // Both timeouts are shortened alike, and openraft uses the longer one as the lease.
         election_timeout_min: millis(config.election_timeout_min) * 7 / 8,
-        election_timeout_max: millis(config.election_timeout_max) * 7 / 8,
+        election_timeout_max: millis(config.lease()),
+        quorum_loss_probe_interval: (!cluster_base::planted::has("leads-without-majority"))
+            .then(|| millis(SILENT_LEASES * config.lease())),
         // A restarted leader would campaign without a pre-vote, and disturb its successor.
         enable_leader_restore: Some(false),
         enable_pre_vote: Some(true),

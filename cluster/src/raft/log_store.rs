@@ -3,14 +3,13 @@
 //! A payload is stored as it is, without a copy by serde; a membership as [`super::types::Members`]. The log ensures order and
 //! durability (`crate::log`); no state is kept here.
 
-use super::types::{Ballot, Entry, LogId, TypeConfig, Vote, log_id, position};
+use super::types::{Ballot, Data, Entry, LogId, TypeConfig, Vote, log_id, position};
 use super::wire;
 use crate::envelope;
 use crate::log::{GroupLog, Record};
 use cluster_base::Offset;
-use futures::{Stream, stream};
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
-use openraft::{OptionalSend, RaftLogReader};
+use openraft::{EntryPayload, OptionalSend, RaftLogReader};
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, Range, RangeBounds};
@@ -28,18 +27,6 @@ pub struct LogStore {
 impl LogStore {
     pub fn new(log: GroupLog) -> LogStore {
         LogStore { log }
-    }
-
-    /// The entries of a range, all of them.
-    async fn read_all(&self, mut offsets: Range<Offset>) -> io::Result<Vec<Entry>> {
-        let mut entries: Vec<Entry> = Vec::new();
-        while offsets.start < offsets.end {
-            let records = self.log.read(offsets.clone(), READ_BYTES_MAX).await?;
-            let Some(last) = records.last() else { break };
-            offsets.start = last.position.offset.next();
-            append_entries(&mut entries, records)?;
-        }
-        Ok(entries)
     }
 }
 
@@ -66,34 +53,20 @@ fn offsets(range: impl RangeBounds<u64>) -> Range<Offset> {
 }
 
 impl RaftLogReader<TypeConfig> for LogStore {
-    async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = io::Result<Entry>> + OptionalSend
-    where
-        RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
-    {
-        // Read piece by piece as the state machine applies them, so that a long replay needs little memory.
-        let state = (self.clone(), offsets(range), Vec::new().into_iter());
-        stream::try_unfold(state, |(store, mut offsets, mut ready)| async move {
-            if let Some(entry) = ready.next() {
-                return Ok(Some((entry, (store, offsets, ready))));
-            }
-            if offsets.start >= offsets.end {
-                return Ok(None);
-            }
-            let records = store.log.read(offsets.clone(), READ_BYTES_MAX).await?;
-            let Some(last) = records.last() else { return Ok(None) };
-            offsets.start = last.position.offset.next();
-            let mut entries: Vec<Entry> = Vec::with_capacity(records.len());
-            append_entries(&mut entries, records)?;
-            ready = entries.into_iter();
-            Ok(ready.next().map(|entry| (entry, (store, offsets, ready))))
-        })
-    }
-
+    /// Leaves the payloads of data [in the log](super::payloads). openraft calls this only to apply entries and to find memberships.
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,
     ) -> io::Result<Vec<Entry>> {
-        self.read_all(offsets(range)).await
+        let mut entries = Vec::new();
+        for (at, kind) in self.log.kinds(offsets(range)) {
+            if kind == wire::KIND_DATA {
+                entries.push(Entry { log_id: log_id(at), payload: EntryPayload::Normal(Data::InLog) });
+            } else {
+                append_entries(&mut entries, self.log.read(at.offset..at.offset.next(), READ_BYTES_MAX).await?)?;
+            }
+        }
+        Ok(entries)
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {

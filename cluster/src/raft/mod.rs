@@ -18,7 +18,10 @@
 //! - It stops a group for good when an append fails: entries get room in the log before they are handed to it ([`server`]).
 //! - It can miss that a snapshot was triggered while it was looking at an earlier one: [`Group::purge`] triggers it again.
 //! - It publishes a new role before the metrics that have it: [`group::Changes`] waits for both.
-//! - It sends no heartbeat while the last one has no response, so one slow response could cause an election: [`network`] stops waiting.
+//! - It sends no heartbeat while the last one has no response, so one slow response could cause an election: [`network`] stops waiting
+//!   after one lease.
+//! - By default, a leader without a majority keeps its remaining followers from voting: [`group`] configures it to fall silent.
+//! - It reads entries for the state machine without a limit on their bytes: [`payloads`] are read later.
 //! - It waits without a limit for an offset that a newer leader may have replaced: [`Group::read_index`] ends that.
 //! - It can read entries for a follower that were just purged: [`log_store`] then gives it none.
 //! - It elects a replica that begins anew and finds itself the only voter in its first entries: [`Group::set_may_lead`].
@@ -33,6 +36,7 @@ mod heartbeats;
 mod incoming;
 mod log_store;
 mod network;
+mod payloads;
 #[cfg(feature = "planted-bugs")]
 mod planted;
 mod restored;

@@ -50,7 +50,7 @@ const INSTALL_POLL_MAX: Duration = Duration::from_millis(500);
 /// messages. Only reads at the follower notice the delay.
 const COMMIT_WAIT_MAX: Duration = Duration::from_millis(5);
 
-/// A voter is not asked to confirm the leader if nothing of it has arrived for so long: five heartbeats.
+/// A voter that has been silent for this long, which is five heartbeats, is not asked to confirm the leader.
 const SILENCE_MAX: Duration = Duration::from_secs(1);
 
 type Error = RPCError<TypeConfig>;
@@ -64,6 +64,8 @@ pub struct Network {
     pub entropy: Arc<dyn Entropy>,
     /// How long a request may stay without an answer before its connection counts as dead.
     pub stall_timeout: Duration,
+    /// See [`crate::Config::lease`].
+    pub lease: Duration,
     /// Snapshots under way from this node: while there are any, the log they connect to is not purged.
     pub sending: Arc<AtomicUsize>,
     /// The group's log on this node.
@@ -156,8 +158,11 @@ impl Client {
         if !self.is_heartbeat {
             return pending.map(answer).boxed();
         }
-        // The next heartbeat waits for this one. The request itself keeps its longer timeout, which would close the connection.
-        let limited = tokio::time::timeout(option.hard_ttl(), pending);
+        // The next heartbeat waits for this one, so the wait ends when a response could no longer renew the lease. The request itself
+        // keeps its longer timeout, which would close the connection.
+        let limit =
+            if cluster_base::planted::has("drops-late-heartbeats") { option.hard_ttl() } else { self.network.lease };
+        let limited = tokio::time::timeout(limit, pending);
         limited.map(|response| response.map_or_else(|late| Err(NetworkError::new(&late).into()), answer)).boxed()
     }
 

@@ -22,7 +22,12 @@ openraft::declare_raft_types!(
 
 /// The payload of an appended entry. It is never serialised by serde: log and network handle its bytes separately.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Data(pub Bytes);
+pub enum Data {
+    /// The bytes are in memory.
+    Loaded(Bytes),
+    /// The bytes stay in the log until the entry is applied ([`super::payloads`]).
+    InLog,
+}
 
 /// What the state machine answered to an appended entry.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,7 +42,10 @@ impl fmt::Debug for Data {
 
 impl fmt::Display for Data {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} bytes", self.0.len())
+        match self {
+            Data::Loaded(bytes) => write!(f, "{} bytes", bytes.len()),
+            Data::InLog => f.write_str("in the log"),
+        }
     }
 }
 

@@ -98,7 +98,8 @@ pub enum SnapshotAnswer {
 pub fn pack(entry: &Entry) -> (u8, Bytes) {
     match &entry.payload {
         EntryPayload::Blank => (KIND_BLANK, Bytes::new()),
-        EntryPayload::Normal(Data(bytes)) => (KIND_DATA, bytes.clone()),
+        EntryPayload::Normal(Data::Loaded(bytes)) => (KIND_DATA, bytes.clone()),
+        EntryPayload::Normal(Data::InLog) => panic!("entry {} is stored or sent without its payload", entry.log_id),
         EntryPayload::Membership(membership) => {
             (KIND_MEMBERS, Members::new(Some(position(&entry.log_id)), membership).encode())
         }
@@ -109,7 +110,7 @@ pub fn pack(entry: &Entry) -> (u8, Bytes) {
 pub fn unpack(at: LogPosition, kind: u8, payload: Bytes) -> io::Result<Entry> {
     let payload = match kind {
         KIND_BLANK => EntryPayload::Blank,
-        KIND_DATA => EntryPayload::Normal(Data(payload)),
+        KIND_DATA => EntryPayload::Normal(Data::Loaded(payload)),
         KIND_MEMBERS => EntryPayload::Membership(Members::decode(&payload)?.membership()?),
         kind => return Err(invalid(format!("log entry {at} has unknown type {kind}"))),
     };

@@ -1,6 +1,9 @@
 //! Nodes that are slower than the others, or say nothing at all.
 
-use crate::support::{MIB, deadline, eventual_leader, eventually, large, start_replicated, three_places};
+use crate::support::{
+    MIB, Node, Place, append, deadline, eventual_leader, eventually, fully_replicated, large, start_replicated,
+    three_places,
+};
 use cluster::PartitionId;
 use futures::future::join_all;
 use std::sync::atomic::Ordering;
@@ -59,4 +62,43 @@ fn writes_continue_when_the_leader_falls_silent() {
     });
     blocked.recv().unwrap();
     other.append(0, 2).unwrap();
+}
+
+#[test]
+fn no_node_is_ready_while_a_partition_cannot_commit() {
+    let places = three_places(|config| config.partitions = 1);
+    let nodes = start_replicated(&places);
+    nodes[0].append(0, 1).unwrap();
+    // The disks hang, but the nodes still exchange heartbeats and reports.
+    places.iter().for_each(|place| place.pace.store(1, Ordering::Relaxed));
+    let cluster = nodes[0].cluster.clone();
+    nodes[0].spawn(async move { append(&cluster, 0, 2).await });
+    for node in &nodes {
+        eventually("the health checks fail", || {
+            let status = node.cluster.status();
+            (node.cluster.ready().is_err() && status.partitions[0].leader.is_none()).then_some(()).ok_or(status)
+        });
+    }
+}
+
+#[test]
+fn a_node_stays_ready_while_only_partitions_of_other_nodes_are_down() {
+    let places = three_places(|config| {
+        config.partitions = 3;
+        config.replication_factor = 1;
+    });
+    let mut nodes: Vec<Node> = places.iter().map(Place::start).collect();
+    for node in &nodes {
+        eventually("each node has one partition", || {
+            let held: Vec<u16> = (0..3).filter(|id| node.cluster.replica(PartitionId(*id)).is_some()).collect();
+            (held.len() == 1 && node.leads(held[0])).then_some(()).ok_or(held)
+        });
+    }
+    fully_replicated(&nodes[0], 1);
+    nodes.pop().unwrap().kill();
+    eventually("the loss is noticed", || {
+        let status = nodes[0].cluster.status();
+        status.partitions.iter().any(|partition| partition.leader.is_none()).then_some(()).ok_or(status)
+    });
+    eventually("the node is ready", || nodes[0].cluster.ready());
 }

@@ -23,11 +23,13 @@ struct HandOver {
     to: NodeId,
 }
 
-/// Requests handovers, to balance the number of led partitions, or because a leader's disk is full or it should hold
-/// nothing.
+/// Requests handovers, to balance the number of led partitions, or because a leader has a full disk, is far from the other nodes,
+/// or should hold nothing.
 pub(super) async fn balance(node: &Arc<Node>, reports: &BTreeMap<NodeId, Report>, readiness: &Readiness) {
     let state = node.state();
-    let takes = |id: NodeId| state.node_state(id) == NodeState::Active;
+    let is_active = |id: NodeId| state.node_state(id) == NodeState::Active;
+    let are_all_distant = reports.keys().all(|id| !is_active(*id) || node.reports.is_distant(*id));
+    let takes = |id: NodeId| is_active(id) && (are_all_distant || !node.reports.is_distant(id));
     // By then a leader knows which voters are gone, and one that is too slow has fallen behind.
     let (ready_for, now) = (2 * node.config().alive_timeout, Instant::now());
     let keeps_up = |partition, id| {

@@ -1,16 +1,17 @@
 //! The reports that each node sends to all other nodes: when they are sent, and how they are encoded.
 
+use super::fitness::Assessor;
 use super::ticks;
 use crate::config::Build;
 use crate::membership::state;
 use crate::node::Node;
-use crate::status::{Applied, Progress, Report};
+use crate::status::{Applied, Fitness, Progress, Report};
 use crate::transport::{CallError, Lane, Request, Response};
 use crate::{envelope, message};
 use bytes::Bytes;
 use cluster_base::{GroupId, NodeId, NodeState};
-use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
@@ -26,21 +27,25 @@ pub async fn report(node: Arc<Node>) {
     let mut ticks = ticks(node.config().report_interval);
     let mut replies = FuturesUnordered::new();
     let mut clocks = BTreeMap::new();
+    let mut assessor = Assessor::default();
     let (mut led, mut is_soon) = (node.leaderships.partitions(), false);
     loop {
         tokio::select! {
             _ = ticks.tick() => {
                 is_soon = false;
                 clocks.clear();
-                replies.extend(send_reports(&node));
+                let fitness = assessor.assess(&node);
+                replies.extend(send_reports(&node, &fitness));
+                node.reports.note_fitness(node.id(), fitness);
             }
             Ok(()) = led.changed(), if !is_soon => {
                 is_soon = true;
                 ticks.reset_after(REPORT_DEBOUNCE);
             }
-            Some((peer, reply)) = replies.next() => {
-                let clock_ms = reply.ok().and_then(|reply| envelope::decode(&reply.header).ok());
-                let Some(clock_ms) = clock_ms else { continue };
+            Some((peer, round_trip, reply)) = replies.next() => {
+                let Ok(reply) = reply else { continue };
+                node.round_trips.note(peer, round_trip);
+                let Ok(clock_ms) = envelope::decode(&reply.header) else { continue };
                 clocks.insert(peer, (Instant::now(), Duration::from_millis(clock_ms)));
                 let clocks = clocks.values().map(|(at, clock)| *clock + at.elapsed());
                 node.environment().clock.compare(clocks.collect(), node.state().members().len());
@@ -49,15 +54,22 @@ pub async fn report(node: Arc<Node>) {
     }
 }
 
-/// This node's report, how far its log is durable, where it listens for other nodes, its build, its progress and its metadata.
-fn encode_report(node: &Node) -> Bytes {
+/// This node's report, how far its log is durable, where it listens for other nodes, its build, its progress, its metadata and its
+/// fitness.
+fn encode_report(node: &Node, fitness: &Fitness) -> Bytes {
     let (log, build) = (node.context.log.synced(), &node.config().build);
     let state = node.state();
     let applied = Applied { placement_version: state.placement_version, settings_revision: state.features.revision };
-    envelope::encode(&(node.report(), log, &node.address.cluster, build, node.progress(), applied))
+    envelope::encode(&(node.report(), log, &node.address.cluster, build, node.progress(), applied, fitness))
 }
 
-/// Decodes the last part of what [`encode_report`] has encoded.
+/// Decodes the fitness in a report. Older builds send none, and count as fit.
+pub fn decode_fitness(header: &[u8]) -> Fitness {
+    let parts = envelope::decode::<(Report, u64, String, Build, Progress, Applied, Fitness)>(header);
+    parts.map(|(.., fitness)| fitness).unwrap_or_default()
+}
+
+/// Decodes the metadata in a report.
 pub fn decode_applied(header: &[u8]) -> Option<Applied> {
     envelope::decode::<(Report, u64, String, Build, Progress, Applied)>(header).ok().map(|(.., applied)| applied)
 }
@@ -73,10 +85,14 @@ pub fn decode_report(header: &[u8]) -> io::Result<(Report, u64, String, Build, O
     envelope::decode(header).map(|report| (report, 0, String::new(), Build::default(), None))
 }
 
-/// Sends the report to every other node. This also keeps the connections open.
-fn send_reports(node: &Node) -> Vec<impl Future<Output = (NodeId, Result<Response, CallError>)> + use<>> {
-    let header = encode_report(node);
-    let deadline = Instant::now() + node.config().stall_timeout;
+/// Sends the report to every other node. This also keeps the connections open, and measures their round trips.
+fn send_reports(
+    node: &Node,
+    fitness: &Fitness,
+) -> Vec<impl Future<Output = (NodeId, Duration, Result<Response, CallError>)> + use<>> {
+    let header = encode_report(node, fitness);
+    let sent_at = Instant::now();
+    let deadline = sent_at + node.config().stall_timeout;
     // A removed node needs the reports to learn that it was removed.
     let is_there = |id: NodeId, known: &state::Node| known.standing != NodeState::Left || node.is_alive(id);
     let state = node.state();
@@ -85,7 +101,7 @@ fn send_reports(node: &Node) -> Vec<impl Future<Output = (NodeId, Result<Respons
         let (kind, group, header) = (message::REPORT, GroupId::METADATA, header.clone());
         let request = Request { kind, group, header, body: Vec::new() };
         let (id, reply) = (*id, node.transport().send(*id, Lane::Control, request, deadline));
-        async move { (id, reply.await) }
+        reply.map(move |reply| (id, sent_at.elapsed(), reply))
     });
     calls.collect()
 }

@@ -1,7 +1,7 @@
 //! When entries are applied, and when their deferred work is done.
 
 use super::*;
-use crate::raft::types::Data;
+use crate::raft::tests::temporary_log;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::environment::TaskRunner;
@@ -79,7 +79,7 @@ impl StateMachine for Diary {
 }
 
 fn entry(offset: u64, payload: &'static [u8]) -> Entry {
-    Entry { payload: EntryPayload::Normal(Data(Bytes::from_static(payload))), ..blank(offset) }
+    Entry { payload: EntryPayload::Normal(Data::Loaded(Bytes::from_static(payload))), ..blank(offset) }
 }
 
 fn blank(offset: u64) -> Entry {
@@ -87,11 +87,17 @@ fn blank(offset: u64) -> Entry {
     Entry { log_id: log_id(position), payload: EntryPayload::Blank }
 }
 
-#[tokio::test(start_paused = true)]
-async fn deferred_work_is_spread_and_done_at_once_where_the_next_entry_waits() {
+async fn applier() -> (Applier, Diary) {
+    let (_directory, _, log) = temporary_log().await;
+    log.close().await;
     let diary = Diary(Arc::default(), Instant::now());
     let tasks = Tasks::new(Arc::new(Inline));
-    let applier = Applier::new(GroupId(1), Arc::new(diary.clone()), tasks).unwrap();
+    (Applier::new(GroupId(1), log.group(GroupId(1)), Arc::new(diary.clone()), tasks).unwrap(), diary)
+}
+
+#[tokio::test(start_paused = true)]
+async fn deferred_work_is_spread_and_done_at_once_where_the_next_entry_waits() {
+    let (applier, diary) = applier().await;
     let access = &mut *applier.begin_change().await.unwrap();
 
     applier.apply_one(access, entry(0, b"long"), None).await.unwrap();
@@ -119,9 +125,7 @@ async fn deferred_work_is_spread_and_done_at_once_where_the_next_entry_waits() {
 
 #[tokio::test(start_paused = true)]
 async fn a_leader_begins_and_a_machine_is_closed_without_deferred_work() {
-    let diary = Diary(Arc::default(), Instant::now());
-    let tasks = Tasks::new(Arc::new(Inline));
-    let applier = Applier::new(GroupId(1), Arc::new(diary.clone()), tasks).unwrap();
+    let (applier, diary) = applier().await;
     let mut access = applier.begin_change().await.unwrap();
     applier.apply_one(&mut access, entry(0, b"long"), None).await.unwrap();
     sleep(Duration::from_secs(3)).await;
