@@ -2,6 +2,7 @@
 
 use crate::answer::{Hour, Summary, Top, hour_text};
 use crate::counts::Series;
+use crate::kernel::time;
 use crate::node_start::HTTP_PORT;
 use crate::oracle::SHARED_PREFIX;
 use crate::trace;
@@ -12,7 +13,7 @@ use hyper::Request;
 use hyper_util::rt::TokioIo;
 use serde_json::Value;
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
@@ -31,14 +32,16 @@ const FROM_TO: &str = "from=2026-10-01&to=2026-12-31";
 /// The month in which all events lie.
 const MONTH: &str = "from=2026-11-01&to=2026-12-01";
 
+/// For each node whose disk has failed, until when it may respond that it cannot read the disk.
+pub type FaultyDisks = Rc<RefCell<BTreeMap<String, Duration>>>;
+
 /// A client.
 #[derive(Clone)]
 pub struct Client {
     name: String,
     key: Option<Secret>,
     deduplicates: bool,
-    /// Nodes whose disk had a fault at any time: these may answer that they cannot read it.
-    faulty_disks: Rc<RefCell<BTreeSet<String>>>,
+    faulty_disks: FaultyDisks,
 }
 
 /// An answer.
@@ -64,8 +67,8 @@ pub enum NoAnswer {
 }
 
 impl Client {
-    /// Creates a client. `faulty_disks`: nodes that may answer that their disk cannot be read.
-    pub fn new(name: &str, faulty_disks: &Rc<RefCell<BTreeSet<String>>>) -> Client {
+    /// Creates a client.
+    pub fn new(name: &str, faulty_disks: &FaultyDisks) -> Client {
         Client { name: name.to_owned(), key: None, deduplicates: false, faulty_disks: Rc::clone(faulty_disks) }
     }
 
@@ -254,9 +257,10 @@ impl Client {
         }
     }
 
-    /// Whether the answer blames the node's disk, and that disk did have a fault.
+    /// Whether the answer blames the node's disk, and that disk has failed recently.
     fn is_about_disk(&self, host: &str, answer: &Answer) -> bool {
-        answer.body["code"] == "internal" && self.faulty_disks.borrow().contains(host)
+        answer.body["code"] == "internal"
+            && self.faulty_disks.borrow().get(host).is_some_and(|until| time::now() <= *until)
     }
 
     async fn exchange(

@@ -36,6 +36,8 @@ pub struct NodeStart {
     pub join: Vec<String>,
     /// Partitions of a new cluster.
     pub partitions: u16,
+    /// Replicas of each partition of a new cluster.
+    pub replication_factor: u8,
     /// Size of a log file.
     pub segment_bytes: u64,
     /// Limit of the log's size.

@@ -56,6 +56,10 @@ impl Shrinking {
             candidate.steps.drain(self.at..(self.at + self.chunk).min(count));
             return Some(candidate);
         }
+        // The check of a majority needs all its time.
+        if self.smallest.liveness.is_some() {
+            return None;
+        }
         let last_ms = self.smallest.steps.last().map_or(0, |step| step.at_ms);
         while let Some(share) = self.shares.pop() {
             let load_ms = (self.smallest.load_ms / share).max(last_ms + 1000);

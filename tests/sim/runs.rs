@@ -161,3 +161,9 @@ fn a_restored_cluster_counts_each_event_once() {
         ["backup_restored", "all_disks_copied", "one_disk_copied", "restore_interrupted", "request_partly_restored"];
     assert_reaches("backup-and-restore", &situations);
 }
+
+#[test]
+fn a_connected_majority_serves_during_lasting_faults() {
+    let ran = simulate(&["--scenario", "liveness", "--seed", "1..4"]);
+    assert!(ran.status.success(), "{}{}", text(&ran.stdout), text(&ran.stderr));
+}

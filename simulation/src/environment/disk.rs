@@ -15,6 +15,7 @@ use crate::trace;
 use cluster::environment::{Access, BLOCK_BYTES, Disk, DiskUsage, File, lock};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
+use std::collections::BTreeSet;
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -41,8 +42,10 @@ struct Machine {
     /// old bytes behind a write stay.
     has_direct_writes: bool,
     wrongs: ActiveFaults,
-    /// Whether the store has created one of its markers of damage.
-    is_marked_damaged: bool,
+    /// The markers of damage that the store has ever created. After a power cut, it may create the same one again.
+    damage_markers: BTreeSet<PathBuf>,
+    /// How many of these the world has not seen yet.
+    new_damage_markers: usize,
     trace: Option<Vec<Operation>>,
 }
 
@@ -70,7 +73,8 @@ impl SimulatedDisk {
             capacity_bytes: None,
             has_direct_writes,
             wrongs: ActiveFaults::default(),
-            is_marked_damaged: false,
+            damage_markers: BTreeSet::new(),
+            new_damage_markers: 0,
             trace: None,
         };
         SimulatedDisk { machine: Arc::new(Mutex::new(machine)), process: 0 }
@@ -179,9 +183,14 @@ impl SimulatedDisk {
         self.machine().wrongs.take_failed(within)
     }
 
-    /// Whether the store has found damage since the last call.
-    pub fn take_marked_damaged(&self) -> bool {
-        std::mem::take(&mut self.machine().is_marked_damaged)
+    /// Returns when a fault last made an operation fail, unless [`SimulatedDisk::take_failed`] has reported that.
+    pub fn failed_at(&self) -> Option<Duration> {
+        self.machine().wrongs.failed_at
+    }
+
+    /// Returns in how many places the store has found damage since the last call.
+    pub fn take_new_damage_markers(&self) -> usize {
+        std::mem::take(&mut self.machine().new_damage_markers)
     }
 
     /// Ends all faults.
@@ -287,7 +296,9 @@ impl Disk for SimulatedDisk {
             return Err(io::ErrorKind::NotFound.into());
         }
         let file = machine.volume.next_file();
-        machine.is_marked_damaged |= path.to_string_lossy().starts_with("rollups.damaged");
+        if path.to_string_lossy().starts_with("rollups.damaged") && machine.damage_markers.insert(path.to_owned()) {
+            machine.new_damage_markers += 1;
+        }
         machine.perform(Operation::Create(path.to_owned(), file));
         Ok(self.open_file(file, access))
     }

@@ -43,7 +43,7 @@ pub(super) struct ActiveFaults {
     /// As in [`DiskFault::Room`]: changes that still succeed, and then those that fail.
     room: (u64, u64),
     /// When an operation last failed.
-    failed_at: Option<Duration>,
+    pub failed_at: Option<Duration>,
     cut: Option<(Cut, Box<dyn FnOnce() + Send>)>,
 }
 

@@ -13,6 +13,7 @@ mod labels_add_up;
 mod leader_complete;
 mod led_once;
 mod log_matching;
+mod majority_serves;
 mod minutes_add_up;
 mod monotone;
 mod notified;
@@ -35,6 +36,7 @@ pub use erased::{check_erased, check_left};
 pub use fresh_reads::{Floor, fresh_local, fresh_marked, fresh_shared};
 pub use kept_out::kept_out;
 pub use labels_add_up::{LabelRankings, labels_add_up};
+pub use majority_serves::{SETTLED_WITHIN, leaders_stay, majority_serves};
 pub use minutes_add_up::{Minutes, first_hour_with_minutes, minutes_add_up};
 pub use notified::{Incident, Notification, notified};
 pub use outcomes_add_up::outcomes_add_up;
@@ -77,5 +79,6 @@ pub const INVARIANTS: &[(&str, &str)] = &[
     ),
     ("stays-up", "docs/reference/guarantees.md, Failures"),
     ("serves-again", "docs/reference/guarantees.md, Failures"),
+    ("majority-serves", "docs/reference/guarantees.md, Failures"),
     ("writes-go-on", "docs/reference/guarantees.md, Failures"),
 ];

@@ -6,6 +6,7 @@ mod disks;
 mod draw;
 mod incidents;
 mod kafka;
+mod liveness;
 mod members;
 mod network;
 mod processes;
@@ -78,6 +79,11 @@ pub const SCENARIOS: &[Scenario] = &[
         name: "slow-link",
         about: "a leader's messages are delayed by half a second or more",
         plan: network::slow_link,
+    },
+    Scenario {
+        name: "liveness",
+        about: "a minority stays down, slow or partly connected while the load pauses; the other nodes must serve",
+        plan: liveness::liveness,
     },
     Scenario {
         name: "lossy-network",

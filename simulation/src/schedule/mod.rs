@@ -43,9 +43,23 @@ pub struct Plan {
     /// Backups during the load, and a restore after it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<Backup>,
+    /// A check that a majority keeps serving while the other nodes stay faulty.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub liveness: Option<Liveness>,
     /// The faults, ordered by time.
     #[serde(skip)]
     pub steps: Vec<Step>,
+}
+
+/// The last part of a run, in which faults last and the load pauses. Healing all faults, or a steady load, would hide a cluster that is
+/// stuck. Source: TigerBeetle, "Simulation Testing For Liveness", 2023.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Liveness {
+    /// When the clients stop sending, in ms since the load began. No fault starts later.
+    pub from_ms: u64,
+    /// The nodes that must serve. From then on, the plan must leave them running and connected to each other.
+    pub healthy: Vec<u64>,
 }
 
 /// Two backups during the load. After the final checks, the cluster is destroyed, and the second backup is restored into a new one.
@@ -152,6 +166,9 @@ pub struct Conditions {
     /// After how long a silent node's replicas are created again on other nodes, in ms.
     #[serde(default = "ten_minutes")]
     pub replace_after_ms: u64,
+    /// Replicas of each partition, if there are enough nodes.
+    #[serde(default = "three")]
+    pub replication_factor: u8,
     /// How long a node that starts again waits to hear from all others, in ms; 0: not at all.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub wait_for_all_ms: u64,
@@ -181,6 +198,10 @@ impl Conditions {
 
 fn is_zero(number: &u64) -> bool {
     *number == 0
+}
+
+fn three() -> u8 {
+    3
 }
 
 fn ten_minutes() -> u64 {
@@ -248,6 +269,10 @@ pub enum Fault {
     Loss { permille: u64, ms: u64 },
     /// Messages from and to a node take longer.
     SlowLink { who: Who, latency_ms: u64, ms: u64 },
+    /// The node `to` receives nothing from one node. The opposite direction still works.
+    CutLink { who: Who, to: u64, ms: u64 },
+    /// Messages between a node and the node `to` take `latency_ms` in each direction.
+    DelayLink { who: Who, to: u64, latency_ms: u64, ms: u64 },
     /// A node loses power: what it had not synced is lost or torn.
     PowerCut { who: Who, down_ms: u64 },
     /// A node loses power in the middle of its next operation of a kind on its disk.
@@ -381,6 +406,7 @@ impl Default for Conditions {
             checkpoint_ms: 2000,
             write_out_ms: 5000,
             replace_after_ms: ten_minutes(),
+            replication_factor: three(),
             wait_for_all_ms: 0,
             certificates: false,
         }
@@ -402,6 +428,7 @@ impl Plan {
             load: Load::default(),
             world: Conditions::default(),
             backup: None,
+            liveness: None,
             steps: Vec::new(),
         }
     }
@@ -483,6 +510,7 @@ impl Fault {
             | Fault::CutOff { who, ms }
             | Fault::Mute { who, ms }
             | Fault::Deaf { who, ms }
+            | Fault::CutLink { who, ms, .. }
             | Fault::Bridge { who, ms }
             | Fault::Pause { who, ms }
             | Fault::FullDisk { who, ms }
@@ -499,7 +527,9 @@ impl Fault {
                 (Some(who), after_ms + down_ms)
             }
             Fault::Flap { who, every_ms, ms } => (Some(who), every_ms.max(ms)),
-            Fault::SlowLink { who, latency_ms, ms } => (Some(who), latency_ms.max(ms)),
+            Fault::SlowLink { who, latency_ms, ms } | Fault::DelayLink { who, latency_ms, ms, .. } => {
+                (Some(who), latency_ms.max(ms))
+            }
             Fault::SlowDisk { who, extra_ms, ms } => (Some(who), extra_ms.max(ms)),
             Fault::RestartLoop { who, every_ms, .. } => (Some(who), every_ms),
             Fault::SlowProcessor { who, runs_ms, stops_ms, ms } => (Some(who), runs_ms.max(stops_ms).max(ms)),

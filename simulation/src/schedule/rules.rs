@@ -1,10 +1,13 @@
 //! The rules for valid plans: with them, a run makes sense and ends.
 
-use super::{Fault, Load, MONTH_MS, Origin, Plan, Role, Step, Who};
+use super::{Fault, Liveness, Load, MONTH_MS, Origin, Plan, Role, Step, Who};
 use std::collections::BTreeSet;
 
 /// A day in ms, the limit for all durations.
 const DAY_MS: u64 = 86_400_000;
+
+/// The time that a cluster gets to settle under lasting faults, plus enough for several requests.
+const LIVENESS_MS_MIN: u64 = 30_000;
 
 impl Plan {
     /// Checks all rules; the error says which is broken.
@@ -84,8 +87,29 @@ impl Plan {
         }
         match rules.iter().find(|(holds, _)| !holds) {
             Some((_, message)) => Err((*message).to_owned()),
-            None => self.validate_backup(),
+            None => self.validate_majority().and_then(|()| self.validate_backup()),
         }
+    }
+
+    fn validate_majority(&self) -> Result<(), String> {
+        if !(3..=7).contains(&self.world.replication_factor) {
+            return Err("replication_factor must be 3 to 7".to_owned());
+        }
+        let Some(Liveness { from_ms, healthy }) = &self.liveness else { return Ok(()) };
+        let nodes = 1..=self.nodes_in_the_end();
+        let faulty = nodes.clone().filter(|node| !healthy.contains(node)).count() as u64;
+        // The metadata has at most five voters.
+        let voters = self.nodes.min(self.world.replication_factor.into()).min(5);
+        if 2 * faulty >= voters || !healthy.iter().all(|node| nodes.contains(node)) {
+            return Err(
+                "the healthy nodes of liveness must exist, and include a majority of every Raft group".to_owned()
+            );
+        }
+        if from_ms.saturating_add(LIVENESS_MS_MIN) > self.load_ms || self.steps.iter().any(|step| step.at_ms > *from_ms)
+        {
+            return Err(format!("liveness must begin after the last fault, and {LIVENESS_MS_MIN} ms before load_ms"));
+        }
+        Ok(())
     }
 
     /// Whether the oracle can tell what a backup from this origin must contain.
@@ -161,6 +185,7 @@ impl Plan {
         };
         let is_sane = match step.fault {
             Fault::Halves { nodes, .. } => (1..self.nodes_in_the_end()).contains(&nodes),
+            Fault::CutLink { to, .. } | Fault::DelayLink { to, .. } => (1..=self.nodes_in_the_end()).contains(&to),
             Fault::Loss { permille, .. } => permille <= 1000,
             Fault::RestartLoop { times, .. } => times <= 1000,
             Fault::BadCertificate { .. } if !self.world.certificates && !self.certifies_all_before(step.at_ms) => {

@@ -133,6 +133,7 @@ pub fn plan(seed: u64) -> Plan {
         load: load(&mut random, load_ms),
         world: conditions(&mut random),
         backup: None,
+        liveness: None,
         steps: Vec::new(),
     };
     let kinds = kinds(&mut random);
@@ -288,8 +289,7 @@ fn conditions(random: &mut StdRng) -> Conditions {
         checkpoint_ms: pick(random, &[200, 2000, 5000]),
         write_out_ms: pick(random, &[1000, 5000, 30_000]),
         replace_after_ms: pick(random, &[5000, 20_000, 600_000]),
-        wait_for_all_ms: 0,
-        certificates: false,
+        ..Conditions::default()
     }
 }
 
@@ -353,7 +353,8 @@ fn fault(random: &mut StdRng, kind: Kind, plan: &Plan) -> Option<Fault> {
     })
 }
 
-fn pick<T: Clone>(random: &mut StdRng, from: &[T]) -> T {
+/// Draws one of the values.
+pub(crate) fn pick<T: Clone>(random: &mut StdRng, from: &[T]) -> T {
     from[random.random_range(0..from.len())].clone()
 }
 

@@ -4,9 +4,8 @@
 use super::actor::Actor;
 use super::auditor::audit_all;
 use super::on_call;
-use super::producer::send_until_answered;
+use super::producer::send_to_all_partitions;
 use super::restore;
-use super::values::ndjson;
 use crate::invariants::{
     Digests, Violation, conserved, counted_once, replicas_identical, serves_again, settled_bounds,
 };
@@ -21,9 +20,6 @@ const WHOLE_WITHIN: Duration = Duration::from_secs(120);
 
 /// How long clients may take to get their last requests answered after the last fault.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(90);
-
-/// With so many times more apps than partitions, events for all apps reach (nearly) every partition.
-const APPS_A_PARTITION: u64 = 6;
 
 /// How long replicas may take to agree when clients have stopped.
 const AGREED_WITHIN: Duration = Duration::from_secs(60);
@@ -41,7 +37,7 @@ pub(super) async fn run(mut actor: Actor) {
 
 async fn judge(actor: &mut Actor) -> Result<(), Violation> {
     let shared = actor.shared.clone();
-    serves_again(&actor.client, &shared.hosts(), WHOLE_WITHIN).await?;
+    serves_again(&actor.client, &shared.hosts(), shared.plan.world.replication_factor, WHOLE_WITHIN).await?;
     trace::line(format_args!("the cluster is healthy"));
     shared.has_begun.set(true);
     let mut digests = Digests::new();
@@ -110,7 +106,7 @@ async fn until_whole(actor: &Actor) -> Result<Vec<String>, Violation> {
         let is_done = || shared.running.get() == 0 && shared.orders.borrow().is_empty();
         until(ANSWERED_WITHIN, "client requests are still pending", is_done).await?;
         let hosts = shared.hosts();
-        let whole = serves_again(&actor.client, &hosts, WHOLE_WITHIN).await;
+        let whole = serves_again(&actor.client, &hosts, shared.plan.world.replication_factor, WHOLE_WITHIN).await;
         if hosts == shared.hosts() {
             return whole.map(|()| hosts);
         }
@@ -119,18 +115,12 @@ async fn until_whole(actor: &Actor) -> Result<Vec<String>, Violation> {
 
 /// Sends events for many apps to one node, which must ack them: a cluster that only answers questions does not serve.
 async fn takes_events(actor: &mut Actor, host: &str, sequence: u64) -> Result<(), Violation> {
-    let apps = APPS_A_PARTITION * u64::from(actor.shared.plan.partitions);
-    let now_ms = actor.shared.now_ms();
-    let events: Vec<_> = (0..apps).map(|app| (format!("after-{app}"), now_ms, app * 1_000_000)).collect();
-    actor.shared.ledger.borrow_mut().sent(&events);
-    let body = ndjson(&events);
-    let sent = send_until_answered(actor, Some(host), "judge", sequence, apps, &body);
+    let sent = send_to_all_partitions(actor, host, "judge", sequence);
     if tokio::time::timeout(ANSWERED_WITHIN, sent).await.is_err() {
         let detail =
             format!("{host} still does not accept events {} s after the last fault", ANSWERED_WITHIN.as_secs());
         return Err(Violation::new("serves-again", detail));
     }
-    actor.shared.ledger.borrow_mut().acked(&events);
     Ok(())
 }
 

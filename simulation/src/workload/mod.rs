@@ -14,6 +14,7 @@ mod keyholder;
 mod on_call;
 mod operator;
 mod otlp;
+mod prober;
 mod producer;
 mod reader;
 mod restore;
@@ -85,6 +86,9 @@ pub fn clients(shared: &Rc<Shared>) -> LocalBoxFuture<'static, turmoil::Result> 
     }
     if let Some(backup) = shared.plan.backup.clone() {
         running.push(Box::pin(backup::run(actor("backup"), backup)));
+    }
+    if let Some(liveness) = shared.plan.liveness.clone() {
+        running.push(Box::pin(prober::run(actor("prober"), liveness)));
     }
     shared.running.set(running.len() as u64);
     let shared = shared.clone();

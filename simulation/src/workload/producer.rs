@@ -18,6 +18,9 @@ const REPEAT_ONE_IN: u32 = 12;
 /// Acked requests that are kept to be sent again: far fewer than the product remembers.
 const REPEATED_OF: usize = 64;
 
+/// With this many apps for each partition, events for all apps nearly always reach every partition.
+const APPS_PER_PARTITION: u64 = 6;
+
 /// A request that was acked.
 struct Acked {
     sequence: u64,
@@ -53,6 +56,16 @@ pub(super) async fn run(mut actor: Actor) {
         }
         actor.pause().await;
     }
+}
+
+/// Sends one event for each of many apps to one node, until the request is acknowledged.
+pub(super) async fn send_to_all_partitions(actor: &mut Actor, host: &str, producer: &str, sequence: u64) {
+    let apps = APPS_PER_PARTITION * u64::from(actor.shared.plan.partitions);
+    let now_ms = actor.shared.now_ms();
+    let events: Vec<_> = (0..apps).map(|app| (format!("after-{app}"), now_ms, app * 1_000_000)).collect();
+    actor.shared.ledger.borrow_mut().sent(&events);
+    send_until_answered(actor, Some(host), producer, sequence, apps, &ndjson(&events)).await;
+    actor.shared.ledger.borrow_mut().acked(&events);
 }
 
 /// Sends a good request to one node, or to any, until it is acked; returns the token of the receipt.

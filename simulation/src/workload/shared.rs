@@ -1,6 +1,6 @@
 //! What the clients of a run and the world tell each other.
 
-use crate::client::Client;
+use crate::client::{Client, FaultyDisks};
 use crate::environment::SimulatedDisk;
 use crate::invariants::{Violation, writes_go_on};
 use crate::kafka::Topic;
@@ -77,8 +77,8 @@ pub struct Shared {
     pub nodes: Cell<u64>,
     /// Nodes that are gone for good: lost, removed, or with a damaged log.
     pub lost: RefCell<Vec<u64>>,
-    /// Nodes whose disk had a fault at any time: they may answer that they cannot read it.
-    pub faulty_disks: Rc<RefCell<BTreeSet<String>>>,
+    /// Nodes whose disk has failed.
+    pub faulty_disks: FaultyDisks,
     /// Nodes that have a bad certificate, and since when.
     pub shut_out: RefCell<BTreeMap<String, Duration>>,
     /// Nodes whose removal has begun: they stop by themselves.

@@ -40,19 +40,15 @@ impl World {
             self.shared.affected.borrow_mut().insert(node_name(node), until);
         }
         match *fault {
-            Fault::Split { .. } | Fault::CutOff { .. } | Fault::Mute { .. } | Fault::Deaf { .. } => {
-                self.split(fault, node);
-            }
-            Fault::Halves { .. } | Fault::Bridge { .. } | Fault::Flap { .. } => self.split(fault, node),
-            Fault::Loss { permille, ms } => {
-                let quality = Quality { loss_permille: permille, ..self.network.quality() };
-                self.worsen(self.links(|_, _| true), quality, ms);
-            }
-            Fault::SlowLink { latency_ms, ms, .. } => {
-                let usual = self.network.quality();
-                let quality = Quality { latency_ms: (latency_ms, latency_ms * 2), ..usual };
-                self.worsen(self.links(|from, to| from == node || to == node), quality, ms);
-            }
+            Fault::Split { .. }
+            | Fault::CutOff { .. }
+            | Fault::Mute { .. }
+            | Fault::Deaf { .. }
+            | Fault::CutLink { .. }
+            | Fault::Halves { .. }
+            | Fault::Bridge { .. }
+            | Fault::Flap { .. } => self.split(fault, node),
+            Fault::Loss { .. } | Fault::SlowLink { .. } | Fault::DelayLink { .. } => self.degrade(fault, node),
             Fault::PowerCut { .. }
             | Fault::PowerCutIn { .. }
             | Fault::PowerCutAll { .. }
@@ -168,11 +164,32 @@ impl World {
         taken.map(|(from, to)| (node_name(from), node_name(to))).collect()
     }
 
+    fn degrade(&mut self, fault: &Fault, node: u64) {
+        let usual = self.network.quality();
+        match *fault {
+            Fault::Loss { permille, ms } => {
+                self.worsen(self.links(|_, _| true), Quality { loss_permille: permille, ..usual }, ms);
+            }
+            Fault::SlowLink { latency_ms, ms, .. } => {
+                let quality = Quality { latency_ms: (latency_ms, latency_ms * 2), ..usual };
+                self.worsen(self.links(|from, to| from == node || to == node), quality, ms);
+            }
+            Fault::DelayLink { to: other, latency_ms, ms, .. } => {
+                let quality = Quality { latency_ms: (latency_ms, latency_ms), ..usual };
+                self.worsen(self.links(|from, to| from == node && to == other), quality, ms);
+            }
+            _ => unreachable!("{fault:?} is of another kind"),
+        }
+    }
+
     fn split(&mut self, fault: &Fault, node: u64) {
         match *fault {
             Fault::Split { ms, .. } => self.split_links(self.links(|from, to| from == node || to == node), ms),
             Fault::Mute { ms, .. } => self.split_links(self.links(|from, _| from == node), ms),
             Fault::Deaf { ms, .. } => self.split_links(self.links(|_, to| to == node), ms),
+            Fault::CutLink { to: other, ms, .. } => {
+                self.split_links(self.links(|from, to| from == node && to == other), ms)
+            }
             Fault::Halves { nodes, ms } => {
                 self.split_links(self.links(|from, to| (from <= nodes) != (to <= nodes)), ms)
             }
@@ -316,7 +333,6 @@ impl World {
     }
 
     fn fail_disk(&mut self, node: u64, fault: DiskFault) {
-        self.shared.faulty_disks.borrow_mut().insert(node_name(node));
         self.node(node).hardware.disk.fail(fault);
     }
 
@@ -334,7 +350,12 @@ impl World {
                     Place::Log => drop(self.damaged_logs.insert(node)),
                     Place::Store | Place::Segments => self.watch.borrow_mut().bit_flipped(&node_name(node)),
                 }
-                self.shared.faulty_disks.borrow_mut().insert(node_name(node));
+                self.node(node).damaged_partitions_max += match place {
+                    Place::Log => 0,
+                    Place::Segments => 1,
+                    // All partitions share the file.
+                    Place::Store => usize::from(self.plan.partitions),
+                };
                 self.node(node).excused_until.push_back(time::now() + Duration::from_millis(down_ms) + EXCUSED_FOR);
                 trace::line(format_args!("flipped bit {bit} of {} on n{node}", path.display()));
                 return disk.flip_bit(&path, bit);

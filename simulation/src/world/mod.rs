@@ -26,7 +26,7 @@ use std::time::Duration;
 /// How much longer than its load a run may take, in simulated time. What takes longer will never end.
 const OVERTIME: Duration = Duration::from_secs(600);
 
-/// How long after a failed disk operation a node may end because of it, in simulated time.
+/// How long after a failed disk operation a node may end or respond with `500` because of it, in simulated time.
 const EXCUSED_FOR: Duration = Duration::from_secs(60);
 
 /// One run.
@@ -102,8 +102,8 @@ impl World {
         loop {
             self.do_what_is_due();
             let stepped = self.network.step();
+            self.check_disks();
             self.handle_ended_nodes();
-            self.check_stores();
             self.shared.takeovers.set(self.watch.borrow().takeovers);
             if let Some(violation) = self.violation(end) {
                 return Err(violation);
@@ -254,14 +254,24 @@ impl World {
         }
     }
 
-    /// A node rebuilds a damaged partition without stopping, which must not hide that it has caused the damage itself.
-    fn check_stores(&self) {
-        for Node { name, hardware, .. } in self.nodes.values() {
-            if hardware.disk.take_marked_damaged() && !self.shared.faulty_disks.borrow().contains(name) {
-                self.shared.report(Err(Violation::new(
-                    "stays-up",
-                    format!("{name} has a damaged store without a disk fault"),
-                )));
+    /// Notes which nodes have an excuse for errors, and checks that only flipped bits damage a store. A node rebuilds a damaged partition
+    /// without stopping, which must not hide that it has caused the damage itself, for example after a failed write.
+    fn check_disks(&mut self) {
+        for node in self.nodes.values_mut() {
+            let mut failed_at = node.hardware.disk.failed_at();
+            for _ in 0..node.hardware.disk.take_new_damage_markers() {
+                let Some(left) = node.damaged_partitions_max.checked_sub(1) else {
+                    let detail = format!("{} has damage in its store that no flipped bit explains", node.name);
+                    return self.shared.report(Err(Violation::new("stays-up", detail)));
+                };
+                node.damaged_partitions_max = left;
+                node.excused_until.push_back(time::now() + EXCUSED_FOR);
+                failed_at = Some(time::now());
+            }
+            if let Some(failed_at) = failed_at {
+                let mut faulty_disks = self.shared.faulty_disks.borrow_mut();
+                let until = faulty_disks.entry(node.name.clone()).or_default();
+                *until = (*until).max(failed_at + EXCUSED_FOR);
             }
         }
     }

@@ -37,6 +37,8 @@ pub struct Node {
     pub is_stopping: bool,
     /// For each flipped bit, until when it may end because of that bit.
     pub excused_until: VecDeque<Duration>,
+    /// How many more partitions its store may find damaged because of flipped bits.
+    pub damaged_partitions_max: usize,
     /// Set when its power goes in the middle of a disk operation; the world then stops its machine.
     pub has_lost_power: Arc<AtomicBool>,
     /// After how long to start it again when it ends by itself, in ms.
@@ -72,6 +74,7 @@ impl Node {
             incarnation: 0,
             is_stopping: false,
             excused_until: VecDeque::new(),
+            damaged_partitions_max: 0,
             has_lost_power: Arc::default(),
             down_ms: RESTART_MS,
             certificates: Arc::default(),
@@ -109,6 +112,7 @@ impl Node {
             },
             join,
             partitions: plan.partitions,
+            replication_factor: plan.world.replication_factor,
             segment_bytes: plan.world.segment_kib << 10,
             log_bytes_max: plan.world.log_bytes_max(),
             checkpoint_interval: Duration::from_millis(plan.world.checkpoint_ms),

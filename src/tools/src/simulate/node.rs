@@ -27,6 +27,7 @@ pub fn start(start: NodeStart) -> LocalBoxFuture<'static, Result<(), String>> {
         join: start.join,
         node_name: start.name,
         partitions: start.partitions,
+        replication_factor: start.replication_factor.into(),
         segment_bytes: usize::try_from(start.segment_bytes).expect("a simulated file fits into memory"),
         log_bytes_max: usize::try_from(start.log_bytes_max).expect("a simulated log fits into memory"),
         checkpoint_interval: start.checkpoint_interval,
