@@ -351,14 +351,8 @@ impl Cluster {
                     .to_owned(),
             );
         }
-        let state = self.node.state();
-        for partition in state.placed_on(self.node.id()) {
-            if self.node.replica_of(partition.into()).is_none() {
-                return Err(match self.node.obstacle(partition) {
-                    Some(obstacle) => format!("partition {partition} is not open on this node: {obstacle}"),
-                    None => format!("partition {partition} is being opened or rebuilt on this node"),
-                });
-            }
+        if let Some((_, reason)) = self.closed_replicas().pop_first() {
+            return Err(reason);
         }
         let partitions = self.node.status().partitions;
         // If one partition made all nodes unready, a load balancer would cut off the healthy partitions too.
@@ -371,6 +365,36 @@ impl Cluster {
             )),
             None => Ok(()),
         }
+    }
+
+    /// Returns the partitions that are placed on this node but are not open, each with the reason. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn closed_replicas(&self) -> BTreeMap<PartitionId, String> {
+        let reason = |partition| match self.node.obstacle(partition) {
+            Some(obstacle) => format!("partition {partition} is not open on this node: {obstacle}"),
+            None => format!("partition {partition} is being opened or rebuilt on this node"),
+        };
+        let placed = self.node.state().placed_on(self.node.id()).into_iter();
+        placed
+            .filter(|partition| self.replica(*partition).is_none())
+            .map(|partition| (partition, reason(partition)))
+            .collect()
+    }
+
+    /// Returns whether no entry of a partition has been purged from this node's log. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn has_whole_log(&self, partition: PartitionId) -> bool {
+        self.node.context.log.group(partition.into()).state().purged.is_none()
+    }
+
+    /// Hands a replica's leadership over, and has the replica closed and opened again in the background. If [`Host::open`] then returns an
+    /// empty state, that state is rebuilt from the log or from another node. Not part of the stable interface.
+    #[doc(hidden)]
+    pub async fn reopen_replica(&self, partition: PartitionId) {
+        let Some(replica) = self.replica(partition) else { return };
+        self.start_hand_over(&replica).await;
+        wait_for_successor(&replica, Instant::now() + self.node.config().stall_timeout).await;
+        self.node.request_reopen(partition);
     }
 
     /// While `true`, the log leaves the free room on the disk to the product, and accepts only what fits into the files that it

@@ -6,6 +6,11 @@ use cluster_base::label::GroupLabel;
 use cluster_base::{ClusterId, GroupId, NodeId, PartitionId};
 use std::io;
 
+/// What to do if no node has a whole replica of a partition.
+pub(crate) const LOST_STORE_ADVICE: &str = "if you have a good copy of a damaged file, put it back; otherwise restore \
+    the data from a backup, or stop all nodes, save the rest with `hourmark backup --from-data-dir DIR --skip-damaged \
+    TARGET`, and restore that into a new cluster";
+
 /// Why a node does not start.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -106,8 +111,7 @@ pub enum Error {
     /// A partition's store has lost entries that its log does not have any more, and no other node has a replica.
     #[error(
         "the store of partition {partition} has lost entries that are no longer in the log, and there is no other \
-         replica to rebuild it from; restore the data directories of all nodes from backups taken at the same time, or \
-         resend the events to a new cluster"
+         replica to rebuild it from; {LOST_STORE_ADVICE}"
     )]
     StoreLost {
         /// The partition.

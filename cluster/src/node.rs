@@ -14,7 +14,7 @@ use crate::transport::Transport;
 use cluster_base::environment::{Environment, lock, read_lock, write_lock};
 use cluster_base::label::NodeLabel;
 use cluster_base::{ClusterId, GroupId, Host, NodeId, NodeState, Offset, PartitionId};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, RwLock};
 use std::time::Duration;
@@ -55,6 +55,8 @@ pub struct Node {
     replicas: RwLock<BTreeMap<GroupId, Replica>>,
     /// What keeps replicas that are placed here from being opened, as last seen.
     obstacles: Mutex<BTreeMap<PartitionId, Obstacle>>,
+    /// Replicas that the product wants closed and opened again.
+    reopen_requests: Mutex<BTreeSet<PartitionId>>,
     /// Set when the cluster is created, and never changed.
     slots: OnceLock<Arc<[PartitionId]>>,
     /// Whether other nodes say that this one was removed. A removed node does not always get the metadata that says so.
@@ -89,6 +91,7 @@ impl Node {
             donors: Donors::default(),
             replicas: RwLock::default(),
             obstacles: Mutex::default(),
+            reopen_requests: Mutex::default(),
             slots: OnceLock::new(),
             has_left: watch::Sender::new(false),
             append_retries: AtomicU64::new(0),
@@ -217,6 +220,15 @@ impl Node {
 
     fn obstacles(&self) -> MutexGuard<'_, BTreeMap<PartitionId, Obstacle>> {
         lock(&self.obstacles)
+    }
+
+    /// Asks [`crate::control::hosting`] to close a replica and to open it again.
+    pub fn request_reopen(&self, partition: PartitionId) {
+        lock(&self.reopen_requests).insert(partition);
+    }
+
+    pub fn take_reopen_requests(&self) -> BTreeSet<PartitionId> {
+        std::mem::take(&mut lock(&self.reopen_requests))
     }
 
     pub fn insert_replica(&self, group: GroupId, replica: Replica) {

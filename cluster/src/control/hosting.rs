@@ -2,7 +2,7 @@
 //! their group.
 
 use crate::control::controller;
-use crate::error::Error;
+use crate::error::{Error, LOST_STORE_ADVICE};
 use crate::node::{Node, Obstacle};
 use crate::partition::{self, FetchError, Replica};
 use crate::status::{LedReport, Report};
@@ -19,11 +19,6 @@ use tokio::time::{Instant, sleep};
 /// The first and the longest wait before a lost store is fetched again.
 const RETRY_MIN: Duration = Duration::from_millis(200);
 const RETRY_MAX: Duration = Duration::from_secs(5);
-
-/// Advice if no node has a partition's state any more.
-const LOST_EVERYWHERE: &str = ". Each node's log shows what happened to its store. If no store can be recovered, \
-                               restore the data directories of all nodes from backups taken at the same time, or \
-                               resend the events to a new cluster";
 
 /// The replicas that are being opened in the background.
 pub struct Opening {
@@ -98,7 +93,13 @@ pub async fn run(node: Arc<Node>, mut opening: Opening) {
                 came_back.insert(*partition);
             }
         }
-        // Open those that are placed here, those whose leaders list this node as a member, and those that became members again.
+        for partition in node.take_reopen_requests() {
+            if let Some(replica) = node.take_replica(partition.into()) {
+                replica.close().await;
+                came_back.insert(partition);
+            }
+        }
+        // Open those that are placed here, those whose leaders list this node as a member, and those that were closed as members.
         let listed = if has_left { BTreeSet::new() } else { partitions_of_member(&fresh_reports(&node), node.id()) };
         let wanted: BTreeSet<PartitionId> = placed.iter().chain(&listed).chain(&came_back).copied().collect();
         // Not those that are still being opened: a replica is never opened twice at a time.
@@ -201,8 +202,10 @@ async fn fetch(
             }
         }
     }
-    let advice = if gone == donors.len() { LOST_EVERYWHERE } else { "" };
-    Ok(Some(Obstacle::StoreLost(answers.join("; ") + advice)))
+    if gone == donors.len() {
+        answers.push(format!("each node's log shows what happened to its store; {LOST_STORE_ADVICE}"));
+    }
+    Ok(Some(Obstacle::StoreLost(answers.join("; "))))
 }
 
 /// Other nodes that may hold a partition: those of the placement. If it names only this node, any other one, because the partition

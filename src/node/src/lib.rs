@@ -27,7 +27,7 @@ mod reads;
 mod templates;
 
 pub use certificates::ReadFile;
-pub use hourmark_recovery::MissingPartitions;
+pub use hourmark_recovery::{AcceptedLoss, MissingPartitions};
 pub use hourmark_settings::current_settings::restored_retention;
 pub use notice::NOTICE_FILE;
 
@@ -160,7 +160,16 @@ pub async fn open_data_directories(
     scratch: &Path,
     missing: MissingPartitions,
 ) -> Result<Arc<dyn Source>, Error> {
-    hourmark_recovery::open_data_directories(directories, scratch, missing).await.map_err(recovery_error)
+    open_data_directories_with(directories, scratch, missing.into()).await
+}
+
+/// Like [`open_data_directories`], with a finer choice of what the backup may lack.
+pub async fn open_data_directories_with(
+    directories: &[PathBuf],
+    scratch: &Path,
+    accepted: AcceptedLoss,
+) -> Result<Arc<dyn Source>, Error> {
+    hourmark_recovery::open_data_directories(directories, scratch, accepted).await.map_err(recovery_error)
 }
 
 /// Like [`open_data_directories`] without copying, for the simulator. It may change these disks. Dropping the source ends the tasks
@@ -169,7 +178,7 @@ pub async fn open_stopped_nodes(
     nodes: Vec<(Environment, Engine)>,
     missing: MissingPartitions,
 ) -> Result<Arc<dyn Source>, Error> {
-    hourmark_recovery::open_stopped_nodes(nodes, missing).await.map_err(recovery_error)
+    hourmark_recovery::open_stopped_nodes(nodes, missing.into()).await.map_err(recovery_error)
 }
 
 /// Boxed, so that the node is compiled once, here, and not again in each crate that awaits [`run_with`].

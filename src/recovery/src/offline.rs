@@ -1,6 +1,7 @@
 //! The data directories of stopped nodes as the source of a backup.
 //!
-//! Of each partition, and of the metadata, the replica with the latest entry is used, as in an election.
+//! Of each partition, and of the metadata, the replica with the latest entry is used, as in an election. If that replica has damaged
+//! files, it is [salvaged](salvage) with the help of the others.
 
 use super::exports::Exports;
 use super::replay::{self, StoppedReplica};
@@ -8,7 +9,7 @@ use super::{copy, incidents, metadata};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::environment::Environment;
-use cluster::offline::{self, StoppedNode};
+use cluster::offline::{self, ReplicaLog, StoppedNode};
 use cluster::{NodeId, PartitionId, StateMachine as _};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
@@ -16,8 +17,10 @@ use hourmark_backup::cluster::{ClusterError, Export, Metadata, Page, Source};
 use hourmark_metrics::Metrics;
 use hourmark_model::domain::EventTime;
 use hourmark_model::format::{Baseline, FEATURE_LEVEL, LEVEL_BREAKDOWNS, PartitionHead, RecordTotals};
+use hourmark_model::segment::Bucket;
 use hourmark_settings::{ClusterSettings, current_settings};
-use hourmark_store::{Engine, PartitionState, Policy, SeriesLayout, Store};
+use hourmark_store::{Engine, PartitionState, Policy, SeriesLayout, Store, mark_suspect, salvage};
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -53,13 +56,33 @@ pub enum MissingPartitions {
     Empty,
 }
 
+/// What a backup may lack. Each variant includes the earlier ones, and the backup's warnings name what is missing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AcceptedLoss {
+    /// Nothing.
+    Nothing,
+    /// The routes, labels and minutes in damaged files.
+    DamagedFiles,
+    /// Whole partitions.
+    Partitions,
+}
+
+impl From<MissingPartitions> for AcceptedLoss {
+    fn from(missing: MissingPartitions) -> AcceptedLoss {
+        match missing {
+            MissingPartitions::Reject => AcceptedLoss::Nothing,
+            MissingPartitions::Empty => AcceptedLoss::Partitions,
+        }
+    }
+}
+
 /// Copies the directories into `scratch`, and replays their logs. The originals are not changed.
 ///
 /// `scratch` is an empty directory. The caller removes it after it has dropped the source.
 pub async fn open_data_directories(
     directories: &[PathBuf],
     scratch: &Path,
-    missing: MissingPartitions,
+    accepted: AcceptedLoss,
 ) -> Result<Arc<dyn Source>, Error> {
     let mut disks = Vec::new();
     for (number, original) in directories.iter().enumerate() {
@@ -69,20 +92,20 @@ pub async fn open_data_directories(
         let environment = environment.map_err(|error| failure(&format!("cannot copy {name}"), &error))?;
         disks.push(Disk { name, environment, engine: Engine::Sled { data_directory, cache_bytes: CACHE_BYTES } });
     }
-    open(disks, missing).await
+    open(disks, accepted).await
 }
 
 /// Like [`open_data_directories`] without copying, for the simulator. It may change these disks. Dropping the source ends the tasks
 /// of their environments.
 pub async fn open_stopped_nodes(
     nodes: Vec<(Environment, Engine)>,
-    missing: MissingPartitions,
+    accepted: AcceptedLoss,
 ) -> Result<Arc<dyn Source>, Error> {
     let mut disks = Vec::new();
     for (number, (environment, engine)) in nodes.into_iter().enumerate() {
         disks.push(Disk { name: format!("disk {number}"), environment, engine });
     }
-    open(disks, missing).await
+    open(disks, accepted).await
 }
 
 /// The files of a stopped node, which may be changed. Its tasks end when it is dropped.
@@ -116,15 +139,15 @@ async fn copy_directory(original: PathBuf, directory: PathBuf) -> io::Result<Env
 }
 
 /// Boxed, so that it is compiled once, here, and not again in each crate that awaits it.
-fn open(disks: Vec<Disk>, missing: MissingPartitions) -> BoxFuture<'static, Result<Arc<dyn Source>, Error>> {
+fn open(disks: Vec<Disk>, accepted: AcceptedLoss) -> BoxFuture<'static, Result<Arc<dyn Source>, Error>> {
     Box::pin(async move {
-        let source: Arc<dyn Source> = Arc::new(OfflineSource::load(disks, missing).await?);
+        let source: Arc<dyn Source> = Arc::new(OfflineSource::load(disks, accepted).await?);
         Ok(source)
     })
 }
 
 impl OfflineSource {
-    async fn load(disks: Vec<Disk>, missing: MissingPartitions) -> Result<OfflineSource, Error> {
+    async fn load(disks: Vec<Disk>, accepted: AcceptedLoss) -> Result<OfflineSource, Error> {
         let mut nodes = Vec::new();
         for disk in &disks {
             nodes.push(StoppedNode::open(&disk.environment).await.map_err(|error| disk.unreadable(&error))?);
@@ -134,11 +157,11 @@ impl OfflineSource {
         let newest = newest.metadata();
         let (mut metadata, settings) =
             read_metadata(newest).map_err(|error| failure("cannot read the cluster metadata", &error))?;
-        let mut replicas: Vec<Option<StoppedReplica>> = (0..newest.partitions).map(|_| None).collect();
+        let mut replicas: Vec<Vec<StoppedReplica>> = (0..newest.partitions).map(|_| Vec::new()).collect();
         for (disk, node) in disks.iter().zip(&nodes) {
-            disk.add_newer_replicas(node, &settings, &mut replicas).await.map_err(|error| disk.unreadable(&error))?;
+            disk.add_replicas(node, &settings, &mut replicas).await.map_err(|error| disk.unreadable(&error))?;
         }
-        if missing == MissingPartitions::Reject {
+        if accepted != AcceptedLoss::Partitions {
             check_none_is_missing(&replicas)?;
         }
         metadata.warnings.push(INCOMPLETE_WARNING.to_owned());
@@ -146,9 +169,11 @@ impl OfflineSource {
             metadata.warnings.push(ADMIN_KEY_WARNING.to_owned());
         }
         let mut states = Vec::new();
-        for (partition, replica) in replicas.into_iter().enumerate() {
-            let warning = match &replica {
-                Some(replica) => match prepare(replica, &settings, newest.partitions).await {
+        let mut losses = Vec::new();
+        for (partition, mut replicas) in replicas.into_iter().enumerate() {
+            replicas.sort_by_key(|replica| (Reverse(replica.log.last()), salvage::losses(&replica.state).len()));
+            let warning = match replicas.split_first() {
+                Some((best, others)) => match prepare(best, others, &settings, newest.partitions).await {
                     Ok(0) => format!("Partition {partition} has no writes."),
                     Ok(stamp_ms) => format!("The last write of partition {partition} is from {}.", EventTime(stamp_ms)),
                     Err(error) => return Err(failure(&format!("cannot back up partition {partition}"), &error)),
@@ -156,8 +181,18 @@ impl OfflineSource {
                 None => format!("Partition {partition} is empty, because no directory has a complete replica of it."),
             };
             metadata.warnings.push(warning);
-            states.push(replica.map(|replica| replica.state));
+            let state = replicas.first().map(|best| best.state.clone());
+            losses.extend(state.iter().flat_map(describe_losses));
+            states.push(state);
         }
+        if accepted == AcceptedLoss::Nothing && !losses.is_empty() {
+            return Err(Error::Configuration(format!(
+                "some files are damaged; put them back, add another node's directory with --from-data-dir, or pass \
+                 --skip-damaged to accept this result:\n{}",
+                losses.join("\n")
+            )));
+        }
+        metadata.warnings.extend(losses);
         let exports = Exports::new(&disks[0].environment.tasks);
         Ok(OfflineSource { states, metadata, incidents, exports, disks })
     }
@@ -220,22 +255,23 @@ impl Source for OfflineSource {
 }
 
 impl Disk {
-    /// Opens the store, and puts each of its replicas into `replicas` unless the one there is as new.
-    async fn add_newer_replicas(
+    /// Opens the store, and adds each of its usable replicas to those of its partition.
+    async fn add_replicas(
         &self,
         node: &StoppedNode,
         settings: &replay::Settings,
-        replicas: &mut [Option<StoppedReplica>],
+        replicas: &mut [Vec<StoppedReplica>],
     ) -> io::Result<()> {
         let (engine, sketch, metrics) = (self.engine.clone(), settings.sketch.clone(), Metrics::new().store.clone());
         let store = Store::open(&self.environment, engine, sketch, Policy::default(), metrics).await?;
-        for (number, best) in (0..u16::MAX).zip(replicas) {
-            let partition = PartitionId(number);
-            let state = store.open_partition(partition).await?;
-            let Some(log) = node.replica_log(partition, state.durable().position) else { continue };
-            if best.as_ref().is_none_or(|best| best.log.last() < log.last()) {
-                *best =
-                    Some(StoppedReplica { environment: self.environment.clone(), store: store.clone(), state, log });
+        for (number, replicas) in (0..u16::MAX).zip(replicas) {
+            if let Some((state, log)) = open_replica(node, &store, PartitionId(number)).await? {
+                replicas.push(StoppedReplica {
+                    environment: self.environment.clone(),
+                    store: store.clone(),
+                    state,
+                    log,
+                });
             }
         }
         Ok(())
@@ -243,6 +279,25 @@ impl Disk {
 
     fn unreadable(&self, error: &io::Error) -> Error {
         failure(&format!("cannot read {}", self.name), error)
+    }
+}
+
+/// Checks a stored replica completely, and returns it with the log that continues it; `None` if there is no such replica.
+async fn open_replica(
+    node: &StoppedNode,
+    store: &Store,
+    partition: PartitionId,
+) -> io::Result<Option<(PartitionState, ReplicaLog)>> {
+    let with_log =
+        |state: PartitionState| node.replica_log(partition, state.durable().position).map(|log| (state, log));
+    mark_suspect(&store.open_partition(partition).await?).await;
+    // A damaged replica opens empty, which loses nothing if the log is complete.
+    if let Some(whole) = with_log(store.open_partition(partition).await?) {
+        return Ok(Some(whole));
+    }
+    match salvage::open(store, partition).await {
+        Err(hourmark_store::Error::Damaged { .. }) => Ok(None),
+        salvaged => Ok(with_log(salvaged?)),
     }
 }
 
@@ -283,8 +338,8 @@ fn read_metadata(stored: &offline::Metadata) -> io::Result<(Metadata, replay::Se
     Ok((metadata.map_err(io::Error::other)?, settings))
 }
 
-fn check_none_is_missing(replicas: &[Option<StoppedReplica>]) -> Result<(), Error> {
-    let missing = replicas.iter().enumerate().filter(|(_, replica)| replica.is_none());
+fn check_none_is_missing(replicas: &[Vec<StoppedReplica>]) -> Result<(), Error> {
+    let missing = replicas.iter().enumerate().filter(|(_, replicas)| replicas.is_empty());
     let missing: Vec<String> = missing.map(|(partition, _)| partition.to_string()).collect();
     if missing.is_empty() {
         return Ok(());
@@ -297,14 +352,36 @@ fn check_none_is_missing(replicas: &[Option<StoppedReplica>]) -> Result<(), Erro
 }
 
 /// Makes a replica ready for an export. Returns the time of its last write, in ms since the epoch; 0 if it has none.
-async fn prepare(replica: &StoppedReplica, settings: &replay::Settings, partitions: u16) -> io::Result<u64> {
+async fn prepare(
+    replica: &StoppedReplica,
+    others: &[StoppedReplica],
+    settings: &replay::Settings,
+    partitions: u16,
+) -> io::Result<u64> {
     replay::replay(replica, settings).await?;
     if replica.state.is_restoring() {
         return Err(io::Error::other("it has only a part of its data, because its restore was not finished"));
     }
+    if !salvage::losses(&replica.state).is_empty() {
+        for other in others {
+            replay::replay(other, settings).await?;
+        }
+        salvage::finish(&replica.state, others.iter().map(|other| other.state.clone()).collect()).await?;
+    }
     let state = replica.state.clone();
     let read = move || state.export(partitions).map(|exporter| exporter.head().baseline.clock_ms);
     Ok(replica.environment.tasks.blocking(read).await?)
+}
+
+fn describe_losses(state: &PartitionState) -> Vec<String> {
+    let describe = |(bucket, damage)| {
+        let what = match bucket {
+            Bucket::Minutes(hour) => format!("the minutes of the hour {hour}"),
+            Bucket::Day(day) => format!("routes and labels in the day that starts at {day}"),
+        };
+        format!("Partition {} lacks {what}, but the hours of its apps are complete ({damage}).", state.id())
+    };
+    salvage::losses(state).into_iter().map(describe).collect()
 }
 
 fn failure(attempt: &str, error: &io::Error) -> Error {

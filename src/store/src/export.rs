@@ -14,7 +14,7 @@ use crate::snapshot::totals::Totals;
 use crate::state::{PartitionState, Shared};
 use hourmark_model::domain::{Coverage, Hour};
 use hourmark_model::format::{Baseline, PartitionHead, Period, Record, RecordTotals, RollupsRecord, StoredRollup};
-use hourmark_model::segment::{self, Chunk, SeriesKey};
+use hourmark_model::segment::{self, Bucket, Chunk, SeriesKey};
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::Arc;
@@ -151,8 +151,13 @@ impl Exporter {
             self.finish_period();
             return self.read_series(rows).map(|()| true);
         };
-        for ((series, window), stored) in page {
+        let lost = self.shared.lock().lost.clone();
+        for ((series, window), mut stored) in page {
             rows.add(&series, window, &stored);
+            // Otherwise queries would report the lost minutes as minutes without events.
+            if lost.contains_key(&Bucket::Minutes(window)) {
+                stored.rollup.set_has_minutes(false);
+            }
             self.add(series, window, stored);
         }
         self.rows = Some(rows);

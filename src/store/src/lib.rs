@@ -24,7 +24,7 @@
 //! sled may open damaged files without an error, so each partition is read completely some time after it was opened, and compared with
 //! its digest.
 //!
-//! Reading order: `dedup`, `state`, `blocks`, `segments`, `flush`, `rows`, `snapshot`, `read`, `maintenance`, `delete`, `export`.
+//! Reading order: `dedup`, `state`, `blocks`, `segments`, `flush`, `rows`, `snapshot`, `read`, `maintenance`, `delete`, `export`, `salvage`.
 
 mod blocks;
 mod compat;
@@ -36,6 +36,7 @@ mod flush;
 mod maintenance;
 mod read;
 pub mod rows;
+pub mod salvage;
 mod segments;
 mod snapshot;
 mod state;
@@ -52,6 +53,7 @@ pub use read::Reader;
 pub use read::scan::{scan_series, scan_totals, stored_labels};
 pub use segments::file::SEGMENTS_DIRECTORY;
 pub use state::breakdowns::StoredMinutes;
+pub use state::open::mark_suspect;
 pub use state::recent_row::RecentRow;
 pub use state::summary::Digest;
 pub use state::{Account, Gauges, PartitionState};

@@ -13,6 +13,7 @@ use crate::rows::sled::{SledRows, opening};
 use crate::rows::{journal, keys};
 use crate::segments::file::{self, Files};
 use crate::snapshot::install::remove_some;
+use crate::state::open::StoredPartition;
 use cluster_base::PartitionId;
 use cluster_base::environment::{Environment, is_exhausted, lock};
 use cluster_base::history::{self, Observation};
@@ -116,15 +117,37 @@ impl Store {
     /// Opens a partition as of its last durable flush. If it is open already, that state is closed first, without writing it
     /// out. A damaged partition opens empty, and is rebuilt from the log or from another replica.
     pub async fn open_partition(&self, id: PartitionId) -> Result<PartitionState, Error> {
-        let exclusive = self.close_partition(id).await;
-        let shared = Arc::clone(&self.shared);
-        let opened = self.shared.environment.tasks.blocking(move || shared.open_state(id)).await?;
+        self.open_partition_with(id, |stored| match stored.open() {
+            // Nothing has used the damaged state, so the node need not stop to rebuild it.
+            Err(Error::Damaged { .. }) => stored.open(),
+            opened => opened,
+        })
+        .await
+    }
+
+    pub(crate) async fn open_partition_with(
+        &self,
+        id: PartitionId,
+        open: fn(&StoredPartition) -> Result<PartitionState, Error>,
+    ) -> Result<PartitionState, Error> {
+        let known_damage = self.find(id).and_then(|state| state.shared.damaged_generation);
+        let _exclusive = self.close_partition(id).await;
+        let stored = StoredPartition {
+            id,
+            rows: Arc::clone(&self.shared.rows),
+            environment: self.shared.environment.clone(),
+            sketch: self.shared.sketch.clone(),
+            limits: Limits::default(),
+        };
+        let open = move || {
+            stored.rows.finish_interrupted()?;
+            open(&stored)
+        };
+        let opened = self.shared.environment.tasks.blocking(open).await?;
         self.lock().insert(id, opened.clone());
         self.divide_memory();
-        self.shared
-            .metrics
-            .rebuilds
-            .inc_by(u64::from(opened.shared.damaged_generation.is_some() && exclusive.is_none()));
+        let damage = opened.shared.damaged_generation;
+        self.shared.metrics.rebuilds.inc_by(u64::from(damage.is_some() && damage != known_damage));
         let tasks = &self.shared.environment.tasks;
         tasks.spawn("old rollups", opened.clone().remove_old_generations());
         self.shared.upkeeps_left.fetch_add(1, Ordering::Relaxed);
@@ -370,29 +393,6 @@ impl Store {
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<PartitionId, PartitionState>> {
         lock(&self.shared.partitions)
-    }
-}
-
-impl StoreShared {
-    fn open_state(&self, id: PartitionId) -> Result<PartitionState, Error> {
-        self.rows.finish_interrupted()?;
-        let open = || {
-            PartitionState::open(
-                id,
-                Arc::clone(&self.rows),
-                self.environment.clone(),
-                self.sketch.clone(),
-                Limits::default(),
-            )
-        };
-        match open() {
-            // Nothing has used the damaged state, so the node need not stop to rebuild it.
-            Err(error @ Error::Damaged { .. }) => {
-                tracing::error!(%error, "cannot open a partition");
-                open()
-            }
-            opened => opened,
-        }
     }
 }
 

@@ -10,6 +10,7 @@ mod erasures;
 mod labels;
 mod reads;
 mod replicas;
+mod salvage;
 mod segments;
 mod store;
 mod world;

@@ -11,7 +11,7 @@ use hourmark_console::output::Output;
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
 use hourmark_console::signals::Signals;
-use hourmark_node::{MissingPartitions, open_data_directories};
+use hourmark_node::{AcceptedLoss, open_data_directories_with};
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -56,7 +56,10 @@ pub struct Arguments {
     /// Read the data directory of a stopped node instead of a cluster. Repeat it for each surviving node
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     from_data_dir: Vec<PathBuf>,
-    /// Back up a partition as empty if no data directory has it. Its events are lost
+    /// Leave out the routes, labels and minutes in damaged files, and list what is missing. The hours of all apps are kept
+    #[arg(long, requires = "from_data_dir")]
+    skip_damaged: bool,
+    /// Back up a partition as empty if no data directory has it. Its events are lost. Implies --skip-damaged
     #[arg(long, requires = "from_data_dir")]
     allow_missing_partitions: bool,
     /// Where to put the temporary copy of the data directories [default: next to the first one]
@@ -151,10 +154,14 @@ async fn back_up_cluster(arguments: &Arguments, context: &Context) -> Result<Wri
 async fn back_up_directories(arguments: &Arguments, context: &Context) -> Result<Written, Failure> {
     create_private_files();
     let scratch = create_scratch(&arguments.from_data_dir, arguments.scratch_dir.as_deref())?;
-    let missing = if arguments.allow_missing_partitions { MissingPartitions::Empty } else { MissingPartitions::Reject };
+    let accepted = match (arguments.allow_missing_partitions, arguments.skip_damaged) {
+        (true, _) => AcceptedLoss::Partitions,
+        (false, true) => AcceptedLoss::DamagedFiles,
+        (false, false) => AcceptedLoss::Nothing,
+    };
     tell(format_args!("copying the data to {} and replaying its log", scratch.path().display()));
     let source =
-        open_data_directories(&arguments.from_data_dir, scratch.path(), missing).await.map_err(node_failure)?;
+        open_data_directories_with(&arguments.from_data_dir, scratch.path(), accepted).await.map_err(node_failure)?;
     back_up(context, &*source).await.map_err(backups::failure)
 }
 

@@ -1,8 +1,8 @@
 //! Markers in the data directory which say that stored rows are damaged.
 //!
-//! A node that finds damage leaves a marker, and stops if the partition is in use. When the partition is opened next, it is rebuilt
-//! in a new generation, from the log or from another replica, and its old rows stay until something of the new ones is durable. If
-//! the engine's own files are damaged, the whole store is moved aside.
+//! A node that finds damage leaves a marker, and stops if the partition is in use. When the partition is opened next, it is checked
+//! again. If it is still damaged, it is rebuilt in a new generation, from the log or from another replica, and its old rows stay until
+//! something of the new ones is durable. If the engine's own files are damaged, the whole store is moved aside.
 
 use super::keys::Generation;
 use crate::error::Error;

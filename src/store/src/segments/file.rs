@@ -96,6 +96,14 @@ impl Files {
         Ok(self.segment(index, Location::File(number)))
     }
 
+    /// Like [`Files::load`], and checks every page. It reads from the disk, because the page cache could hide damage.
+    pub fn check(&self, bucket: Bucket, number: u64) -> Result<Segment, Error> {
+        self.reading(number, |file| file.reread())?;
+        let segment = self.load(bucket, number)?;
+        (0..segment.pages()).try_for_each(|page| segment.read(page).map(drop))?;
+        Ok(segment)
+    }
+
     /// Returns a run of checked pages.
     pub fn run(&self, pages: Vec<Bytes>) -> Segment {
         self.segment(index_of(&pages), Location::Run(pages))

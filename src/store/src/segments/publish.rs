@@ -4,7 +4,7 @@
 //! and then the pages of a small day, which has no file.
 //! A row is always written as a whole, so it does not matter whether an earlier, failed attempt has reached the store.
 
-use super::file::{Files, Location};
+use super::file::{Files, Location, Segment};
 use super::list::{Buckets, ListChanges, Listed};
 use super::merge::MergeToFile;
 use crate::delete::tombstones::Tombstones;
@@ -32,12 +32,16 @@ struct Row {
     pages: Vec<Bytes>,
 }
 
-/// Reads the list of a generation, and the index of each file.
+/// Opens a listed file by its number, or returns `None` to leave it out.
+pub type LoadFile<'a> = dyn FnMut(&Files, Bucket, u64) -> Result<Option<Segment>, Error> + 'a;
+
+/// Reads the list of a generation, and opens each file.
 pub fn load(
     rows: &dyn RowStore,
     (partition, generation): (PartitionId, Generation),
     files: &Files,
     tombstones: &Tombstones,
+    load_file: &mut LoadFile<'_>,
 ) -> Result<Buckets, Error> {
     let (prefix, mut buckets) = (keys::key(partition, generation, &[RowKind::Segments as u8]), Buckets::new());
     for_each(rows, &prefix, &prefix_end(&prefix), |(key, value)| {
@@ -53,10 +57,9 @@ pub fn load(
             let find = |offset: &u64| tombstones.0.iter().find(|tombstone| tombstone.offset == *offset).cloned();
             let tombstones = offsets.iter().map(find).collect::<Option<_>>();
             let tombstones = tombstones.ok_or_else(|| damaged(partition, &key, "its tombstone is missing"))?;
-            buckets
-                .entry(bucket)
-                .or_default()
-                .push(Listed { segment: Arc::new(files.load(bucket, number)?), tombstones });
+            if let Some(segment) = load_file(files, bucket, number)? {
+                buckets.entry(bucket).or_default().push(Listed { segment: Arc::new(segment), tombstones });
+            }
         }
         Ok(())
     })?;

@@ -83,6 +83,16 @@ impl BreakdownTotals {
         (self.routes, &self.minutes) == (other.routes, &other.minutes)
     }
 
+    /// Returns whether it has the same cells in the buckets of days.
+    pub fn has_same_days(&self, other: &BreakdownTotals) -> bool {
+        self.routes == other.routes
+    }
+
+    /// Returns totals with the same expiry, but without cells.
+    pub fn without_cells(&self) -> BreakdownTotals {
+        BreakdownTotals { routes: Checksum::default(), minutes: BTreeMap::new(), ..*self }
+    }
+
     /// Returns what all replicas must agree on.
     pub fn compared(&self) -> BreakdownTotals {
         let mut compared = self.clone();

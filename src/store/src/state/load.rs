@@ -107,9 +107,10 @@ pub fn segments(
     environment: &Environment,
     loaded: &mut Loaded,
     sketch: &SketchConfig,
+    load_file: &mut publish::LoadFile<'_>,
 ) -> Result<(Files, SegmentList), Error> {
     let (files, mut others) = Files::open(&environment.disk, id)?;
-    let mut buckets = publish::load(rows, (id, loaded.generation), &files, &loaded.tombstones)?;
+    let mut buckets = publish::load(rows, (id, loaded.generation), &files, &loaded.tombstones, load_file)?;
     let listed: BTreeSet<u64> = buckets.values().flatten().filter_map(|listed| listed.segment.number()).collect();
     others.retain(|number| !listed.contains(number));
     // An empty state may replace a damaged one, whose files are kept until something new is durable.

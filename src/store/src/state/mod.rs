@@ -25,6 +25,7 @@ pub mod breakdowns;
 pub mod checkpoint_runs;
 pub mod freshness;
 pub mod load;
+pub mod open;
 pub mod quarantine;
 pub mod recent;
 pub mod recent_row;
@@ -35,11 +36,11 @@ pub mod tail;
 use super::blocks::Blocks;
 use super::error::Error;
 use super::rows::{RowStore, flush_since};
-use crate::dedup::{Identities, Limits};
+use crate::dedup::Identities;
 use crate::delete::tombstones::Tombstones;
 use crate::rows::damage::Damage;
+use crate::rows::keys;
 use crate::rows::keys::Generation;
-use crate::rows::{damage, keys};
 use crate::segments::file::Files;
 use crate::segments::list::SegmentList;
 use crate::snapshot::overlay::Overlay;
@@ -49,9 +50,11 @@ use cluster_base::{Durable, LogPosition, Offset, PartitionId};
 use freshness::Freshness;
 use hourmark_model::domain::{Acceptance, AppId, Erased, Expiry, Hour, Rollup, SketchConfig};
 use hourmark_model::format::{Checkpoint, Consumed, MinuteLimits, SourceId, Tally, TopicOffsets};
+use hourmark_model::segment::Bucket;
 use recent::{Amount, Recent};
+use std::collections::BTreeMap;
 use std::io;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
 use summary::{Digest, StateSummary};
@@ -77,6 +80,8 @@ pub(crate) struct Shared {
     pub sketch: SketchConfig,
     /// The generation that was found damaged, and is being replaced by a new one. Zero if its number is unknown.
     pub damaged_generation: Option<Generation>,
+    /// Whether the state is only being checked while it opens. Nothing has used it then, so damage need not stop the node.
+    is_on_trial: AtomicBool,
     /// Rollups in memory, as of `consumed`.
     pub recent: Mutex<Recent>,
     pub inner: Mutex<Inner>,
@@ -133,6 +138,8 @@ pub(crate) struct Inner {
     pub tombstones: Tombstones,
     /// The routes and minutes, as of `consumed`.
     pub segments: SegmentList,
+    /// In a [salvaged](crate::salvage) state, the buckets that lack events, each with the damage that caused this.
+    pub lost: BTreeMap<Bucket, String>,
     /// How often an erasure has changed a quarantined entry, which ends the snapshots that are being read.
     pub quarantine_changes: usize,
     /// [`Recent::dirty`], to be read without its lock.
@@ -202,86 +209,6 @@ pub struct Gauges {
 }
 
 impl PartitionState {
-    /// Opens the state as of the last durable flush, or an empty one if the rows were found damaged before. Blocks.
-    ///
-    /// After [`Error::Damaged`] the rows are marked, so the next call opens an empty state.
-    pub(crate) fn open(
-        id: PartitionId,
-        rows: Arc<dyn RowStore>,
-        environment: Environment,
-        sketch: SketchConfig,
-        limits: Limits,
-    ) -> Result<PartitionState, Error> {
-        // Which generation counts, and was it found damaged? Zero if the row that names it is damaged itself.
-        let current = match load::current(id, &*rows) {
-            Err(Error::Damaged { .. }) => Some(0),
-            current => current?,
-        };
-        damage::forget_old(&environment, id, current.unwrap_or_default())?;
-        let damage = Damage::of_rows(&environment, id, current.unwrap_or_default());
-        let damaged_generation = if damage.is_known()? { current } else { None };
-        let loaded = if let Some(damaged_generation) = damaged_generation {
-            tracing::error!(
-                partition = id.0,
-                "the stored rollups were marked as corrupt; rebuilding them from the log and from other nodes"
-            );
-            load::empty(id, &*rows, damaged_generation, limits)
-        } else {
-            load::partition(id, &*rows, limits)
-        };
-        let mark = |error: &Error| {
-            if matches!(error, Error::Damaged { .. }) {
-                damage.mark();
-            }
-        };
-        let mut loaded = loaded.inspect_err(mark)?;
-        let segments = load::segments(id, &*rows, &environment, &mut loaded, &sketch);
-        let (files, segments) = segments.inspect_err(mark)?;
-        let durable = loaded.summary.durable();
-        let (consumed, durable_position) = (loaded.summary.reached(), durable.position);
-        // All that the rows say of their age.
-        let age = environment.clock.since_epoch().saturating_sub(Duration::from_millis(loaded.summary.watermark_ms));
-        let inner = Inner {
-            generation: loaded.generation,
-            identities_at_applied: loaded.identities.untracked(),
-            identities_at_consumed: loaded.identities,
-            summary: loaded.summary,
-            tail: Tail::default(),
-            tombstones: loaded.tombstones,
-            segments,
-            quarantine_changes: 0,
-            recent_dirty: Amount::default(),
-            share: None,
-            has_failed_write: false,
-            durable,
-            epoch: 0,
-            snapshots: Vec::new(),
-            condition: Condition::Sound,
-            is_changing: false,
-            freshness: Freshness::new(age),
-            behind_since: loaded.is_outdated.then(Instant::now),
-            applied_bytes: 0,
-            consumed_bytes: 0,
-            durable_bytes: 0,
-        };
-        let shared = Shared {
-            id,
-            rows,
-            files,
-            environment,
-            sketch,
-            damaged_generation,
-            recent: Mutex::default(),
-            inner: Mutex::new(inner),
-            long_holds: AtomicUsize::new(0),
-            writing: Arc::default(),
-            compacting: tokio::sync::Mutex::default(),
-            consumed: watch::channel(consumed).0,
-            durable: watch::channel(durable_position).0,
-        };
-        Ok(PartitionState { shared: Arc::new(shared) })
-    }
-
     /// Which partition it is.
     pub fn id(&self) -> PartitionId {
         self.shared.id
@@ -480,7 +407,9 @@ impl Shared {
 
     /// Stops the node if an error says that a row of `generation` is damaged.
     pub fn report(&self, generation: Generation, error: &Error) {
-        Damage::of_rows(&self.environment, self.id, generation).report(error);
+        if !self.is_on_trial.load(Ordering::Relaxed) {
+            Damage::of_rows(&self.environment, self.id, generation).report(error);
+        }
     }
 }
 

@@ -10,6 +10,7 @@ use crate::rows::keys::{self, RowKind};
 use crate::rows::{Row, RowBatch};
 use crate::segments::convert::OldKey;
 use crate::snapshot::{TYPE_END, TYPE_HEADER, TYPE_ROWS, VERSION};
+use crate::state::open::StoredPartition;
 use crate::state::recent_row::rollup_hash;
 use crate::state::summary::StateSummary;
 use cluster_base::StateMachine;
@@ -89,7 +90,14 @@ fn old_disk(world: &World, all: &[super::breakdowns::Event], change: impl Fn(&mu
 }
 
 fn open(disk: &MemoryDisk) -> Result<PartitionState, Error> {
-    PartitionState::open(PARTITION, journal(disk), environment(disk), SKETCH.clone(), Limits::default())
+    StoredPartition {
+        id: PARTITION,
+        rows: journal(disk),
+        environment: environment(disk),
+        sketch: SKETCH.clone(),
+        limits: Limits::default(),
+    }
+    .open()
 }
 
 /// Replicas compare their minutes from the next checkpoint with runs on.
@@ -106,7 +114,15 @@ async fn a_conversion_keeps_every_result_wherever_it_is_interrupted() {
     let whole = old.after(Crash::Kill);
     let rows = journal(&whole);
     let first = whole.operations();
-    PartitionState::open(PARTITION, rows, environment(&whole), SKETCH.clone(), Limits::default()).unwrap();
+    StoredPartition {
+        id: PARTITION,
+        rows,
+        environment: environment(&whole),
+        sketch: SKETCH.clone(),
+        limits: Limits::default(),
+    }
+    .open()
+    .unwrap();
     for cut_at in first..=whole.operations() {
         let disk = old.after(Crash::Kill);
         disk.cut_at(cut_at);

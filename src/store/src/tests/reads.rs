@@ -2,11 +2,11 @@
 
 use super::disk::{Crash, MemoryDisk};
 use super::world::{CACHE_BYTES, Log, Replica, SKETCH, app, environment, events, journal, open_state};
-use crate::PartitionState;
 use crate::dedup::{Limits, SEQUENCES_MIN};
 use crate::rows::sled::SledRows;
 use crate::rows::{Row, RowBatch, RowStore, Visit};
 use crate::snapshot::install::Checker;
+use crate::state::open::StoredPartition;
 use cluster_base::{Begun, Committed, LogPosition, Offset, Payload, StateMachine};
 use hourmark_model::domain::{Hour, Rollup};
 use hourmark_model::format::{Entry, codec};
@@ -308,7 +308,8 @@ async fn sled_serves_reads_and_snapshots_while_it_is_written() {
             cluster_base::environment::Tasks::new(Arc::new(cluster_base::environment::ThreadPool::default()));
         let rows: Arc<dyn RowStore> = Arc::new(SledRows::open(&path, 1, CACHE_BYTES).unwrap());
         let (limits, sketch) = (Limits::default(), SKETCH.clone());
-        let state = PartitionState::open(super::world::PARTITION, rows.clone(), environment, sketch, limits);
+        let state =
+            StoredPartition { id: super::world::PARTITION, rows: rows.clone(), environment, sketch, limits }.open();
         (state.unwrap(), rows)
     };
     let (state, rows) = open();

@@ -7,6 +7,7 @@ use crate::dedup::Limits;
 use crate::error::Error;
 use crate::segments::list::{Buckets, Listed};
 use crate::segments::merge::MergeToFile;
+use crate::state::open::StoredPartition;
 use crate::{PartitionState, SEGMENTS_DIRECTORY};
 use cluster_base::StateMachine;
 use cluster_base::environment::{Access, Disk};
@@ -177,17 +178,27 @@ async fn any_damage_of_a_file_is_found_and_the_partition_is_rebuilt() {
         if let Some(bytes) = &damaged {
             disk.create(&path, Access::Cached).unwrap().write_at(&mut [IoSlice::new(bytes)], 0).unwrap();
         }
-        let found = match PartitionState::open(
-            PARTITION,
-            journal(&disk),
-            environment(&disk),
-            SKETCH.clone(),
-            Limits::default(),
-        ) {
+        let found = match (StoredPartition {
+            id: PARTITION,
+            rows: journal(&disk),
+            environment: environment(&disk),
+            sketch: SKETCH.clone(),
+            limits: Limits::default(),
+        })
+        .open()
+        {
             Ok(state) => state.verify().await.map(drop),
             Err(error) => Err(error),
         };
         assert!(matches!(found, Err(Error::Damaged { .. })), "{damaged:?}: {found:?}");
+
+        let mut restored = Replica::of(disk.after(Crash::Kill), world.replicas[1].state.clone());
+        restored.restart(Crash::Kill);
+        upkeep(&restored.state).await.unwrap();
+        let _ = restored.disk.remove(&path);
+        restored.disk.create(&path, Access::Cached).unwrap().write_at(&mut [IoSlice::new(&good)], 0).unwrap();
+        restored.restart(Crash::Kill);
+        assert_eq!(restored.state.verify().await.unwrap(), world.replicas[0].state.digest(), "the file was put back");
 
         let mut rebuilt = Replica::of(disk, world.replicas[1].state.clone());
         rebuilt.restart(Crash::Kill);

@@ -9,7 +9,8 @@ use crate::rows::damage::Damage;
 use crate::rows::guarded::GuardedRows;
 use crate::rows::sled::SledRows;
 use crate::rows::{Row, RowBatch, RowStore, Visit, keys};
-use crate::{Engine, Error, PartitionState, Policy, Store};
+use crate::state::open::StoredPartition;
+use crate::{Engine, Error, Policy, Store};
 use cluster_base::environment::{Disk, Environment, SystemDisk};
 use cluster_base::{Begun, Pace, PartitionId, StateMachine};
 use hourmark_metrics::Metrics;
@@ -465,7 +466,17 @@ async fn a_flipped_bit_in_the_files_of_sled_is_found_out() {
     let open = || {
         let rows: Arc<dyn RowStore> = Arc::new(SledRows::open(&path, 1, CACHE_BYTES).unwrap());
         let environment = environment(&MemoryDisk::default());
-        (PartitionState::open(PARTITION, rows.clone(), environment, SKETCH.clone(), Limits::default()), rows)
+        (
+            StoredPartition {
+                id: PARTITION,
+                rows: rows.clone(),
+                environment,
+                sketch: SKETCH.clone(),
+                limits: Limits::default(),
+            }
+            .open(),
+            rows,
+        )
     };
     let (state, rows) = open();
     let replica = Replica::of(MemoryDisk::default(), state.unwrap());

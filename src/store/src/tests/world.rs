@@ -5,6 +5,7 @@ use crate::dedup::Limits;
 use crate::rows::RowStore;
 use crate::rows::journal::JournalRows;
 use crate::state::PartitionState;
+use crate::state::open::StoredPartition;
 use bytes::Bytes;
 use cluster_base::environment::{Clock, Environment, SystemEntropy, TaskRunner, Tasks, TcpNetwork, WallClock};
 use cluster_base::{Committed, LogPosition, NodeId, Offset, PartitionId, Payload, SnapshotChunks, StateMachine, Term};
@@ -68,7 +69,7 @@ pub fn journal(disk: &MemoryDisk) -> Arc<dyn RowStore> {
 
 pub fn open_state(disk: &MemoryDisk, rows: Arc<dyn RowStore>, limits: &Limits) -> PartitionState {
     let environment = environment(disk);
-    PartitionState::open(PARTITION, rows, environment, SKETCH.clone(), limits.clone()).unwrap()
+    StoredPartition { id: PARTITION, rows, environment, sketch: SKETCH.clone(), limits: limits.clone() }.open().unwrap()
 }
 
 /// An event: numbers of its app and hour, and its value.
