@@ -77,6 +77,14 @@ groups:
           summary: "{{ $labels.job }} has quarantined acknowledged events, so queries do not include them"
           runbook: docs/operations/runbook.md#entries-are-quarantined
 
+      - alert: HourmarkDamagedFiles
+        expr: hourmark_store_damaged_files{job="hourmark"} > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has damaged files that it could not repair"
+          runbook: docs/operations/runbook.md#a-file-is-damaged
+
       - alert: HourmarkWritesRejected
         expr: |
           sum by (job) (rate(hourmark_ingest_refused_total{job="hourmark"}[5m]))

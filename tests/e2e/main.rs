@@ -8,6 +8,7 @@ mod buckets;
 mod cli;
 mod clients;
 mod cluster;
+mod damage;
 mod dev;
 mod erase;
 mod exit_codes;

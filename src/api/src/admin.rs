@@ -196,8 +196,37 @@ pub struct DigestResponse {
     /// The ID of the responding node.
     #[schema(example = 1)]
     pub node_id: u64,
-    /// One digest per replica, sorted by partition.
+    /// One digest per open replica, sorted by partition.
     pub partitions: Vec<Digest>,
+}
+
+/// A check in which a node reads the files of all its replicas.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct FileCheck {
+    /// The number of the check. Pass it as `check` to keep waiting for the result.
+    pub number: u64,
+    /// The result for each replica that the node should have, sorted by partition; null while the check is running.
+    pub replicas: Option<Vec<ReplicaCheck>>,
+}
+
+/// The result of checking one replica.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ReplicaCheck {
+    /// The partition.
+    pub partition: u16,
+    /// Why the replica is not known to be whole; null if it is whole.
+    pub problem: Option<String>,
+}
+
+/// The response of `/v1/digest`. [`DigestResponse`] cannot gain a field, because programs may construct it.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct CheckedDigests {
+    /// The released fields.
+    #[serde(flatten)]
+    pub digests: DigestResponse,
+    /// Absent if the request did not ask for a check, or if the node is too old for one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub check: Option<FileCheck>,
 }
 
 /// The digest of a replica, and counts of the events in its log: `events` = `counted` + `duplicate` + `quarantined` +

@@ -18,8 +18,8 @@ pub use access::{
     TokensRevoked,
 };
 pub use admin::{
-    ClusterResponse, Digest, DigestResponse, NodeChange, NodeResponse, NodeState, PartitionResponse,
-    QuarantineResponse, QuarantinedEntry, SecurityResponse, SettingsResponse,
+    CheckedDigests, ClusterResponse, Digest, DigestResponse, FileCheck, NodeChange, NodeResponse, NodeState,
+    PartitionResponse, QuarantineResponse, QuarantinedEntry, ReplicaCheck, SecurityResponse, SettingsResponse,
 };
 pub use bad_records::{BadRecordResponse, BadRecordsResponse};
 pub use erasures::{AppRange, EraseRequest, EraseResponse, FOREVER, RANGES_MAX, parse_retention};

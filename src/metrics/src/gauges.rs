@@ -109,6 +109,7 @@ pub struct GaugeCollector {
     health: Arc<Mutex<HealthGauges>>,
     minutes: Arc<Mutex<BTreeMap<u16, MinuteGauges>>>,
     sources: Arc<Mutex<BTreeMap<String, SourceGauges>>>,
+    damaged_files: Arc<Mutex<u64>>,
     /// `None` while the node starts. A zero would trigger the alert for missing backups.
     last_backup_seconds: Arc<Mutex<Option<u64>>>,
 }
@@ -127,6 +128,12 @@ impl GaugeCollector {
     /// Replaces the stored minutes, by partition.
     pub fn show_minutes(&self, minutes: BTreeMap<u16, MinuteGauges>) {
         *lock(&self.minutes) = minutes;
+    }
+
+    /// Replaces the number of damaged files. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn show_damaged_files(&self, count: u64) {
+        *lock(&self.damaged_files) = count;
     }
 
     /// Replaces the Unix time of the last backup.
@@ -167,6 +174,9 @@ impl Collector for GaugeCollector {
             let labels = [("member", member.name.as_str()), ("member_id", &id.to_string())];
             ConstGauge::new(u64::from(member.is_alive)).encode(family.encode_family(&labels)?)?;
         }
+        let help = "Segment files that are damaged or missing, and have not been repaired yet";
+        let damaged_files = encoder.encode_descriptor("store_damaged_files", help, None, MetricType::Gauge)?;
+        ConstGauge::new(*lock(&self.damaged_files)).encode(damaged_files)?;
         if let Some(seconds) = *lock(&self.last_backup_seconds) {
             let name = "backup_last_success_timestamp";
             let help = "Unix time at which the cluster's last successful backup began, or 0 if there was none";

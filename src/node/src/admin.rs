@@ -1,17 +1,18 @@
 //! Serves the requests of operators with data from all parts of the node.
 
+use super::checks::Checks;
 use super::exposure::Exposure;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::environment::{DiskUsage, Environment};
 use cluster::{Cluster, NodeId, Offset, PartitionId};
-use hourmark_api::{Digest, QuarantinedEntry, SecurityResponse, SettingsResponse};
+use hourmark_api::{Digest, FileCheck, QuarantinedEntry, SecurityResponse, SettingsResponse};
 use hourmark_metrics::{Gauges, HealthGauges, MemberGauges, MinuteGauges, PartitionGauges, ReplicationGauges};
 use hourmark_model::format::Quarantined;
 use hourmark_query::Query;
 use hourmark_server::admin::{Progress, Source};
 use hourmark_settings::ClusterSettings;
-use hourmark_store::{Account, PartitionState, Store};
+use hourmark_store::{Account, PartitionState, Store, damaged_files};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -27,6 +28,8 @@ pub struct NodeSource {
     pub query: Query,
     /// This node's replicas.
     pub store: Store,
+    /// Reads their files on request.
+    pub checks: Checks,
     /// Settings that all nodes share.
     pub settings: ClusterSettings,
     /// Knows what is open to the network.
@@ -93,7 +96,9 @@ impl Source for NodeSource {
 
     async fn digests(&self) -> Result<Vec<Digest>, String> {
         let partitions = self.store.partitions().into_iter();
-        let digests = partitions.map(|partition| {
+        // The store has an empty state in place of a lost one.
+        let open = partitions.filter(|partition| self.cluster.replica(partition.id()).is_some());
+        let digests = open.map(|partition| {
             let Account { digest, events, tally, pending, erased } = partition.account();
             Digest {
                 partition: partition.id().0,
@@ -108,6 +113,14 @@ impl Source for NodeSource {
             }
         });
         Ok(digests.collect())
+    }
+
+    async fn check_files(&self, number: Option<u64>) -> Option<FileCheck> {
+        Some(self.checks.poll(number).await)
+    }
+
+    fn damaged_files(&self) -> usize {
+        self.store.partitions().iter().map(damaged_files).sum()
     }
 
     async fn quarantined(&self, entries_max: usize) -> Result<Vec<QuarantinedEntry>, String> {

@@ -211,6 +211,10 @@ async fn scrub(cluster: Cluster, store: Store, pause_min: Duration) {
         let is_copied = store.begin_scrub().await;
         copying = begun.elapsed();
         let scrubbed = async {
+            // Until all replicas are rebuilt, a store that was moved aside may be the last copy.
+            if cluster.closed_replicas().is_empty() {
+                store.remove_asides().await?;
+            }
             if is_copied? {
                 cluster.scrub_log().await;
                 store.end_scrub().await?;
@@ -218,7 +222,7 @@ async fn scrub(cluster: Cluster, store: Store, pause_min: Duration) {
             }
             io::Result::Ok(())
         };
-        if let Err(error) = scrubbed.await.and(store.remove_asides().await) {
+        if let Err(error) = scrubbed.await {
             tracing::warn!(%error, "cannot scrub erased data from this node's files; retrying later");
         }
     }

@@ -1,6 +1,7 @@
 //! What the cluster needs from the product: state machines for partitions, and responses to other nodes.
 
 use super::brokers;
+use super::checks::{self, Checks};
 use super::outcomes;
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -36,6 +37,7 @@ pub struct ProductHost {
     kafka_address: OnceLock<String>,
     sources: OnceLock<Arc<Supervisor>>,
     backups: OnceLock<Replicas>,
+    checks: OnceLock<Checks>,
 }
 
 impl ProductHost {
@@ -61,6 +63,7 @@ impl ProductHost {
             kafka_address: OnceLock::new(),
             sources: OnceLock::new(),
             backups: OnceLock::new(),
+            checks: OnceLock::new(),
         }
     }
 
@@ -110,6 +113,11 @@ impl ProductHost {
         self.backups.get_or_init(|| replicas);
     }
 
+    /// Checks this node's files for other nodes from now on.
+    pub fn serve_checks(&self, checks: Checks) {
+        self.checks.get_or_init(|| checks);
+    }
+
     /// Starts to serve the queries of other nodes.
     pub fn serve_with(&self, led: PartitionReader) {
         // An error would mean a second call, but a node calls this once.
@@ -151,6 +159,10 @@ impl Host for ProductHost {
         if hourmark_recovery::is_request(&request) {
             let Some(replicas) = self.backups.get() else { return Bytes::new() };
             return replicas.serve(partition, &request).await;
+        }
+        if checks::is_request(&request) {
+            let Some(checks) = self.checks.get() else { return Bytes::new() };
+            return checks.serve(&request).await;
         }
         if let Some(store) = self.store.get().filter(|_| outcomes::is_request(&request)) {
             return outcomes::serve(store, partition, &request).await;

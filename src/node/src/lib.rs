@@ -10,6 +10,7 @@ mod append;
 mod apps;
 mod brokers;
 mod certificates;
+mod checks;
 mod commands;
 mod erasing;
 mod exposure;
@@ -24,6 +25,7 @@ mod partition;
 #[cfg(feature = "planted-bugs")]
 mod planted;
 mod reads;
+mod repair;
 mod templates;
 
 pub use certificates::ReadFile;
@@ -35,6 +37,7 @@ use admin::NodeSource;
 use append::ClusterAppend;
 use apps::ClusterApps;
 use certificates::Files;
+use checks::Checks;
 use cluster::environment::Environment;
 use cluster::tls::Tls;
 use cluster::{Cluster, log::LogConfig};
@@ -287,6 +290,7 @@ impl Node {
             cluster: cluster.clone(),
             query: query.clone(),
             store: store.clone(),
+            checks: start_checks(environment, &cluster, &store, &host),
             settings,
             exposure: Exposure::announce(node_config, &gate, &cluster, &metrics.access),
             notice: notice::read(&config.data_dir, &read_file),
@@ -390,6 +394,13 @@ async fn start_aggregation(
     Aggregation::start(environment.clone(), bounds, metrics.aggregate.clone(), find, led)
         .await
         .map_err(|error| Error::Failed(format!("cannot start aggregation: {error}")))
+}
+
+fn start_checks(environment: &Environment, cluster: &Cluster, store: &Store, host: &ProductHost) -> Checks {
+    let checks = Checks::start(environment, cluster, store);
+    host.serve_checks(checks.clone());
+    repair::start(environment, cluster, store);
+    checks
 }
 
 fn start_erasing(

@@ -19,14 +19,16 @@
 //! - Replicas with equal `consumed` have equal [`Digest`]s, no matter when they restarted, flushed or installed a snapshot.
 //! - A broken invariant, such as an event that is not accounted for or a damaged row, stops the node. It never becomes a response.
 //!
-//! When a node finds a damaged row or segment, it leaves a marker in the data directory and stops. At the next start that partition is empty, and
-//! is rebuilt from the log or from a peer's snapshot. A store that does not open is moved aside, and all its partitions are rebuilt.
-//! sled may open damaged files without an error, so each partition is read completely some time after it was opened, and compared with
-//! its digest.
+//! When a node needs a damaged row or segment, it leaves a marker in the data directory and stops. If the partition is still damaged at the
+//! next start, it opens empty, and is rebuilt from the log or from a peer's snapshot. A store that does not open is moved aside, and all its
+//! partitions are rebuilt. sled may open damaged files without an error, and files decay, so each partition is read completely and compared
+//! with its digest: shortly after it was opened, and then regularly.
 //!
-//! Reading order: `dedup`, `state`, `blocks`, `segments`, `flush`, `rows`, `snapshot`, `read`, `maintenance`, `delete`, `export`, `salvage`.
+//! Reading order: `dedup`, `state`, `blocks`, `segments`, `flush`, `rows`, `snapshot`, `read`, `maintenance`, `check`, `delete`, `export`,
+//! `salvage`.
 
 mod blocks;
+mod check;
 mod compat;
 mod dedup;
 mod delete;
@@ -44,6 +46,7 @@ mod store;
 #[cfg(test)]
 mod tests;
 
+pub use check::damaged_files;
 pub use dedup::{EDGE_SPAN, IDLE_HOURS, SEQUENCES_MIN};
 pub use delete::instances::days_with_instances;
 pub use error::Error;

@@ -37,7 +37,7 @@ impl PartitionState {
             let _turn = turn.lock().await;
             let work = async {
                 if !is_verified {
-                    self.verify().await?;
+                    self.check_stored().await?;
                     is_verified = true;
                     tracing::debug!(partition = self.shared.id.0, "verified the stored rollups");
                 }

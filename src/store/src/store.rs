@@ -37,6 +37,11 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 /// How long compactions pause when the disk has no room for them.
 const COMPACTION_PAUSE: Duration = Duration::from_secs(30);
 
+/// The pause after a background check is this many times as long as the check, which thus takes 0.5% of the time.
+const CHECK_PAUSE_FACTOR: u32 = 200;
+const CHECK_PAUSE_MIN: Duration = Duration::from_mins(1);
+const CHECK_PAUSE_MAX: Duration = Duration::from_hours(24);
+
 /// How long a store that was moved aside is kept.
 const ASIDE_MS: u64 = 7 * 24 * MS_PER_HOUR;
 
@@ -111,6 +116,7 @@ impl Store {
         let writer = store.clone();
         environment.tasks.spawn("rollup write-out", async move { writer.run_flushes().await });
         environment.tasks.spawn("segment compaction", store.clone().run_compactions());
+        environment.tasks.spawn("rollup checks", store.clone().run_checks());
         Ok(store)
     }
 
@@ -369,6 +375,31 @@ impl Store {
                     self.shared.environment.tasks.fail(format!("cannot flush rollups: {error}"));
                     return;
                 }
+            }
+        }
+    }
+
+    /// Reads all stored data of a partition, and compares it with its checksums and its digest. Damaged rows stop the node, but damaged
+    /// segment files do not. Not part of the stable interface.
+    #[doc(hidden)]
+    pub async fn check(&self, id: PartitionId) -> Result<(), Error> {
+        let _turn = self.shared.upkeep.lock().await;
+        self.find(id).ok_or(Error::Closed)?.check_stored().await
+    }
+
+    /// Checks all partitions again and again, so that damage is found while other replicas are still whole.
+    async fn run_checks(self) {
+        let mut reading = Duration::ZERO;
+        loop {
+            tokio::time::sleep((CHECK_PAUSE_FACTOR * reading).clamp(CHECK_PAUSE_MIN, CHECK_PAUSE_MAX)).await;
+            reading = Duration::ZERO;
+            for state in self.partitions() {
+                let _turn = self.shared.upkeep.lock().await;
+                let begun = Instant::now();
+                if let Err(Error::Rows(error)) = state.check_stored().await {
+                    tracing::warn!(partition = state.id().0, %error, "cannot check the stored rollups; retrying later");
+                }
+                reading += begun.elapsed();
             }
         }
     }

@@ -56,7 +56,8 @@ impl Fake {
                         "partition": 0, "consumed_offset": 40, "digest": "abc",
                         "events": 12, "counted": 6, "duplicate": 2, "quarantined": 1, "pending": 3,
                     }]);
-                    axum::Json(json!({"node_id": 1, "partitions": partitions}))
+                    let check = json!({"number": 1, "replicas": [{"partition": 0, "problem": null}]});
+                    axum::Json(json!({"node_id": 1, "partitions": partitions, "check": check}))
                 }),
             )
             .with_state(state.clone());

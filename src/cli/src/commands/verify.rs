@@ -1,5 +1,7 @@
-//! `hourmark verify`: checks that all replicas are identical and that every event is accounted for. Digests and counters are
-//! compared between replicas at the same offset. With a target, it checks a backup instead.
+//! `hourmark verify`: checks that all replicas are whole and identical, and that every event is accounted for. Digests and counters
+//! are compared between replicas at the same offset. With a target, it checks a backup instead.
+
+mod files;
 
 use crate::backups::{self, Storage, Summary};
 use crate::cluster_view;
@@ -26,15 +28,18 @@ const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
 /// Check the replicas of a cluster, or a backup
 ///
-/// Requests a digest of each replica from every node. Replicas at the same `consumed_offset` must have the same digest.
+/// Every node reads the stored data of its replicas, and compares it with its checksums. The command waits for that, however
+/// long it takes. A node repairs damaged files by itself if a whole copy exists.
+///
+/// The command then requests a digest of each replica. Replicas at the same `consumed_offset` must have the same digest.
 /// Every event in the log must be counted, a duplicate, quarantined or pending. Pending events come after
 /// `consumed_offset` and are counted at the next checkpoint. JSON output also shows how many counted events were erased
 /// or have expired. A sampled event counts once here, whatever its weight.
 ///
 /// While events are arriving, replicas can be at different offsets. The command retries until the offsets match.
 ///
-/// The exit code is 1 if a check fails, if the offsets do not match before the timeout, or if a node does not respond.
-/// In the last case, the other nodes are still compared.
+/// The exit code is 1 if a check fails, if a replica is not open, if the offsets do not match before the timeout, or if a node
+/// does not respond. In the last case, the other nodes are still compared.
 ///
 /// With TARGET, the command needs no cluster. It reads every file of a backup, and checks the checksums and the totals.
 /// The exit code is 1 if the backup is damaged, and 3 if there is no backup.
@@ -75,6 +80,8 @@ struct Comparison {
     replicas: Vec<Replica>,
     /// Names of nodes that did not respond.
     not_compared: Vec<String>,
+    /// Replicas that are damaged, are not open, or could not be read.
+    problems: Vec<files::Problem>,
 }
 
 #[derive(Debug, Serialize)]
@@ -93,6 +100,8 @@ enum Finding {
     Unbalanced,
     /// Two replicas at the same offset have different digests.
     Different,
+    /// Some replica is not known to be whole.
+    Damaged,
     /// Not known yet, because replicas are at different offsets.
     Moving,
 }
@@ -108,11 +117,20 @@ async fn execute(arguments: &Arguments) -> Outcome {
         return verify_backup(arguments, target).await;
     }
     let client = arguments.connection.client()?;
+    let view = cluster_view::fetch(&client, arguments.timeout).await?;
+    let findings = files::check(&client, &view, arguments.timeout / 2).await?;
     let give_up = Instant::now() + arguments.timeout;
     loop {
         let view = cluster_view::fetch(&client, time_left(give_up)).await?;
-        let (replicas, not_compared) = fetch_digests(&client, &view, give_up).await?;
-        let comparison = Comparison { not_compared, ..compare(replicas) };
+        let (replicas, mut not_compared) = fetch_digests(&client, &view, give_up).await?;
+        // A node that has found damaged rows stops, and may be back by now.
+        let is_unchecked = |node: &&NodeView| findings.silent.contains(&node.id) && !not_compared.contains(&node.name);
+        let unchecked: Vec<String> = holders(&view).filter(is_unchecked).map(|node| node.name.clone()).collect();
+        not_compared.extend(unchecked);
+        let mut comparison = Comparison { not_compared, ..compare(replicas) };
+        if !findings.problems.is_empty() {
+            comparison.verdict = Finding::Damaged;
+        }
         if comparison.verdict == Finding::Moving && Instant::now() + POLL_INTERVAL < give_up {
             tokio::time::sleep(POLL_INTERVAL).await;
             continue;
@@ -120,6 +138,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
         if view.feature_level >= Some(LEVEL_BACKUPS) && is_restoring(&client).await {
             return Err(Failure::new(Exit::Failed, RESTORING_MESSAGE));
         }
+        comparison.problems = findings.problems;
         return show(&comparison, &NodeNames::of(&view), arguments.output.format());
     }
 }
@@ -163,8 +182,7 @@ async fn fetch_digests(
     view: &ClusterView,
     give_up: Instant,
 ) -> Result<(Vec<Replica>, Vec<String>), Failure> {
-    let holders = view.nodes.iter().filter(|node| view.partitions.iter().any(|known| may_hold(known, node.id)));
-    let requests = holders.map(|node| async move { (node, fetch_digest(client, view, node, give_up).await) });
+    let requests = holders(view).map(|node| async move { (node, fetch_digest(client, view, node, give_up).await) });
     let (mut replicas, mut silent) = (Vec::new(), Vec::new());
     for (node, result) in join_all(requests).await {
         let response = match result {
@@ -215,6 +233,10 @@ fn mistaken(names: &NodeNames, node: &NodeView, responder: u64) -> Failure {
     Failure::new(Exit::Failed, message)
 }
 
+fn holders(view: &ClusterView) -> impl Iterator<Item = &NodeView> {
+    view.nodes.iter().filter(|node| view.partitions.iter().any(|known| may_hold(known, node.id)))
+}
+
 /// Whether a node has a replica of a partition. Without a leader the members are unknown, so it may.
 fn may_hold(partition: &PartitionView, node: u64) -> bool {
     let PartitionView { leader, replicas, voters, learners, .. } = partition;
@@ -236,7 +258,7 @@ fn compare(mut replicas: Vec<Replica>) -> Comparison {
         Finding::Identical
     };
     replicas.sort_by_key(|replica| (replica.digest.partition, replica.node));
-    Comparison { verdict: finding, replicas, not_compared: Vec::new() }
+    Comparison { verdict: finding, replicas, not_compared: Vec::new(), problems: Vec::new() }
 }
 
 /// Whether every event of the log is accounted for.
@@ -280,9 +302,10 @@ fn show(comparison: &Comparison, names: &NodeNames, format: Format) -> Outcome {
         tell(format_args!("{erased} of the counted events were erased or have expired"));
     }
     let silent = comparison.not_compared.iter().map(|name| format!("{name} did not respond, so it was not compared"));
-    let silent: Vec<_> = silent.collect();
+    let problems = comparison.problems.iter().map(|found| format!("{}: {}", names.name(found.node), found.problem));
+    let details: Vec<_> = silent.chain(problems).collect();
     let message = match comparison.verdict {
-        Finding::Identical if silent.is_empty() => {
+        Finding::Identical if details.is_empty() => {
             tell("all replicas are identical, and every event is accounted for");
             return Ok(());
         }
@@ -293,12 +316,16 @@ fn show(comparison: &Comparison, names: &NodeNames, format: Format) -> Outcome {
              events in the log"
         }
         Finding::Different => "the replicas differ: they have different digests at the same offset",
+        Finding::Damaged => {
+            "not all replicas are whole; nodes repair them if a whole copy exists, so retry in a few minutes, and otherwise \
+             see \"A file is damaged\" in the runbook"
+        }
         Finding::Moving => {
             "the replicas did not reach the same offset in time; retry with a longer --timeout, or when fewer events \
              are arriving"
         }
     };
-    let lines: Vec<_> = silent.iter().map(String::as_str).chain([message]).collect();
+    let lines: Vec<_> = details.iter().map(String::as_str).chain([message]).collect();
     Err(Failure::new(Exit::Failed, lines.join("\n")))
 }
 

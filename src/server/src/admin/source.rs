@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::{NodeId, PartitionId};
-use hourmark_api::{Digest, QuarantinedEntry, SecurityResponse, SettingsResponse};
+use hourmark_api::{Digest, FileCheck, QuarantinedEntry, SecurityResponse, SettingsResponse};
 use hourmark_metrics::{Gauges, HealthGauges, MinuteGauges};
 use std::collections::BTreeMap;
 
@@ -35,6 +35,18 @@ pub trait Source: Send + Sync + 'static {
 
     /// Digests of this node's replicas, by partition.
     async fn digests(&self) -> Result<Vec<Digest>, String>;
+
+    /// Waits briefly for the check with this number, or for a new one. Not part of the stable interface.
+    #[doc(hidden)]
+    async fn check_files(&self, _number: Option<u64>) -> Option<FileCheck> {
+        None
+    }
+
+    /// Returns how many files are known to be damaged. Not part of the stable interface.
+    #[doc(hidden)]
+    fn damaged_files(&self) -> usize {
+        0
+    }
 
     /// The quarantined entries of this node's replicas, by partition and offset; at most `entries_max`.
     async fn quarantined(&self, entries_max: usize) -> Result<Vec<QuarantinedEntry>, String>;

@@ -12,7 +12,7 @@
 use crate::error::Error;
 use bytes::Bytes;
 use cluster_base::PartitionId;
-use cluster_base::environment::{Access, Disk, File};
+use cluster_base::environment::{Access, Disk, File, is_exhausted};
 use hourmark_model::format;
 use hourmark_model::format::codec::{self, put_bytes, put_varint};
 use hourmark_model::segment::{Bucket, Chunk, PageReader, PageWriter, SeriesKey};
@@ -157,7 +157,8 @@ impl Files {
         file.and_then(|file| read(&*file)).map_err(|error| match error.kind() {
             io::ErrorKind::NotFound => self.damaged(number, "it is missing"),
             io::ErrorKind::UnexpectedEof => self.damaged(number, "it is truncated"),
-            _ => Error::Rows(error),
+            _ if is_exhausted(&error) => Error::Rows(error),
+            kind => Error::Rows(io::Error::new(kind, format!("cannot read {}: {error}", self.path(number).display()))),
         })
     }
 

@@ -322,6 +322,10 @@ struct Chunks(Option<Capture>);
 impl SnapshotChunks for Chunks {
     async fn next(&mut self) -> io::Result<Option<Bytes>> {
         let mut capture = self.0.take().ok_or_else(|| io::Error::other("the snapshot has already failed"))?;
+        // Reading the file would stop this node, which still has everything else.
+        if let Some(damage) = capture.shared.lock().damaged_files.first() {
+            return Err(damaged(capture.shared.id, &[], damage).into());
+        }
         let tasks = capture.shared.environment.tasks.clone();
         let (capture, chunk) = tasks
             .blocking(move || {

@@ -138,6 +138,8 @@ pub(crate) struct Inner {
     pub tombstones: Tombstones,
     /// The routes and minutes, as of `consumed`.
     pub segments: SegmentList,
+    /// What the last check has found wrong with the files of these segments, one message for each file.
+    pub damaged_files: Vec<String>,
     /// In a [salvaged](crate::salvage) state, the buckets that lack events, each with the damage that caused this.
     pub lost: BTreeMap<Bucket, String>,
     /// How often an erasure has changed a quarantined entry, which ends the snapshots that are being read.

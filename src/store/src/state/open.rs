@@ -100,6 +100,7 @@ impl StoredPartition {
             tail: Tail::default(),
             tombstones: loaded.tombstones,
             segments,
+            damaged_files: Vec::new(),
             lost: BTreeMap::new(),
             quarantine_changes: 0,
             recent_dirty: Amount::default(),

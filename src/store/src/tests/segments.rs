@@ -8,9 +8,11 @@ use crate::error::Error;
 use crate::segments::list::{Buckets, Listed};
 use crate::segments::merge::MergeToFile;
 use crate::state::open::StoredPartition;
-use crate::{PartitionState, SEGMENTS_DIRECTORY};
+use crate::{Engine, PartitionState, Policy, SEGMENTS_DIRECTORY, Store, damaged_files};
 use cluster_base::StateMachine;
 use cluster_base::environment::{Access, Disk};
+use futures::FutureExt;
+use hourmark_metrics::Metrics;
 use hourmark_model::domain::{Hour, Selection};
 use hourmark_model::format::{MinuteLimits, golden};
 use hourmark_model::segment::Bucket;
@@ -18,6 +20,7 @@ use hourmark_scan::RouteFilter;
 use std::io::IoSlice;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 fn some_events(round: u32) -> Vec<Event> {
     (0..40)
@@ -209,4 +212,23 @@ async fn any_damage_of_a_file_is_found_and_the_partition_is_rebuilt() {
             (world.replicas[0].state.digest(), names.len())
         );
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn damage_long_after_a_start_is_found_in_the_background_and_does_not_stop_the_node() {
+    let world = busy_world().await;
+    upkeep(&world.replicas[1].state).await.unwrap();
+    let disk = world.replicas[1].disk.after(Crash::Kill);
+    let environment = environment(&disk);
+    let store =
+        Store::open(&environment, Engine::Journal, SKETCH.clone(), Policy::default(), Metrics::new().store.clone());
+    let replica = Replica::of(disk, store.await.unwrap().open_partition(PARTITION).await.unwrap());
+    tokio::time::sleep(Duration::from_mins(5)).await;
+    assert_eq!(damaged_files(&replica.state), 0);
+
+    replica.disk.remove(&Path::new(SEGMENTS_DIRECTORY).join(&files(&replica)[0])).unwrap();
+    tokio::time::sleep(Duration::from_mins(2)).await;
+    assert_eq!(damaged_files(&replica.state), 1);
+    assert!(replica.state.snapshot().await.unwrap().chunks.next().await.is_err(), "it is no source for a rebuild");
+    assert_eq!(environment.tasks.failed().now_or_never(), None);
 }

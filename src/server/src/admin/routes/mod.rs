@@ -15,25 +15,27 @@ mod state;
 pub mod templates;
 
 use super::source::{Progress, Source};
-use crate::http::description::Binary;
-use crate::http::{Endpoints, Problem};
+use crate::http::description::{Binary, add_field};
+use crate::http::{Endpoints, Problem, read_parameters};
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
-use axum::http::{StatusCode, header};
+use axum::http::{StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{delete, get, put};
 use axum::{Json, Router};
 use cluster::{NodeId, PartitionId, PartitionStatus};
 use futures::future::join_all;
-use hourmark_api::{ClusterResponse, DigestResponse, NodeResponse, PartitionResponse, QuarantineResponse};
+use hourmark_api::{
+    CheckedDigests, ClusterResponse, DigestResponse, FileCheck, NodeResponse, PartitionResponse, QuarantineResponse,
+};
 use hourmark_metrics::Metrics;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use state::{Admin, RETRY_AFTER};
 use std::num::ParseIntError;
 use std::str::FromStr;
 use std::sync::Arc;
-use utoipa::openapi::{ObjectBuilder, RefOr, Schema, Type};
-use utoipa::{OpenApi, ToSchema};
+use utoipa::openapi::{ObjectBuilder, Ref, Type};
+use utoipa::{IntoParams, OpenApi, ToSchema};
 
 /// Limit for the quarantined entries of an answer.
 const ENTRIES_MAX: usize = 1000;
@@ -54,16 +56,14 @@ pub fn endpoints(source: Arc<dyn Source>, metrics: Metrics) -> Endpoints {
     Endpoints { routes, openapi: description(), shortcut: None }
 }
 
-/// Describes the routes, including the field that [`ClusterWithNotice`] adds.
+/// Describes the routes, including the fields that [`ClusterWithNotice`] and [`CheckedDigests`] add.
 fn description() -> utoipa::openapi::OpenApi {
     let mut openapi = Api::openapi();
-    let schema = openapi.components.as_mut().and_then(|components| components.schemas.get_mut("ClusterAnswer"));
-    if let Some(RefOr::T(Schema::Object(cluster))) = schema {
-        let text = "A label for the dashboard: the first line of `notice.txt` in the responding node's data directory. \
-                    Absent if there is no such file.";
-        let notice = ObjectBuilder::new().schema_type(Type::String).description(Some(text));
-        cluster.properties.insert("notice".to_owned(), notice.into());
-    }
+    let text = "A label for the dashboard: the first line of `notice.txt` in the responding node's data directory. \
+                Absent if there is no such file.";
+    let notice = ObjectBuilder::new().schema_type(Type::String).description(Some(text));
+    add_field(&mut openapi, "ClusterAnswer", "notice", notice);
+    add_field(&mut openapi, "DigestAnswer", "check", Ref::from_schema_name("FileCheck"));
     openapi
 }
 
@@ -71,6 +71,7 @@ fn description() -> utoipa::openapi::OpenApi {
 #[openapi(
     paths(health, readiness, metrics::metrics_text, cluster, digest, quarantine, quarantined_entry,
         nodes::remove, nodes::drain, nodes::undrain),
+    components(schemas(FileCheck)),
     tags((name = "operation", description = "Health checks, monitoring and cluster administration"))
 )]
 struct Api;
@@ -164,16 +165,30 @@ fn partition(status: PartitionStatus, progress: Option<Progress>) -> PartitionRe
     }
 }
 
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+struct DigestParameters {
+    /// Also read the replicas' files. `new` starts a check, and the number of a running check waits up to a second for its result.
+    #[param(pattern = "^(new|[0-9]+)$")]
+    check: Option<String>,
+}
+
 /// Returns the digests of this node's replicas.
 ///
 /// Replicas with the same consumed offset must have the same digest.
-#[utoipa::path(get, path = "/v1/digest", tag = "operation", responses(
+#[utoipa::path(get, path = "/v1/digest", tag = "operation", params(DigestParameters), responses(
     (status = 200, description = "The digests, sorted by partition", body = DigestResponse),
+    (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
     (status = 500, description = "`internal`: a replica cannot be read", body = Problem, content_type = "application/problem+json")
 ))]
-async fn digest(State(admin): State<Admin>) -> Result<Json<DigestResponse>, Problem> {
+async fn digest(State(admin): State<Admin>, uri: Uri) -> Result<Json<CheckedDigests>, Problem> {
+    let check = match read_parameters::<DigestParameters>(&uri)?.check.as_deref() {
+        None => None,
+        Some("new") => admin.source.check_files(None).await,
+        Some(text) => admin.source.check_files(number("check", text)?).await,
+    };
     let partitions = admin.source.digests().await.map_err(unreadable)?;
-    Ok(Json(DigestResponse { node_id: admin.source.status().node.0, partitions }))
+    Ok(Json(CheckedDigests { digests: DigestResponse { node_id: admin.source.status().node.0, partitions }, check }))
 }
 
 /// Lists the log entries that could not be aggregated.

@@ -1,0 +1,64 @@
+//! Rebuilds replicas in which a check has found damaged files, while the node keeps running.
+//!
+//! A replica is given up only when a whole copy is known to exist. Until then it keeps serving, because it may be the best one left.
+
+use super::checks::is_whole_at;
+use cluster::environment::{Backoff, Environment};
+use cluster::{Cluster, PartitionId};
+use futures::future::join_all;
+use hourmark_store::{PartitionState, Store, damaged_files, mark_suspect};
+use std::time::Duration;
+use tokio::time::sleep;
+
+/// How often to look for damage that a check has noted. The pause grows while no repair is possible, because each attempt makes other
+/// nodes read their files.
+const PAUSE_MIN: Duration = Duration::from_secs(2);
+const PAUSE_MAX: Duration = Duration::from_mins(10);
+
+/// Starts the task.
+pub fn start(environment: &Environment, cluster: &Cluster, store: &Store) {
+    let (cluster, store) = (cluster.clone(), store.clone());
+    environment.tasks.spawn("repair", async move {
+        loop {
+            sleep(PAUSE_MIN).await;
+            let mut pauses = Backoff::new(PAUSE_MIN, PAUSE_MAX);
+            while let damaged @ [_, ..] = &damaged_replicas(&store)[..] {
+                for state in damaged {
+                    repair(&cluster, state).await;
+                }
+                sleep(pauses.next_wait()).await;
+            }
+        }
+    });
+}
+
+fn damaged_replicas(store: &Store) -> Vec<PartitionState> {
+    store.partitions().into_iter().filter(|state| damaged_files(state) > 0).collect()
+}
+
+async fn repair(cluster: &Cluster, state: &PartitionState) {
+    let partition = state.id();
+    if cluster.has_whole_log(partition) || may_copy_from_peer(cluster, partition).await {
+        tracing::warn!(%partition, "repairing a replica with damaged files");
+        mark_suspect(state).await;
+        cluster.reopen_replica(partition).await;
+    }
+}
+
+/// Returns whether another node has a whole replica, and whether it is this node's turn to copy it.
+async fn may_copy_from_peer(cluster: &Cluster, partition: PartitionId) -> bool {
+    let peers =
+        cluster.holders(partition).into_iter().filter(|node| *node != cluster.node_id() && cluster.is_alive(*node));
+    let checked = join_all(peers.map(|node| async move { (node, is_whole_at(cluster, node, partition).await) })).await;
+    let status = cluster.status().partitions.into_iter().find(|status| status.id == partition);
+    let in_sync = status.map(|status| status.replicas).unwrap_or_default();
+    if !checked.iter().any(|(node, is_whole)| *is_whole && in_sync.contains(node)) {
+        tracing::error!(
+            %partition,
+            "cannot repair damaged files, because no other node has a whole replica; see \"A file is damaged\" in the runbook"
+        );
+        return false;
+    }
+    // A replica does not vote while it is rebuilt. Damaged replicas take turns, so that the partition keeps its majority.
+    checked.iter().all(|(node, is_whole)| *is_whole || *node > cluster.node_id())
+}
