@@ -1,6 +1,7 @@
 //! Erasing and retention, as people use them after an accident.
 
-use crate::support::{Answer, Node, event, eventually, hourmark, request, single, three, three_with};
+use crate::support::{Answer, Node, event, eventually, four, hourmark, request, serve, single, three, three_with};
+use jiff::{Timestamp, ToSpan as _};
 use serde_json::json;
 use std::path::Path;
 use std::process::Command;
@@ -324,4 +325,46 @@ fn an_erased_route_leaves_every_file_but_its_events_still_count() {
     eventually("no file has it", || (!is_named()).then_some(()));
     assert_eq!(routes(node), json!([["(other)", 2], ["/cart", 1]]));
     assert_eq!((node.query("/v1/apps/shop/summary"), run(node, "verify").0), (before, 0));
+}
+
+/// Sends an outage of the app `acme-shop`, and waits for its incident.
+fn open_incident(node: &Node) {
+    let timestamp = (Timestamp::now() - 8.minutes()).to_string();
+    let failure = json!({"app_id": "acme-shop", "timestamp": timestamp, "response_time_ms": 5, "status": 500});
+    node.post_surely("p", 1, &format!("{failure}\n").repeat(100));
+    eventually("an incident", || node.query("/v1/incidents").to_string().contains("acme-shop").then_some(()));
+}
+
+#[test]
+fn an_erased_name_leaves_the_audit_log_and_nodes_without_a_replica() {
+    let cluster = four(&["--write-out-interval", "1s"]);
+    let node = &cluster.nodes[0];
+    cluster.nodes.iter().for_each(Node::wait_for_breakdowns);
+    open_incident(node);
+    for line in
+        ["slo set acme-shop --objective 99", "slo remove acme-shop", "notify mute acme-shop", "notify unmute acme-shop"]
+    {
+        assert_eq!(run(node, line).0, 0, "{line}");
+    }
+    let directories = ["n1", "n2", "n3", "n4"].map(|name| cluster.directory.path().join(name));
+    let has_name = |path| Command::new("grep").args(["-rqsF", "acme-shop"]).arg(path).status().unwrap().success();
+    eventually("every node has the name", || directories.iter().all(has_name).then_some(()));
+    assert_eq!(run(node, "erase acme-shop -n").1, "would erase 100 events in 1 hour of 1 app, and 1 incident\n");
+    assert_eq!(run(node, "erase acme-shop --yes").0, 0);
+    eventually("no node has the name", || (!directories.iter().any(has_name)).then_some(()));
+}
+
+#[test]
+fn an_incident_whose_events_have_expired_is_still_something_to_erase() {
+    let found = json!({
+        "apps": 0, "hours": 0, "events": 0, "incidents": 1, "dry_run": true, "repeated": false, "token": "", "pending_nodes": [],
+    });
+    let server = serve(axum::Router::new().route("/v1/erase", axum::routing::post(async move || axum::Json(found))));
+    for (flags, code, message) in
+        [(&[][..], 2, "would permanently erase 1 incident"), (&["--yes"], 0, "erased 1 incident")]
+    {
+        let ran = hourmark(&[&["erase", "acme", "--server", &server], flags].concat());
+        let told = String::from_utf8(ran.stderr).unwrap();
+        assert!(ran.status.code() == Some(code) && told.contains(message), "{told}");
+    }
 }

@@ -76,3 +76,14 @@ pub struct EraseResponse {
     /// may return erased data.
     pub pending_nodes: Vec<u64>,
 }
+
+/// The response of the routes that erase. [`EraseResponse`] cannot gain a field, because programs may construct it.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Erasure {
+    /// The released fields.
+    #[serde(flatten)]
+    pub rollups: EraseResponse,
+    /// The number of incidents that name the erased data.
+    #[serde(default)]
+    pub incidents: u64,
+}

@@ -22,7 +22,7 @@ pub use admin::{
     PartitionResponse, QuarantineResponse, QuarantinedEntry, ReplicaCheck, SecurityResponse, SettingsResponse,
 };
 pub use bad_records::{BadRecordResponse, BadRecordsResponse};
-pub use erasures::{AppRange, EraseRequest, EraseResponse, FOREVER, RANGES_MAX, parse_retention};
+pub use erasures::{AppRange, EraseRequest, EraseResponse, Erasure, FOREVER, RANGES_MAX, parse_retention};
 pub use incidents::{
     CreatedReceiver, ErrorBudget, FailingReceiver, IncidentList, Link, LinkList, Mute, MuteList, NewMute, NewReceiver,
     NotificationHealth, ObjectiveDefinition, ObjectiveList, ObjectiveStatus, ReceiverKind, ReceiverList,

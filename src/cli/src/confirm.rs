@@ -82,13 +82,17 @@ async fn tell_of_nodes(client: &Client, nodes: &[u64], what: &str) {
 
 /// Returns how many events, hours and apps an erasure covers, in words.
 pub fn amount(response: &EraseResponse) -> String {
-    let counted = |count: u64, what: &str| format!("{count} {what}{}", if count == 1 { "" } else { "s" });
     format!(
         "{} in {} of {}",
         counted(response.events, "event"),
         counted(response.hours, "hour"),
         counted(response.apps, "app")
     )
+}
+
+/// Returns a count with its noun, in the singular or the plural.
+pub fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 /// A key for one request and its retries.

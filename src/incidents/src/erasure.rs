@@ -5,26 +5,31 @@
 use crate::state::{State, Tracked};
 use hourmark_detect::{Closure, Ending, Finding, Group, Incident};
 use hourmark_model::domain::{AppId, ErasedSeries, EventTime, Hour, LabelName, LabelValue, Minute, Route, Selection};
+use std::collections::BTreeSet;
 
 /// The name of the counter of erasures.
 const ERASURES: &str = "erasures";
 
 impl State {
     /// Returns a number that grows with each erasure. A round that began before one may have read the erased names.
-    pub(crate) fn erasures(&self) -> u64 {
+    pub fn erasures(&self) -> u64 {
         self.counters.get(ERASURES).copied().unwrap_or(0)
+    }
+
+    /// Returns how many incidents an erasure would remove, including those that only a pending notification still has.
+    pub fn count_erased(&self, selection: &Selection, series: Option<&ErasedSeries>, now: EventTime) -> u64 {
+        let recorded = self.incidents.values().map(|tracked| &tracked.incident);
+        let pending = self.outbox.values().map(|notification| &notification.incident);
+        let named = pending.filter(|incident| **incident != without_names(incident, series));
+        let erased = recorded.chain(named).filter(|incident| is_selected(incident, selection, series, now));
+        erased.map(|incident| incident.id).collect::<BTreeSet<_>>().len() as u64
     }
 
     /// Always writes, so that it cannot succeed on an outdated state that lacks an incident.
     pub(crate) fn erase(&mut self, selection: &Selection, series: Option<&ErasedSeries>, now: EventTime) {
         let erasures = self.erasures() + 1;
         self.counters.put(ERASURES, erasures);
-        let is_erased = |incident: &Incident| {
-            let finding = &incident.finding;
-            let end = incident.closure.map_or(Hour(now.hour().0 + 1), |closure| closure.end.next_hour());
-            let hours = finding.start.hour()..end.max(Hour(finding.start.hour().0 + 1));
-            selection.overlaps(finding.app.as_str(), &hours) && series.is_none_or(|series| names(finding, series))
-        };
+        let is_erased = |incident: &Incident| is_selected(incident, selection, series, now);
         let closure = Some(Closure { end: Minute::at(now), closed: now, ending: Ending::Expired });
         for (key, Tracked { incident, .. }) in self.incidents.rows().iter() {
             if is_erased(incident) && !self.is_commit_full() {
@@ -38,6 +43,13 @@ impl State {
             }
         }
     }
+}
+
+fn is_selected(incident: &Incident, selection: &Selection, series: Option<&ErasedSeries>, now: EventTime) -> bool {
+    let finding = &incident.finding;
+    let end = incident.closure.map_or(Hour(now.hour().0 + 1), |closure| closure.end.next_hour());
+    let hours = finding.start.hour()..end.max(Hour(finding.start.hour().0 + 1));
+    selection.overlaps(finding.app.as_str(), &hours) && series.is_none_or(|series| names(finding, series))
 }
 
 fn names(finding: &Finding, series: &ErasedSeries) -> bool {

@@ -185,7 +185,10 @@ fn erased_names_leave_the_records_and_their_incidents_are_still_closed() {
     stored.change(|state| state.erase(&until(Hour(u32::MAX)), Some(&ErasedSeries::Value(label.clone())), NOW));
     assert!(!stored.has_text("acme"));
     assert_eq!(stored.pending("ops"), ["Opened cart", "Opened login", "Closed cart"]);
+    let count = |stored: &Stored| stored.state().count_erased(&until(Hour(u32::MAX)), None, NOW);
+    assert_eq!(count(&stored), 2, "only notifications still name cart");
     stored.change(|state| state.erase(&until(Hour(u32::MAX)), None, NOW));
+    assert_eq!(count(&stored), 0);
     assert!(!stored.has_text("login") && !stored.has_text("cart"));
     assert_eq!(stored.pending("ops")[3], "Closed (erased)");
 }

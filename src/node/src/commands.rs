@@ -245,6 +245,10 @@ impl Eraser for Commands {
         self.give_to_all(command, Some(&series), key).await
     }
 
+    fn count_incidents(&self, selection: &Selection, series: Option<&ErasedSeries>) -> u64 {
+        self.incidents.state().count_erased(selection, series, self.incidents.now())
+    }
+
     fn expiry(&self) -> Expiry {
         let none = || Expiry { now: EventTime(self.environment.clock.stamp_ms()).hour(), ..Expiry::default() };
         self.settings.expiry().map_or_else(none, |expiry| Expiry::clone(&expiry))

@@ -5,6 +5,7 @@ use cluster::Cluster;
 use cluster::environment::Environment;
 use cluster::history::{self, Observation};
 use futures::future::join_all;
+use hourmark_incidents::Incidents;
 use hourmark_kafka::bad_records::BadRecords;
 use hourmark_metrics::RejectionCounts;
 use hourmark_model::domain::{ErasedSeries, Expiry, Hour, Selection};
@@ -34,7 +35,7 @@ const SCRUB_PAUSE_MAX: Duration = Duration::from_hours(24);
 /// and sled reuses the space of expired rows in the meantime.
 const COMPACTION_CHECK_INTERVAL: Duration = Duration::from_hours(24);
 
-/// A node does not learn of erasures in partitions of which it has no replica. So it removes the metrics of apps that have had no
+/// A node does not learn what is erased in partitions of which it has no replica. So it removes the metrics of apps that have had no
 /// rejected lines for this long, and bad Kafka records of this age, which takes at most twice as long.
 const IDLE_APP_INTERVAL: Duration = Duration::from_hours(12);
 
@@ -45,6 +46,7 @@ pub struct ErasureTasks {
     pub store: Store,
     pub commands: Arc<Commands>,
     pub settings: CurrentSettings,
+    pub incidents: Incidents,
     /// Its series name apps.
     pub rejections: RejectionCounts,
     /// The raw values of some Kafka records.
@@ -56,10 +58,45 @@ impl ErasureTasks {
     pub fn start(self, environment: &Environment, scrub_pause: Duration) {
         environment.tasks.spawn("sweep", sweep(self.store.clone(), self.rejections.clone(), self.bad_records.clone()));
         environment.tasks.spawn("compaction", compact(self.store.clone(), self.settings.clone()));
-        environment.tasks.spawn("scrub", scrub(self.cluster.clone(), self.store.clone(), scrub_pause));
+        environment.tasks.spawn("scrub", self.clone().scrub(scrub_pause));
         environment.tasks.spawn("minute expiry", self.clone().expire_minutes());
         environment.tasks.spawn("instance expiry", self.clone().expire_instances());
         environment.tasks.spawn("expiry", self.expire());
+    }
+
+    async fn scrub(self, pause_min: Duration) {
+        let mut copying = Duration::ZERO;
+        loop {
+            sleep((SCRUB_PAUSE_FACTOR * copying).max(pause_min).min(SCRUB_PAUSE_MAX)).await;
+            let is_copied;
+            (is_copied, copying) = self.store.begin_timed_scrub().await;
+            let scrubbed = async { self.scrub_log(is_copied?).await };
+            if let Err(error) = scrubbed.await.and(self.remove_asides().await) {
+                tracing::warn!(%error, "cannot scrub erased data from this node's files; retrying later");
+            }
+        }
+    }
+
+    async fn remove_asides(&self) -> io::Result<()> {
+        // Until all replicas are rebuilt, a store that was moved aside may be the last copy.
+        if self.cluster.closed_replicas().is_empty() { self.store.remove_asides().await } else { Ok(()) }
+    }
+
+    /// Scrubs the log after the store was copied, and after any erasure in the cluster: incidents bring names into the log of every node,
+    /// also of one that has no replica of their app.
+    async fn scrub_log(&self, is_copied: bool) -> io::Result<()> {
+        let erasures = self.incidents.state().erasures();
+        if !is_copied && self.store.scrubbed_erasures().await? == erasures {
+            return Ok(());
+        }
+        self.cluster.scrub_log().await;
+        self.store.set_scrubbed_erasures(erasures).await?;
+        // Otherwise the next round reports the completion.
+        if is_copied || self.incidents.state().erasures() == erasures {
+            self.store.end_scrub().await?;
+            history::record(Observation::FilesScrubbed);
+        }
+        Ok(())
     }
 
     /// Triggers a checkpoint in each partition that this node leads and whose minutes exceed their limits.
@@ -200,31 +237,6 @@ impl CompactionCheck {
             *self = CompactionCheck { revision: Some(expiry.revision), at: now };
         }
         is_due
-    }
-}
-
-async fn scrub(cluster: Cluster, store: Store, pause_min: Duration) {
-    let mut copying = Duration::ZERO;
-    loop {
-        sleep((SCRUB_PAUSE_FACTOR * copying).max(pause_min).min(SCRUB_PAUSE_MAX)).await;
-        let begun = Instant::now();
-        let is_copied = store.begin_scrub().await;
-        copying = begun.elapsed();
-        let scrubbed = async {
-            // Until all replicas are rebuilt, a store that was moved aside may be the last copy.
-            if cluster.closed_replicas().is_empty() {
-                store.remove_asides().await?;
-            }
-            if is_copied? {
-                cluster.scrub_log().await;
-                store.end_scrub().await?;
-                history::record(Observation::FilesScrubbed);
-            }
-            io::Result::Ok(())
-        };
-        if let Err(error) = scrubbed.await {
-            tracing::warn!(%error, "cannot scrub erased data from this node's files; retrying later");
-        }
     }
 }
 

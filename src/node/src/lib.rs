@@ -413,12 +413,13 @@ fn start_erasing(
     kafka: &Kafka,
 ) -> Arc<dyn Eraser> {
     let settings = CurrentSettings::new(cluster, environment);
-    let commands = Arc::new(Commands::new(cluster, environment, settings.clone(), incidents));
+    let commands = Arc::new(Commands::new(cluster, environment, settings.clone(), incidents.clone()));
     let erasing = ErasureTasks {
         cluster: cluster.clone(),
         store: store.clone(),
         commands: commands.clone(),
         settings,
+        incidents,
         rejections: metrics.ingest.rejections.clone(),
         bad_records: kafka.bad_records.clone(),
     };

@@ -275,15 +275,34 @@ impl Store {
     /// If rows were erased since the last scrub, replaces the store's files by ones without their bytes, and returns `true`. That
     /// repeats, also after a restart, until [`Store::end_scrub`] is called. `StorageFull` if there is no room for the copy.
     pub async fn begin_scrub(&self) -> io::Result<bool> {
+        self.begin_timed_scrub().await.0
+    }
+
+    /// Like [`Store::begin_scrub`], and returns how long the copy took, without the wait for other upkeep. Not part of the stable interface.
+    #[doc(hidden)]
+    pub async fn begin_timed_scrub(&self) -> (io::Result<bool>, Duration) {
         let _turn = self.shared.upkeep.lock().await;
-        self.with_rows(|shared| {
+        let begun = Instant::now();
+        let is_copied = self.with_rows(|shared| {
             if !remains::begin_scrub(&*shared.rows)? {
                 return Ok(false);
             }
             let free_bytes = shared.environment.disk.usage().map_or(0, |usage| usage.free_bytes);
             if shared.rows.scrub(free_bytes)? { Ok(true) } else { Err(io::ErrorKind::StorageFull.into()) }
-        })
-        .await
+        });
+        (is_copied.await, begun.elapsed())
+    }
+
+    /// Returns how many of the cluster's erasures this node's log has been scrubbed of. Not part of the stable interface.
+    #[doc(hidden)]
+    pub async fn scrubbed_erasures(&self) -> io::Result<u64> {
+        self.with_rows(|shared| remains::scrubbed_erasures(&*shared.rows)).await
+    }
+
+    /// Sets what [`Store::scrubbed_erasures`] returns; durable on return. Not part of the stable interface.
+    #[doc(hidden)]
+    pub async fn set_scrubbed_erasures(&self, count: u64) -> io::Result<()> {
+        self.with_rows(move |shared| remains::set_scrubbed_erasures(&*shared.rows, count)).await
     }
 
     /// Notes that no other file has these bytes either. Logs the completion, unless a later erasure needs another scrub.
@@ -307,7 +326,10 @@ impl Store {
     }
 
     /// Changes the rows on a thread for blocking work. Any error but a full disk stops the node.
-    async fn with_rows<T: Send + 'static>(&self, work: fn(&StoreShared) -> io::Result<T>) -> io::Result<T> {
+    async fn with_rows<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&StoreShared) -> io::Result<T> + Send + 'static,
+    ) -> io::Result<T> {
         let (shared, tasks) = (Arc::clone(&self.shared), &self.shared.environment.tasks);
         tasks.blocking(move || work(&shared)).await.inspect_err(|error| {
             if !is_exhausted(error) && !self.shared.is_closing.load(Ordering::Relaxed) {
@@ -420,6 +442,11 @@ impl Store {
             }
             tokio::time::sleep(pause).await;
         }
+    }
+
+    #[cfg(test)]
+    pub(crate) fn upkeep(&self) -> &tokio::sync::Mutex<()> {
+        &self.shared.upkeep
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<PartitionId, PartitionState>> {

@@ -141,6 +141,11 @@ impl<S: Sync> FromRequestParts<S> for Audit {
     }
 }
 
+/// Returns how a record refers to a name that can be erased. The audit log outlives erasures, so it must not have the name itself.
+pub(crate) fn hashed_name(name: &str) -> String {
+    format!("sha256:{}", SecretHash::of(name.as_bytes()).short())
+}
+
 fn bounded(what: &str) -> String {
     let mut kept: String = what.chars().filter(|letter| !letter.is_control()).take(WHAT_MAX).collect();
     kept.extend(what.chars().nth(WHAT_MAX).map(|_| '…'));

@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use cluster::NodeId;
 use hourmark_model::domain::{
-    Erased, ErasedSeries, Expiry, LabelSettings, MinuteRetention, ProducerId, Retention, Window,
+    Erased, ErasedSeries, Expiry, LabelSettings, MinuteRetention, ProducerId, Retention, Selection, Window,
 };
 use hourmark_model::format::{Command, Token};
 use std::collections::BTreeSet;
@@ -23,6 +23,12 @@ pub trait Eraser: Send + Sync + 'static {
         _key: Option<ProducerId>,
     ) -> Result<Outcome, CommandError> {
         Err(CommandError::Unavailable("this node cannot erase routes or labels".to_owned()))
+    }
+
+    /// Returns how many incidents an erasure would remove, as far as this node knows. Not part of the stable interface.
+    #[doc(hidden)]
+    fn count_incidents(&self, _selection: &Selection, _series: Option<&ErasedSeries>) -> u64 {
+        0
     }
 
     /// The retention as far as this node knows it, now.

@@ -1,5 +1,6 @@
 //! Checks the values that several of these routes accept.
 
+use crate::access::hashed_name;
 use crate::http::Problem;
 use axum::http::uri::Authority;
 use hourmark_incidents::Apps;
@@ -18,6 +19,15 @@ pub fn apps(app_id: Option<String>, prefix: Option<String>) -> Result<Apps, Prob
         }
         (None, Some(text)) => Ok(Apps { text: checked_prefix(text)?, is_prefix: true }),
         _ => Err(Problem::bad_parameter("app_id", "exactly one of `app_id` and `prefix` is required")),
+    }
+}
+
+/// Describes apps for the audit log.
+pub fn audited(apps: &Apps) -> String {
+    match (apps.is_prefix, apps.text.as_str()) {
+        (true, "") => apps.to_string(),
+        (true, prefix) => format!("apps with prefix {}", hashed_name(prefix)),
+        (false, app) => format!("app {}", hashed_name(app)),
     }
 }
 

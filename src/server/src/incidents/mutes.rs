@@ -1,6 +1,6 @@
 //! `/v1/mutes`: suspends the notifications about some apps.
 
-use super::input::{apps, keep_empty};
+use super::input::{apps, audited, keep_empty};
 use crate::access::Audit;
 use crate::http::{Problem, read_json, read_parameters};
 use axum::Json;
@@ -43,7 +43,7 @@ pub async fn set_mute(
     let apps = apps(given.app_id, given.prefix)?;
     let until = given.duration.map(|duration| end(&duration, incidents.now())).transpose()?;
     let limit = until.map(|until| format!(" until {until}")).unwrap_or_default();
-    audit.begin(&format!("mute {apps}{limit}"), false).await?;
+    audit.begin(&format!("mute {}{limit}", audited(&apps)), false).await?;
     incidents.mute(&apps, until).await?;
     Ok(Json(MuteList { mutes: incidents.state().mutes(incidents.now()) }))
 }
@@ -64,7 +64,7 @@ pub async fn remove_mute(
 ) -> Result<Json<MuteList>, Problem> {
     let given: Removal = read_parameters(&uri)?;
     let apps = apps(given.app_id, given.prefix)?;
-    audit.begin(&format!("unmute {apps}"), false).await?;
+    audit.begin(&format!("unmute {}", audited(&apps)), false).await?;
     incidents.unmute(&apps).await?;
     Ok(Json(MuteList { mutes: incidents.state().mutes(incidents.now()) }))
 }

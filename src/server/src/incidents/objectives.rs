@@ -1,6 +1,6 @@
 //! `/v1/objectives`: stores service level objectives, and reports their error budgets.
 
-use super::input::{apps, keep_empty};
+use super::input::{apps, audited, keep_empty};
 use crate::access::{Audit, Caller};
 use crate::http::{Problem, read_json, read_parameters};
 use crate::query::limited::Limited;
@@ -105,7 +105,7 @@ pub async fn set_objective(
         return Err(Problem::bad_parameter("below_ms", "must be a response time above 0"));
     }
     let objective = Objective { target: target(&apps, given.route.as_deref())?, percent, below };
-    audit.begin(&format!("set an objective of {apps} to {percent}%"), false).await?;
+    audit.begin(&format!("set an objective of {} to {percent}%", audited(&apps)), false).await?;
     incidents.set_objective(&objective).await?;
     Ok(list(&incidents, &caller))
 }
@@ -126,7 +126,7 @@ pub async fn remove_objective(
     let given: Removal = read_parameters(&uri)?;
     let apps = apps(given.app_id, given.prefix)?;
     let target = target(&apps, given.route.as_deref())?;
-    audit.begin(&format!("remove an objective of {apps}"), false).await?;
+    audit.begin(&format!("remove an objective of {}", audited(&apps)), false).await?;
     incidents.remove_objective(&target).await?;
     Ok(list(&incidents, &caller))
 }

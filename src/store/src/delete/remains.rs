@@ -1,13 +1,14 @@
 //! Remembers, across restarts, that the node's files may still hold bytes of rows that were removed. All calls block.
 //!
 //! One row is written with each removal, except for expired hours. Scrubbing exchanges it for another one when it begins, and removes that when it is done. So a
-//! removal during a scrub leads to the next one. Both keys lie after those of all partitions.
+//! removal during a scrub leads to the next one. All keys lie after those of all partitions.
 
 use crate::rows::{RowBatch, RowStore, flush_since};
 use std::io;
 
 const NOTED: &[u8] = b"\xff\xff\xff\xff\xff\xff\xff\xffremains";
 const SCRUBBING: &[u8] = b"\xff\xff\xff\xff\xff\xff\xff\xffscrubbing";
+const SCRUBBED_ERASURES: &[u8] = b"\xff\xff\xff\xff\xff\xff\xff\xffscrubbed-erasures";
 
 /// Makes a batch that removes rows say so.
 pub fn note(batch: &mut RowBatch) {
@@ -31,6 +32,19 @@ pub fn end_scrub(rows: &dyn RowStore) -> io::Result<bool> {
     batch.remove(SCRUBBING.to_vec());
     write(rows, batch)?;
     Ok(rows.get(NOTED)?.is_none())
+}
+
+/// Returns the number that [`set_scrubbed_erasures`] has stored, or 0.
+pub fn scrubbed_erasures(rows: &dyn RowStore) -> io::Result<u64> {
+    let stored = rows.get(SCRUBBED_ERASURES)?.and_then(|bytes| bytes.try_into().ok());
+    Ok(stored.map_or(0, u64::from_be_bytes))
+}
+
+/// Stores how many of the cluster's erasures the log has been scrubbed of, as 8 bytes in big-endian order.
+pub fn set_scrubbed_erasures(rows: &dyn RowStore, count: u64) -> io::Result<()> {
+    let mut batch = RowBatch::default();
+    batch.put(SCRUBBED_ERASURES.to_vec(), count.to_be_bytes().into());
+    write(rows, batch)
 }
 
 fn write(rows: &dyn RowStore, batch: RowBatch) -> io::Result<()> {

@@ -157,6 +157,22 @@ async fn a_removed_partition_is_empty_when_it_comes_back() {
     assert!(store.open_partition(PartitionId(2)).await.unwrap().verify().await.unwrap().consumed.is_some());
 }
 
+#[tokio::test(start_paused = true)]
+async fn the_time_of_a_scrub_excludes_its_wait_for_other_upkeep() {
+    let disk = MemoryDisk::default();
+    let (store, _) = open(&disk, Policy::default()).await;
+    count_one(&mut Log::default(), &replica_of(&store, &disk, 1).await);
+    store.flush().await.unwrap();
+    store.remove_partition(PartitionId(1)).await.unwrap();
+    let turn = store.upkeep().lock().await;
+    let check = async move {
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        drop(turn);
+    };
+    let ((is_copied, copying), ()) = tokio::join!(store.begin_timed_scrub(), check);
+    assert_eq!((is_copied.unwrap(), copying), (true, Duration::ZERO));
+}
+
 #[tokio::test]
 async fn a_read_of_a_partition_that_is_removed_meanwhile_says_so() {
     let disk = MemoryDisk::default();

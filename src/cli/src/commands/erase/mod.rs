@@ -2,11 +2,11 @@
 
 mod file;
 
-use crate::confirm::{Confirmation, amount, new_key, tell_outcome, tell_pending};
+use crate::confirm::{Confirmation, amount, counted, new_key, tell_outcome, tell_pending};
 use crate::environments::{is_split, on_or_off};
 use clap::{Arg, ArgGroup};
 use file::FileHours;
-use hourmark_api::{AppRange, EraseRequest, EraseResponse};
+use hourmark_api::{AppRange, EraseRequest, EraseResponse, Erasure};
 use hourmark_client::{Client, Method, encode, join_tokens};
 use hourmark_console::connection::Connection;
 use hourmark_console::failure::{Exit, Failure, Outcome};
@@ -115,13 +115,14 @@ async fn execute(arguments: &Arguments) -> Outcome {
     let (requests, file_events) = arguments.requests(&client).await?;
     let expected = arguments.events.or(file_events).filter(|_| !arguments.force);
     if confirmation.dry_run || !confirmation.yes || expected.is_some() {
-        let found = send(&client, &requests, true, arguments).await?;
-        if let Some(events) = expected.filter(|events| ![0, *events].contains(&found.events)) {
-            return Err(Failure::new(Exit::Failed, not_the_files(events, found.events)));
+        let mut found = send(&client, &requests, true, arguments).await?;
+        if let Some(events) = expected.filter(|events| ![0, *events].contains(&found.rollups.events)) {
+            return Err(Failure::new(Exit::Failed, not_the_files(events, found.rollups.events)));
         }
         arguments.name_apps(&client).await?;
-        if confirmation.dry_run || found.events == 0 {
-            return arguments.show(&client, &EraseResponse { dry_run: confirmation.dry_run, ..found }).await;
+        if confirmation.dry_run || is_empty(&found) {
+            found.rollups.dry_run = confirmation.dry_run;
+            return arguments.show(&client, &found).await;
         }
         confirmation.prompt(&arguments.what(&found))?;
     }
@@ -130,6 +131,10 @@ async fn execute(arguments: &Arguments) -> Outcome {
         tell("To import this file again, use `hourmark send` with --again.");
     }
     Ok(())
+}
+
+fn is_empty(erasure: &Erasure) -> bool {
+    erasure.rollups.events == 0 && erasure.incidents == 0
 }
 
 /// Frees the name `--label`, which [`Fields`] also has.
@@ -242,7 +247,17 @@ impl Arguments {
         Ok(())
     }
 
-    fn what(&self, found: &EraseResponse) -> String {
+    fn what(&self, found: &Erasure) -> String {
+        match (found.rollups.events, found.incidents) {
+            (_, 0) => self.what_of_rollups(&found.rollups),
+            (0, incidents) => counted(incidents, "incident"),
+            (_, incidents) => {
+                format!("{}, and {}", self.what_of_rollups(&found.rollups), counted(incidents, "incident"))
+            }
+        }
+    }
+
+    fn what_of_rollups(&self, found: &EraseResponse) -> String {
         match self.series() {
             Some(("label", name)) if !name.contains(':') => {
                 format!("all values of the label {name:?}, moving {} to (other)", amount(found))
@@ -252,15 +267,16 @@ impl Arguments {
         }
     }
 
-    async fn show(&self, client: &Client, response: &EraseResponse) -> Outcome {
+    async fn show(&self, client: &Client, erasure: &Erasure) -> Outcome {
+        let response = &erasure.rollups;
         let mut table = Table::new(["apps", "hours", "events"]);
         table.rows.push([response.apps, response.hours, response.events].map(|count| count.to_string()).into());
         match self.output.format() {
-            Format::Json => output::print(&json(response))?,
+            Format::Json => output::print(&json(erasure))?,
             Format::Csv => output::print(&table.to_csv())?,
             Format::Table => {}
         }
-        if response.events == 0 {
+        if is_empty(erasure) {
             tell_pending(client, response).await;
             let has_star = self.app.iter().chain(&self.prefix).any(|name| name.contains('*'));
             let hint = match self.series() {
@@ -273,20 +289,16 @@ impl Arguments {
             };
             return Err(Failure::new(Exit::NotFound, format!("no matching events to erase{hint}")));
         }
-        tell_outcome(client, response, &self.what(response)).await;
+        tell_outcome(client, response, &self.what(erasure)).await;
         Ok(())
     }
 }
 
 /// Sends all requests, and adds up their responses.
-async fn send(
-    client: &Client,
-    requests: &[Request],
-    dry_run: bool,
-    arguments: &Arguments,
-) -> Result<EraseResponse, Failure> {
+async fn send(client: &Client, requests: &[Request], dry_run: bool, arguments: &Arguments) -> Result<Erasure, Failure> {
     let series = arguments.series().map_or(String::new(), |(name, text)| format!("&{name}={}", encode(text)));
     let mut all = EraseResponse { dry_run, ..EraseResponse::default() };
+    let mut all_incidents = 0;
     for (number, request) in (1..).zip(requests) {
         if requests.len() > 1 {
             tell(format_args!("{} part {number} of {}", if dry_run { "counting" } else { "erasing" }, requests.len()));
@@ -295,8 +307,9 @@ async fn send(
             Request::Ranges(ranges) => (Method::Post, format!("/v1/erase?dry_run={dry_run}"), json(ranges)),
             Request::Apps(query) => (Method::Delete, format!("/v1/apps?dry_run={dry_run}&{query}"), String::new()),
         };
-        let response: EraseResponse =
+        let Erasure { rollups: response, incidents } =
             client.change_once(method, &(path + &series), &body, &new_key(), arguments.confirmation.timeout).await?;
+        all_incidents += incidents;
         all.apps += response.apps;
         all.hours += response.hours;
         all.events += response.events;
@@ -305,7 +318,7 @@ async fn send(
     }
     all.pending_nodes.sort_unstable();
     all.pending_nodes.dedup();
-    Ok(all)
+    Ok(Erasure { rollups: all, incidents: all_incidents })
 }
 
 #[cfg(test)]

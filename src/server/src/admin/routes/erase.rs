@@ -2,8 +2,9 @@
 
 use super::commands::{self, give, key};
 use super::settings;
-use crate::access::{Audit, Caller};
+use crate::access::{Audit, Caller, hashed_name};
 use crate::admin::eraser::Eraser;
+use crate::http::description::add_field;
 use crate::http::{Endpoints, Problem, flag, read_json};
 use axum::body::Body;
 use axum::extract::rejection::PathRejection;
@@ -11,14 +12,14 @@ use axum::extract::{Path, State};
 use axum::http::{HeaderMap, Uri};
 use axum::routing::{delete, get, post};
 use axum::{Json, Router};
-use cluster::SecretHash;
-use hourmark_api::{EraseRequest, EraseResponse, RANGES_MAX};
-use hourmark_model::domain::{APP_ID_BYTES_MAX, AppId, ErasedSeries, Hour, Route, Selection};
+use hourmark_api::{EraseRequest, EraseResponse, Erasure, RANGES_MAX};
+use hourmark_model::domain::{APP_ID_BYTES_MAX, AppId, ErasedSeries, Hour, ProducerId, Route, Selection};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use utoipa::OpenApi;
+use utoipa::openapi::{ObjectBuilder, Type};
 
 /// The audit names the first so many ranges of a request.
 const AUDITED_RANGES_MAX: usize = 20;
@@ -31,7 +32,11 @@ pub fn erase_endpoints(eraser: Arc<dyn Eraser>) -> Endpoints {
         .route("/v1/erase", post(erase_ranges))
         .route("/v1/settings", get(settings::settings).put(settings::change_settings))
         .with_state(eraser);
-    Endpoints { routes, openapi: Api::openapi(), shortcut: None }
+    let mut openapi = Api::openapi();
+    let text = "The number of incidents that name the data, and are erased with it. Absent when settings are changed.";
+    let incidents = ObjectBuilder::new().schema_type(Type::Integer).description(Some(text));
+    add_field(&mut openapi, "EraseAnswer", "incidents", incidents);
+    Endpoints { routes, openapi, shortcut: None }
 }
 
 #[derive(OpenApi)]
@@ -98,7 +103,7 @@ async fn erase_app(
     path: Result<Path<String>, PathRejection>,
     uri: Uri,
     headers: HeaderMap,
-) -> Result<Json<EraseResponse>, Problem> {
+) -> Result<Json<Erasure>, Problem> {
     let Path(name) = path.map_err(|_| Problem::unreadable_path("app_id"))?;
     let AppParameters { from, to, route, label, dry_run } = commands::parameters(&uri)?;
     let series = parse_series(route.as_deref(), label.as_deref())?;
@@ -107,7 +112,7 @@ async fn erase_app(
     allowance.check_app(&name)?;
     let action = action(series.as_ref());
     audit.begin(&format!("{action} app {}", described(&name, &hours)), dry_run).await?;
-    give(&*eraser, Selection::Named([(app, vec![hours])].into()), series, dry_run, key).await.map(Json)
+    erase(&*eraser, Selection::Named([(app, vec![hours])].into()), series, dry_run, key).await.map(Json)
 }
 
 /// Erases all apps with a name prefix, or a time range of all apps.
@@ -135,7 +140,7 @@ async fn erase_apps(
     audit: Audit,
     uri: Uri,
     headers: HeaderMap,
-) -> Result<Json<EraseResponse>, Problem> {
+) -> Result<Json<Erasure>, Problem> {
     let AppsParameters { prefix, all, from, to, route, label, dry_run } = commands::parameters(&uri)?;
     let series = parse_series(route.as_deref(), label.as_deref())?;
     if prefix.is_some() == flag("all", all.as_deref())? {
@@ -149,7 +154,7 @@ async fn erase_apps(
     allowance.check_prefix(&prefix)?;
     let action = action(series.as_ref());
     audit.begin(&format!("{action} apps with prefix {}", described(&prefix, &hours)), dry_run).await?;
-    give(&*eraser, Selection::Prefix(prefix, hours), series, dry_run, key).await.map(Json)
+    erase(&*eraser, Selection::Prefix(prefix, hours), series, dry_run, key).await.map(Json)
 }
 
 /// Erases a list of time ranges of any apps.
@@ -174,7 +179,7 @@ async fn erase_ranges(
     uri: Uri,
     headers: HeaderMap,
     body: Body,
-) -> Result<Json<EraseResponse>, Problem> {
+) -> Result<Json<Erasure>, Problem> {
     let RangesParameters { route, label, dry_run } = commands::parameters(&uri)?;
     let series = parse_series(route.as_deref(), label.as_deref())?;
     let EraseRequest { ranges } = read_json(&headers, body).await?;
@@ -196,7 +201,18 @@ async fn erase_ranges(
     let count: usize = apps.values().map(Vec::len).sum();
     let action = action(series.as_ref());
     audit.begin(&format!("{action} {count} ranges of {} apps: {}", apps.len(), named.join(", ")), dry_run).await?;
-    give(&*eraser, Selection::Named(apps), series, dry_run, key).await.map(Json)
+    erase(&*eraser, Selection::Named(apps), series, dry_run, key).await.map(Json)
+}
+
+async fn erase(
+    eraser: &dyn Eraser,
+    selection: Selection,
+    series: Option<ErasedSeries>,
+    dry_run: bool,
+    key: Option<ProducerId>,
+) -> Result<Erasure, Problem> {
+    let incidents = eraser.count_incidents(&selection, series.as_ref());
+    Ok(Erasure { rollups: give(eraser, selection, series, dry_run, key).await?, incidents })
 }
 
 /// A name and its hours, for the audit. No file may keep the name of what is erased whole, so that is given by its hash.
@@ -205,7 +221,7 @@ fn described(name: &str, hours: &Range<Hour>) -> String {
     let range: String =
         from.into_iter().chain((hours.end < Hour(u32::MAX)).then(|| format!(" to {}", hours.end))).collect();
     match range.is_empty() && !name.is_empty() {
-        true => format!("sha256:{}", SecretHash::of(name.as_bytes()).short()),
+        true => hashed_name(name),
         false => format!("{name:?}{range}"),
     }
 }
@@ -213,7 +229,7 @@ fn described(name: &str, hours: &Range<Hour>) -> String {
 /// A route or a value is erased because of its text, so the audit has only a hash of that.
 fn action(series: Option<&ErasedSeries>) -> String {
     let Some(series) = series else { return "erase".to_owned() };
-    let hashed = |text: &Route| format!("sha256:{}", SecretHash::of(text.as_str().as_bytes()).short());
+    let hashed = |text: &Route| hashed_name(text.as_str());
     let name = series.label_name().unwrap_or_default();
     match series {
         ErasedSeries::Route(route) => format!("erase route {} of", hashed(route)),
