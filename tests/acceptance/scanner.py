@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Sends distinct URLs to one app, as a vulnerability scanner does, and checks that the app's real routes are unaffected.
 
-    tests/benches/scanner.py [--urls 1M] [--request-urls 10k] [--nodes 3]
+    tests/acceptance/scanner.py [--urls 1M] [--request-urls 10k] [--nodes 3]
 
 Takes the binary from HOURMARK_BINARY. The app's 20 real routes get events first, and then in every request of the scanner; the last
 of them gets only one event per request. The URLs have no digits, so the rules for IDs do not merge them. The app's totals and the
@@ -10,10 +10,13 @@ real routes must be exact, the response must report the overflow, and no node ma
 
 import argparse
 import json
+import pathlib
 import random
+import sys
 import tempfile
 import time
 
+sys.path.append(str(pathlib.Path(__file__).parents[1] / "benches"))
 from history import hour_text, memory_mib, post
 from side_by_side import count, harness
 

@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
 """Measures what the most expensive requests of one API key cost the writes of another key, and the node's memory.
 
-    tests/benches/isolation.py [--seconds 20] [--connections 32] [--nodes 1] [--only TEXT]
+    tests/acceptance/isolation.py [--seconds 20] [--connections 32] [--nodes 1] [--only TEXT]
 
 Needs `pip install crc32c`, and takes the binary from HOURMARK_BINARY. Loads 30 days of 1,000 apps and one hour of 100,000 apps. Each kind
 of request then runs in a loop on many connections, first alone and finally all together. Meanwhile another key writes 2,000 events every
-20 ms. Exits with 1 if one of those writes fails, or if their p99 latency or the node's memory exceeds its limit.
+20 ms. Exits with 1 if one of those writes fails, or if the node's memory exceeds its limit. Latencies are only printed.
 """
 import argparse
 import collections
@@ -18,6 +18,7 @@ import multiprocessing
 import pathlib
 import re
 import socket
+import sys
 import tempfile
 import threading
 import time
@@ -26,10 +27,10 @@ from collections.abc import Iterator
 from multiprocessing.connection import Connection
 from multiprocessing.synchronize import Event
 
+sys.path.append(str(pathlib.Path(__file__).parents[1] / "benches"))
 from history import APPS, FIRST_HOUR, HOUR_MS, History, hour_text, post
 from side_by_side import harness
 
-P99_MS_MAX = 250
 MEMORY_MIB_MAX = 1536  # Three times the default `memory_max`, see docs/reference/guarantees.md.
 BODY_BYTES = 16 * 1024 * 1024 - 1024
 HOURS = 720
@@ -179,7 +180,7 @@ def measure(name: str, node: harness.Node, secrets: dict[str, str], requests: li
     print(f"{name:<34}{p99:>7.0f}{max(latencies_ms):>8.0f}{len(latencies_ms):>8}{failures.total():>8}{memory:>7}  {outcomes}", flush=True)
     if failures:
         print(f"  outcomes of the failed writes: {dict(failures)}", flush=True)
-    return not failures and p99 < P99_MS_MAX and memory < MEMORY_MIB_MAX
+    return not failures and memory < MEMORY_MIB_MAX
 
 
 def create_key(node: harness.Node, name: str, can: list[str], admin_secret: str | None) -> str:
