@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Side by side: Kafka, Spark Structured Streaming and Cassandra one after the other; three Hourmark nodes do the work of all three.
 
-    tests/benches/chain.py [--events 5M] [--rounds 3] [--message-events 1] [--times live] [--binary target/dist/hourmark]
+    tests/benches/chain.py [--events 5M] [--rounds 3] [--message-events 1] [--times live]
 
 Needs Java 17, Maven and kcat (Debian: apt-get install openjdk-17-jre-headless maven kcat), `pip install pyspark==4.3.0 cassandra-driver`
 and 8 GiB of free memory. Maven fetches Kafka and Cassandra once, into ~/.cache/hourmark/jars. Both get the same file, a fifth more
@@ -88,8 +88,6 @@ LOGBACK = """<configuration><appender name="OUT" class="ch.qos.logback.core.Cons
 TABLE = """CREATE TABLE bench.rollups (app text, date text, hour int, count bigint, average double, min double, max double, median double,
 PRIMARY KEY ((app, date), hour))"""
 COLUMNS = "app, date, hour, count, average, min, max, median"
-ROUTES_TABLE = """CREATE TABLE bench.routes (app text, date text, hour int, count bigint, average double, min double, max double,
-median double, route text, errors bigint, PRIMARY KEY ((app, date), hour, route))"""
 
 SPARK = {
     "spark.driver.memory": "4g", "spark.sql.shuffle.partitions": CORES, "spark.default.parallelism": CORES,
@@ -196,7 +194,6 @@ def start_cassandra(servers: Servers, storage: int, client: int) -> Iterator[Ses
     session.default_timeout = 60
     session.execute("CREATE KEYSPACE bench WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
     session.execute(TABLE)
-    session.execute(ROUTES_TABLE)
     try:
         yield session
     finally:
@@ -229,34 +226,29 @@ def start_spark(servers: Servers) -> Iterator[SparkSession]:
         pyspark.SparkContext._gateway = pyspark.SparkContext._jvm = None
 
 
-def rollups(spark: SparkSession, brokers: str, topic: str, in_lines: bool, has_routes: bool = False) -> DataFrame:
-    """The job: events of the topic to numbers by app, hour and optionally route, in the order of the table's columns."""
+def rollups(spark: SparkSession, brokers: str, topic: str, in_lines: bool) -> DataFrame:
+    """The job: events of the topic to numbers by app and hour, in the order of the table's columns."""
     f = side_by_side.module("pyspark.sql.functions", PIP)
     text = f.col("value").cast("string")
     line = f.explode(f.split(text, "\n")) if in_lines else text
     schema = "app_id STRING, timestamp TIMESTAMP, response_time_ms DOUBLE"
-    event = f.from_json("line", schema + (", method STRING, route STRING, error BOOLEAN" if has_routes else ""))
-    keys = ["method", "route"] if has_routes else []
-    errors = [f.count_if("error").alias("errors")] if has_routes else []
-    details = [f.concat_ws(" ", *keys), "errors"] if has_routes else []
+    event = f.from_json("line", schema)
     value = f.col("response_time_ms")
     return (
         spark.readStream.format("kafka").option("kafka.bootstrap.servers", brokers).option("subscribe", topic)
         .option("startingOffsets", "earliest").load()
         .select(line.alias("line")).select(event.alias("event")).select("event.*")
-        .withWatermark("timestamp", "1 day").groupBy("app_id", f.window("timestamp", "1 hour").alias("window"), *keys)
+        .withWatermark("timestamp", "1 day").groupBy("app_id", f.window("timestamp", "1 hour").alias("window"))
         .agg(f.count("*").alias("count"), f.avg(value).alias("average"), f.min(value).alias("min"), f.max(value).alias("max"),
-             f.percentile_approx(value, 0.5, 100).alias("median"), *errors)
-        .select("app_id", f.date_format("window.start", "yyyy-MM-dd"), f.hour("window.start"), "count", "average", "min", "max", "median",
-                *details)
+             f.percentile_approx(value, 0.5, 100).alias("median"))
+        .select("app_id", f.date_format("window.start", "yyyy-MM-dd"), f.hour("window.start"), "count", "average", "min", "max", "median")
     )
 
 
-def storing(table: Session, acks: list[float], has_routes: bool = False) -> Callable[[DataFrame, int], None]:
+def storing(table: Session, acks: list[float]) -> Callable[[DataFrame, int], None]:
     """What Spark does with the changed rows of a batch; the time of each last ack is appended to `acks`."""
     query, concurrent = (side_by_side.module(f"cassandra.{name}", PIP) for name in ("query", "concurrent"))
-    name, columns = ("routes", f"{COLUMNS}, route, errors") if has_routes else ("rollups", COLUMNS)
-    insert = table.prepare(f"INSERT INTO bench.{name} ({columns}) VALUES ({', '.join('?' for _ in columns.split())})")
+    insert = table.prepare(f"INSERT INTO bench.rollups ({COLUMNS}) VALUES ({', '.join('?' for _ in COLUMNS.split())})")
 
     def store(batch: DataFrame, _: int) -> None:
         """Overwrites old numbers, so it can be repeated. Sends one request for each app and date, which are the partitions of the table."""

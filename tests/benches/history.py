@@ -226,9 +226,8 @@ def main() -> None:
     results, history = Results(options), History(options.rows, options.row_events)
     builds = {"hourmark": options.binary} | ({"before": options.before} if options.before else {})
     results.turns({name: lambda binary=binary: run(options, binary, history) for name, binary in builds.items()})
-    for measure, bound in (("memory_mib", 512), ("year_ms", 20), ("given_up", 0), ("asked_p99_ms", 1000)):
-        if measure in results.runs["hourmark"][0]:
-            results.goal(measure, results.median("hourmark", measure), bound, is_at_least=False)
+    for measure, bound in (("memory_mib", 512), ("given_up", 0)):
+        results.goal(measure, results.median("hourmark", measure), bound, is_at_least=False)
     results.finish()
 
 

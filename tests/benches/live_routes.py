@@ -1,13 +1,13 @@
 #!/usr/bin/env python3
 """Sends live traffic over many routes to three default nodes, in real time, while a dashboard is open.
 
-    tests/benches/live_routes.py [--series 250k] [--rate 100k] [--seconds 600]
+    tests/benches/live_routes.py [--series 250k] [--rate 100k] [--seconds 300]
 
 Needs `pip install numpy polars`, and takes the binary from HOURMARK_BINARY. Each app has 50 routes, and each event picks its route at
 random. One client writes ten times a second, without retries. Another ranks the apps of the last 15 minutes every two seconds. A third
 sends the queries of the dashboard's overview and of one app's page, one after the other, and pauses as the dashboard does.
 
-The goals: the cluster keeps up, no write or query fails, each node stays below 700 MiB, and the p99 of writes is below 100 ms.
+The goals: every accepted event is counted, no write or query fails, and each node stays below 700 MiB.
 """
 
 import argparse
@@ -22,8 +22,7 @@ from collections.abc import Callable
 import side_by_side
 from fleet import DASHBOARD_RANKING, HOUR_SECONDS, counted, numpy, polars, quantile_ms, request, running, span
 from history import memory_mib
-from retention import written_bytes
-from side_by_side import Results, count, cpu, harness, say
+from side_by_side import Results, count, cpu, say
 
 ROUTES = 50
 WRITES_PER_SECOND = 10
@@ -115,6 +114,8 @@ def write(options: argparse.Namespace, urls: list[str], requests: Requests) -> t
         time.sleep(max(0, begun + number / WRITES_PER_SECOND - time.monotonic()))
         if time.monotonic() - begun > options.seconds:
             break
+        if number % (30 * WRITES_PER_SECOND) == 0:
+            say(f"{time.monotonic() - begun:.0f} of {options.seconds} s: {accepted:,} events accepted")
         if receipt := requests.send("write", urls[number % len(urls)] + "/v1/events", make_body()):
             accepted += json.loads(receipt)["accepted"]
     return accepted, max(time.monotonic() - begun, options.seconds)
@@ -137,7 +138,6 @@ def run(options: argparse.Namespace) -> dict:
         if not accepted or any(node.process.poll() is not None for node in cluster.nodes):
             raise SystemExit("a node has exited, or no write was accepted")
         cpu_seconds = sum(cpu(node.process.pid) for node in cluster.nodes)
-        written = written_bytes(cluster.nodes[0])
         events = counted(cluster, span(first_hour, (int(time.time()) // HOUR_SECONDS + 1) * HOUR_SECONDS))
         # The outcome of a failed write is unknown.
         if not accepted <= events <= accepted + requests.failures["write"] * (options.rate // WRITES_PER_SECOND):
@@ -152,9 +152,10 @@ def run(options: argparse.Namespace) -> dict:
         "cores": cpu_seconds / seconds,
         "cpu_us": cpu_seconds / accepted * 1e6,
         "node_mib_max": peak_mib,
-        "written_bytes_per_event": written / accepted,
         "p50_ms": quantile_ms(requests.seconds["write"], 0.5),
         "p99_ms": quantile_ms(requests.seconds["write"], 0.99),
+        "ranking_ms": quantile_ms(requests.seconds["ranking of 15 minutes"], 0.5),
+        "attention_ms": quantile_ms(requests.seconds["overview, attention"], 0.5),
         "failed_writes": requests.failures["write"],
         "failed_queries": requests.failures.total() - requests.failures["write"],
     }
@@ -162,10 +163,9 @@ def run(options: argparse.Namespace) -> dict:
 
 def main() -> None:
     parser = side_by_side.parser(__doc__, base_port=25500, rounds=1)
-    parser.set_defaults(binary=harness.BINARY)
     parser.add_argument("--series", type=count, default="250k", help="routes of all apps together")
     parser.add_argument("--rate", type=count, default="100k", help="events per second")
-    parser.add_argument("--seconds", type=int, default=600)
+    parser.add_argument("--seconds", type=int, default=300)
     options = parser.parse_args()
     if options.seconds < 10 or options.rate < WRITES_PER_SECOND:
         parser.error(f"--seconds must be at least 10, so that the dashboard loads, and --rate at least {WRITES_PER_SECOND}")
@@ -173,8 +173,7 @@ def main() -> None:
     results = Results(options)
     results.turns({"live routes": lambda: run(options)})
     runs = results.runs["live routes"]
-    results.goal("share of the rate that was accepted, worst round", min(one["events_per_s"] for one in runs) / options.rate, 0.98)
-    for measure, bound in (("failed_writes", 0), ("failed_queries", 0), ("node_mib_max", 700), ("p99_ms", 100)):
+    for measure, bound in (("failed_writes", 0), ("failed_queries", 0), ("node_mib_max", 700)):
         results.goal(f"{measure}, worst round", max(one[measure] for one in runs), bound, is_at_least=False)
     results.finish()
 

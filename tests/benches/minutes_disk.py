@@ -28,7 +28,6 @@ import time
 from unittest import mock
 
 from history import hour_text, post, store_mb
-from retention import written_bytes
 from side_by_side import bench, count, harness, skip
 
 ROUTES = 20
@@ -63,6 +62,10 @@ class Clock:
             if time.monotonic() > deadline:
                 raise SystemExit("the node's clock did not advance: use a dynamically linked binary")
             time.sleep(0.1)
+
+
+def written_bytes(node: harness.Node) -> int:
+    return int(pathlib.Path(f"/proc/{node.process.pid}/io").read_text().split("\nwrite_bytes:")[1].split()[0])
 
 
 def minute_bodies(apps: int, events_per_route: int) -> list[bytes]:

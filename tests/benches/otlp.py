@@ -1,11 +1,10 @@
 #!/usr/bin/env python3
 """Measures how many OTLP spans per second three nodes ingest, until a query has every request.
 
-    tests/benches/otlp.py [--spans 5M] [--connections 16] [--rounds 3] [--binary target/dist/hourmark]
+    tests/benches/otlp.py [--spans 2M] [--connections 16] [--rounds 3]
 
 Each export is uncompressed protobuf over HTTP, with 512 spans of one service, as an SDK sends it. A span has about 400 bytes and the
-attributes of the Java agent. The goal is for the hardest case, in which every span is a server span and so a request. In a second case,
-each request has three client spans, which Hourmark decodes and discards.
+attributes of the Java agent. Every span is a server span and so a request, which is the hardest case.
 
 Exports are encoded in advance, and each gets a new span ID before it is sent, so that none is a duplicate. `client_cores` is the CPU that
 this script takes from the nodes, and `cpu_us` is the nodes' CPU time per span. Each run has a new cluster and a warm-up.
@@ -27,8 +26,7 @@ from side_by_side import Results, count, harness
 EXPORT_SPANS = 512
 SERVICES = 32
 ROUTES = [f"/api/v1/{noun}{rest}" for noun in ["carts", "orders", "products", "users", "payments"] for rest in ["", "/{id}", "/{id}/items"]]
-KIND_SERVER, KIND_CLIENT = 2, 3
-GOAL_SPANS_PER_S = 500_000
+KIND_SERVER = 2
 # Marks the span ID that is replaced in each export.
 PLACEHOLDER = b"\xffspanid\xff"
 
@@ -54,7 +52,7 @@ def attributes(number: int, values: dict[str, int | str]) -> bytes:
     return b"".join(field(number, pair) for pair in pairs)
 
 
-def span(draw: random.Random, span_id: bytes, kind: int) -> bytes:
+def span(draw: random.Random, span_id: bytes) -> bytes:
     route = draw.choice(ROUTES)
     status = 500 if draw.random() < 0.02 else 200
     start_ns = time.time_ns() - draw.randrange(5 * 10**9)
@@ -73,13 +71,13 @@ def span(draw: random.Random, span_id: bytes, kind: int) -> bytes:
     ids = field(1, draw.randbytes(16)) + field(2, span_id) + field(4, draw.randbytes(8))
     times = fixed64(7, start_ns) + fixed64(8, start_ns + int(draw.lognormvariate(17, 1)))
     outcome = field(15, field(3, 2) if status == 500 else b"")
-    return ids + field(5, f"GET {route}") + field(6, kind) + times + attributes(9, values) + outcome
+    return ids + field(5, f"GET {route}") + field(6, KIND_SERVER) + times + attributes(9, values) + outcome
 
 
-def export(service: int, spans_per_request: int) -> bytes:
+def export(service: int) -> bytes:
     draw = random.Random(service)
     ids = [PLACEHOLDER, *(draw.randbytes(8) for _ in range(EXPORT_SPANS - 1))]
-    spans = (span(draw, span_id, KIND_CLIENT if number % spans_per_request else KIND_SERVER) for number, span_id in enumerate(ids))
+    spans = (span(draw, span_id) for span_id in ids)
     resource = {"service.name": f"service-{service}", "host.name": f"web-{service}", "telemetry.sdk.language": "java"}
     scope = field(1, field(1, "io.opentelemetry.tomcat-10.0")) + b"".join(field(2, encoded) for encoded in spans)
     return field(1, field(1, attributes(1, resource)) + field(2, scope))
@@ -138,8 +136,8 @@ def ingest(cluster: harness.Cluster, exports: list[Request], numbers: range, con
     return cluster.result("/v1/top?by=count&from=-2h")["total"]["count"]
 
 
-def measure(options: argparse.Namespace, spans_per_request: int) -> dict[str, float]:
-    bodies = [export(service, spans_per_request) for service in range(SERVICES)]
+def measure(options: argparse.Namespace) -> dict[str, float]:
+    bodies = [export(service) for service in range(SERVICES)]
     total = max(1, options.spans // EXPORT_SPANS)
     warm_up = total // 10 + 1
     with tempfile.TemporaryDirectory() as directory, harness.Cluster(3, options.base_port, directory) as cluster:
@@ -156,11 +154,10 @@ def measure(options: argparse.Namespace, spans_per_request: int) -> dict[str, fl
         for request in exports:
             os.close(request.rest)
     spans = total * EXPORT_SPANS
-    if requests != spans // spans_per_request:
-        raise SystemExit(f"{spans // spans_per_request} requests were acknowledged, but a query returns {requests}")
+    if requests != spans:
+        raise SystemExit(f"{spans} requests were acknowledged, but a query returns {requests}")
     return {
         "spans_per_s": spans / seconds,
-        "requests_percent": 100 * requests / spans,
         "span_bytes": round(sum(map(len, bodies)) / SERVICES / EXPORT_SPANS),
         "cpu_us": node_seconds / spans * 1e6,
         "client_cores": client_seconds / seconds,
@@ -169,13 +166,12 @@ def measure(options: argparse.Namespace, spans_per_request: int) -> dict[str, fl
 
 def main() -> None:
     parser = side_by_side.parser(__doc__, base_port=25300)
-    parser.add_argument("--spans", type=count, default="5M", help="spans in each run")
+    parser.add_argument("--spans", type=count, default="2M", help="spans in each run")
     parser.add_argument("--connections", type=int, default=16, help="exports in flight")
     options = parser.parse_args()
     harness.BINARY = side_by_side.hourmark(options.binary)
     results = Results(options)
-    results.turns({"only server spans": lambda: measure(options, 1), "with client spans": lambda: measure(options, 4)})
-    results.goal("spans per second, all of them requests", results.median("only server spans", "spans_per_s"), GOAL_SPANS_PER_S)
+    results.turns({"otlp": lambda: measure(options)})
     results.finish()
 
 

@@ -31,7 +31,7 @@ import kafka_cluster  # noqa: E402 (real Kafka brokers, also shared)
 def parser(doc, base_port, rounds=3):
     """The options that all scripts have."""
     options = argparse.ArgumentParser(description=doc, formatter_class=argparse.RawDescriptionHelpFormatter)
-    options.add_argument("--binary", default=str(ROOT / "target/dist/hourmark"), help="the hourmark to measure")
+    options.add_argument("--binary", default=harness.BINARY, help="the hourmark to measure")
     options.add_argument("--rounds", type=int, default=rounds, help="turns of each; the medians are reported")
     options.add_argument("--base-port", type=int, default=base_port, help="first of the ports that are used")
     options.add_argument("--json", type=pathlib.Path, help="write runs, medians and verdicts here")
@@ -66,7 +66,7 @@ def module(name, how):
 
 def hourmark(binary):
     """Checks that there is a binary to measure."""
-    return program(binary, "build it (cargo build --profile dist) or name one with --binary")
+    return program(binary, "build it (cargo build --release) or set HOURMARK_BINARY")
 
 
 def count(text):
@@ -154,7 +154,7 @@ class Results:
     """Runs by what was measured, and what they say about the goals."""
 
     def __init__(self, options):
-        self.options, self.runs, self.verdicts, self.notes = options, {}, [], {}
+        self.options, self.runs, self.verdicts = options, {}, []
         self.machine = {"cores": os.cpu_count(), "kernel": platform.release(), "processor": processor(), "load_before": load()}
 
     def add(self, name, numbers):
@@ -210,7 +210,7 @@ class Results:
         if self.options.json:
             medians = {name: {measure: self.median(name, measure) for measure in runs[0] if measure not in ("yard_s", "load")}
                        for name, runs in self.runs.items()}
-            document = {"machine": self.machine, "notes": self.notes, "medians": medians, "verdicts": self.verdicts, "runs": self.runs}
+            document = {"machine": self.machine, "medians": medians, "verdicts": self.verdicts, "runs": self.runs}
             self.options.json.write_text(json.dumps(document, indent=1) + "\n")
         raise SystemExit(0 if all(verdict["met"] for verdict in self.verdicts) else 1)
 

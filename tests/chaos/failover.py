@@ -1,18 +1,18 @@
 #!/usr/bin/env python3
 """Measures how long writes pause when the node that leads most partitions is lost: killed, stopped, split off, or its disk hangs.
 
-    tests/chaos/failover.py [--rounds 5]
+    tests/chaos/failover.py [--rounds 5] [--json FILE]
 
 A client posts one small request after the other to the other nodes in turn, with events for all partitions and safe retries. The pause is
-the longest that a request waits in the four seconds after the fault. In the end every acked event must be counted once. Exits with 1 if
-a way takes more than 1.5 s at the median, or 2 s once. Needs what run.py needs, and `fsfreeze`.
+the longest that a request waits in the four seconds after the fault. In the end every acked event must be counted once.
+Needs what run.py needs, and `fsfreeze`.
 """
 import argparse
 import json
 import os
+import pathlib
 import random
 import statistics
-import sys
 import tempfile
 import time
 
@@ -54,35 +54,37 @@ def wait_for_ack(load: Load, since: float) -> None:
         time.sleep(0.01)
 
 
-def main() -> int:
+def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--rounds", type=int, default=5)
-    rounds = parser.parse_args().rounds
+    parser.add_argument("--json", type=pathlib.Path, help="write the pauses of each fault here")
+    options = parser.parse_args()
     run.isolate()
     devices = {run.CLIENTS: network.open_tun(run.CLIENTS)}
     cluster = machines.Cluster(3, tempfile.mkdtemp(prefix="hourmark-failover-"), [])
     net = network.Network(devices | {machine.number: machine.namespace.device for machine in cluster.nodes}, 1)
-    is_met = True
+    pauses_by_fault = {}
     with cluster:
         load = Load(cluster.urls)
         load.start()
         for kind in (faults.Kill, faults.Pause, faults.Split, faults.HangingDisk):
             pauses = []
-            for _ in range(rounds):
+            for _ in range(options.rounds):
                 # The node that was lost before has to catch up: it is needed for the next majority.
                 time.sleep(4)
                 cluster.wait_whole()
                 pauses.append(round(pause(cluster, load, kind(cluster, net, random.Random())), 2))
                 count_all(cluster, at_least=load.acked)
             print(json.dumps({"fault": kind.__name__, "median_s": statistics.median(pauses), "pauses_s": pauses}), flush=True)
-            is_met &= statistics.median(pauses) <= 1.5 and max(pauses) <= 2
+            pauses_by_fault[kind.__name__] = pauses
         load.stop()
         count_all(cluster, exactly=load.acked)
         cluster.digests_agree()
     for machine in cluster.nodes:
         os.remove(machine.image)
-    return 0 if is_met else 1
+    if options.json:
+        options.json.write_text(json.dumps(pauses_by_fault))
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

@@ -1,0 +1,159 @@
+#!/usr/bin/env python3
+"""Measures the results of docs/reference/performance.md, in about 18 minutes on two slow cores.
+
+    tests/benches/run.py [--tiny] [fleet] [live] [files] [otlp] [failover]
+
+Runs all parts by default. `fleet` also measures query latency. The binary is HOURMARK_BINARY, by default target/release/hourmark.
+Needs Linux, Python 3.11 and about 10 GB of temporary space, and installs its Python packages in ~/.cache/hourmark/benches.
+`failover` also needs root. Progress goes to stderr, and the results to stdout. If a part fails, the others still run, and the exit
+status is 1.
+"""
+
+import argparse
+import dataclasses
+import json
+import os
+import pathlib
+import shutil
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Iterator
+
+from side_by_side import ROOT, harness, hourmark, processor, say
+
+# The performance page names the versions of the peers.
+PACKAGES = ["chdb==4.6.0", "duckdb==2.0.1", "polars==2.2.0", "numpy", "crc32c"]
+FLEET_ROWS = {
+    "load_s": "Load, until a query has every event",
+    "disk_mb": "Disk per copy, without the log",
+    "apps_ms": "Ranking all apps over the day",
+    "apps_60m_ms": "Ranking all apps over 60 minutes",
+    "app_routes_ms": "Ranking the routes of the busiest app",
+    "app_by_minute_ms": "The busiest app by minute",
+    "apps_by_minute_ms": "All apps by minute",
+    "routes_ms": "All routes as CSV",
+}
+
+
+def describe_fleet(results: dict) -> Iterator[str]:
+    for measure, title in FLEET_ROWS.items():
+        ours, theirs = (results["medians"][system][measure] for system in ("hourmark", "clickhouse"))
+        unit = measure.rpartition("_")[2].replace("mb", "MB")
+        yield f"{title}: {ours:,.1f} {unit}, ClickHouse {theirs:,.1f} {unit}, ratio {theirs / ours:.2f}"
+
+
+def describe_live(results: dict) -> Iterator[str]:
+    live = results["medians"]["live routes"]
+    yield f"Accepted events per second: {live['events_per_s']:,.0f}"
+    yield f"Write latency, p99: {live['p99_ms']:,.0f} ms"
+    yield f"Peak memory of a node: {live['node_mib_max']:,.0f} MiB"
+    yield f"Ranking all apps over 15 minutes, median: {live['ranking_ms'] / 1000:.2f} s"
+    yield f"Attention list, median: {live['attention_ms'] / 1000:.2f} s"
+
+
+def describe_files(results: dict) -> Iterator[str]:
+    rates = {name: medians["events_per_s"] for name, medians in results["medians"].items()}
+    by_route, by_app = (max(rate for name, rate in rates.items() if name.endswith(query)) for query in ("routes", "hours"))
+    for command in ("send", "report"):
+        rate = rates[command]
+        yield f"{command}: {rate / 1e6:.2f} M events per second, ratio by route {rate / by_route:.2f}, ratio by app {rate / by_app:.2f}"
+    yield f"Peak memory of report: {results['medians']['report']['memory_mib']:.0f} MiB"
+
+
+def describe_otlp(results: dict) -> Iterator[str]:
+    otlp = results["medians"]["otlp"]
+    yield f"{otlp['spans_per_s']:,.0f} spans per second, with {otlp['span_bytes']} bytes per span"
+
+
+def describe_failover(results: dict) -> Iterator[str]:
+    pauses = results["Kill"] + results["Pause"] + results["Split"]
+    yield f"Write pause: {statistics.median(pauses):.2f} s ({min(pauses)} to {max(pauses)} s in {len(pauses)} trials)"
+
+
+@dataclasses.dataclass(frozen=True)
+class Part:
+    """A script under `tests` with its flags. `describe` formats the file that the script writes for --json."""
+
+    command: str
+    tiny_flags: str
+    minutes: float
+    describe: Callable[[dict], Iterator[str]]
+
+
+PARTS = {
+    "fleet": Part("benches/fleet.py", "--events 20k --apps 10 --pause 0", 6.5, describe_fleet),
+    "live": Part("benches/live_routes.py", "--series 500 --rate 500 --seconds 10", 5.5, describe_live),
+    "files": Part("benches/files.py", "--events 20k", 3, describe_files),
+    "otlp": Part("benches/otlp.py", "--spans 5k", 1, describe_otlp),
+    "failover": Part("chaos/failover.py --rounds 2", "", 1.5, describe_failover),
+}
+
+
+def check_requirements(names: list[str]) -> None:
+    """Exits if the binary, a program or a permission is missing, so that this does not show only at the end of a long run."""
+    hourmark(harness.BINARY)
+    packages = {"time": "time"} if "files" in names else {}
+    if "failover" in names:
+        if os.geteuid() != 0:
+            sys.exit("error: failover needs root: run as root, or name the other parts (fleet live files otlp)")
+        packages |= {"ip": "iproute2", "mkfs.ext4": "e2fsprogs", "mount": "mount", "unshare": "util-linux", "fsfreeze": "util-linux"}
+    if missing := {package for program, package in packages.items() if not shutil.which(program)}:
+        sys.exit(f"error: programs are missing; on Debian, run: apt-get install {' '.join(sorted(missing))}")
+
+
+def install_packages() -> pathlib.Path:
+    """Returns a Python interpreter that has the packages."""
+    directory = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache", "hourmark/benches")
+    say(f"installing {', '.join(PACKAGES)} in {directory}")
+    pip = directory / "bin/pip"
+    if not pip.exists() and subprocess.call([sys.executable, "-m", "venv", directory]) != 0:
+        sys.exit("error: creating a virtual environment failed; on Debian, run: apt-get install python3-venv")
+    if subprocess.call([pip, "install", "--quiet", "--disable-pip-version-check", *PACKAGES]) != 0:
+        sys.exit("error: installing the Python packages failed")
+    return directory / "bin/python"
+
+
+def measure(python: pathlib.Path, part: Part, extra_flags: list[str]) -> tuple[bool, list[str]]:
+    """Returns whether the part passed, and the lines of its results. A part that only missed a goal still has results."""
+    directory = tempfile.mkdtemp(prefix="hourmark-benches-")
+    output = pathlib.Path(directory, "results.json")
+    script, *flags = part.command.split()
+    command = [python, "-u", ROOT / "tests" / script, *flags, *extra_flags, "--json", output]
+    status = subprocess.call(command, stdout=sys.stderr, env=os.environ | {"TMPDIR": directory})
+    if not output.exists():
+        return False, [f"no results: see the error above, and any files left in {directory}"]
+    results = json.loads(output.read_text())
+    shutil.rmtree(directory)
+    missed = ["MISSED {what}: {figure} (goal {goal})".format(**verdict) for verdict in results.get("verdicts", []) if not verdict["met"]]
+    return status == 0, [*part.describe(results), *missed]
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("parts", nargs="*", default=list(PARTS))
+    parser.add_argument("--tiny", action="store_true", help="try the scripts with very little data; expect missed ratios")
+    options = parser.parse_args()
+    if not set(options.parts) <= set(PARTS):
+        parser.error(f"the parts are: {', '.join(PARTS)}")
+    check_requirements(options.parts)
+    python = install_packages()
+    summary = [f"\n{harness.BINARY} on {processor()}, {os.cpu_count()} cores"]
+    failed = []
+    for number, name in enumerate(options.parts, 1):
+        part = PARTS[name]
+        say(f"\n== {name} ({number} of {len(options.parts)}, about {part.minutes} min at full size)")
+        begun = time.monotonic()
+        has_passed, lines = measure(python, part, ["--rounds", "1", *part.tiny_flags.split()] if options.tiny else [])
+        summary += [f"\n== {name}: {'passed' if has_passed else 'FAILED'} in {time.monotonic() - begun:.0f} s", *lines]
+        if not has_passed:
+            failed.append(name)
+    print("\n".join(summary), flush=True)
+    if failed:
+        sys.exit(f"\nerror: failed parts: {', '.join(failed)}")
+
+
+if __name__ == "__main__":
+    main()
