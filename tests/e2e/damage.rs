@@ -11,12 +11,13 @@ const FLAGS: &[&str] = &["--partitions", "1", "--write-out-interval", "1s"];
 /// Three past hours with events, whose minutes are in one file each.
 struct Sample {
     first_second: i64,
+    response_time_ms: u32,
 }
 
 impl Sample {
     /// Stores the events, and waits until no log has them any more.
     fn load(cluster: &Nodes) -> Sample {
-        let sample = Sample::send(cluster);
+        let sample = Sample::new().send(cluster);
         eventually("an erasure", || {
             request(&cluster.nodes[0].http, "DELETE", "/v1/apps/nobody", &[], b"")
                 .filter(|response| response.status == 200)
@@ -27,22 +28,25 @@ impl Sample {
         sample
     }
 
-    fn send(cluster: &Nodes) -> Sample {
-        cluster.nodes.iter().for_each(Node::wait_for_breakdowns);
+    fn new() -> Sample {
         // Neither the detector nor the aggregator reads minutes at this time of day.
-        let first_second = (Timestamp::now().as_second() / 3600 - 40) * 3600;
+        Sample { first_second: (Timestamp::now().as_second() / 3600 - 40) * 3600, response_time_ms: 5 }
+    }
+
+    fn send(self, cluster: &Nodes) -> Sample {
+        cluster.nodes.iter().for_each(Node::wait_for_breakdowns);
         let event = |number: i64| {
-            let timestamp = (first_second + 120 * number) * 1000;
+            let timestamp = (self.first_second + 120 * number) * 1000;
             format!(
                 "{}\n",
-                json!({"app_id": "shop", "timestamp": timestamp, "response_time_ms": number, "route": "/cart"})
+                json!({"app_id": "shop", "timestamp": timestamp, "response_time_ms": self.response_time_ms, "route": "/cart"})
             )
         };
         cluster.nodes[0].post_surely("test", 1, &(0..90).map(event).collect::<String>());
         for node in 0..cluster.nodes.len() {
             eventually("the files", || (segments(cluster, node).len() == 3).then_some(()));
         }
-        Sample { first_second }
+        self
     }
 
     /// Returns the counts of the first ten minutes of each hour. An hour without minutes is counted whole.
@@ -109,7 +113,7 @@ fn running_nodes_repair_their_files_from_the_last_whole_replica() {
     let cluster = three_with(FLAGS);
     let sample = Sample::load(&cluster);
     flip(&segments(&cluster, 0)[1]);
-    segments(&cluster, 1).iter().for_each(|file| fs::remove_file(file).unwrap());
+    fs::remove_dir_all(data_directory(&cluster, 1).join("segments")).unwrap();
     cluster.nodes[..2].iter().for_each(wait_for_repair);
     assert_eq!([0, 1].map(|node| segments(&cluster, node).len() >= 3), [true; 2]);
     assert_eq!(sample.counts(&cluster.nodes[1]), [5, 5, 5]);
@@ -118,7 +122,7 @@ fn running_nodes_repair_their_files_from_the_last_whole_replica() {
 #[test]
 fn a_single_node_repairs_its_files_from_a_complete_log() {
     let cluster = single(FLAGS);
-    let sample = Sample::send(&cluster);
+    let sample = Sample::new().send(&cluster);
     fs::remove_file(&segments(&cluster, 0)[0]).unwrap();
     wait_for_repair(&cluster.nodes[0]);
     assert_eq!(sample.counts(&cluster.nodes[0]), [5, 5, 5]);
@@ -132,6 +136,12 @@ fn a_single_node_loses_only_the_minutes_of_a_damaged_file_and_nothing_if_it_is_p
     let name = file.file_name().unwrap().to_str().unwrap();
     let good = fs::read(&file).unwrap();
     flip(&file);
+    let (code, told) = run(&format!(
+        "backup {}/online --timeout 2s --server {}",
+        cluster.directory.path().display(),
+        cluster.nodes[0].http
+    ));
+    assert_ne!(code, 0, "{told}");
     let (code, told) = verify(&cluster.nodes[0]);
     assert!(code == 1 && told.contains(name), "{told}");
     eventually("the attempt to repair", || cluster.nodes[0].told().contains("cannot repair").then_some(()));
@@ -170,4 +180,33 @@ fn a_partition_that_lacks_another_file_on_each_node_fails_verify_and_is_saved_wh
     let (code, told) = back_up(&cluster, "");
     assert_eq!(code, 0, "{told}");
     assert_eq!(sample.counts(&restore(&cluster).nodes[0]), [5, 5, 5]);
+}
+
+#[test]
+fn a_file_of_another_cluster_costs_only_its_own_minutes() {
+    let (mut cluster, other) = (single(FLAGS), single(FLAGS));
+    let sample = Sample::load(&cluster);
+    cluster.nodes[0].signal("TERM");
+    Sample { response_time_ms: 7, ..sample }.send(&other);
+    fs::copy(&segments(&other, 0)[1], &segments(&cluster, 0)[1]).unwrap();
+    let (code, told) = back_up(&cluster, " --skip-damaged");
+    assert!(code == 0 && told.contains("lacks the minutes of the hour"), "{told}");
+    assert_eq!(sample.counts(&restore(&cluster).nodes[0]), [5, 30, 5]);
+}
+
+#[test]
+fn a_lost_row_store_fails_verify_and_a_backup_does_not_silently_use_an_older_replica() {
+    let mut cluster = three_with(FLAGS);
+    let sample = Sample::load(&cluster);
+    cluster.nodes[2].signal("KILL");
+    let event = json!({"app_id": "other", "timestamp": sample.first_second * 1000, "response_time_ms": 1});
+    cluster.nodes[0].post_surely("test", 2, &format!("{event}\n"));
+    cluster.nodes[0].signal("KILL");
+    (0..2).for_each(|node| fs::remove_file(data_directory(&cluster, node).join("rollups/db")).unwrap());
+    let (code, told) = run(&format!("verify --timeout 5s --server {}", cluster.nodes[1].http));
+    assert!(code != 0 && told.contains("rollups/db is missing"), "{told}");
+
+    cluster.nodes[1].signal("KILL");
+    let (code, told) = back_up(&cluster, "");
+    assert!(code == 2 && told.contains("may lack its newest writes"), "{told}");
 }

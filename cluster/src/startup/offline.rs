@@ -96,6 +96,12 @@ impl StoppedNode {
         &self.records
     }
 
+    /// Returns the last entry in the log of a partition, even if the node has lost its state. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn last_logged(&self, partition: PartitionId) -> Option<LogPosition> {
+        self.log.group(partition.into()).state().last
+    }
+
     /// Returns the log of a partition whose state reaches `durable`; `None` if the node has no complete replica of it.
     pub fn replica_log(&self, partition: PartitionId, durable: Option<LogPosition>) -> Option<ReplicaLog> {
         ReplicaLog::after(self.log.group(partition.into()), durable)

@@ -356,7 +356,12 @@ impl World {
                     // All partitions share the file.
                     Place::Store => usize::from(self.plan.partitions),
                 };
-                self.node(node).excused_until.push_back(time::now() + Duration::from_millis(down_ms) + EXCUSED_FOR);
+                let excused_until = time::now() + Duration::from_millis(down_ms) + EXCUSED_FOR;
+                self.node(node).excused_until.push_back(excused_until);
+                if matches!(place, Place::Segments) {
+                    // The queries that need the file fail until it is repaired.
+                    self.shared.faulty_disks.borrow_mut().insert(node_name(node), excused_until);
+                }
                 trace::line(format_args!("flipped bit {bit} of {} on n{node}", path.display()));
                 return disk.flip_bit(&path, bit);
             }

@@ -88,19 +88,19 @@ pub fn is_request(request: &[u8]) -> bool {
     request.first() == Some(&VERSION)
 }
 
-/// Has another node read its files, and returns whether its replica of a partition is whole. A node that does not respond, or that is too
-/// old for the request, has no whole replica.
-pub async fn is_whole_at(cluster: &Cluster, node: NodeId, partition: PartitionId) -> bool {
+/// Has another node read its files, and returns whether its replica of a partition is whole. Returns `None` if the node does not
+/// respond, or is too old for the request.
+pub async fn is_whole_at(cluster: &Cluster, node: NodeId, partition: PartitionId) -> Option<bool> {
     let mut number: Option<u64> = None;
     loop {
         let request = codec::seal_value(VERSION, &number);
         let response = cluster.call(partition, Target::Node(node), request, Instant::now() + CALL_TIMEOUT).await;
         match codec::open(LAYOUT, VERSION, &response.unwrap_or_default()).and_then(Reader::last_value) {
             Ok(FileCheck { replicas: Some(all), .. }) => {
-                return all.contains(&ReplicaCheck { partition: partition.0, problem: None });
+                return Some(all.contains(&ReplicaCheck { partition: partition.0, problem: None }));
             }
             Ok(running) => number = Some(running.number),
-            Err(_) => return false,
+            Err(_) => return None,
         }
     }
 }

@@ -1,16 +1,16 @@
-//! Rebuilds replicas in which a check has found damaged files, while the node keeps running.
+//! Rebuilds replicas in which a check or another read has found damaged files, while the node keeps running.
 //!
 //! A replica is given up only when a whole copy is known to exist. Until then it keeps serving, because it may be the best one left.
 
 use super::checks::is_whole_at;
 use cluster::environment::{Backoff, Environment};
-use cluster::{Cluster, PartitionId};
+use cluster::{Cluster, NodeId, PartitionId};
 use futures::future::join_all;
 use hourmark_store::{PartitionState, Store, damaged_files, mark_suspect};
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// How often to look for damage that a check has noted. The pause grows while no repair is possible, because each attempt makes other
+/// How often to look for damage that the store has noted. The pause grows while no repair is possible, because each attempt makes other
 /// nodes read their files.
 const PAUSE_MIN: Duration = Duration::from_secs(2);
 const PAUSE_MAX: Duration = Duration::from_mins(10);
@@ -52,13 +52,33 @@ async fn may_copy_from_peer(cluster: &Cluster, partition: PartitionId) -> bool {
     let checked = join_all(peers.map(|node| async move { (node, is_whole_at(cluster, node, partition).await) })).await;
     let status = cluster.status().partitions.into_iter().find(|status| status.id == partition);
     let in_sync = status.map(|status| status.replicas).unwrap_or_default();
-    if !checked.iter().any(|(node, is_whole)| *is_whole && in_sync.contains(node)) {
+    if !checked.iter().any(|(node, is_whole)| *is_whole == Some(true) && in_sync.contains(node)) {
         tracing::error!(
             %partition,
             "cannot repair damaged files, because no other node has a whole replica; see \"A file is damaged\" in the runbook"
         );
         return false;
     }
-    // A replica does not vote while it is rebuilt. Damaged replicas take turns, so that the partition keeps its majority.
-    checked.iter().all(|(node, is_whole)| *is_whole || *node > cluster.node_id())
+    let earlier = earlier_turn(cluster.node_id(), &checked);
+    if let Some(node) = earlier {
+        tracing::warn!(%partition, %node, "postponed the repair of damaged files until another node has repaired its replica");
+    }
+    earlier.is_none()
+}
+
+/// Returns a node that must repair its replica first. A replica does not vote while it is rebuilt, so damaged replicas take turns.
+fn earlier_turn(own: NodeId, checked: &[(NodeId, Option<bool>)]) -> Option<NodeId> {
+    checked.iter().find(|(node, is_whole)| *node < own && *is_whole == Some(false)).map(|(node, _)| *node)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_lower_node_that_reports_damage_delays_a_repair() {
+        let earlier = |node, is_whole| earlier_turn(NodeId(2), &[(NodeId(node), is_whole)]);
+        assert_eq!(earlier(1, Some(false)), Some(NodeId(1)));
+        assert_eq!([earlier(1, None), earlier(1, Some(true)), earlier(3, Some(false))], [None; 3]);
+    }
 }

@@ -61,7 +61,7 @@ pub enum MissingPartitions {
 pub enum AcceptedLoss {
     /// Nothing.
     Nothing,
-    /// The routes, labels and minutes in damaged files.
+    /// The routes, labels and minutes in damaged files, and the writes that only a replica with a lost store had.
     DamagedFiles,
     /// Whole partitions.
     Partitions,
@@ -183,6 +183,7 @@ impl OfflineSource {
             metadata.warnings.push(warning);
             let state = replicas.first().map(|best| best.state.clone());
             losses.extend(state.iter().flat_map(describe_losses));
+            losses.extend(replicas.first().and_then(|best| describe_newer_log(best, &disks, &nodes)));
             states.push(state);
         }
         if accepted == AcceptedLoss::Nothing && !losses.is_empty() {
@@ -382,6 +383,16 @@ fn describe_losses(state: &PartitionState) -> Vec<String> {
         format!("Partition {} lacks {what}, but the hours of its apps are complete ({damage}).", state.id())
     };
     salvage::losses(state).into_iter().map(describe).collect()
+}
+
+/// Describes the loss if a directory whose replica is unusable has later entries than the best usable replica.
+fn describe_newer_log(best: &StoppedReplica, disks: &[Disk], nodes: &[StoppedNode]) -> Option<String> {
+    let partition = best.state.id();
+    let (disk, _) = disks.iter().zip(nodes).find(|(_, node)| node.last_logged(partition) > Some(best.log.last()))?;
+    Some(format!(
+        "Partition {partition} may lack its newest writes, because {} has a newer log, but a damaged store.",
+        disk.name
+    ))
 }
 
 fn failure(attempt: &str, error: &io::Error) -> Error {

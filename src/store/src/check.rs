@@ -1,19 +1,23 @@
 //! Reads a replica's files to find damage before a query or a compaction does.
 //!
-//! A damaged segment file does not stop the node here. Its checksums keep it out of every result, and the replica may be the best copy of
+//! A damaged segment file does not stop the node. Its checksums keep it out of every result, and the replica may be the best copy of
 //! everything else. The damage is only noted, and the node decides when to replace the replica.
 
 use crate::error::{Error, damaged};
 use crate::segments::list::Listed;
 use crate::state::{Condition, PartitionState};
+use cluster_base::environment::Access;
 use hourmark_model::segment::Bucket;
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
 
 /// An error names at most this many files. The log has all of them.
 const NAMED_FILES_MAX: usize = 5;
 
-/// Returns how many damaged files the last check of a replica has found.
+/// Returns how many damaged files the checks and other reads of a replica have found.
 pub fn damaged_files(state: &PartitionState) -> usize {
-    state.shared.lock().damaged_files.len()
+    state.shared.files.damage().len()
 }
 
 impl PartitionState {
@@ -28,20 +32,29 @@ impl PartitionState {
                 found.extend(self.damage_of(bucket, listed).await?);
             }
         }
-        let known = std::mem::replace(&mut self.shared.lock().damaged_files, found.clone());
         if found.is_empty() {
             return self.verify().await.map(drop);
-        }
-        if found != known {
-            found
-                .iter()
-                .for_each(|damage| tracing::error!(partition = self.id().0, damage, "a segment file is corrupt"));
         }
         if found.len() > NAMED_FILES_MAX {
             let more = found.split_off(NAMED_FILES_MAX).len();
             found.push(format!("and {more} more"));
         }
         Err(damaged(self.id(), &[], found.join("; ")))
+    }
+
+    /// Checks that the row store's file is neither removed nor emptied. Its cache and its open handle would hide both until a restart.
+    pub(crate) async fn check_exists(&self, path: PathBuf) -> Result<(), Error> {
+        let (id, disk) = (self.id(), Arc::clone(&self.shared.environment.disk));
+        let check = move || match disk.open(&path, Access::Cached).and_then(|file| file.len()) {
+            Ok(1..) => Ok(()),
+            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error.into()),
+            _ => Err(damaged(
+                id,
+                &[],
+                format!("file {} is missing or empty; make a backup before you restart the node", path.display()),
+            )),
+        };
+        self.shared.environment.tasks.blocking(check).await
     }
 
     async fn damage_of(&self, bucket: Bucket, listed: &Listed) -> Result<Option<String>, Error> {

@@ -19,7 +19,8 @@
 //! - Replicas with equal `consumed` have equal [`Digest`]s, no matter when they restarted, flushed or installed a snapshot.
 //! - A broken invariant, such as an event that is not accounted for or a damaged row, stops the node. It never becomes a response.
 //!
-//! When a node needs a damaged row or segment, it leaves a marker in the data directory and stops. If the partition is still damaged at the
+//! A damaged segment file only fails the reads that need it, until it is repaired. When a node finds a damaged row, or cannot apply an
+//! entry without a damaged file, it leaves a marker in the data directory and stops. If the partition is still damaged at the
 //! next start, it opens empty, and is rebuilt from the log or from a peer's snapshot. A store that does not open is moved aside, and all its
 //! partitions are rebuilt. sled may open damaged files without an error, and files decay, so each partition is read completely and compared
 //! with its digest: shortly after it was opened, and then regularly.

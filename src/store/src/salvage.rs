@@ -4,7 +4,7 @@
 //! file costs its whole bucket, because the bucket's other files alone would give counts that are too low. The hours of apps are not
 //! in segments, and are never affected.
 
-use crate::error::Error;
+use crate::error::{Error, damaged};
 use crate::segments::file::Segment;
 use crate::segments::list::{Buckets, Listed, SegmentList};
 use crate::segments::merge::{AllEntries, MergeToFile};
@@ -18,6 +18,8 @@ use hourmark_model::format;
 use hourmark_model::segment::{ALL_WINDOWS, Bucket, CellSum, Checksummer, Chunk, Decoder, Entries, Merger, SeriesKey};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+
+const FOREIGN_FILE: &str = "its segments do not match the digest; if you have put a file back, remove it and retry";
 
 /// Opens a partition without its damaged buckets. Fails with [`Error::Damaged`] if its rows are damaged.
 pub async fn open(store: &Store, id: PartitionId) -> Result<PartitionState, Error> {
@@ -64,27 +66,40 @@ fn open_intact(stored: &StoredPartition) -> Result<PartitionState, Error> {
         }
         checked => checked.map(Some),
     })?;
-    if lost.is_empty() {
-        return state.verified();
-    }
     let shared = &state.shared;
+    let totals = || shared.lock().summary.breakdowns.clone().unwrap_or_default();
+    let expected = totals();
     let mut buckets = Buckets::clone(shared.lock().segments.buckets());
+    set_segments(shared, buckets.clone())?;
+    let found = totals();
+    // A lost day explains why the days differ.
+    let has_lost_day = lost.keys().any(is_day);
+    for (bucket, all) in &buckets {
+        let is_explained = found.agrees_on(&expected, *bucket) || (is_day(bucket) && has_lost_day);
+        if !is_explained && all.iter().any(Listed::is_file) {
+            lost.entry(*bucket).or_insert_with(|| FOREIGN_FILE.to_owned());
+        }
+    }
+    if lost.is_empty() && !found.has_same_cells(&expected) {
+        return Err(damaged(stored.id, &[], "its list of segments does not match its digest"));
+    }
     buckets.retain(|bucket, _| !lost.contains_key(bucket));
-    for day in lost.keys().filter(|bucket| matches!(bucket, Bucket::Day(_))) {
+    for day in lost.keys().filter(|bucket| is_day(bucket)) {
         let minutes = buckets.range(Bucket::Minutes(day.hours().start)..Bucket::Minutes(day.hours().end));
         let hours = minutes.map(|(bucket, all)| hour_of_minutes(shared, bucket.hours().start, all).map(Listed::new));
         let hours = hours.collect::<Result<_, _>>()?;
         buckets.insert(*day, hours);
     }
-    let totals = || shared.lock().summary.breakdowns.clone().unwrap_or_default();
-    let expected = totals();
     set_segments(shared, buckets)?;
+    let rebuilt = totals();
     // The digest proves that the minutes had all events of these days.
-    if totals().has_same_days(&expected) {
-        lost.retain(|bucket, _| matches!(bucket, Bucket::Minutes(_)));
-    }
+    lost.retain(|bucket, _| !(is_day(bucket) && rebuilt.agrees_on(&expected, *bucket)));
     shared.lock().lost = lost;
     state.verified()
+}
+
+fn is_day(bucket: &Bucket) -> bool {
+    matches!(bucket, Bucket::Day(_))
 }
 
 /// Adds up the minutes of each route and label in an hour, and returns the sums as a run for the bucket of that day.

@@ -68,6 +68,7 @@ pub struct Store {
 struct StoreShared {
     environment: Environment,
     rows: Arc<dyn RowStore>,
+    is_sled: bool,
     sketch: SketchConfig,
     policy: Policy,
     metrics: StoreMetrics,
@@ -96,11 +97,13 @@ impl Store {
         policy: Policy,
         metrics: StoreMetrics,
     ) -> Result<Store, Error> {
+        let is_sled = matches!(engine, Engine::Sled { .. });
         let (opening, counters) = (environment.clone(), metrics.clone());
         let rows = environment.tasks.blocking(move || open_rows(&opening, &engine, &counters)).await?;
         let shared = StoreShared {
             environment: environment.clone(),
             rows,
+            is_sled,
             sketch,
             policy,
             metrics,
@@ -406,7 +409,11 @@ impl Store {
     #[doc(hidden)]
     pub async fn check(&self, id: PartitionId) -> Result<(), Error> {
         let _turn = self.shared.upkeep.lock().await;
-        self.find(id).ok_or(Error::Closed)?.check_stored().await
+        let state = self.find(id).ok_or(Error::Closed)?;
+        if self.shared.is_sled {
+            state.check_exists(Path::new(DIRECTORY).join("db")).await?;
+        }
+        state.check_stored().await
     }
 
     /// Checks all partitions again and again, so that damage is found while other replicas are still whole.
@@ -432,7 +439,8 @@ impl Store {
             let mut pause = LOOK_INTERVAL;
             for state in self.partitions() {
                 match state.compact_segments().await {
-                    Ok(()) | Err(Error::Closed) => {}
+                    // Damage has been reported, and the next merge leaves the file out.
+                    Ok(()) | Err(Error::Closed | Error::Damaged { .. }) => {}
                     Err(Error::Rows(error)) if is_exhausted(&error) => {
                         tracing::warn!(partition = state.id().0, %error, "cannot merge segments; retrying later");
                         pause = COMPACTION_PAUSE;

@@ -29,7 +29,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// Check the replicas of a cluster, or a backup
 ///
 /// Every node reads the stored data of its replicas, and compares it with its checksums. The command waits for that, however
-/// long it takes. A node repairs damaged files by itself if a whole copy exists.
+/// long it takes. A node repairs damaged files by itself if a whole copy exists. The hours of apps are read through
+/// a cache, so damage inside rollups/db may show only after a restart.
 ///
 /// The command then requests a digest of each replica. Replicas at the same `consumed_offset` must have the same digest.
 /// Every event in the log must be counted, a duplicate, quarantined or pending. Pending events come after

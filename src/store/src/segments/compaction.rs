@@ -111,7 +111,8 @@ fn next_compaction(buckets: &Buckets, running: Hour) -> Option<Job> {
     let due = buckets.iter().filter(|(_, all)| all.len() > 1).filter_map(|(bucket, all)| {
         let is_active = bucket.hours().end > running || all.iter().any(Listed::is_run);
         let (ratio, files_min) = if is_active { (1, ACTIVE_FILES_MIN) } else { (SETTLED_RATIO, 2) };
-        let mut files: Vec<&Listed> = all.iter().filter(|listed| listed.is_file()).collect();
+        let mut files: Vec<&Listed> =
+            all.iter().filter(|listed| listed.is_file() && !listed.segment.is_damaged()).collect();
         files.sort_by_key(|file| Reverse(file.segment.bytes()));
         let bytes = |files: &[&Listed]| files.iter().map(|file| file.segment.bytes()).sum::<u64>();
         let first =

@@ -12,15 +12,16 @@
 use crate::error::Error;
 use bytes::Bytes;
 use cluster_base::PartitionId;
-use cluster_base::environment::{Access, Disk, File, is_exhausted};
+use cluster_base::environment::{Access, Disk, File, is_exhausted, lock};
 use hourmark_model::format;
 use hourmark_model::format::codec::{self, put_bytes, put_varint};
 use hourmark_model::segment::{Bucket, Chunk, PageReader, PageWriter, SeriesKey};
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 
 /// The directory of the segments, in the node's data directory.
 pub const SEGMENTS_DIRECTORY: &str = "segments";
@@ -28,6 +29,9 @@ pub const SEGMENTS_DIRECTORY: &str = "segments";
 const LAYOUT: &str = "index of a segment";
 const VERSION: u8 = 1;
 const TRAILER_BYTES: u64 = 4;
+
+/// The error number of a bad sector, on Linux and macOS. `io::ErrorKind` has no variant for it.
+const EIO: i32 = 5;
 
 /// Up to this size, one block of a disk, a flush keeps the routes of a day in the row that lists them. An import of a sparse history would
 /// otherwise create and sync a file for each of thousands of days. Minutes need no such rule, because they reach back only a few days.
@@ -42,6 +46,8 @@ pub struct Files {
     disk: Arc<dyn Disk>,
     partition: PartitionId,
     next_number: Arc<AtomicU64>,
+    /// What reads have found wrong, by the number of the file.
+    damage: Arc<Mutex<BTreeMap<u64, String>>>,
 }
 
 /// The pages of one bucket, with ascending keys.
@@ -80,7 +86,7 @@ impl Files {
         let number_of = |name: &String| name.strip_prefix(&prefix)?.strip_suffix(".segment")?.parse::<u64>().ok();
         let numbers: Vec<u64> = disk.list(Path::new(SEGMENTS_DIRECTORY))?.iter().filter_map(number_of).collect();
         let next_number = Arc::new(AtomicU64::new(numbers.iter().max().map_or(1, |last| last.saturating_add(1))));
-        Ok((Files { disk: Arc::clone(disk), partition, next_number }, numbers))
+        Ok((Files { disk: Arc::clone(disk), partition, next_number, damage: Arc::default() }, numbers))
     }
 
     /// Reads the index of a file.
@@ -101,7 +107,13 @@ impl Files {
         self.reading(number, |file| file.reread())?;
         let segment = self.load(bucket, number)?;
         (0..segment.pages()).try_for_each(|page| segment.read(page).map(drop))?;
+        lock(&self.damage).remove(&number);
         Ok(segment)
+    }
+
+    /// Returns a message for each file in which a read has found damage, until the file passes a check or is removed.
+    pub fn damage(&self) -> Vec<String> {
+        lock(&self.damage).values().cloned().collect()
     }
 
     /// Returns a run of checked pages.
@@ -126,6 +138,7 @@ impl Files {
 
     /// Removes a file, if it exists.
     pub fn remove(&self, number: u64) -> io::Result<()> {
+        lock(&self.damage).remove(&number);
         match self.disk.remove(&self.path(number)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             removed => removed,
@@ -157,13 +170,21 @@ impl Files {
         file.and_then(|file| read(&*file)).map_err(|error| match error.kind() {
             io::ErrorKind::NotFound => self.damaged(number, "it is missing"),
             io::ErrorKind::UnexpectedEof => self.damaged(number, "it is truncated"),
+            _ if error.raw_os_error() == Some(EIO) => self.damaged(number, error),
             _ if is_exhausted(&error) => Error::Rows(error),
             kind => Error::Rows(io::Error::new(kind, format!("cannot read {}: {error}", self.path(number).display()))),
         })
     }
 
+    /// Notes that a file is damaged, and returns the error. Its message is the first one for that file.
     fn damaged(&self, number: u64, source: impl Display) -> Error {
-        Error::Damaged { partition: self.partition, what: format!("file {}: {source}", self.path(number).display()) }
+        let describe = || {
+            let damage = format!("file {}: {source}", self.path(number).display());
+            tracing::error!(partition = self.partition.0, damage, "a segment file is corrupt");
+            damage
+        };
+        let what = lock(&self.damage).entry(number).or_insert_with(describe).clone();
+        Error::Damaged { partition: self.partition, what }
     }
 
     fn path(&self, number: u64) -> PathBuf {
@@ -186,6 +207,11 @@ impl Segment {
     /// Returns the number of its file, if it has one.
     pub fn number(&self) -> Option<u64> {
         if let Location::File(number) = self.location { Some(number) } else { None }
+    }
+
+    /// Returns whether a read has found damage in its file.
+    pub fn is_damaged(&self) -> bool {
+        self.number().is_some_and(|number| lock(&self.files.damage).contains_key(&number))
     }
 
     /// Returns the size of its pages.
@@ -334,4 +360,23 @@ fn decode_index(bytes: &[u8], bucket: Bucket, number: u64, pages_end: u64) -> Re
 /// A repeated sync may succeed although data was lost, so its error must not look like one that passes.
 fn fatal(error: io::Error) -> io::Error {
     if cluster_base::environment::has_too_many_files(&error) { error } else { io::Error::other(error) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use cluster_base::environment::Environment;
+
+    #[tokio::test]
+    async fn a_bad_sector_is_damage_but_a_missing_permission_is_not() {
+        let directory = tempfile::tempdir().unwrap();
+        let disk = Environment::system(directory.path()).unwrap().disk;
+        create_directory(&*disk).unwrap();
+        let (files, _) = Files::open(&disk, PartitionId(0)).unwrap();
+        let (number, _) = files.create().unwrap();
+        for (error, damaged) in [(io::ErrorKind::PermissionDenied.into(), 0), (io::Error::from_raw_os_error(EIO), 1)] {
+            assert!(files.reading::<()>(number, |_| Err(error)).is_err());
+            assert_eq!(files.damage().len(), damaged);
+        }
+    }
 }

@@ -312,7 +312,6 @@ impl Shared {
         inner.identities_at_consumed = identities;
         inner.durable = summary.durable();
         inner.segments.install(buckets);
-        inner.damaged_files.clear();
         inner.summary = summary;
         inner.tail = Tail::default();
         inner.tombstones.0.clear();

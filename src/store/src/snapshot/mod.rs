@@ -322,8 +322,8 @@ struct Chunks(Option<Capture>);
 impl SnapshotChunks for Chunks {
     async fn next(&mut self) -> io::Result<Option<Bytes>> {
         let mut capture = self.0.take().ok_or_else(|| io::Error::other("the snapshot has already failed"))?;
-        // Reading the file would stop this node, which still has everything else.
-        if let Some(damage) = capture.shared.lock().damaged_files.first() {
+        // The snapshot would fail at that file, so the receiver should turn to another replica now.
+        if let Some(damage) = capture.shared.files.damage().first() {
             return Err(damaged(capture.shared.id, &[], damage).into());
         }
         let tasks = capture.shared.environment.tasks.clone();

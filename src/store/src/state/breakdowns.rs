@@ -83,9 +83,12 @@ impl BreakdownTotals {
         (self.routes, &self.minutes) == (other.routes, &other.minutes)
     }
 
-    /// Returns whether it has the same cells in the buckets of days.
-    pub fn has_same_days(&self, other: &BreakdownTotals) -> bool {
-        self.routes == other.routes
+    /// Returns whether it has the same cells in a bucket. All days share one checksum, so they match or differ together.
+    pub fn agrees_on(&self, other: &BreakdownTotals, bucket: Bucket) -> bool {
+        match bucket {
+            Bucket::Day(_) => self.routes == other.routes,
+            Bucket::Minutes(hour) => self.minutes.get(&hour) == other.minutes.get(&hour),
+        }
     }
 
     /// Returns totals with the same expiry, but without cells.

@@ -138,8 +138,6 @@ pub(crate) struct Inner {
     pub tombstones: Tombstones,
     /// The routes and minutes, as of `consumed`.
     pub segments: SegmentList,
-    /// What the last check has found wrong with the files of these segments, one message for each file.
-    pub damaged_files: Vec<String>,
     /// In a [salvaged](crate::salvage) state, the buckets that lack events, each with the damage that caused this.
     pub lost: BTreeMap<Bucket, String>,
     /// How often an erasure has changed a quarantined entry, which ends the snapshots that are being read.
@@ -407,8 +405,16 @@ impl Shared {
         Error::Broken { partition: self.id, what }
     }
 
-    /// Stops the node if an error says that a row of `generation` is damaged.
+    /// Stops the node if an error says that a row of `generation` is damaged. A damaged segment file only fails the work that needs it,
+    /// until the node has repaired it.
     pub fn report(&self, generation: Generation, error: &Error) {
+        if !matches!(error, Error::Damaged { what, .. } if self.files.damage().contains(what)) {
+            self.stop_if_damaged(generation, error);
+        }
+    }
+
+    /// Like [`Shared::report`], for work without which the replica cannot continue. Any damage stops the node.
+    pub fn stop_if_damaged(&self, generation: Generation, error: &Error) {
         if !self.is_on_trial.load(Ordering::Relaxed) {
             Damage::of_rows(&self.environment, self.id, generation).report(error);
         }

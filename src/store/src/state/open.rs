@@ -10,7 +10,7 @@ use crate::error::{Error, damaged};
 use crate::rows::RowStore;
 use crate::rows::damage::{self, Damage};
 use crate::rows::keys::Generation;
-use crate::segments::file::{Files, Segment};
+use crate::segments::file::{Files, Segment, create_directory};
 use crate::segments::publish::LoadFile;
 use crate::snapshot::install::Checker;
 use cluster_base::PartitionId;
@@ -68,6 +68,8 @@ impl StoredPartition {
             }
             Err(error @ Error::Damaged { .. }) => {
                 tracing::error!(%error, "the stored rollups are corrupt; rebuilding them from the log or from another node");
+                // The directory itself may be what is missing.
+                create_directory(&*self.environment.disk)?;
                 let empty = load::empty(self.id, &*self.rows, generation, self.limits.clone())?;
                 self.build(empty, Some(generation), &mut load_index)
             }
@@ -100,7 +102,6 @@ impl StoredPartition {
             tail: Tail::default(),
             tombstones: loaded.tombstones,
             segments,
-            damaged_files: Vec::new(),
             lost: BTreeMap::new(),
             quarantine_changes: 0,
             recent_dirty: Amount::default(),

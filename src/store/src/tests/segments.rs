@@ -8,7 +8,7 @@ use crate::error::Error;
 use crate::segments::list::{Buckets, Listed};
 use crate::segments::merge::MergeToFile;
 use crate::state::open::StoredPartition;
-use crate::{Engine, PartitionState, Policy, SEGMENTS_DIRECTORY, Store, damaged_files};
+use crate::{Engine, PartitionState, Policy, SEGMENTS_DIRECTORY, Store, damaged_files, mark_suspect};
 use cluster_base::StateMachine;
 use cluster_base::environment::{Access, Disk};
 use futures::FutureExt;
@@ -190,7 +190,12 @@ async fn any_damage_of_a_file_is_found_and_the_partition_is_rebuilt() {
         })
         .open()
         {
-            Ok(state) => state.verify().await.map(drop),
+            Ok(state) => {
+                let found = state.verify().await.map(drop);
+                assert_eq!((damaged_files(&state), state.shared.environment.tasks.failed().now_or_never()), (1, None));
+                mark_suspect(&state).await;
+                found
+            }
             Err(error) => Err(error),
         };
         assert!(matches!(found, Err(Error::Damaged { .. })), "{damaged:?}: {found:?}");

@@ -123,7 +123,7 @@ impl Merging {
     fn try_step(&mut self) -> Result<Option<Bytes>, Error> {
         if let Some(erasing) = &mut self.erasing {
             let read = erasing.step(&PartitionState { shared: Arc::clone(&self.shared) }.reader());
-            if read.inspect_err(|error| self.shared.report(self.generation, error))? {
+            if read.inspect_err(|error| self.shared.stop_if_damaged(self.generation, error))? {
                 return Ok(None);
             }
             if let Some(tombstone) = erasing.tombstone() {
@@ -134,7 +134,7 @@ impl Merging {
         }
         if let Some(restoring) = &mut self.restoring {
             let read = restoring.read_some(&self.shared, self.generation);
-            if read.inspect_err(|error| self.shared.report(self.generation, error))? {
+            if read.inspect_err(|error| self.shared.stop_if_damaged(self.generation, error))? {
                 return Ok(None);
             }
             self.merged.restoring = self.restoring.take();
@@ -156,7 +156,7 @@ impl Merging {
             }
         }
         for (app, deltas) in apps {
-            self.merge_app(&app, deltas).inspect_err(|error| self.shared.report(self.generation, error))?;
+            self.merge_app(&app, deltas).inspect_err(|error| self.shared.stop_if_damaged(self.generation, error))?;
         }
         if read >= STEP_DELTAS {
             return Ok(None);
