@@ -69,3 +69,15 @@ async fn no_example_wraps_in_80_columns() {
         }
     }
 }
+
+#[tokio::test]
+async fn the_short_help_of_the_main_commands_fits_on_a_screen_and_lists_the_options_of_its_examples() {
+    for command in ["start", "send", "top"] {
+        let help = hourmark_in(&[("COLUMNS", "100")], &[command, "-h"], b"").await.stdout;
+        assert!(help.lines().count() <= 45, "{help}");
+        let (options, examples) = help.split_once("Examples:").unwrap();
+        for flag in examples.split_whitespace().filter(|word| word.starts_with("--")) {
+            assert!(options.contains(flag), "{command} {flag}");
+        }
+    }
+}
