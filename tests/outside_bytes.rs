@@ -10,8 +10,10 @@ use proptest::sample::{Index, select};
 use proptest::test_runner::TestRunner;
 use std::path::Path;
 
-/// Number of damaged copies for each target. `tests/fuzz/run` searches much further.
-const CASES: u32 = 20_000;
+/// Returns the number of damaged copies for each target. `.ci/run` sets `EXHAUSTIVE`.
+fn cases() -> u32 {
+    if std::env::var_os("EXHAUSTIVE").is_some() { 20_000 } else { 1_000 }
+}
 
 #[derive(Clone, Debug)]
 enum Damage {
@@ -50,9 +52,11 @@ fn holds(target: &str, check: fn(&[u8])) {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fuzz/corpus").join(target);
     let files =
         directory.read_dir().expect("the corpus is committed").map(|file| file.expect("it can be listed").path());
-    let corpus: Vec<_> = files.map(|file| std::fs::read(file).expect("it can be read")).collect();
+    let mut corpus: Vec<_> = files.map(|file| std::fs::read(file).expect("it can be read")).collect();
+    // A seed must select the same inputs on every file system.
+    corpus.sort();
     corpus.iter().for_each(|input| check(input));
-    let config = ProptestConfig { cases: CASES, failure_persistence: None, ..ProptestConfig::default() };
+    let config = ProptestConfig { cases: cases(), failure_persistence: None, ..ProptestConfig::default() };
     let outcome = TestRunner::new(config).run(&damaged(corpus), |input| {
         check(&input);
         Ok(())

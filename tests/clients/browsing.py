@@ -1,4 +1,4 @@
-"""What the dashboard's tests, screenshots and benchmark share: a browser, clusters, events and locators."""
+"""What the dashboard's tests and screenshots share: a browser, clusters, events and locators."""
 
 import contextlib
 import json

@@ -1,4 +1,4 @@
-"""Generates the files whose reading has a budget. They are like those of tests/benches/files.py, but need no DuckDB."""
+"""Generates the files whose reading has a budget."""
 
 import datetime
 import json

@@ -74,3 +74,14 @@ fn nothing_is_left_for_later() {
         }
     }
 }
+
+#[test]
+fn no_comment_has_a_doctest_that_would_not_run() {
+    for (file, text) in sources() {
+        let comments = text.lines().map(str::trim).filter(|line| line.starts_with("///") || line.starts_with("//!"));
+        let fences = comments.filter_map(|line| line[3..].trim().strip_prefix("```"));
+        for language in fences.step_by(2) {
+            assert!(["text", "console"].contains(&language), "{file}: doctests are turned off, so write a unit test");
+        }
+    }
+}

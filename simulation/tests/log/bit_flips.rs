@@ -1,6 +1,6 @@
 //! Inverts every single bit of a synced log: each must be noticed or have no effect.
 
-use crate::support::{Models, content, open, position};
+use crate::support::{Models, content, open, position, stride};
 use bytes::Bytes;
 use cluster::log::{Error, Record};
 use cluster::{GroupId, Offset};
@@ -51,7 +51,7 @@ async fn flip_every_bit(seed: u64) {
     assert_eq!(files.len(), 3, "two segments and a spare: {files:?}");
     let (mut noticed, mut harmless) = (0, 0);
     for (path, bytes) in files {
-        for bit in 0..bytes as u64 * 8 {
+        for bit in (0..bytes as u64 * 8).step_by(stride()) {
             let flipped = disk.fork();
             flipped.flip_bit(&path, bit);
             match open(&flipped).await {
@@ -67,7 +67,7 @@ async fn flip_every_bit(seed: u64) {
         }
     }
     println!("{noticed} flips noticed, {harmless} harmless");
-    assert!(noticed > 8 * 4096, "{noticed} flips noticed");
+    assert!(noticed > 8 * 4096 / stride(), "{noticed} flips noticed");
 }
 
 #[tokio::test(start_paused = true)]

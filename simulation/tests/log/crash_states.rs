@@ -5,7 +5,7 @@
 //! for some `n` between the number of acknowledged calls and the number of calls made. On some of these disks, opening the
 //! log is interrupted by another power cut, or the log is used further and then crashes again.
 
-use crate::support::{Change, Model, Models, config, content, environment, position, turns};
+use crate::support::{Change, Model, Models, config, content, environment, position, stride, turns};
 use bytes::Bytes;
 use cluster::environment::Environment;
 use cluster::log::{Error, Log, LogConfig, Record};
@@ -466,7 +466,7 @@ async fn enumerate(seed: u64, steps: usize) -> (usize, usize) {
 
 #[test]
 fn every_crash_state_recovers_to_what_was_called() {
-    let seeds = Mutex::new(0..32);
+    let seeds = Mutex::new((0..32).step_by(stride()));
     let next = || seeds.lock().unwrap().next();
     let some = || {
         let (mut states, mut recycled) = (0, 0);
@@ -485,6 +485,6 @@ fn every_crash_state_recovers_to_what_was_called() {
     });
     let (states, recycled) = counts.iter().fold((0, 0), |sums, count| (sums.0 + count.0, sums.1 + count.1));
     println!("{states} crash states, {recycled} segments recycled");
-    assert!(states >= 10_000, "{states} crash states are too few to mean anything");
-    assert!(recycled >= 20, "only {recycled} segments were recycled");
+    assert!(states >= 10_000 / stride(), "{states} crash states are too few to mean anything");
+    assert!(recycled >= 20 / stride(), "only {recycled} segments were recycled");
 }

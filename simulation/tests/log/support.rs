@@ -11,6 +11,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 pub const SEGMENT_BYTES: u64 = 4096;
 
+/// Returns `n` if an enumeration is to try only every `n`th case. `.ci/run` sets `EXHAUSTIVE`, and so tries all of them.
+pub fn stride() -> usize {
+    // An odd stride reaches every position of a bit in a byte, and both kinds of disk.
+    if std::env::var_os("EXHAUSTIVE").is_some() { 1 } else { 9 }
+}
+
 /// Delays blocking work and its result, each for some turns of the other tasks.
 #[derive(Default)]
 struct Turns(AtomicU64);

@@ -96,7 +96,6 @@ impl Scope {
 mod tests {
     use super::*;
     use proptest::prelude::*;
-    use proptest::test_runner::RngSeed;
 
     #[test]
     fn what_is_no_pattern_is_refused() {
@@ -107,8 +106,6 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
         #[test]
         fn an_app_is_listed_once_and_in_order_if_a_pattern_fits_it(
             texts in prop::collection::vec("[ab]{1,3}\\*?|\\*", 1..6),

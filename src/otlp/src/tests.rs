@@ -7,7 +7,6 @@ use hourmark_model::domain::OutcomeKind;
 use hourmark_model::format::{Batch, BatchBuilder};
 use hourmark_readers::{Batches, Field, Reason, Rejections, Sink};
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 use serde_json::{Value, json};
 
 const START_NS: u64 = 1_795_348_800_000_000_000;
@@ -367,7 +366,7 @@ fn any_span() -> impl Strategy<Value = Value> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 200, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 200, ..ProptestConfig::default() })]
 
     #[test]
     fn both_encodings_give_the_same_events(spans in prop::collection::vec(any_span(), 0..6)) {

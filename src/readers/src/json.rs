@@ -216,7 +216,6 @@ fn word(text: &[u8], at: usize) -> u64 {
 mod tests {
     use super::*;
     use proptest::prelude::*;
-    use proptest::test_runner::RngSeed;
     use serde::de::IgnoredAny;
 
     fn assert_agrees_with_serde(text: &str) {
@@ -246,7 +245,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { cases: 3000, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+        #![proptest_config(ProptestConfig { cases: 3000, ..ProptestConfig::default() })]
 
         #[test]
         fn any_tokens_are_valid_if_serde_says_so(tokens in prop::collection::vec(prop::sample::select(vec![

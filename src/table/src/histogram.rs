@@ -48,10 +48,9 @@ pub fn buckets(rollup: &Rollup, sketch: &SketchConfig) -> Vec<Bucket> {
 mod tests {
     use super::*;
     use proptest::prelude::*;
-    use proptest::test_runner::RngSeed;
 
     proptest! {
-        #![proptest_config(ProptestConfig { cases: 64, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+        #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
 
         #[test]
         fn every_event_counts_once_in_or_next_to_its_bucket(

@@ -64,10 +64,8 @@ impl<'de> Deserialize<'de> for Milliseconds {
 mod tests {
     use super::*;
     use proptest::prelude::*;
-    use proptest::test_runner::RngSeed;
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
         #[test]
         fn every_digit_is_written(digits in "[1-9][0-9]{0,24}\\.(0|[0-9]{0,5}[1-9])") {
             let (whole, fraction) = digits.split_once('.').unwrap();

@@ -52,11 +52,8 @@ impl HourSet {
 mod tests {
     use super::*;
     use proptest::prelude::*;
-    use proptest::test_runner::RngSeed;
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
         #[test]
         fn it_agrees_with_a_flag_for_each_hour(
             added in proptest::collection::vec((0u32..60, 0u32..8), 0..12),

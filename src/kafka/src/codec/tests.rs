@@ -1,7 +1,6 @@
 use super::*;
 use bytes::Bytes;
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 use std::fmt::Debug;
 
 fn header<R: Request>(version: i16) -> Header {
@@ -68,7 +67,7 @@ async fn a_frame_over_the_limit_is_rejected_by_its_size_alone() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 16, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 16, ..ProptestConfig::default() })]
 
     #[test]
     fn messages_are_read_as_they_are_written(name in "[a-zé]{0,9}", index: i32, offset: i64, code: i16) {

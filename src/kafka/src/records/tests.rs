@@ -2,7 +2,6 @@ use super::*;
 use crate::testing::BatchSpec;
 use hourmark_ingest::testing::permit;
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 
 fn record(value: &[u8]) -> Record<'_> {
     Record { offset: 0, timestamp_ms: 5, key: None, value: Some(value) }
@@ -62,7 +61,7 @@ fn the_number_of_records_must_be_as_declared() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 40, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 40, ..ProptestConfig::default() })]
 
     #[test]
     fn records_are_read_as_they_are_written(

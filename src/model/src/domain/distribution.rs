@@ -123,7 +123,6 @@ impl Estimate {
 mod tests {
     use super::*;
     use proptest::prelude::*;
-    use proptest::test_runner::RngSeed;
 
     fn rollup_of(values: &[u64], config: &SketchConfig) -> Rollup {
         let mut rollup = Rollup::default();
@@ -166,7 +165,6 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
         #[test]
         fn quantiles_rise_and_bound_the_truth(mut values in values()) {
             let config = SketchConfig::default();

@@ -213,7 +213,6 @@ mod tests {
     use crate::domain::{ResponseTime, SketchConfig};
     use crate::format::golden;
     use proptest::prelude::*;
-    use proptest::test_runner::RngSeed;
 
     type Hours = Vec<(Hour, StoredRollup)>;
 
@@ -265,7 +264,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { cases: 48, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+        #![proptest_config(ProptestConfig { cases: 48, ..ProptestConfig::default() })]
         #[test]
         fn hours_come_back_from_blocks_of_bounded_size(
             hours in prop::collection::btree_map(0u32..600, (1u64..120, 0u32..9), 1..400),

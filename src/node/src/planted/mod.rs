@@ -3,7 +3,7 @@
 //! Most bugs replace a part where `node` connects it, so that the part itself has no code for them. Those within `cluster`
 //! and the list of segments call [`has`] in place, as does `no-read-barrier` in `src/recovery/src/replicas.rs`.
 //! `HOURMARK_PLANT` names the bug of a process.
-//! `tests/sim/planted_bugs.rs` lists which invariant finds which bug, and proves it.
+//! `tests/campaign/planted_bugs.rs` lists which invariant finds which bug, and proves it.
 
 mod append;
 mod disk;

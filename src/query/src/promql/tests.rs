@@ -12,7 +12,6 @@ use promql_parser::label::Matcher;
 use promql_parser::parser::token::T_EQL_REGEX;
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
-use proptest::test_runner::RngSeed;
 
 const QUERIES: &[&str] = &[
     r#"topk(3, hourmark_response_time_quantile_seconds{quantile="0.99", app_id=~"a.*"} offset 1h) * 1000"#,
@@ -189,7 +188,7 @@ const REGEX_PIECES: &[&str] = &[
 ];
 
 proptest! {
-    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), cases: 2000, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 2000, ..ProptestConfig::default() })]
 
     #[test]
     fn a_mutated_query_is_rejected_or_served_with_json(

@@ -242,7 +242,6 @@ pub fn shown_mark(text: &str) -> Option<DecimalMark> {
 mod tests {
     use super::*;
     use proptest::prelude::*;
-    use proptest::test_runner::RngSeed;
 
     const POINT: Marks = Marks::Known(DecimalMark::Point);
     const COMMA: Marks = Marks::Known(DecimalMark::Comma);
@@ -311,7 +310,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { cases: 2000, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+        #![proptest_config(ProptestConfig { cases: 2000, ..ProptestConfig::default() })]
 
         #[test]
         fn the_quick_way_changes_nothing(text in "([0-9]{0,3}|[0-9]{0,13})[.,]?([0-9]{0,7}|[05]{0,12})( ?(s|ms|us|ns))?", unit in "s|ms|us|ns", marks in 0..4_usize) {

@@ -254,14 +254,11 @@ fn epoch(text: &[u8]) -> Option<i64> {
 mod tests {
     use super::*;
     use proptest::prelude::*;
-    use proptest::test_runner::RngSeed;
 
     const DAY: &str = "(202[46]-(02|12|13)-(01|29|31)[T ]|(01|29|31)/(Feb|dec|Foo)/202[46]:)";
     const CLOCK: &str = "[012][0-4]:[056][09]:[05][09]([.,][0-9]{1,7})?( ?(Z|UTC|[+-][012][04]:?[036]0))?";
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
         #[test]
         fn the_fast_paths_read_what_the_general_path_reads(
             dates in prop::collection::vec(prop::string::string_regex(&format!("{DAY}{CLOCK}")).unwrap(), 8),

@@ -11,7 +11,6 @@ use crate::rows::{RowBatch, RowStore};
 use hourmark_model::domain::{Hour, ResponseTime};
 use hourmark_model::format::StoredRollup;
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
@@ -53,7 +52,7 @@ fn read(rows: &dyn RowStore) -> [Vec<(u32, u64)>; 3] {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 64, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
     #[test]
     fn unchanged_hours_are_found_after_any_first_part_of_a_batch(
         changes in prop::collection::vec((0u32..300, 0u32..9, 1usize..4, 1u64..60, 0u32..3), 1..14),

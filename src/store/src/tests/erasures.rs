@@ -10,7 +10,6 @@ use cluster_base::{Offset, Payload, StateMachine};
 use hourmark_model::domain::{AppId, Expiry, Hour, Retention, Selection};
 use hourmark_model::format::{Batch, Checkpoint, Command, CommandEntry, Entry, Envelope, EventsEntry, codec};
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 use std::collections::BTreeSet;
 
 fn hour(number: u8) -> Hour {
@@ -148,7 +147,7 @@ async fn agrees_with_the_model(steps: Vec<(Command, Vec<Event>, u8)>) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 48, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 48, ..ProptestConfig::default() })]
     #[test]
     fn replicas_agree_with_the_model(steps in prop::collection::vec((some_command(), some_events(), 0u8..7), 1..14)) {
         tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap().block_on(agrees_with_the_model(steps));

@@ -2,7 +2,6 @@
 
 use super::*;
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 
 /// A Wednesday; in Paris it is Thursday already.
 const NOW: &str = "2026-10-28T23:10:00Z";
@@ -147,7 +146,6 @@ fn a_cut_of_the_earlier_range_alone_is_told() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
     #[test]
     fn any_range_is_rejected_or_divided_without_gaps(
         from in "(1970|2026|2261|9999)-(01|03|10|12)-(01|25|29|31)(T[012][02](:[03]0)?)?|-[0-9]{1,6}[mhdw]|.{0,16}",

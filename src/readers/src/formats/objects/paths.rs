@@ -148,7 +148,6 @@ mod tests {
     use super::super::entries;
     use super::*;
     use proptest::prelude::*;
-    use proptest::test_runner::RngSeed;
 
     const PATHS: [&str; 7] = ["a", "a.b", "a.b.time", "time", "time", "a..b", "response_time"];
 
@@ -188,8 +187,6 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
         #[test]
         fn the_scanner_finds_and_rejects_what_serde_does(line in line(), stray in "[\\[\\]{}\",:\\\\0 ]") {
             let mut paths = Paths::new();

@@ -12,7 +12,6 @@ use hourmark_query::promql::{DISTRIBUTION, REQUEST_METRICS};
 use hourmark_query::testing::{Fake, Leaders};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 use serde_json::{Value, json};
 
 const HOUR: u64 = 3600;
@@ -302,7 +301,7 @@ async fn without_leaders_only_local_queries_are_served() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), cases: 2000, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 2000, ..ProptestConfig::default() })]
 
     #[test]
     fn any_form_is_read_or_rejected(text in "t=(t=|&|=|%|%FF|%2B|[+]|-|[.]|0|9|9999|e|inf|nan|ms|h|w|y|2026-11-22T20:00:00|Z){0,6}") {

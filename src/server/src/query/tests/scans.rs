@@ -7,7 +7,6 @@ use axum::http::{Request, header};
 use hourmark_model::domain::{EventTime, Hour, QuarterHour, Window};
 use hourmark_query::testing::{Fake, Leaders};
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -208,7 +207,7 @@ async fn what_cannot_be_served_whole_is_rejected() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), cases: 64, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
     #[test]
     fn each_event_counts_once_wherever_it_is_and_pages_end(
         tables in prop::array::uniform3(prop::collection::vec(("[a-c]{1,2}", 0u32..3, 1u64..9), 0..40)),

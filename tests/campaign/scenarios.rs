@@ -1,17 +1,8 @@
-//! Tests of `hourmark simulate`: fixed bugs stay fixed, a seed always gives the same run, and the flags work.
+//! Checks that fixed bugs stay fixed, and that scenarios pass and reach the situations that they are written for.
 
+use crate::command::{simulate, text};
 use crate::for_each_in_parallel;
 use std::path::Path;
-use std::process::{Command, Output};
-
-fn simulate(arguments: &[&str]) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_hourmark"));
-    command.current_dir(env!("CARGO_TARGET_TMPDIR")).arg("simulate").args(arguments).output().unwrap()
-}
-
-fn text(bytes: &[u8]) -> String {
-    String::from_utf8_lossy(bytes).into_owned()
-}
 
 /// Every file in `simulation/regressions` is a plan that failed before a bug was fixed.
 #[test]
@@ -26,60 +17,12 @@ fn fixed_bugs_stay_fixed() {
 }
 
 #[test]
-fn the_same_seed_gives_the_same_trace_in_two_processes() {
-    let ran = simulate(&["--scenario", "split-and-crash", "--seed", "3", "--check-determinism", "-o", "json"]);
-    assert!(ran.status.success(), "{}{}", text(&ran.stdout), text(&ran.stderr));
-}
-
-#[test]
 fn a_run_with_keys_and_tls_reaches_what_it_is_about_and_can_be_repeated() {
     let run = || text(&simulate(&["--scenario", "bad-certificates", "--seed", "2", "-o", "json"]).stdout);
     let (once, again) = (run(), run());
     assert_eq!(once, again);
     for expected in ["\"violated\":null", "plain_text_ended", "certificate_replaced", "key_removed", "over_quota"] {
         assert!(once.contains(expected), "{expected} in {once}");
-    }
-}
-
-#[test]
-fn a_run_is_saved_replayed_and_shown() {
-    let ran = simulate(&[
-        "--scenario",
-        "lone-node",
-        "--seed",
-        "2",
-        "--save",
-        "lone.jsonl",
-        "--html",
-        "lone.html",
-        "-o",
-        "json",
-    ]);
-    assert!(ran.status.success(), "{}", text(&ran.stderr));
-    let again = simulate(&["--schedule", "lone.jsonl", "-o", "json"]);
-    assert_eq!(text(&ran.stdout), text(&again.stdout));
-    let page = std::fs::read_to_string(Path::new(env!("CARGO_TARGET_TMPDIR")).join("lone.html")).unwrap();
-    assert!(page.starts_with("<!doctype html>") && page.contains("lone-node"));
-}
-
-#[test]
-fn wrong_usage_is_told_with_exit_code_2() {
-    for arguments in [
-        &["--scenario", "no-such"][..],
-        &["--schedule", "no-such.jsonl", "--scenario", "swarm"],
-        &["--seed", "5..3"],
-        &["--runs", "2", "--html", "x.html"],
-        &["--runs", "2", "--shrink"],
-    ] {
-        assert_eq!(simulate(arguments).status.code(), Some(2), "{arguments:?}");
-    }
-}
-
-#[test]
-fn scenarios_invariants_and_situations_are_listed() {
-    let listed = text(&simulate(&["--list", "-o", "csv"]).stdout);
-    for line in ["scenario,pause-leader,", "invariant,fresh-reads,", "situation,torn_tail_cut,"] {
-        assert!(listed.contains(line), "{line} in {listed}");
     }
 }
 

@@ -1,15 +1,14 @@
 //! Checks that the simulator finds planted bugs, and nothing without one.
 //!
-//! `planted_seeds.json` stores a seed that finds each bug, so a bug normally costs one run. A change to the product or the
-//! simulator can move a finding to another seed. The test then searches for a new seed, and stores it if `UPDATE` is set.
+//! `planted_seeds.json` stores a seed that finds each bug, so a bug costs one run. A change to the product or the
+//! simulator can move a finding to another seed. The test then fails, unless `UPDATE` is set, which searches for a new seed and stores it.
 
 use crate::for_each_in_parallel;
 use std::collections::BTreeMap;
-use std::io::Write;
 use std::process::Command;
 use std::sync::Mutex;
 
-const SEEDS_FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/sim/planted_seeds.json");
+const SEEDS_FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/campaign/planted_seeds.json");
 
 /// A search must find the bug within this many seeds. The first few seeds find most bugs.
 const SEEDS_MAX: u64 = 200;
@@ -105,22 +104,22 @@ fn every_planted_bug_is_found_by_an_invariant() {
             let first = (1..=SEEDS_MAX).find_map(try_seed);
             let first =
                 first.unwrap_or_else(|| panic!("{bug}: {SEEDS_MAX} seeds of {scenario} do not violate {invariant}"));
-            if is_updating {
-                let alternatives = (first.seed + 1..=first.seed + ALTERNATIVES).filter_map(try_seed);
-                return alternatives.chain([first]).min_by_key(|finding| finding.records).unwrap();
-            }
-            let advice = "to store it, run `UPDATE=1 cargo test --workspace --test sim planted`";
-            // The test harness would hide `eprintln!`, because the test passes.
-            writeln!(std::io::stderr(), "{bug}: now found by seed {} of {scenario}; {advice}", first.seed).unwrap();
-            first
+            let alternatives = (first.seed + 1..=first.seed + ALTERNATIVES).filter_map(try_seed);
+            alternatives.chain([first]).min_by_key(|finding| finding.records).unwrap()
         };
-        let finding = stored.get(bug).copied().and_then(try_seed).unwrap_or_else(search);
-        seeds.lock().unwrap().insert(bug, finding.seed);
+        if let Some(finding) = stored.get(bug).copied().and_then(try_seed).or_else(|| is_updating.then(search)) {
+            seeds.lock().unwrap().insert(bug, finding.seed);
+        }
     });
+    let seeds = seeds.into_inner().unwrap();
     if is_updating {
-        let text = serde_json::to_string_pretty(&seeds.into_inner().unwrap()).unwrap();
-        std::fs::write(SEEDS_FILE, text + "\n").unwrap();
+        std::fs::write(SEEDS_FILE, serde_json::to_string_pretty(&seeds).unwrap() + "\n").unwrap();
     }
+    let stale: Vec<_> = BUGS.iter().map(|(bug, ..)| bug).filter(|bug| !seeds.contains_key(*bug)).collect();
+    assert!(
+        stale.is_empty(),
+        "no stored seed finds {stale:?}; to search for new seeds, run `UPDATE=1 cargo test --workspace --test campaign planted`"
+    );
 }
 
 #[test]
