@@ -239,11 +239,12 @@ pub mod query {
 
 /// The stored rollups of a replica.
 pub mod rollup {
+    pub use hourmark_model::domain::SEQUENCES_MIN;
     pub use hourmark_model::format::{CheckpointResult as CheckpointAnswer, Consumed};
     pub use hourmark_scan::StoredAt as AsOf;
     pub use hourmark_store::{
         Account, Backlog as Behind, Backlog, DIRECTORY, Digest, EDGE_SPAN, Engine, Error, Exporter, Gauges as Figures,
-        Gauges, IDLE_HOURS, PartitionState, Policy, Reader, RecentRow, SEQUENCES_MIN, Store, StoredMinutes,
+        Gauges, IDLE_HOURS, PartitionState, Policy, Reader, RecentRow, Store, StoredMinutes,
     };
 
     pub use self::rows::{journal as journal_rows, sled as sled_rows};

@@ -8,6 +8,7 @@ use hourmark_cli::commands::{
     labels, link, man, nodes, notify, query, restore, settings, slo, source, start, status, template, top, verify,
 };
 use hourmark_cli::help::group_commands;
+use hourmark_server::dashboard::report_page;
 use hourmark_tools::{bench, simulate};
 use std::process::ExitCode;
 use {hourmark_report as report, hourmark_send as send};
@@ -124,7 +125,7 @@ fn main() -> ExitCode {
     let outcome = match parse().command {
         Command::Start(arguments) => start::run(&arguments),
         Command::Dev(arguments) => dev::run(&arguments),
-        Command::Report(arguments) => report::run(&arguments),
+        Command::Report(arguments) => report::run(&arguments, report_page),
         Command::Send(arguments) => send::run(&arguments),
         Command::Source(arguments) => source::run(&arguments),
         Command::Top(arguments) => top::run(&arguments),

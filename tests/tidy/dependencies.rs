@@ -49,6 +49,17 @@ fn dependencies(package: &str) -> BTreeSet<String> {
     found
 }
 
+/// The packages in each row of the architecture page's table of groups.
+fn groups() -> Vec<Vec<String>> {
+    let page = include_str!("../../docs/internals/architecture.md");
+    let table = page.lines().skip_while(|line| !line.starts_with("| Group |")).take_while(|line| line.starts_with('|'));
+    let packages = |row: &str| {
+        let names = row.split('|').nth(2).unwrap().split('`').skip(1).step_by(2);
+        names.map(|name| format!("hourmark-{}", name.replace('/', "-"))).collect()
+    };
+    table.skip(2).map(packages).collect()
+}
+
 #[test]
 fn the_data_crates_build_without_raft_or_http() {
     for library in ["openraft", "axum", "hyper", "http", "reqwest"] {
@@ -72,6 +83,31 @@ fn the_stages_do_not_depend_on_each_other() {
         let used = dependencies(stage);
         let other = STAGES.iter().find(|other| used.contains(**other));
         assert_eq!(other, None, "{stage} must declare a trait that hourmark-node implements");
+    }
+}
+
+#[test]
+fn each_crate_is_in_one_group_and_depends_on_no_later_group() {
+    let groups = groups();
+    assert_eq!(groups.len(), 6);
+    let mut listed = groups.concat();
+    listed.sort();
+    let all = dependencies("hourmark").into_iter().filter(|name| name.starts_with("hourmark-"));
+    assert_eq!(listed, all.collect::<Vec<_>>(), "docs/internals/architecture.md must list each crate once");
+    for (index, group) in groups.iter().enumerate() {
+        for package in group {
+            let used = dependencies(package);
+            assert_eq!(groups[index + 1..].iter().flatten().find(|later| used.contains(*later)), None, "{package}");
+        }
+    }
+}
+
+#[test]
+fn the_settings_and_the_commands_that_read_files_need_neither_the_server_nor_the_store() {
+    for package in ["hourmark-settings", "hourmark-send", "hourmark-report"] {
+        for other in ["hourmark-server", "hourmark-store"] {
+            assert!(!dependencies(package).contains(other), "{package} depends on {other}");
+        }
     }
 }
 

@@ -6,6 +6,7 @@
 mod access;
 mod admin;
 mod bad_records;
+mod command_error;
 mod erasures;
 mod incidents;
 mod records;
@@ -22,6 +23,7 @@ pub use admin::{
     PartitionResponse, QuarantineResponse, QuarantinedEntry, ReplicaCheck, SecurityResponse, SettingsResponse,
 };
 pub use bad_records::{BadRecordResponse, BadRecordsResponse};
+pub use command_error::CommandError;
 pub use erasures::{AppRange, EraseRequest, EraseResponse, Erasure, FOREVER, RANGES_MAX, parse_retention};
 pub use incidents::{
     CreatedReceiver, ErrorBudget, FailingReceiver, IncidentList, Link, LinkList, Mute, MuteList, NewMute, NewReceiver,

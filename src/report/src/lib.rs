@@ -103,7 +103,9 @@ pub struct Arguments {
 }
 
 /// Reads all inputs, prints the report, and checks the conditions.
-pub fn run(arguments: &Arguments) -> Outcome {
+///
+/// For `--html`, `render_page` turns the JSON data of the page into a document. It is part of the dashboard, whose charts the page uses.
+pub fn run(arguments: &Arguments, render_page: fn(&str) -> String) -> Outcome {
     let stdin = [PathBuf::from("-")];
     let paths = if arguments.files.is_empty() { &stdin } else { &arguments.files[..] };
     let inputs: Vec<PathBuf> = paths.iter().chain(&arguments.baseline).cloned().collect();
@@ -131,7 +133,7 @@ pub fn run(arguments: &Arguments) -> Outcome {
     let evaluations = verdict::print(&run, baseline.as_ref(), &arguments.fail_if, arguments.format, &job.sketch)?;
     if let Some(path) = &arguments.html {
         let mut file = Written::create(path, "--html", false, &inputs)?;
-        file.line(page::html(&run, baseline.as_ref(), &evaluations, &job.sketch).as_bytes())?;
+        file.line(render_page(&page::json(&run, baseline.as_ref(), &evaluations, &job.sketch)).as_bytes())?;
         file.flush()?;
         tell(format_args!("wrote {}", path.display()));
     }

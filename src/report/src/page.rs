@@ -36,8 +36,8 @@ struct Charts {
     baseline_points: Vec<Point>,
 }
 
-/// Returns the page for a run and a baseline that have timelines.
-pub fn html(run: &Run, baseline: Option<&Run>, conditions: &[Evaluation], sketch: &SketchConfig) -> String {
+/// Returns the data of the page for a run and a baseline that have timelines.
+pub fn json(run: &Run, baseline: Option<&Run>, conditions: &[Evaluation], sketch: &SketchConfig) -> String {
     let mut measures = measures(Some(QUANTILES), sketch);
     let mut report = Document::new(run, baseline, conditions, &measures);
     report.apps.truncate(ROWS_MAX);
@@ -57,7 +57,7 @@ pub fn html(run: &Run, baseline: Option<&Run>, conditions: &[Evaluation], sketch
     let total = Charts { histogram: buckets(&run.total, sketch), points: points(run, &measures, all), baseline_points };
     let baseline_step_ms = baseline.map(|baseline| baseline.steps.step_ms);
     let page = Page { report, step_ms: run.steps.step_ms, baseline_step_ms, total, apps };
-    hourmark_server::dashboard::report_page(&serde_json::to_string(&page).expect("a report is valid JSON"))
+    serde_json::to_string(&page).expect("a report is valid JSON")
 }
 
 /// Returns no points if the run lacks the app, or has no charts for it.

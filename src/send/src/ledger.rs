@@ -1,7 +1,7 @@
 //! Tracks which pieces of the input are acknowledged, and which lines were rejected, in input order.
 
 use hourmark_client::{LineError, Receipt, join_tokens};
-use hourmark_store::SEQUENCES_MIN;
+use hourmark_model::domain::SEQUENCES_MIN;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::ops::Range;

@@ -5,8 +5,8 @@
 
 use cluster::Cluster;
 use cluster::label::NodeLabel;
+use hourmark_api::CommandError;
 use hourmark_model::format::FEATURE_LEVEL;
-use hourmark_server::admin::CommandError;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 

@@ -48,7 +48,7 @@ mod store;
 mod tests;
 
 pub use check::damaged_files;
-pub use dedup::{EDGE_SPAN, IDLE_HOURS, SEQUENCES_MIN};
+pub use dedup::{EDGE_SPAN, IDLE_HOURS};
 pub use delete::instances::days_with_instances;
 pub use error::Error;
 pub use export::{Exporter, SeriesLayout};

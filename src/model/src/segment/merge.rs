@@ -1,4 +1,13 @@
 //! Merges the chunks of a bucket into one for each series.
+//!
+//! Decoding and encoding cells is the expensive part of a merge, so each series takes the first of these paths that applies:
+//!
+//! 1. **Copy the chunk.** The series has one chunk, and nothing in it is erased. At most a flag changes.
+//! 2. **Copy a cell.** The series has several chunks or an erased window, but only one chunk has this window, and its cell is a summary.
+//!    This is the usual case for busy series under live traffic, where consecutive flushes share few windows.
+//! 3. **Add the cells.** All other cells are decoded, added up by window, and encoded again.
+//!
+//! A merge also decides whether an app needs its own series, or whether its routes [count in it](Chunk::counts_in_app).
 
 use super::cell::{CellSum, CellView};
 use super::chunk::{ALL_WINDOWS, Chunk, Decoder, Encoder, WINDOWS_MAX, WindowSet};
@@ -75,7 +84,7 @@ impl Entries {
 }
 
 impl Merger {
-    /// Returns one for sketches of this configuration.
+    /// Returns a merger for sketches of this configuration.
     pub fn new(config: &SketchConfig) -> Merger {
         Merger { decoder: Decoder::default(), sums: WindowSums::new(config), chunk: Vec::new() }
     }
@@ -112,6 +121,7 @@ impl Merger {
             out(chunk);
             return Ok(());
         }
+        // Each step clears the lowest bit, which leaves the later half of the windows.
         let later = (0..windows.count_ones() / 2).fold(windows, |later, _| later & (later - 1));
         for half in [windows ^ later, later] {
             self.add(chunk, half, half)?;
@@ -122,14 +132,18 @@ impl Merger {
         Ok(())
     }
 
+    /// Merges all series of one app. Its own series sorts before those of its routes and labels.
     fn merge_app(&mut self, all: &Entries, entries: &[Entry], out: &mut Output<'_>) -> Result<(), Error> {
         let app = all.key(&entries[0]).whole_app();
         let (whole, labelled) = entries.split_at(entries.partition_point(|entry| all.key(entry) == app));
         let counting = || labelled.iter().filter(|entry| all.chunk(entry).counts_in_app());
         let count_in_app = routes_may_count_in_app(all, labelled)?;
         if count_in_app || counting().next().is_none() {
+            // The routes keep counting in the app, or never did, so the app's own series needs nothing from them.
             self.merge_series(all, whole, false, out)?;
         } else {
+            // The app has become busy, or only some of its routes count in it. Their cells move into the app's own series, and the loop
+            // below clears their flags, so that each event still counts once.
             whole.iter().chain(counting()).try_for_each(|entry| self.add(all.chunk(entry), entry.windows, 0))?;
             self.finish(app, false, out);
         }
@@ -139,6 +153,7 @@ impl Merger {
         Ok(())
     }
 
+    /// Merges the chunks of one series into a chunk with the flag `counts_in_app`.
     fn merge_series(
         &mut self,
         all: &Entries,
@@ -148,14 +163,17 @@ impl Merger {
     ) -> Result<(), Error> {
         match entries {
             [] => {}
+            // Path 1: the chunk is already the result.
             [only] if only.windows == ALL_WINDOWS && all.chunk(only).counts_in_app() == counts_in_app => {
                 out(all.key(only), all.chunk(only));
             }
+            // Path 1, for a route that stops counting in its app. A merge never sets the flag.
             [only] if only.windows == ALL_WINDOWS => {
                 self.chunk.clear();
                 all.chunk(only).copy_apart(&mut self.chunk);
                 out(all.key(only), Chunk(&self.chunk));
             }
+            // Paths 2 and 3. Only summaries can be copied, so without any there is no need to find the shared windows.
             [first, ..] => {
                 let (mut seen, mut shared) = (0, 0);
                 if entries.iter().any(|entry| all.chunk(entry).has_summaries()) {

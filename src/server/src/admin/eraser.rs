@@ -2,6 +2,7 @@
 
 use async_trait::async_trait;
 use cluster::NodeId;
+use hourmark_api::CommandError;
 use hourmark_model::domain::{
     Erased, ErasedSeries, Expiry, LabelSettings, MinuteRetention, ProducerId, Retention, Selection, Window,
 };
@@ -148,23 +149,4 @@ pub struct Outcome {
     pub token: Token,
     /// Nodes with replicas that are not known to have carried it out yet.
     pub pending_nodes: BTreeSet<NodeId>,
-}
-
-/// Why a command has no outcome.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum CommandError {
-    /// These nodes would not understand it. Nothing was done.
-    #[error("some nodes are too old for this operation: upgrade or remove node {0}")]
-    OldNodes(String),
-    /// The settings have another revision. Nothing was done.
-    #[error("the settings were changed by another request: read them again, then retry")]
-    Conflict,
-    /// It does not fit into an entry of the log.
-    #[error("the selection is too large for one log entry: split it into several requests")]
-    TooLarge,
-    /// It may be carried out by some partitions, all or none.
-    #[error(
-        "{0}; the operation may or may not have been applied: retry it, with the same Idempotency-Key if it had one"
-    )]
-    Unavailable(String),
 }

@@ -12,7 +12,8 @@ mod routes;
 mod source;
 mod sources;
 
-pub use eraser::{CommandError, Eraser, LabelChange, MinuteChange, Outcome};
+pub use eraser::{Eraser, LabelChange, MinuteChange, Outcome};
+pub use hourmark_api::CommandError;
 pub use routes::corrections::correction_endpoints;
 pub use routes::endpoints;
 pub use routes::erase::erase_endpoints;

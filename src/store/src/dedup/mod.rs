@@ -35,14 +35,13 @@ mod sources;
 pub use restore::{requests_records, source_offsets};
 
 use hourmark_model::domain::{
-    Acceptance, DedupResult, DedupResults, Identity, KafkaSequence, MS_PER_HOUR, ProducerKind, TimeLimits,
+    Acceptance, DedupResult, DedupResults, Identity, KafkaSequence, MS_PER_HOUR, ProducerKind, SEQUENCES_MIN,
+    TimeLimits,
 };
 use hourmark_model::format::codec::{Reader, put_limits, put_varint, take_limits};
 use hourmark_model::format::{Envelope, Error, PARTS_MAX, RestorePhase, SourceId, SourceRange, TopicOffsets};
 use sequence_windows::{SequenceWindow, SequenceWindows, Slot};
 
-/// Sequences that are remembered of each producer.
-pub const SEQUENCES_MIN: u64 = 4096;
 /// The limit of the table of producers, in sequences: about 100 MB in memory.
 pub const REMEMBERED_MAX: u64 = 1 << 21;
 /// How many sequences a producer counts as, in addition to its own.

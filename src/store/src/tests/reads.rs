@@ -2,13 +2,13 @@
 
 use super::disk::{Crash, MemoryDisk};
 use super::world::{CACHE_BYTES, Log, Replica, SKETCH, app, environment, events, journal, open_state};
-use crate::dedup::{Limits, SEQUENCES_MIN};
+use crate::dedup::Limits;
 use crate::rows::sled::SledRows;
 use crate::rows::{Row, RowBatch, RowStore, Visit};
 use crate::snapshot::install::Checker;
 use crate::state::open::StoredPartition;
 use cluster_base::{Begun, Committed, LogPosition, Offset, Payload, StateMachine};
-use hourmark_model::domain::{Hour, Rollup};
+use hourmark_model::domain::{Hour, Rollup, SEQUENCES_MIN};
 use hourmark_model::format::{Entry, codec};
 use hourmark_scan::{StoredAt, StoredSummary};
 use std::collections::BTreeSet;

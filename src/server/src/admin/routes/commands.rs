@@ -1,9 +1,10 @@
 //! What the routes that give commands share: how requests are read, and outcomes answered.
 
 use super::state::RETRY_AFTER;
-use crate::admin::eraser::{CommandError, Eraser};
+use crate::admin::eraser::Eraser;
 use crate::http::{Problem, read_parameters};
 use axum::http::{HeaderMap, StatusCode, Uri};
+use hourmark_api::CommandError;
 use hourmark_api::EraseResponse;
 use hourmark_model::domain::{Erased, ErasedSeries, ProducerId, Selection};
 use hourmark_model::format::Command;
