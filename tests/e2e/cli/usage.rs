@@ -93,6 +93,15 @@ async fn each_command_has_a_manual_page() {
     let page = std::fs::read_to_string(pages.join("hourmark-start.1")).unwrap();
     assert!(page.contains("max\\-future") && page.contains("HOURMARK_MAX_FUTURE"), "{page}");
     assert!(pages.join("hourmark.1").exists() && pages.join("hourmark-bench-query.1").exists());
+    for file in std::fs::read_dir(&pages).unwrap().map(|entry| entry.unwrap().path()) {
+        let page = std::fs::read_to_string(&file).unwrap();
+        for item in page.split(".TP\n").skip(1) {
+            assert!(
+                item.lines().nth(1).is_some_and(|text| !text.trim().is_empty()),
+                "{file:?} does not describe {item}"
+            );
+        }
+    }
 }
 
 #[tokio::test]

@@ -18,6 +18,8 @@ pub struct Arguments {
 
 /// Writes the pages. `command`: the whole command line.
 pub fn run(arguments: &Arguments, command: clap::Command) -> Outcome {
+    // clap_mangen omits the text of an option that `-h` hides.
+    let command = command.mut_subcommands(|command| command.mut_args(|argument| argument.hide_short_help(false)));
     let directory = &arguments.directory;
     std::fs::create_dir_all(directory)
         .and_then(|()| clap_mangen::generate_to(command, directory))
