@@ -71,6 +71,7 @@ def describe_otlp(results: dict) -> Iterator[str]:
 def describe_failover(results: dict) -> Iterator[str]:
     pauses = results["Kill"] + results["Pause"] + results["Split"]
     yield f"Write pause: {statistics.median(pauses):.2f} s ({min(pauses)} to {max(pauses)} s in {len(pauses)} trials)"
+    yield f"Write pause with a hanging disk: at most {max(results['HangingDisk'])} s"
 
 
 @dataclasses.dataclass(frozen=True)

@@ -1,9 +1,9 @@
 //! Merges the chunks of a bucket into one for each series.
 //!
-//! Decoding and encoding cells is the expensive part of a merge, so each series takes the first of these paths that applies:
+//! Decoding and encoding cells is the expensive part of a merge, so it copies a whole chunk if it can, and otherwise decides for each cell:
 //!
 //! 1. **Copy the chunk.** The series has one chunk, and nothing in it is erased. At most a flag changes.
-//! 2. **Copy a cell.** The series has several chunks or an erased window, but only one chunk has this window, and its cell is a summary.
+//! 2. **Copy a cell.** The series has several chunks or an erased window, but the cell is a summary, and no other chunk has its window.
 //!    This is the usual case for busy series under live traffic, where consecutive flushes share few windows.
 //! 3. **Add the cells.** All other cells are decoded, added up by window, and encoded again.
 //!
@@ -142,8 +142,8 @@ impl Merger {
             // The routes keep counting in the app, or never did, so the app's own series needs nothing from them.
             self.merge_series(all, whole, false, out)?;
         } else {
-            // The app has become busy, or only some of its routes count in it. Their cells move into the app's own series, and the loop
-            // below clears their flags, so that each event still counts once.
+            // The app has become busy, or its routes count in it in only some of the inputs. The flagged cells are also added to the app's
+            // own series (path 3), and the loop below clears the flags, so that each event still counts once.
             whole.iter().chain(counting()).try_for_each(|entry| self.add(all.chunk(entry), entry.windows, 0))?;
             self.finish(app, false, out);
         }
