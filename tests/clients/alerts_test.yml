@@ -271,6 +271,16 @@ tests:
         exp_samples:
           - {labels: '{alertname="HourmarkDamagedFiles", job="hourmark", instance="a"}', value: 1}
 
+  - name: damaged files that are repaired soon
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hourmark", instance="a"}', values: 1x30}
+      - {series: 'hourmark_store_damaged_files{job="hourmark", instance="a"}', values: 1x5 0x24}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 30m
+        exp_samples: []
+
   - name: lasting rejections
     interval: 1m
     input_series:
