@@ -32,7 +32,7 @@ import side_by_side
 from side_by_side import Results, count, cpu, harness
 
 # For each query, the least speed of each command as a multiple of the fastest peer's.
-FLOORS = {"hours": {"send": 0.8, "report": 1}, "routes": {"send": 1.3, "report": 3}}
+FLOORS = {"hours": {"send": 1, "report": 1}, "routes": {"send": 2, "report": 3}}
 PEERS = ["duckdb", "chdb", "polars"]
 RANGE = "from=2026-03-01T00:00:00Z&to=2026-03-02T00:00:00Z"
 

@@ -63,16 +63,16 @@ CREATE = """CREATE TABLE fleet (app LowCardinality(String), name LowCardinality(
 INSERT = """INSERT INTO fleet SELECT app_id, concat(method, ' ', route), intDiv(timestamp, 1000), round(response_time_ms * 1000),
     status FROM {source}"""
 STATISTICS = "count() n, countIf(status >= 500), avg(us), min(us), max(us), quantilesDD(0.01, 0.5, 0.9, 0.95, 0.99)(us) p"
-# The lowest allowed ratios of ClickHouse to Hourmark. They are about a third below the published ratios, to leave room for noise.
+# The lowest allowed ratios of ClickHouse to Hourmark.
 FLOORS = {
-    "load_s": 1.1,
+    "load_s": 2,
     "disk_mb": 0.6,
     "apps_ms": 7,
     "apps_60m_ms": 4,
     "app_routes_ms": 3.5,
-    "app_by_minute_ms": 1.5,
-    "apps_by_minute_ms": 1.5,
-    "routes_ms": 1.5,
+    "app_by_minute_ms": 3,
+    "apps_by_minute_ms": 3,
+    "routes_ms": 3,
 }
 
 
@@ -421,8 +421,8 @@ def compare_labels(options: argparse.Namespace, results: Results) -> None:
     results.turns({"hourmark": lambda: hourmark(options, plain), "labels": lambda: hourmark(options, labeled)})
     print_ratios(results)
     add_isolation_goals(results, results.runs["hourmark"] + results.runs["labels"])
-    results.goal("ingest rate with labels / without", results.ratio("hourmark", "labels", "load_s")[0], 0.4)
-    results.goal("disk with labels / without", results.ratio("labels", "hourmark", "disk_mb")[0], 2.5, is_at_least=False)
+    results.goal("ingest rate with labels / without", results.ratio("hourmark", "labels", "load_s")[0], 0.5)
+    results.goal("disk with labels / without", results.ratio("labels", "hourmark", "disk_mb")[0], 2, is_at_least=False)
 
 
 def main() -> None:
