@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures the results of docs/reference/performance.md, in about 18 minutes on two slow cores.
+"""Measures the results of docs/reference/performance.md, in about 17 minutes on two slow cores.
 
     tests/benches/run.py [--tiny] [fleet] [live] [files] [otlp] [failover]
 
