@@ -9,7 +9,7 @@ use crate::reader::{Reader, spans};
 use crate::source::{Error, Selection};
 use crate::statistics::{Tally, highest, suffixes};
 use crate::symptom::weight;
-use futures::TryStreamExt as _;
+use futures::StreamExt as _;
 use hourmark_model::domain::{AppId, Minute, Rollup, SketchConfig};
 use hourmark_scan::{AppFilter, RouteFilter, SeriesRollups};
 use std::collections::BTreeMap;
@@ -35,7 +35,7 @@ pub struct Burn {
 
 impl Reader<'_> {
     /// Returns the worst burn of each of these apps that has one.
-    pub async fn burns(&self, apps: &[AppFilter], objectives: &[Objective]) -> Result<BTreeMap<AppId, Burn>, Error> {
+    pub async fn burns(&self, apps: &[AppFilter], objectives: &[Objective]) -> BTreeMap<AppId, Burn> {
         let mut borders: Vec<u32> =
             WINDOW_MINUTES.iter().map(|ago| self.now.ago(*ago)).chain([self.now.end()]).collect();
         borders[0] = hour_of(borders[0]).start;
@@ -44,11 +44,14 @@ impl Reader<'_> {
         for objective in objectives {
             let routes = objective.target.route.clone().map_or(RouteFilter::Merged, RouteFilter::One);
             let apps = apps.iter().filter_map(|apps| narrowed(apps, objective)).collect();
-            let mut pages = self.pages(Selection { routes, ..Selection::new(apps, periods.clone()) }).await?;
-            while let Some(page) = pages.try_next().await? {
+            let mut pages = self.survey(Selection { routes, ..Selection::new(apps, periods.clone()) });
+            while let Some((_, page)) = pages.next().await {
                 let own = objective.clone();
                 let test = move |sketch: &SketchConfig| -> Vec<(AppId, Burn)> {
-                    page.iter().filter_map(|series| Some((series.app.clone(), burn(&own, series, sketch)?))).collect()
+                    page.series
+                        .iter()
+                        .filter_map(|series| Some((series.app.clone(), burn(&own, series, sketch)?)))
+                        .collect()
                 };
                 for (app, burn) in self.compute(test).await {
                     let is_worst = burns
@@ -60,7 +63,7 @@ impl Reader<'_> {
                 }
             }
         }
-        Ok(burns)
+        burns
     }
 
     /// Finds when a burn began.

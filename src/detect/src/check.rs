@@ -1,16 +1,16 @@
 //! Runs the steps of a check, and bounds its work.
 
-use crate::burn::Burn;
 use crate::history::{CURRENT_MINUTES, DAY_MINUTES, Now, WEEK_DAYS};
 use crate::incident::{Closure, ESCALATION_FACTOR, Ending, Finding, Group, Incident, Problem};
 use crate::known::Known;
 use crate::reader::{Reader, spans};
 use crate::screen::{Screen, Suspicion};
 use crate::source::{Error, Selection, Source};
+use crate::unchecked::Unchecked;
 use crate::usual::RISES;
-use futures::TryStreamExt as _;
-use futures::future::try_join_all;
-use hourmark_model::domain::{AppId, EventTime, Minute, SketchConfig};
+use futures::StreamExt as _;
+use futures::future::join_all;
+use hourmark_model::domain::{AppId, EventTime, Hour, Minute, SketchConfig};
 use hourmark_scan::{AppFilter, RouteFilter, SeriesRollups};
 use std::collections::BTreeMap;
 
@@ -51,6 +51,10 @@ pub struct Report {
     pub followed: Vec<Incident>,
     /// The new findings. One may have the problem of an open incident, if that is young or has become much worse.
     pub findings: Vec<Finding>,
+    /// What was skipped.
+    pub unchecked: Unchecked,
+    /// How many partitions the selected apps can be in.
+    pub partition_count: usize,
     /// The work, in rollups.
     pub work: usize,
 }
@@ -65,13 +69,15 @@ struct Check<'a> {
 /// The result of the screening.
 #[derive(Default)]
 struct Screened {
-    app_count: u64,
+    apps: Vec<AppId>,
+    /// The latest hour of each partition in which some app lacks minutes.
+    undivided: BTreeMap<u16, Option<Hour>>,
     has_events: bool,
     /// For each problem, the whole app comes first, and then its worst routes.
     suspects: BTreeMap<AppId, Vec<Suspicion>>,
 }
 
-/// Checks some apps at a time. Fails with [`Error::NoMinutes`] unless the last [`RECENT_MINUTES`](crate::RECENT_MINUTES) have minutes.
+/// Checks some apps at a time. What cannot be read is skipped and reported, so it fails only for a time that has no week before it.
 pub async fn check(
     source: &dyn Source,
     apps: &[AppFilter],
@@ -83,24 +89,30 @@ pub async fn check(
     if now.ago((WEEK_DAYS + 1) * DAY_MINUTES) == 0 {
         return Err(Error::NoMinutes(at.hour()));
     }
-    let screen = if effort == Effort::Outages { Screen::for_outages(now) } else { Screen::for_all(now, 0) };
-    let mut check = Check { reader: Reader::new(source, now, known), apps, effort, screen };
-    let Screened { app_count, has_events, suspects } = match check.screen_all().await {
-        Err(Error::NoMinutes(hour)) => {
-            check.screen = Screen::for_all(now, Minute::all_of(hour).end.0);
-            check.screen_all().await?
-        }
-        screened => screened?,
-    };
-    let mut followed = check.follow_all().await?;
-    let mut findings = check.examine_all(suspects, &followed).await?;
-    if effort != Effort::Outages {
-        match check.reader.burns(apps, &known.objectives).await {
-            Err(Error::NoMinutes(_)) => {}
-            burns => findings.extend(check.follow_budgets(burns?, &mut followed).await?),
+    let screen = if effort == Effort::Outages { Screen::for_outages(now) } else { Screen::for_all(now) };
+    let check = Check { reader: Reader::new(source, now, known), apps, effort, screen };
+    let reader = &check.reader;
+    let screened = check.screen_all().await;
+    for (partition, undivided) in screened.undivided {
+        if let Some(hour) = undivided {
+            reader.skip_apps_without_minutes(partition, apps, hour).await;
         }
     }
-    Ok(Report { app_count, has_events, followed, findings, work: check.reader.work() })
+    let mut followed = check.follow_all().await;
+    let mut findings = check.examine_all(screened.suspects, &followed).await;
+    if effort != Effort::Outages {
+        findings.extend(check.follow_budgets(&mut followed).await);
+    }
+    let unchecked = reader.unchecked().clone();
+    Ok(Report {
+        app_count: screened.apps.iter().filter(|app| reader.is_checked(app)).count() as u64,
+        has_events: screened.has_events,
+        followed,
+        findings,
+        unchecked,
+        partition_count: reader.partitions_of(apps).len(),
+        work: reader.work(),
+    })
 }
 
 impl Check<'_> {
@@ -109,31 +121,33 @@ impl Check<'_> {
         if self.effort == Effort::Bounded { self.reader.work() + STEP_WORK_MAX } else { usize::MAX }
     }
 
-    async fn screen_all(&self) -> Result<Screened, Error> {
+    async fn screen_all(&self) -> Screened {
         if self.effort != Effort::Outages {
             let work_max = self.work_max();
-            let screened = self.screen_series(RouteFilter::Each, work_max).await?;
+            let screened = self.screen_series(RouteFilter::Each, work_max).await;
             if self.reader.work() < work_max {
-                return Ok(screened);
+                return screened;
             }
         }
         self.screen_series(RouteFilter::Merged, usize::MAX).await
     }
 
-    async fn screen_series(&self, routes: RouteFilter, work_max: usize) -> Result<Screened, Error> {
+    async fn screen_series(&self, routes: RouteFilter, work_max: usize) -> Screened {
         let selection = Selection { routes, ..Selection::new(self.apps.to_vec(), spans(&self.screen.periods)) };
-        let mut pages = self.reader.pages(selection).await?;
+        let mut pages = self.reader.survey(selection);
         let mut screened = Screened::default();
         while self.reader.work() < work_max
-            && let Some(page) = pages.try_next().await?
+            && let Some((partition, page)) = pages.next().await
         {
+            let undivided = screened.undivided.entry(partition).or_default();
+            *undivided = page.undivided.max(*undivided);
             let screen = self.screen.clone();
-            screened = self.reader.compute(move |sketch| screened.with(&page, &screen, sketch)).await;
+            screened = self.reader.compute(move |sketch| screened.with(&page.series, &screen, sketch)).await;
         }
-        Ok(screened)
+        screened
     }
 
-    async fn follow_all(&self) -> Result<Vec<Incident>, Error> {
+    async fn follow_all(&self) -> Vec<Incident> {
         let is_selected = |incident: &&Incident| {
             incident.closure.is_none() && self.apps.iter().any(|apps| apps.has(incident.finding.app.as_str()))
         };
@@ -145,22 +159,18 @@ impl Check<'_> {
                 break;
             }
             let reads: Vec<_> = chunk.iter_mut().map(|incident| self.follow(incident)).collect();
-            try_join_all(reads).await?;
+            join_all(reads).await;
         }
-        Ok(open)
+        open
     }
 
-    async fn follow(&self, incident: &mut Incident) -> Result<(), Error> {
-        let end = self.reader.follow(&mut incident.finding).await?;
+    async fn follow(&self, incident: &mut Incident) {
+        let app = incident.finding.app.clone();
+        let Some(end) = self.reader.attempt(&app, self.reader.follow(&mut incident.finding)).await else { return };
         incident.closure = end.map(|(end, ending)| Closure { end: Minute(end), closed: self.reader.now.0, ending });
-        Ok(())
     }
 
-    async fn examine_all(
-        &self,
-        suspects: BTreeMap<AppId, Vec<Suspicion>>,
-        followed: &[Incident],
-    ) -> Result<Vec<Finding>, Error> {
+    async fn examine_all(&self, suspects: BTreeMap<AppId, Vec<Suspicion>>, followed: &[Incident]) -> Vec<Finding> {
         let mut by_app: BTreeMap<&AppId, Vec<&Incident>> = BTreeMap::new();
         followed.iter().for_each(|incident| by_app.entry(&incident.finding.app).or_default().push(incident));
         let mut suspects = Vec::from_iter(suspects);
@@ -178,11 +188,14 @@ impl Check<'_> {
             }
             let reads: Vec<_> = chunk
                 .iter()
-                .map(|(app, suspicions)| self.examine_app(app, suspicions, by_app.get(app).map_or(&[], Vec::as_slice)))
+                .map(|(app, suspicions)| {
+                    let followed = by_app.get(app).map(Vec::as_slice).unwrap_or_default();
+                    self.reader.attempt(app, self.examine_app(app, suspicions, followed))
+                })
                 .collect();
-            findings.extend(try_join_all(reads).await?.into_iter().flatten());
+            findings.extend(join_all(reads).await.into_iter().flatten().flatten());
         }
-        Ok(findings)
+        findings
     }
 
     async fn examine_app(
@@ -206,7 +219,7 @@ impl Check<'_> {
             let Some(finding) = self.confirm(app, &suspicions).await? else { continue };
             let is_covered =
                 followed.iter().map(|incident| &incident.finding).chain(&findings).any(|other| covers(other, &finding));
-            if !is_covered {
+            if !is_covered && !self.reader.is_forgotten_pattern(&finding).await? {
                 findings.extend(self.complete(finding).await?);
             }
         }
@@ -242,16 +255,13 @@ impl Check<'_> {
     }
 
     /// Closes the incidents of budgets that no longer burn, and returns the findings for new ones.
-    async fn follow_budgets(
-        &self,
-        mut burns: BTreeMap<AppId, Burn>,
-        followed: &mut [Incident],
-    ) -> Result<Vec<Finding>, Error> {
+    async fn follow_budgets(&self, followed: &mut [Incident]) -> Vec<Finding> {
         let now = self.reader.now;
         let objectives = &self.reader.known.objectives;
-        for Incident { finding, closure, .. } in
-            followed.iter_mut().filter(|incident| incident.finding.problem == Problem::Burning)
-        {
+        let mut burns = self.reader.burns(self.apps, objectives).await;
+        for Incident { finding, closure, .. } in followed.iter_mut().filter(|incident| {
+            incident.finding.problem == Problem::Burning && self.reader.is_checked(&incident.finding.app)
+        }) {
             if let Some(burn) = burns.remove(&finding.app) {
                 finding.criterion = burn.criterion();
                 continue;
@@ -265,10 +275,11 @@ impl Check<'_> {
         let mut findings = Vec::new();
         for (app, burn) in &burns {
             if burn.is_alarming && findings.len() < FINDINGS_MAX && self.reader.work() < work_max {
-                findings.extend(self.complete(self.reader.examine_burn(app, burn).await?).await?);
+                let examine = async { self.complete(self.reader.examine_burn(app, burn).await?).await };
+                findings.extend(self.reader.attempt(app, examine).await.flatten());
             }
         }
-        Ok(findings)
+        findings
     }
 
     /// Adds the explanation and the numbers, unless closed incidents account for the finding.
@@ -286,7 +297,7 @@ impl Check<'_> {
 impl Screened {
     fn with(mut self, page: &[SeriesRollups], screen: &Screen, sketch: &SketchConfig) -> Screened {
         for series in page {
-            self.app_count += u64::from(series.route.is_none());
+            self.apps.extend(series.route.is_none().then(|| series.app.clone()));
             self.has_events |= screen.is_sending(series);
             for suspicion in screen.suspicions(series, sketch) {
                 let problem = suspicion.problem;

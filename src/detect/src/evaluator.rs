@@ -5,6 +5,7 @@ use crate::history::LASTING_MINUTES;
 use crate::incident::{Closure, Ending, Finding, Incident};
 use crate::known::Known;
 use crate::source::{Error, Source};
+use crate::unchecked::Unchecked;
 use hourmark_model::domain::EventTime;
 use hourmark_scan::AppFilter;
 use std::collections::BTreeMap;
@@ -32,6 +33,15 @@ pub struct Evaluator {
     rests: usize,
 }
 
+/// The result of a round.
+#[derive(Debug)]
+pub struct Round {
+    /// The changes, in the order in which they must be applied.
+    pub changes: Vec<Change>,
+    /// What was skipped.
+    pub unchecked: Unchecked,
+}
+
 /// The new state of an incident.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Change {
@@ -46,8 +56,8 @@ pub enum Change {
 }
 
 impl Evaluator {
-    /// Checks all apps, and returns the changes in the order in which they must be applied.
-    pub async fn round(&mut self, source: &dyn Source, at: EventTime, known: &Known) -> Result<Vec<Change>, Error> {
+    /// Checks all apps.
+    pub async fn round(&mut self, source: &dyn Source, at: EventTime, known: &Known) -> Result<Round, Error> {
         let effort = if self.rests == 0 { Effort::Full } else { Effort::Outages };
         // If a full check fails or is cancelled, the next round still looks for outages.
         self.rests = self.rests.checked_sub(1).unwrap_or(1);
@@ -56,7 +66,7 @@ impl Evaluator {
         if effort == Effort::Full {
             self.rests = (report.work / ROUND_WORK).min(RESTS_MAX);
         }
-        Ok(changes(report, known, at))
+        Ok(Round { unchecked: report.unchecked.clone(), changes: changes(report, known, at) })
     }
 }
 

@@ -9,7 +9,7 @@ use crate::source::{Error, Selection};
 use crate::statistics::{Tally, highest};
 use crate::symptom::Symptom;
 use crate::traffic::{self, Gap, TOLERATED_FRACTION, before};
-
+use futures::StreamExt as _;
 use hourmark_model::domain::{AppId, Label, Minute, SketchConfig};
 use hourmark_scan::LabelFilter;
 
@@ -105,9 +105,8 @@ impl Reader<'_> {
     async fn suspicious_label(&self, app: &AppId, problem: Problem, screen: &Screen) -> Result<Option<Label>, Error> {
         let mut suspects = Vec::new();
         for name in self.label_names(app, self.now.last(CURRENT_MINUTES)).await? {
-            let series = self
-                .series(Selection { labels: LabelFilter::Each(name.clone()), ..select(app, None, &screen.periods) })
-                .await?;
+            let values = Selection { labels: LabelFilter::Each(name.clone()), ..select(app, None, &screen.periods) };
+            let series = self.survey(values).map(|(_, page)| page.series).concat().await;
             let screen = screen.clone();
             let worst = move |sketch: &SketchConfig| {
                 let (whole, values) = series.split_first()?;

@@ -105,11 +105,17 @@ impl Timeline {
 }
 
 impl History {
-    /// Returns whether something is a pattern: it happened a week ago, or on at least half of the earlier days.
+    /// Returns whether something [is a pattern](is_pattern) on its earlier days.
     pub fn is_pattern(&self, has_happened: impl Fn(&Timeline) -> bool) -> bool {
         let days: Vec<u32> = self.days.iter().filter(|day| has_happened(day)).map(|day| day.days_ago).collect();
-        days.contains(&WEEK_DAYS) || (!days.is_empty() && 2 * days.len() >= self.days.len())
+        is_pattern(&days, self.days.len())
     }
+}
+
+/// Returns whether something is a pattern: it happened a week ago, or on at least half of `day_count` earlier days.
+pub fn is_pattern(happened_days_ago: &[u32], day_count: usize) -> bool {
+    happened_days_ago.contains(&WEEK_DAYS)
+        || (!happened_days_ago.is_empty() && 2 * happened_days_ago.len() >= day_count)
 }
 
 pub fn merged(rollups: &[Rollup], sketch: &SketchConfig) -> Rollup {

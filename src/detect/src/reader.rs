@@ -3,14 +3,16 @@
 use crate::history::{DAY_MINUTES, DAYS_AGO, Now, Timeline};
 use crate::incident::Group;
 use crate::known::Known;
-use crate::source::{Error, Pages, Selection, Source};
+use crate::source::{Error, Page, Pages, Selection, Source};
+use crate::unchecked::Unchecked;
 use futures::channel::oneshot;
 use futures::{StreamExt as _, TryStreamExt as _};
 use hourmark_model::domain::{AppId, LabelName, Minute, Rollup, SketchConfig};
 use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, SeriesRollups, Spans};
+use std::collections::BTreeSet;
 use std::ops::Range;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 /// Work is counted in rollups, so that it does not depend on the machine. Starting a scan costs about as much as this many.
 const SCAN_WORK: usize = 200;
@@ -20,6 +22,7 @@ pub struct Reader<'a> {
     pub now: Now,
     pub known: &'a Known,
     work: Arc<AtomicUsize>,
+    unchecked: Arc<Mutex<Unchecked>>,
 }
 
 /// Selects an app, or a part of it as if there were no other.
@@ -45,16 +48,36 @@ pub fn spans(periods: &[Range<u32>]) -> Spans {
 
 impl<'a> Reader<'a> {
     pub fn new(source: &'a dyn Source, now: Now, known: &'a Known) -> Reader<'a> {
-        Reader { source, now, known, work: Arc::default() }
+        Reader { source, now, known, work: Arc::default(), unchecked: Arc::default() }
     }
 
     /// Returns a reader for another time, whose work counts as this one's.
     pub fn at(&self, now: Now) -> Reader<'a> {
-        Reader { now, work: self.work.clone(), ..*self }
+        Reader { now, work: self.work.clone(), unchecked: self.unchecked.clone(), ..*self }
     }
 
     pub fn work(&self) -> usize {
         self.work.load(Ordering::Relaxed)
+    }
+
+    pub fn count_scan(&self) {
+        self.work.fetch_add(SCAN_WORK, Ordering::Relaxed);
+    }
+
+    pub fn unchecked(&self) -> MutexGuard<'_, Unchecked> {
+        self.unchecked.lock().expect("nothing panics while it holds the lock")
+    }
+
+    pub fn partition_of(&self, app: &AppId) -> u16 {
+        self.source.partition_of(app.as_str())
+    }
+
+    /// Returns the partitions that can have any of these apps.
+    pub fn partitions_of(&self, apps: &[AppFilter]) -> BTreeSet<u16> {
+        if apps.iter().any(|apps| apps.is_prefix) {
+            return self.source.partitions().into_iter().collect();
+        }
+        apps.iter().map(|app| self.source.partition_of(&app.text)).collect()
     }
 
     pub fn sketch(&self) -> &SketchConfig {
@@ -69,18 +92,20 @@ impl<'a> Reader<'a> {
         receiver.await.expect("the source has run the work")
     }
 
-    pub async fn pages(&self, selection: Selection) -> Result<Pages, Error> {
+    pub async fn pages(&self, partition: u16, selection: Selection) -> Result<Pages, Error> {
         let work = self.work.clone();
-        work.fetch_add(SCAN_WORK, Ordering::Relaxed);
-        let count = move |page: &Vec<SeriesRollups>| {
-            work.fetch_add(page.iter().map(|series| series.rollups.len()).sum(), Ordering::Relaxed);
+        let count = move |page: &Page| {
+            work.fetch_add(page.series.iter().map(|series| series.rollups.len()).sum(), Ordering::Relaxed);
         };
-        Ok(self.source.scan(selection).await?.inspect_ok(count).boxed())
+        Ok(self.source.scan(partition, selection).await?.inspect_ok(count).boxed())
     }
 
-    /// Returns all series of a selection of one app.
+    /// Returns all series of a selection of one app. Fails with [`Error::NoMinutes`] if any of its events would be missing.
     pub async fn series(&self, selection: Selection) -> Result<Vec<SeriesRollups>, Error> {
-        self.pages(selection).await?.try_concat().await
+        self.count_scan();
+        let pages = self.pages(self.source.partition_of(&selection.apps[0].text), selection).await?;
+        let complete = |page: Page| page.undivided.map_or(Ok(page.series), |hour| Err(Error::NoMinutes(hour)));
+        pages.map(|page| complete(page?)).try_concat().await
     }
 
     /// Returns the names of the labels that an app has in the hours of these minutes.

@@ -46,11 +46,10 @@ impl Screen {
         Screen::new(now, Vec::new(), &[5, 2, 1])
     }
 
-    /// Looks for all problems. There are no minutes before `minutes_from`.
-    pub fn for_all(now: Now, minutes_from: u32) -> Screen {
+    /// Looks for all problems.
+    pub fn for_all(now: Now) -> Screen {
         let hours = DAYS_AGO.map(|days| days * DAY_MINUTES).into_iter().chain([WINDOW_MINUTES_MAX + 60]);
-        let mut starts = vec![WINDOW_MINUTES_MAX, RECENT_MINUTES, 5, 2, 1];
-        starts.retain(|ago| *ago <= RECENT_MINUTES || now.ago(*ago) >= minutes_from);
+        let starts = [WINDOW_MINUTES_MAX, RECENT_MINUTES, 5, 2, 1];
         Screen::new(now, hours.map(|ago| hour_of(now.ago(ago))).collect(), &starts)
     }
 

@@ -8,8 +8,14 @@ use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, SeriesRollups, Spans};
 /// Runs scans and computations.
 #[async_trait]
 pub trait Source: Send + Sync {
-    /// Returns the series that have events. The total of an app comes before its groups, whose names are in `route`.
-    async fn scan(&self, selection: Selection) -> Result<Pages, Error>;
+    /// Returns all partitions. Each can fail by itself.
+    fn partitions(&self) -> Vec<u16>;
+
+    /// Returns the partition of an app.
+    fn partition_of(&self, app: &str) -> u16;
+
+    /// Returns the series of a partition that have events.
+    async fn scan(&self, partition: u16, selection: Selection) -> Result<Pages, Error>;
 
     /// Runs work that takes too long for an async thread.
     async fn compute(&self, work: Box<dyn FnOnce() + Send>);
@@ -19,7 +25,16 @@ pub trait Source: Send + Sync {
 }
 
 /// The result of a scan.
-pub type Pages = BoxStream<'static, Result<Vec<SeriesRollups>, Error>>;
+pub type Pages = BoxStream<'static, Result<Page, Error>>;
+
+/// A part of the result of a scan.
+#[derive(Debug)]
+pub struct Page {
+    /// The total of an app comes before its groups, whose names are in `route`.
+    pub series: Vec<SeriesRollups>,
+    /// The latest hour within which a period begins or ends, although some app has no minutes in it. These events are missing.
+    pub undivided: Option<Hour>,
+}
 
 /// What a scan reads. Either `routes` or `labels` is `Merged`.
 #[derive(Debug, Clone)]

@@ -26,7 +26,7 @@ const GAP_CERTAIN: f64 = 18.0;
 const DAILY_FRACTION: f64 = 0.7;
 
 /// A day off has less than this fraction of today's traffic.
-const DAY_OFF_FRACTION: f64 = 0.05;
+pub const DAY_OFF_FRACTION: f64 = 0.05;
 
 /// How much earlier or later than today a daily gap may have begun.
 const SHIFT_MINUTES: u32 = 25;

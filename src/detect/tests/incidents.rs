@@ -109,8 +109,8 @@ impl Shop {
 
     /// Runs a round with a new evaluator, as after a failover.
     fn round(&mut self, minute: u32) {
-        let changes = Evaluator::default().round(&self.memory, Minute(minute).start(), &self.known).now_or_never();
-        for change in changes.unwrap().unwrap() {
+        let round = Evaluator::default().round(&self.memory, Minute(minute).start(), &self.known).now_or_never();
+        for change in round.unwrap().unwrap().changes {
             self.known.incidents.retain(|incident| incident.id != change.incident().id);
             self.known.incidents.push(change.incident().clone());
         }

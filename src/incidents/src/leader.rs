@@ -4,7 +4,7 @@ use crate::delivery::deliver;
 use crate::error::Error;
 use crate::handle::Incidents;
 use crate::state::State;
-use hourmark_detect::{Evaluator, ROUND_INTERVAL, Source};
+use hourmark_detect::{Evaluator, ROUND_INTERVAL, Round, Source};
 use hourmark_metrics::IncidentMetrics;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -98,7 +98,8 @@ async fn round(incidents: &Incidents, evaluator: &mut Evaluator, open: &OpenSour
     let erasures = incidents.state().erasures();
     let known = incidents.known();
     let found = timeout(ROUND_TIMEOUT, evaluator.round(&*source, at, &known)).await;
-    let changes = found.map_err(|_| failed("the round timed out"))?.map_err(|error| failed(&error.to_string()))?;
+    let Round { changes, unchecked } =
+        found.map_err(|_| failed("the round timed out"))?.map_err(|error| failed(&error.to_string()))?;
     let apply = |state: &mut State| {
         if state.erasures() != erasures && !changes.is_empty() {
             return Err(failed("data was erased during the round"));
@@ -106,7 +107,9 @@ async fn round(incidents: &Incidents, evaluator: &mut Evaluator, open: &OpenSour
         state.apply(&changes, incidents.now());
         Ok(())
     };
-    incidents.try_change(&apply).await
+    incidents.try_change(&apply).await?;
+    // The other partitions have been checked, but a heartbeat would claim that all were.
+    unchecked.partitions.values().next().map_or(Ok(()), |error| Err(failed(&error.to_string())))
 }
 
 fn show(state: &State, metrics: &IncidentMetrics) {

@@ -36,6 +36,8 @@ pub enum Leaders {
     RespondAfter(Duration),
     /// There is no leader.
     Missing,
+    /// Only this partition has no leader.
+    MissingFor(PartitionId),
     /// This many requests reach a node that is not the leader. After that, leaders respond.
     Moved(u32),
     /// They respond with these bytes.
@@ -463,7 +465,10 @@ impl Partitions for Fake {
     }
 
     async fn ask_leader(&self, partition: PartitionId, request: Bytes, deadline: Instant) -> Result<Bytes, CallError> {
-        let leaders = self.state().leaders.clone();
+        let leaders = match self.state().leaders.clone() {
+            Leaders::MissingFor(other) if other != partition => Leaders::Respond,
+            leaders => leaders,
+        };
         // Other queries may arrive in the meantime.
         match leaders {
             Leaders::RespondAfter(time) => tokio::time::sleep(time).await,
@@ -475,7 +480,7 @@ impl Partitions for Fake {
                 self.state().response_bytes.push(response.len());
                 Ok(response)
             }
-            Leaders::Missing => {
+            Leaders::Missing | Leaders::MissingFor(_) => {
                 tokio::time::sleep_until(deadline).await;
                 Err(CallError("no leader".to_owned()))
             }

@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 use futures::{StreamExt, stream};
-use hourmark_detect::{Error, Group, Pages, Selection, Source};
+use hourmark_detect::{Error, Group, Page, Pages, Selection, Source};
 use hourmark_model::domain::{AppId, Label, Minute, Outcome, ResponseTime, Rollup, Route, SketchConfig};
 use hourmark_scan::{LabelFilter, RouteFilter, SeriesRollups, Spans, group_name};
 use std::collections::BTreeMap;
@@ -88,7 +88,15 @@ impl Memory {
 
 #[async_trait]
 impl Source for Memory {
-    async fn scan(&self, selection: Selection) -> Result<Pages, Error> {
+    fn partitions(&self) -> Vec<u16> {
+        vec![0]
+    }
+
+    fn partition_of(&self, _: &str) -> u16 {
+        0
+    }
+
+    async fn scan(&self, _: u16, selection: Selection) -> Result<Pages, Error> {
         assert_valid(&selection);
         let mut page = Vec::new();
         for (id, app) in &self.apps {
@@ -103,7 +111,7 @@ impl Source for Memory {
             }
         }
         page.retain(|series| !series.rollups.is_empty());
-        Ok(stream::iter([Ok(page)]).boxed())
+        Ok(stream::iter([Ok(Page { series: page, undivided: None })]).boxed())
     }
 
     async fn compute(&self, work: Box<dyn FnOnce() + Send>) {

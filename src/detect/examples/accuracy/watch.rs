@@ -35,8 +35,8 @@ impl Watch {
     /// Runs a round and records its changes.
     pub fn round(&mut self, at: EventTime) {
         self.known.incidents.retain(|known| known.closure.is_none_or(|closure| at.0 < closure.closed.0 + KNOWN_MS));
-        let changes = self.runtime.block_on(self.evaluator.round(&self.memory, at, &self.known));
-        for change in changes.expect("scans of memory do not fail") {
+        let round = self.runtime.block_on(self.evaluator.round(&self.memory, at, &self.known));
+        for change in round.expect("scans of memory do not fail").changes {
             let incident = change.incident();
             self.known.incidents.retain(|known| known.id != incident.id);
             self.known.incidents.push(incident.clone());

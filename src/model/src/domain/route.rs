@@ -81,6 +81,17 @@ impl Route {
     pub fn write_name(method: &str, path: &str, name: &mut String) {
         RouteTemplates::default().write_name(RouteKind::Raw, method, path, name);
     }
+
+    /// Returns the name with its IDs replaced, if it has any. Not part of the stable interface.
+    ///
+    /// A route that a user has written means this name, unless a route of exactly the written name has events. Templates, and the names
+    /// that earlier releases have stored, can have what looks like an ID.
+    #[doc(hidden)]
+    pub fn without_ids(&self) -> Option<Route> {
+        let mut name = String::new();
+        Route::write_name("", self.as_str(), &mut name);
+        Route::new(&name).filter(|replaced| replaced != self)
+    }
 }
 
 impl RouteTemplates {

@@ -36,6 +36,9 @@ pub const LEVEL_LABELS: u16 = 9;
 /// Records in the metadata: incidents, objectives, receivers and their outbox.
 pub const LEVEL_INCIDENTS: u16 = 10;
 
+/// Version 2 of incident records, the evaluator's watch and its notices, and the request for the usage of minutes.
+pub const LEVEL_NOTICES: u16 = 11;
+
 const _: () = assert!(cluster_base::PROTECTION_LEVEL <= FEATURE_LEVEL);
 
 /// The highest level that this build understands.

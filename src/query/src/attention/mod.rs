@@ -7,7 +7,7 @@ mod source;
 #[cfg(test)]
 mod tests;
 
-pub use response::{AttentionApp, AttentionResponse};
+pub use response::{AttentionApp, AttentionResponse, UncheckedApps};
 
 use crate::error::Error;
 use crate::execute::Query;
@@ -50,13 +50,30 @@ impl Query {
         }
         let scans = Scans::new(self, consistency.clone());
         let known = (self.known)().at(at);
-        match tokio::time::timeout(SCAN_TIME_MAX, Box::pin(check(&scans, &apps, at, &known, Effort::Bounded))).await {
+        let checked =
+            tokio::time::timeout(SCAN_TIME_MAX, Box::pin(check(&scans, &apps, at, &known, Effort::Bounded))).await;
+        match checked.map(|report| unless_failed(report?, consistency)) {
+            Ok(Ok(report)) if report.app_count == 0 && !report.unchecked.apps.is_empty() => {
+                let unchecked = UncheckedApps::of(&report.unchecked);
+                Ok((AttentionResponse { unchecked, ..unavailable(no_minutes).0 }, Vec::new()))
+            }
             Ok(Ok(report)) => Ok((list(report, at, limit), scans.as_of())),
             Ok(Err(hourmark_detect::Error::NoMinutes(_))) => Ok(unavailable(no_minutes)),
             Ok(Err(hourmark_detect::Error::Unavailable(reason))) => Err(Error::Unavailable(reason)),
             Ok(Err(hourmark_detect::Error::Failed(reason))) => Err(Error::Failed(reason)),
             Err(_) => Err(Error::Unavailable("the query timed out: select fewer apps with `prefix`".to_owned())),
         }
+    }
+}
+
+/// Fails if no partition has responded. A local read fails for any partition, because its error says where to query instead.
+fn unless_failed(report: Report, consistency: &Consistency) -> Result<Report, hourmark_detect::Error> {
+    let failed = &report.unchecked.partitions;
+    match failed.values().next() {
+        Some(error) if failed.len() == report.partition_count || matches!(consistency, Consistency::Local(_)) => {
+            Err(error.clone())
+        }
+        _ => Ok(report),
     }
 }
 
@@ -82,6 +99,7 @@ fn list(report: Report, at: EventTime, limit: usize) -> AttentionResponse {
         flagged_count: problems.len() as u64,
         all_silent: silent_count > 1 && !report.has_events,
         apps: problems.iter().take(limit).map(entry).collect(),
+        unchecked: UncheckedApps::of(&report.unchecked),
         unavailable: None,
         as_of: None,
     }

@@ -2,7 +2,7 @@
 
 use crate::response::AsOf;
 use crate::response::body::{Csv, Tabular};
-use hourmark_detect::{FindingView, Numbers};
+use hourmark_detect::{FindingView, Notice, Numbers, Unchecked};
 use hourmark_table::{Cell, Milliseconds, Row, Value, with_reference};
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -22,6 +22,10 @@ pub struct AttentionResponse {
     pub all_silent: bool,
     /// One entry for each app, the most severe first.
     pub apps: Vec<AttentionApp>,
+    /// The apps that could not be checked. Present only if there are any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub unchecked: Option<UncheckedApps>,
     /// Why no app could be checked, and what to do. Present if the cluster has no minutes for this time.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -40,6 +44,28 @@ pub struct AttentionApp {
     pub finding: FindingView,
     /// The ID of its incident. Null if the cluster had not recorded one at that time.
     pub id: Option<String>,
+}
+
+/// The apps that could not be checked. Their open incidents are listed with their last known numbers.
+#[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
+pub struct UncheckedApps {
+    /// The partitions that did not respond. None of their apps was checked.
+    pub partitions: Vec<u16>,
+    /// Up to 1,000 apps that have recent events without minutes.
+    pub apps: Vec<String>,
+    /// The same in English. The wording may change.
+    pub detail: String,
+}
+
+impl UncheckedApps {
+    pub(super) fn of(unchecked: &Unchecked) -> Option<UncheckedApps> {
+        let details: Vec<String> = Notice::of(unchecked).iter().map(Notice::to_string).collect();
+        (!details.is_empty()).then(|| UncheckedApps {
+            partitions: unchecked.partitions.keys().copied().collect(),
+            apps: unchecked.apps.iter().take(super::APPS_MAX).map(ToString::to_string).collect(),
+            detail: details.join("; "),
+        })
+    }
 }
 
 impl Tabular for AttentionResponse {

@@ -5,12 +5,13 @@ use crate::execute::Query;
 use crate::request::Consistency;
 use crate::response::AsOf;
 use crate::scan::accumulator::Reduction;
-use crate::scan::{Page, Scan};
+use crate::scan::{PartialPage, Scan};
 use async_trait::async_trait;
+use cluster_base::PartitionId;
 use cluster_base::environment::lock;
 use futures::{StreamExt as _, TryStreamExt as _};
-use hourmark_detect::{Pages, Selection, Source};
-use hourmark_model::domain::SketchConfig;
+use hourmark_detect::{Page, Pages, Selection, Source};
+use hourmark_model::domain::{SketchConfig, slot_of};
 use hourmark_scan::LabelFilter;
 use std::sync::{Arc, Mutex};
 
@@ -41,23 +42,31 @@ impl Scans {
 
 #[async_trait]
 impl Source for Scans {
-    async fn scan(&self, selection: Selection) -> Result<Pages, hourmark_detect::Error> {
+    fn partitions(&self) -> Vec<u16> {
+        self.query.all_partitions().into_iter().map(|partition| partition.0).collect()
+    }
+
+    fn partition_of(&self, app: &str) -> u16 {
+        self.query.partition_of(slot_of(app)).0
+    }
+
+    async fn scan(&self, partition: u16, selection: Selection) -> Result<Pages, hourmark_detect::Error> {
         let Selection { apps, routes, labels, periods } = selection;
         // Until an upgrade is complete, no event has labels.
         if periods.0.is_empty() || (labels != LabelFilter::Merged && !self.query.conditions().has_labels()) {
             return Ok(futures::stream::empty().boxed());
         }
         let scan = Scan { routes, labels, ..Scan::new(apps, periods, Reduction::Apps) };
-        let pages = self.query.pages(scan, &self.consistency).await.map_err(convert)?;
+        let pages = self.query.partial_pages(PartitionId(partition), scan, &self.consistency).await.map_err(convert)?;
         let as_of = self.as_of.clone();
-        let series = move |(page, at): Page| {
+        let series = move |PartialPage { page: (page, at), undivided }| {
             let mut as_of = lock(&as_of);
             if let Some(at) = at
                 && let Err(index) = as_of.binary_search_by_key(&at.partition, |known| known.partition)
             {
                 as_of.insert(index, at);
             }
-            page.series
+            Page { series: page.series, undivided }
         };
         Ok(pages.map_ok(series).map_err(convert).boxed())
     }
@@ -73,7 +82,6 @@ impl Source for Scans {
 
 fn convert(error: Error) -> hourmark_detect::Error {
     match error {
-        Error::Undivided(hour) => hourmark_detect::Error::NoMinutes(hour),
         Error::Failed(reason) => hourmark_detect::Error::Failed(reason),
         other => hourmark_detect::Error::Unavailable(other.to_string()),
     }

@@ -1,8 +1,9 @@
 //! Replays incidents with seeded noise, through scans and without records.
 
 use super::*;
-use crate::testing::Fake;
-use hourmark_model::domain::{Details, Event, Hour, Outcome, ResponseTime};
+use crate::Partitions as _;
+use crate::testing::{Fake, Leaders};
+use hourmark_model::domain::{Details, Event, Hour, Outcome, ResponseTime, slot_of};
 use std::f64::consts::TAU;
 use std::ops::Range;
 
@@ -167,4 +168,52 @@ async fn a_new_app_is_compared_with_its_first_minutes() {
     let response = check(&fake, EVENING + 50).await;
     assert_eq!(names(&response), [INCIDENTS[0], INCIDENTS[2]]);
     assert_eq!(response.apps[0].finding.usual, None);
+}
+
+#[tokio::test]
+async fn an_app_without_minutes_is_named_and_the_others_are_checked() {
+    // The second hour has ended 8 minutes before the check.
+    for hour in [EVENING / 60, EVENING / 60 - 1] {
+        let fake = with_incidents(EVENING + 5..EVENING + 8);
+        for app_id in ["import", "steady"] {
+            fake.record(app_id, hour, 1);
+        }
+        for _ in ["open", "stored"] {
+            let response = check(&fake, EVENING + 8).await;
+            assert_eq!((names(&response), response.app_count), (INCIDENTS.to_vec(), 3));
+            assert_eq!(response.unchecked.unwrap().apps, ["import", "steady"]);
+            fake.checkpoint();
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_partition_without_a_leader_is_named_and_the_others_are_checked() {
+    let fake = with_incidents(EVENING..EVENING + 3);
+    let partition_of = |app_id: &str| fake.of_slot(slot_of(app_id));
+    let lost = fake.all().into_iter().find(|partition| *partition != partition_of("cart")).unwrap();
+    fake.set_leaders(Leaders::MissingFor(lost));
+    let response = check(&fake, EVENING + 3).await;
+    let expected: Vec<_> = INCIDENTS.into_iter().filter(|(app_id, _)| partition_of(app_id) != lost).collect();
+    assert_eq!(names(&response), expected);
+    assert_eq!(response.unchecked.unwrap().partitions, [lost.0]);
+}
+
+#[tokio::test]
+async fn days_without_minutes_still_tell_patterns_from_incidents() {
+    let mut fake = cluster();
+    fake.minutes_from = Some(Minute(EVENING - 120).hour());
+    let start = EVENING + 20;
+    for app_id in ["office", "lunch", "backup", "mail", "checkout"] {
+        send_history(&fake, app_id, EVENING - 60..start);
+        send(&fake, app_id, EVENING - 60..start, Traffic::Normal);
+    }
+    for (app_id, from) in [("lunch", start + 15), ("backup", start + 15), ("mail", start), ("checkout", start)] {
+        send_history(&fake, app_id, from..EVENING + 180);
+    }
+    for (app_id, ago) in [("backup", 7 * DAY), ("backup", DAY), ("backup", 0), ("checkout", 0)] {
+        send(&fake, app_id, start - ago..start - ago + 15, Traffic::SlowRoute);
+    }
+    assert_eq!(names(&check(&fake, start + 10).await), INCIDENTS[1..]);
+    assert!(names(&check(&fake, start + 30).await).contains(&("lunch", "silent")), "the pause is unusually long");
 }

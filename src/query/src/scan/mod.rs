@@ -8,6 +8,7 @@ mod pages;
 mod resolutions;
 mod scrape;
 
+pub(crate) use pages::PartialPage;
 pub use pages::{Page, SCAN_TIME_MAX};
 
 use crate::error::InvalidParameter;

@@ -13,7 +13,7 @@ use crate::response::AsOf;
 use cluster_base::PartitionId;
 use futures::future::{BoxFuture, try_join_all};
 use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
-use hourmark_model::domain::{Minute, Route, slot_of};
+use hourmark_model::domain::{Hour, Minute, slot_of};
 use hourmark_scan::{Cursor, LabelFilter, PageSelection, RouteFilter, SeriesSelection, Spans};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -39,6 +39,19 @@ pub const SCAN_TIME_MAX: Duration = Duration::from_secs(30);
 
 /// What was kept of a page, and how far this node's replica was if that was read.
 pub type Page = (Accumulator, Option<AsOf>);
+
+/// A page that may lack events.
+pub(crate) struct PartialPage {
+    pub page: Page,
+    /// See [`SeriesPage::undivided`](hourmark_scan::SeriesPage::undivided).
+    pub undivided: Option<Hour>,
+}
+
+impl PartialPage {
+    fn complete(self) -> Result<Page, Error> {
+        self.undivided.map_or(Ok(self.page), |hour| Err(Error::Undivided(hour)))
+    }
+}
 
 /// A part of a scan whose pages are read one after the other.
 struct Part {
@@ -87,10 +100,34 @@ impl Query {
         scan: Scan,
         consistency: &Consistency,
     ) -> Result<BoxStream<'static, Result<Page, Error>>, Error> {
-        let (query, reduction, is_local) =
-            (self.clone(), scan.reduction.clone(), matches!(consistency, Consistency::Local(_)));
-        let at_once = self.pages_at_once(&scan.reduction);
-        let of_parts = stream::iter(self.parts(scan, consistency).await?).map(move |part| {
+        let reduction = scan.reduction.clone();
+        let pages = self.read_parts(self.parts(scan, consistency).await?, reduction, consistency);
+        Ok(pages.map(|page| page?.complete()).boxed())
+    }
+
+    /// Like [`Query::pages`], but reads only one partition, and continues after a page that lacks minutes.
+    pub(crate) async fn partial_pages(
+        &self,
+        partition: PartitionId,
+        scan: Scan,
+        consistency: &Consistency,
+    ) -> Result<BoxStream<'static, Result<PartialPage, Error>>, Error> {
+        let reduction = scan.reduction.clone();
+        let mut parts = self.parts(scan, consistency).await?;
+        parts.retain(|part| part.partition == partition);
+        Ok(self.read_parts(parts, reduction, consistency))
+    }
+
+    fn read_parts(
+        &self,
+        parts: Vec<Part>,
+        reduction: Reduction,
+        consistency: &Consistency,
+    ) -> BoxStream<'static, Result<PartialPage, Error>> {
+        let query = self.clone();
+        let is_local = matches!(consistency, Consistency::Local(_));
+        let at_once = self.pages_at_once(&reduction);
+        let of_parts = stream::iter(parts).map(move |part| {
             let pages = stream::try_unfold(
                 (query.clone(), reduction.clone(), Some(part)),
                 move |(query, reduction, part)| async move {
@@ -101,7 +138,7 @@ impl Query {
             );
             pages.boxed()
         });
-        Ok(of_parts.flatten_unordered(at_once).boxed())
+        of_parts.flatten_unordered(at_once).boxed()
     }
 
     /// Like [`Query::pages`], but the series of an app are consecutive, and no page is in flight between two rounds. Such a page would
@@ -121,6 +158,7 @@ impl Query {
             let read = try_join_all(round.iter().map(|part| query.read_part(part, &reduction, is_local))).await?;
             let (mut pages, mut unfinished) = (Vec::new(), None);
             for (part, (page, rest)) in round.into_iter().zip(read) {
+                let page = page.complete()?;
                 match rest {
                     // Only one app can continue in the next round, so this page is read again later.
                     Some(rest) if rest.is_within_app() && unfinished.is_some() => parts.push_back(part),
@@ -193,8 +231,7 @@ impl Query {
         Ok(divided)
     }
 
-    /// Replaces the IDs in a selected route, unless a route of exactly that name has events. Templates and the names that earlier
-    /// releases have stored can have what looks like an ID.
+    /// Replaces the IDs in a selected route, unless a route of exactly that name has events.
     fn resolve_routes<'a>(
         &'a self,
         scan: &'a Scan,
@@ -204,9 +241,7 @@ impl Query {
             let (RouteFilter::One(route), true) = (&scan.routes, scan.may_be_path) else {
                 return Ok(scan.routes.clone());
             };
-            let mut name = String::new();
-            Route::write_name("", route.as_str(), &mut name);
-            let Some(replaced) = Route::new(&name).filter(|replaced| replaced != route) else {
+            let Some(replaced) = route.without_ids() else {
                 return Ok(scan.routes.clone());
             };
             let hours = scan.periods.hours();
@@ -226,15 +261,15 @@ impl Query {
         part: &Part,
         reduction: &Reduction,
         is_local: bool,
-    ) -> Result<(Page, Option<Part>), Error> {
-        let (mut page, through) = self.read_page(part.partition, &part.selection, reduction, is_local).await?;
-        page.0.totals.iter_mut().for_each(|(place, _)| *place += part.first_place);
+    ) -> Result<(PartialPage, Option<Part>), Error> {
+        let (mut read, through) = self.read_page(part.partition, &part.selection, reduction, is_local).await?;
+        read.page.0.totals.iter_mut().for_each(|(place, _)| *place += part.first_place);
         let rest = |through| {
             let mut selection = part.selection.clone();
             selection.series.after = Some(through);
             Part { selection, ..*part }
         };
-        Ok((page, through.map(rest)))
+        Ok((read, through.map(rest)))
     }
 
     /// Returns a page, and where the next one begins.
@@ -244,15 +279,15 @@ impl Query {
         selection: &PageSelection,
         reduction: &Reduction,
         is_local: bool,
-    ) -> Result<(Page, Option<Cursor>), Error> {
+    ) -> Result<(PartialPage, Option<Cursor>), Error> {
         let deadline = Instant::now() + self.settings().read_timeout;
         if is_local {
             let (page, at) = self.inner.local.scan(partition, selection, reduction, deadline).await?;
-            page.undivided.map_or(Ok(()), |hour| Err(Error::Undivided(hour)))?;
+            let undivided = page.undivided;
             let through = page.through.clone();
             let (selection, reduction, sketch) = (selection.clone(), reduction.clone(), self.settings().sketch.clone());
             let kept = self.compute(move || Accumulator::of(page, &selection, &reduction, &sketch)).await;
-            return Ok(((kept, Some(AsOf::new(partition, &at))), through));
+            return Ok((PartialPage { page: (kept, Some(AsOf::new(partition, &at))), undivided }, through));
         }
         let request = if self.conditions().has_labels() {
             LeaderRequest::Page(selection.clone(), reduction.clone())
@@ -268,10 +303,10 @@ impl Query {
             LeaderResponse::Scan(page) => SeriesResponse::from(page),
             other => return Err(mismatch(&other)),
         };
-        page.undivided.map_or(Ok(()), |hour| Err(Error::Undivided(hour)))?;
+        let undivided = page.undivided;
         let through = page.through.clone();
         let kept = self.compute(move || page.decode()).await.map_err(|error| Error::Failed(error.to_string()))?;
-        Ok(((kept, None), through))
+        Ok((PartialPage { page: (kept, None), undivided }, through))
     }
 }
 

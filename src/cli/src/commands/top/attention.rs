@@ -10,6 +10,7 @@ use hourmark_console::output::statistics::{Statistic, decimals};
 use hourmark_console::output::table::{Cell, Color, Column, NEEDED};
 use hourmark_console::output::times::Clock;
 use hourmark_console::output::{self, Format, Table, json, table};
+use hourmark_console::process::tell;
 use hourmark_detect::{FindingView, Numbers};
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -22,7 +23,14 @@ struct List {
     flagged_count: u64,
     all_silent: bool,
     apps: Vec<Entry>,
+    unchecked: Option<Unchecked>,
     unavailable: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct Unchecked {
+    partitions: Vec<u16>,
+    detail: String,
 }
 
 #[derive(Deserialize)]
@@ -36,6 +44,9 @@ struct Entry {
 pub async fn run(client: &QueryClient<'_>, parameters: Parameters, format: Format, clock: &Clock) -> Outcome {
     let response: Box<RawValue> = client.get("attention", parameters).await?;
     let list: List = serde_json::from_str(response.get()).map_err(unreadable)?;
+    if let Some(unchecked) = &list.unchecked {
+        tell(format_args!("warning: {}", unchecked.detail));
+    }
     if let Some(reason) = &list.unavailable {
         return Err(Failure::new(Exit::Failed, reason.as_str()));
     }
@@ -43,7 +54,12 @@ pub async fn run(client: &QueryClient<'_>, parameters: Parameters, format: Forma
         Format::Json => json(&response),
         Format::Csv => csv(&list),
         Format::Table => text(&list, clock, &Screen::of_stdout()),
-    })
+    })?;
+    match list.unchecked {
+        None => Ok(()),
+        Some(Unchecked { partitions, .. }) if partitions.is_empty() => Ok(()),
+        Some(_) => Err(Failure::new(Exit::Unavailable, "the list is incomplete; run `hourmark status`")),
+    }
 }
 
 fn csv(list: &List) -> String {

@@ -136,6 +136,7 @@ interface AttentionResponse {
   flagged_count: number;
   all_silent?: boolean;
   apps: Finding[];
+  unchecked?: { detail: string };
   unavailable?: string;
 }
 interface IngestResponse {

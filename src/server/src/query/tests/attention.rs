@@ -73,7 +73,9 @@ async fn without_minutes_the_response_says_why() {
     let mut turned_off = fake();
     turned_off.minutes_from = None;
     let upgraded = fake();
-    upgraded.record("old", HOUR.0, 1);
+    for app_id in ["old", "=cart", "mail"] {
+        upgraded.record(app_id, HOUR.0, 1);
+    }
     upgraded.checkpoint();
     for (fake, at) in [(turned_off, "now"), (upgraded, "now"), (fake(), "-1h"), (fake(), "1970-01-01")] {
         let list = ask(&fake.router(), &format!("/v1/attention?at={at}")).await.json();

@@ -86,6 +86,12 @@ export function attentionSection(...body) {
   return h("section.card.attention", { "aria-label": "Needs attention", hidden: !body.some(Boolean) }, body);
 }
 
+/** Says which apps could not be checked. @param {AttentionResponse | undefined} attention */
+export function uncheckedNote(attention) {
+  const detail = attention?.unchecked?.detail;
+  return detail ? h("p.calm", {}, icon("alert"), h("b", {}, sentence(visibleName(detail)))) : null;
+}
+
 /**
  * @param {AttentionResponse | undefined} attention absent while it is loading
  * @param {{href: SubjectHref, rows: number, moreHref: string, isLive: boolean}} options
@@ -95,6 +101,7 @@ export function attentionCard(attention, { href, rows, moreHref, isLive }) {
   if (attention.unavailable) return attentionSection(h("p.calm", {}, icon("pulse"), sentence(attention.unavailable)));
   const when = isLive ? "now" : `at ${moment(Math.floor(Date.parse(attention.at) / MINUTE) * MINUTE)}`;
   if (!attention.apps.length) {
+    if (attention.unchecked) return attentionSection(uncheckedNote(attention), h("footer", {}, `No other app needs attention ${when}.`));
     if (!attention.app_count) return attentionSection(h("p.calm", {}, icon("pulse"), `No app has recent events to check ${when}.`));
     const detail = `${counted(attention.app_count, "app")} checked.`;
     return attentionSection(
@@ -111,8 +118,10 @@ export function attentionCard(attention, { href, rows, moreHref, isLive }) {
       h("h2", {}, "Needs attention"),
       h("p.unit", {}, `${whole(attention.flagged_count)} of ${counted(attention.app_count, "app")} ${when}`),
     ),
+    uncheckedNote(attention),
+    attention.all_silent &&
+      h("p.calm", {}, icon("silent"), h("b", {}, "No app is sending events. Check the senders, their API key and the network.")),
     findingList(shown, attention.at, href),
-    attention.all_silent && h("footer", {}, "No app is sending events. Check the senders, their API key and the network."),
     hidden > 0 &&
       h("footer", {}, `${whole(hidden)} more`, shown.length < attention.apps.length && h("a", { href: moreHref }, "Show more problems")),
   );

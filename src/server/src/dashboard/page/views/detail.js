@@ -1,6 +1,6 @@
 // The view of one app, or of one of its routes.
 
-import { attentionSection, findingList, findingsBy } from "../components/attention.js";
+import { attentionSection, findingList, findingsBy, uncheckedNote } from "../components/attention.js";
 import { percentileLegend, redCharts } from "../components/charts.js";
 import { heatmap, histogram } from "../components/distribution.js";
 import { h } from "../components/dom.js";
@@ -82,7 +82,8 @@ export const detailView = {
   content(state, { attention, totals, series, routes, curves, usual, labels, versions, incidents, objectives }) {
     const findings = findingsInView(state, attention?.apps);
     const scope = (state.route || state.label) && h("footer", {}, "These numbers cover the last minutes. The tiles cover the time range.");
-    const problem = attentionSection(attention && findings.length > 0 && [findingList(findings, attention.at, subjectLink), scope]);
+    const list = attention && findings.length > 0 && [findingList(findings, attention.at, subjectLink), scope];
+    const problem = attentionSection(uncheckedNote(attention), list);
     if (totals?.latest) return [problem, emptyRange(state, totals.latest), pastIncidentsCard(state, incidents)];
     const summary = totals?.summary;
     const timeline = series?.timeline;

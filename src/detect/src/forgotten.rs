@@ -1,0 +1,75 @@
+//! Recognizes daily patterns on days that have lost their minutes. The hours of these days are still stored, and show any pattern that
+//! is large enough.
+
+use crate::history::{DAY_MINUTES, DAYS_AGO, hour_of, is_pattern};
+use crate::incident::{Criterion, Finding};
+use crate::reader::{Reader, select};
+use crate::source::Error;
+use crate::statistics::{CERTAIN, Tally};
+use crate::symptom::Symptom;
+use crate::traffic::DAY_OFF_FRACTION;
+use crate::usual::OUTAGE_SHARE;
+use hourmark_model::domain::{MINUTES, Minute, Rollup, SketchConfig};
+
+/// The hours that are read of each day: the one before the problem began, the one in which it began, and the next two.
+const HOURS: usize = 4;
+
+/// Hourly counts vary too much to show a shorter pause.
+const PAUSE_MINUTES_MIN: f64 = 5.0;
+
+/// A pause may last this many times as long as on earlier days.
+const PAUSE_FACTOR_MAX: f64 = 1.5;
+
+impl Reader<'_> {
+    /// Returns whether a finding is a pattern that its examination has missed, because earlier days have no minutes.
+    pub async fn is_forgotten_pattern(&self, finding: &Finding) -> Result<bool, Error> {
+        let scope = finding.scope.as_ref();
+        let starts = DAYS_AGO.map(|days| hour_of(finding.start.0 - days * DAY_MINUTES).start - MINUTES);
+        let hours = || starts.into_iter().flat_map(|start| (start..).step_by(MINUTES as usize).take(HOURS));
+        let first_minutes: Vec<_> = hours().map(|start| start..start + 1).collect();
+        let kept_from = match self.series(select(&finding.app, scope, &first_minutes)).await {
+            Err(Error::NoMinutes(hour)) => Minute::all_of(hour).end.0,
+            result => return result.map(|_| false),
+        };
+        let periods: Vec<_> = hours().map(hour_of).collect();
+        let Some(series) = self.series(select(&finding.app, scope, &periods)).await?.pop() else { return Ok(false) };
+        let mut day_count = 0;
+        let mut alike = Vec::new();
+        let mut is_any_forgotten = false;
+        for (day, days_ago) in DAYS_AGO.into_iter().enumerate() {
+            let hours = std::array::from_fn(|hour| series.of(day * HOURS + hour).cloned().unwrap_or_default());
+            if has_happened(finding.criterion, self.now.since(finding.start.0), &hours, self.sketch()) {
+                alike.push(days_ago);
+                is_any_forgotten |= starts[day] < kept_from;
+            }
+            day_count += usize::from(hours.iter().any(|hour| hour.count() > 0));
+        }
+        Ok(is_any_forgotten && is_pattern(&alike, day_count))
+    }
+}
+
+/// Returns whether the hours of a day show a problem that has lasted for `minutes` today.
+fn has_happened(criterion: Criterion, minutes: f64, hours: &[Rollup; HOURS], sketch: &SketchConfig) -> bool {
+    let hour_minutes = f64::from(MINUTES);
+    match criterion {
+        Criterion::Traffic { rate, left, .. } => {
+            let [before, first, second, after] = hours.each_ref().map(|hour| hour.count() as f64 / hour_minutes);
+            let level = before.max(first);
+            let has_ended = second <= left.midpoint(1.0) * level;
+            // A pause is below both of its neighbors, which an evening is not.
+            let lacking = |hour: f64| hour_minutes * (before.min(after) - hour).max(0.0) / level;
+            let paused = lacking(first) + lacking(second);
+            let has_paused = paused >= PAUSE_MINUTES_MIN && PAUSE_FACTOR_MAX * paused >= minutes * (1.0 - left);
+            level >= DAY_OFF_FRACTION * rate && (has_ended || has_paused)
+        }
+        // An outage is reported even if it happens every day.
+        Criterion::Share { symptom: Symptom::Failed, found, .. } if found >= OUTAGE_SHARE => false,
+        Criterion::Share { symptom, usual, found, .. } => {
+            // As with minutes, a third of the rise is enough.
+            let share_min = usual + (found - usual) / 3.0 * (minutes / hour_minutes).min(1.0);
+            let is_alike = |hour: Tally| hour.share() >= share_min && hour.evidence_for(hour.share(), usual) >= CERTAIN;
+            symptom.tallies(&hours[..HOURS - 1], sketch).into_iter().any(is_alike)
+        }
+        Criterion::Budget { .. } => false,
+    }
+}
