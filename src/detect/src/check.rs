@@ -103,6 +103,9 @@ pub async fn check(
     if effort != Effort::Outages {
         findings.extend(check.follow_budgets(&mut followed).await);
     }
+    if effort == Effort::Full {
+        check.name_remedies(&mut followed).await;
+    }
     let unchecked = reader.unchecked().clone();
     Ok(Report {
         app_count: screened.apps.iter().filter(|app| reader.is_checked(app)).count() as u64,
@@ -165,9 +168,25 @@ impl Check<'_> {
     }
 
     async fn follow(&self, incident: &mut Incident) {
+        // A check cannot judge an incident that a node with a faster clock has opened in its future.
+        if incident.finding.start.0 >= self.reader.now.end() {
+            return;
+        }
         let app = incident.finding.app.clone();
         let Some(end) = self.reader.attempt(&app, self.reader.follow(&mut incident.finding)).await else { return };
         incident.closure = end.map(|(end, ending)| Closure { end: Minute(end), closed: self.reader.now.0, ending });
+    }
+
+    async fn name_remedies(&self, followed: &mut [Incident]) {
+        let work_max = self.reader.work() + STEP_WORK_MAX;
+        for incident in followed {
+            if let Some(Closure { end, ending: Ending::Recovered, .. }) = incident.closure
+                && self.reader.work() < work_max
+            {
+                let remedy = self.reader.remedy(&incident.finding, end.0);
+                incident.remedy = self.reader.attempt(&incident.finding.app, remedy).await.flatten();
+            }
+        }
     }
 
     async fn examine_all(&self, suspects: BTreeMap<AppId, Vec<Suspicion>>, followed: &[Incident]) -> Vec<Finding> {
@@ -320,6 +339,10 @@ impl Screened {
 
 /// Returns whether a finding is only another side of a more severe one, as when an overloaded app is both failing and slow.
 fn covers(severe: &Finding, finding: &Finding) -> bool {
+    // The earlier problems of an app that has died will expire, and nothing would be left to say that it is down.
+    if finding.problem == Problem::Silent && finding.scope.is_none() {
+        return false;
+    }
     // While a silence ends, its average looks like a drop.
     if (severe.problem, finding.problem) == (Problem::Silent, Problem::Quieter)
         && (severe.scope.is_none() || severe.scope == finding.scope)

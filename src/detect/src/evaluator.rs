@@ -9,6 +9,7 @@ use crate::unchecked::Unchecked;
 use hourmark_model::domain::EventTime;
 use hourmark_scan::AppFilter;
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::time::Duration;
 
 /// The time between two rounds.
@@ -49,7 +50,7 @@ pub enum Change {
     Opened(Incident),
     /// It has become much worse.
     Escalated(Incident),
-    /// Its cause has become known.
+    /// Its numbers have changed, or its cause has become known.
     Updated(Incident),
     /// It has ended.
     Closed(Incident),
@@ -81,33 +82,50 @@ impl Change {
     }
 }
 
+/// Returns at most one change for each incident, so that applying the changes twice writes nothing.
 fn changes(report: Report, known: &Known, at: EventTime) -> Vec<Change> {
-    let open = known.incidents.iter().filter(|incident| incident.closure.is_none());
-    let open: BTreeMap<_, _> =
-        open.map(|incident| ((&incident.finding.app, incident.finding.problem), incident)).collect();
-    let recorded =
-        |finding: &Finding| open.get(&(&finding.app, finding.problem)).map(|incident| Incident::clone(incident));
-    // A closed incident keeps the numbers that were announced.
-    let close = |followed: &Incident| {
-        Some(Change::Closed(Incident { closure: Some(followed.closure?), ..recorded(&followed.finding)? }))
-    };
-    let mut changes: Vec<Change> = report.followed.iter().filter_map(close).collect();
-    let mut open_count = open.len() - changes.len();
+    let recorded: BTreeMap<_, _> = known.incidents.iter().map(|incident| (incident.id, incident)).collect();
+    let mut followed: BTreeMap<_, _> = report
+        .followed
+        .iter()
+        .map(|incident| (incident.finding.subject(), refreshed(recorded[&incident.id], incident, known)))
+        .collect();
+    let closed = followed.values().filter(|incident| incident.closure.is_some());
+    let mut changes: Vec<Change> = closed.cloned().map(Change::Closed).collect();
+    let mut open_count = followed.len() - changes.len();
     for finding in report.findings {
-        match recorded(&finding) {
-            Some(incident) => changes.extend(revise(incident, finding, at)),
-            None if open_count < OPEN_MAX => {
+        match followed.entry(finding.subject()) {
+            Entry::Occupied(entry) if entry.get().closure.is_none() => {
+                let revised = revise(entry.get().clone(), finding, at);
+                if !revised.is_empty() {
+                    entry.remove();
+                }
+                changes.extend(revised);
+            }
+            Entry::Vacant(_) if open_count < OPEN_MAX => {
                 open_count += 1;
                 changes.push(Change::Opened(Incident::open(finding, at)));
             }
-            None => {}
+            _ => {}
         }
     }
+    followed.retain(|_, incident| incident.closure.is_none() && incident != recorded[&incident.id]);
+    changes.extend(followed.into_values().map(Change::Updated));
     changes
 }
 
+/// Returns a record with what a check has learned by following it.
+fn refreshed(recorded: &Incident, followed: &Incident, known: &Known) -> Incident {
+    let mut finding = recorded.finding.clone();
+    // Without a stored peak, the numbers of the recovery would replace those of the problem.
+    if !known.is_upgrading && (followed.closure.is_some() || followed.finding.has_news_for(&finding)) {
+        finding.copy_readings(&followed.finding);
+    }
+    Incident { finding, ..followed.clone() }
+}
+
 /// Returns what a new finding changes about the open incident with its app and problem.
-fn revise(incident: Incident, finding: Finding, at: EventTime) -> Vec<Change> {
+fn revise(incident: Incident, mut finding: Finding, at: EventTime) -> Vec<Change> {
     let Finding { start, began_earlier, .. } = incident.finding;
     let is_exceeded = incident.is_exceeded_by(finding.scope.as_ref(), finding.excess);
     let is_later = |minutes: u32| !finding.began_earlier && finding.start.0 >= start.0 + minutes;
@@ -117,6 +135,9 @@ fn revise(incident: Incident, finding: Finding, at: EventTime) -> Vec<Change> {
     if has_more_stopped || (is_exceeded && is_later(SEPARATE_MINUTES)) {
         let closure = Some(Closure { end: finding.start, closed: at, ending: Ending::Superseded });
         return vec![Change::Closed(Incident { closure, ..incident }), Change::Opened(Incident::open(finding, at))];
+    }
+    if let Some(peak) = incident.finding.peak.filter(|_| incident.finding.measured() == finding.measured()) {
+        finding.keep_peak(peak);
     }
     if !is_exceeded {
         if incident.finding.cause.is_some() || finding.cause.is_none() {

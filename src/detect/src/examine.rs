@@ -7,7 +7,7 @@ use crate::rise::{self, Rise};
 use crate::screen::{Screen, Suspicion};
 use crate::source::{Error, Selection};
 use crate::statistics::{Tally, highest};
-use crate::symptom::Symptom;
+use crate::symptom::{Symptom, quantile_ms};
 use crate::traffic::{self, Gap, TOLERATED_FRACTION, before};
 use futures::StreamExt as _;
 use hourmark_model::domain::{AppId, Label, Minute, SketchConfig};
@@ -83,13 +83,14 @@ impl Reader<'_> {
             let has_past = !history.days.is_empty() || earlier.iter().any(|minute| minute.count() > 0);
             if let Some((usual, length)) = references.get(references.len() / 2).filter(|_| has_past) {
                 finding.span_minutes = *length as f64;
+                finding.usual_median_ms = Some(quantile_ms(usual, 0.5, sketch));
                 let mut usual = Numbers::of(usual, sketch);
                 if let Criterion::Traffic { rate, .. } = finding.criterion {
                     usual.count = (rate * finding.span_minutes).round() as u64;
                 }
                 finding.usual = Some(usual);
             }
-            measure(&mut finding, &history, sketch);
+            finding.measure(&history, sketch);
             finding
         };
         Ok(self.compute(describe).await)
@@ -173,20 +174,6 @@ impl Reader<'_> {
         Ok(rest_before > 0.0
             && whole.rate(gap.start..self.now.settled()) - gap.left * gap.rate > TOLERATED_FRACTION * rest_before)
     }
-}
-
-/// Sets the current numbers of a finding from the minutes that they describe.
-pub fn measure(finding: &mut Finding, history: &History, sketch: &SketchConfig) {
-    let History { now, today, .. } = history;
-    let start = if finding.problem == Problem::Silent {
-        finding.start.0
-    } else {
-        finding.start.0.max(now.ago(CURRENT_MINUTES))
-    };
-    let current = merged(today.within(start..now.end()), sketch);
-    // If the events of a failing app have stopped, its last failures say more than no numbers.
-    let start = if current.count() == 0 { finding.start.0 } else { start };
-    finding.measure(Numbers::of(&merged(today.within(start..now.end()), sketch), sketch), now.since(start));
 }
 
 fn of_rise(app: AppId, problem: Problem, rise: Rise, history: &History) -> Finding {

@@ -1,15 +1,17 @@
 //! Reads the routes, labels and deploys of a finding's app, and chooses the cause.
 
 use crate::cause::{Breakdown, Effect, Speeds};
-use crate::history::{DAY_MINUTES, hour_of};
+use crate::deploys::{self, Traffic};
+use crate::history::{DAY_MINUTES, WEEK_DAYS, hour_of};
 use crate::incident::{Criterion, Deploy, Finding, Group};
 use crate::reader::{Reader, select};
 use crate::source::{Error, Selection};
 use crate::statistics::{LIKELY, highest};
 use crate::symptom::Symptom;
 use crate::traffic::before;
-use hourmark_model::domain::{Label, LabelName, LabelValue, Minute};
-use hourmark_scan::{LabelFilter, RouteFilter, SeriesRollups};
+use hourmark_model::domain::{AppId, Label, LabelName, MINUTES, Minute};
+use hourmark_scan::{LabelFilter, RouteFilter};
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 /// A deploy is mentioned if the problem began at most so many minutes after it.
@@ -38,7 +40,7 @@ impl Reader<'_> {
         let mut labels = Vec::new();
         for name in self.label_names(&finding.app, finding.start.0 - 1..self.now.end()).await? {
             if name.is_version() && !finding.began_earlier {
-                finding.deploy = self.deploy(finding).await?;
+                finding.deploy = self.deploy_before(&finding.app, finding.start.0).await?;
             }
             let values = Selection { labels: LabelFilter::Each(name.clone()), ..selection.clone() };
             labels.push((name, self.breakdown(effect, values, Speeds::Shared).await?));
@@ -70,20 +72,45 @@ impl Reader<'_> {
         Ok(self.compute(move |sketch| Breakdown::new(effect, &series, speeds, sketch)).await)
     }
 
-    /// Returns the newest version that appeared shortly before a problem, beside or after another version.
-    async fn deploy(&self, finding: &Finding) -> Result<Option<Deploy>, Error> {
-        let minutes = finding.start.0 - MENTIONED_MINUTES..self.now.end().min(finding.start.0 + LATER_MINUTES + 1);
-        let earlier = hour_of(minutes.start - 60).start..minutes.start;
-        let periods: Vec<_> = [earlier].into_iter().chain(minutes.map(|minute| minute..minute + 1)).collect();
-        let versions =
-            Selection { labels: LabelFilter::Each(LabelName::version()), ..select(&finding.app, None, &periods) };
-        let first_seen = |series: SeriesRollups| Some((periods[series.rollups.first()?.0].start, series.route?));
-        let mut seen: Vec<(u32, LabelValue)> =
-            self.series(versions).await?.into_iter().filter_map(first_seen).collect();
-        seen.sort();
-        let newest =
-            seen.pop().filter(|(newest, _)| seen.first().is_some_and(|(oldest, _)| oldest + LATER_MINUTES < *newest));
-        Ok(newest.map(|(minute, version)| Deploy { version, first_seen: Minute(minute) }))
+    /// Returns the last deploy between the start of a problem and its recovery in the minute `end`.
+    pub async fn remedy(&self, finding: &Finding, end: u32) -> Result<Option<Deploy>, Error> {
+        let deploy = match self.deploy_before(&finding.app, end).await {
+            Err(Error::NoMinutes(_)) => None,
+            deploy => deploy?,
+        };
+        Ok(deploy.filter(|deploy| deploy.first_seen > finding.start && Some(deploy) != finding.deploy.as_ref()))
+    }
+
+    /// Returns the newest deploy shortly before a minute. The first version of an app is not one.
+    async fn deploy_before(&self, app: &AppId, minute: u32) -> Result<Option<Deploy>, Error> {
+        let mentioned = Minute(minute - MENTIONED_MINUTES)..=Minute(minute + LATER_MINUTES);
+        let first = hour_of(mentioned.start().0).start;
+        let hours_from = |start: u32| (start..first).step_by(MINUTES as usize).map(hour_of);
+        let minutes = (first..self.now.end().min(minute + MINUTES)).map(|minute| minute..minute + 1);
+        let recent = self.versions(app, hours_from(first - MINUTES).chain(minutes.clone()).collect()).await?;
+        // Most apps have had one version, and need no history.
+        if recent.iter().flat_map(|window| window.counts.keys()).collect::<BTreeSet<_>>().len() < 2 {
+            return Ok(None);
+        }
+        let windows = self.versions(app, hours_from(first - WEEK_DAYS * DAY_MINUTES).chain(minutes).collect()).await?;
+        let newest = deploys::find(&windows, *mentioned.start()).into_iter().rev().find_map(|found| {
+            let first_seen = windows[found.first_seen].start;
+            (mentioned.contains(&first_seen) && windows[0].start.0 + LATER_MINUTES < first_seen.0).then(|| Deploy {
+                version: found.version.clone(),
+                first_seen,
+                is_rollback: found.is_rollback,
+            })
+        });
+        Ok(newest)
+    }
+
+    /// Returns the periods that have events with a version.
+    async fn versions(&self, app: &AppId, periods: Vec<Range<u32>>) -> Result<Vec<Traffic>, Error> {
+        let selection = Selection { labels: LabelFilter::Each(LabelName::version()), ..select(app, None, &periods) };
+        let mut windows: Vec<Traffic> = selection.periods.0.iter().map(Traffic::of).collect();
+        Traffic::add(&mut windows, self.series(selection).await?);
+        windows.retain(|window| window.samples > 0);
+        Ok(windows)
     }
 }
 

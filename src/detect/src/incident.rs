@@ -1,5 +1,8 @@
 //! Findings and incidents. They are stored with postcard, so fields and variants keep their order.
+//!
+//! The fields that serde skips were added in version 2 of the records, which stores them after the others.
 
+use crate::reading::Reading;
 use crate::symptom::{Symptom, quantile_ms};
 use hourmark_model::domain::{AppId, EventTime, Label, LabelValue, Minute, Rollup, Route, SketchConfig};
 use serde::{Deserialize, Serialize};
@@ -10,7 +13,7 @@ use utoipa::ToSchema;
 /// A problem is much worse if it has this many times the affected requests.
 pub const ESCALATION_FACTOR: f64 = 4.0;
 
-/// A finding that the cluster has recorded. An app has at most one open incident for each [`Problem`].
+/// A finding that the cluster has recorded. Each [`Subject`] has at most one open incident.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Incident {
     /// Never changes.
@@ -23,6 +26,16 @@ pub struct Incident {
     pub announced_excess: f64,
     /// `None` while it is open.
     pub closure: Option<Closure>,
+    /// The last deploy before it recovered.
+    #[serde(skip)]
+    pub remedy: Option<Deploy>,
+}
+
+/// What a finding is about. A new finding revises the open incident with the same subject.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Subject {
+    /// A problem of an app.
+    Problem(AppId, Problem),
 }
 
 /// Identifies an incident. It is written as 16 hexadecimal digits.
@@ -90,6 +103,15 @@ pub struct Finding {
     pub usual: Option<Numbers>,
     /// The length of that span.
     pub span_minutes: f64,
+    /// The usual median of the response times.
+    #[serde(skip)]
+    pub usual_median_ms: Option<f64>,
+    /// The reading that `current` comes from.
+    #[serde(skip)]
+    pub latest: Option<Reading>,
+    /// The worst reading so far.
+    #[serde(skip)]
+    pub peak: Option<Reading>,
 }
 
 /// What is wrong with an app, the most severe first. Later releases may add values.
@@ -152,13 +174,16 @@ pub enum Criterion {
     },
 }
 
-/// A new version.
+/// A new version, or the return of an earlier one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Deploy {
     /// Its name.
     pub version: LabelValue,
     /// Its first minute with events.
     pub first_seen: Minute,
+    /// Whether the version has had most of the traffic before.
+    #[serde(skip)]
+    pub is_rollback: bool,
 }
 
 /// The rate, errors and duration of an app or route.
@@ -184,7 +209,7 @@ impl Incident {
     pub fn open(finding: Finding, at: EventTime) -> Incident {
         let identity = format!("{} {} {}", finding.app, finding.problem, at.0);
         let id = IncidentId(xxhash_rust::xxh3::xxh3_64(identity.as_bytes()));
-        Incident { id, opened: at, announced_excess: finding.excess, finding, closure: None }
+        Incident { id, opened: at, announced_excess: finding.excess, finding, closure: None, remedy: None }
     }
 
     /// Returns whether it is about the missing traffic of a part of its app, and `scope` is not that part.
@@ -220,16 +245,20 @@ impl Finding {
             current: Numbers::default(),
             usual: None,
             span_minutes: 1.0,
+            usual_median_ms: None,
+            latest: None,
+            peak: None,
         }
     }
 
-    /// Replaces the current numbers, and scales the usual count to their span.
-    pub(crate) fn measure(&mut self, current: Numbers, span_minutes: f64) {
-        if let Some(usual) = &mut self.usual {
-            usual.count = (usual.count as f64 * span_minutes / self.span_minutes).round() as u64;
-        }
-        self.current = current;
-        self.span_minutes = span_minutes;
+    /// Returns what it is about.
+    pub fn subject(&self) -> Subject {
+        Subject::Problem(self.app.clone(), self.problem)
+    }
+
+    /// Returns whether the whole app has stopped sending events, and has not returned.
+    pub fn is_dead(&self) -> bool {
+        self.problem == Problem::Silent && self.scope.is_none() && self.current.count == 0
     }
 
     /// Returns the part of the app that the numbers describe.

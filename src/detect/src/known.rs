@@ -12,6 +12,8 @@ pub struct Known {
     pub incidents: Vec<Incident>,
     /// All objectives.
     pub objectives: Vec<Objective>,
+    /// Whether the cluster still has nodes that read only version 1 of the records, so that the newer fields are not stored.
+    pub is_upgrading: bool,
 }
 
 impl Known {
@@ -22,7 +24,7 @@ impl Known {
             ..incident.clone()
         };
         let incidents = self.incidents.iter().filter(|incident| incident.opened <= time).map(as_it_was).collect();
-        Known { incidents, objectives: self.objectives.clone() }
+        Known { incidents, objectives: self.objectives.clone(), ..*self }
     }
 
     /// Returns the minute in which an app last recovered; 0 if it never did.

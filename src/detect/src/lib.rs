@@ -12,6 +12,7 @@
 mod burn;
 mod cause;
 mod check;
+pub mod deploys;
 mod evaluator;
 mod examine;
 mod explain;
@@ -23,6 +24,7 @@ mod mix;
 mod notice;
 mod objective;
 mod reader;
+mod reading;
 mod recovery;
 mod rise;
 mod screen;
@@ -33,16 +35,20 @@ mod traffic;
 mod unchecked;
 mod usual;
 mod view;
+mod wording;
 
 pub use check::{Effort, Report, check};
 pub use evaluator::{Change, Evaluator, ROUND_INTERVAL, Round};
-pub use incident::{Closure, Criterion, Deploy, Ending, Finding, Group, Incident, IncidentId, Numbers, Problem};
+pub use incident::{
+    Closure, Criterion, Deploy, Ending, Finding, Group, Incident, IncidentId, Numbers, Problem, Subject,
+};
 pub use known::Known;
 pub use notice::Notice;
 pub use objective::{Objective, ObjectiveTarget};
+pub use reading::Reading;
 pub use screen::RECENT_MINUTES;
 pub use source::{Error, Page, Pages, Selection, Source};
-pub use statistics::log_likelihood_ratio;
+pub use statistics::{STANDARD_ERRORS, counts_differ, log_likelihood_ratio};
 pub use symptom::Symptom;
 pub use unchecked::Unchecked;
 pub use view::{FindingView, IncidentCause, IncidentDeploy, IncidentView};

@@ -1,6 +1,5 @@
 //! Follows an open incident: decides whether its series is as it was before the incident began.
 
-use crate::examine::measure;
 use crate::history::{CURRENT_MINUTES, DAY_MINUTES, History, Now, WEEK_DAYS};
 use crate::incident::{Criterion, Ending, Finding, Group};
 use crate::reader::Reader;
@@ -25,13 +24,15 @@ impl Reader<'_> {
     /// Updates the numbers of a finding, and returns its end if it has one. Budgets are followed with their objectives.
     pub async fn follow(&self, finding: &mut Finding) -> Result<Option<End>, Error> {
         let mut history = self.followed_history(finding).await?;
-        let end = end(finding, &history, self.sketch());
-        if let (Some((end, Ending::Recovered)), Criterion::Traffic { .. }) = (end, finding.criterion)
+        let mut end = end(finding, &history, self.sketch());
+        if let (Some((back_from, Ending::Recovered)), Criterion::Traffic { .. }) = (end, finding.criterion)
             && self.age(finding) > FOLLOWED_MINUTES
         {
-            return self.end_of_gap(finding, end).await.map(Some);
+            end = Some(self.end_of_gap(finding, back_from).await?);
         }
-        if end.is_none() {
+        if end.is_none_or(|(_, ending)| ending == Ending::Recovered) {
+            // An incident of version 1 has no peak yet.
+            finding.peak = finding.peak.or(Some(finding.reading()));
             // A problem that outlasts its version or instance has another cause by now.
             if matches!((&finding.cause, finding.criterion), (Some(Group::Label(_)), Criterion::Share { .. }))
                 && finding.cause != finding.scope
@@ -43,7 +44,7 @@ impl Reader<'_> {
                 let minutes = self.followed_minutes(finding);
                 history.today = self.today(&finding.app, finding.measured().as_ref(), minutes).await?;
             }
-            measure(finding, &history, self.sketch());
+            finding.measure(&history, self.sketch());
         }
         Ok(end)
     }

@@ -3,7 +3,7 @@
 //! A rise must be certain, which protects quiet series, and larger than tolerated, which protects busy ones: their traffic varies far
 //! more than independent samples would. It must also have lasted, go on, and be no daily pattern.
 
-use crate::history::{History, LASTING_MINUTES, Timeline, merged};
+use crate::history::{CURRENT_MINUTES, History, LASTING_MINUTES, Timeline, merged};
 use crate::incident::Problem;
 use crate::statistics::{CERTAIN, LIKELY, Tally, change_point, highest, suffixes};
 use crate::usual::{FIRST_DAY, Level, OUTAGE, OUTAGE_SHARE, REFERENCE_SAMPLES_MIN, Reference, levels};
@@ -14,6 +14,11 @@ pub const WINDOW_MINUTES_MAX: u32 = 30;
 
 /// How long an outage must last.
 const OUTAGE_MINUTES: f64 = 0.75;
+
+/// The first minute of an outage is partly healthy, and would understate it. Unless nearly all requests of that minute have failed, the
+/// check waits for a part of the second minute.
+const PARTIAL_OUTAGE_MINUTES: f64 = 1.25;
+const TOTAL_OUTAGE_SHARE: f64 = 0.95;
 
 /// A single client's retries can make fewer bad requests.
 const HITS_MIN: f64 = 5.0;
@@ -113,12 +118,25 @@ fn above(
     };
     let length_max = today.end().saturating_sub(history.from).min(WINDOW_MINUTES_MAX);
     let (index, sum) = suffixes(&tallies).take(length_max as usize).filter(adds_evidence).filter(has_risen).last()?;
+    let evidence = level.above_usual(sum);
+    let (index, sum) = last_episode(&tallies, index, level).unwrap_or((index, sum));
     let start = today.start + change_point(&tallies[..index], level.usual, sum.share()) as u32;
-    Some(Rise { level, start, share: sum.share(), evidence: level.above_usual(sum) })
+    Some(Rise { level, start, share: sum.share(), evidence })
+}
+
+/// Returns the newest episode of a window that begins at `first`, if the series had recovered from an earlier one.
+fn last_episode(tallies: &[Tally], first: usize, level: Level) -> Option<(usize, Tally)> {
+    let follows_recovery = |&(index, sum): &(usize, Tally)| {
+        let Some(from) = index.checked_sub(CURRENT_MINUTES as usize).filter(|from| *from > first) else { return false };
+        let before: Tally = tallies[from..index].iter().copied().sum();
+        level.above_usual(sum) >= CERTAIN && before.share() <= level.tolerated && sum.evidence_above(before) >= CERTAIN
+    };
+    highest(suffixes(tallies).filter(follows_recovery), |(_, sum)| level.above_usual(*sum))
 }
 
 fn is_outage(window: &Window<'_>) -> bool {
-    window.sum.share() >= OUTAGE_SHARE && window.elapsed_minutes >= OUTAGE_MINUTES
+    let minutes_min = if window.sum.share() >= TOTAL_OUTAGE_SHARE { OUTAGE_MINUTES } else { PARTIAL_OUTAGE_MINUTES };
+    window.sum.share() >= OUTAGE_SHARE && window.elapsed_minutes >= minutes_min
 }
 
 /// A burst of up to a minute touches two of them, so the rise must remain without its two worst minutes.

@@ -12,6 +12,10 @@ pub const LIKELY: f64 = 3.0;
 /// A series may vary by this many of its own standard deviations.
 pub const DEVIATIONS: f64 = 5.0;
 
+/// Two measurements differ if they are this many standard errors apart. Chance does that in about 1 of 400 comparisons, so a table of
+/// many apps rarely has a false mark.
+pub const STANDARD_ERRORS: f64 = 3.0;
+
 /// Bad requests among all requests, in samples: weights change the share, but add no certainty.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub struct Tally {
@@ -65,6 +69,11 @@ pub fn log_likelihood_ratio(one: (f64, f64), other: (f64, f64)) -> f64 {
     let term = |part: f64, whole: f64| if part > 0.0 { part * (part / whole).ln() } else { 0.0 };
     let likelihood = |(hits, trials): (f64, f64)| term(hits, trials) + term(trials - hits, trials);
     likelihood(one) + likelihood(other) - likelihood((one.0 + other.0, one.1 + other.1))
+}
+
+/// Returns whether two counts of events in equally long spans differ. For weighted events, pass numbers of samples.
+pub fn counts_differ(before: f64, now: f64) -> bool {
+    (now - before).abs() > STANDARD_ERRORS * (before + now).sqrt()
 }
 
 /// Returns the evidence that a Poisson count is lower than expected; 0 if it is not lower.

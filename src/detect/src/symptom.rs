@@ -4,6 +4,9 @@ use crate::statistics::Tally;
 use hourmark_model::domain::{Outcome, OutcomeKind, Quantile, ResponseTime, Rollup, SketchConfig, Statistic};
 use serde::{Deserialize, Serialize};
 
+/// The status that nginx and Traefik log when a client closes its connection before the response.
+const CLIENT_CLOSED_REQUEST: u16 = 499;
+
 /// Which requests are bad.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub enum Symptom {
@@ -48,6 +51,13 @@ pub fn weight(rollup: &Rollup) -> f64 {
 /// `rollup` must not be empty.
 pub fn quantile_ms(rollup: &Rollup, q: f64, sketch: &SketchConfig) -> f64 {
     Statistic::Quantile(Quantile::new(q).expect("the constants are from 0 to 1")).of(rollup, sketch).value
+}
+
+/// Returns whether most rejections are clients that gave up waiting.
+pub fn is_given_up(rollup: &Rollup) -> bool {
+    let rejections = || rollup.statuses().iter().filter(|(outcome, _)| is_rejection(*outcome));
+    let given_up = rejections().filter(|(outcome, _)| outcome.status() == Some(CLIENT_CLOSED_REQUEST));
+    2 * given_up.map(|(_, count)| count).sum::<u64>() > rejections().map(|(_, count)| count).sum()
 }
 
 fn is_rejection(outcome: Outcome) -> bool {

@@ -49,10 +49,11 @@ fn is_selected(incident: &Incident, selection: &Selection, series: Option<&Erase
     let finding = &incident.finding;
     let end = incident.closure.map_or(Hour(now.hour().0 + 1), |closure| closure.end.next_hour());
     let hours = finding.start.hour()..end.max(Hour(finding.start.hour().0 + 1));
-    selection.overlaps(finding.app.as_str(), &hours) && series.is_none_or(|series| names(finding, series))
+    selection.overlaps(finding.app.as_str(), &hours) && series.is_none_or(|series| names(incident, series))
 }
 
-fn names(finding: &Finding, series: &ErasedSeries) -> bool {
+fn names(incident: &Incident, series: &ErasedSeries) -> bool {
+    let finding = &incident.finding;
     let has_route = |route: &Route| series.has_route(route.as_str().as_bytes());
     let has_label = |name: &str, value: &LabelValue| series.has_label(name.as_bytes(), value.as_str().as_bytes());
     let has_group = |group: &Group| match group {
@@ -61,7 +62,7 @@ fn names(finding: &Finding, series: &ErasedSeries) -> bool {
     };
     finding.scope.iter().chain(&finding.cause).any(has_group)
         || finding.route.as_ref().is_some_and(has_route)
-        || finding.deploy.as_ref().is_some_and(|deploy| has_label(LabelName::VERSION, &deploy.version))
+        || finding.deploy.iter().chain(&incident.remedy).any(|deploy| has_label(LabelName::VERSION, &deploy.version))
 }
 
 /// Removes all routes and labels, and also the app unless only some of its series are erased.
@@ -71,5 +72,9 @@ fn without_names(incident: &Incident, series: Option<&ErasedSeries>) -> Incident
         Some(_) => incident.finding.app.clone(),
         None => AppId::new("(erased)").expect("the name is valid"),
     };
-    Incident { finding: Finding { current, usual, ..Finding::new(app, problem, start, criterion) }, ..*incident }
+    Incident {
+        finding: Finding { current, usual, ..Finding::new(app, problem, start, criterion) },
+        remedy: None,
+        ..*incident
+    }
 }

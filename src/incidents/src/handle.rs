@@ -9,7 +9,7 @@ use cluster::{AppendError, Cluster};
 use hourmark_api::{Link, ReceiverStatus, ReceiverTest};
 use hourmark_detect::{IncidentId, Known, Objective, ObjectiveTarget};
 use hourmark_model::domain::{ErasedSeries, EventTime, Selection};
-use hourmark_model::format::LEVEL_INCIDENTS;
+use hourmark_model::format::{LEVEL_INCIDENTS, LEVEL_NOTICES};
 use hourmark_notify::Sender;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
@@ -214,13 +214,20 @@ impl Incidents {
     fn decoded(&self) -> Arc<Decoded> {
         let mut cache = lock(&self.cache);
         let (revision, records) = self.cluster.records();
-        if let Some(decoded) = cache.as_ref().filter(|decoded| decoded.revision == revision) {
+        let is_upgrading = self.cluster.feature_level() < LEVEL_NOTICES;
+        if let Some(decoded) = &*cache
+            && decoded.revision == revision
+            && decoded.state.is_upgrading() == is_upgrading
+        {
             return decoded.clone();
         }
-        let state = State::decode(&records).unwrap_or_else(|error| {
+        let mut state = State::decode(&records).unwrap_or_else(|error| {
             self.environment.tasks.fail(error.to_string());
             State::empty()
         });
+        if is_upgrading {
+            state.begin_upgrade();
+        }
         cache.insert(Arc::new(Decoded { revision, state, known: OnceLock::new() })).clone()
     }
 }

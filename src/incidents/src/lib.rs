@@ -14,6 +14,7 @@ mod error;
 mod handle;
 mod leader;
 mod outbox;
+mod row;
 mod settings;
 mod state;
 mod table;

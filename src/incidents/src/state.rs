@@ -118,6 +118,16 @@ impl State {
         State::decode(&Records::new()).expect("there is nothing to decode")
     }
 
+    /// Makes it write only what nodes at feature level 10 can read.
+    pub(crate) fn begin_upgrade(&mut self) {
+        self.incidents.is_plain = true;
+        self.outbox.is_plain = true;
+    }
+
+    pub(crate) fn is_upgrading(&self) -> bool {
+        self.incidents.is_plain
+    }
+
     /// Returns the records that have changed since decoding.
     pub(crate) fn changes(&self) -> Vec<(String, Option<Bytes>)> {
         self.writes().into_iter().flat_map(|writes| writes.records.clone()).collect()

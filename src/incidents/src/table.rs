@@ -1,14 +1,11 @@
-//! The records of one type. A record's key is the table's prefix and the row's key. Its value is a version, postcard and a checksum.
+//! The records of one type. A record's key is the table's prefix and the row's key.
 
+use crate::row::Row;
 use bytes::Bytes;
 use hourmark_model::format::codec;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::sync::Arc;
-
-const VERSION: u8 = 1;
 
 /// The cluster's records.
 pub type Records = BTreeMap<String, Bytes>;
@@ -19,6 +16,8 @@ pub struct Table<T> {
     prefix: &'static str,
     rows: Arc<BTreeMap<String, T>>,
     pub writes: Writes,
+    /// Whether some nodes read only version 1 of the rows.
+    pub is_plain: bool,
 }
 
 /// Changes that are not committed yet.
@@ -30,15 +29,15 @@ pub struct Writes {
     pub bytes: usize,
 }
 
-impl<T: Clone + PartialEq + Serialize + DeserializeOwned> Table<T> {
+impl<T: Row> Table<T> {
     /// Decodes the records whose keys start with `prefix`.
     pub fn decode(prefix: &'static str, records: &Records) -> Result<Table<T>, codec::Error> {
         let mut rows = BTreeMap::new();
         for (key, bytes) in records.range(prefix.to_owned()..) {
             let Some(key) = key.strip_prefix(prefix) else { break };
-            rows.insert(key.to_owned(), codec::open("incident record", VERSION, bytes)?.last_value()?);
+            rows.insert(key.to_owned(), T::decode(bytes)?);
         }
-        Ok(Table { prefix, rows: Arc::new(rows), writes: Writes::default() })
+        Ok(Table { prefix, rows: Arc::new(rows), writes: Writes::default(), is_plain: false })
     }
 
     /// Returns the current rows, to iterate over while the table changes.
@@ -47,9 +46,12 @@ impl<T: Clone + PartialEq + Serialize + DeserializeOwned> Table<T> {
     }
 
     /// Adds or replaces a row. An equal row causes no write.
-    pub fn put(&mut self, key: &str, row: T) {
+    pub fn put(&mut self, key: &str, mut row: T) {
+        if self.is_plain {
+            row.make_plain();
+        }
         if self.rows.get(key) != Some(&row) {
-            self.write(key, Some(codec::seal_value(VERSION, &row)));
+            self.write(key, Some(row.encode()));
             Arc::make_mut(&mut self.rows).insert(key.to_owned(), row);
         }
     }

@@ -213,7 +213,7 @@ fn the_layouts_of_records_are_stable() {
     let finding = Finding {
         scope: route.clone().map(Group::Route),
         excess: 12.0,
-        deploy: Some(Deploy { version: label.value.clone(), first_seen: Minute(7) }),
+        deploy: Some(Deploy { version: label.value.clone(), first_seen: Minute(7), is_rollback: false }),
         cause: Some(Group::Label(label)),
         route: route.clone(),
         of_route: true,

@@ -1,6 +1,6 @@
 //! Opens, changes, closes and expires incidents, and decides who is notified. No I/O.
 //!
-//! - An app has at most one open incident for each problem, and a closed incident never changes.
+//! - Each subject has at most one open incident, and a closed incident never changes.
 //! - A receiver gets the closing of an incident exactly if it got the opening.
 
 use crate::state::{State, Tracked};
@@ -71,8 +71,8 @@ impl State {
         // The evaluator cannot have known of a closing after the start of its round.
         let contradicts = |other: &Incident| {
             other.closure.is_none_or(|closure| closure.closed > incident.opened)
-                && other.finding.problem == incident.finding.problem
                 && other.finding.app == incident.finding.app
+                && other.finding.subject() == incident.finding.subject()
         };
         if self.incidents.contains_key(&key) || self.incidents().any(contradicts) {
             return;
@@ -104,7 +104,8 @@ impl State {
     fn escalate(&mut self, incident: &Incident, now: EventTime) {
         let Some(stored) = self.find_open(incident.id) else { return };
         self.incidents.update(&incident.id.to_string(), |tracked| tracked.incident = incident.clone());
-        let is_repeat = stored.incident == *incident;
+        let is_repeat = stored.incident.announced_excess == incident.announced_excess
+            && stored.incident.finding.scope == incident.finding.scope;
         if is_repeat || self.is_muted(incident.finding.app.as_str(), now) {
             return;
         }

@@ -65,7 +65,11 @@ impl State {
     }
 
     pub(crate) fn known(&self) -> Known {
-        Known { incidents: self.incidents().cloned().collect(), objectives: self.objectives() }
+        Known {
+            incidents: self.incidents().cloned().collect(),
+            objectives: self.objectives(),
+            is_upgrading: self.is_upgrading(),
+        }
     }
 }
 

@@ -3,12 +3,13 @@
 use hourmark_detect::{Criterion, Finding, Incident, IncidentView, Problem, Symptom};
 use hourmark_model::domain::{AppId, EventTime, Minute};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use url::form_urlencoded::byte_serialize;
 
 /// The minutes before an incident that its link shows for comparison.
 const LEAD_MINUTES: u32 = 30;
-/// Some of the dashboard's relative ranges (`RANGES` in its `state.js`), with their hours.
-const RANGES: [(&str, u32); 5] = [("1h", 1), ("3h", 3), ("6h", 6), ("24h", 24), ("7d", 168)];
+/// The link of an open incident ends this long after the message, so that its page keeps updating for a while.
+const AHEAD_MINUTES: u32 = 30;
 
 /// News about an incident. It is stored with postcard.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -87,11 +88,26 @@ impl Entry {
     }
 }
 
-/// Describes a whole message in one line.
+/// Returns the newest entry of each incident: open incidents before closed ones, and then the most severe first.
+pub fn worst_first(entries: &[Entry]) -> Vec<&Entry> {
+    let newest: BTreeMap<_, _> = entries.iter().map(|entry| (entry.incident.id, entry)).collect();
+    let mut sorted: Vec<&Entry> = newest.into_values().collect();
+    sorted.sort_by(|left, right| left.incident.finding.by_severity(&right.incident.finding));
+    sorted.sort_by_key(|entry| (entry.event == Event::Closed, entry.severity() != "critical"));
+    sorted
+}
+
+/// Describes a whole message in one line. It begins with the worst problem, because a preview shows only the beginning.
 pub fn headline(entries: &[Entry]) -> String {
-    if let [entry] = entries {
-        return entry.text();
+    match worst_first(entries).as_slice() {
+        [] => String::new(),
+        [only] => only.text(),
+        all @ [worst, ..] => format!("{} In all, {}", worst.text(), counts(all)),
     }
+}
+
+/// Returns a sentence such as `2 incidents opened, 1 incident closed.`
+pub fn counts(entries: &[&Entry]) -> String {
     let mut parts = Vec::new();
     for (event, verb) in [(Event::Opened, "opened"), (Event::Escalated, "got worse"), (Event::Closed, "closed")] {
         match entries.iter().filter(|entry| entry.event == event).count() {
@@ -111,13 +127,9 @@ pub fn truncate(text: &str, bytes_max: usize) -> String {
     format!("{}…", &text[..text.floor_char_boundary(bytes_max - '…'.len_utf8())])
 }
 
-/// An open incident gets a relative range, so that its page keeps updating.
+/// The range is absolute, so that the link still shows the incident on the next morning.
 fn time_range(incident: &Incident, now: EventTime) -> String {
     let from = Minute(incident.finding.start.0.saturating_sub(LEAD_MINUTES));
-    if let Some(closure) = incident.closure {
-        return format!("from={from}&to={}", Minute(Minute::at(closure.closed).0 + 1));
-    }
-    let needed_hours = Minute::at(now).0.saturating_sub(from.0).div_ceil(60);
-    let range = RANGES.into_iter().find(|(_, hours)| *hours >= needed_hours);
-    format!("range={}", range.map_or("30d", |(name, _)| name))
+    let to = incident.closure.map_or(Minute::at(now).0 + AHEAD_MINUTES, |closure| Minute::at(closure.closed).0 + 1);
+    format!("from={from}&to={}", Minute(to))
 }

@@ -2,7 +2,7 @@
 //!
 //! Names go into `plain_text` objects, because `mrkdwn` has no escape for `*`, `_` and `~`.
 
-use crate::notification::{Entry, Event, headline, truncate};
+use crate::notification::{Entry, counts, truncate, worst_first};
 use serde_json::{Value, json};
 
 /// Each incident takes two of the 50 blocks that a message may have. More than this would fill the screen.
@@ -12,23 +12,24 @@ const TEXT_BYTES_MAX: usize = 600;
 
 /// Lists the most severe incidents, open ones first, and counts the rest.
 pub fn message(entries: &[Entry], dashboard_url: &str) -> Value {
-    let mut sorted: Vec<&Entry> = entries.iter().collect();
-    sorted.sort_by(|left, right| left.incident.finding.by_severity(&right.incident.finding));
-    sorted.sort_by_key(|entry| entry.event == Event::Closed);
-    let headline = headline(entries);
+    let sorted = worst_first(entries);
+    let mut lines = Vec::new();
     let mut blocks = Vec::new();
-    if entries.len() > 1 {
-        blocks.push(paragraph(&headline));
-    }
-    for entry in sorted.into_iter().take(LISTED_MAX) {
+    for entry in sorted.iter().take(LISTED_MAX) {
+        lines.push(format!("{} {}", truncate(&entry.text(), TEXT_BYTES_MAX), entry.url));
         blocks.push(paragraph(&entry.text()));
         blocks.push(link(&entry.url, &format!("Incident {}", entry.view.id)));
     }
-    if entries.len() > LISTED_MAX {
-        blocks.push(link(dashboard_url, &format!("and {} more", entries.len() - LISTED_MAX)));
+    if sorted.len() > LISTED_MAX {
+        blocks.push(link(dashboard_url, &format!("and {} more", sorted.len() - LISTED_MAX)));
     }
-    // Push notifications show `text` instead of the blocks.
-    json!({"text": escape(&headline), "mrkdwn": false, "parse": "none", "unfurl_links": false, "blocks": blocks})
+    if sorted.len() > 1 {
+        lines.push(counts(&sorted));
+        blocks.push(paragraph(&counts(&sorted)));
+    }
+    // Push notifications and Mattermost show `text` instead of the blocks. Mattermost would read `@channel` in a name as a mention.
+    let text = escape(&lines.join("\n")).replace('@', "@\u{200b}");
+    json!({"text": text, "mrkdwn": false, "parse": "none", "unfurl_links": false, "blocks": blocks})
 }
 
 fn paragraph(text: &str) -> Value {

@@ -111,10 +111,16 @@ async fn a_webhook_gets_one_message_with_links_and_a_stable_id() {
     assert_eq!(header(&head, "host"), Some("receiver.example"));
     assert_eq!(header(&head, "authorization"), Some("Basic dXNlcjpwQHNz"));
     assert_eq!(header(&head, "webhook-timestamp"), Some("36000"));
-    assert_eq!(body["summary"], "1 incident opened, 1 incident closed.");
+    assert_eq!(
+        body["summary"],
+        "a&b #1 has been failing since 09:40 UTC: 0% errors. In all, 1 incident opened, 1 incident closed."
+    );
     let incidents = &body["incidents"];
     assert_eq!(incidents[0]["event"], "opened");
-    assert_eq!(incidents[0]["url"], format!("{DASHBOARD}/#app=a%26b+%231&range=1h"));
+    assert_eq!(
+        incidents[0]["url"],
+        format!("{DASHBOARD}/#app=a%26b+%231&from=1970-01-01T09:10:00Z&to=1970-01-01T10:30:00Z")
+    );
     assert_eq!(incidents[1]["url"], format!("{DASHBOARD}/#app=shop&from=1970-01-01T09:10:00Z&to=1970-01-01T10:01:00Z"));
 
     let (retry, _) = deliver(&webhook(), &notifications).await;
@@ -130,11 +136,14 @@ async fn slack_gets_names_as_text_and_a_bounded_list() {
     let text = body.to_string();
     assert!(text.contains("&lt;!channel&gt;") && !text.contains("<!") && !text.contains("<http://a"), "{text}");
 
-    let mut many = vec![closed("a"); 99];
+    let mut many = vec![opened("a0")];
+    many.extend((0..99).map(|number| closed(&format!("a{number}"))));
     many.push(opened("shop"));
     let (_, body) = deliver(&slack, &many).await;
     assert!(body["blocks"].as_array().unwrap().len() <= 50);
-    assert!(body["blocks"][1].to_string().contains("shop has been failing"), "{body}");
+    assert!(body["blocks"][0].to_string().contains("shop has been failing"), "{body}");
+    let preview = body["text"].as_str().unwrap();
+    assert!(preview.starts_with("shop has been failing") && preview.contains("\nClosed: a0 was failing"), "{preview}");
     assert!(body.to_string().contains("and 90 more"), "{body}");
 }
 

@@ -2,12 +2,10 @@
 //!
 //! All tests are two-sided, and treat events as independent samples. A weighted event is one sample.
 
-use hourmark_detect::log_likelihood_ratio;
-use hourmark_model::domain::{NS_PER_MS, Quantile, Rollup, SketchConfig, Statistic, Values};
+pub use hourmark_detect::counts_differ;
 
-/// A difference must exceed this many standard errors. Chance does that in about 1 of 400 comparisons, so a table of many apps rarely
-/// has a false mark.
-const STANDARD_ERRORS: f64 = 3.0;
+use hourmark_detect::{STANDARD_ERRORS, log_likelihood_ratio};
+use hourmark_model::domain::{NS_PER_MS, Quantile, Rollup, SketchConfig, Statistic, Values};
 
 /// The half-width of a confidence interval, in standard errors. Two such intervals are apart about as rarely.
 const INTERVAL_STANDARD_ERRORS: f64 = 2.0;
@@ -22,11 +20,6 @@ pub(crate) struct Threshold(f64);
 /// Returns whether two shares differ, each given as `(hits, trials)`. For weighted events, pass numbers of samples.
 pub fn shares_differ(before: (u64, u64), now: (u64, u64)) -> bool {
     Threshold::SINGLE.shares_differ(before, now)
-}
-
-/// Returns whether two counts of events in equally long spans differ. For weighted events, pass numbers of samples.
-pub fn counts_differ(before: f64, now: f64) -> bool {
-    (now - before).abs() > STANDARD_ERRORS * (before + now).sqrt()
 }
 
 /// Returns whether a quantile differs: its confidence intervals, widened by the sketch's bounds, do not overlap.

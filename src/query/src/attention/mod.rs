@@ -83,7 +83,8 @@ fn list(report: Report, at: EventTime, limit: usize) -> AttentionResponse {
     let mut problems: Vec<(Finding, Option<IncidentId>)> =
         open.map(|incident| (incident.finding, Some(incident.id))).collect();
     problems.extend(report.findings.into_iter().map(|finding| (finding, None)));
-    problems.sort_by_key(|(finding, _)| finding.problem);
+    // The other problems of an app that has died are out of date.
+    problems.sort_by_key(|(finding, _)| (!finding.is_dead(), finding.problem));
     let mut listed = BTreeSet::new();
     problems.retain(|(finding, _)| listed.insert(finding.app.clone()));
     problems.sort_by(|one, other| one.0.by_severity(&other.0));

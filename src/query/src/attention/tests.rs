@@ -217,3 +217,11 @@ async fn days_without_minutes_still_tell_patterns_from_incidents() {
     assert_eq!(names(&check(&fake, start + 10).await), INCIDENTS[1..]);
     assert!(names(&check(&fake, start + 30).await).contains(&("lunch", "silent")), "the pause is unusually long");
 }
+
+#[tokio::test]
+async fn an_app_that_has_died_while_failing_is_listed_as_silent() {
+    for failing_minutes in [2, 10] {
+        let fake = with_incidents(EVENING..EVENING + failing_minutes);
+        assert!(names(&check(&fake, EVENING + failing_minutes + 3).await).contains(&("cart", "silent")));
+    }
+}

@@ -6,7 +6,6 @@
 //! 2. It reads the history before the range, to tell new versions from old ones.
 //! 3. It reads the minutes of the hours in which something changed.
 
-mod detect;
 mod response;
 
 pub use response::{Deploy, DeploysResponse};
@@ -18,12 +17,12 @@ use crate::request::time_range::TimeRange;
 use crate::response::AsOf;
 use crate::scan::accumulator::Reduction;
 use crate::scan::{SCAN_TIME_MAX, Scan};
-use detect::{Found, Traffic};
 use futures::TryStreamExt as _;
+use hourmark_detect::deploys::{self, Found, Traffic};
 use hourmark_model::domain::{AppId, Hour, LabelName, LabelValue, MINUTES, Minute, Resolution};
 use hourmark_scan::{AppFilter, LabelFilter, Spans};
 use hourmark_table::Times;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 const DAY_HOURS: u32 = 24;
@@ -133,7 +132,7 @@ impl Search<'_> {
             // Earlier windows may be longer than an hour.
             let oldest = kept_from.max(Hour(from.hour().0.saturating_sub(DAY_HOURS + WEEK_HOURS)));
             let kept = (first..windows.len()).rev().take_while(|index| windows[*index].start.hour() >= oldest);
-            kept.filter(|index| detect::needs_minutes(windows, *index)).take(REFINED_HOURS_MAX).collect()
+            kept.filter(|index| deploys::needs_minutes(windows, *index)).take(REFINED_HOURS_MAX).collect()
         };
         let newest_first = self.inspect(select).await;
         for index in newest_first {
@@ -160,25 +159,15 @@ impl Search<'_> {
 
     /// Returns the windows that have events with a version.
     async fn read(&mut self, period: Range<Minute>, step_minutes: u32) -> Result<Vec<Traffic>, Error> {
-        let resolution = if step_minutes == 1 { Resolution::Minute } else { Resolution::Hour };
-        let mut windows = Vec::new();
-        let mut periods = Vec::new();
-        for start in (period.start.0..period.end.0).step_by(step_minutes as usize).map(Minute) {
-            windows.push(Traffic { start, resolution, counts: BTreeMap::new(), samples: 0 });
-            periods.push(start..Minute(start.0 + step_minutes).min(period.end));
-        }
+        let starts = (period.start.0..period.end.0).step_by(step_minutes as usize);
+        let periods: Vec<_> = starts.map(|start| Minute(start)..Minute(start + step_minutes).min(period.end)).collect();
+        let mut windows: Vec<Traffic> = periods.iter().map(Traffic::of).collect();
         let scan = Scan::new(vec![AppFilter::named(self.app)], Spans(periods), Reduction::Apps);
         let scan = Scan { labels: LabelFilter::Each(LabelName::version()), ..scan };
         let mut pages = self.query.pages(scan, self.consistency).await?;
         while let Some((page, as_of)) = pages.try_next().await? {
             self.as_of = self.as_of.take().or(as_of);
-            for series in page.series {
-                let Some(version) = series.route else { continue };
-                for (place, rollup) in series.rollups {
-                    windows[place].counts.insert(version.clone(), rollup.count());
-                    windows[place].samples += rollup.events();
-                }
-            }
+            Traffic::add(&mut windows, page.series);
         }
         windows.retain(|window| window.samples > 0);
         Ok(windows)
@@ -199,7 +188,7 @@ fn versions_of(windows: &[Traffic]) -> BTreeSet<LabelValue> {
 
 /// Returns whether a version appears or takes the lead at `from` or later.
 fn has_changes(windows: &[Traffic], from: Minute) -> bool {
-    detect::find(windows, from).iter().any(|found| windows[found.took_over.unwrap_or(found.first_seen)].start >= from)
+    deploys::find(windows, from).iter().any(|found| windows[found.took_over.unwrap_or(found.first_seen)].start >= from)
 }
 
 fn list(windows: &[Traffic], period: &Range<Minute>) -> Vec<Deploy> {
@@ -215,5 +204,5 @@ fn list(windows: &[Traffic], period: &Range<Minute>) -> Vec<Deploy> {
             resolution: first.resolution.max(lead.unwrap_or(first).resolution),
         })
     };
-    detect::find(windows, period.start).into_iter().filter_map(describe).collect()
+    deploys::find(windows, period.start).into_iter().filter_map(describe).collect()
 }

@@ -103,7 +103,7 @@ interface Finding {
   of_route: boolean;
   cause?: { label: string; value: string } | null;
   on_all_routes?: boolean;
-  deploy?: { version: string; first_seen: string } | null;
+  deploy?: { version: string; first_seen: string; rollback?: boolean } | null;
   detail?: string;
 }
 interface Incident extends Finding {

@@ -39,13 +39,14 @@ function culprit(words, address, name) {
 function explanation({ app_id: app, route, cause, deploy, on_all_routes: isOnAllRoutes }, href) {
   const label = cause?.label === "route" ? undefined : cause;
   const isDeployNamed = label?.label === "version" && label.value === deploy?.version;
+  const how = deploy?.rollback ? "returned in a rollback" : "deployed";
   const version = deploy && !isDeployNamed && ["version ", h("bdi", {}, shortName(deploy.version)), " "];
   return [
     route !== null && culprit(cause && !label ? " only on " : " on ", href(app, route, { label: "" }), route),
     route === null && !cause && isOnAllRoutes && h("span", {}, " on all routes"),
     label && route !== null && h("span.wide", {}, " ·"),
     label && culprit(" only on ", href(app, "", { label: `${label.label}:${label.value}` }), `${label.label} ${label.value}`),
-    deploy && h("span", {}, h("span.wide", {}, " ·"), " ", version, `deployed at ${timeOfDay(Date.parse(deploy.first_seen))}`),
+    deploy && h("span", {}, h("span.wide", {}, " ·"), " ", version, `${how} at ${timeOfDay(Date.parse(deploy.first_seen))}`),
   ];
 }
 

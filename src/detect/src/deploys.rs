@@ -1,11 +1,13 @@
-//! Finds deploys in the traffic of an app's versions. Pure.
+//! Finds deploys in the traffic of an app's versions. Pure. Incidents and `/v1/deploys` share this definition.
 //!
 //! A deploy is the first appearance of a version, or its return to the *lead*. A version takes the lead with the first window from which
 //! on it has most of the events that have a version.
 
-use crate::significance::counts_differ;
+use crate::statistics::counts_differ;
 use hourmark_model::domain::{LabelValue, Minute, Resolution};
+use hourmark_scan::SeriesRollups;
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 /// A majority or an absence is judged by this many received events, which give a share within about 10 percentage points.
 const SAMPLES_ENOUGH: u64 = 100;
@@ -25,7 +27,9 @@ const SHARE_CHANGE_MIN: f64 = 0.05;
 /// The events with a version in one window. There is at least one.
 #[derive(Debug)]
 pub struct Traffic {
+    /// Its first minute.
     pub start: Minute,
+    /// How precise its start is.
     pub resolution: Resolution,
     /// With weights, and including `(other)`.
     pub counts: BTreeMap<LabelValue, u64>,
@@ -36,10 +40,16 @@ pub struct Traffic {
 /// A deploy. Its times are indexes of windows.
 #[derive(Debug)]
 pub struct Found<'a> {
+    /// The deployed version.
     pub version: &'a LabelValue,
+    /// When it appeared or returned.
     pub first_seen: usize,
+    /// When it took the lead.
     pub took_over: Option<usize>,
+    /// The version that led before.
     pub previous: Option<&'a LabelValue>,
+    /// Whether the deployed version has led before.
+    pub is_rollback: bool,
 }
 
 /// What the windows so far say about a version.
@@ -67,7 +77,7 @@ pub fn find(windows: &[Traffic], from: Minute) -> Vec<Found<'_>> {
         let previous = leader;
         for version in window.versions() {
             let seen = versions.entry(version).or_insert_with(|| {
-                deploys.push(Found { version, first_seen: index, took_over: None, previous });
+                deploys.push(Found { version, first_seen: index, took_over: None, previous, is_rollback: false });
                 Seen { pending: Some(deploys.len() - 1), arrived: index, samples_through: samples }
             });
             if samples - seen.samples_through >= SAMPLES_ENOUGH {
@@ -85,7 +95,8 @@ pub fn find(windows: &[Traffic], from: Minute) -> Vec<Found<'_>> {
         let share_min = if seen.pending.is_some() { LEAD_SHARE } else { RETURN_SHARE };
         if share >= share_min && (is_unopposed || is_beyond_chance) {
             let first_seen = if seen.arrived >= led_since { seen.arrived } else { index };
-            let found = Found { version, first_seen, took_over: Some(index), previous };
+            let found =
+                Found { version, first_seen, took_over: Some(index), previous, is_rollback: seen.pending.is_none() };
             match seen.pending.take().filter(|pending| windows[deploys[*pending].first_seen].start >= from) {
                 Some(pending) => deploys[pending] = Found { first_seen: deploys[pending].first_seen, ..found },
                 None => deploys.push(found),
@@ -128,6 +139,23 @@ fn majority(version: &LabelValue, windows: &[Traffic]) -> Option<(f64, u64)> {
 }
 
 impl Traffic {
+    /// Returns a window without events. Remove it unless [`Traffic::add`] gives it some.
+    pub fn of(period: &Range<Minute>) -> Traffic {
+        let resolution = if period.end.0 - period.start.0 == 1 { Resolution::Minute } else { Resolution::Hour };
+        Traffic { start: period.start, resolution, counts: BTreeMap::new(), samples: 0 }
+    }
+
+    /// Adds a page of a scan by version to the windows of its periods.
+    pub fn add(windows: &mut [Traffic], page: Vec<SeriesRollups>) {
+        for series in page {
+            let Some(version) = series.route else { continue };
+            for (place, rollup) in series.rollups {
+                windows[place].counts.insert(version.clone(), rollup.count());
+                windows[place].samples += rollup.events();
+            }
+        }
+    }
+
     fn versions(&self) -> impl Iterator<Item = &LabelValue> {
         self.counts.keys().filter(|version| version.as_str() != LabelValue::OTHER)
     }

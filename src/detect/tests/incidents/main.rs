@@ -2,8 +2,9 @@
 
 #![cfg(test)]
 
-#[path = "../examples/accuracy/memory.rs"]
+#[path = "../../examples/accuracy/memory.rs"]
 mod memory;
+mod messages;
 
 use futures::FutureExt as _;
 use hourmark_detect::{Closure, Ending, Evaluator, Incident, IncidentView, Known, Objective, ObjectiveTarget, Problem};

@@ -1,0 +1,186 @@
+//! Describes findings and incidents in English.
+
+use crate::incident::{Closure, Criterion, Deploy, Ending, Finding, Group, Incident, Numbers, Problem};
+use crate::reading::Reading;
+use crate::symptom::Symptom;
+use crate::view::IncidentCause;
+use hourmark_model::domain::{MINUTES, Minute};
+
+/// A percentile describes a slowdown if it has grown by this factor.
+const GROWN_FACTOR: f64 = 1.5;
+
+/// The statistic that shows a problem, in words.
+struct Gauge {
+    /// The words before and after its first value.
+    words: [String; 2],
+    /// The latest and the worst value.
+    values: [String; 2],
+    usual: Option<String>,
+}
+
+/// Returns one or two sentences: the problem, its time, its place and its numbers, and the deploy before it.
+pub fn summary(finding: &Finding, closure: Option<Closure>) -> String {
+    let app = &finding.app;
+    let state = match finding.problem {
+        Problem::Rejecting if finding.peak.is_some_and(|peak| peak.is_given_up) => "making clients give up",
+        Problem::Rejecting => "rejecting requests",
+        Problem::Burning => "burning its error budget",
+        problem => problem.as_str(),
+    };
+    let start = format!("{}{}", if finding.began_earlier { "before " } else { "" }, time_of_day(finding.start));
+    let mut text = match closure {
+        Some(Closure { end, .. }) => format!("{app} was {state} from {start} to {} UTC", time_of_day(end)),
+        None => format!("{app} has been {state} since {start} UTC"),
+    };
+    let mut deploy = finding.deploy.as_ref();
+    match (&finding.cause, &finding.route) {
+        (Some(Group::Route(route)), _) => text += &format!(", only on {route}"),
+        (_, Some(route)) => text += &format!(", on {route}"),
+        (None, None) if finding.on_all_routes => text += ", on all routes",
+        _ => {}
+    }
+    if let Some(Group::Label(label)) = &finding.cause {
+        text += &format!(", only on {} {}", label.name.as_str(), label.value);
+        if let Some(deploy) = deploy.take_if(|deploy| label.name.is_version() && deploy.version == label.value) {
+            text += &format!(", which {}", deployed(deploy));
+        }
+    }
+    text += &format!(": {}.", detail(finding, closure));
+    if let Some(deploy) = deploy {
+        text += &format!(" Version {} {}.", deploy.version, deployed(deploy));
+    }
+    text
+}
+
+/// Returns what follows the summary of a closed incident.
+pub fn remark(incident: &Incident) -> String {
+    let Some(closure) = incident.closure else { return String::new() };
+    match closure.ending {
+        Ending::Recovered => {
+            let least = if incident.finding.began_earlier { "at least " } else { "" };
+            let remedy =
+                incident.remedy.as_ref().map(|deploy| format!(" Version {} {}.", deploy.version, deployed(deploy)));
+            format!(" It lasted {least}{}.{}", span(incident.finding.start, closure.end), remedy.unwrap_or_default())
+        }
+        Ending::Withdrawn => " The missing events arrived late, so this was a false alarm.".to_owned(),
+        Ending::Superseded => " A larger incident has taken its place.".to_owned(),
+        Ending::Dismissed => " An operator closed the incident.".to_owned(),
+        Ending::Expired => " The incident expired, because there is nothing left to check.".to_owned(),
+    }
+}
+
+/// Returns the measurement that shows the problem: its current, its worst and its usual value.
+pub fn detail(finding: &Finding, closure: Option<Closure>) -> String {
+    let latest = finding.reading();
+    let peak = finding.peak.unwrap_or(latest);
+    if let (Problem::Silent, Criterion::Traffic { rate, .. }) = (finding.problem, finding.criterion)
+        && (closure.is_some() || latest.degree >= 1.0)
+    {
+        return format!("no events, usually {} a minute", rounded(rate));
+    }
+    let Gauge { words: [before, after], values: [now, worst], usual } = gauge(finding, [latest, peak]);
+    let has_changed = now != worst && peak.degree > latest.degree && peak.differs_from(&latest);
+    // The burn rate of a recovery is not measured.
+    let has_end = has_changed && !latest.is_stale && finding.problem != Problem::Burning;
+    let text = match closure {
+        Some(_) if has_end => format!("{before}{worst}{after} at worst, {now} at the end"),
+        Some(_) if finding.peak.is_some() => format!("{before}{worst}{after} at worst"),
+        None if latest.is_stale && matches!(finding.criterion, Criterion::Share { .. }) => {
+            format!("no recent events, and before that {before}{worst}{after}")
+        }
+        None if has_changed => format!("{before}{now}{after} now, {worst} at worst"),
+        _ => format!("{before}{now}{after}"),
+    };
+    text + &usual.map(|usual| format!(", usually {usual}")).unwrap_or_default()
+}
+
+fn gauge(finding: &Finding, readings: [Reading; 2]) -> Gauge {
+    let degrees = readings.map(|reading| reading.degree);
+    let with_unit = |unit: String, values, usual| Gauge { words: [String::new(), unit], values, usual };
+    let share = |name: &str, usual: fn(Numbers) -> Option<f64>| {
+        let whose = if matches!(finding.cause, Some(Group::Label(_))) { " overall" } else { "" };
+        with_unit(format!(" {name}{whose}"), degrees.map(percent), finding.usual.and_then(usual).map(percent))
+    };
+    match finding.criterion {
+        Criterion::Share { symptom: Symptom::Failed, .. } => share("errors", |usual| usual.error_rate),
+        Criterion::Share { symptom: Symptom::Rejected, .. } => {
+            let name = if readings[1].is_given_up {
+                "4xx responses (mostly 499: clients gave up waiting)"
+            } else {
+                "4xx responses"
+            };
+            share(name, |usual| usual.rejection_rate)
+        }
+        Criterion::Share { symptom: Symptom::SlowerThan(limit), usual, found, .. } => {
+            grown_percentile(finding, readings).unwrap_or_else(|| {
+                let scope = finding.scope.as_ref().map(|group| format!(" on {}", IncidentCause::from(group).value));
+                let unit = format!(" of requests{} over {}", scope.unwrap_or_default(), duration(limit.as_ms()));
+                with_unit(unit, [found; 2].map(percent), Some(percent(usual)))
+            })
+        }
+        Criterion::Traffic { rate, .. } => {
+            let values = degrees.map(|missing| rounded(rate * (1.0 - missing)).to_string());
+            with_unit(" events a minute".to_owned(), values, Some(rounded(rate).to_string()))
+        }
+        Criterion::Budget { percent, .. } => {
+            let unit = format!(" times the bad requests that its objective of {percent}% allows");
+            with_unit(unit, degrees.map(|rate| rounded(rate).to_string()), None)
+        }
+    }
+}
+
+/// Describes a slowdown by a familiar percentile, if one of them has clearly grown.
+fn grown_percentile(finding: &Finding, readings: [Reading; 2]) -> Option<Gauge> {
+    let usual = Reading { numbers: finding.usual?, median_ms: finding.usual_median_ms, ..Reading::default() };
+    let if_grown = |name: &str, of: fn(&Reading) -> Option<f64>| {
+        let [now, worst, usual] = [of(&readings[0])?, of(&readings[1])?, of(&usual)?];
+        (worst >= GROWN_FACTOR * usual).then(|| Gauge {
+            words: [format!("{name} "), String::new()],
+            values: [now, worst.max(now)].map(duration),
+            usual: Some(duration(usual)),
+        })
+    };
+    if_grown("p95", |reading| reading.numbers.p95_ms)
+        .or_else(|| if_grown("median", |reading| reading.median_ms))
+        .or_else(|| if_grown("p99", |reading| reading.numbers.p99_ms))
+}
+
+fn deployed(deploy: &Deploy) -> String {
+    let how = if deploy.is_rollback { "returned in a rollback" } else { "was deployed" };
+    format!("{how} at {}", time_of_day(deploy.first_seen))
+}
+
+fn span(start: Minute, end: Minute) -> String {
+    let minutes = end.0.saturating_sub(start.0);
+    let hours = f64::from(minutes) / f64::from(MINUTES);
+    match minutes {
+        0 | 1 => "a minute".to_owned(),
+        _ if hours < 2.0 => format!("{minutes} minutes"),
+        _ if hours < 48.0 => format!("{} hours", rounded(hours)),
+        _ => format!("{} days", rounded(hours / 24.0)),
+    }
+}
+
+fn duration(ms: f64) -> String {
+    if rounded(ms) < 1000.0 { format!("{} ms", rounded(ms)) } else { format!("{} s", rounded(ms / 1000.0)) }
+}
+
+fn time_of_day(minute: Minute) -> String {
+    format!("{:02}:{:02}", minute.0 / MINUTES % 24, minute.place())
+}
+
+fn percent(share: f64) -> String {
+    format!("{}%", rounded(share * 100.0))
+}
+
+/// Rounds to about two significant digits, but not beyond a whole number.
+fn rounded(value: f64) -> f64 {
+    let scale = if value < 1.0 {
+        100.0
+    } else if value < 10.0 {
+        10.0
+    } else {
+        1.0
+    };
+    (value * scale).round() / scale
+}

@@ -1,0 +1,92 @@
+//! The bytes of a row: a version, a checksum, and postcard.
+//!
+//! Version 1 is the row. Version 2 is the row followed by the [`Extension`] of its incident, and needs feature level 11. A row with
+//! nothing to add keeps version 1.
+
+use crate::state::{Mute, Receiver, Tracked};
+use bytes::Bytes;
+use hourmark_detect::{Deploy, Incident, Objective, Reading};
+use hourmark_model::format::codec;
+use hourmark_notify::Notification;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::mem::swap;
+
+const LAYOUT: &str = "incident record";
+const PLAIN: u8 = 1;
+const EXTENDED: u8 = 2;
+
+/// What a table stores.
+pub trait Row: Clone + PartialEq + Serialize + DeserializeOwned {
+    /// Returns its incident, if it has one.
+    fn incident_mut(&mut self) -> Option<&mut Incident> {
+        None
+    }
+
+    fn encode(&self) -> Bytes {
+        match Extension::default().exchange(&mut self.clone()) {
+            extension if extension == Extension::default() => codec::seal_value(PLAIN, self),
+            extension => codec::seal_value(EXTENDED, &(self, extension)),
+        }
+    }
+
+    fn decode(bytes: &[u8]) -> Result<Self, codec::Error> {
+        if bytes.first() != Some(&EXTENDED) {
+            return codec::open(LAYOUT, PLAIN, bytes)?.last_value();
+        }
+        let (mut row, extension): (Self, Extension) = codec::open(LAYOUT, EXTENDED, bytes)?.last_value()?;
+        extension.exchange(&mut row);
+        Ok(row)
+    }
+
+    /// Removes what version 1 cannot store.
+    fn make_plain(&mut self) {
+        Extension::default().exchange(self);
+    }
+}
+
+/// The fields of an incident that serde skips.
+#[derive(Default, PartialEq, Serialize, Deserialize)]
+struct Extension {
+    usual_median_ms: Option<f64>,
+    latest: Option<Reading>,
+    peak: Option<Reading>,
+    is_deploy_rollback: bool,
+    /// With whether it is a rollback.
+    remedy: Option<(Deploy, bool)>,
+}
+
+impl Extension {
+    /// Moves its fields into a row, and returns those that the row had. One function for both directions cannot forget a field in one.
+    fn exchange(mut self, row: &mut impl Row) -> Extension {
+        let Some(incident) = row.incident_mut() else { return self };
+        let finding = &mut incident.finding;
+        swap(&mut self.usual_median_ms, &mut finding.usual_median_ms);
+        swap(&mut self.latest, &mut finding.latest);
+        swap(&mut self.peak, &mut finding.peak);
+        if let Some(deploy) = &mut finding.deploy {
+            swap(&mut self.is_deploy_rollback, &mut deploy.is_rollback);
+        }
+        let mut remedy = self.remedy.map(|(deploy, is_rollback)| Deploy { is_rollback, ..deploy });
+        swap(&mut remedy, &mut incident.remedy);
+        Extension { remedy: remedy.map(|deploy| (deploy.clone(), deploy.is_rollback)), ..self }
+    }
+}
+
+impl Row for Tracked {
+    fn incident_mut(&mut self) -> Option<&mut Incident> {
+        Some(&mut self.incident)
+    }
+}
+
+impl Row for Notification {
+    fn incident_mut(&mut self) -> Option<&mut Incident> {
+        Some(&mut self.incident)
+    }
+}
+
+impl Row for Receiver {}
+impl Row for Objective {}
+impl Row for Mute {}
+impl Row for String {}
+impl Row for u64 {}
