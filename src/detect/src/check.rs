@@ -276,26 +276,27 @@ impl Check<'_> {
     /// Closes the incidents of budgets that no longer burn, and returns the findings for new ones.
     async fn follow_budgets(&self, followed: &mut [Incident]) -> Vec<Finding> {
         let now = self.reader.now;
-        let objectives = &self.reader.known.objectives;
-        let mut burns = self.reader.burns(self.apps, objectives).await;
-        for Incident { finding, closure, .. } in followed.iter_mut().filter(|incident| {
-            incident.finding.problem == Problem::Burning && self.reader.is_checked(&incident.finding.app)
-        }) {
-            if let Some(burn) = burns.remove(&finding.app) {
-                finding.criterion = burn.criterion();
+        let mut burns = self.reader.burns(self.apps).await;
+        for incident in followed {
+            let finding = &mut incident.finding;
+            if finding.problem != Problem::Burning || !self.reader.is_checked(&finding.app) {
                 continue;
             }
-            let has_objective =
-                objectives.iter().any(|objective| objective.applies_to(finding.app.as_str(), objectives));
-            let ending = if has_objective { Ending::Recovered } else { Ending::Expired };
-            *closure = Some(Closure { end: Minute(now.ago(0)), closed: now.0, ending });
+            let key = (finding.app.clone(), finding.objective_key());
+            let ending = self.reader.follow_burn(finding, burns.get(&key));
+            if ending != Some(Ending::Superseded) {
+                burns.remove(&key);
+            }
+            incident.closure = ending.map(|ending| Closure { end: Minute(now.ago(0)), closed: now.0, ending });
         }
         let work_max = self.work_max();
         let mut findings = Vec::new();
-        for (app, burn) in &burns {
-            if burn.is_alarming && findings.len() < FINDINGS_MAX && self.reader.work() < work_max {
-                let examine = async { self.complete(self.reader.examine_burn(app, burn).await?).await };
-                findings.extend(self.reader.attempt(app, examine).await.flatten());
+        for ((app, _), burn) in &burns {
+            if findings.len() < FINDINGS_MAX
+                && self.reader.work() < work_max
+                && let Some(Some(finding)) = self.reader.attempt(app, self.reader.examine_burn(app, burn)).await
+            {
+                findings.extend(self.reader.attempt(app, self.complete(finding)).await.flatten());
             }
         }
         findings

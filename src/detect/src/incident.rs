@@ -2,6 +2,7 @@
 //!
 //! The fields that serde skips were added in version 2 of the records, which stores them after the others.
 
+use crate::objective::fingerprint;
 use crate::reading::Reading;
 use crate::symptom::{Symptom, quantile_ms};
 use hourmark_model::domain::{AppId, EventTime, Label, LabelValue, Minute, Rollup, Route, SketchConfig};
@@ -36,6 +37,10 @@ pub struct Incident {
 pub enum Subject {
     /// A problem of an app.
     Problem(AppId, Problem),
+    /// The fast burn of one objective of an app.
+    FastBurn(AppId, u32),
+    /// Its slow burn.
+    SlowBurn(AppId, u32),
 }
 
 /// Identifies an incident. It is written as 16 hexadecimal digits.
@@ -112,6 +117,12 @@ pub struct Finding {
     /// The worst reading so far.
     #[serde(skip)]
     pub peak: Option<Reading>,
+    /// Identifies the objective whose budget burns.
+    #[serde(skip)]
+    pub objective: Option<u32>,
+    /// Whether that budget burns too slowly to wake anyone.
+    #[serde(skip)]
+    pub is_slow_burn: bool,
 }
 
 /// What is wrong with an app, the most severe first. Later releases may add values.
@@ -207,7 +218,10 @@ pub struct Numbers {
 impl Incident {
     /// Opens an incident.
     pub fn open(finding: Finding, at: EventTime) -> Incident {
-        let identity = format!("{} {} {}", finding.app, finding.problem, at.0);
+        let identity = match finding.subject() {
+            Subject::Problem(app, problem) => format!("{app} {problem} {}", at.0),
+            subject => format!("{subject:?} {}", at.0),
+        };
         let id = IncidentId(xxhash_rust::xxh3::xxh3_64(identity.as_bytes()));
         Incident { id, opened: at, announced_excess: finding.excess, finding, closure: None, remedy: None }
     }
@@ -248,12 +262,36 @@ impl Finding {
             usual_median_ms: None,
             latest: None,
             peak: None,
+            objective: None,
+            is_slow_burn: false,
         }
     }
 
     /// Returns what it is about.
     pub fn subject(&self) -> Subject {
-        Subject::Problem(self.app.clone(), self.problem)
+        let app = self.app.clone();
+        match self.problem {
+            Problem::Burning if self.is_slow_burn => Subject::SlowBurn(app, self.objective_key()),
+            Problem::Burning => Subject::FastBurn(app, self.objective_key()),
+            problem => Subject::Problem(app, problem),
+        }
+    }
+
+    /// Returns the key of the objective whose budget burns. In a record of version 1, the scope is that objective's route.
+    pub fn objective_key(&self) -> u32 {
+        self.objective.unwrap_or_else(|| match &self.scope {
+            Some(Group::Route(route)) => fingerprint(route.as_str()),
+            _ => fingerprint(""),
+        })
+    }
+
+    /// Returns whether someone should be woken for it. That never changes during an incident.
+    pub fn is_critical(&self) -> bool {
+        match self.problem {
+            Problem::Failing | Problem::Silent => true,
+            Problem::Burning => !self.is_slow_burn,
+            Problem::Rejecting | Problem::Slower | Problem::Quieter => false,
+        }
     }
 
     /// Returns whether the whole app has stopped sending events, and has not returned.
@@ -270,6 +308,7 @@ impl Finding {
     pub fn by_severity(&self, other: &Finding) -> Ordering {
         self.problem
             .cmp(&other.problem)
+            .then(self.is_slow_burn.cmp(&other.is_slow_burn))
             .then(other.excess.total_cmp(&self.excess))
             .then_with(|| self.app.cmp(&other.app))
     }

@@ -1,7 +1,7 @@
 //! What the records of the cluster mean for a new finding. Pure.
 
 use crate::history::{DAY_MINUTES, Now, WEEK_DAYS};
-use crate::incident::{Closure, Criterion, Ending, Finding, Incident};
+use crate::incident::{Closure, Criterion, Ending, Finding, Incident, Subject};
 use crate::objective::Objective;
 use hourmark_model::domain::{AppId, EventTime, Minute};
 
@@ -35,6 +35,16 @@ impl Known {
         recoveries.map(|closure| closure.end.0).max().unwrap_or(0)
     }
 
+    /// Returns the minute in which the last fast burn of an app's objective ended; 0 if it had none.
+    pub(crate) fn last_burn(&self, app: &AppId, objective: u32) -> u32 {
+        let subject = Subject::FastBurn(app.clone(), objective);
+        let own = self
+            .incidents
+            .iter()
+            .filter(|incident| incident.finding.app == *app && incident.finding.subject() == subject);
+        own.filter_map(|incident| Some(incident.closure?.end.0)).max().unwrap_or(0)
+    }
+
     /// Returns a finding unless closed incidents account for it. It begins after the last of them.
     pub(crate) fn admit(&self, mut finding: Finding, now: Now) -> Option<Finding> {
         let mut delays = Vec::new();
@@ -43,7 +53,7 @@ impl Known {
             let age = now.ago(0).saturating_sub(Minute::at(closed).0);
             if ending == Ending::Withdrawn {
                 delays.extend((age < DAY_MINUTES).then(|| Now(closed).since(incident.finding.start.0)));
-            } else if incident.finding.problem == finding.problem && age <= WEEK_DAYS * DAY_MINUTES {
+            } else if incident.finding.subject() == finding.subject() && age <= WEEK_DAYS * DAY_MINUTES {
                 let is_same = (finding.began_earlier || finding.start <= end)
                     && !incident.is_exceeded_by(finding.scope.as_ref(), finding.excess);
                 if (ending == Ending::Dismissed && is_same) || end.0 >= now.end() {

@@ -25,7 +25,17 @@ pub struct ObjectiveTarget {
     pub route: Option<Route>,
 }
 
+/// Returns a hash of a name, which a record can keep after the name was erased.
+pub fn fingerprint(name: &str) -> u32 {
+    xxhash_rust::xxh3::xxh3_64(name.as_bytes()) as u32
+}
+
 impl Objective {
+    /// Identifies it among the objectives of one app, which all have different routes.
+    pub(crate) fn key(&self) -> u32 {
+        fingerprint(self.target.route.as_ref().map_or("", Route::as_str))
+    }
+
     /// Returns whether it is the objective of an app for its route. An exact name wins, and then the longest prefix.
     pub fn applies_to(&self, app: &str, all: &[Objective]) -> bool {
         let has_app =

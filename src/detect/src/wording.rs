@@ -24,6 +24,7 @@ pub fn summary(finding: &Finding, closure: Option<Closure>) -> String {
     let state = match finding.problem {
         Problem::Rejecting if finding.peak.is_some_and(|peak| peak.is_given_up) => "making clients give up",
         Problem::Rejecting => "rejecting requests",
+        Problem::Burning if finding.is_slow_burn => "slowly burning its error budget",
         Problem::Burning => "burning its error budget",
         problem => problem.as_str(),
     };

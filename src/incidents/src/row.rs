@@ -54,6 +54,8 @@ struct Extension {
     is_deploy_rollback: bool,
     /// With whether it is a rollback.
     remedy: Option<(Deploy, bool)>,
+    objective: Option<u32>,
+    is_slow_burn: bool,
 }
 
 impl Extension {
@@ -64,6 +66,8 @@ impl Extension {
         swap(&mut self.usual_median_ms, &mut finding.usual_median_ms);
         swap(&mut self.latest, &mut finding.latest);
         swap(&mut self.peak, &mut finding.peak);
+        swap(&mut self.objective, &mut finding.objective);
+        swap(&mut self.is_slow_burn, &mut finding.is_slow_burn);
         if let Some(deploy) = &mut finding.deploy {
             swap(&mut self.is_deploy_rollback, &mut deploy.is_rollback);
         }

@@ -36,7 +36,7 @@ pub fn alert(entry: &Entry, now: EventTime) -> Value {
             "incident_id": entry.view.id,
             "app_id": finding.app_id,
             "problem": finding.problem,
-            "severity": entry.severity(),
+            "severity": entry.severity,
         },
         "annotations": annotations,
         "startsAt": start.to_string(),

@@ -41,6 +41,8 @@ pub struct Entry {
     #[serde(flatten)]
     pub view: IncidentView,
     pub url: String,
+    /// A severity that PagerDuty accepts.
+    pub severity: &'static str,
     #[serde(skip)]
     pub incident: Incident,
 }
@@ -65,7 +67,12 @@ impl Entry {
             let app: String = byte_serialize(view.finding.app_id.as_bytes()).collect();
             url += &format!("#app={app}&{}", time_range(&incident, now));
         }
-        Entry { event, view, url, incident }
+        let severity = match event {
+            Event::Test => "info",
+            _ if incident.finding.is_critical() => "critical",
+            _ => "warning",
+        };
+        Entry { event, view, url, severity, incident }
     }
 
     /// Returns the summary, marked with the event.
@@ -77,15 +84,6 @@ impl Entry {
         };
         format!("{mark}{}", self.view.finding.summary)
     }
-
-    /// Returns a severity that PagerDuty accepts. It never changes during an incident.
-    pub fn severity(&self) -> &'static str {
-        match self.incident.finding.problem {
-            _ if self.event == Event::Test => "info",
-            Problem::Failing | Problem::Silent | Problem::Burning => "critical",
-            Problem::Rejecting | Problem::Slower | Problem::Quieter => "warning",
-        }
-    }
 }
 
 /// Returns the newest entry of each incident: open incidents before closed ones, and then the most severe first.
@@ -93,7 +91,7 @@ pub fn worst_first(entries: &[Entry]) -> Vec<&Entry> {
     let newest: BTreeMap<_, _> = entries.iter().map(|entry| (entry.incident.id, entry)).collect();
     let mut sorted: Vec<&Entry> = newest.into_values().collect();
     sorted.sort_by(|left, right| left.incident.finding.by_severity(&right.incident.finding));
-    sorted.sort_by_key(|entry| (entry.event == Event::Closed, entry.severity() != "critical"));
+    sorted.sort_by_key(|entry| (entry.event == Event::Closed, !entry.incident.finding.is_critical()));
     sorted
 }
 

@@ -32,7 +32,7 @@ pub fn events(routing_key: &str, entry: &Entry) -> Vec<Value> {
         "payload": {
             "summary": truncate(&entry.text(), SUMMARY_BYTES_MAX),
             "source": finding.app_id,
-            "severity": entry.severity(),
+            "severity": entry.severity,
             "timestamp": finding.since,
             "class": finding.problem,
             "custom_details": entry.view,

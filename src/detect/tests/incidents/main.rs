@@ -5,6 +5,7 @@
 #[path = "../../examples/accuracy/memory.rs"]
 mod memory;
 mod messages;
+mod objectives;
 
 use futures::FutureExt as _;
 use hourmark_detect::{Closure, Ending, Evaluator, Incident, IncidentView, Known, Objective, ObjectiveTarget, Problem};

@@ -84,7 +84,7 @@ fn list(report: Report, at: EventTime, limit: usize) -> AttentionResponse {
         open.map(|incident| (incident.finding, Some(incident.id))).collect();
     problems.extend(report.findings.into_iter().map(|finding| (finding, None)));
     // The other problems of an app that has died are out of date.
-    problems.sort_by_key(|(finding, _)| (!finding.is_dead(), finding.problem));
+    problems.sort_by_key(|(finding, _)| (!finding.is_dead(), finding.problem, finding.is_slow_burn));
     let mut listed = BTreeSet::new();
     problems.retain(|(finding, _)| listed.insert(finding.app.clone()));
     problems.sort_by(|one, other| one.0.by_severity(&other.0));

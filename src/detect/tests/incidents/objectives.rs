@@ -1,0 +1,78 @@
+//! Every objective can open an incident, whatever the others do.
+
+use super::{Fault, HEALTHY, START, Shop};
+use hourmark_detect::{Ending, Objective, ObjectiveTarget, Problem};
+use hourmark_model::domain::{ResponseTime, Route};
+
+/// One request in a hundred misses the limit of all objectives here.
+const TRICKLE: Fault = |request| request.ms = if request.number == 0 { 9000.0 } else { request.ms };
+const TOO_SLOW: Fault = |request| request.ms = 9000.0;
+
+impl Shop {
+    fn set_objective(&mut self, route: &str, percent: f64) {
+        let target = ObjectiveTarget { app: "shop".to_owned(), is_prefix: false, route: Route::new(route) };
+        self.known.objectives.push(Objective { target, percent, below: Some(ResponseTime(5_000_000_000)) });
+    }
+
+    /// Returns the route, the severity and the ending of each burn, sorted.
+    fn burns(&self) -> Vec<(&str, bool, Option<Ending>)> {
+        let burning = self.known.incidents.iter().filter(|incident| incident.finding.problem == Problem::Burning);
+        let mut burns = Vec::from_iter(burning.map(|incident| {
+            let route = incident.finding.route.as_ref().map_or("", Route::as_str);
+            (route, incident.finding.is_critical(), incident.closure.map(|closure| closure.ending))
+        }));
+        burns.sort_by_key(|burn| (burn.0, burn.1));
+        burns
+    }
+}
+
+#[test]
+fn each_objective_has_its_own_incident() {
+    let mut shop = Shop::empty();
+    for route in ["/list", "/pay", "/ping"] {
+        shop.set_objective(route, 99.9);
+    }
+    shop.live(START..START + 10, TRICKLE);
+    assert_eq!(shop.burns(), [("/list", true, None)]);
+    shop.live(START + 10..START + 11, TOO_SLOW);
+    shop.known.objectives.remove(0);
+    shop.live(START + 11..START + 12, TOO_SLOW);
+    assert_eq!(shop.burns(), [("/list", true, Some(Ending::Expired)), ("/pay", true, None), ("/ping", true, None)]);
+}
+
+#[test]
+fn any_objective_pages_if_all_requests_are_bad_and_recovers() {
+    for percent in [1.0, 50.0, 80.0, 90.0, 99.0, 99.9999] {
+        let mut shop = Shop::empty();
+        shop.set_objective("/pay", percent);
+        shop.send(START - 60..START, TOO_SLOW);
+        shop.round(START);
+        assert_eq!(shop.burns(), [("/pay", true, None)], "{percent}");
+        shop.live(START..START + 35, HEALTHY);
+        assert_eq!(shop.burns(), [("/pay", true, Some(Ending::Recovered))], "{percent}");
+    }
+}
+
+#[test]
+fn a_route_with_an_id_means_its_stored_name() {
+    for stored in ["/orders/{id}", "/orders/12345"] {
+        let mut shop = Shop::empty();
+        shop.set_objective("/orders/12345", 99.0);
+        for minute in START..START + 3 {
+            (0..10).for_each(|_| shop.record(minute, Route::new(stored), &[], 9000.0, 200));
+            shop.round(minute + 1);
+        }
+        assert_eq!(shop.burns(), [(stored, true, None)]);
+    }
+}
+
+#[test]
+fn a_slow_burn_is_a_warning_that_does_not_hide_a_fast_one() {
+    let mut shop = Shop::empty();
+    shop.set_objective("/list", 99.5);
+    shop.send(START - 480..START, TRICKLE);
+    shop.live(START..START + 2, TRICKLE);
+    assert_eq!(shop.burns(), [("/list", false, None)]);
+    shop.live(START + 2..START + 8, TOO_SLOW);
+    assert_eq!(shop.burns(), [("/list", false, Some(Ending::Superseded)), ("/list", true, None)]);
+}
