@@ -195,6 +195,21 @@ pub struct NotificationHealth {
     pub failing: Vec<FailingReceiver>,
     /// Whether all apps are muted.
     pub muted: bool,
+    /// What keeps incidents from being found. Present only if anything does.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub detection: Vec<DetectionWarning>,
+}
+
+/// Something that keeps incidents from being found.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct DetectionWarning {
+    /// `partitions_unchecked`, `apps_unchecked`, `checks_failing`, `minutes_off`, `overdue`, `grace_period` or `minutes_lost`. Later
+    /// releases may add values.
+    pub kind: String,
+    /// What is affected, in English. The wording may change.
+    pub detail: String,
+    /// Whether it has lasted and needs a repair, so that `hourmark status --check` fails.
+    pub degraded: bool,
 }
 
 /// A receiver whose deliveries fail.

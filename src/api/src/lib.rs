@@ -26,9 +26,9 @@ pub use bad_records::{BadRecordResponse, BadRecordsResponse};
 pub use command_error::CommandError;
 pub use erasures::{AppRange, EraseRequest, EraseResponse, Erasure, FOREVER, RANGES_MAX, parse_retention};
 pub use incidents::{
-    CreatedReceiver, ErrorBudget, FailingReceiver, IncidentList, Link, LinkList, Mute, MuteList, NewMute, NewReceiver,
-    NotificationHealth, ObjectiveDefinition, ObjectiveList, ObjectiveStatus, ReceiverKind, ReceiverList,
-    ReceiverStatus, ReceiverTest,
+    CreatedReceiver, DetectionWarning, ErrorBudget, FailingReceiver, IncidentList, Link, LinkList, Mute, MuteList,
+    NewMute, NewReceiver, NotificationHealth, ObjectiveDefinition, ObjectiveList, ObjectiveStatus, ReceiverKind,
+    ReceiverList, ReceiverStatus, ReceiverTest,
 };
 pub use records::{ProducerRecords, SourcePreview, SourceRecords};
 pub use settings::{AllSettings, AllSettingsUpdate, ChangeableSettings, OFF, Settings, SettingsChange, SettingsUpdate};

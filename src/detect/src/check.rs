@@ -8,6 +8,7 @@ use crate::screen::{Screen, Suspicion};
 use crate::source::{Error, Selection, Source};
 use crate::unchecked::Unchecked;
 use crate::usual::RISES;
+use crate::watch::{DROP_AFTER_MS, SILENCE_AFTER_MS};
 use futures::StreamExt as _;
 use futures::future::join_all;
 use hourmark_model::domain::{AppId, EventTime, Hour, Minute, SketchConfig};
@@ -103,6 +104,9 @@ pub async fn check(
     if effort != Effort::Outages {
         findings.extend(check.follow_budgets(&mut followed).await);
     }
+    if effort != Effort::Bounded && !known.is_upgrading {
+        reader.notice_common_silence(apps, &mut findings).await;
+    }
     if effort == Effort::Full {
         check.name_remedies(&mut followed).await;
     }
@@ -152,7 +156,9 @@ impl Check<'_> {
 
     async fn follow_all(&self) -> Vec<Incident> {
         let is_selected = |incident: &&Incident| {
-            incident.closure.is_none() && self.apps.iter().any(|apps| apps.has(incident.finding.app.as_str()))
+            incident.closure.is_none()
+                && incident.finding.notice.is_none()
+                && self.apps.iter().any(|apps| apps.has(incident.finding.app.as_str()))
         };
         let mut open: Vec<Incident> = self.reader.known.incidents.iter().filter(is_selected).cloned().collect();
         open.sort_by(|one, other| one.finding.by_severity(&other.finding));
@@ -175,6 +181,13 @@ impl Check<'_> {
         let app = incident.finding.app.clone();
         let Some(end) = self.reader.attempt(&app, self.reader.follow(&mut incident.finding)).await else { return };
         incident.closure = end.map(|(end, ending)| Closure { end: Minute(end), closed: self.reader.now.0, ending });
+        if end.is_none()
+            && incident.part_of.is_some()
+            && !self.is_excused(&app, SILENCE_AFTER_MS)
+            && self.reader.has_outlasted(incident)
+        {
+            incident.part_of = None;
+        }
     }
 
     async fn name_remedies(&self, followed: &mut [Incident]) {
@@ -232,7 +245,9 @@ impl Check<'_> {
         for problem in Problem::ALL {
             let incident = followed.iter().find(|incident| incident.finding.problem == problem);
             let is_news = |suspicion: &&Suspicion| {
-                suspicion.problem == problem && incident.is_none_or(|incident| self.may_change(incident, suspicion))
+                suspicion.problem == problem
+                    && self.has_evidence(app, suspicion)
+                    && incident.is_none_or(|incident| self.may_change(incident, suspicion))
             };
             let suspicions: Vec<&Suspicion> = suspicions.iter().filter(is_news).collect();
             let Some(finding) = self.confirm(app, &suspicions).await? else { continue };
@@ -243,6 +258,23 @@ impl Check<'_> {
             }
         }
         Ok(findings)
+    }
+
+    /// Traffic that the cluster could not accept is no evidence about an app.
+    fn has_evidence(&self, app: &AppId, suspicion: &Suspicion) -> bool {
+        match suspicion.problem {
+            Problem::Silent if suspicion.scope.is_none() => !self.is_excused(app, SILENCE_AFTER_MS),
+            Problem::Silent | Problem::Quieter => !self.is_excused(app, DROP_AFTER_MS),
+            _ => true,
+        }
+    }
+
+    /// Returns whether the senders of an app were unable to reach the cluster in the last `ms`.
+    fn is_excused(&self, app: &AppId, ms: u64) -> bool {
+        let Reader { known, now, .. } = self.reader;
+        // A query can be about a time before the backup.
+        (known.is_restored && self.effort != Effort::Bounded)
+            || known.watch.was_unreachable(self.reader.partition_of(app), now.0, ms)
     }
 
     /// Returns whether a suspicion could add something to the incident that its problem has.

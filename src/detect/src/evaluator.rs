@@ -1,11 +1,15 @@
 //! Turns checks into changes of incidents, and paces them.
 
 use crate::check::{Effort, Report, check};
+use crate::forgotten;
 use crate::history::LASTING_MINUTES;
 use crate::incident::{Closure, Ending, Finding, Incident};
 use crate::known::Known;
+use crate::notice::Notice;
 use crate::source::{Error, Source};
+use crate::telemetry;
 use crate::unchecked::Unchecked;
+use crate::watch::Watch;
 use hourmark_model::domain::EventTime;
 use hourmark_scan::AppFilter;
 use std::collections::BTreeMap;
@@ -35,12 +39,14 @@ pub struct Evaluator {
 }
 
 /// The result of a round.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Round {
     /// The changes, in the order in which they must be applied.
     pub changes: Vec<Change>,
     /// What was skipped.
     pub unchecked: Unchecked,
+    /// The record that replaces [`Known::watch`].
+    pub watch: Watch,
 }
 
 /// The new state of an incident.
@@ -67,7 +73,43 @@ impl Evaluator {
         if effort == Effort::Full {
             self.rests = (report.work / ROUND_WORK).min(RESTS_MAX);
         }
-        Ok(Round { unchecked: report.unchecked.clone(), changes: changes(report, known, at) })
+        let mut notices = Vec::new();
+        if effort != Effort::Full {
+            // Only a full check can tell that these are over.
+            let earlier = known.watch.current().map(|lapse| lapse.notice.clone());
+            notices.extend(earlier.filter(|notice| matches!(notice, Notice::Apps { .. } | Notice::Failing)));
+        }
+        notices.extend(Notice::of(&report.unchecked));
+        let is_idle = report.app_count == 0 && notices.is_empty();
+        let mut round = Round { unchecked: report.unchecked.clone(), ..Round::of_notices(notices, at, known) };
+        if is_idle {
+            round.watch.checked = None;
+        }
+        if effort == Effort::Full && !known.is_upgrading {
+            forgotten::refresh(&mut round.watch.forgotten, source, at, &round.unchecked).await;
+        }
+        round.changes.extend(changes(report, known, at));
+        telemetry::group(&mut round.changes, known, at);
+        Ok(round)
+    }
+}
+
+impl Round {
+    /// Returns a round that has found nothing but that it could not check some apps.
+    pub fn of_notices(notices: Vec<Notice>, at: EventTime, known: &Known) -> Round {
+        // An older leader would not record its rounds, which would look like an outage.
+        if known.is_upgrading {
+            return Round::default();
+        }
+        let is_off = notices.contains(&Notice::MinutesOff);
+        let mut watch = known.watch.after(at, notices);
+        if known.is_restored {
+            watch.unreachable.insert(None, at);
+        }
+        if is_off {
+            watch = Watch { lapses: watch.lapses, ..Watch::default() };
+        }
+        Round { changes: watch.changes(known, at), unchecked: Unchecked::default(), watch }
     }
 }
 

@@ -1,15 +1,19 @@
-//! Recognizes daily patterns on days that have lost their minutes. The hours of these days are still stored, and show any pattern that
-//! is large enough.
+//! Deals with earlier days that have lost their minutes: reports them, and recognizes daily patterns from their hours, which are still
+//! stored.
 
-use crate::history::{DAY_MINUTES, DAYS_AGO, hour_of, is_pattern};
+use crate::history::{DAY_MINUTES, DAYS_AGO, HISTORY_MINUTES, Now, WEEK_DAYS, hour_of, is_pattern};
 use crate::incident::{Criterion, Finding};
 use crate::reader::{Reader, select};
-use crate::source::Error;
+use crate::source::{Error, Source};
 use crate::statistics::{CERTAIN, Tally};
 use crate::symptom::Symptom;
 use crate::traffic::DAY_OFF_FRACTION;
+use crate::unchecked::Unchecked;
 use crate::usual::OUTAGE_SHARE;
-use hourmark_model::domain::{MINUTES, Minute, Rollup, SketchConfig};
+use futures::future::join_all;
+use hourmark_model::domain::{AppId, EventTime, Hour, MINUTES, Minute, Rollup, SketchConfig};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// The hours that are read of each day: the one before the problem began, the one in which it began, and the next two.
 const HOURS: usize = 4;
@@ -19,6 +23,36 @@ const PAUSE_MINUTES_MIN: f64 = 5.0;
 
 /// A pause may last this many times as long as on earlier days.
 const PAUSE_FACTOR_MAX: f64 = 1.5;
+
+/// The minutes that a partition has lost before their retention ended. It is stored and sent with postcard.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Forgotten {
+    /// The first hour that still has its minutes.
+    pub before: Hour,
+    /// The apps with the most bytes in the newest minutes, the largest first, each with its share.
+    pub largest: Vec<(AppId, f64)>,
+}
+
+/// Updates which partitions lack minutes that a check would read. A partition counts its bytes only if it has lost further hours.
+pub async fn refresh(
+    forgotten: &mut BTreeMap<u16, Forgotten>,
+    source: &dyn Source,
+    at: EventTime,
+    unchecked: &Unchecked,
+) {
+    // The retention ends an hour later on a node whose clock is ahead.
+    let needed =
+        Minute(Now(at).ago(WEEK_DAYS * DAY_MINUTES + HISTORY_MINUTES)).hour().max(Hour(source.retained_from().0 + 1));
+    forgotten.retain(|_, lost| lost.before > needed);
+    let mut partitions = source.partitions();
+    partitions.retain(|partition| !unchecked.partitions.contains_key(partition));
+    let known_before = |partition: u16| forgotten.get(&partition).map_or(needed, |lost| lost.before);
+    let requests: Vec<_> =
+        partitions.iter().map(|partition| source.forgotten(*partition, known_before(*partition))).collect();
+    // The next round asks again after an error.
+    let responses = partitions.into_iter().zip(join_all(requests).await);
+    forgotten.extend(responses.filter_map(|(partition, response)| Some((partition, response.ok()??))));
+}
 
 impl Reader<'_> {
     /// Returns whether a finding is a pattern that its examination has missed, because earlier days have no minutes.

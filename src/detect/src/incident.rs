@@ -2,6 +2,7 @@
 //!
 //! The fields that serde skips were added in version 2 of the records, which stores them after the others.
 
+use crate::notice::Notice;
 use crate::objective::fingerprint;
 use crate::reading::Reading;
 use crate::symptom::{Symptom, quantile_ms};
@@ -30,6 +31,9 @@ pub struct Incident {
     /// The last deploy before it recovered.
     #[serde(skip)]
     pub remedy: Option<Deploy>,
+    /// The notice that is announced in its place.
+    #[serde(skip)]
+    pub part_of: Option<IncidentId>,
 }
 
 /// What a finding is about. A new finding revises the open incident with the same subject.
@@ -41,6 +45,8 @@ pub enum Subject {
     FastBurn(AppId, u32),
     /// Its slow burn.
     SlowBurn(AppId, u32),
+    /// A kind of notice, and its start.
+    Notice(&'static str, Minute),
 }
 
 /// Identifies an incident. It is written as 16 hexadecimal digits.
@@ -123,6 +129,9 @@ pub struct Finding {
     /// Whether that budget burns too slowly to wake anyone.
     #[serde(skip)]
     pub is_slow_burn: bool,
+    /// Makes it a notice about Hourmark itself. Of its other fields, only `start` has a meaning then.
+    #[serde(skip)]
+    pub notice: Option<Notice>,
 }
 
 /// What is wrong with an app, the most severe first. Later releases may add values.
@@ -223,7 +232,15 @@ impl Incident {
             subject => format!("{subject:?} {}", at.0),
         };
         let id = IncidentId(xxhash_rust::xxh3::xxh3_64(identity.as_bytes()));
-        Incident { id, opened: at, announced_excess: finding.excess, finding, closure: None, remedy: None }
+        Incident {
+            id,
+            opened: at,
+            announced_excess: finding.excess,
+            finding,
+            closure: None,
+            remedy: None,
+            part_of: None,
+        }
     }
 
     /// Returns whether it is about the missing traffic of a part of its app, and `scope` is not that part.
@@ -264,11 +281,15 @@ impl Finding {
             peak: None,
             objective: None,
             is_slow_burn: false,
+            notice: None,
         }
     }
 
     /// Returns what it is about.
     pub fn subject(&self) -> Subject {
+        if let Some(notice) = &self.notice {
+            return Subject::Notice(notice.kind(), self.start);
+        }
         let app = self.app.clone();
         match self.problem {
             Problem::Burning if self.is_slow_burn => Subject::SlowBurn(app, self.objective_key()),
@@ -288,7 +309,7 @@ impl Finding {
     /// Returns whether someone should be woken for it. That never changes during an incident.
     pub fn is_critical(&self) -> bool {
         match self.problem {
-            Problem::Failing | Problem::Silent => true,
+            Problem::Failing | Problem::Silent => self.notice.as_ref().is_none_or(Notice::is_critical),
             Problem::Burning => !self.is_slow_burn,
             Problem::Rejecting | Problem::Slower | Problem::Quieter => false,
         }

@@ -3,6 +3,7 @@
 use crate::history::{DAY_MINUTES, Now, WEEK_DAYS};
 use crate::incident::{Closure, Criterion, Ending, Finding, Incident, Subject};
 use crate::objective::Objective;
+use crate::watch::Watch;
 use hourmark_model::domain::{AppId, EventTime, Minute};
 
 /// The records that a check needs.
@@ -14,6 +15,12 @@ pub struct Known {
     pub objectives: Vec<Objective>,
     /// Whether the cluster still has nodes that read only version 1 of the records, so that the newer fields are not stored.
     pub is_upgrading: bool,
+    /// What the last round has recorded.
+    pub watch: Watch,
+    /// Whether anyone gets notifications.
+    pub has_receivers: bool,
+    /// Whether the cluster comes from a backup, and its operator has not yet said that the senders use it.
+    pub is_restored: bool,
 }
 
 impl Known {
@@ -24,7 +31,7 @@ impl Known {
             ..incident.clone()
         };
         let incidents = self.incidents.iter().filter(|incident| incident.opened <= time).map(as_it_was).collect();
-        Known { incidents, objectives: self.objectives.clone(), ..*self }
+        Known { incidents, objectives: self.objectives.clone(), watch: self.watch.clone(), ..*self }
     }
 
     /// Returns the minute in which an app last recovered; 0 if it never did.

@@ -7,7 +7,8 @@
 //! 3. It *examines* the minutes of each suspect, today and on earlier days (`rise` for bad requests, `traffic` for missing ones).
 //! 4. It *explains* each finding by a route or a label, if the evidence allows (`cause`).
 //!
-//! The [`Evaluator`] turns checks into changes of [`Incident`] records.
+//! The [`Evaluator`] turns checks into changes of [`Incident`] records. What it cannot know becomes a [`Notice`]: apps that were
+//! skipped (`unchecked`), outages of the cluster (`watch`), and the silence of most apps (`telemetry`).
 
 mod burn;
 mod cause;
@@ -31,14 +32,17 @@ mod screen;
 mod source;
 mod statistics;
 mod symptom;
+mod telemetry;
 mod traffic;
 mod unchecked;
 mod usual;
 mod view;
+mod watch;
 mod wording;
 
 pub use check::{Effort, Report, check};
 pub use evaluator::{Change, Evaluator, ROUND_INTERVAL, Round};
+pub use forgotten::Forgotten;
 pub use incident::{
     Closure, Criterion, Deploy, Ending, Finding, Group, Incident, IncidentId, Numbers, Problem, Subject,
 };
@@ -52,3 +56,4 @@ pub use statistics::{STANDARD_ERRORS, counts_differ, log_likelihood_ratio};
 pub use symptom::Symptom;
 pub use unchecked::Unchecked;
 pub use view::{FindingView, IncidentCause, IncidentDeploy, IncidentView};
+pub use watch::{Lapse, Watch};

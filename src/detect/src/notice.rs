@@ -1,15 +1,19 @@
 //! What Hourmark says when it cannot know how apps are doing. Notices are stored with postcard, so fields and variants keep their order.
 
+use crate::incident::{Criterion, Finding, Problem};
 use crate::unchecked::Unchecked;
-use hourmark_model::domain::AppId;
+use hourmark_model::domain::{AppId, Minute};
 use serde::{Deserialize, Serialize};
 use std::fmt;
+
+/// The app of all notices. With the problem `silent`, a notice is a valid incident for programs that know no notices.
+const APP: &str = "(hourmark)";
 
 /// Bounds the size of a record.
 const STORED_NAMES_MAX: usize = 100;
 
 /// More names would not fit into the preview of a message.
-pub const SHOWN_NAMES_MAX: usize = 5;
+const SHOWN_NAMES_MAX: usize = 5;
 
 /// Why some or all apps cannot be judged.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,6 +27,22 @@ pub enum Notice {
         /// How many there are.
         count: usize,
     },
+    /// No round was recorded for some time.
+    Interrupted {
+        /// When rounds resumed.
+        until: Minute,
+    },
+    /// Rounds do not finish.
+    Failing,
+    /// The cluster keeps no minutes.
+    MinutesOff,
+    /// Most apps have fallen silent together.
+    NoTelemetry {
+        /// How many have.
+        stopped: usize,
+        /// How many had steady traffic before.
+        steady: usize,
+    },
 }
 
 impl Notice {
@@ -33,6 +53,51 @@ impl Notice {
         let of_partitions = (!partitions.is_empty()).then(|| Notice::Partitions(partitions.keys().copied().collect()));
         let of_apps = (!apps.is_empty()).then_some(Notice::Apps { names, count: apps.len() });
         of_partitions.into_iter().chain(of_apps).collect()
+    }
+
+    /// Returns the name of its kind in JSON.
+    pub fn kind(&self) -> &'static str {
+        match self {
+            Notice::Partitions(_) => "partitions_unchecked",
+            Notice::Apps { .. } => "apps_unchecked",
+            Notice::Interrupted { .. } => "interrupted",
+            Notice::Failing => "checks_failing",
+            Notice::MinutesOff => "minutes_off",
+            Notice::NoTelemetry { .. } => "no_telemetry",
+        }
+    }
+
+    /// Returns whether it needs a repair. The others end by themselves, or are an operator's choice.
+    pub fn is_critical(&self) -> bool {
+        matches!(self, Notice::Partitions(_) | Notice::Failing | Notice::NoTelemetry { .. })
+    }
+
+    /// Returns what a message to the receiver of a prefix may say: it names only a few apps, and only the receiver's own.
+    pub fn for_prefix(&self, prefix: &str) -> Notice {
+        let Notice::Apps { names, count } = self else { return self.clone() };
+        let own = names.iter().filter(|name| name.as_str().starts_with(prefix));
+        Notice::Apps { names: own.take(SHOWN_NAMES_MAX).cloned().collect(), count: *count }
+    }
+
+    pub(crate) fn advice(&self) -> &'static str {
+        match self {
+            Notice::Partitions(_) => "Run `hourmark status`, and start the nodes that are down.",
+            Notice::Apps { .. } => "Checks resume 15 minutes after the hour of these events.",
+            Notice::Interrupted { .. } => {
+                "Checks have resumed, and events that are missing from that time open no incidents."
+            }
+            Notice::Failing => "Run `hourmark status`, and read the logs of the nodes.",
+            Notice::MinutesOff => "Run `hourmark settings --minute-retention 8d`.",
+            Notice::NoTelemetry { .. } => {
+                "Check what they share: a collector, an API key, a gateway or the network. Also run `hourmark status`."
+            }
+        }
+    }
+
+    pub(crate) fn into_finding(self, start: Minute) -> Finding {
+        let app = AppId::new(APP).expect("the name is valid");
+        let criterion = Criterion::Traffic { rate: 0.0, scale: None, left: 0.0 };
+        Finding { notice: Some(self), ..Finding::new(app, Problem::Silent, start, criterion) }
     }
 }
 
@@ -48,6 +113,12 @@ impl fmt::Display for Notice {
                     "{} cannot be checked, because some recent events have no minutes",
                     listed("app", names, *count)
                 )
+            }
+            Notice::Interrupted { .. } => f.write_str("the cluster was down or had no majority, so no app was checked"),
+            Notice::Failing => f.write_str("the checks for incidents do not finish"),
+            Notice::MinutesOff => f.write_str("no app is checked, because the cluster keeps no minutes"),
+            Notice::NoTelemetry { stopped, steady } => {
+                write!(f, "{stopped} of {steady} apps stopped sending events at the same time")
             }
         }
     }

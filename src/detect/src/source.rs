@@ -1,5 +1,6 @@
 //! What a check needs from the rest of the system.
 
+use crate::forgotten::Forgotten;
 use async_trait::async_trait;
 use futures::stream::BoxStream;
 use hourmark_model::domain::{Hour, SketchConfig};
@@ -16,6 +17,12 @@ pub trait Source: Send + Sync {
 
     /// Returns the series of a partition that have events.
     async fn scan(&self, partition: u16, selection: Selection) -> Result<Pages, Error>;
+
+    /// Returns the first hour that the retention of minutes covers.
+    fn retained_from(&self) -> Hour;
+
+    /// Returns which minutes a partition has lost, if these include `hour`.
+    async fn forgotten(&self, partition: u16, hour: Hour) -> Result<Option<Forgotten>, Error>;
 
     /// Runs work that takes too long for an async thread.
     async fn compute(&self, work: Box<dyn FnOnce() + Send>);

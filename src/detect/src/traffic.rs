@@ -16,7 +16,7 @@ pub const ROUTE_FRACTION: f64 = 0.25;
 pub const BEFORE_MINUTES: u32 = 30;
 
 /// The shortest silence. It leaves room for a sender that flushes once a minute.
-const SILENT_MINUTES: f64 = 1.4;
+pub const SILENT_MINUTES: f64 = 1.4;
 
 /// The evidence for a gap, which for a silence is the number of missing samples. It is more than [`CERTAIN`], because requests come
 /// in bursts.

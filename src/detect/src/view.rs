@@ -24,6 +24,15 @@ pub struct IncidentView {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub recovered_after: Option<IncidentDeploy>,
+    /// Present if this is a notice about Hourmark itself: `no_telemetry`, `interrupted`, `partitions_unchecked`, `apps_unchecked`,
+    /// `checks_failing` or `minutes_off`. Its `app_id` is then `(hourmark)`, and its `problem` is `silent`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub notice: Option<String>,
+    /// The ID of the notice that receivers got instead of this incident. Present only if there is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub part_of: Option<String>,
 }
 
 /// A problem of an app.
@@ -113,6 +122,8 @@ impl From<&Incident> for IncidentView {
             finding,
             until: incident.closure.map(|closure| closure.end.to_string()),
             ending: incident.closure.map(|closure| closure.ending),
+            notice: incident.finding.notice.as_ref().map(|notice| notice.kind().to_owned()),
+            part_of: incident.part_of.map(|id| id.to_string()),
             recovered_after: incident.remedy.as_ref().map(IncidentDeploy::from),
         }
     }

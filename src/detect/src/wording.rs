@@ -1,6 +1,7 @@
 //! Describes findings and incidents in English.
 
 use crate::incident::{Closure, Criterion, Deploy, Ending, Finding, Group, Incident, Numbers, Problem};
+use crate::notice::Notice;
 use crate::reading::Reading;
 use crate::symptom::Symptom;
 use crate::view::IncidentCause;
@@ -20,6 +21,9 @@ struct Gauge {
 
 /// Returns one or two sentences: the problem, its time, its place and its numbers, and the deploy before it.
 pub fn summary(finding: &Finding, closure: Option<Closure>) -> String {
+    if let Some(notice) = &finding.notice {
+        return notice_summary(notice, finding.start, closure);
+    }
     let app = &finding.app;
     let state = match finding.problem {
         Problem::Rejecting if finding.peak.is_some_and(|peak| peak.is_given_up) => "making clients give up",
@@ -72,6 +76,9 @@ pub fn remark(incident: &Incident) -> String {
 
 /// Returns the measurement that shows the problem: its current, its worst and its usual value.
 pub fn detail(finding: &Finding, closure: Option<Closure>) -> String {
+    if let Some(notice) = &finding.notice {
+        return notice.to_string();
+    }
     let latest = finding.reading();
     let peak = finding.peak.unwrap_or(latest);
     if let (Problem::Silent, Criterion::Traffic { rate, .. }) = (finding.problem, finding.criterion)
@@ -93,6 +100,21 @@ pub fn detail(finding: &Finding, closure: Option<Closure>) -> String {
         _ => format!("{before}{now}{after}"),
     };
     text + &usual.map(|usual| format!(", usually {usual}")).unwrap_or_default()
+}
+
+fn notice_summary(notice: &Notice, start: Minute, closure: Option<Closure>) -> String {
+    let (subject, state, end) = match notice {
+        Notice::NoTelemetry { .. } => ("Telemetry", "missing", None),
+        Notice::Interrupted { until } => ("Hourmark", "unavailable", Some(*until)),
+        Notice::Partitions(_) | Notice::Apps { .. } => ("Hourmark", "unable to check some apps", None),
+        Notice::Failing | Notice::MinutesOff => ("Hourmark", "unable to check apps", None),
+    };
+    let start = time_of_day(start);
+    let text = match end.or(closure.map(|closure| closure.end)) {
+        Some(end) => format!("{subject} was {state} from {start} to {} UTC", time_of_day(end)),
+        None => format!("{subject} has been {state} since {start} UTC"),
+    };
+    if closure.is_some() { format!("{text}.") } else { format!("{text}: {notice}. {}", notice.advice()) }
 }
 
 fn gauge(finding: &Finding, readings: [Reading; 2]) -> Gauge {

@@ -63,7 +63,7 @@ pub async fn deliver(incidents: Incidents, metrics: IncidentMetrics, is_evaluati
 impl Delivery {
     /// Sends at most one message.
     async fn step(&mut self, state: &State, receiver: &Receiver) -> Result<(), SendError> {
-        if state.mute_of_all(self.incidents.now()).is_some_and(|mute| mute.is_of_restore) {
+        if state.is_restored(self.incidents.now()) {
             return Ok(());
         }
         let Some(destination) = &receiver.recipient.destination else {

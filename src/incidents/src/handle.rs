@@ -60,7 +60,7 @@ impl Incidents {
     /// Returns what the detector needs of the state.
     pub fn known(&self) -> Arc<Known> {
         let decoded = self.decoded();
-        decoded.known.get_or_init(|| Arc::new(decoded.state.known())).clone()
+        decoded.known.get_or_init(|| Arc::new(decoded.state.known(self.now()))).clone()
     }
 
     /// Returns the current time.

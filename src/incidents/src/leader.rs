@@ -4,8 +4,10 @@ use crate::delivery::deliver;
 use crate::error::Error;
 use crate::handle::Incidents;
 use crate::state::State;
-use hourmark_detect::{Evaluator, ROUND_INTERVAL, Round, Source};
+use cluster::planted;
+use hourmark_detect::{Evaluator, Known, Notice, ROUND_INTERVAL, Round, Source, Watch};
 use hourmark_metrics::IncidentMetrics;
+use hourmark_model::domain::EventTime;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,7 +17,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 /// How soon a changed receiver or leadership takes effect.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// Lets senders catch up after an outage, so that their apps do not look silent.
+/// Lets the partitions elect their leaders after a start or a failover.
 const FIRST_ROUND_DELAY: Duration = Duration::from_secs(10);
 /// Much longer than a round takes, and short enough for missing heartbeats to reveal a stuck one.
 const ROUND_TIMEOUT: Duration = Duration::from_mins(1);
@@ -91,25 +93,60 @@ async fn evaluate(incidents: Incidents, open: OpenSource, metrics: IncidentMetri
     }
 }
 
+/// Checks the apps, and records the result. Fails unless all partitions were checked, because a heartbeat would claim that.
 async fn round(incidents: &Incidents, evaluator: &mut Evaluator, open: &OpenSource) -> Result<(), Error> {
-    let failed = |why: &str| Error::Unavailable(why.to_owned());
-    let source = open().ok_or_else(|| failed("the cluster keeps no minutes"))?;
     let at = incidents.now();
     let erasures = incidents.state().erasures();
     let known = incidents.known();
-    let found = timeout(ROUND_TIMEOUT, evaluator.round(&*source, at, &known)).await;
-    let Round { changes, unchecked } =
-        found.map_err(|_| failed("the round timed out"))?.map_err(|error| failed(&error.to_string()))?;
-    let apply = |state: &mut State| {
-        if state.erasures() != erasures && !changes.is_empty() {
-            return Err(failed("data was erased during the round"));
+    let (mut round, failure) = match check(evaluator, open, at, &known).await {
+        Ok(round) => {
+            let failure = round.unchecked.partitions.values().next().map(ToString::to_string);
+            (round, failure)
         }
-        state.apply(&changes, incidents.now());
+        Err((notice, why)) => (Round::of_notices(vec![notice], at, &known), Some(why)),
+    };
+    if planted::has("one-partition-stops-detection") && failure.is_some() {
+        round.changes.clear();
+    }
+    if planted::has("ignores-own-outages") {
+        round.watch = Watch::default();
+    }
+    round.watch.finish(incidents.now());
+    let record = |state: &mut State| {
+        // A former leader with old records would take its own absence for an outage of the cluster.
+        if ![known.watch.checked, round.watch.checked].contains(&state.watch().checked) {
+            return Err(Error::Unavailable("another node has recorded a round in the meantime".to_owned()));
+        }
+        if state.erasures() != erasures && !round.changes.is_empty() {
+            return Err(Error::Unavailable("data was erased during the round".to_owned()));
+        }
+        state.set_watch(round.watch.clone());
+        state.apply(&round.changes, incidents.now());
         Ok(())
     };
-    incidents.try_change(&apply).await?;
-    // The other partitions have been checked, but a heartbeat would claim that all were.
-    unchecked.partitions.values().next().map_or(Ok(()), |error| Err(failed(&error.to_string())))
+    incidents.try_change(&record).await?;
+    // The log leaves the apps out, because an erasure cannot remove them from it.
+    for partition in round.watch.forgotten.keys().filter(|partition| !known.watch.forgotten.contains_key(partition)) {
+        tracing::warn!(
+            partition,
+            "minutes that detection needs have been removed; run `hourmark status` to see the largest apps"
+        );
+    }
+    failure.map_or(Ok(()), |why| Err(Error::Unavailable(why)))
+}
+
+/// The error has the notice for receivers, and the reason for the log.
+async fn check(
+    evaluator: &mut Evaluator,
+    open: &OpenSource,
+    at: EventTime,
+    known: &Known,
+) -> Result<Round, (Notice, String)> {
+    let source = open().ok_or_else(|| (Notice::MinutesOff, "the cluster keeps no minutes".to_owned()))?;
+    match timeout(ROUND_TIMEOUT, evaluator.round(&*source, at, known)).await {
+        Ok(round) => round.map_err(|error| (Notice::Failing, error.to_string())),
+        Err(_) => Err((Notice::Failing, "the round timed out".to_owned())),
+    }
 }
 
 fn show(state: &State, metrics: &IncidentMetrics) {
@@ -117,6 +154,19 @@ fn show(state: &State, metrics: &IncidentMetrics) {
     open.sort_by(|one, other| one.finding.by_severity(&other.finding));
     metrics
         .show_open(open.iter().map(|incident| (incident.finding.app.to_string(), incident.finding.problem.as_str())));
+    let watch = state.watch();
+    let mut apps = 0;
+    let mut partitions = 0;
+    for lapse in watch.current() {
+        match &lapse.notice {
+            Notice::Apps { count, .. } => apps = *count,
+            Notice::Partitions(ids) => partitions = ids.len(),
+            _ => {}
+        }
+    }
+    metrics.unchecked_apps.set(apps as u64);
+    metrics.unchecked_partitions.set(partitions as u64);
+    metrics.partitions_lacking_days.set(watch.forgotten.len() as u64);
     metrics.pending.set(state.outbox.len() as u64);
     metrics.dropped.set(state.receivers.values().map(|receiver| receiver.dropped).sum());
     metrics

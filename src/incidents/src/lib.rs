@@ -22,6 +22,7 @@ mod table;
 mod tests;
 mod transitions;
 mod views;
+mod watch;
 
 pub use backup::{for_backup, for_restore};
 pub use error::Error;

@@ -15,7 +15,7 @@ impl State {
     pub(crate) fn enqueue(&mut self, name: &str, event: Event, incident: &Incident) {
         let outbox = &mut self.outbox;
         self.receivers.update(name, |receiver| {
-            outbox.put(&receiver.outbox_key(receiver.queue.end), Notification { event, incident: incident.clone() });
+            outbox.put(&receiver.outbox_key(receiver.queue.end), receiver.notification(event, incident));
             receiver.queue.end += 1;
         });
     }
@@ -28,11 +28,10 @@ impl State {
 
     /// Returns the open incidents that a receiver was told of, ascending by ID.
     pub(crate) fn repeats(&self, id: u64, after: Option<IncidentId>, count_max: usize) -> Vec<Notification> {
+        let Some((_, receiver)) = self.receiver_by_id(id) else { return Vec::new() };
         let told =
             self.incidents.values().filter(|tracked| tracked.told.contains(&id) && Some(tracked.incident.id) > after);
-        told.take(count_max)
-            .map(|tracked| Notification { event: Event::Opened, incident: tracked.incident.clone() })
-            .collect()
+        told.take(count_max).map(|tracked| receiver.notification(Event::Opened, &tracked.incident)).collect()
     }
 
     /// Records the outcome of a message that had the pending notifications before the sequence number `end`, if any.
@@ -57,5 +56,13 @@ impl State {
             receiver.last_delivery = Some(now);
         }
         self.receivers.put(&name, receiver);
+    }
+}
+
+impl Receiver {
+    fn notification(&self, event: Event, incident: &Incident) -> Notification {
+        let mut incident = incident.clone();
+        incident.finding.notice = incident.finding.notice.map(|notice| notice.for_prefix(&self.recipient.prefix));
+        Notification { event, incident }
     }
 }

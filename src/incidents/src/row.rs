@@ -5,7 +5,7 @@
 
 use crate::state::{Mute, Receiver, Tracked};
 use bytes::Bytes;
-use hourmark_detect::{Deploy, Incident, Objective, Reading};
+use hourmark_detect::{Deploy, Incident, IncidentId, Notice, Objective, Reading, Watch};
 use hourmark_model::format::codec;
 use hourmark_notify::Notification;
 use serde::de::DeserializeOwned;
@@ -56,6 +56,8 @@ struct Extension {
     remedy: Option<(Deploy, bool)>,
     objective: Option<u32>,
     is_slow_burn: bool,
+    notice: Option<Notice>,
+    part_of: Option<IncidentId>,
 }
 
 impl Extension {
@@ -68,6 +70,8 @@ impl Extension {
         swap(&mut self.peak, &mut finding.peak);
         swap(&mut self.objective, &mut finding.objective);
         swap(&mut self.is_slow_burn, &mut finding.is_slow_burn);
+        swap(&mut self.notice, &mut finding.notice);
+        swap(&mut self.part_of, &mut incident.part_of);
         if let Some(deploy) = &mut finding.deploy {
             swap(&mut self.is_deploy_rollback, &mut deploy.is_rollback);
         }
@@ -92,5 +96,6 @@ impl Row for Notification {
 impl Row for Receiver {}
 impl Row for Objective {}
 impl Row for Mute {}
+impl Row for Watch {}
 impl Row for String {}
 impl Row for u64 {}

@@ -54,6 +54,12 @@ impl State {
     }
 
     pub(crate) fn unmute(&mut self, apps: &Apps, now: EventTime) {
+        // The grace period of a restore begins now, even if no round has seen the mute.
+        if self.mutes.get(&apps.key()).is_some_and(|mute| mute.is_of_restore) {
+            let mut watch = self.watch();
+            watch.unreachable.insert(None, now);
+            self.set_watch(watch);
+        }
         self.mutes.delete(&apps.key());
         self.announce_open(now);
     }
@@ -72,6 +78,11 @@ impl State {
 
     pub(crate) fn mute_of_all(&self, now: EventTime) -> Option<&Mute> {
         self.mutes.get(&Apps::all().key()).filter(|mute| mute.is_active(now))
+    }
+
+    /// Returns whether the mute of a restore is still in place.
+    pub(crate) fn is_restored(&self, now: EventTime) -> bool {
+        self.mute_of_all(now).is_some_and(|mute| mute.is_of_restore)
     }
 
     pub(crate) fn set_objective(&mut self, objective: &Objective) -> Result<(), Error> {

@@ -3,7 +3,7 @@
 use crate::table::{Records, Table, Writes};
 use bytes::Bytes;
 use hourmark_api::ReceiverKind;
-use hourmark_detect::{Incident, Objective};
+use hourmark_detect::{Incident, Objective, Watch};
 use hourmark_model::domain::EventTime;
 use hourmark_model::format::codec;
 use hourmark_notify::{Destination, Notification};
@@ -34,6 +34,8 @@ pub struct State {
     pub(crate) links: Table<String>,
     /// By name.
     pub(crate) counters: Table<u64>,
+    /// At most one row.
+    pub(crate) watch: Table<Watch>,
     /// The size of the writes at which a commit is full.
     pub(crate) writes_bytes_max: usize,
 }
@@ -110,6 +112,7 @@ impl State {
             mutes: Table::decode("mute/", records)?,
             links: Table::decode("link/", records)?,
             counters: Table::decode("counter/", records)?,
+            watch: Table::decode("watch/", records)?,
             writes_bytes_max: WRITES_BYTES_MAX,
         })
     }
@@ -138,8 +141,8 @@ impl State {
         self.writes().into_iter().map(|writes| writes.bytes).sum::<usize>() >= self.writes_bytes_max
     }
 
-    fn writes(&self) -> [&Writes; 7] {
-        let State { incidents, receivers, outbox, objectives, mutes, links, counters, .. } = self;
+    fn writes(&self) -> [&Writes; 8] {
+        let State { incidents, receivers, outbox, objectives, mutes, links, counters, watch, .. } = self;
         [
             &incidents.writes,
             &receivers.writes,
@@ -148,6 +151,7 @@ impl State {
             &mutes.writes,
             &links.writes,
             &counters.writes,
+            &watch.writes,
         ]
     }
 }
@@ -157,10 +161,9 @@ impl Receiver {
         Receiver { id, recipient, queue: 0..0, dropped: 0, last_delivery: None, failure: None }
     }
 
-    /// Returns whether it is notified about an app.
-    pub fn covers(&self, app: &str) -> bool {
-        let Recipient { kind, destination, prefix, .. } = &self.recipient;
-        *kind != ReceiverKind::Heartbeat && destination.is_some() && app.starts_with(prefix.as_str())
+    /// Returns whether it gets any incidents.
+    pub fn is_notified(&self) -> bool {
+        self.recipient.kind != ReceiverKind::Heartbeat && self.recipient.destination.is_some()
     }
 
     pub fn pending(&self) -> u64 {

@@ -7,8 +7,8 @@ use crate::transitions::{CLOSED_MAX, CLOSED_RETENTION_MS, PENDING_MAX};
 use crate::{Apps, Error, Recipient, State, for_backup, for_restore};
 use hourmark_api::ReceiverKind;
 use hourmark_detect::{
-    Change, Closure, Criterion, Deploy, Ending, Finding, Group, Incident, Numbers, Objective, ObjectiveTarget, Problem,
-    Symptom,
+    Change, Closure, Criterion, Deploy, Ending, Finding, Group, Incident, Notice, Numbers, Objective, ObjectiveTarget,
+    Problem, Symptom,
 };
 use hourmark_model::domain::{AppId, ErasedSeries, EventTime, Hour, Label, Minute, ResponseTime, Route, Selection};
 use hourmark_model::format::{codec, golden};
@@ -87,6 +87,40 @@ fn escalated(app: &str) -> Change {
 fn closed(app: &str) -> Change {
     let closure = Closure { end: Minute::at(LATER), closed: LATER, ending: Ending::Recovered };
     Change::Closed(Incident { closure: Some(closure), ..incident(app) })
+}
+
+fn notice(notice: Notice) -> Incident {
+    Incident::open(Finding { notice: Some(notice), ..incident("(hourmark)").finding }, NOW)
+}
+
+fn unchecked(apps: &[&str]) -> Notice {
+    Notice::Apps { names: apps.iter().map(|app| AppId::new(app).unwrap()).collect(), count: apps.len() }
+}
+
+#[test]
+fn a_notice_reaches_the_receivers_of_its_apps_and_names_only_theirs() {
+    let mut stored = Stored::new();
+    for (id, prefix) in [(2, "cart"), (3, "login"), (4, "mail")] {
+        stored.change(|state| state.add_receiver(prefix, &receiver(id, prefix), NOW).unwrap());
+    }
+    stored.change(|state| state.mute(&Apps { text: "login".to_owned(), is_prefix: false }, None, NOW).unwrap());
+    let counts = |stored: &Stored| ["ops", "cart", "login", "mail"].map(|name| stored.pending(name).len());
+    stored.round(&[Change::Opened(notice(unchecked(&["cart", "login"])))], NOW);
+    assert_eq!(counts(&stored), [1, 1, 0, 0]);
+    let state = stored.state();
+    assert!(!format!("{:?}", state.batch(state.receiver("cart").unwrap(), 1)).contains("login"));
+
+    let whole = notice(Notice::NoTelemetry { stopped: 3, steady: 4 });
+    let part = |app| Change::Opened(Incident { part_of: Some(whole.id), ..incident(app) });
+    stored.round(&[Change::Opened(whole.clone()), part("cart"), part("login"), part("search")], NOW);
+    assert_eq!(counts(&stored), [2, 2, 0, 0]);
+    stored.round(&[Change::Opened(notice(Notice::Partitions(vec![1])))], NOW);
+    assert_eq!(counts(&stored), [3, 3, 1, 1]);
+
+    stored.round(&[Change::Updated(incident("search"))], NOW);
+    stored.change(|state| state.dismiss(whole.id, LATER));
+    assert_eq!(stored.pending("ops")[3..], ["Opened search", "Closed (hourmark)"]);
+    assert!(stored.state().incident(incident("cart").id).unwrap().closure.is_some());
 }
 
 #[test]

@@ -3,9 +3,9 @@
 //! - Each subject has at most one open incident, and a closed incident never changes.
 //! - A receiver gets the closing of an incident exactly if it got the opening.
 
-use crate::state::{State, Tracked};
-use hourmark_detect::{Change, Closure, Ending, Incident, IncidentId};
-use hourmark_model::domain::{EventTime, MS_PER_HOUR, Minute};
+use crate::state::{Receiver, State, Tracked};
+use hourmark_detect::{Change, Closure, Ending, Incident, IncidentId, Notice};
+use hourmark_model::domain::{AppId, EventTime, MS_PER_HOUR, Minute};
 use hourmark_notify::Event;
 use std::collections::BTreeSet;
 
@@ -35,12 +35,20 @@ impl State {
         self.expire_closed(now);
     }
 
-    /// Closes an incident for an operator, if it is open.
+    /// Closes an incident for an operator, if it is open. Its parts are closed first, because each of them would page without it.
     pub(crate) fn dismiss(&mut self, id: IncidentId, now: EventTime) {
-        let Some(Tracked { mut incident, .. }) = self.find_open(id) else { return };
-        let end = Minute::at(now).max(incident.finding.start);
-        incident.closure = Some(Closure { end, closed: now, ending: Ending::Dismissed });
-        self.close(&incident, now);
+        let Some(whole) = self.find_open(id) else { return };
+        let parts: Vec<Incident> = self.open_parts(id).cloned().collect();
+        for incident in parts.into_iter().chain([whole.incident]) {
+            if !self.is_commit_full() {
+                let closure = Closure {
+                    end: Minute::at(now).max(incident.finding.start),
+                    closed: now,
+                    ending: Ending::Dismissed,
+                };
+                self.close(&Incident { closure: Some(closure), ..incident }, now);
+            }
+        }
     }
 
     /// Announces the open incidents that a receiver has missed because it was new, muted or too far behind.
@@ -55,11 +63,10 @@ impl State {
     /// Stores a closed incident in place of the open one.
     pub(crate) fn close(&mut self, incident: &Incident, now: EventTime) {
         let Some(stored) = self.find_open(incident.id) else { return };
-        let app = incident.finding.app.as_str();
         for (name, receiver) in self.receivers.rows().iter() {
             if stored.told.contains(&receiver.id) {
                 self.enqueue(name, Event::Closed, incident);
-            } else if receiver.pending() >= PENDING_MAX && receiver.covers(app) && !self.is_muted(app, now) {
+            } else if receiver.pending() >= PENDING_MAX && self.concerns(receiver, incident, now) {
                 self.receivers.update(name, |receiver| receiver.dropped += 1);
             }
         }
@@ -84,13 +91,12 @@ impl State {
 
     fn announce(&mut self, tracked: &Tracked, now: EventTime) {
         let Tracked { incident, told } = tracked;
-        let app = incident.finding.app.as_str();
         for (name, receiver) in self.receivers.rows().iter() {
-            if told.contains(&receiver.id) || !receiver.covers(app) || receiver.pending() >= PENDING_MAX {
+            if told.contains(&receiver.id)
+                || receiver.pending() >= PENDING_MAX
+                || !self.concerns(receiver, incident, now)
+            {
                 continue;
-            }
-            if self.is_muted(app, now) {
-                return;
             }
             self.enqueue(name, Event::Opened, incident);
             let receivers = &self.receivers;
@@ -99,6 +105,24 @@ impl State {
                 stored.told.insert(receiver.id);
             });
         }
+    }
+
+    /// Returns whether a receiver should learn of an incident now. A notice concerns the receivers of the apps that it affects.
+    fn concerns(&self, receiver: &Receiver, incident: &Incident, now: EventTime) -> bool {
+        let has_app =
+            |app: &AppId| app.as_str().starts_with(&receiver.recipient.prefix) && !self.is_muted(app.as_str(), now);
+        receiver.is_notified()
+            && match &incident.finding.notice {
+                None => incident.part_of.is_none() && has_app(&incident.finding.app),
+                Some(Notice::NoTelemetry { .. }) => self.open_parts(incident.id).any(|part| has_app(&part.finding.app)),
+                Some(Notice::Apps { names, count }) if names.len() == *count => names.iter().any(has_app),
+                // It is not known which apps are affected.
+                Some(_) => !self.is_muted(incident.finding.app.as_str(), now),
+            }
+    }
+
+    fn open_parts(&self, id: IncidentId) -> impl Iterator<Item = &Incident> {
+        self.incidents().filter(move |incident| incident.part_of == Some(id) && incident.closure.is_none())
     }
 
     fn escalate(&mut self, incident: &Incident, now: EventTime) {

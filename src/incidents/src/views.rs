@@ -57,6 +57,7 @@ impl State {
             receivers: self.receivers.len() as u64,
             failing: failing.collect(),
             muted: self.mute_of_all(now).is_some(),
+            detection: self.detection_warnings(now),
         }
     }
 
@@ -64,11 +65,14 @@ impl State {
         self.receivers.get(name).ok_or_else(|| Error::NotFound(format!("receiver {name}")))
     }
 
-    pub(crate) fn known(&self) -> Known {
+    pub(crate) fn known(&self, now: EventTime) -> Known {
         Known {
             incidents: self.incidents().cloned().collect(),
             objectives: self.objectives(),
             is_upgrading: self.is_upgrading(),
+            watch: self.watch(),
+            has_receivers: self.receivers.values().any(Receiver::is_notified),
+            is_restored: self.is_restored(now),
         }
     }
 }
@@ -92,6 +96,6 @@ pub fn status(name: &str, receiver: &Receiver) -> ReceiverStatus {
     }
 }
 
-fn in_seconds(time: EventTime) -> String {
+pub fn in_seconds(time: EventTime) -> String {
     EventTime(time.0 - time.0 % 1000).to_string()
 }

@@ -25,6 +25,12 @@ pub struct IncidentMetrics {
     pub rounds_failed: Counter,
     /// The time of a round.
     pub round_seconds: Histogram,
+    /// Apps that are skipped because they lack minutes.
+    pub unchecked_apps: Level,
+    /// Partitions that the last round could not read.
+    pub unchecked_partitions: Level,
+    /// Partitions that have lost minutes that detection needs.
+    pub partitions_lacking_days: Level,
     /// Attempts to send a message.
     pub deliveries: Counter,
     /// Those that failed.
@@ -46,6 +52,21 @@ impl IncidentMetrics {
             rounds: metric(node, "evaluator_rounds", "Rounds in which this node checked all apps for incidents"),
             rounds_failed: metric(node, "evaluator_rounds_failed", "Rounds that failed, or had no minutes to read"),
             round_seconds: timing(node, "evaluator_round", "Duration of a round"),
+            unchecked_apps: metric(
+                node,
+                "evaluator_unchecked_apps",
+                "Apps that are skipped because they lack minutes, or 0 unless this node runs the evaluator",
+            ),
+            unchecked_partitions: metric(
+                node,
+                "evaluator_unchecked_partitions",
+                "Partitions that the last round could not read, or 0 unless this node runs the evaluator",
+            ),
+            partitions_lacking_days: metric(
+                node,
+                "evaluator_partitions_lacking_days",
+                "Partitions that have lost minutes that detection needs, or 0 unless this node runs the evaluator",
+            ),
             deliveries: metric(node, "deliveries", "Attempts to send a message to a receiver"),
             deliveries_failed: metric(node, "deliveries_failed", "Failed attempts to send a message to a receiver"),
             pending: metric(

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use cluster::environment::Tasks;
 use cluster::{Cluster, Offset, PartitionId, Target};
 use hourmark_aggregate::Aggregation;
+use hourmark_detect::Forgotten;
 use hourmark_limits::Workers;
 use hourmark_model::domain::{AppId, Hour};
 use hourmark_query::{CallError, LeaderReads, Partitions, Progress, ReadError, StoredReads};
@@ -174,6 +175,18 @@ impl StoredReads for StoreReads {
         let selection = selection.clone();
         let scan = move |reader: Reader| hourmark_store::scan_totals(&reader, &selection, last.as_ref());
         self.read(partition, |reader| self.scanners.run(None, move || scan(reader))).await
+    }
+
+    async fn forgotten(&self, partition: PartitionId, hour: Hour) -> Result<Option<Forgotten>, ReadError> {
+        self.read(partition, |reader| async move {
+            let before = hourmark_store::minutes_from(&reader);
+            if before <= hour {
+                return Ok(None);
+            }
+            let largest = self.scanners.run(None, move || hourmark_store::largest_in_minutes(&reader)).await?;
+            Ok(Some(Forgotten { before, largest }))
+        })
+        .await
     }
 
     async fn wait_consumed(

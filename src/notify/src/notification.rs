@@ -1,6 +1,6 @@
 //! Notifications, and the text and the link that all receivers get.
 
-use hourmark_detect::{Criterion, Finding, Incident, IncidentView, Problem, Symptom};
+use hourmark_detect::{Criterion, Finding, Incident, IncidentView, Notice, Problem, Symptom};
 use hourmark_model::domain::{AppId, EventTime, Minute};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -63,6 +63,9 @@ impl Entry {
         let mut url = format!("{}/", dashboard_url.trim_end_matches('/'));
         if event == Event::Test {
             view.finding.summary = "This is a test notification from Hourmark. No action is needed.".to_owned();
+        } else if let Some(notice) = &incident.finding.notice {
+            let is_of_cluster = !matches!(notice, Notice::NoTelemetry { .. });
+            url += &format!("#{}{}", if is_of_cluster { "view=cluster&" } else { "" }, time_range(&incident, now));
         } else {
             let app: String = byte_serialize(view.finding.app_id.as_bytes()).collect();
             url += &format!("#app={app}&{}", time_range(&incident, now));

@@ -64,6 +64,7 @@ pub(crate) fn mismatch(response: &LeaderResponse) -> Error {
         LeaderResponse::Summary { .. } | LeaderResponse::TooManyHours => "a summary",
         LeaderResponse::Apps(_) => "apps",
         LeaderResponse::Progress(_) => "progress",
+        LeaderResponse::Forgotten(_) => "expired minutes",
         LeaderResponse::Scan(_) | LeaderResponse::Series(_) => "a scan",
     };
     Error::Failed(format!("the leader's response does not match the query: it contains {kind}"))

@@ -50,7 +50,7 @@ pub struct Arguments {
     #[command(flatten)]
     output: Output,
     /// Exit with code 1 if a node is down or does not respond over HTTP, if a replica is missing or behind, if a
-    /// source is retrying or stopped, or if the nodes' Kafka mappings differ
+    /// source is retrying or stopped, if the nodes' Kafka mappings differ, or if the checks for incidents keep failing
     #[arg(long)]
     check: bool,
     /// Maximum time to wait for a response
@@ -263,6 +263,7 @@ impl Status {
             Err(error) => self.notification_warnings.push(format!("cannot get the state of notifications: {error}")),
         }
         self.notification_warnings.extend(self.notifications.iter().flat_map(receiver_view::warnings));
+        self.problems.extend(self.notifications.iter().flat_map(receiver_view::problems));
         self
     }
 

@@ -2,8 +2,8 @@
 
 use async_trait::async_trait;
 use futures::{StreamExt, stream};
-use hourmark_detect::{Error, Group, Page, Pages, Selection, Source};
-use hourmark_model::domain::{AppId, Label, Minute, Outcome, ResponseTime, Rollup, Route, SketchConfig};
+use hourmark_detect::{Error, Forgotten, Group, Page, Pages, Selection, Source};
+use hourmark_model::domain::{AppId, Hour, Label, Minute, Outcome, ResponseTime, Rollup, Route, SketchConfig};
 use hourmark_scan::{LabelFilter, RouteFilter, SeriesRollups, Spans, group_name};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -112,6 +112,14 @@ impl Source for Memory {
         }
         page.retain(|series| !series.rollups.is_empty());
         Ok(stream::iter([Ok(Page { series: page, undivided: None })]).boxed())
+    }
+
+    fn retained_from(&self) -> Hour {
+        Hour(0)
+    }
+
+    async fn forgotten(&self, _: u16, _: Hour) -> Result<Option<Forgotten>, Error> {
+        Ok(None)
     }
 
     async fn compute(&self, work: Box<dyn FnOnce() + Send>) {

@@ -5,6 +5,7 @@
 #[path = "../../examples/accuracy/memory.rs"]
 mod memory;
 mod messages;
+mod notices;
 mod objectives;
 
 use futures::FutureExt as _;

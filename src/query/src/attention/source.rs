@@ -2,6 +2,8 @@
 
 use crate::error::Error;
 use crate::execute::Query;
+use crate::leader::mismatch;
+use crate::read::message::{LeaderRequest, LeaderResponse};
 use crate::request::Consistency;
 use crate::response::AsOf;
 use crate::scan::accumulator::Reduction;
@@ -10,10 +12,11 @@ use async_trait::async_trait;
 use cluster_base::PartitionId;
 use cluster_base::environment::lock;
 use futures::{StreamExt as _, TryStreamExt as _};
-use hourmark_detect::{Page, Pages, Selection, Source};
-use hourmark_model::domain::{SketchConfig, slot_of};
+use hourmark_detect::{Forgotten, Page, Pages, Selection, Source};
+use hourmark_model::domain::{Hour, SketchConfig, slot_of};
 use hourmark_scan::LabelFilter;
 use std::sync::{Arc, Mutex};
+use tokio::time::Instant;
 
 /// The scans of one check.
 pub struct Scans {
@@ -69,6 +72,24 @@ impl Source for Scans {
             Page { series: page.series, undivided }
         };
         Ok(pages.map_ok(series).map_err(convert).boxed())
+    }
+
+    fn retained_from(&self) -> Hour {
+        let conditions = self.query.conditions();
+        conditions.minutes_from().unwrap_or_else(|| conditions.now().hour())
+    }
+
+    async fn forgotten(&self, partition: u16, hour: Hour) -> Result<Option<Forgotten>, hourmark_detect::Error> {
+        let deadline = Instant::now() + self.query.settings().read_timeout;
+        match self
+            .query
+            .call_leader(PartitionId(partition), LeaderRequest::Forgotten(hour), deadline)
+            .await
+            .map_err(convert)?
+        {
+            LeaderResponse::Forgotten(forgotten) => Ok(forgotten),
+            other => Err(convert(mismatch(&other))),
+        }
     }
 
     async fn compute(&self, work: Box<dyn FnOnce() + Send>) {

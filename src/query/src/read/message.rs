@@ -14,6 +14,7 @@ use super::scan_message::SeriesResponse;
 use crate::scan::accumulator::Reduction;
 use crate::state::Version;
 use bytes::Bytes;
+use hourmark_detect::Forgotten;
 use hourmark_model::domain::{AppId, Hour};
 use hourmark_scan::{AppSelection, HourSelection, PageSelection, SeriesSelection};
 use serde::de::DeserializeOwned;
@@ -64,6 +65,8 @@ pub enum LeaderRequest {
     Series(SeriesSelection, Reduction),
     /// A page of a scan, from feature level 9 on.
     Page(PageSelection, Reduction),
+    /// Which minutes have expired, if these include this hour. From feature level 11 on.
+    Forgotten(Hour),
 }
 
 /// A request for hours of an app.
@@ -106,6 +109,8 @@ pub enum LeaderResponse {
     Scan(ScanResponse),
     /// To [`LeaderRequest::Series`] and [`LeaderRequest::Page`].
     Series(SeriesResponse),
+    /// To [`LeaderRequest::Forgotten`].
+    Forgotten(Option<Forgotten>),
 }
 
 /// An hour in a response.

@@ -55,7 +55,7 @@ impl Summary {
 /// Each read also returns the state of the stored rollups that it saw.
 #[derive(Clone)]
 pub struct PartitionReader {
-    stored: Arc<dyn StoredReads>,
+    pub(super) stored: Arc<dyn StoredReads>,
     /// `None` for local reads.
     open: Option<Arc<dyn LeaderReads>>,
     pub(super) sketch: SketchConfig,

@@ -9,7 +9,8 @@
 
 use async_trait::async_trait;
 use cluster_base::{Offset, PartitionId};
-use hourmark_model::domain::AppId;
+use hourmark_detect::Forgotten;
+use hourmark_model::domain::{AppId, Hour};
 use hourmark_model::format::RESTORING_MESSAGE;
 use hourmark_scan::{
     AppHours, AppSelection, HourSelection, OpenSelection, OpenSeries, OpenWindows, PageSelection, StoredApps,
@@ -44,6 +45,11 @@ pub trait StoredReads: Send + Sync + 'static {
         _last: Option<AppId>,
     ) -> Result<StoredSeries, ReadError> {
         self.scan(partition, selection).await
+    }
+
+    /// Returns which minutes have expired, if these include `hour`. By default, none do.
+    async fn forgotten(&self, _partition: PartitionId, _hour: Hour) -> Result<Option<Forgotten>, ReadError> {
+        Ok(None)
     }
 
     /// Waits until the stored rows include everything up to `offset`. Returns `false` if they do not by the deadline.

@@ -63,6 +63,9 @@ impl PartitionReader {
             LeaderRequest::Progress => {
                 self.progress(partition).map(LeaderResponse::Progress).ok_or(ReadError::NoReplica)
             }
+            LeaderRequest::Forgotten(hour) => {
+                self.stored.forgotten(partition, hour).await.map(LeaderResponse::Forgotten)
+            }
             LeaderRequest::Scan(request) => {
                 let (selection, reduction) = request.into_series();
                 Ok(LeaderResponse::Scan(

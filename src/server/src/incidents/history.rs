@@ -75,6 +75,7 @@ pub async fn list_incidents(
             && incident.closure.is_none_or(|closure| {
                 !is_only_open && closure.ending != Ending::Withdrawn && closure.end > period.start
             })
+            && is_visible(incident, &caller)
             && filters.iter().any(|filter| filter.has(incident.finding.app.as_str()))
     };
     let state = incidents.state();
@@ -134,7 +135,12 @@ fn parse_id(path: Id) -> Result<IncidentId, Problem> {
 /// An incident outside the key's scope is not found, because `app_not_allowed` would name its app.
 fn find(incidents: &Incidents, caller: &Caller, id: IncidentId) -> Result<Json<IncidentView>, Problem> {
     let state = incidents.state();
-    let found = state.incident(id).filter(|incident| caller.0.check_app(incident.finding.app.as_str()).is_ok());
+    let found = state.incident(id).filter(|incident| is_visible(incident, caller));
     let incident = found.ok_or_else(|| Error::NotFound(format!("incident {id}")))?;
     Ok(Json(IncidentView::from(incident)))
+}
+
+/// A notice can name any app, so it needs a key for all apps.
+fn is_visible(incident: &Incident, caller: &Caller) -> bool {
+    caller.0.scope().is_none_or(|scope| incident.finding.notice.is_none() && scope.has(incident.finding.app.as_str()))
 }

@@ -12,6 +12,7 @@ mod key_ranges;
 mod page;
 pub mod scan;
 mod slices;
+pub mod usage;
 
 use super::error::{Error, damaged};
 use super::state::{Condition, Inner, PartitionState, Shared};

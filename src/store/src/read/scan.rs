@@ -77,7 +77,7 @@ impl Reader {
     }
 
     /// Returns cursors in the segments, and the first hour that has minutes. The caller holds the lock of `recent`.
-    fn segments(&self) -> (Cursors, Hour) {
+    pub(super) fn segments(&self) -> (Cursors, Hour) {
         let inner = self.shared.lock();
         (Cursors::new(Arc::clone(inner.segments.buckets())), inner.summary.minutes_from())
     }

@@ -123,6 +123,11 @@ impl Cursors {
         self.buckets.contains_key(&bucket)
     }
 
+    /// Returns the buckets that have segments, ascending.
+    pub fn buckets(&self) -> impl Iterator<Item = Bucket> {
+        self.buckets.keys().copied()
+    }
+
     /// Returns the cursors in the segments of a bucket.
     pub fn of(&mut self, bucket: Bucket) -> &mut [Cursor] {
         let Some(all) = self.buckets.get(&bucket) else { return &mut [] };

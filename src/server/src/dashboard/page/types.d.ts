@@ -105,6 +105,7 @@ interface Finding {
   on_all_routes?: boolean;
   deploy?: { version: string; first_seen: string; rollback?: boolean } | null;
   detail?: string;
+  notice?: string;
 }
 interface Incident extends Finding {
   until: string | null;
@@ -192,6 +193,7 @@ interface NotificationHealth {
   receivers: number;
   failing: { name: string; since: string; pending: number; error: string }[];
   muted: boolean;
+  detection?: { detail: string }[];
 }
 interface QuarantineResponse {
   entries: { partition: number; offset: number; events: number; bytes: number; reason: string }[];

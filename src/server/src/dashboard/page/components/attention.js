@@ -15,7 +15,8 @@ const PROBLEMS = {
 };
 
 /** A newer node may report a problem that this page does not know. @param {Finding} finding */
-export function problemOf({ problem }) {
+export function problemOf({ problem, notice }) {
+  if (notice) return { ...PROBLEMS.silent, label: notice === "no_telemetry" ? "No telemetry" : "Not checked" };
   return PROBLEMS[problem] ?? { label: problem, tone: "warn", sign: "alert" };
 }
 
@@ -59,7 +60,7 @@ export function findingRow(finding, when, href) {
     `li.${problemOf(finding).tone}`,
     {},
     problemChip(finding),
-    h("a.app", { href: href(app, "", { label: "" }) }, nameText(app)),
+    h("a.app", { href: href(finding.notice ? "" : app, "", { label: "" }) }, nameText(app)),
     h("p.evidence", {}, h("b", {}, visibleName(detail)), isDiluted && h("span", {}, " (whole app)"), explanation(finding, href)),
     h("p.since", {}, when),
   );

@@ -2,7 +2,7 @@
 
 import { get, getOptional, unless } from "../api.js";
 import { h } from "../components/dom.js";
-import { bytes, compact, counted, moment, whole } from "../components/format.js";
+import { bytes, compact, counted, moment, sentence, visibleName, whole } from "../components/format.js";
 import { amount, card, head, message, nameText, pageHeading, statusText, table, tile } from "../components/widgets.js";
 import { csvButton } from "../download.js";
 
@@ -162,7 +162,7 @@ function sourcesCard(sources, { nodes }) {
 }
 
 /** @param {NotificationHealth} health */
-function notificationsCard({ receivers, failing, muted, open_incidents: open }) {
+function notificationsCard({ receivers, failing, muted, detection = [], open_incidents: open }) {
   const heads = [head("Receiver", "name"), head("Failing since", "text"), head("Pending"), head("Error", "text")];
   const rows = failing.map(({ name, since, pending, error }) =>
     h(
@@ -180,6 +180,7 @@ function notificationsCard({ receivers, failing, muted, open_incidents: open }) 
     failing.length > 0 && statusText("bad", `${counted(failing.length, "receiver")} failing`),
     h("p.remark", {}, `${counted(receivers, "receiver")}, ${counted(open, "open incident")}.`, advice),
     muted && h("p.remark.warn", {}, "All notifications are muted. To resume, run ", h("code", {}, "hourmark notify unmute --all"), "."),
+    detection.map(({ detail }) => h("p.remark.warn", {}, sentence(visibleName(detail)))),
     failing.length > 0 && table("Failing receivers", heads, rows),
   );
 }

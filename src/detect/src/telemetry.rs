@@ -1,0 +1,130 @@
+//! Turns the silence of most apps into one notice.
+//!
+//! Each app still gets its incident, which remembers the app's usual traffic for however long the silence lasts. That incident is a
+//! *part* of the notice, and is announced only if it outlasts the notice.
+
+use crate::evaluator::Change;
+use crate::history::LASTING_MINUTES;
+use crate::incident::{Closure, Criterion, Ending, Finding, Incident};
+use crate::known::Known;
+use crate::notice::Notice;
+use crate::reader::{Reader, spans};
+use crate::source::Selection;
+use futures::StreamExt as _;
+use hourmark_model::domain::{EventTime, MS_PER_MINUTE, Minute};
+use hourmark_scan::AppFilter;
+
+/// Fewer silent apps are better named in a page each.
+const APPS_MIN: usize = 3;
+
+/// An app was steady if it had events in most of so many minutes.
+const STEADY_MINUTES: u32 = 5;
+
+/// A silence belongs to a notice if it began at most so many minutes later. It may seem [`STEADY_MINUTES`] earlier in a quiet app.
+const LATER_MINUTES: u32 = 2;
+
+/// The shortest time in which an app must have had no events to count as stopped.
+const STOPPED_MS_MIN: u64 = 20_000;
+
+/// Until a silence is this old, the other apps may only seem to have stopped, because their senders hold events back.
+const CERTAIN_MINUTES: f64 = 2.5;
+
+/// For so long after a notice has closed, the incidents of apps that have returned can still recover without being announced.
+const RECOVERY_MS: u64 = 10 * MS_PER_MINUTE;
+
+impl Reader<'_> {
+    /// Adds a notice before the findings if most apps have stopped together. While that is not certain, removes their findings instead.
+    pub async fn notice_common_silence(&self, apps: &[AppFilter], findings: &mut Vec<Finding>) {
+        let new = findings
+            .iter()
+            .filter(|finding| finding.is_dead() && notice_of(&self.known.incidents, finding, self.now.0).is_none());
+        let mut starts: Vec<Minute> = new.map(|finding| finding.start).collect();
+        starts.sort_unstable();
+        let Some(&start) = starts.get(starts.len() / 2) else { return };
+        let (stopped, steady) = self.census(apps, start.0).await;
+        if stopped < APPS_MIN || 2 * stopped <= steady {
+            return;
+        }
+        if (starts.len() >= APPS_MIN && 2 * starts.len() > steady) || self.now.since(start.0) >= CERTAIN_MINUTES {
+            findings.insert(0, Notice::NoTelemetry { stopped, steady }.into_finding(start));
+        } else {
+            findings.retain(|finding| !is_simultaneous(finding, start));
+        }
+    }
+
+    /// Returns whether a part of a notice has outlasted it, and must be announced by itself.
+    pub fn has_outlasted(&self, part: &Incident) -> bool {
+        let Some(notice) = self.known.incidents.iter().find(|other| Some(other.id) == part.part_of) else {
+            return true;
+        };
+        notice.closure.is_some_and(|Closure { end, closed, .. }| {
+            (part.finding.is_dead() && end.0 <= self.now.ago(LASTING_MINUTES)) || self.now.0.0 >= closed.0 + RECOVERY_MS
+        })
+    }
+
+    /// Returns how many apps have stopped at about `start`, and how many were steady before it.
+    async fn census(&self, apps: &[AppFilter], start: u32) -> (usize, usize) {
+        let latest = Minute::at(EventTime(self.now.0.0 - STOPPED_MS_MIN)).0;
+        let recent = self.now.ago(1).max(start + 1).min(latest).max(start)..self.now.end();
+        let before = (start - 1 - STEADY_MINUTES..start - 1).map(|minute| minute..minute + 1);
+        let periods: Vec<_> = before.chain([recent]).collect();
+        let mut pages = self.survey(Selection::new(apps.to_vec(), spans(&periods)));
+        let mut stopped = 0;
+        let mut steady = 0;
+        while let Some((_, page)) = pages.next().await {
+            for series in page.series.iter().filter(|series| self.is_checked(&series.app)) {
+                let is_sending = series.of(periods.len() - 1).is_some();
+                if 2 * (series.rollups.len() - usize::from(is_sending)) > STEADY_MINUTES as usize {
+                    steady += 1;
+                    stopped += usize::from(!is_sending);
+                }
+            }
+        }
+        (stopped, steady)
+    }
+}
+
+/// Makes new incidents parts of their notice, and closes each notice once half of its parts have closed.
+pub fn group(changes: &mut Vec<Change>, known: &Known, at: EventTime) {
+    let all = known.incidents.iter().chain(changes.iter().map(Change::incident));
+    let notices: Vec<Incident> = all.filter(|incident| is_notice(incident)).cloned().collect();
+    for change in changes.iter_mut() {
+        if let Change::Opened(incident) = change {
+            incident.part_of = notice_of(&notices, &incident.finding, at).map(|notice| notice.id);
+        }
+    }
+    for notice in known.incidents.iter().filter(|incident| is_notice(incident) && incident.closure.is_none()) {
+        let parts = || known.incidents.iter().filter(|incident| incident.part_of == Some(notice.id));
+        let closures: Vec<Closure> = parts().filter_map(|part| part.closure).collect();
+        if 2 * closures.len() < parts().count() {
+            continue;
+        }
+        let returns = closures.iter().filter_map(|closure| match closure.ending {
+            Ending::Recovered => Some(closure.end),
+            Ending::Withdrawn => Some(Minute::at(closure.closed)),
+            Ending::Dismissed | Ending::Expired | Ending::Superseded => None,
+        });
+        let (end, ending) = returns.max().map_or((Minute::at(at), Ending::Expired), |end| (end, Ending::Recovered));
+        changes.push(Change::Closed(Incident { closure: Some(Closure { end, closed: at, ending }), ..notice.clone() }));
+    }
+}
+
+/// Returns the notice that accounts for a finding.
+fn notice_of<'a>(incidents: &'a [Incident], finding: &Finding, at: EventTime) -> Option<&'a Incident> {
+    incidents.iter().find(|notice| {
+        is_notice(notice)
+            && is_simultaneous(finding, notice.finding.start)
+            && notice.closure.is_none_or(|closure| at.0 < closure.closed.0 + RECOVERY_MS)
+    })
+}
+
+fn is_notice(incident: &Incident) -> bool {
+    matches!(incident.finding.notice, Some(Notice::NoTelemetry { .. }))
+}
+
+/// Returns whether a finding is about traffic that went missing at about `start`.
+fn is_simultaneous(finding: &Finding, start: Minute) -> bool {
+    matches!(finding.criterion, Criterion::Traffic { .. })
+        && finding.notice.is_none()
+        && (start.0 - STEADY_MINUTES..=start.0 + LATER_MINUTES).contains(&finding.start.0)
+}
