@@ -115,6 +115,10 @@ pub struct ReceiverList {
     pub receivers: Vec<ReceiverStatus>,
     /// The active mutes.
     pub mutes: Vec<Mute>,
+    /// The alerts of a removed PagerDuty receiver that may still be open there. Present only if there are any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub unresolved_alerts: Option<u64>,
 }
 
 /// A receiver, without its secrets.

@@ -175,7 +175,7 @@ impl Check<'_> {
 
     async fn follow(&self, incident: &mut Incident) {
         // A check cannot judge an incident that a node with a faster clock has opened in its future.
-        if incident.finding.start.0 >= self.reader.now.end() {
+        if incident.finding.start.0 >= self.reader.now.end() || incident.awaits_scope(self.reader.now.0) {
             return;
         }
         let app = incident.finding.app.clone();
@@ -285,7 +285,10 @@ impl Check<'_> {
             && incident.finding.cause.is_none()
             && suspicion.problem != Problem::Silent;
         let scope = suspicion.scope.as_ref();
-        may_be_explained || incident.lacks_other_traffic(scope) || incident.is_exceeded_by(scope, suspicion.excess)
+        may_be_explained
+            || incident.scope_erased.is_some()
+            || incident.lacks_other_traffic(scope)
+            || incident.is_exceeded_by(scope, suspicion.excess)
     }
 
     /// Examines the suspicions about one problem: the whole app, then its routes, and then its labels.
@@ -310,12 +313,16 @@ impl Check<'_> {
         let now = self.reader.now;
         let mut burns = self.reader.burns(self.apps).await;
         for incident in followed {
+            let may_close = !incident.awaits_scope(now.0);
             let finding = &mut incident.finding;
             if finding.problem != Problem::Burning || !self.reader.is_checked(&finding.app) {
                 continue;
             }
             let key = (finding.app.clone(), finding.objective_key());
-            let ending = self.reader.follow_burn(finding, burns.get(&key));
+            let ending = self
+                .reader
+                .follow_burn(finding, burns.get(&key))
+                .filter(|ending| may_close || *ending != Ending::Recovered);
             if ending != Some(Ending::Superseded) {
                 burns.remove(&key);
             }

@@ -3,7 +3,7 @@
 use crate::check::{Effort, Report, check};
 use crate::forgotten;
 use crate::history::LASTING_MINUTES;
-use crate::incident::{Closure, Ending, Finding, Incident};
+use crate::incident::{Closure, Ending, Finding, Group, Incident};
 use crate::known::Known;
 use crate::notice::Notice;
 use crate::source::{Error, Source};
@@ -181,6 +181,12 @@ fn revise(incident: Incident, mut finding: Finding, at: EventTime) -> Vec<Change
     if let Some(peak) = incident.finding.peak.filter(|_| incident.finding.measured() == finding.measured()) {
         finding.keep_peak(peak);
     }
+    // The erased events are in `(other)`, where no new ones will follow.
+    let is_rediscovered = incident.scope_erased.is_some() && !finding.scope.as_ref().is_some_and(Group::is_other);
+    if is_rediscovered && !is_exceeded {
+        let finding = Finding { start, began_earlier, ..finding };
+        return vec![Change::Updated(Incident { finding, scope_erased: None, ..incident })];
+    }
     if !is_exceeded {
         if incident.finding.cause.is_some() || finding.cause.is_none() {
             return Vec::new();
@@ -193,5 +199,5 @@ fn revise(incident: Incident, mut finding: Finding, at: EventTime) -> Vec<Change
     }
 
     let finding = Finding { start, began_earlier, ..finding };
-    vec![Change::Escalated(Incident { announced_excess: finding.excess, finding, ..incident })]
+    vec![Change::Escalated(Incident { announced_excess: finding.excess, finding, scope_erased: None, ..incident })]
 }

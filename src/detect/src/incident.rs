@@ -15,6 +15,9 @@ use utoipa::ToSchema;
 /// A problem is much worse if it has this many times the affected requests.
 pub const ESCALATION_FACTOR: f64 = 4.0;
 
+/// How long new events may take to show a problem again whose route or label was erased.
+const REDISCOVERY_MS: u64 = 10 * 60_000;
+
 /// A finding that the cluster has recorded. Each [`Subject`] has at most one open incident.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Incident {
@@ -34,6 +37,12 @@ pub struct Incident {
     /// The notice that is announced in its place.
     #[serde(skip)]
     pub part_of: Option<IncidentId>,
+    /// When an erasure removed its scope, unless a new finding has given it another one.
+    #[serde(skip)]
+    pub scope_erased: Option<EventTime>,
+    /// How many escalations were announced.
+    #[serde(skip)]
+    pub escalations: u32,
 }
 
 /// What a finding is about. A new finding revises the open incident with the same subject.
@@ -240,7 +249,14 @@ impl Incident {
             closure: None,
             remedy: None,
             part_of: None,
+            scope_erased: None,
+            escalations: 0,
         }
+    }
+
+    /// Returns whether it has just lost its scope. Its whole app may look healthy although the problem goes on, so it must not close yet.
+    pub(crate) fn awaits_scope(&self, now: EventTime) -> bool {
+        self.scope_erased.is_some_and(|erased| now.0 < erased.0 + REDISCOVERY_MS)
     }
 
     /// Returns whether it is about the missing traffic of a part of its app, and `scope` is not that part.
@@ -332,6 +348,14 @@ impl Finding {
             .then(self.is_slow_burn.cmp(&other.is_slow_burn))
             .then(other.excess.total_cmp(&self.excess))
             .then_with(|| self.app.cmp(&other.app))
+    }
+}
+
+impl Group {
+    /// Returns whether it collects the events of erased or surplus names.
+    pub(crate) fn is_other(&self) -> bool {
+        let (Group::Route(value) | Group::Label(Label { value, .. })) = self;
+        value.as_str() == LabelValue::OTHER
     }
 }
 

@@ -48,7 +48,7 @@ pub use incident::{
 };
 pub use known::Known;
 pub use notice::Notice;
-pub use objective::{Objective, ObjectiveTarget};
+pub use objective::{Objective, ObjectiveTarget, fingerprint};
 pub use reading::Reading;
 pub use screen::RECENT_MINUTES;
 pub use source::{Error, Page, Pages, Selection, Source};

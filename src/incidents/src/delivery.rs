@@ -1,6 +1,8 @@
-//! Sends the notifications of one receiver, in order and at least once: a notification leaves the outbox only after it was sent.
+//! Sends the notifications of one receiver, at least once: a notification leaves the outbox only after it was sent. They are sent in
+//! order, except to a [pager](State::next_for_pager).
 
 use crate::handle::Incidents;
+use crate::outbox::PagerStep;
 use crate::state::{Receiver, State};
 use crate::views::NO_DESTINATION;
 use cluster::environment::Backoff;
@@ -8,6 +10,7 @@ use cluster::planted;
 use hourmark_detect::IncidentId;
 use hourmark_metrics::IncidentMetrics;
 use hourmark_notify::{Destination, Notification, SendError};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -15,8 +18,10 @@ use tokio::time::{Instant, sleep};
 
 /// The least time between two messages, which is Slack's rate limit.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
-/// How late a receiver that has recovered may get its notifications. It also limits `Retry-After`.
+/// How late a receiver that has recovered may get its notifications.
 const PAUSE_MAX: Duration = Duration::from_mins(1);
+/// A wrong `Retry-After` must not silence a pager for long.
+const RETRY_AFTER_MAX: Duration = Duration::from_mins(15);
 
 /// The task of one receiver.
 struct Delivery {
@@ -29,6 +34,10 @@ struct Delivery {
     repeated: Option<IncidentId>,
     /// The size of batches from a rejection until the outbox is empty.
     reduced_batch_max: Option<usize>,
+    /// The sequence number after the last batch. A retry ends there too, so that a webhook can recognize it by its ID.
+    attempted_end: u64,
+    /// The sequence numbers of the pages that were sent out of turn. A new leader sends them again.
+    sent_early: BTreeSet<u64>,
 }
 
 /// Serves the receiver with this ID until it is removed. `is_evaluating` says whether the last round has succeeded.
@@ -40,6 +49,8 @@ pub async fn deliver(incidents: Incidents, metrics: IncidentMetrics, is_evaluati
         repeat_at: Instant::now(),
         repeated: None,
         reduced_batch_max: None,
+        attempted_end: 0,
+        sent_early: BTreeSet::new(),
     };
     let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
     let mut pause = PAUSE_MIN;
@@ -56,7 +67,7 @@ pub async fn deliver(incidents: Incidents, metrics: IncidentMetrics, is_evaluati
         if receiver.failure.is_none() {
             tracing::warn!(receiver = %name, error = %error.message, "cannot deliver notifications");
         }
-        pause = backoff.next_wait().max(error.retry_after.unwrap_or_default()).min(PAUSE_MAX);
+        pause = backoff.next_wait().max(error.retry_after.unwrap_or_default()).min(RETRY_AFTER_MAX);
     }
 }
 
@@ -71,19 +82,45 @@ impl Delivery {
             self.commit(receiver, 0, &outcome).await;
             return outcome;
         };
-        let batch = state.batch(receiver, self.reduced_batch_max.unwrap_or(destination.batch_max()));
+        if matches!(destination, Destination::PagerDuty { .. }) {
+            return self.page(state, receiver, destination).await;
+        }
+        let mut batch = state.batch(receiver, self.reduced_batch_max.unwrap_or(destination.batch_max()));
+        if matches!(destination, Destination::Webhook { .. }) && self.attempted_end > receiver.queue.start {
+            batch.truncate((self.attempted_end - receiver.queue.start) as usize);
+        }
         if batch.is_empty() {
             self.reduced_batch_max = None;
             return self.repeat(state, receiver, destination).await;
         }
         let end = receiver.queue.start + batch.len() as u64;
+        self.attempted_end = end;
         if planted::has("acknowledges-before-sending") {
             self.commit(receiver, end, &Ok(())).await;
         }
         self.send(receiver, destination, &batch, end).await
     }
 
-    /// Sends a heartbeat, or the next part of the open incidents, if that is due.
+    async fn page(&mut self, state: &State, receiver: &Receiver, destination: &Destination) -> Result<(), SendError> {
+        self.sent_early.retain(|sequence| receiver.queue.contains(sequence));
+        let sequence = match state.next_for_pager(receiver, &self.sent_early) {
+            None => return Ok(()),
+            Some(PagerStep::Send(sequence)) => sequence,
+            Some(PagerStep::DiscardBefore(end)) => {
+                self.persist(|state| _ = state.dequeue(receiver.id, end)).await;
+                return Ok(());
+            }
+        };
+        let batch = [state.outbox[&receiver.outbox_key(sequence)].clone()];
+        let end = if sequence == receiver.queue.start { sequence + 1 } else { 0 };
+        let outcome = self.send(receiver, destination, &batch, end).await;
+        if outcome.as_ref().err().is_none_or(|error| error.is_rejected) {
+            self.sent_early.insert(sequence);
+        }
+        outcome
+    }
+
+    /// Sends a heartbeat, or the next part of the repeated incidents, if that is due.
     async fn repeat(&mut self, state: &State, receiver: &Receiver, destination: &Destination) -> Result<(), SendError> {
         let Some(interval) = destination.repeat_interval() else { return Ok(()) };
         let is_heartbeat = matches!(destination, Destination::Heartbeat { .. });
@@ -91,7 +128,7 @@ impl Delivery {
         if Instant::now() < self.repeat_at || (is_heartbeat && !is_evaluating) {
             return Ok(());
         }
-        let batch = state.repeats(receiver.id, self.repeated, destination.batch_max());
+        let batch = state.repeats(receiver, self.repeated, destination.batch_max(), self.incidents.now());
         // A leader that is cut off does not step down, but its rounds fail. It must not repeat incidents that its successor has closed.
         if !is_evaluating && !batch.is_empty() && !self.incidents.confirm_state().await {
             return Ok(());
@@ -106,7 +143,7 @@ impl Delivery {
         Ok(())
     }
 
-    /// `end` is the sequence number after the batch, or 0 if the batch is not from the outbox.
+    /// `end` is the sequence number after the batch, or 0 if the batch is not from the front of the outbox.
     async fn send(
         &mut self,
         receiver: &Receiver,
@@ -123,11 +160,14 @@ impl Delivery {
         outcome
     }
 
-    /// Retries for as long as this node leads, because giving up would send the batch again.
     async fn commit(&self, receiver: &Receiver, end: u64, outcome: &Result<(), SendError>) {
         let now = self.incidents.now();
-        while let Err(error) = self.incidents.change(|state| state.record_attempt(receiver.id, end, outcome, now)).await
-        {
+        self.persist(|state| state.record_attempt(receiver.id, end, outcome, now)).await;
+    }
+
+    /// Retries for as long as this node leads, because giving up would send the batch again.
+    async fn persist(&self, transition: impl Fn(&mut State) + Send + Sync) {
+        while let Err(error) = self.incidents.change(&transition).await {
             tracing::debug!(%error, "cannot record a delivery at the moment");
             sleep(PAUSE_MIN).await;
         }

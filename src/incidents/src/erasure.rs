@@ -1,80 +1,221 @@
-//! Removes the incidents that name an erased app, route or label value. No I/O.
+//! Removes erased apps, routes and label values from the records. No I/O.
 //!
-//! Their notifications are still sent, without the erased names. Otherwise a receiver would keep such an incident open forever.
+//! - An open incident that loses a route or a label stays open without it. Otherwise its problem would be found again, and page again.
+//! - Any other incident with an erased name is removed. Its notifications are still sent without the name, or a receiver would keep it open.
+//! - A round that overlaps an erasure may have read the erased names. Each erasure leaves a [`Trace`], which removes them from that round.
 
 use crate::state::{State, Tracked};
-use hourmark_detect::{Closure, Ending, Finding, Group, Incident};
-use hourmark_model::domain::{AppId, ErasedSeries, EventTime, Hour, LabelName, LabelValue, Minute, Route, Selection};
+use hourmark_detect::{Change, Closure, Criterion, Deploy, Ending, Group, Incident, Notice, Watch, fingerprint};
+use hourmark_model::domain::{AppId, ErasedSeries, EventTime, Hour, Label, LabelName, Minute, Selection};
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
 /// The name of the counter of erasures.
 const ERASURES: &str = "erasures";
 
+/// The next round removes the traces. This limit applies while there are no rounds.
+pub const TRACES_MAX: u64 = 2000;
+
+/// The trace of an erasure of more apps stands for all apps.
+const TRACED_APPS_MAX: usize = 100;
+
+/// The fingerprints of what an erasure has selected. It is stored with postcard, and may match more than the erasure did.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub struct Trace {
+    /// Of whole names, or of one prefix.
+    apps: BTreeSet<u32>,
+    prefix_bytes: Option<usize>,
+    /// No later hours were erased.
+    end: Hour,
+    /// Of the route, of the label's value, or of the label's name. `None` if whole apps were erased.
+    series: Option<u32>,
+}
+
 impl State {
-    /// Returns a number that grows with each erasure. A round that began before one may have read the erased names.
+    /// Returns a number that grows with each erasure.
     pub fn erasures(&self) -> u64 {
         self.counters.get(ERASURES).copied().unwrap_or(0)
     }
 
-    /// Returns how many incidents an erasure would remove, including those that only a pending notification still has.
+    /// Returns how many incidents an erasure would remove or change, including those that only a pending notification still has.
     pub fn count_erased(&self, selection: &Selection, series: Option<&ErasedSeries>, now: EventTime) -> u64 {
-        let recorded = self.incidents.values().map(|tracked| &tracked.incident);
-        let pending = self.outbox.values().map(|notification| &notification.incident);
-        let named = pending.filter(|incident| **incident != without_names(incident, series));
-        let erased = recorded.chain(named).filter(|incident| is_selected(incident, selection, series, now));
+        let all = self.incidents().chain(self.outbox.values().map(|notification| &notification.incident));
+        let erased = all.filter(|incident| without_erased(incident, selection, series, now).is_some());
         erased.map(|incident| incident.id).collect::<BTreeSet<_>>().len() as u64
     }
 
     /// Always writes, so that it cannot succeed on an outdated state that lacks an incident.
     pub(crate) fn erase(&mut self, selection: &Selection, series: Option<&ErasedSeries>, now: EventTime) {
-        let erasures = self.erasures() + 1;
-        self.counters.put(ERASURES, erasures);
-        let is_erased = |incident: &Incident| is_selected(incident, selection, series, now);
-        let closure = Some(Closure { end: Minute::at(now), closed: now, ending: Ending::Expired });
+        let number = self.erasures() + 1;
+        self.counters.put(ERASURES, number);
+        self.traces.put(&trace_key(number), Trace::of(selection, series));
+        self.traces.delete(&trace_key(number.saturating_sub(TRACES_MAX)));
+        if series.is_none() {
+            self.set_watch(without_apps(self.watch(), |app| selection.next_hours(app.as_str(), Hour(0)).is_some()));
+        }
         for (key, Tracked { incident, .. }) in self.incidents.rows().iter() {
-            if is_erased(incident) && !self.is_commit_full() {
-                self.close(&Incident { closure, ..without_names(incident, series) }, now);
+            let Some(rest) = without_erased(incident, selection, series, now).filter(|_| !self.is_commit_full()) else {
+                continue;
+            };
+            if rest.finding.notice.is_some() || (series.is_some() && rest.closure.is_none() && can_be_followed(&rest)) {
+                self.incidents.update(key, |tracked| tracked.incident = rest);
+            } else {
+                let closure = Some(Closure { end: Minute::at(now), closed: now, ending: Ending::Expired });
+                self.close(&Incident { closure, ..rest }, now);
                 self.incidents.delete(key);
             }
         }
         for (key, notification) in self.outbox.rows().iter() {
-            if is_erased(&notification.incident) && !self.is_commit_full() {
-                self.outbox.update(key, |stored| stored.incident = without_names(&stored.incident, series));
+            if let Some(rest) =
+                without_erased(&notification.incident, selection, series, now).filter(|_| !self.is_commit_full())
+            {
+                self.outbox.update(key, |stored| stored.incident = rest);
+            }
+        }
+    }
+
+    /// Records a round that began when [`State::erasures`] was `erasures`, without the names that were erased since.
+    pub(crate) fn record_round(&mut self, changes: &[Change], watch: &Watch, erasures: u64, now: EventTime) {
+        // An older node leaves no trace.
+        let trace = |number| self.traces.get(&trace_key(number)).cloned().unwrap_or_else(Trace::of_everything);
+        let traces: Vec<Trace> = (erasures + 1..=self.erasures()).map(trace).collect();
+        let is_erased = |app: &AppId| traces.iter().any(|trace| trace.series.is_none() && trace.has_app(app));
+        self.set_watch(without_apps(watch.clone(), is_erased));
+        let mut changes = changes.to_vec();
+        changes.retain_mut(|change| traces.iter().all(|trace| trace.redact(change, now)));
+        self.apply(&changes, now);
+        for (key, _) in self.traces.rows().range(..=trace_key(erasures)) {
+            if !self.is_commit_full() {
+                self.traces.delete(key);
             }
         }
     }
 }
 
-fn is_selected(incident: &Incident, selection: &Selection, series: Option<&ErasedSeries>, now: EventTime) -> bool {
-    let finding = &incident.finding;
-    let end = incident.closure.map_or(Hour(now.hour().0 + 1), |closure| closure.end.next_hour());
-    let hours = finding.start.hour()..end.max(Hour(finding.start.hour().0 + 1));
-    selection.overlaps(finding.app.as_str(), &hours) && series.is_none_or(|series| names(incident, series))
-}
-
-fn names(incident: &Incident, series: &ErasedSeries) -> bool {
-    let finding = &incident.finding;
-    let has_route = |route: &Route| series.has_route(route.as_str().as_bytes());
-    let has_label = |name: &str, value: &LabelValue| series.has_label(name.as_bytes(), value.as_str().as_bytes());
-    let has_group = |group: &Group| match group {
-        Group::Route(route) => has_route(route),
-        Group::Label(label) => has_label(label.name.as_str(), &label.value),
-    };
-    finding.scope.iter().chain(&finding.cause).any(has_group)
-        || finding.route.as_ref().is_some_and(has_route)
-        || finding.deploy.iter().chain(&incident.remedy).any(|deploy| has_label(LabelName::VERSION, &deploy.version))
-}
-
-/// Removes all routes and labels, and also the app unless only some of its series are erased.
-fn without_names(incident: &Incident, series: Option<&ErasedSeries>) -> Incident {
-    let Finding { problem, start, criterion, current, usual, .. } = incident.finding;
-    let app = match series {
-        Some(_) => incident.finding.app.clone(),
-        None => AppId::new("(erased)").expect("the name is valid"),
-    };
-    Incident {
-        finding: Finding { current, usual, ..Finding::new(app, problem, start, criterion) },
-        remedy: None,
-        ..*incident
+impl Trace {
+    fn of(selection: &Selection, series: Option<&ErasedSeries>) -> Trace {
+        let series = series.map(|series| match series {
+            ErasedSeries::Route(value) | ErasedSeries::Value(Label { value, .. }) => fingerprint(value.as_str()),
+            all_values => fingerprint(all_values.label_name().unwrap_or_default()),
+        });
+        match selection {
+            Selection::Named(apps) => {
+                let end = apps.values().flatten().map(|hours| hours.end).max().unwrap_or_default();
+                if apps.len() > TRACED_APPS_MAX {
+                    return Trace { end, series, ..Trace::of_everything() };
+                }
+                Trace {
+                    apps: apps.keys().map(|app| fingerprint(app.as_str())).collect(),
+                    prefix_bytes: None,
+                    end,
+                    series,
+                }
+            }
+            Selection::Prefix(prefix, hours) => {
+                Trace { apps: [fingerprint(prefix)].into(), prefix_bytes: Some(prefix.len()), end: hours.end, series }
+            }
+            Selection::Expired(_) => Trace::of_everything(),
+        }
     }
+
+    fn of_everything() -> Trace {
+        Trace::of(&Selection::Prefix(String::new(), Hour(0)..Hour(u32::MAX)), None)
+    }
+
+    fn has_app(&self, app: &AppId) -> bool {
+        let name = app.as_str();
+        name.get(..self.prefix_bytes.unwrap_or(name.len())).is_some_and(|text| self.apps.contains(&fingerprint(text)))
+    }
+
+    /// Removes its names from a change. Returns false if the change has to be left to the next round.
+    fn redact(&self, change: &mut Change, now: EventTime) -> bool {
+        let is_opening = matches!(change, Change::Opened(_));
+        let (Change::Opened(incident)
+        | Change::Escalated(incident)
+        | Change::Updated(incident)
+        | Change::Closed(incident)) = change;
+        if let Some(notice) = &mut incident.finding.notice {
+            remove_apps(notice, |app| self.series.is_none() && self.has_app(app));
+            return true;
+        }
+        if !self.has_app(&incident.finding.app) || incident.finding.start.hour() >= self.end {
+            return true;
+        }
+        let Some(series) = self.series else { return false };
+        let is_erased = |group: &Group| match group {
+            Group::Route(route) => fingerprint(route.as_str()) == series,
+            Group::Label(label) => [label.name.as_str(), label.value.as_str()].map(fingerprint).contains(&series),
+        };
+        // The round may have missed the events of an erased scope, and have taken that for the end of the incident.
+        let is_reliable = is_opening || !incident.finding.scope.as_ref().is_some_and(is_erased);
+        remove_groups(incident, is_erased, now);
+        is_reliable && can_be_followed(incident)
+    }
+}
+
+fn trace_key(number: u64) -> String {
+    format!("{number:016x}")
+}
+
+/// The missing traffic of an erased route leaves nothing to check.
+fn can_be_followed(incident: &Incident) -> bool {
+    incident.scope_erased.is_none() || !matches!(incident.finding.criterion, Criterion::Traffic { .. })
+}
+
+/// Returns an incident without what an erasure selects; `None` if it has nothing of that.
+fn without_erased(
+    incident: &Incident,
+    selection: &Selection,
+    series: Option<&ErasedSeries>,
+    now: EventTime,
+) -> Option<Incident> {
+    let first = incident.finding.start.hour();
+    let end = incident.closure.map_or(Hour(now.hour().0 + 1), |closure| closure.end.next_hour());
+    let is_selected = |app: &AppId| selection.overlaps(app.as_str(), &(first..end.max(Hour(first.0 + 1))));
+    if incident.finding.notice.is_none() && !is_selected(&incident.finding.app) {
+        return None;
+    }
+    let mut rest = incident.clone();
+    if let Some(notice) = &mut rest.finding.notice {
+        remove_apps(notice, |app| series.is_none() && is_selected(app));
+    } else if let Some(series) = series {
+        let is_erased = |group: &Group| match group {
+            Group::Route(route) => series.has_route(route.as_str().as_bytes()),
+            Group::Label(label) => series.has_label(label.name.as_str().as_bytes(), label.value.as_str().as_bytes()),
+        };
+        remove_groups(&mut rest, is_erased, now);
+    } else {
+        remove_groups(&mut rest, |_| true, now);
+        rest.finding.app = AppId::new("(erased)").expect("the name is valid");
+    }
+    (rest != *incident).then_some(rest)
+}
+
+fn remove_groups(incident: &mut Incident, is_erased: impl Fn(&Group) -> bool, now: EventTime) {
+    let finding = &mut incident.finding;
+    if finding.scope.as_ref().is_some_and(&is_erased) {
+        finding.objective = matches!(finding.criterion, Criterion::Budget { .. }).then(|| finding.objective_key());
+        finding.scope = None;
+        incident.scope_erased = Some(now);
+    }
+    finding.cause.take_if(|cause| is_erased(cause));
+    finding.route.take_if(|route| is_erased(&Group::Route(route.clone())));
+    finding.of_route &= finding.route.is_some();
+    let has_version = |deploy: &mut Deploy| {
+        is_erased(&Group::Label(Label { name: LabelName::version(), value: deploy.version.clone() }))
+    };
+    finding.deploy.take_if(has_version);
+    incident.remedy.take_if(has_version);
+}
+
+fn remove_apps(notice: &mut Notice, is_erased: impl Fn(&AppId) -> bool) {
+    if let Notice::Apps { names, .. } = notice {
+        names.retain(|app| !is_erased(app));
+    }
+}
+
+fn without_apps(mut watch: Watch, is_erased: impl Fn(&AppId) -> bool) -> Watch {
+    watch.lapses.iter_mut().for_each(|lapse| remove_apps(&mut lapse.notice, &is_erased));
+    watch.forgotten.values_mut().for_each(|lost| lost.largest.retain(|(app, _)| !is_erased(app)));
+    watch
 }

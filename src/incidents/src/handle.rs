@@ -6,11 +6,12 @@ use crate::state::{Apps, Receiver, Recipient, State, WRITES_BYTES_MAX};
 use crate::views::{NO_DESTINATION, status};
 use cluster::environment::{Backoff, Environment, lock};
 use cluster::{AppendError, Cluster};
+use futures::{StreamExt as _, stream};
 use hourmark_api::{Link, ReceiverStatus, ReceiverTest};
 use hourmark_detect::{IncidentId, Known, Objective, ObjectiveTarget};
 use hourmark_model::domain::{ErasedSeries, EventTime, Selection};
 use hourmark_model::format::{LEVEL_INCIDENTS, LEVEL_NOTICES};
-use hourmark_notify::Sender;
+use hourmark_notify::{Destination, Sender};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -20,6 +21,10 @@ const DECISION_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pauses in which this node learns of newer records. They are random, because all deliveries commit at about the same time.
 const CONFLICT_PAUSE_MIN: Duration = Duration::from_millis(20);
 const CONFLICT_PAUSE_MAX: Duration = Duration::from_millis(200);
+/// The removal of a receiver must return before the command line gives up, after 15 seconds.
+const RESOLUTION_TIMEOUT: Duration = Duration::from_secs(8);
+/// Resolves a few hundred alerts in that time.
+const RESOLUTIONS_AT_ONCE: usize = 8;
 
 /// The cluster's incidents and their settings. Cheap to clone.
 ///
@@ -93,10 +98,23 @@ impl Incidents {
         Ok(status(name, self.state().receivers.get(name).unwrap_or(&receiver)))
     }
 
-    /// Removes a receiver and its pending notifications.
-    pub async fn remove_receiver(&self, name: &str) -> Result<(), Error> {
-        self.state().receiver(name)?;
-        self.change(|state| state.remove_receiver(name)).await
+    /// Removes a receiver and its pending notifications. Returns how many of its alerts at PagerDuty could not be resolved.
+    pub async fn remove_receiver(&self, name: &str) -> Result<usize, Error> {
+        let before = self.state();
+        let receiver = before.receiver(name)?;
+        self.change(|state| state.remove_receiver(name)).await?;
+        let Some(destination @ Destination::PagerDuty { .. }) = &receiver.recipient.destination else { return Ok(0) };
+        // Only this key can resolve these alerts. That must be over before a successor triggers them again, so it is not left to the outbox.
+        let closings = before.farewells(receiver);
+        let ids: Vec<IncidentId> = closings.iter().map(|closing| closing.incident.id).collect();
+        let resolve = |closing| async move { self.sender.send(destination, "", &[closing]).await.is_ok() };
+        let outcomes = stream::iter(closings)
+            .map(resolve)
+            .buffer_unordered(RESOLUTIONS_AT_ONCE)
+            .take_until(sleep(RESOLUTION_TIMEOUT));
+        let resolved = outcomes.collect::<Vec<bool>>().await.into_iter().filter(|is_resolved| *is_resolved).count();
+        self.change(|state| state.page_again(&ids)).await?;
+        Ok(ids.len() - resolved)
     }
 
     /// Sends a test message from this node, regardless of mutes.

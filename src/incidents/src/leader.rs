@@ -117,11 +117,7 @@ async fn round(incidents: &Incidents, evaluator: &mut Evaluator, open: &OpenSour
         if ![known.watch.checked, round.watch.checked].contains(&state.watch().checked) {
             return Err(Error::Unavailable("another node has recorded a round in the meantime".to_owned()));
         }
-        if state.erasures() != erasures && !round.changes.is_empty() {
-            return Err(Error::Unavailable("data was erased during the round".to_owned()));
-        }
-        state.set_watch(round.watch.clone());
-        state.apply(&round.changes, incidents.now());
+        state.record_round(&round.changes, &round.watch, erasures, incidents.now());
         Ok(())
     };
     incidents.try_change(&record).await?;

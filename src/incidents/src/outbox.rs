@@ -3,7 +3,20 @@
 use crate::state::{Failure, Receiver, State};
 use hourmark_detect::{Incident, IncidentId};
 use hourmark_model::domain::EventTime;
-use hourmark_notify::{Event, Notification, SendError};
+use hourmark_notify::{ALERT_LIFETIME_MS, Event, Notification, SendError};
+use std::collections::BTreeSet;
+
+/// As many as the largest message has, so that their removal fits into one commit.
+const DISCARDED_MAX: usize = 500;
+
+/// What to do next with the queue of a pager.
+#[derive(Debug, PartialEq)]
+pub enum PagerStep {
+    /// Send the notification with this sequence number.
+    Send(u64),
+    /// Remove the notifications before this sequence number, because they are obsolete or were sent out of turn.
+    DiscardBefore(u64),
+}
 
 impl State {
     /// Returns a receiver with its name.
@@ -26,27 +39,73 @@ impl State {
         sequences.map(|sequence| self.outbox[&receiver.outbox_key(sequence)].clone()).collect()
     }
 
-    /// Returns the open incidents that a receiver was told of, ascending by ID.
-    pub(crate) fn repeats(&self, id: u64, after: Option<IncidentId>, count_max: usize) -> Vec<Notification> {
-        let Some((_, receiver)) = self.receiver_by_id(id) else { return Vec::new() };
-        let told =
-            self.incidents.values().filter(|tracked| tracked.told.contains(&id) && Some(tracked.incident.id) > after);
-        told.take(count_max).map(|tracked| receiver.notification(Event::Opened, &tracked.incident)).collect()
+    /// Returns the incidents that Alertmanager was told of and that could still be firing there, ascending by ID.
+    pub(crate) fn repeats(
+        &self,
+        receiver: &Receiver,
+        after: Option<IncidentId>,
+        count_max: usize,
+        now: EventTime,
+    ) -> Vec<Notification> {
+        let repeat = |incident: &Incident| match incident.closure {
+            None => Some(receiver.notification(Event::Opened, incident)),
+            // Alertmanager forgets a resolution if it restarts before it has passed it on.
+            Some(closure) => {
+                (now.0 < closure.closed.0 + ALERT_LIFETIME_MS).then(|| receiver.notification(Event::Closed, incident))
+            }
+        };
+        self.told(receiver).filter(|incident| Some(incident.id) > after).filter_map(repeat).take(count_max).collect()
+    }
+
+    /// Returns a closing for each incident that a receiver may have as open.
+    pub(crate) fn farewells(&self, receiver: &Receiver) -> Vec<Notification> {
+        let mut closings = self.batch(receiver, usize::MAX);
+        closings.retain(|notification| notification.event == Event::Closed);
+        closings.extend(self.told(receiver).map(|incident| receiver.notification(Event::Closed, incident)));
+        closings
+    }
+
+    /// Chooses the next step for a pager, which takes one notification a second. Pages for open incidents come first, and a closed
+    /// incident wakes nobody. `sent` has the sequence numbers that were sent out of turn.
+    pub(crate) fn next_for_pager(&self, receiver: &Receiver, sent: &BTreeSet<u64>) -> Option<PagerStep> {
+        let notification = |sequence: u64| &self.outbox[&receiver.outbox_key(sequence)];
+        let is_page = |sequence: &u64| notification(*sequence).event != Event::Closed;
+        let is_open = |sequence: u64| {
+            self.incident(notification(sequence).incident.id).is_some_and(|incident| incident.closure.is_none())
+        };
+        let is_urgent = |sequence: &u64| is_page(sequence) && is_open(*sequence) && !sent.contains(sequence);
+        let queue = || receiver.queue.clone();
+        if let Some(last) =
+            queue().take(DISCARDED_MAX).take_while(|sequence| is_page(sequence) && !is_urgent(sequence)).last()
+        {
+            return Some(PagerStep::DiscardBefore(last + 1));
+        }
+        queue().find(is_urgent).or(queue().next()).map(PagerStep::Send)
+    }
+
+    /// Removes the pending notifications before the sequence number `end`, and returns how many there were.
+    pub(crate) fn dequeue(&mut self, id: u64, end: u64) -> u64 {
+        let Some((name, receiver)) = self.receiver_by_id(id) else { return 0 };
+        let name = name.clone();
+        let keys: Vec<String> = (receiver.queue.start..end).map(|sequence| receiver.outbox_key(sequence)).collect();
+        keys.iter().for_each(|key| self.outbox.delete(key));
+        self.receivers.update(&name, |receiver| receiver.queue.start += keys.len() as u64);
+        keys.len() as u64
+    }
+
+    fn told(&self, receiver: &Receiver) -> impl Iterator<Item = &Incident> {
+        self.incidents.values().filter(|tracked| tracked.told.contains(&receiver.id)).map(|tracked| &tracked.incident)
     }
 
     /// Records the outcome of a message that had the pending notifications before the sequence number `end`, if any.
     ///
     /// A message without them, such as a heartbeat, causes a write only if its outcome differs from the previous one.
     pub(crate) fn record_attempt(&mut self, id: u64, end: u64, outcome: &Result<(), SendError>, now: EventTime) {
+        let is_final = outcome.as_ref().err().is_none_or(|error| error.is_rejected);
+        let finished = if is_final { self.dequeue(id, end) } else { 0 };
         let Some((name, receiver)) = self.receiver_by_id(id) else { return };
         let name = name.clone();
         let mut receiver = receiver.clone();
-        let is_final = outcome.as_ref().err().is_none_or(|error| error.is_rejected);
-        let finished = if is_final { end.saturating_sub(receiver.queue.start) } else { 0 };
-        for _ in 0..finished {
-            self.outbox.delete(&receiver.outbox_key(receiver.queue.start));
-            receiver.queue.start += 1;
-        }
         let previous = receiver.failure.take();
         if let Err(error) = outcome {
             let since = previous.map_or(now, |failure| failure.since);

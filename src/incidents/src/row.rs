@@ -3,9 +3,11 @@
 //! Version 1 is the row. Version 2 is the row followed by the [`Extension`] of its incident, and needs feature level 11. A row with
 //! nothing to add keeps version 1.
 
+use crate::erasure::Trace;
 use crate::state::{Mute, Receiver, Tracked};
 use bytes::Bytes;
 use hourmark_detect::{Deploy, Incident, IncidentId, Notice, Objective, Reading, Watch};
+use hourmark_model::domain::EventTime;
 use hourmark_model::format::codec;
 use hourmark_notify::Notification;
 use serde::de::DeserializeOwned;
@@ -58,6 +60,8 @@ struct Extension {
     is_slow_burn: bool,
     notice: Option<Notice>,
     part_of: Option<IncidentId>,
+    scope_erased: Option<EventTime>,
+    escalations: u32,
 }
 
 impl Extension {
@@ -72,6 +76,8 @@ impl Extension {
         swap(&mut self.is_slow_burn, &mut finding.is_slow_burn);
         swap(&mut self.notice, &mut finding.notice);
         swap(&mut self.part_of, &mut incident.part_of);
+        swap(&mut self.scope_erased, &mut incident.scope_erased);
+        swap(&mut self.escalations, &mut incident.escalations);
         if let Some(deploy) = &mut finding.deploy {
             swap(&mut self.is_deploy_rollback, &mut deploy.is_rollback);
         }
@@ -97,5 +103,6 @@ impl Row for Receiver {}
 impl Row for Objective {}
 impl Row for Mute {}
 impl Row for Watch {}
+impl Row for Trace {}
 impl Row for String {}
 impl Row for u64 {}

@@ -1,5 +1,6 @@
 //! The decoded records. The rows are stored with postcard, so their fields and variants keep their order.
 
+use crate::erasure::Trace;
 use crate::table::{Records, Table, Writes};
 use bytes::Bytes;
 use hourmark_api::ReceiverKind;
@@ -36,6 +37,8 @@ pub struct State {
     pub(crate) counters: Table<u64>,
     /// At most one row.
     pub(crate) watch: Table<Watch>,
+    /// By the number of their erasure.
+    pub(crate) traces: Table<Trace>,
     /// The size of the writes at which a commit is full.
     pub(crate) writes_bytes_max: usize,
 }
@@ -44,7 +47,7 @@ pub struct State {
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub struct Tracked {
     pub incident: Incident,
-    /// The IDs of the receivers whose outbox got the opening, but not yet the closing.
+    /// The IDs of the receivers whose outbox got the opening. After the closing, only those that need it repeated.
     pub told: BTreeSet<u64>,
 }
 
@@ -113,6 +116,7 @@ impl State {
             links: Table::decode("link/", records)?,
             counters: Table::decode("counter/", records)?,
             watch: Table::decode("watch/", records)?,
+            traces: Table::decode("trace/", records)?,
             writes_bytes_max: WRITES_BYTES_MAX,
         })
     }
@@ -141,8 +145,8 @@ impl State {
         self.writes().into_iter().map(|writes| writes.bytes).sum::<usize>() >= self.writes_bytes_max
     }
 
-    fn writes(&self) -> [&Writes; 8] {
-        let State { incidents, receivers, outbox, objectives, mutes, links, counters, watch, .. } = self;
+    fn writes(&self) -> [&Writes; 9] {
+        let State { incidents, receivers, outbox, objectives, mutes, links, counters, watch, traces, .. } = self;
         [
             &incidents.writes,
             &receivers.writes,
@@ -152,6 +156,7 @@ impl State {
             &links.writes,
             &counters.writes,
             &watch.writes,
+            &traces.writes,
         ]
     }
 }

@@ -1,5 +1,7 @@
 //! Runs the transitions through the stored bytes.
 
+use crate::erasure::TRACES_MAX;
+use crate::outbox::PagerStep;
 use crate::settings::{LINKS_MAX, MUTES_MAX, OBJECTIVES_MAX, RECEIVERS_MAX};
 use crate::state::Receiver;
 use crate::table::Records;
@@ -7,12 +9,13 @@ use crate::transitions::{CLOSED_MAX, CLOSED_RETENTION_MS, PENDING_MAX};
 use crate::{Apps, Error, Recipient, State, for_backup, for_restore};
 use hourmark_api::ReceiverKind;
 use hourmark_detect::{
-    Change, Closure, Criterion, Deploy, Ending, Finding, Group, Incident, Notice, Numbers, Objective, ObjectiveTarget,
-    Problem, Symptom,
+    Change, Closure, Criterion, Deploy, Ending, Finding, Forgotten, Group, Incident, Lapse, Notice, Numbers, Objective,
+    ObjectiveTarget, Problem, Reading, Symptom, Watch,
 };
 use hourmark_model::domain::{AppId, ErasedSeries, EventTime, Hour, Label, Minute, ResponseTime, Route, Selection};
 use hourmark_model::format::{codec, golden};
-use hourmark_notify::{Destination, Event, SendError};
+use hourmark_notify::{ALERT_LIFETIME_MS, Destination, Event, SendError};
+use std::collections::BTreeSet;
 
 const NOW: EventTime = EventTime(1_795_377_600_000);
 const LATER: EventTime = EventTime(NOW.0 + 600_000);
@@ -53,6 +56,19 @@ impl Stored {
         let state = self.state();
         let batch = state.batch(state.receiver(name).unwrap(), usize::MAX);
         batch.iter().map(|pending| format!("{:?} {}", pending.event, pending.incident.finding.app)).collect()
+    }
+
+    fn add(&mut self, name: &str, id: u64, kind: ReceiverKind) {
+        let mut added = receiver(id, "");
+        added.recipient.kind = kind;
+        self.change(|state| state.add_receiver(name, &added, NOW).unwrap());
+    }
+
+    /// Returns the event and the escalations of each repeated incident.
+    fn repeats(&self, name: &str, now: EventTime) -> Vec<(Event, u32)> {
+        let state = self.state();
+        let repeats = state.repeats(state.receiver(name).unwrap(), None, 10, now);
+        repeats.iter().map(|repeat| (repeat.event, repeat.incident.escalations)).collect()
     }
 
     fn has_text(&self, text: &str) -> bool {
@@ -142,7 +158,7 @@ fn a_mute_delays_openings_but_not_the_closing_of_an_announced_incident() {
     stored.round(&[opened("cart")], NOW);
     stored.change(|state| state.mute(&Apps::all(), Some(LATER), NOW).unwrap());
     stored.round(&[escalated("cart"), opened("brief"), opened("lasting")], NOW);
-    assert_eq!(stored.state().repeats(1, None, 10).len(), 1);
+    assert_eq!(stored.repeats("ops", NOW), [(Event::Opened, 0)]);
     stored.round(&[closed("cart"), closed("brief")], NOW);
     assert_eq!(stored.pending("ops"), ["Opened cart", "Closed cart"]);
     stored.round(&[], LATER);
@@ -218,6 +234,9 @@ fn erased_names_leave_the_records_and_their_incidents_are_still_closed() {
     assert!(stored.has_text("acme"), "other hours were erased");
     stored.change(|state| state.erase(&until(Hour(u32::MAX)), Some(&ErasedSeries::Value(label.clone())), NOW));
     assert!(!stored.has_text("acme"));
+    assert_eq!(stored.pending("ops"), ["Opened cart", "Opened login"], "the problem goes on");
+    stored.round(&[closed("cart")], NOW);
+    stored.change(|state| state.incidents.delete(&incident("cart").id.to_string()));
     assert_eq!(stored.pending("ops"), ["Opened cart", "Opened login", "Closed cart"]);
     let count = |stored: &Stored| stored.state().count_erased(&until(Hour(u32::MAX)), None, NOW);
     assert_eq!(count(&stored), 2, "only notifications still name cart");
@@ -297,4 +316,147 @@ fn stored_variants_keep_their_numbers_and_fields() {
         "incident-variants-v1",
         &codec::seal_value(1, &(receivers, shares, budget, problems, endings, events)),
     );
+}
+
+fn all_of(app: &str) -> Selection {
+    let hours = Hour(0)..Hour(u32::MAX);
+    Selection::Named([(AppId::new(app).unwrap(), vec![hours])].into())
+}
+
+/// Returns an incident that has this name as its route, its cause and both of its versions.
+fn naming(app: &str, name: &str) -> Incident {
+    let route = Route::new(name);
+    let deploy = route.clone().map(|version| Deploy { version, first_seen: Minute(7), is_rollback: true });
+    let criterion = Criterion::Share { symptom: Symptom::Failed, usual: 0.0, tolerated: 0.1, found: 0.9 };
+    let scope = route.clone().map(Group::Route);
+    let finding =
+        Finding { criterion, cause: scope.clone(), scope, route, deploy: deploy.clone(), ..incident(app).finding };
+    Incident { remedy: deploy, ..Incident::open(finding, NOW) }
+}
+
+#[test]
+fn erasures_during_a_round_cost_it_only_the_erased_names() {
+    let mut stored = Stored::new();
+    let series =
+        [ErasedSeries::Route(Route::new("acme").unwrap()), ErasedSeries::Value(Label::new("version", "acme").unwrap())];
+    for series in &series {
+        stored.change(|state| state.erase(&all_of("crm"), Some(series), NOW));
+    }
+    stored.change(|state| state.erase(&all_of("gone"), None, NOW));
+    stored.change(|state| state.erase(&Selection::Prefix("tmp-".to_owned(), Hour(0)..Hour(u32::MAX)), None, NOW));
+    stored.change(|state| state.erase(&Selection::Prefix(String::new(), Hour(0)..NOW.hour()), None, NOW));
+    let found = [
+        naming("cart", "/pay"),
+        naming("crm", "acme"),
+        incident("gone"),
+        incident("tmp-1"),
+        notice(unchecked(&["gone"])),
+    ];
+    let changes = found.map(Change::Opened);
+    stored.change(|state| state.record_round(&changes, &watch("gone"), 0, NOW));
+    assert_eq!(stored.pending("ops"), ["Opened cart", "Opened crm", "Opened (hourmark)"]);
+    assert!(stored.has_text("/pay") && !["acme", "gone", "tmp-"].iter().any(|name| stored.has_text(name)));
+
+    stored.change(|state| state.record_round(&[], &watch("cart"), state.erasures(), NOW));
+    assert!(stored.state().traces.is_empty());
+    stored.change(|state| state.record_round(&[opened("gone")], &watch("cart"), 0, NOW));
+    assert!(!stored.has_text("gone"), "without its trace, an erasure may have had any name");
+}
+
+#[test]
+fn an_erased_app_leaves_the_notices_and_the_traces_are_bounded() {
+    let mut stored = Stored::new();
+    stored.change(|state| state.record_round(&[Change::Opened(notice(unchecked(&["gone"])))], &watch("gone"), 0, NOW));
+    assert_eq!(
+        stored.state().health(NOW).detection.iter().filter(|warning| warning.detail.contains("gone")).count(),
+        2
+    );
+    stored.change(|state| (0..=TRACES_MAX).for_each(|_| state.erase(&all_of("gone"), None, NOW)));
+    assert!(!stored.has_text("gone"));
+    assert_eq!(stored.state().traces.len() as u64, TRACES_MAX);
+}
+
+#[test]
+fn a_pager_gets_open_incidents_first_and_is_not_woken_for_closed_ones() {
+    let mut stored = Stored::new();
+    stored.round(&[opened("a"), opened("b"), closed("a"), escalated("b"), closed("b"), opened("new")], NOW);
+    let all = stored.pending("ops");
+    let mut sent = BTreeSet::new();
+    let mut order = Vec::new();
+    loop {
+        let state = stored.state();
+        let pager = state.receiver("ops").unwrap();
+        let Some(step) = state.next_for_pager(pager, &sent) else { break };
+        let end = match step {
+            PagerStep::DiscardBefore(end) => end,
+            PagerStep::Send(sequence) => {
+                sent.insert(sequence);
+                order.push(all[sequence as usize].as_str());
+                if sequence == pager.queue.start { sequence + 1 } else { 0 }
+            }
+        };
+        stored.change(|state| _ = state.dequeue(1, end));
+    }
+    assert_eq!(order, ["Opened new", "Closed a", "Closed b"]);
+}
+
+#[test]
+fn alertmanager_gets_escalations_and_closings_repeated_until_its_alerts_would_expire() {
+    let mut stored = Stored::new();
+    stored.add("alerts", 2, ReceiverKind::Alertmanager);
+    stored.round(&[opened("cart"), escalated("cart")], NOW);
+    assert_eq!(stored.repeats("alerts", NOW), [(Event::Opened, 1)]);
+    stored.change(|state| state.dismiss(incident("cart").id, LATER));
+    assert_eq!(stored.repeats("alerts", LATER), [(Event::Closed, 1)]);
+    assert_eq!(stored.repeats("alerts", EventTime(LATER.0 + ALERT_LIFETIME_MS)), []);
+}
+
+fn watch(app: &str) -> Watch {
+    Watch {
+        checked: Some(NOW),
+        unreachable: [(None, NOW), (Some(1), NOW)].into(),
+        lapses: vec![Lapse { notice: unchecked(&[app]), since: NOW, until: None }],
+        forgotten: [(2, Forgotten { before: Hour(9), largest: vec![(AppId::new(app).unwrap(), 0.9)] })].into(),
+    }
+}
+
+#[test]
+fn version_2_is_stable_and_is_not_written_during_an_upgrade() {
+    let reading =
+        Reading { degree: 0.5, span_minutes: 2.0, median_ms: Some(3.0), is_given_up: true, ..Reading::default() };
+    let mut full =
+        Incident { part_of: Some(incident("x").id), scope_erased: Some(NOW), escalations: 2, ..naming("cart", "1.5") };
+    let peak = Some(Reading { is_stale: true, ..reading });
+    full.finding = Finding {
+        usual_median_ms: Some(1.0),
+        latest: Some(reading),
+        peak,
+        objective: Some(7),
+        is_slow_burn: true,
+        ..full.finding
+    };
+    let notices = [
+        Notice::Partitions(vec![1]),
+        unchecked(&["cart"]),
+        Notice::Interrupted { until: Minute(3) },
+        Notice::Failing,
+        Notice::MinutesOff,
+        Notice::NoTelemetry { stopped: 3, steady: 4 },
+    ];
+    let changes: Vec<Change> = notices.into_iter().map(notice).chain([full.clone()]).map(Change::Opened).collect();
+    let record = |state: &mut State| {
+        state.record_round(&changes, &watch("cart"), 0, NOW);
+        state.erase(&all_of("other"), None, NOW);
+    };
+    let mut stored = Stored::new();
+    stored.change(record);
+    golden::check("incident-records-v2", &codec::seal_value(1, &stored.0));
+    assert_eq!(Stored(for_backup(&stored.0).unwrap()).state().incident(full.id), Some(&full));
+
+    let mut upgrading = Stored::new();
+    upgrading.change(|state| {
+        state.begin_upgrade();
+        record(state);
+    });
+    assert!(upgrading.0.values().all(|value| value[0] == 1));
 }

@@ -4,6 +4,7 @@
 //! - A receiver gets the closing of an incident exactly if it got the opening.
 
 use crate::state::{Receiver, State, Tracked};
+use hourmark_api::ReceiverKind;
 use hourmark_detect::{Change, Closure, Ending, Incident, IncidentId, Notice};
 use hourmark_model::domain::{AppId, EventTime, MS_PER_HOUR, Minute};
 use hourmark_notify::Event;
@@ -60,6 +61,23 @@ impl State {
         }
     }
 
+    /// Triggers open incidents again at all pagers that have them. A removed receiver may have resolved them in the same service.
+    pub(crate) fn page_again(&mut self, ids: &[IncidentId]) {
+        let receivers = self.receivers.rows();
+        for (name, pager) in receivers.iter().filter(|(_, receiver)| receiver.recipient.kind == ReceiverKind::PagerDuty)
+        {
+            let pending: BTreeSet<IncidentId> =
+                self.batch(pager, usize::MAX).iter().map(|pending| pending.incident.id).collect();
+            for id in ids.iter().filter(|id| !pending.contains(id)) {
+                if let Some(tracked) =
+                    self.find_open(*id).filter(|tracked| tracked.told.contains(&pager.id) && !self.is_commit_full())
+                {
+                    self.enqueue(name, Event::Opened, &tracked.incident);
+                }
+            }
+        }
+    }
+
     /// Stores a closed incident in place of the open one.
     pub(crate) fn close(&mut self, incident: &Incident, now: EventTime) {
         let Some(stored) = self.find_open(incident.id) else { return };
@@ -70,7 +88,12 @@ impl State {
                 self.receivers.update(name, |receiver| receiver.dropped += 1);
             }
         }
-        self.incidents.put(&incident.id.to_string(), Tracked { incident: incident.clone(), told: BTreeSet::new() });
+        let mut told = stored.told;
+        let is_alertmanager =
+            |(_, receiver): (&String, &Receiver)| receiver.recipient.kind == ReceiverKind::Alertmanager;
+        // An older leader would repeat a closed incident forever.
+        told.retain(|id| !self.is_upgrading() && self.receiver_by_id(*id).is_some_and(is_alertmanager));
+        self.incidents.put(&incident.id.to_string(), Tracked { incident: incident.clone(), told });
     }
 
     fn open(&mut self, incident: &Incident, now: EventTime) {
@@ -127,10 +150,13 @@ impl State {
 
     fn escalate(&mut self, incident: &Incident, now: EventTime) {
         let Some(stored) = self.find_open(incident.id) else { return };
-        self.incidents.update(&incident.id.to_string(), |tracked| tracked.incident = incident.clone());
         let is_repeat = stored.incident.announced_excess == incident.announced_excess
             && stored.incident.finding.scope == incident.finding.scope;
-        if is_repeat || self.is_muted(incident.finding.app.as_str(), now) {
+        let is_announced = !is_repeat && !stored.told.is_empty() && !self.is_muted(incident.finding.app.as_str(), now);
+        let incident =
+            &Incident { escalations: stored.incident.escalations + u32::from(is_announced), ..incident.clone() };
+        self.incidents.update(&incident.id.to_string(), |tracked| tracked.incident = incident.clone());
+        if !is_announced {
             return;
         }
         for (name, receiver) in self.receivers.rows().iter().filter(|(_, receiver)| stored.told.contains(&receiver.id))

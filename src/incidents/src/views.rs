@@ -28,7 +28,7 @@ impl State {
     /// Returns the receivers and the active mutes.
     pub fn receivers(&self, now: EventTime) -> ReceiverList {
         let receivers = self.receivers.iter().map(|(name, receiver)| status(name, receiver)).collect();
-        ReceiverList { receivers, mutes: self.mutes(now) }
+        ReceiverList { receivers, mutes: self.mutes(now), unresolved_alerts: None }
     }
 
     /// Returns the active mutes.

@@ -7,7 +7,7 @@ use url::Url;
 
 const PATH: &str = "/api/v2/alerts";
 /// Alertmanager resolves an alert that is not repeated in this time. A restart of the cluster must not look like a recovery.
-const LIFETIME_MS: u64 = 15 * 60_000;
+pub const ALERT_LIFETIME_MS: u64 = 15 * 60_000;
 /// Twice the default `group_wait`. Alertmanager tells nobody about an alert that is resolved before that wait ends.
 const TEST_LIFETIME_MS: u64 = 60_000;
 
@@ -17,13 +17,24 @@ pub fn complete(url: &mut Url) {
     url.set_path(&path);
 }
 
-pub fn alert(entry: &Entry, now: EventTime) -> Value {
+/// Returns the alert of an incident, and one more for each escalation, because Alertmanager notifies only of new alerts.
+pub fn alerts(entry: &Entry, now: EventTime) -> impl Iterator<Item = Value> {
+    (0..=entry.escalations).map(move |escalation| {
+        let mut alert = alert(entry, now);
+        if escalation > 0 {
+            alert["labels"]["escalation"] = json!(escalation.to_string());
+        }
+        alert
+    })
+}
+
+fn alert(entry: &Entry, now: EventTime) -> Value {
     let finding = &entry.view.finding;
     let start = entry.incident.finding.start.start();
     let end = match entry.incident.closure {
         Some(closure) => closure.end.start().min(closure.closed),
         None if entry.event == Event::Test => EventTime(now.0 + TEST_LIFETIME_MS),
-        None => EventTime(now.0 + LIFETIME_MS),
+        None => EventTime(now.0 + ALERT_LIFETIME_MS),
     };
     let mut annotations = json!({"summary": finding.summary});
     if let Some(cause) = &finding.cause {

@@ -62,7 +62,7 @@ impl Destination {
     pub fn batch_max(&self) -> usize {
         match self {
             // About 80 kB. Some web frameworks accept only 100 kB by default.
-            Destination::Webhook { .. } => 100,
+            Destination::Webhook { .. } => 75,
             Destination::Slack { .. } | Destination::Alertmanager { .. } => 500,
             Destination::PagerDuty { .. } | Destination::Heartbeat { .. } => 1,
         }

@@ -1,12 +1,14 @@
 //! An HTTP/1.1 client on the network of an [`Environment`], with one connection per request.
 //!
-//! It follows no redirects and reads no response body. Errors contain nothing of the URL but its host.
+//! It follows no redirects and reads only the short body of a GET. Errors contain nothing of the URL but its host.
 
 use crate::address;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use cluster_base::environment::{Environment, Stream};
 use cluster_base::tls_client::TlsClient;
+use http_body_util::{BodyExt as _, Limited};
+use hyper::body::Bytes;
 use hyper::client::conn::http1;
 use hyper::{Method, Response, header};
 use hyper_util::rt::TokioIo;
@@ -19,8 +21,9 @@ use tokio::sync::OnceCell;
 use tokio::time::timeout;
 use url::{Position, Url};
 
-/// From the DNS lookup to the response's headers. A test must fail before the command line gives up, after 15 seconds.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// A monitor reports a failure in a few words. A longer or slower body is ignored.
+const BODY_BYTES_MAX: usize = 256;
+const BODY_TIMEOUT: Duration = Duration::from_secs(1);
 /// For each address of a host, so that an unreachable one leaves time for the next. Allows two lost SYN packets.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
 
@@ -69,20 +72,20 @@ impl Client {
         Client { environment: environment.clone(), tls: Arc::default() }
     }
 
-    /// Returns the status and the headers of the response. `url` must come from [`address::parse`].
-    pub async fn send(&self, url: &Url, request: Request) -> Result<Response<()>, String> {
-        let response = timeout(REQUEST_TIMEOUT, self.connect_and_send(url, request)).await;
-        response.unwrap_or_else(|_| Err(format!("no response within {} seconds", REQUEST_TIMEOUT.as_secs())))
+    /// `url` must come from [`address::parse`]. `limit` is the time from the DNS lookup to the response.
+    pub async fn send(&self, url: &Url, request: Request, limit: Duration) -> Result<Response<Bytes>, String> {
+        let response = timeout(limit, self.connect_and_send(url, request)).await;
+        response.unwrap_or_else(|_| Err(format!("no response within {} seconds", limit.as_secs())))
     }
 
-    async fn connect_and_send(&self, url: &Url, request: Request) -> Result<Response<()>, String> {
+    async fn connect_and_send(&self, url: &Url, request: Request) -> Result<Response<Bytes>, String> {
         let request = request.build(url).map_err(|error| format!("the URL is invalid: {error}"))?;
         let host = url.host_str().expect("an HTTP URL has a host");
         let name = format!("{host}:{}", url.port_or_known_default().expect("HTTP has a default port"));
         let mut stream = self.connect(&name).await.map_err(|error| format!("cannot connect: {error}"))?;
         if url.scheme() == "https" {
             let tls = self.tls.get_or_try_init(|| self.load_tls()).await?;
-            stream = tls.connect(host, stream).await.map_err(|error| format!("TLS failed: {error}"))?;
+            stream = tls.connect(host, stream).await.map_err(|error| explain_tls(&error.to_string()))?;
         }
         exchange(stream, request).await.map_err(|error| format!("the request failed: {error}"))
     }
@@ -112,15 +115,35 @@ impl Client {
     }
 }
 
+/// Adds advice to the errors of rustls that a private CA causes.
+pub fn explain_tls(error: &str) -> String {
+    let advice = if error.contains("UnknownIssuer") {
+        "; the node does not trust the receiver's CA. SSL_CERT_FILE replaces the system's CAs, so that file needs both the public \
+         CAs and your own"
+    } else if error.contains("CaUsedAsEndEntity") {
+        "; the receiver presents a CA's certificate as its own. Give it a certificate with CA:FALSE"
+    } else {
+        ""
+    };
+    format!("TLS failed: {error}{advice}")
+}
+
 /// Drives the connection in the same future as the request, so that dropping the future closes the connection.
-async fn exchange(stream: Box<dyn Stream>, request: hyper::Request<String>) -> hyper::Result<Response<()>> {
+async fn exchange(stream: Box<dyn Stream>, request: hyper::Request<String>) -> hyper::Result<Response<Bytes>> {
     let (mut sender, connection) = http1::handshake::<_, String>(TokioIo::new(stream)).await?;
-    let mut pending = std::pin::pin!(sender.send_request(request));
-    let response = tokio::select! {
+    let mut pending = std::pin::pin!(async {
+        let is_get = request.method() == Method::GET;
+        let (head, body) = sender.send_request(request).await?.into_parts();
+        let mut bytes = Bytes::new();
+        if is_get && let Ok(Ok(body)) = timeout(BODY_TIMEOUT, Limited::new(body, BODY_BYTES_MAX).collect()).await {
+            bytes = body.to_bytes();
+        }
+        Ok(Response::from_parts(head, bytes))
+    });
+    tokio::select! {
         biased;
         response = &mut pending => response,
         // A connection that ends passes its response or its error to the request.
         _ = connection => pending.await,
-    };
-    Ok(response?.map(drop))
+    }
 }

@@ -15,6 +15,7 @@ mod slack;
 mod tests;
 mod webhook;
 
+pub use alertmanager::ALERT_LIFETIME_MS;
 pub use destination::Destination;
 pub use notification::{Event, Notification};
 pub use pagerduty::PAGERDUTY_URL;

@@ -43,6 +43,8 @@ pub struct Entry {
     pub url: String,
     /// A severity that PagerDuty accepts.
     pub severity: &'static str,
+    /// Tells a second escalation from a repetition of the first.
+    pub escalations: u32,
     #[serde(skip)]
     pub incident: Incident,
 }
@@ -75,7 +77,7 @@ impl Entry {
             _ if incident.finding.is_critical() => "critical",
             _ => "warning",
         };
-        Entry { event, view, url, severity, incident }
+        Entry { event, view, url, severity, escalations: incident.escalations, incident }
     }
 
     /// Returns the summary, marked with the event.

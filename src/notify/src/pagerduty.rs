@@ -39,7 +39,9 @@ pub fn events(routing_key: &str, entry: &Entry) -> Vec<Value> {
         },
     });
     match entry.event {
-        Event::Opened | Event::Escalated => vec![trigger],
+        Event::Opened => vec![trigger],
+        // PagerDuty only logs a second trigger of an open alert.
+        Event::Escalated => vec![resolve, trigger],
         Event::Closed => vec![resolve],
         Event::Test => vec![trigger, resolve],
     }

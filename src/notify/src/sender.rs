@@ -6,9 +6,16 @@ use crate::notification::{Entry, Notification};
 use crate::{address, alertmanager, pagerduty, slack, webhook};
 use cluster_base::environment::{Environment, WallClock};
 use hourmark_model::domain::EventTime;
+use hyper::body::Bytes;
 use hyper::{Response, StatusCode, header};
+use jiff::fmt::rfc2822::DateTimeParser;
 use std::time::Duration;
 use url::Url;
+
+/// The longest wait that the Standard Webhooks specification recommends.
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(30);
+/// A test must fail before the command line gives up, after 15 seconds.
+const TEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Sends notifications. Cheap to clone.
 #[derive(Clone)]
@@ -34,7 +41,7 @@ impl Sender {
         Sender { client: Client::new(environment), clock: environment.clock.clone() }
     }
 
-    /// Makes one attempt to deliver up to [`Destination::batch_max`] notifications, oldest first, within 10 seconds.
+    /// Makes one attempt to deliver up to [`Destination::batch_max`] notifications, oldest first.
     ///
     /// A heartbeat ignores `notifications`. Links start with `dashboard_url`.
     pub async fn send(
@@ -43,17 +50,31 @@ impl Sender {
         dashboard_url: &str,
         notifications: &[Notification],
     ) -> Result<(), SendError> {
-        let (url, requests) = requests(destination, dashboard_url, notifications, EventTime(self.clock.now_ms()))?;
-        for request in requests {
-            let response = self.client.send(&url, request).await?;
-            check_response(destination, &response)?;
-        }
-        Ok(())
+        self.send_within(DELIVERY_TIMEOUT, destination, dashboard_url, notifications).await
     }
 
     /// Sends a test message. PagerDuty's alert is resolved by a second request, and Alertmanager's expires after a minute.
     pub async fn test(&self, destination: &Destination, dashboard_url: &str) -> Result<(), SendError> {
-        self.send(destination, dashboard_url, &[Notification::test(EventTime(self.clock.now_ms()))]).await
+        self.send_within(TEST_TIMEOUT, destination, dashboard_url, &[Notification::test(self.now())]).await
+    }
+
+    async fn send_within(
+        &self,
+        limit: Duration,
+        destination: &Destination,
+        dashboard_url: &str,
+        notifications: &[Notification],
+    ) -> Result<(), SendError> {
+        let (url, requests) = requests(destination, dashboard_url, notifications, self.now())?;
+        for request in requests {
+            let response = self.client.send(&url, request, limit).await?;
+            check_response(destination, &response, self.now())?;
+        }
+        Ok(())
+    }
+
+    fn now(&self) -> EventTime {
+        EventTime(self.clock.now_ms())
     }
 }
 
@@ -80,17 +101,22 @@ fn requests(
         }
         Destination::Alertmanager { .. } => {
             alertmanager::complete(&mut url);
-            vec![Request::post(entries.iter().map(|entry| alertmanager::alert(entry, now)).collect())]
+            vec![Request::post(entries.iter().flat_map(|entry| alertmanager::alerts(entry, now)).collect())]
         }
         Destination::Heartbeat { .. } => vec![Request::default()],
     };
     Ok((url, requests))
 }
 
-fn check_response(destination: &Destination, response: &Response<()>) -> Result<(), SendError> {
+fn check_response(destination: &Destination, response: &Response<Bytes>, now: EventTime) -> Result<(), SendError> {
     let status = response.status();
     if status.is_success() {
-        return Ok(());
+        // Healthchecks.io reports these failures with the status 200.
+        return match response.body().trim_ascii() {
+            b"OK (not found)" => Err("the monitor has no check with this URL".to_owned().into()),
+            b"OK (rate limited)" => Err("the monitor ignored the request because of its rate limit".to_owned().into()),
+            _ => Ok(()),
+        };
     }
     let is_rejected = match status {
         // Webhooks commonly return 400 for a wrong signature, which ends when their owner installs the secret.
@@ -98,12 +124,22 @@ fn check_response(destination: &Destination, response: &Response<()>) -> Result<
         StatusCode::PAYLOAD_TOO_LARGE | StatusCode::UNPROCESSABLE_ENTITY => true,
         _ => false,
     };
-    let seconds =
-        response.headers().get(header::RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
     let advice = if status.is_redirection() { "; redirects are not followed, so use the final URL" } else { "" };
     Err(SendError {
         message: format!("the receiver responded with {status}{advice}"),
-        retry_after: seconds.map(Duration::from_secs),
+        retry_after: response
+            .headers()
+            .get(header::RETRY_AFTER)
+            .and_then(|value| retry_after(value.to_str().ok()?, now)),
         is_rejected,
     })
+}
+
+/// Reads a number of seconds, or an HTTP date.
+fn retry_after(text: &str, now: EventTime) -> Option<Duration> {
+    if let Ok(seconds) = text.parse() {
+        return Some(Duration::from_secs(seconds));
+    }
+    let ms = u64::try_from(DateTimeParser::new().parse_timestamp(text).ok()?.as_millisecond()).ok()?;
+    Some(Duration::from_millis(ms.saturating_sub(now.0)))
 }

@@ -1,12 +1,13 @@
 //! What each kind of receiver gets. The network is in memory, so no test opens a socket.
 
 use crate::destination::Destination;
+use crate::http::explain_tls;
 use crate::notification::{Event, Notification};
 use crate::sender::Sender;
 use crate::webhook::new_secret;
 use async_trait::async_trait;
 use cluster_base::environment::{Clock, Environment, Listener, Network, Stream, WallClock};
-use hourmark_detect::{Closure, Ending, Group, Incident};
+use hourmark_detect::{Closure, Ending, Group, Incident, Known, Round, Watch};
 use hourmark_model::domain::{AppId, EventTime, Minute, Route};
 use serde_json::Value;
 use std::io;
@@ -54,12 +55,19 @@ struct Server(mpsc::Receiver<DuplexStream>);
 impl Server {
     /// Serves one request, and returns its head and its body.
     async fn respond(&mut self, status: &str) -> (String, Value) {
+        self.respond_with(status, "private").await
+    }
+
+    async fn respond_with(&mut self, status: &str, text: &str) -> (String, Value) {
         let mut stream = BufReader::new(self.0.recv().await.unwrap());
         let mut head = String::new();
         while stream.read_line(&mut head).await.unwrap() > "\r\n".len() {}
         let mut body = vec![0; header(&head, "content-length").map_or(0, |length| length.parse().unwrap())];
         stream.read_exact(&mut body).await.unwrap();
-        stream.write_all(format!("HTTP/1.1 {status}\r\ncontent-length: 7\r\n\r\nprivate").as_bytes()).await.unwrap();
+        stream
+            .write_all(format!("HTTP/1.1 {status}\r\ncontent-length: {}\r\n\r\n{text}", text.len()).as_bytes())
+            .await
+            .unwrap();
         (head, serde_json::from_slice(&body).unwrap_or_default())
     }
 }
@@ -183,6 +191,7 @@ async fn an_error_says_whether_and_when_to_retry_and_reveals_nothing() {
     for (destination, status, is_rejected, seconds) in [
         (&slack, "400 private", true, None),
         (&slack, "429 private\r\nretry-after: 30", false, Some(30)),
+        (&slack, "503 private\r\nretry-after: Thu, 01 Jan 1970 10:05:00 GMT", false, Some(300)),
         (&webhook, "400 private", false, None),
         (&webhook, "503 private", false, None),
         (&webhook, "307 private\r\nlocation: /private", false, None),
@@ -202,7 +211,9 @@ async fn a_heartbeat_is_a_get_that_times_out_without_a_response() {
     let heartbeat = Destination::Heartbeat { url: format!("{URL}?up=1") };
     assert!(deliver(&heartbeat, &[]).await.0.starts_with("GET /token?up=1 HTTP"));
     let (sender, _server) = connected();
-    assert_eq!(sender.send(&heartbeat, DASHBOARD, &[]).await.unwrap_err().message, "no response within 10 seconds");
+    assert_eq!(sender.send(&heartbeat, DASHBOARD, &[]).await.unwrap_err().message, "no response within 30 seconds");
+    let (sender, _server) = connected();
+    assert_eq!(sender.test(&heartbeat, DASHBOARD).await.unwrap_err().message, "no response within 10 seconds");
 }
 
 #[test]
@@ -212,4 +223,58 @@ fn malformed_secrets_are_rejected() {
         assert!(Destination::Webhook { url: URL.to_owned(), secret: secret.to_owned() }.validate().is_err());
         assert!(Destination::PagerDuty { url: URL.to_owned(), routing_key: secret.to_owned() }.validate().is_err());
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_heartbeat_fails_if_the_monitor_says_so_in_the_body() {
+    let heartbeat = Destination::Heartbeat { url: URL.to_owned() };
+    for (body, is_delivered) in
+        [("OK", true), (&"page".repeat(1000), true), ("OK (not found)", false), ("OK (rate limited)\n", false)]
+    {
+        let (sender, mut server) = connected();
+        let (sent, _) = tokio::join!(sender.test(&heartbeat, DASHBOARD), server.respond_with("200 OK", body));
+        assert_eq!(sent.is_ok(), is_delivered, "{body}");
+    }
+}
+
+#[tokio::test]
+async fn each_escalation_is_news_to_every_receiver() {
+    let second =
+        [Notification { event: Event::Escalated, incident: Incident { escalations: 2, ..opened("shop").incident } }];
+    assert_eq!(deliver(&webhook(), &second).await.1["incidents"][0]["escalations"], 2);
+
+    let (_, alerts) = deliver(&Destination::Alertmanager { url: URL.to_owned() }, &second).await;
+    let labels: Vec<_> =
+        alerts.as_array().unwrap().iter().map(|alert| alert["labels"]["escalation"].as_str()).collect();
+    assert_eq!(labels, [None, Some("1"), Some("2")]);
+
+    let pagerduty = Destination::PagerDuty { url: URL.to_owned(), routing_key: "k".repeat(32) };
+    let (sender, mut server) = connected();
+    let serving = async { [server.respond("202 Accepted").await, server.respond("202 Accepted").await] };
+    let (sent, requests) = tokio::join!(sender.send(&pagerduty, DASHBOARD, &second), serving);
+    sent.unwrap();
+    assert_eq!(requests.map(|(_, event)| event["event_action"].clone()), ["resolve", "trigger"]);
+}
+
+#[tokio::test]
+async fn a_notice_has_the_fields_and_the_values_of_an_incident() {
+    let known = Known {
+        has_receivers: true,
+        watch: Watch { checked: Some(EventTime(NOW.0 - 600_000)), ..Watch::default() },
+        ..Known::default()
+    };
+    let incident = Round::of_notices(Vec::new(), NOW, &known).changes[0].incident().clone();
+    let (_, body) = deliver(&webhook(), &[opened("shop"), Notification { event: Event::Opened, incident }]).await;
+    let notice = &body["incidents"][1];
+    for (name, value) in body["incidents"][0].as_object().unwrap() {
+        assert_eq!(notice.get(name).map(std::mem::discriminant), Some(std::mem::discriminant(value)), "{name}");
+    }
+    assert_eq!([&notice["app_id"], &notice["problem"], &notice["notice"]], ["(hourmark)", "silent", "interrupted"]);
+    assert!(notice["summary"].as_str().unwrap().starts_with("Hourmark was unavailable from 09:50 to 10:00 UTC"));
+}
+
+#[test]
+fn the_errors_of_a_private_ca_say_what_to_do() {
+    assert!(explain_tls("invalid peer certificate: UnknownIssuer").contains("replaces the system's CAs"));
+    assert!(explain_tls("invalid peer certificate: Other(OtherError(CaUsedAsEndEntity))").contains("CA:FALSE"));
 }

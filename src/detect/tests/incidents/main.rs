@@ -264,6 +264,20 @@ fn a_small_problem_of_one_route_does_not_hide_a_large_one() {
 }
 
 #[test]
+fn an_incident_whose_route_was_erased_stays_the_only_one() {
+    let fault: Fault = |request| request.ms *= if request.route == "/ping" { 6.0 } else { 1.0 };
+    let mut shop = Shop::new();
+    shop.live(START..START + 20, fault);
+    let incident = &mut shop.known.incidents[0];
+    assert!(incident.finding.scope.take().is_some());
+    incident.scope_erased = Some(Minute(START + 20).start());
+    shop.live(START + 20..START + 40, fault);
+    assert_eq!(shop.endings(), [(Problem::Slower, None)]);
+    shop.live(START + 40..START + 50, HEALTHY);
+    assert_eq!(shop.endings(), [(Problem::Slower, Some(Ending::Recovered))]);
+}
+
+#[test]
 fn traffic_that_moves_between_routes_is_no_incident() {
     let renamed: Fault = |request| request.route = if request.route == "/pay" { "/v2/pay" } else { request.route };
     let more_payments: Fault = |request| {

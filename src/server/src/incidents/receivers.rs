@@ -64,6 +64,8 @@ pub async fn add_receiver(
 }
 
 /// Removes a receiver and its pending notifications.
+///
+/// The open alerts of a PagerDuty receiver are resolved.
 #[utoipa::path(delete, path = "/v1/receivers/{name}", tag = "incidents",
     params(("name" = String, Path, description = "The receiver's name")),
     responses(
@@ -80,8 +82,8 @@ pub async fn remove_receiver(
 ) -> Result<Json<ReceiverList>, Problem> {
     let name = checked_name(path)?;
     audit.begin(&format!("remove receiver {name}"), false).await?;
-    incidents.remove_receiver(&name).await?;
-    Ok(Json(incidents.state().receivers(incidents.now())))
+    let unresolved_alerts = Some(incidents.remove_receiver(&name).await? as u64).filter(|count| *count > 0);
+    Ok(Json(ReceiverList { unresolved_alerts, ..incidents.state().receivers(incidents.now()) }))
 }
 
 /// Sends a test notification from this node, regardless of mutes.

@@ -3,6 +3,7 @@
 mod add;
 mod mute;
 
+use crate::confirm::counted;
 use crate::receiver_view;
 use hourmark_api::{ReceiverList, ReceiverStatus, ReceiverTest};
 use hourmark_auth::check_name;
@@ -47,7 +48,7 @@ enum Action {
     },
     /// Send a test notification. The exit code is 1 if it is not delivered
     Test(Target),
-    /// Remove a receiver, and discard its pending notifications
+    /// Remove a receiver, discard its pending notifications, and resolve its alerts in PagerDuty
     Remove(Target),
     /// Mute notifications. Incidents are still recorded
     Mute {
@@ -140,8 +141,15 @@ impl Target {
     }
 
     async fn remove(&self) -> Outcome {
-        let _: ReceiverList = self.connection.client()?.change(Method::Delete, &self.path()?, DEFAULT_TIMEOUT).await?;
+        let list: ReceiverList =
+            self.connection.client()?.change(Method::Delete, &self.path()?, DEFAULT_TIMEOUT).await?;
         tell(format_args!("removed receiver {}", self.name));
+        if let Some(count) = list.unresolved_alerts {
+            tell(format_args!(
+                "warning: {} could not be resolved; check the open alerts in PagerDuty",
+                counted(count, "alert")
+            ));
+        }
         Ok(())
     }
 
