@@ -4,16 +4,16 @@
 //! so a retry must send each span to the same partition as the first attempt. The app decides that, which is why the template must come
 //! with the request, and not from a node's settings.
 
+use crate::namespaces::Namespaces;
 use crate::protocol::Encoding;
 use crate::response::PartialSuccess;
 use crate::rules::Rules;
-use crate::traces::read_traces;
+use crate::traces::{Remarks, read_with_remarks};
 use bytes::Bytes;
 use hourmark_ingest::intake::{Declared, Sent, catching_panics};
 use hourmark_ingest::{BodyHash, Error, Intake, Permit, Source, Submission};
 use hourmark_readers::{Encoding as Compression, Sink};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 /// The outcome of an export request whose events are durable.
 #[derive(Debug)]
@@ -27,6 +27,7 @@ pub struct Exported {
 /// Ingests an `ExportTraceServiceRequest`, and returns when its events are durable. `permit` must have reserved the bytes of `message`.
 pub async fn export(
     intake: &Intake,
+    namespaces: &Namespaces,
     rules: Rules,
     encoding: Encoding,
     compression: Compression,
@@ -42,10 +43,16 @@ pub async fn export(
         Sent { declared: Declared::Other, encoding: compression, bytes: message, mapping: None, is_strict: false };
     let (sent, permit, identity) = intake.identify_by_body(sent, &options, permit).await?;
     intake.metrics().bytes.inc_by(sent.bytes.len() as u64);
-    let traces = Arc::new(Traces { message: sent.bytes, encoding, rules, ignored: AtomicU64::new(0) });
+    let traces = Arc::new(Traces { message: sent.bytes, encoding, rules, remarks: Mutex::default() });
     let submission = Submission { source: traces.clone(), producer: Some(identity), is_strict: false };
     let receipt = intake.submit(submission, permit).await?;
-    Ok(Exported { response: PartialSuccess::of(&receipt.rejections), ignored: traces.ignored.load(Ordering::Relaxed) })
+    let Remarks { ignored, services } = std::mem::take(&mut *traces.remarks());
+    let mut response = PartialSuccess::of(&receipt.rejections);
+    if let Some(warning) = namespaces.observe(services) {
+        tracing::warn!("{warning}");
+        response.warn(warning);
+    }
+    Ok(Exported { response, ignored })
 }
 
 struct Traces {
@@ -53,7 +60,13 @@ struct Traces {
     encoding: Encoding,
     rules: Rules,
     /// The result of the last read.
-    ignored: AtomicU64,
+    remarks: Mutex<Remarks>,
+}
+
+impl Traces {
+    fn remarks(&self) -> MutexGuard<'_, Remarks> {
+        self.remarks.lock().expect("nothing panics while it holds the lock")
+    }
 }
 
 impl Source for Traces {
@@ -63,11 +76,11 @@ impl Source for Traces {
 
     /// The sequence number covers the whole message already, so nothing is hashed here.
     fn read(&self, sink: &mut Sink<'_>, _: &mut BodyHash) -> Result<(), Error> {
-        let ignored = catching_panics(|| {
-            read_traces(&self.message, self.encoding, &self.rules, sink)
+        let remarks = catching_panics(|| {
+            read_with_remarks(&self.message, self.encoding, &self.rules, sink)
                 .map_err(|error| Error::Unread(error.to_string()))
         })?;
-        self.ignored.store(ignored, Ordering::Relaxed);
+        *self.remarks() = remarks;
         Ok(())
     }
 }

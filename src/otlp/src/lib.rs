@@ -12,6 +12,7 @@
 mod export;
 pub mod grpc;
 mod json;
+mod namespaces;
 mod protobuf;
 mod protocol;
 mod resource;
@@ -24,6 +25,7 @@ mod traces;
 mod wire;
 
 pub use export::{Exported, export};
+pub use namespaces::Namespaces;
 pub use protocol::{Encoding, Malformed, Signal};
 pub use response::{Code, PartialSuccess, Status};
 pub use rules::{AppTemplate, Rules};

@@ -1,11 +1,15 @@
 //! What the spans of one resource share: their app and their labels.
 
+use crate::namespaces::Service;
 use crate::rules::{AppBuilder, Rules};
+use hourmark_model::domain::LabelName;
 use hourmark_model::format::{LabelSet, LabelSets};
 use hourmark_readers::LabelField;
 use hourmark_readers::spans::{StandardLabels, bounded_label};
 use std::borrow::Cow;
-use std::cell::OnceCell;
+use std::cell::{Cell, OnceCell};
+
+const NAMESPACE: &[u8] = b"service.namespace";
 
 /// A service instance. The default has an empty app, so its spans are rejected.
 #[derive(Default)]
@@ -16,6 +20,8 @@ pub struct Resource<'a> {
     selected: SelectedLabels<'a>,
     /// The set of the spans that have no labels of their own.
     set: OnceCell<LabelSet>,
+    /// Until [`Resource::take_service`] is called.
+    namespace: Cell<Option<Cow<'a, str>>>,
 }
 
 /// Collects the attributes of one resource.
@@ -30,6 +36,14 @@ pub struct ResourceBuilder<'r, 'a> {
 pub struct SelectedLabels<'a>(Vec<Cow<'a, str>>);
 
 impl Resource<'_> {
+    /// Returns its service if it has a namespace, but only on the first call.
+    #[inline]
+    pub fn take_service(&self) -> Option<Service> {
+        let namespace = self.namespace.take()?.into_owned();
+        let environment = self.standard.pairs().find(|(name, _)| *name == LabelName::ENVIRONMENT).unwrap_or_default().1;
+        Some(Service { app: self.app.clone(), environment: environment.to_owned(), namespace })
+    }
+
     /// Returns the labels of one of its spans. All calls must pass the same `sets`.
     #[inline]
     pub fn labels(&self, fields: &[LabelField], of_span: &SelectedLabels<'_>, sets: &mut LabelSets) -> LabelSet {
@@ -49,10 +63,13 @@ impl<'r, 'a> ResourceBuilder<'r, 'a> {
     }
 
     pub fn is_label(&self, key: &[u8]) -> bool {
-        StandardLabels::needs(key) || SelectedLabels::needs(self.fields, key)
+        key == NAMESPACE || StandardLabels::needs(key) || SelectedLabels::needs(self.fields, key)
     }
 
     pub fn set(&mut self, key: &[u8], value: Cow<'a, str>) {
+        if key == NAMESPACE && !value.is_empty() {
+            self.resource.namespace.set(Some(bounded_label(value.clone())));
+        }
         self.resource.standard.set(key, value.clone());
         self.resource.selected.set(self.fields, key, value.clone());
         self.app.set(key, value);

@@ -29,6 +29,13 @@ impl PartialSuccess {
         PartialSuccess { rejected_spans: rejections.count, message }
     }
 
+    /// Adds a warning, unless it has a message about a loss.
+    pub(crate) fn warn(&mut self, warning: String) {
+        if self.message.is_empty() {
+            self.message = warning;
+        }
+    }
+
     /// Encodes the response.
     pub fn encode(&self, encoding: Encoding) -> Vec<u8> {
         let PartialSuccess { rejected_spans, message } = self;

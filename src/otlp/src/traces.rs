@@ -1,5 +1,6 @@
 //! Turns the spans of an export request into events. Pure: the same body and rules give the same events on every node.
 
+use crate::namespaces::{SERVICES_MAX, Service};
 use crate::protocol::{Encoding, Malformed};
 use crate::resource::Resource;
 use crate::response::UNWEIGHTED;
@@ -9,6 +10,16 @@ use crate::{json, protobuf};
 use hourmark_model::domain::{Details, Event, EventTime, NS_PER_MS, Outcome, ResponseTime};
 use hourmark_readers::spans::{Nesting, SWITCHING_PROTOCOLS, is_excluded_as, is_queue_poll};
 use hourmark_readers::{Field, Reason, Sink, sampling};
+use std::collections::BTreeSet;
+
+/// What a body has besides its events.
+#[derive(Default)]
+pub struct Remarks {
+    /// The number of valid spans that did not become events.
+    pub ignored: u64,
+    /// The resources that have events and a namespace.
+    pub services: BTreeSet<Service>,
+}
 
 /// Gives `sink` an event or a rejection for each span that is a request. Spans are numbered from 1, in the order of the body.
 ///
@@ -17,6 +28,15 @@ use hourmark_readers::{Field, Reason, Sink, sampling};
 ///
 /// Cost: two passes over the body, and eight bytes for each request.
 pub fn read_traces(body: &[u8], encoding: Encoding, rules: &Rules, sink: &mut Sink<'_>) -> Result<u64, Malformed> {
+    read_with_remarks(body, encoding, rules, sink).map(|remarks| remarks.ignored)
+}
+
+pub fn read_with_remarks(
+    body: &[u8],
+    encoding: Encoding,
+    rules: &Rules,
+    sink: &mut Sink<'_>,
+) -> Result<Remarks, Malformed> {
     let for_each_span = match encoding {
         Encoding::Protobuf => protobuf::for_each_span,
         Encoding::Json => json::for_each_span,
@@ -30,16 +50,22 @@ pub fn read_traces(body: &[u8], encoding: Encoding, rules: &Rules, sink: &mut Si
 
     let mut mapper = Mapper { rules, keys, route: String::new(), route_name: String::new() };
     let mut record = 0;
-    let mut ignored = 0;
+    let mut remarks = Remarks::default();
     for_each_span(body, rules, Detail::Requests, &mut |resource, span| {
         record += 1;
         match span.ok_or(Reason::InvalidRow).and_then(|span| mapper.push(record, resource, span, sink)) {
-            Ok(Mapped::Pushed) => {}
-            Ok(Mapped::Ignored) => ignored += 1,
+            Ok(Mapped::Pushed) => {
+                if let Some(service) = resource.take_service()
+                    && remarks.services.len() < SERVICES_MAX
+                {
+                    remarks.services.insert(service);
+                }
+            }
+            Ok(Mapped::Ignored) => remarks.ignored += 1,
             Err(reason) => sink.reject(record, reason, &resource.app),
         }
     })?;
-    Ok(ignored)
+    Ok(remarks)
 }
 
 struct Mapper<'r> {

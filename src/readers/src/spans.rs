@@ -26,10 +26,12 @@ pub const SWITCHING_PROTOCOLS: u64 = 101;
 const KIND_NAMES: [&str; 6] = ["unspecified", "internal", "server", "client", "producer", "consumer"];
 
 /// The resource attributes that give the standard labels.
-const LABEL_KEYS: [&str; 7] = [
+const LABEL_KEYS: [&str; 9] = [
     "service.version",
+    "faas.version",
     "service.instance.id",
     "k8s.pod.name",
+    "faas.instance",
     "host.name",
     "cloud.region",
     "deployment.environment.name",
@@ -292,11 +294,17 @@ impl<'a> StandardLabels<'a> {
 
     /// Returns the name and the value of each label that the resource has.
     pub fn pairs(&self) -> impl Iterator<Item = (&str, &str)> {
-        let [version, id, pod, host, region, environment, old_environment] = self.0.each_ref().map(|value| &**value);
+        let [version, revision, id, pod, sandbox, host, region, environment, old_environment] =
+            self.0.each_ref().map(|value| &**value);
         // The conventions recommend that SDKs generate a random UUID for each process. It tells nobody where to look.
-        let instances = if is_uuid(id) { [pod, host, id] } else { [id, pod, host] };
+        let instances = match is_uuid(id) {
+            // All instances of Cloud Run have this host name.
+            true if host == "localhost" => [pod, sandbox, id, host],
+            true => [pod, sandbox, host, id],
+            false => [id, pod, sandbox, host],
+        };
         let pairs = [
-            (LabelName::VERSION, version),
+            (LabelName::VERSION, if version.is_empty() { revision } else { version }),
             (LabelName::INSTANCE, instances.into_iter().find(|value| !value.is_empty()).unwrap_or_default()),
             (LabelName::REGION, region),
             (LabelName::ENVIRONMENT, if environment.is_empty() { old_environment } else { environment }),
@@ -318,6 +326,27 @@ fn is_uuid(text: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn serverless_platforms_have_instances_and_versions() {
+        let uuid = "627cc493-f310-47de-96bd-71410b7dec09";
+        for (given, expected) in [
+            (
+                "host.name=localhost faas.instance=00bf4b faas.version=shop-00007",
+                vec![("version", "shop-00007"), ("instance", "00bf4b")],
+            ),
+            ("host.name=localhost faas.version=7 service.version=1.5", vec![("version", "1.5"), ("instance", uuid)]),
+            ("host.name=169.254.8.1 faas.instance=stream", vec![("instance", "stream")]),
+        ] {
+            let mut labels = StandardLabels::default();
+            for (key, value) in
+                given.split(' ').filter_map(|pair| pair.split_once('=')).chain([("service.instance.id", uuid)])
+            {
+                labels.set(key.as_bytes(), value.into());
+            }
+            assert_eq!(labels.pairs().collect::<Vec<_>>(), expected);
+        }
+    }
 
     #[test]
     fn both_generations_of_attributes_give_the_route_and_the_outcome() {

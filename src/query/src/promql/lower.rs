@@ -149,6 +149,7 @@ impl Lowering {
             Some(AtModifier::End) => Moment::End,
             Some(AtModifier::At(time)) => Moment::At(time.duration_since(UNIX_EPOCH).map_or(Ok(-TIME_MS_MAX), ms)?),
         };
+        self.warnings.extend(selector.warnings());
         self.reads.push(Read {
             apps: selector.apps,
             kinds,

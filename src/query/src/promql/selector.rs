@@ -5,7 +5,7 @@ use super::catalog::{DISTRIBUTION, Kind, METRICS, Metric};
 use super::label_names::stored_name;
 use super::limits::{PromqlError, bad};
 use super::requests::{REQUEST_METRICS, RequestMetric, Requests};
-use super::series::{APP, LABELS, Labels, NAME, NameTable, QUANTILE};
+use super::series::{APP, LABELS, LIMIT, Labels, NAME, NameTable, OUTCOME, QUANTILE, ROUTE};
 use super::syntax;
 use promql_parser::label::{MatchOp, Matcher};
 use promql_parser::parser::{Expr, VectorSelector};
@@ -75,6 +75,34 @@ impl Selector {
     /// Returns the series that it has of each request metric that it can match.
     pub fn requests(&self) -> Vec<Requests> {
         REQUEST_METRICS.iter().map(|metric| self.requests_of(metric)).filter(Requests::can_match).collect()
+    }
+
+    /// Returns a warning for each matcher of a label that its metric lacks. As in Prometheus, such a matcher keeps all series or none.
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let Some(metric) = self.name() else { return Vec::new() };
+        let has_label = |label: &str| match RequestMetric::named(metric) {
+            Some(requests) => requests.labels.contains(&label) || label == OUTCOME || stored_name(label).is_some(),
+            None => {
+                METRICS.iter().any(|known| known.name == metric && known.choice.is_some_and(|choice| choice.0 == label))
+            }
+        };
+        // Grafana writes this for "All".
+        let is_wildcard = |matcher: &Matcher| matches!(matcher.op, MatchOp::Re(_)) && matcher.value == ".*";
+        let unmet = self
+            .others
+            .iter()
+            .filter(|matcher| matcher.name != NAME && !has_label(&matcher.name) && !is_wildcard(matcher));
+        let describe = |matcher: &Matcher| {
+            let effect = if matcher.is_match("") { "excludes no events" } else { "selects nothing" };
+            let other = if matcher.name == ROUTE { "hourmark_route_requests_total" } else { "hourmark_requests_total" };
+            let advice = if [LIMIT, QUANTILE, "le"].contains(&matcher.name.as_str()) {
+                String::new()
+            } else {
+                format!("; use a metric such as {other}")
+            };
+            format!("{metric} has no label {}, so its matcher {effect}{advice}", matcher.name)
+        };
+        unmet.map(describe).collect()
     }
 
     /// Returns whether it has a matcher for this label, which is not the app.

@@ -16,7 +16,7 @@ use axum::routing::post;
 use hourmark_ingest::{Error, Intake};
 use hourmark_metrics::OtlpMetrics;
 pub use hourmark_otlp::Rules;
-use hourmark_otlp::{AppTemplate, Encoding, Exported, PartialSuccess, Signal, grpc};
+use hourmark_otlp::{AppTemplate, Encoding, Exported, Namespaces, PartialSuccess, Signal, grpc};
 use hourmark_readers::Encoding as Compression;
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,7 +42,8 @@ pub fn endpoints(intake: Intake, defaults: Rules, metrics: OtlpMetrics) -> Endpo
         };
         routes = routes.route(signal.http_path(), handler.clone()).route(signal.grpc_path(), handler);
     }
-    let routes = routes.with_state(Receiver { intake, defaults: Arc::new(defaults), metrics });
+    let routes =
+        routes.with_state(Receiver { intake, defaults: Arc::new(defaults), namespaces: Arc::default(), metrics });
     Endpoints { routes, openapi: Api::openapi(), shortcut: None }
 }
 
@@ -50,6 +51,7 @@ pub fn endpoints(intake: Intake, defaults: Rules, metrics: OtlpMetrics) -> Endpo
 struct Receiver {
     intake: Intake,
     defaults: Arc<Rules>,
+    namespaces: Arc<Namespaces>,
     metrics: OtlpMetrics,
 }
 
@@ -137,7 +139,7 @@ fn transport(request: &Request) -> Result<Transport, Problem> {
 }
 
 async fn accept(receiver: &Receiver, transport: Transport, request: Request) -> Result<Exported, Problem> {
-    let Receiver { intake, defaults, .. } = receiver;
+    let Receiver { intake, defaults, namespaces, .. } = receiver;
     let (head, body) = request.into_parts();
     let weights = weights(&head.headers)?.or(defaults.weights);
     let rules = Rules { app: app_template(&head.headers)?, weights, ..Rules::clone(defaults) };
@@ -155,7 +157,7 @@ async fn accept(receiver: &Receiver, transport: Transport, request: Request) -> 
             (Encoding::Protobuf, compression, message.bytes)
         }
     };
-    hourmark_otlp::export(intake, rules, encoding, compression, message, permit).await.map_err(rejection)
+    hourmark_otlp::export(intake, namespaces, rules, encoding, compression, message, permit).await.map_err(rejection)
 }
 
 fn app_template(headers: &HeaderMap) -> Result<AppTemplate, Problem> {

@@ -137,6 +137,31 @@ async fn a_header_has_the_app_template() {
 }
 
 #[tokio::test]
+async fn namespaces_that_share_an_app_cause_a_warning() {
+    let (_, node) = start();
+    for (template, namespace, environment, is_warned) in [
+        ("api", "billing", "", false),
+        ("api", "billing", "", false),
+        ("api", "staging", "staging", false),
+        ("{service.namespace}/api", "search", "", false),
+        ("api", "search", "", true),
+    ] {
+        let attributes = [("service.namespace", namespace), ("deployment.environment", environment)]
+            .map(|(key, value)| json!({"key": key, "value": {"stringValue": value}}));
+        let span = json!({"kind": 2, "startTimeUnixNano": NOON_MS * 1_000_000, "endTimeUnixNano": NOON_MS * 1_000_000});
+        let body =
+            json!({"resourceSpans": [{"resource": {"attributes": attributes}, "scopeSpans": [{"spans": [span]}]}]});
+        let seen = node.post("/v1/traces", &[JSON, (APP_HEADER, template)], body.to_string().into_bytes()).await;
+        let text = String::from_utf8_lossy(&seen.body);
+        assert_eq!(
+            (seen.status, text.contains("billing") && text.contains(APP_HEADER)),
+            (200, is_warned),
+            "{namespace}: {text}"
+        );
+    }
+}
+
+#[tokio::test]
 async fn bad_spans_are_a_partial_success() {
     let (log, node) = start();
     let span = |ms: u64| json!({"kind": 2, "startTimeUnixNano": ms * 1_000_000, "endTimeUnixNano": ms * 1_000_000});

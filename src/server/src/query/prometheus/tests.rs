@@ -182,6 +182,15 @@ async fn what_is_read_otherwise_than_written_has_a_warning() {
     );
     assert!(warning("hourmark_response").await.as_str().unwrap().contains("hourmark_responses"));
     assert_eq!(warning("sum_over_time(hourmark_responses[2h])").await, Value::Null);
+    for (query, expected) in [
+        (r#"hourmark_responses{version!="7"}"#, "no label version, so its matcher excludes no events"),
+        (r#"hourmark_responses{version="7"}"#, "no label version, so its matcher selects nothing"),
+        (r#"histogram_quantile(0.5, hourmark_response_time_seconds{status!="500"})"#, "no label status"),
+        (r#"increase(hourmark_requests_total{route!="/ping"}[1h])"#, "hourmark_route_requests_total"),
+    ] {
+        assert!(post(&fake(), "query", query).await.json()["warnings"].to_string().contains(expected), "{query}");
+    }
+    assert_eq!(warning(r#"hourmark_apdex_ratio{limit="1", app_id!="a", version=~".*"}"#).await, Value::Null);
 }
 
 #[tokio::test]
