@@ -3,6 +3,7 @@
 //! [`commands`] has one module for each. The binary's `main.rs` parses the arguments and calls it. The commands that process events
 //! are in `hourmark-send`, `hourmark-report` and `hourmark-tools`, and what all commands share is in `hourmark-console`.
 
+mod alert_targets;
 mod backups;
 pub mod cluster_view;
 pub mod commands;

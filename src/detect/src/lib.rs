@@ -47,7 +47,7 @@ pub use incident::{
     Closure, Criterion, Deploy, Ending, Finding, Group, Incident, IncidentId, Numbers, Problem, Subject,
 };
 pub use known::Known;
-pub use notice::Notice;
+pub use notice::{NOTICE_APP, Notice};
 pub use objective::{Objective, ObjectiveTarget, fingerprint};
 pub use reading::Reading;
 pub use screen::RECENT_MINUTES;

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// The app of all notices. With the problem `silent`, a notice is a valid incident for programs that know no notices.
-const APP: &str = "(hourmark)";
+pub const NOTICE_APP: &str = "(hourmark)";
 
 /// Bounds the size of a record.
 const STORED_NAMES_MAX: usize = 100;
@@ -95,7 +95,7 @@ impl Notice {
     }
 
     pub(crate) fn into_finding(self, start: Minute) -> Finding {
-        let app = AppId::new(APP).expect("the name is valid");
+        let app = AppId::new(NOTICE_APP).expect("the name is valid");
         let criterion = Criterion::Traffic { rate: 0.0, scale: None, left: 0.0 };
         Finding { notice: Some(self), ..Finding::new(app, Problem::Silent, start, criterion) }
     }

@@ -1,5 +1,6 @@
 //! `hourmark settings`: shows and changes how long hours, minutes and instances are kept, and whether hours have quarters.
 
+use crate::alert_targets::warn_of_split;
 use crate::confirm::{Confirmation, amount, new_key, require_yes, tell_outcome, tell_pending_settings};
 use crate::environments;
 use clap::ArgGroup;
@@ -100,7 +101,15 @@ async fn execute(arguments: &Arguments) -> Outcome {
             .change_once::<AllSettingsUpdate>(Method::Put, &path, &json(&settings), &new_key(), confirmation.timeout)
             .await
     };
+    let may_disconnect = match arguments.split_environments {
+        Some(is_split) if current.split_environments != Some(is_split) => warn_of_split(&client, is_split).await,
+        _ => false,
+    };
     if !confirmation.yes && !confirmation.dry_run {
+        // Scripts have always made this change without `--yes`.
+        if may_disconnect && std::io::stdin().is_terminal() {
+            require_yes("Change the app names anyway?")?;
+        }
         let preview = put(true).await?;
         if preview.expired.events > 0 {
             confirmation.prompt(&amount(&preview.expired))?;

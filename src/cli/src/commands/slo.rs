@@ -1,5 +1,6 @@
 //! `hourmark slo`: manages service level objectives.
 
+use crate::alert_targets::{self, warn_of_unmatched};
 use crate::confirm::new_key;
 use crate::queries::client::{failure, with_query};
 use crate::queries::flags::describe_apps;
@@ -89,17 +90,19 @@ pub fn run(arguments: &Arguments) -> Outcome {
 
 impl Target {
     async fn set(&self, objective: f64, below_ms: Option<f64>) -> Outcome {
-        let request = json(&ObjectiveDefinition {
+        let definition = ObjectiveDefinition {
             app_id: self.app.clone(),
             prefix: self.prefix.clone(),
             route: self.route.clone(),
             objective,
             below_ms,
-        });
+        };
+        let request = json(&definition);
         let client = self.connection.client()?;
         let _: ObjectiveList = client.change_once(Method::Put, PATH, &request, &new_key(), DEFAULT_TIMEOUT).await?;
         let limit = below_ms.map(|ms| format!(" in less than {ms} ms")).unwrap_or_default();
         tell(format_args!("set the objective of {}: {objective}% of requests succeed{limit}", self.description()));
+        warn_of_unmatched(&client, [alert_targets::Target::of_objective(&definition)]).await;
         Ok(())
     }
 
@@ -119,12 +122,19 @@ impl Target {
 
 async fn list(app: Option<String>, connection: &Connection, format: Format) -> Outcome {
     let path = with_query(PATH, vec![("app_id", app)]);
-    let list: ObjectiveList = connection.client()?.ask(&path, DEFAULT_TIMEOUT).await.map_err(failure)?;
+    let client = connection.client()?;
+    let list: ObjectiveList = client.ask(&path, DEFAULT_TIMEOUT).await.map_err(failure)?;
     output::print(&match format {
         Format::Table => text(&list.objectives),
         Format::Csv => csv(&list.objectives),
         Format::Json => json(&list),
-    })
+    })?;
+    warn_of_unmatched(
+        &client,
+        list.objectives.iter().map(|status| alert_targets::Target::of_objective(&status.definition)),
+    )
+    .await;
+    Ok(())
 }
 
 fn text(objectives: &[ObjectiveStatus]) -> String {

@@ -1,5 +1,6 @@
 //! `hourmark template`: manages the cluster's route templates.
 
+use crate::alert_targets::warn_of_renamed;
 use crate::confirm::{new_key, tell_pending_settings};
 use hourmark_api::{TemplatesChange, TemplatesResponse};
 use hourmark_client::{Client, Method};
@@ -103,10 +104,12 @@ async fn remove(selection: &Selection) -> Outcome {
 }
 
 async fn change(client: &Client, change: TemplatesChange) -> Outcome {
+    let before: TemplatesResponse = client.ask(PATH, DEFAULT_TIMEOUT).await?;
     let response: TemplatesResponse =
         client.change_once(Method::Post, PATH, &json(&change), &new_key(), DEFAULT_TIMEOUT).await?;
     let count = response.templates.len();
     tell(format_args!("the cluster now has {count} route template{}", if count == 1 { "" } else { "s" }));
     tell_pending_settings(client, &response.pending_nodes).await;
+    warn_of_renamed(client, before.templates, response.templates).await;
     Ok(())
 }

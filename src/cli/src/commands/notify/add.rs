@@ -1,5 +1,6 @@
 //! `hourmark notify add`: adds a receiver. Its URL and its key are secrets, so no message repeats them.
 
+use crate::alert_targets::{Target, warn_of_unmatched};
 use crate::confirm::new_key;
 use cluster::Secret;
 use cluster::environment::{Entropy as _, SystemEntropy};
@@ -74,6 +75,7 @@ impl Arguments {
             tell("save its signing secret now, because it cannot be shown again");
             output::print(&(generated + "\n"))?;
         }
+        warn_of_unmatched(&client, [Target::of_receiver(name, self.prefix.as_deref().unwrap_or_default())]).await;
         Ok(())
     }
 

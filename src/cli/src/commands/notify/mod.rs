@@ -3,6 +3,7 @@
 mod add;
 mod mute;
 
+use crate::alert_targets::{self, warn_of_unmatched};
 use crate::confirm::counted;
 use crate::receiver_view;
 use hourmark_api::{ReceiverList, ReceiverStatus, ReceiverTest};
@@ -104,6 +105,7 @@ async fn list(client: &Client, format: Format) -> Outcome {
         }
     }
     mute::tell_all(&list.mutes);
+    warn_of_unmatched(client, alert_targets::Target::all_of(&list)).await;
     Ok(())
 }
 

@@ -1,5 +1,6 @@
 //! `hourmark notify mute` and `unmute`: stop and resume the notifications about some apps.
 
+use crate::alert_targets::{Target, warn_of_unmatched};
 use crate::confirm::new_key;
 use crate::queries::client::with_query;
 use crate::queries::flags::describe_apps;
@@ -33,6 +34,7 @@ impl Apps {
         let request = json(&NewMute { app_id: self.app.clone(), prefix: self.prefix(), duration });
         let list: MuteList = client.change_once(Method::Put, PATH, &request, &new_key(), DEFAULT_TIMEOUT).await?;
         tell_all(&list.mutes);
+        warn_of_unmatched(client, [Target::of_mute(self.app.clone(), self.prefix())]).await;
         Ok(())
     }
 
