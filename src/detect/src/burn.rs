@@ -3,10 +3,9 @@
 //! Source: Beyer et al., "The Site Reliability Workbook", chapter 5, "Multiwindow, Multi-Burn-Rate Alerts".
 
 use crate::history::{DAY_MINUTES, HISTORY_MINUTES, hour_of};
-use crate::incident::{Criterion, Ending, Finding, Group, Problem};
+use crate::incident::{Criterion, Ending, Finding, Group, Problem, Reading};
 use crate::objective::Objective;
 use crate::reader::{Reader, select, spans};
-use crate::reading::Reading;
 use crate::source::{Error, Selection};
 use crate::statistics::{Tally, highest, suffixes};
 use crate::symptom::weight;

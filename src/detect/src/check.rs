@@ -3,10 +3,10 @@
 use crate::history::{CURRENT_MINUTES, DAY_MINUTES, Now, WEEK_DAYS};
 use crate::incident::{Closure, ESCALATION_FACTOR, Ending, Finding, Group, Incident, Problem};
 use crate::known::Known;
+use crate::notice::Unchecked;
 use crate::reader::{Reader, spans};
 use crate::screen::{Screen, Suspicion};
 use crate::source::{Error, Selection, Source};
-use crate::unchecked::Unchecked;
 use crate::usual::RISES;
 use crate::watch::{DROP_AFTER_MS, SILENCE_AFTER_MS};
 use futures::StreamExt as _;

@@ -1,23 +1,19 @@
 //! Turns checks into changes of incidents, and paces them.
 
+use crate::change::Change;
 use crate::check::{Effort, Report, check};
 use crate::forgotten;
 use crate::history::LASTING_MINUTES;
 use crate::incident::{Closure, Ending, Finding, Group, Incident};
 use crate::known::Known;
-use crate::notice::Notice;
+use crate::notice::{Notice, Unchecked};
 use crate::source::{Error, Source};
 use crate::telemetry;
-use crate::unchecked::Unchecked;
 use crate::watch::Watch;
 use hourmark_model::domain::EventTime;
 use hourmark_scan::AppFilter;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::time::Duration;
-
-/// The time between two rounds.
-pub const ROUND_INTERVAL: Duration = Duration::from_secs(20);
 
 /// The work of full checks, for each round. After a larger check, some rounds only look for outages.
 const ROUND_WORK: usize = 100_000;
@@ -47,19 +43,6 @@ pub struct Round {
     pub unchecked: Unchecked,
     /// The record that replaces [`Known::watch`].
     pub watch: Watch,
-}
-
-/// The new state of an incident.
-#[derive(Debug, Clone, PartialEq)]
-pub enum Change {
-    /// It is new.
-    Opened(Incident),
-    /// It has become much worse.
-    Escalated(Incident),
-    /// Its numbers have changed, or its cause has become known.
-    Updated(Incident),
-    /// It has ended.
-    Closed(Incident),
 }
 
 impl Evaluator {
@@ -109,18 +92,12 @@ impl Round {
         if is_off {
             watch = Watch { lapses: watch.lapses, ..Watch::default() };
         }
-        Round { changes: watch.changes(known, at), unchecked: Unchecked::default(), watch }
-    }
-}
-
-impl Change {
-    /// Returns the new record.
-    pub fn incident(&self) -> &Incident {
-        let (Change::Opened(incident)
-        | Change::Escalated(incident)
-        | Change::Updated(incident)
-        | Change::Closed(incident)) = self;
-        incident
+        let mut changes = watch.follow(&known.watch, &known.incidents, at);
+        // Without receivers, `status` is the only reader, and each restart would leave an incident.
+        if known.has_receivers {
+            changes.extend(watch.openings(&known.incidents, at));
+        }
+        Round { changes, unchecked: Unchecked::default(), watch }
     }
 }
 

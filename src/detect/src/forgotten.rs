@@ -3,16 +3,15 @@
 
 use crate::history::{DAY_MINUTES, DAYS_AGO, HISTORY_MINUTES, Now, WEEK_DAYS, hour_of, is_pattern};
 use crate::incident::{Criterion, Finding};
+use crate::notice::Unchecked;
 use crate::reader::{Reader, select};
-use crate::source::{Error, Source};
+use crate::source::{Error, Forgotten, Source};
 use crate::statistics::{CERTAIN, Tally};
 use crate::symptom::Symptom;
 use crate::traffic::DAY_OFF_FRACTION;
-use crate::unchecked::Unchecked;
 use crate::usual::OUTAGE_SHARE;
 use futures::future::join_all;
-use hourmark_model::domain::{AppId, EventTime, Hour, MINUTES, Minute, Rollup, SketchConfig};
-use serde::{Deserialize, Serialize};
+use hourmark_model::domain::{EventTime, Hour, MINUTES, Minute, Rollup, SketchConfig};
 use std::collections::BTreeMap;
 
 /// The hours that are read of each day: the one before the problem began, the one in which it began, and the next two.
@@ -23,15 +22,6 @@ const PAUSE_MINUTES_MIN: f64 = 5.0;
 
 /// A pause may last this many times as long as on earlier days.
 const PAUSE_FACTOR_MAX: f64 = 1.5;
-
-/// The minutes that a partition has lost before their retention ended. It is stored and sent with postcard.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Forgotten {
-    /// The first hour that still has its minutes.
-    pub before: Hour,
-    /// The apps with the most bytes in the newest minutes, the largest first, each with its share.
-    pub largest: Vec<(AppId, f64)>,
-}
 
 /// Updates which partitions lack minutes that a check would read. A partition counts its bytes only if it has lost further hours.
 pub async fn refresh(

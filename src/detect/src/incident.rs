@@ -2,9 +2,8 @@
 //!
 //! The fields that serde skips were added in version 2 of the records, which stores them after the others.
 
-use crate::notice::Notice;
+use crate::notice::{NOTICE_APP, Notice};
 use crate::objective::fingerprint;
-use crate::reading::Reading;
 use crate::symptom::{Symptom, quantile_ms};
 use hourmark_model::domain::{AppId, EventTime, Label, LabelValue, Minute, Rollup, Route, SketchConfig};
 use serde::{Deserialize, Serialize};
@@ -233,6 +232,23 @@ pub struct Numbers {
     pub rejection_rate: Option<f64>,
 }
 
+/// A measurement of a problem. It is stored with postcard.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+pub struct Reading {
+    /// Higher is worse. It is the share of bad or missing requests, a typical response time, or the burn rate.
+    pub degree: f64,
+    /// The requests of the measured span.
+    pub numbers: Numbers,
+    /// The length of that span.
+    pub span_minutes: f64,
+    /// The median of their response times.
+    pub median_ms: Option<f64>,
+    /// Whether most of their rejections are clients that gave up waiting.
+    pub is_given_up: bool,
+    /// Whether the series has had no events in the last minutes, so that the numbers are older.
+    pub is_stale: bool,
+}
+
 impl Incident {
     /// Opens an incident.
     pub fn open(finding: Finding, at: EventTime) -> Incident {
@@ -301,6 +317,12 @@ impl Finding {
         }
     }
 
+    pub(crate) fn of_notice(notice: Notice, start: Minute) -> Finding {
+        let app = AppId::new(NOTICE_APP).expect("the name is valid");
+        let criterion = Criterion::Traffic { rate: 0.0, scale: None, left: 0.0 };
+        Finding { notice: Some(notice), ..Finding::new(app, Problem::Silent, start, criterion) }
+    }
+
     /// Returns what it is about.
     pub fn subject(&self) -> Subject {
         if let Some(notice) = &self.notice {
@@ -354,8 +376,12 @@ impl Finding {
 impl Group {
     /// Returns whether it collects the events of erased or surplus names.
     pub(crate) fn is_other(&self) -> bool {
+        self.value().as_str() == LabelValue::OTHER
+    }
+
+    pub(crate) fn value(&self) -> &LabelValue {
         let (Group::Route(value) | Group::Label(Label { value, .. })) = self;
-        value.as_str() == LabelValue::OTHER
+        value
     }
 }
 

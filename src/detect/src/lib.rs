@@ -8,10 +8,11 @@
 //! 4. It *explains* each finding by a route or a label, if the evidence allows (`cause`).
 //!
 //! The [`Evaluator`] turns checks into changes of [`Incident`] records. What it cannot know becomes a [`Notice`]: apps that were
-//! skipped (`unchecked`), outages of the cluster (`watch`), and the silence of most apps (`telemetry`).
+//! skipped (`survey`), outages of the cluster (`watch`), and the silence of most apps (`telemetry`).
 
 mod burn;
 mod cause;
+mod change;
 mod check;
 pub mod deploys;
 mod evaluator;
@@ -31,29 +32,27 @@ mod rise;
 mod screen;
 mod source;
 mod statistics;
+mod survey;
 mod symptom;
 mod telemetry;
 mod traffic;
-mod unchecked;
 mod usual;
 mod view;
 mod watch;
 mod wording;
 
+pub use change::Change;
 pub use check::{Effort, Report, check};
-pub use evaluator::{Change, Evaluator, ROUND_INTERVAL, Round};
-pub use forgotten::Forgotten;
+pub use evaluator::{Evaluator, Round};
 pub use incident::{
-    Closure, Criterion, Deploy, Ending, Finding, Group, Incident, IncidentId, Numbers, Problem, Subject,
+    Closure, Criterion, Deploy, Ending, Finding, Group, Incident, IncidentId, Numbers, Problem, Reading, Subject,
 };
 pub use known::Known;
-pub use notice::{NOTICE_APP, Notice};
+pub use notice::{NOTICE_APP, Notice, Unchecked};
 pub use objective::{Objective, ObjectiveTarget, fingerprint};
-pub use reading::Reading;
 pub use screen::RECENT_MINUTES;
-pub use source::{Error, Page, Pages, Selection, Source};
+pub use source::{Error, Forgotten, Page, Pages, Selection, Source};
 pub use statistics::{STANDARD_ERRORS, counts_differ, log_likelihood_ratio};
 pub use symptom::Symptom;
-pub use unchecked::Unchecked;
 pub use view::{FindingView, IncidentCause, IncidentDeploy, IncidentView};
-pub use watch::{Lapse, Watch};
+pub use watch::{Lapse, ROUND_INTERVAL, Watch};

@@ -1,9 +1,9 @@
 //! What Hourmark says when it cannot know how apps are doing. Notices are stored with postcard, so fields and variants keep their order.
 
-use crate::incident::{Criterion, Finding, Problem};
-use crate::unchecked::Unchecked;
+use crate::source::Error;
 use hourmark_model::domain::{AppId, Minute};
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// The app of all notices. With the problem `silent`, a notice is a valid incident for programs that know no notices.
@@ -14,6 +14,15 @@ const STORED_NAMES_MAX: usize = 100;
 
 /// More names would not fit into the preview of a message.
 const SHOWN_NAMES_MAX: usize = 5;
+
+/// What a check has skipped. The incidents of these apps stay as they are.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Unchecked {
+    /// The partitions that could not be read, each with its first error.
+    pub partitions: BTreeMap<u16, Error>,
+    /// The apps that have recent events without minutes.
+    pub apps: BTreeSet<AppId>,
+}
 
 /// Why some or all apps cannot be judged.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -92,12 +101,6 @@ impl Notice {
                 "Check what they share: a collector, an API key, a gateway or the network. Also run `hourmark status`."
             }
         }
-    }
-
-    pub(crate) fn into_finding(self, start: Minute) -> Finding {
-        let app = AppId::new(NOTICE_APP).expect("the name is valid");
-        let criterion = Criterion::Traffic { rate: 0.0, scale: None, left: 0.0 };
-        Finding { notice: Some(self), ..Finding::new(app, Problem::Silent, start, criterion) }
     }
 }
 

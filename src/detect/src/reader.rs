@@ -3,8 +3,8 @@
 use crate::history::{DAY_MINUTES, DAYS_AGO, Now, Timeline};
 use crate::incident::Group;
 use crate::known::Known;
+use crate::notice::Unchecked;
 use crate::source::{Error, Page, Pages, Selection, Source};
-use crate::unchecked::Unchecked;
 use futures::channel::oneshot;
 use futures::{StreamExt as _, TryStreamExt as _};
 use hourmark_model::domain::{AppId, LabelName, Minute, Rollup, SketchConfig};

@@ -1,11 +1,10 @@
 //! Measures how bad a problem is now, and keeps its worst measurement. Pure.
 
 use crate::history::{CURRENT_MINUTES, History, merged};
-use crate::incident::{Criterion, Finding, Numbers, Problem};
+use crate::incident::{Criterion, Finding, Numbers, Problem, Reading};
 use crate::statistics::{CERTAIN, LIKELY, Tally, highest};
 use crate::symptom::{Symptom, is_given_up, quantile_ms};
 use hourmark_model::domain::{Rollup, SketchConfig};
-use serde::{Deserialize, Serialize};
 
 /// The complete minutes that give the current traffic.
 const TRAFFIC_MINUTES: u32 = 2;
@@ -15,23 +14,6 @@ const SAMPLES_MIN: u64 = 10;
 
 /// A reading is news if it differs from another one by this factor.
 const NEWS_FACTOR: f64 = 1.2;
-
-/// A measurement of a problem. It is stored with postcard.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
-pub struct Reading {
-    /// Higher is worse. It is the share of bad or missing requests, a typical response time, or the burn rate.
-    pub degree: f64,
-    /// The requests of the measured span.
-    pub numbers: Numbers,
-    /// The length of that span.
-    pub span_minutes: f64,
-    /// The median of their response times.
-    pub median_ms: Option<f64>,
-    /// Whether most of their rejections are clients that gave up waiting.
-    pub is_given_up: bool,
-    /// Whether the series has had no events in the last minutes, so that the numbers are older.
-    pub is_stale: bool,
-}
 
 impl Reading {
     pub(crate) fn differs_from(&self, other: &Reading) -> bool {

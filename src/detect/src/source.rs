@@ -1,10 +1,10 @@
 //! What a check needs from the rest of the system.
 
-use crate::forgotten::Forgotten;
 use async_trait::async_trait;
 use futures::stream::BoxStream;
-use hourmark_model::domain::{Hour, SketchConfig};
+use hourmark_model::domain::{AppId, Hour, SketchConfig};
 use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, SeriesRollups, Spans};
+use serde::{Deserialize, Serialize};
 
 /// Runs scans and computations.
 #[async_trait]
@@ -54,6 +54,15 @@ pub struct Selection {
     pub labels: LabelFilter,
     /// The periods, which do not overlap.
     pub periods: Spans,
+}
+
+/// The minutes that a partition has lost before their retention ended. It is stored and sent with postcard.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Forgotten {
+    /// The first hour that still has its minutes.
+    pub before: Hour,
+    /// The apps with the most bytes in the newest minutes, the largest first, each with its share.
+    pub largest: Vec<(AppId, f64)>,
 }
 
 /// Why a scan failed.

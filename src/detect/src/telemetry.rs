@@ -3,7 +3,7 @@
 //! Each app still gets its incident, which remembers the app's usual traffic for however long the silence lasts. That incident is a
 //! *part* of the notice, and is announced only if it outlasts the notice.
 
-use crate::evaluator::Change;
+use crate::change::Change;
 use crate::history::LASTING_MINUTES;
 use crate::incident::{Closure, Criterion, Ending, Finding, Incident};
 use crate::known::Known;
@@ -46,7 +46,7 @@ impl Reader<'_> {
             return;
         }
         if (starts.len() >= APPS_MIN && 2 * starts.len() > steady) || self.now.since(start.0) >= CERTAIN_MINUTES {
-            findings.insert(0, Notice::NoTelemetry { stopped, steady }.into_finding(start));
+            findings.insert(0, Finding::of_notice(Notice::NoTelemetry { stopped, steady }, start));
         } else {
             findings.retain(|finding| !is_simultaneous(finding, start));
         }

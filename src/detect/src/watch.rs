@@ -2,16 +2,19 @@
 //!
 //! A cluster that is down can record nothing. So each round records its time, and the next round recognizes an outage by the gap.
 
-use crate::evaluator::{Change, ROUND_INTERVAL};
-use crate::forgotten::Forgotten;
+use crate::change::Change;
 use crate::history::LASTING_MINUTES;
-use crate::incident::{Closure, Ending, Incident};
-use crate::known::Known;
+use crate::incident::{Closure, Ending, Finding, Incident};
 use crate::notice::Notice;
+use crate::source::Forgotten;
 use crate::traffic::SILENT_MINUTES;
 use hourmark_model::domain::{EventTime, MS_PER_MINUTE, Minute};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// The time between two rounds.
+pub const ROUND_INTERVAL: Duration = Duration::from_secs(20);
 
 /// A longer gap between two rounds is an outage. A failover takes up to 35 seconds.
 const GAP_MS_MAX: u64 = 45_000;
@@ -102,10 +105,10 @@ impl Watch {
         next
     }
 
-    /// Opens an incident for each lapse that has lasted, and closes those whose lapse is over.
-    pub(crate) fn changes(&self, known: &Known, at: EventTime) -> Vec<Change> {
+    /// Updates the open incidents of lapses, and closes those whose lapse is over.
+    pub(crate) fn follow(&self, before: &Watch, incidents: &[Incident], at: EventTime) -> Vec<Change> {
         let mut changes = Vec::new();
-        for incident in known.incidents.iter().filter(|incident| incident.closure.is_none()) {
+        for incident in incidents.iter().filter(|incident| incident.closure.is_none()) {
             if matches!(incident.finding.notice, None | Some(Notice::NoTelemetry { .. })) {
                 continue;
             }
@@ -114,21 +117,25 @@ impl Watch {
                 next.finding.notice = Some(lapse.notice.clone());
                 changes.extend((next != *incident).then_some(Change::Updated(next)));
             } else {
-                let until = known.watch.lapse_of(incident).and_then(|lapse| lapse.until).unwrap_or(at);
+                let until = before.lapse_of(incident).and_then(|lapse| lapse.until).unwrap_or(at);
                 next.closure = Some(Closure { end: Minute::at(until), closed: at, ending: Ending::Recovered });
                 changes.push(Change::Closed(next));
             }
         }
-        // Without receivers, `status` is the only reader, and each restart would leave an incident.
-        for lapse in self.lapses.iter().filter(|lapse| known.has_receivers && lapse.has_lasted(at)) {
-            if !known.incidents.iter().any(|incident| lapse.is_recorded_as(incident)) {
-                changes.push(Change::Opened(Incident::open(
-                    lapse.notice.clone().into_finding(Minute::at(lapse.since)),
-                    at,
-                )));
-            }
-        }
         changes
+    }
+
+    /// Opens an incident for each lapse that has lasted, unless it has had one.
+    pub(crate) fn openings(&self, incidents: &[Incident], at: EventTime) -> impl Iterator<Item = Change> {
+        let is_due = move |lapse: &&Lapse| {
+            lapse.has_lasted(at) && !incidents.iter().any(|incident| lapse.is_recorded_as(incident))
+        };
+        let findings = self
+            .lapses
+            .iter()
+            .filter(is_due)
+            .map(|lapse| Finding::of_notice(lapse.notice.clone(), Minute::at(lapse.since)));
+        findings.map(move |finding| Change::Opened(Incident::open(finding, at)))
     }
 
     fn add(&mut self, new: Lapse) {

@@ -1,10 +1,8 @@
 //! Describes findings and incidents in English.
 
-use crate::incident::{Closure, Criterion, Deploy, Ending, Finding, Group, Incident, Numbers, Problem};
+use crate::incident::{Closure, Criterion, Deploy, Ending, Finding, Group, Incident, Numbers, Problem, Reading};
 use crate::notice::Notice;
-use crate::reading::Reading;
 use crate::symptom::Symptom;
-use crate::view::IncidentCause;
 use hourmark_model::domain::{MINUTES, Minute};
 
 /// A percentile describes a slowdown if it has grown by this factor.
@@ -136,7 +134,7 @@ fn gauge(finding: &Finding, readings: [Reading; 2]) -> Gauge {
         }
         Criterion::Share { symptom: Symptom::SlowerThan(limit), usual, found, .. } => {
             grown_percentile(finding, readings).unwrap_or_else(|| {
-                let scope = finding.scope.as_ref().map(|group| format!(" on {}", IncidentCause::from(group).value));
+                let scope = finding.scope.as_ref().map(|group| format!(" on {}", group.value()));
                 let unit = format!(" of requests{} over {}", scope.unwrap_or_default(), duration(limit.as_ms()));
                 with_unit(unit, [found; 2].map(percent), Some(percent(usual)))
             })

@@ -4,10 +4,9 @@
 //! - Any other incident with an erased name is removed. Its notifications are still sent without the name, or a receiver would keep it open.
 //! - A round that overlaps an erasure may have read the erased names. Each erasure leaves a [`Trace`], which removes them from that round.
 
-use crate::state::{State, Tracked};
+use crate::state::{State, Trace, Tracked};
 use hourmark_detect::{Change, Closure, Criterion, Deploy, Ending, Group, Incident, Notice, Watch, fingerprint};
 use hourmark_model::domain::{AppId, ErasedSeries, EventTime, Hour, Label, LabelName, Minute, Selection};
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
 /// The name of the counter of erasures.
@@ -18,18 +17,6 @@ pub const TRACES_MAX: u64 = 2000;
 
 /// The trace of an erasure of more apps stands for all apps.
 const TRACED_APPS_MAX: usize = 100;
-
-/// The fingerprints of what an erasure has selected. It is stored with postcard, and may match more than the erasure did.
-#[derive(Clone, PartialEq, Serialize, Deserialize)]
-pub struct Trace {
-    /// Of whole names, or of one prefix.
-    apps: BTreeSet<u32>,
-    prefix_bytes: Option<usize>,
-    /// No later hours were erased.
-    end: Hour,
-    /// Of the route, of the label's value, or of the label's name. `None` if whole apps were erased.
-    series: Option<u32>,
-}
 
 impl State {
     /// Returns a number that grows with each erasure.

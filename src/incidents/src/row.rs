@@ -3,13 +3,10 @@
 //! Version 1 is the row. Version 2 is the row followed by the [`Extension`] of its incident, and needs feature level 11. A row with
 //! nothing to add keeps version 1.
 
-use crate::erasure::Trace;
-use crate::state::{Mute, Receiver, Tracked};
 use bytes::Bytes;
-use hourmark_detect::{Deploy, Incident, IncidentId, Notice, Objective, Reading, Watch};
+use hourmark_detect::{Deploy, Incident, IncidentId, Notice, Reading};
 use hourmark_model::domain::EventTime;
 use hourmark_model::format::codec;
-use hourmark_notify::Notification;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::mem::swap;
@@ -86,23 +83,3 @@ impl Extension {
         Extension { remedy: remedy.map(|deploy| (deploy.clone(), deploy.is_rollback)), ..self }
     }
 }
-
-impl Row for Tracked {
-    fn incident_mut(&mut self) -> Option<&mut Incident> {
-        Some(&mut self.incident)
-    }
-}
-
-impl Row for Notification {
-    fn incident_mut(&mut self) -> Option<&mut Incident> {
-        Some(&mut self.incident)
-    }
-}
-
-impl Row for Receiver {}
-impl Row for Objective {}
-impl Row for Mute {}
-impl Row for Watch {}
-impl Row for Trace {}
-impl Row for String {}
-impl Row for u64 {}

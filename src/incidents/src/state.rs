@@ -1,11 +1,11 @@
 //! The decoded records. The rows are stored with postcard, so their fields and variants keep their order.
 
-use crate::erasure::Trace;
+use crate::row::Row;
 use crate::table::{Records, Table, Writes};
 use bytes::Bytes;
 use hourmark_api::ReceiverKind;
 use hourmark_detect::{Incident, Objective, Watch};
-use hourmark_model::domain::EventTime;
+use hourmark_model::domain::{EventTime, Hour};
 use hourmark_model::format::codec;
 use hourmark_notify::{Destination, Notification};
 use serde::{Deserialize, Serialize};
@@ -103,6 +103,18 @@ pub struct Mute {
     pub until: Option<EventTime>,
     /// Whether it also stops heartbeats, so that a restored copy cannot hide that the original cluster is down.
     pub is_of_restore: bool,
+}
+
+/// The fingerprints of what an erasure has selected. It is stored with postcard, and may match more than the erasure did.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub struct Trace {
+    /// Of whole names, or of one prefix.
+    pub apps: BTreeSet<u32>,
+    pub prefix_bytes: Option<usize>,
+    /// No later hours were erased.
+    pub end: Hour,
+    /// Of the route, of the label's value, or of the label's name. `None` if whole apps were erased.
+    pub series: Option<u32>,
 }
 
 impl State {
@@ -209,3 +221,23 @@ impl Mute {
         self.until.is_none_or(|until| now < until)
     }
 }
+
+impl Row for Tracked {
+    fn incident_mut(&mut self) -> Option<&mut Incident> {
+        Some(&mut self.incident)
+    }
+}
+
+impl Row for Notification {
+    fn incident_mut(&mut self) -> Option<&mut Incident> {
+        Some(&mut self.incident)
+    }
+}
+
+impl Row for Receiver {}
+impl Row for Objective {}
+impl Row for Mute {}
+impl Row for Watch {}
+impl Row for Trace {}
+impl Row for String {}
+impl Row for u64 {}

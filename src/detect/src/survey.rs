@@ -7,20 +7,11 @@ use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _};
 use hourmark_model::domain::{AppId, Hour, Minute};
 use hourmark_scan::AppFilter;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 /// A partition without a leader takes seconds to fail, so several partitions are read at a time.
 const PARTITIONS_AT_ONCE: usize = 8;
-
-/// What a check has skipped. The incidents of these apps stay as they are.
-#[derive(Debug, Clone, Default, PartialEq)]
-pub struct Unchecked {
-    /// The partitions that could not be read, each with its first error.
-    pub partitions: BTreeMap<u16, Error>,
-    /// The apps that have recent events without minutes.
-    pub apps: BTreeSet<AppId>,
-}
 
 impl Reader<'_> {
     /// Scans many apps, and returns each page with its partition. A partition that fails is skipped for the rest of the check.
