@@ -183,7 +183,7 @@ impl Check<'_> {
         incident.closure = end.map(|(end, ending)| Closure { end: Minute(end), closed: self.reader.now.0, ending });
         if end.is_none()
             && incident.part_of.is_some()
-            && !self.is_excused(&app, SILENCE_AFTER_MS)
+            && !self.is_excused(SILENCE_AFTER_MS)
             && self.reader.has_outlasted(incident)
         {
             incident.part_of = None;
@@ -246,7 +246,7 @@ impl Check<'_> {
             let incident = followed.iter().find(|incident| incident.finding.problem == problem);
             let is_news = |suspicion: &&Suspicion| {
                 suspicion.problem == problem
-                    && self.has_evidence(app, suspicion)
+                    && self.has_evidence(suspicion)
                     && incident.is_none_or(|incident| self.may_change(incident, suspicion))
             };
             let suspicions: Vec<&Suspicion> = suspicions.iter().filter(is_news).collect();
@@ -261,20 +261,19 @@ impl Check<'_> {
     }
 
     /// Traffic that the cluster could not accept is no evidence about an app.
-    fn has_evidence(&self, app: &AppId, suspicion: &Suspicion) -> bool {
+    fn has_evidence(&self, suspicion: &Suspicion) -> bool {
         match suspicion.problem {
-            Problem::Silent if suspicion.scope.is_none() => !self.is_excused(app, SILENCE_AFTER_MS),
-            Problem::Silent | Problem::Quieter => !self.is_excused(app, DROP_AFTER_MS),
+            Problem::Silent if suspicion.scope.is_none() => !self.is_excused(SILENCE_AFTER_MS),
+            Problem::Silent | Problem::Quieter => !self.is_excused(DROP_AFTER_MS),
             _ => true,
         }
     }
 
-    /// Returns whether the senders of an app were unable to reach the cluster in the last `ms`.
-    fn is_excused(&self, app: &AppId, ms: u64) -> bool {
+    /// Returns whether senders may have been unable to write in the last `ms`.
+    fn is_excused(&self, ms: u64) -> bool {
         let Reader { known, now, .. } = self.reader;
         // A query can be about a time before the backup.
-        (known.is_restored && self.effort != Effort::Bounded)
-            || known.watch.was_unreachable(self.reader.partition_of(app), now.0, ms)
+        (known.is_restored && self.effort != Effort::Bounded) || known.watch.had_outage(now.0, ms)
     }
 
     /// Returns whether a suspicion could add something to the incident that its problem has.

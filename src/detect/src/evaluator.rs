@@ -39,6 +39,8 @@ pub struct Evaluator {
 pub struct Round {
     /// The changes, in the order in which they must be applied.
     pub changes: Vec<Change>,
+    /// How many apps were checked.
+    pub app_count: u64,
     /// What was skipped.
     pub unchecked: Unchecked,
     /// The record that replaces [`Known::watch`].
@@ -64,7 +66,11 @@ impl Evaluator {
         }
         notices.extend(Notice::of(&report.unchecked));
         let is_idle = report.app_count == 0 && notices.is_empty();
-        let mut round = Round { unchecked: report.unchecked.clone(), ..Round::of_notices(notices, at, known) };
+        let mut round = Round {
+            app_count: report.app_count,
+            unchecked: report.unchecked.clone(),
+            ..Round::of_notices(notices, at, known)
+        };
         if is_idle {
             round.watch.checked = None;
         }
@@ -87,7 +93,7 @@ impl Round {
         let is_off = notices.contains(&Notice::MinutesOff);
         let mut watch = known.watch.after(at, notices);
         if known.is_restored {
-            watch.unreachable.insert(None, at);
+            watch.note_outage(at);
         }
         if is_off {
             watch = Watch { lapses: watch.lapses, ..Watch::default() };
@@ -97,7 +103,7 @@ impl Round {
         if known.has_receivers {
             changes.extend(watch.openings(&known.incidents, at));
         }
-        Round { changes, unchecked: Unchecked::default(), watch }
+        Round { changes, watch, ..Round::default() }
     }
 }
 

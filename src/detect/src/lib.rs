@@ -55,4 +55,4 @@ pub use source::{Error, Forgotten, Page, Pages, Selection, Source};
 pub use statistics::{STANDARD_ERRORS, counts_differ, log_likelihood_ratio};
 pub use symptom::Symptom;
 pub use view::{FindingView, IncidentCause, IncidentDeploy, IncidentView};
-pub use watch::{Lapse, ROUND_INTERVAL, Watch};
+pub use watch::{Lapse, Outages, ROUND_INTERVAL, Watch};

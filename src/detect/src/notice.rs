@@ -51,7 +51,11 @@ pub enum Notice {
         stopped: usize,
         /// How many had steady traffic before.
         steady: usize,
+        /// Some of the silent apps. Only a notification has any.
+        names: Vec<AppId>,
     },
+    /// The cluster has had several outages in a row.
+    Unstable,
 }
 
 impl Notice {
@@ -73,32 +77,44 @@ impl Notice {
             Notice::Failing => "checks_failing",
             Notice::MinutesOff => "minutes_off",
             Notice::NoTelemetry { .. } => "no_telemetry",
+            Notice::Unstable => "unstable",
         }
     }
 
     /// Returns whether it needs a repair. The others end by themselves, or are an operator's choice.
     pub fn is_critical(&self) -> bool {
-        matches!(self, Notice::Partitions(_) | Notice::Failing | Notice::NoTelemetry { .. })
+        matches!(self, Notice::Partitions(_) | Notice::Failing | Notice::Unstable | Notice::NoTelemetry { .. })
     }
 
     /// Returns what a message to the receiver of a prefix may say: it names only a few apps, and only the receiver's own.
     pub fn for_prefix(&self, prefix: &str) -> Notice {
-        let Notice::Apps { names, count } = self else { return self.clone() };
-        let own = names.iter().filter(|name| name.as_str().starts_with(prefix));
-        Notice::Apps { names: own.take(SHOWN_NAMES_MAX).cloned().collect(), count: *count }
+        let mut notice = self.clone();
+        if let Some(names) = notice.names_mut() {
+            names.retain(|name| name.as_str().starts_with(prefix));
+            names.truncate(SHOWN_NAMES_MAX);
+        }
+        notice
+    }
+
+    /// Returns the apps that it names.
+    pub fn names_mut(&mut self) -> Option<&mut Vec<AppId>> {
+        let (Notice::Apps { names, .. } | Notice::NoTelemetry { names, .. }) = self else { return None };
+        Some(names)
     }
 
     pub(crate) fn advice(&self) -> &'static str {
         match self {
-            Notice::Partitions(_) => "Run `hourmark status`, and start the nodes that are down.",
-            Notice::Apps { .. } => "Checks resume 15 minutes after the hour of these events.",
+            Notice::Partitions(_) => {
+                "Meanwhile, no app is checked for missing traffic. Run `hourmark status`, and start the nodes that are down."
+            }
+            Notice::Apps { .. } => "Checks should resume by a quarter past the next hour.",
             Notice::Interrupted { .. } => {
                 "Checks have resumed, and events that are missing from that time open no incidents."
             }
-            Notice::Failing => "Run `hourmark status`, and read the logs of the nodes.",
+            Notice::Failing | Notice::Unstable => "Run `hourmark status`, and read the logs of the nodes.",
             Notice::MinutesOff => "Run `hourmark settings --minute-retention 8d`.",
             Notice::NoTelemetry { .. } => {
-                "Check what they share: a collector, an API key, a gateway or the network. Also run `hourmark status`."
+                "Check what they share: a collector, an API key, a gateway, the network, or a setting that renames apps."
             }
         }
     }
@@ -120,8 +136,12 @@ impl fmt::Display for Notice {
             Notice::Interrupted { .. } => f.write_str("the cluster was down or had no majority, so no app was checked"),
             Notice::Failing => f.write_str("the checks for incidents do not finish"),
             Notice::MinutesOff => f.write_str("no app is checked, because the cluster keeps no minutes"),
-            Notice::NoTelemetry { stopped, steady } => {
-                write!(f, "{stopped} of {steady} apps stopped sending events at the same time")
+            Notice::NoTelemetry { stopped, steady, names } => {
+                write!(f, "{stopped} of {steady} apps stopped sending events at the same time")?;
+                if names.is_empty() { Ok(()) } else { write!(f, ", including {}", listed("app", names, names.len())) }
+            }
+            Notice::Unstable => {
+                f.write_str("the cluster keeps having short outages, so no app is checked for missing traffic")
             }
         }
     }

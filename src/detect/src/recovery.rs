@@ -32,7 +32,9 @@ impl Reader<'_> {
         }
         if end.is_none_or(|(_, ending)| ending == Ending::Recovered) {
             // An incident of version 1 has no peak yet.
-            finding.peak = finding.peak.or(Some(finding.reading()));
+            if finding.latest.is_none() {
+                finding.peak = Some(finding.reading());
+            }
             // A problem that outlasts its version or instance has another cause by now.
             if matches!((&finding.cause, finding.criterion), (Some(Group::Label(_)), Criterion::Share { .. }))
                 && finding.cause != finding.scope

@@ -46,7 +46,7 @@ impl Reader<'_> {
             return;
         }
         if (starts.len() >= APPS_MIN && 2 * starts.len() > steady) || self.now.since(start.0) >= CERTAIN_MINUTES {
-            findings.insert(0, Finding::of_notice(Notice::NoTelemetry { stopped, steady }, start));
+            findings.insert(0, Finding::of_notice(Notice::NoTelemetry { stopped, steady, names: Vec::new() }, start));
         } else {
             findings.retain(|finding| !is_simultaneous(finding, start));
         }

@@ -31,17 +31,32 @@ pub const DROP_AFTER_MS: u64 = GRACE_MS + (LASTING_MINUTES as u64 + 1) * MS_PER_
 /// Receivers are told of a lapse that lasts this long. An outage of an app would have been announced by then.
 const LASTING_MS: u64 = 90_000;
 
+/// So many outages in a row are a notice, however short each was, because their grace periods could hide a silence forever.
+const UNSTABLE_OUTAGES: u32 = 3;
+
 /// The evaluator's record. It is stored with postcard.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Watch {
     /// The time of the last round. `None` if there was nothing to check, so that an idle cluster writes nothing.
     pub checked: Option<EventTime>,
-    /// When senders were last unable to reach a partition, or with `None` the whole cluster.
-    pub unreachable: BTreeMap<Option<u16>, EventTime>,
+    /// The outages whose grace periods have not ended. A request can need any partition, for its identity or for another of its apps,
+    /// so the outage of one partition can hold up the senders of all apps.
+    pub outages: Option<Outages>,
     /// At most one of each kind.
     pub lapses: Vec<Lapse>,
     /// The partitions that have lost the minutes of days that a check compares with.
     pub forgotten: BTreeMap<u16, Forgotten>,
+}
+
+/// Outages of which each began in the grace period of the one before.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub struct Outages {
+    /// When the first was seen.
+    pub first: EventTime,
+    /// When the newest was last seen.
+    pub last: EventTime,
+    /// How many there were.
+    pub count: u32,
 }
 
 /// A time in which some apps are not checked. It is kept for the grace period, so that a flapping fault is one lapse.
@@ -53,6 +68,8 @@ pub struct Lapse {
     pub since: EventTime,
     /// The first round that no longer had it.
     pub until: Option<EventTime>,
+    /// For how much of that time the fault had paused.
+    pub paused_ms: u64,
 }
 
 impl Watch {
@@ -68,7 +85,7 @@ impl Watch {
 
     /// Returns until when missing traffic may go unreported because of an outage.
     pub fn excused_until(&self) -> Option<EventTime> {
-        self.unreachable.values().max().map(|last| EventTime(last.0 + DROP_AFTER_MS))
+        self.outages.map(|outages| EventTime(outages.last.0 + DROP_AFTER_MS))
     }
 
     /// Notes when its round has finished, so that a slow round is not an outage. A process that was paused gets no more than one interval.
@@ -77,30 +94,47 @@ impl Watch {
         self.checked = self.checked.map(|began| now.clamp(began, EventTime(began.0 + interval_ms)));
     }
 
-    /// Returns whether senders were unable to reach a partition in the last `ms`.
-    pub(crate) fn was_unreachable(&self, partition: u16, now: EventTime, ms: u64) -> bool {
+    /// Notes that senders may have been unable to write until now.
+    pub fn note_outage(&mut self, now: EventTime) {
+        let outages = self.outages.get_or_insert(Outages { first: now, last: now, count: 1 });
+        outages.count += u32::from(now.0 > outages.last.0 + GAP_MS_MAX);
+        outages.last = now;
+    }
+
+    /// Returns whether senders may have been unable to write in the last `ms`.
+    pub(crate) fn had_outage(&self, now: EventTime, ms: u64) -> bool {
         // The clock of the node that has recorded it may be ahead.
-        let is_recent = |last: &EventTime| last.0 < now.0 + MS_PER_MINUTE && now.0 < last.0 + ms;
-        self.overdue_since(now).is_some()
-            || [None, Some(partition)].iter().any(|key| self.unreachable.get(key).is_some_and(is_recent))
+        let is_recent = |outages: Outages| outages.first.0 < now.0 + MS_PER_MINUTE && now.0 < outages.last.0 + ms;
+        self.overdue_since(now).is_some() || self.outages.is_some_and(is_recent)
     }
 
     /// Returns the record after a round that could not check what the notices say.
     pub(crate) fn after(&self, at: EventTime, notices: Vec<Notice>) -> Watch {
+        let gap_start = self.overdue_since(at);
         let mut next = Watch { checked: Some(at), ..self.clone() };
-        next.unreachable.retain(|_, last| at.0.abs_diff(last.0) < DROP_AFTER_MS);
-        next.lapses.retain_mut(|lapse| at.0.abs_diff(lapse.until.get_or_insert(at).0) < GRACE_MS);
-        if let Some(since) = self.overdue_since(at) {
-            next.unreachable.insert(None, at);
-            // A lapse that was seen only at the beginning of an outage has not lasted through it.
-            next.lapses.retain(|lapse| lapse.has_lasted(since));
-            next.add(Lapse { notice: Notice::Interrupted { until: Minute::at(at) }, since, until: Some(at) });
+        next.outages.take_if(|outages| at.0.abs_diff(outages.last.0) >= DROP_AFTER_MS);
+        next.lapses.retain(|lapse| lapse.until.is_none_or(|until| at.0.abs_diff(until.0) < GRACE_MS));
+        for lapse in &mut next.lapses {
+            lapse.until = lapse.until.or(gap_start).or(Some(at));
+        }
+        // A partition that misses a single round was away for less than the longest gap, or was only busy.
+        let is_of_partitions = |notice: &Notice| matches!(notice, Notice::Partitions(_));
+        let is_down =
+            notices.iter().any(is_of_partitions) && next.lapses.iter().any(|lapse| is_of_partitions(&lapse.notice));
+        if is_down || gap_start.is_some() {
+            next.note_outage(at);
+        }
+        if let Some(since) = gap_start {
+            next.add(Notice::Interrupted { until: Minute::at(at) }, since, Some(at));
         }
         for notice in notices {
-            if let Notice::Partitions(ids) = &notice {
-                next.unreachable.extend(ids.iter().map(|id| (Some(*id), at)));
-            }
-            next.add(Lapse { notice, since: at, until: None });
+            next.add(notice, at, None);
+        }
+        let is_announced = next.lapses.iter().any(|lapse| is_of_partitions(&lapse.notice) && lapse.has_lasted(at));
+        match &mut next.outages {
+            Some(outages) if is_announced => outages.count = 1,
+            &mut Some(Outages { first, count: UNSTABLE_OUTAGES.., .. }) => next.add(Notice::Unstable, first, None),
+            _ => {}
         }
         next
     }
@@ -138,10 +172,13 @@ impl Watch {
         findings.map(move |finding| Change::Opened(Incident::open(finding, at)))
     }
 
-    fn add(&mut self, new: Lapse) {
-        match self.lapses.iter_mut().find(|lapse| lapse.notice.kind() == new.notice.kind()) {
-            Some(lapse) => *lapse = Lapse { since: lapse.since, ..new },
-            None => self.lapses.push(new),
+    fn add(&mut self, notice: Notice, since: EventTime, until: Option<EventTime>) {
+        match self.lapses.iter_mut().find(|lapse| lapse.notice.kind() == notice.kind()) {
+            Some(lapse) => {
+                let paused_ms = lapse.paused_ms + since.0.saturating_sub(lapse.until.unwrap_or(since).0);
+                *lapse = Lapse { notice, since: lapse.since, until, paused_ms };
+            }
+            None => self.lapses.push(Lapse { notice, since, until, paused_ms: 0 }),
         }
     }
 
@@ -153,7 +190,7 @@ impl Watch {
 impl Lapse {
     /// Returns whether receivers should know of it by this time.
     pub fn has_lasted(&self, time: EventTime) -> bool {
-        self.until.map_or(time, |until| until.min(time)).0 >= self.since.0 + LASTING_MS
+        self.until.map_or(time, |until| until.min(time)).0 >= self.since.0 + self.paused_ms + LASTING_MS
     }
 
     fn is_recorded_as(&self, incident: &Incident) -> bool {

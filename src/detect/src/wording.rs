@@ -68,6 +68,9 @@ pub fn remark(incident: &Incident) -> String {
         Ending::Withdrawn => " The missing events arrived late, so this was a false alarm.".to_owned(),
         Ending::Superseded => " A larger incident has taken its place.".to_owned(),
         Ending::Dismissed => " An operator closed the incident.".to_owned(),
+        Ending::Expired if incident.finding.problem == Problem::Burning => {
+            " Its objective was removed, or its app was erased.".to_owned()
+        }
         Ending::Expired => " The incident expired, because there is nothing left to check.".to_owned(),
     }
 }
@@ -86,10 +89,12 @@ pub fn detail(finding: &Finding, closure: Option<Closure>) -> String {
     }
     let Gauge { words: [before, after], values: [now, worst], usual } = gauge(finding, [latest, peak]);
     let has_changed = now != worst && peak.degree > latest.degree && peak.differs_from(&latest);
-    // The burn rate of a recovery is not measured.
-    let has_end = has_changed && !latest.is_stale && finding.problem != Problem::Burning;
+    let is_burn = finding.problem == Problem::Burning;
     let text = match closure {
-        Some(_) if has_end => format!("{before}{worst}{after} at worst, {now} at the end"),
+        // The burn rate of a recovery is not measured.
+        Some(_) if is_burn && finding.peak.is_some() => format!("up to {worst}{after}"),
+        None if is_burn && has_changed => format!("{now}{after}, down from {worst} times"),
+        Some(_) if has_changed && !latest.is_stale => format!("{before}{worst}{after} at worst, {now} at the end"),
         Some(_) if finding.peak.is_some() => format!("{before}{worst}{after} at worst"),
         None if latest.is_stale && matches!(finding.criterion, Criterion::Share { .. }) => {
             format!("no recent events, and before that {before}{worst}{after}")
@@ -105,6 +110,7 @@ fn notice_summary(notice: &Notice, start: Minute, closure: Option<Closure>) -> S
         Notice::NoTelemetry { .. } => ("Telemetry", "missing", None),
         Notice::Interrupted { until } => ("Hourmark", "unavailable", Some(*until)),
         Notice::Partitions(_) | Notice::Apps { .. } => ("Hourmark", "unable to check some apps", None),
+        Notice::Unstable => ("Hourmark", "unstable", None),
         Notice::Failing | Notice::MinutesOff => ("Hourmark", "unable to check apps", None),
     };
     let start = time_of_day(start);

@@ -187,7 +187,11 @@ fn remove_groups(incident: &mut Incident, is_erased: impl Fn(&Group) -> bool, no
     }
     finding.cause.take_if(|cause| is_erased(cause));
     finding.route.take_if(|route| is_erased(&Group::Route(route.clone())));
-    finding.of_route &= finding.route.is_some();
+    if finding.of_route && finding.route.is_none() {
+        finding.of_route = false;
+        // The next readings are of the whole app, and would look like an improvement beside the peak of the route.
+        finding.peak = finding.peak.filter(|_| incident.closure.is_some());
+    }
     let has_version = |deploy: &mut Deploy| {
         is_erased(&Group::Label(Label { name: LabelName::version(), value: deploy.version.clone() }))
     };
@@ -196,7 +200,7 @@ fn remove_groups(incident: &mut Incident, is_erased: impl Fn(&Group) -> bool, no
 }
 
 fn remove_apps(notice: &mut Notice, is_erased: impl Fn(&AppId) -> bool) {
-    if let Notice::Apps { names, .. } = notice {
+    if let Some(names) = notice.names_mut() {
         names.retain(|app| !is_erased(app));
     }
 }

@@ -93,7 +93,7 @@ async fn evaluate(incidents: Incidents, open: OpenSource, metrics: IncidentMetri
     }
 }
 
-/// Checks the apps, and records the result. Fails unless all partitions were checked, because a heartbeat would claim that.
+/// Checks the apps, and records the result. Fails if a partition or every app was skipped, which stops the heartbeats.
 async fn round(incidents: &Incidents, evaluator: &mut Evaluator, open: &OpenSource) -> Result<(), Error> {
     let at = incidents.now();
     let erasures = incidents.state().erasures();
@@ -101,7 +101,8 @@ async fn round(incidents: &Incidents, evaluator: &mut Evaluator, open: &OpenSour
     let (mut round, failure) = match check(evaluator, open, at, &known).await {
         Ok(round) => {
             let failure = round.unchecked.partitions.values().next().map(ToString::to_string);
-            (round, failure)
+            let is_blind = round.app_count == 0 && !round.unchecked.apps.is_empty();
+            (round, failure.or_else(|| is_blind.then(|| "no app has minutes".to_owned())))
         }
         Err((notice, why)) => (Round::of_notices(vec![notice], at, &known), Some(why)),
     };

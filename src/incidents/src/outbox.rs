@@ -1,7 +1,7 @@
 //! Each receiver's queue of notifications, and the outcomes of its deliveries. No I/O.
 
 use crate::state::{Failure, Receiver, State};
-use hourmark_detect::{Incident, IncidentId};
+use hourmark_detect::{Incident, IncidentId, Notice};
 use hourmark_model::domain::EventTime;
 use hourmark_notify::{ALERT_LIFETIME_MS, Event, Notification, SendError};
 use std::collections::BTreeSet;
@@ -26,11 +26,10 @@ impl State {
 
     /// Adds a notification to the queue of a receiver.
     pub(crate) fn enqueue(&mut self, name: &str, event: Event, incident: &Incident) {
-        let outbox = &mut self.outbox;
-        self.receivers.update(name, |receiver| {
-            outbox.put(&receiver.outbox_key(receiver.queue.end), receiver.notification(event, incident));
-            receiver.queue.end += 1;
-        });
+        let Some(receiver) = self.receivers.get(name) else { return };
+        let notification = self.notification(receiver, event, incident);
+        self.outbox.put(&receiver.outbox_key(receiver.queue.end), notification);
+        self.receivers.update(name, |receiver| receiver.queue.end += 1);
     }
 
     /// Returns the oldest pending notifications.
@@ -48,11 +47,10 @@ impl State {
         now: EventTime,
     ) -> Vec<Notification> {
         let repeat = |incident: &Incident| match incident.closure {
-            None => Some(receiver.notification(Event::Opened, incident)),
+            None => Some(self.notification(receiver, Event::Opened, incident)),
             // Alertmanager forgets a resolution if it restarts before it has passed it on.
-            Some(closure) => {
-                (now.0 < closure.closed.0 + ALERT_LIFETIME_MS).then(|| receiver.notification(Event::Closed, incident))
-            }
+            Some(closure) => (now.0 < closure.closed.0 + ALERT_LIFETIME_MS)
+                .then(|| self.notification(receiver, Event::Closed, incident)),
         };
         self.told(receiver).filter(|incident| Some(incident.id) > after).filter_map(repeat).take(count_max).collect()
     }
@@ -61,7 +59,7 @@ impl State {
     pub(crate) fn farewells(&self, receiver: &Receiver) -> Vec<Notification> {
         let mut closings = self.batch(receiver, usize::MAX);
         closings.retain(|notification| notification.event == Event::Closed);
-        closings.extend(self.told(receiver).map(|incident| receiver.notification(Event::Closed, incident)));
+        closings.extend(self.told(receiver).map(|incident| self.notification(receiver, Event::Closed, incident)));
         closings
     }
 
@@ -93,6 +91,17 @@ impl State {
         keys.len() as u64
     }
 
+    fn notification(&self, receiver: &Receiver, event: Event, incident: &Incident) -> Notification {
+        let mut incident = incident.clone();
+        if let Some(Notice::NoTelemetry { names, .. }) = &mut incident.finding.notice {
+            let silent = self.open_parts(incident.id).filter(|part| part.finding.is_dead());
+            *names = silent.map(|part| part.finding.app.clone()).collect();
+            names.sort();
+        }
+        incident.finding.notice = incident.finding.notice.map(|notice| notice.for_prefix(&receiver.recipient.prefix));
+        Notification { event, incident }
+    }
+
     fn told(&self, receiver: &Receiver) -> impl Iterator<Item = &Incident> {
         self.incidents.values().filter(|tracked| tracked.told.contains(&receiver.id)).map(|tracked| &tracked.incident)
     }
@@ -115,13 +124,5 @@ impl State {
             receiver.last_delivery = Some(now);
         }
         self.receivers.put(&name, receiver);
-    }
-}
-
-impl Receiver {
-    fn notification(&self, event: Event, incident: &Incident) -> Notification {
-        let mut incident = incident.clone();
-        incident.finding.notice = incident.finding.notice.map(|notice| notice.for_prefix(&self.recipient.prefix));
-        Notification { event, incident }
     }
 }

@@ -57,7 +57,7 @@ impl State {
         // The grace period of a restore begins now, even if no round has seen the mute.
         if self.mutes.get(&apps.key()).is_some_and(|mute| mute.is_of_restore) {
             let mut watch = self.watch();
-            watch.unreachable.insert(None, now);
+            watch.note_outage(now);
             self.set_watch(watch);
         }
         self.mutes.delete(&apps.key());

@@ -10,7 +10,7 @@ use crate::{Apps, Error, Recipient, State, for_backup, for_restore};
 use hourmark_api::ReceiverKind;
 use hourmark_detect::{
     Change, Closure, Criterion, Deploy, Ending, Finding, Forgotten, Group, Incident, Lapse, Notice, Numbers, Objective,
-    ObjectiveTarget, Problem, Reading, Symptom, Watch,
+    ObjectiveTarget, Outages, Problem, Reading, Symptom, Watch,
 };
 use hourmark_model::domain::{AppId, ErasedSeries, EventTime, Hour, Label, Minute, ResponseTime, Route, Selection};
 use hourmark_model::format::{codec, golden};
@@ -126,10 +126,13 @@ fn a_notice_reaches_the_receivers_of_its_apps_and_names_only_theirs() {
     let state = stored.state();
     assert!(!format!("{:?}", state.batch(state.receiver("cart").unwrap(), 1)).contains("login"));
 
-    let whole = notice(Notice::NoTelemetry { stopped: 3, steady: 4 });
+    let whole = notice(Notice::NoTelemetry { stopped: 3, steady: 4, names: Vec::new() });
     let part = |app| Change::Opened(Incident { part_of: Some(whole.id), ..incident(app) });
     stored.round(&[Change::Opened(whole.clone()), part("cart"), part("login"), part("search")], NOW);
     assert_eq!(counts(&stored), [2, 2, 0, 0]);
+    let state = stored.state();
+    let sent = state.batch(state.receiver("cart").unwrap(), 2).remove(1).incident.finding.notice.unwrap();
+    assert!(sent.to_string().ends_with("including app cart"), "{sent}");
     stored.round(&[Change::Opened(notice(Notice::Partitions(vec![1])))], NOW);
     assert_eq!(counts(&stored), [3, 3, 1, 1]);
 
@@ -137,6 +140,33 @@ fn a_notice_reaches_the_receivers_of_its_apps_and_names_only_theirs() {
     stored.change(|state| state.dismiss(whole.id, LATER));
     assert_eq!(stored.pending("ops")[3..], ["Opened search", "Closed (hourmark)"]);
     assert!(stored.state().incident(incident("cart").id).unwrap().closure.is_some());
+}
+
+#[test]
+fn closing_a_notice_after_the_repair_leaves_the_incident_of_a_dead_app() {
+    let mut stored = Stored::new();
+    let whole = notice(Notice::NoTelemetry { stopped: 3, steady: 3, names: Vec::new() });
+    let part = |app, count| {
+        let mut part = Incident { part_of: Some(whole.id), ..incident(app) };
+        part.finding.current.count = count;
+        Change::Opened(part)
+    };
+    stored.round(&[Change::Opened(whole.clone()), part("cart", 9), part("login", 9), part("dead", 0)], NOW);
+    stored.change(|state| state.dismiss(whole.id, LATER));
+    assert_eq!(stored.state().incident(incident("dead").id).unwrap().closure, None);
+}
+
+#[test]
+fn the_peak_of_an_erased_route_is_not_compared_with_its_whole_app() {
+    let mut stored = Stored::new();
+    let mut found = naming("cart", "/pay");
+    found.finding = Finding { of_route: true, peak: Some(Reading::default()), ..found.finding };
+    stored.round(&[Change::Opened(found.clone())], NOW);
+    stored.change(|state| {
+        state.erase(&all_of("cart"), found.finding.route.clone().map(ErasedSeries::Route).as_ref(), NOW)
+    });
+    let kept = stored.state().incident(found.id).unwrap().clone();
+    assert_eq!((kept.closure, kept.finding.route, kept.finding.peak), (None, None, None));
 }
 
 #[test]
@@ -414,8 +444,8 @@ fn alertmanager_gets_escalations_and_closings_repeated_until_its_alerts_would_ex
 fn watch(app: &str) -> Watch {
     Watch {
         checked: Some(NOW),
-        unreachable: [(None, NOW), (Some(1), NOW)].into(),
-        lapses: vec![Lapse { notice: unchecked(&[app]), since: NOW, until: None }],
+        outages: Some(Outages { first: NOW, last: LATER, count: 2 }),
+        lapses: vec![Lapse { notice: unchecked(&[app]), since: NOW, until: None, paused_ms: 5 }],
         forgotten: [(2, Forgotten { before: Hour(9), largest: vec![(AppId::new(app).unwrap(), 0.9)] })].into(),
     }
 }
@@ -441,7 +471,8 @@ fn version_2_is_stable_and_is_not_written_during_an_upgrade() {
         Notice::Interrupted { until: Minute(3) },
         Notice::Failing,
         Notice::MinutesOff,
-        Notice::NoTelemetry { stopped: 3, steady: 4 },
+        Notice::Unstable,
+        Notice::NoTelemetry { stopped: 3, steady: 4, names: Vec::new() },
     ];
     let changes: Vec<Change> = notices.into_iter().map(notice).chain([full.clone()]).map(Change::Opened).collect();
     let record = |state: &mut State| {

@@ -36,10 +36,18 @@ impl State {
         self.expire_closed(now);
     }
 
-    /// Closes an incident for an operator, if it is open. Its parts are closed first, because each of them would page without it.
+    /// Closes an incident for an operator, if it is open.
     pub(crate) fn dismiss(&mut self, id: IncidentId, now: EventTime) {
         let Some(whole) = self.find_open(id) else { return };
-        let parts: Vec<Incident> = self.open_parts(id).cloned().collect();
+        let mut parts: Vec<Incident> = self.open_parts(id).cloned().collect();
+        // While most apps are silent, the operator accepts that, and must not get a page for each. After a repair, the rest must page.
+        let all = self.incidents().filter(|incident| incident.part_of == Some(id));
+        let (silent, returned): (Vec<_>, Vec<_>) = all.partition(|part| {
+            part.finding.is_dead() && part.closure.is_none_or(|closure| closure.ending != Ending::Withdrawn)
+        });
+        if silent.len() <= returned.len() {
+            parts.clear();
+        }
         for incident in parts.into_iter().chain([whole.incident]) {
             if !self.is_commit_full() {
                 let closure = Closure {
@@ -144,7 +152,7 @@ impl State {
             }
     }
 
-    fn open_parts(&self, id: IncidentId) -> impl Iterator<Item = &Incident> {
+    pub(crate) fn open_parts(&self, id: IncidentId) -> impl Iterator<Item = &Incident> {
         self.incidents().filter(move |incident| incident.part_of == Some(id) && incident.closure.is_none())
     }
 

@@ -43,9 +43,9 @@ impl State {
             );
             warnings.push(warning("grace_period", detail));
         }
-        warnings.extend(
-            watch.forgotten.iter().map(|(partition, lost)| warning("minutes_lost", describe(*partition, lost))),
-        );
+        // The disk budget never removes the current hour, so minutes were off if that is missing.
+        let forgotten = watch.forgotten.iter().filter(|(_, lost)| lost.before < now.hour());
+        warnings.extend(forgotten.map(|(partition, lost)| warning("minutes_lost", describe(*partition, lost))));
         warnings
     }
 }

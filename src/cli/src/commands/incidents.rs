@@ -120,7 +120,11 @@ fn text(incidents: &[IncidentView], clock: &Clock, screen: &Screen) -> String {
     });
     let columns = [
         Column::left("app", NEEDED, findings().map(|finding| finding.app_id.clone())),
-        Column::left("problem", NEEDED, findings().map(|finding| finding.problem.clone())),
+        Column::left(
+            "problem",
+            NEEDED,
+            incidents.iter().map(|incident| incident.notice.as_ref().unwrap_or(&incident.finding.problem).clone()),
+        ),
         Column::left(format!("since ({})", clock.zone()), NEEDED, since),
         Column::left("until", NEEDED, until),
         Column::left("cause", NEEDED, findings().map(finding_view::cause)),

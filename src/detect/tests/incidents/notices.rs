@@ -46,11 +46,11 @@ impl Fleet {
         }
     }
 
-    /// Runs rounds that cannot read the only partition.
+    /// Runs rounds that cannot read a partition. No app is in it, but it holds up their senders.
     fn run_without_leader(&mut self, seconds: u64) {
         for _ in 0..seconds / 20 {
             self.second += 20;
-            self.record(Round::of_notices(vec![Notice::Partitions(vec![0])], self.now(), &self.known));
+            self.record(Round::of_notices(vec![Notice::Partitions(vec![1])], self.now(), &self.known));
         }
     }
 
@@ -104,6 +104,33 @@ fn a_partition_is_one_notice_if_it_stays_down_or_flaps() {
     }
     fleet.run(600, ALL);
     assert_eq!(fleet.pages(), ["partitions_unchecked closed"]);
+}
+
+#[test]
+fn short_outages_in_a_row_are_a_notice_because_they_hide_silences() {
+    for is_whole_cluster in [true, false] {
+        let mut fleet = Fleet::new(0);
+        for _ in 0..4 {
+            if is_whole_cluster {
+                fleet.second += 40
+            } else {
+                fleet.run_without_leader(40)
+            }
+            fleet.run(160, 1..10);
+        }
+        assert_eq!(fleet.pages(), ["unstable"]);
+        fleet.run(400, 1..10);
+        assert_eq!(fleet.pages(), ["app-0", "unstable closed"]);
+    }
+}
+
+#[test]
+fn single_failed_rounds_neither_page_nor_delay_a_page() {
+    let mut fleet = Fleet::new(0);
+    fleet.run_without_leader(20);
+    fleet.run(100, 1..10);
+    fleet.run_without_leader(20);
+    assert_eq!(fleet.pages(), ["app-0"]);
 }
 
 #[test]

@@ -66,11 +66,15 @@ impl Query {
     }
 }
 
-/// Fails if no partition has responded. A local read fails for any partition, because its error says where to query instead.
+/// Fails if no partition has responded, or if an empty list would look like an all-clear to a client that ignores `unchecked`.
+/// A local read fails for any partition, because its error says where to query instead.
 fn unless_failed(report: Report, consistency: &Consistency) -> Result<Report, hourmark_detect::Error> {
     let failed = &report.unchecked.partitions;
+    let is_empty = report.findings.is_empty() && report.followed.iter().all(|incident| incident.closure.is_some());
     match failed.values().next() {
-        Some(error) if failed.len() == report.partition_count || matches!(consistency, Consistency::Local(_)) => {
+        Some(error)
+            if is_empty || failed.len() == report.partition_count || matches!(consistency, Consistency::Local(_)) =>
+        {
             Err(error.clone())
         }
         _ => Ok(report),

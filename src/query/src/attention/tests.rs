@@ -197,6 +197,10 @@ async fn a_partition_without_a_leader_is_named_and_the_others_are_checked() {
     let expected: Vec<_> = INCIDENTS.into_iter().filter(|(app_id, _)| partition_of(app_id) != lost).collect();
     assert_eq!(names(&response), expected);
     assert_eq!(response.unchecked.unwrap().partitions, [lost.0]);
+
+    let all = crate::scan::filters(None, "", "");
+    let earlier = fake.query().attention(all, Minute(EVENING).start(), 20, &Consistency::Linearizable).await;
+    assert!(matches!(earlier, Err(Error::Unavailable(_))), "an empty list would be an all-clear: {earlier:?}");
 }
 
 #[tokio::test]
