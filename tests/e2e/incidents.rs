@@ -1,7 +1,7 @@
 //! Incidents and their notifications, objectives and links. Events are backdated, so the next round of the evaluator finds them.
 
-use crate::support::{HANG_GUARD, Node, hourmark, serve, single};
-use axum::http::{HeaderMap, StatusCode};
+use crate::support::{HANG_GUARD, Node, eventually, hourmark, serve, single};
+use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::routing::post;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use jiff::{Timestamp, ToSpan as _};
@@ -46,6 +46,12 @@ impl Webhook {
         };
         let address = serve(axum::Router::new().route(&format!("/{TOKEN}"), post(handler)));
         Webhook { url: format!("http://{address}/{TOKEN}"), requests }
+    }
+
+    /// Waits for a request, and returns its `webhook-id` and its body.
+    fn next(&self) -> (Option<HeaderValue>, Value) {
+        let (mut headers, body) = self.requests.recv_timeout(HANG_GUARD).unwrap();
+        (headers.remove("webhook-id"), serde_json::from_str(&body).unwrap())
     }
 
     /// Waits for a request, verifies its signature, and returns its first incident.
@@ -145,4 +151,82 @@ fn objectives_links_receivers_and_mutes_are_set_listed_and_removed() {
     assert_eq!(node.query("/v1/receivers"), json!({"receivers": [], "mutes": []}));
     run(node, 3, "notify test team");
     run(node, 3, "incidents close 0123456789abcdef");
+}
+
+#[test]
+fn targets_that_match_nothing_or_get_disconnected_are_named() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    let event = json!({"app_id": "shop-cart", "timestamp": Timestamp::now().to_string(), "response_time_ms": 5,
+        "route": "/orders/12345", "labels": {"environment": "prod"}});
+    node.post_surely("test", 1, &format!("{event}\n"));
+    let url = Webhook::start(StatusCode::OK).url;
+    for (line, is_unmatched) in [
+        ("slo set shop-cart --route /orders/777 --objective 99", false),
+        ("slo set shop-cart --route /typo --objective 99", true),
+        (&format!("notify add team --slack {url} --prefix shop-"), false),
+        (&format!("notify add all --slack {url}"), false),
+        (&format!("notify add later --slack {url} --prefix prod/"), true),
+        ("notify mute shop-cart", false),
+        ("notify mute typo", true),
+    ] {
+        assert_eq!(run(node, 0, line).contains("warning"), is_unmatched, "{line}");
+    }
+    for (line, text, count) in [
+        ("slo list", "matches no events", 1),
+        ("notify list", "matches no events", 2),
+        ("template add /users/{name}", "warning", 0),
+        ("template add /orders/{order}", "(route /orders/777) may no longer match", 1),
+        ("settings --split-environments on --dry-run", "will not match", 4),
+        ("settings --split-environments on", "receiver team for", 1),
+    ] {
+        let told = run(node, 0, line);
+        assert_eq!(told.matches(text).count(), count, "{line}: {told}");
+    }
+}
+
+#[test]
+fn a_removed_pager_is_resolved_and_a_retry_keeps_its_id() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    node.post_surely("test", 1, &events(Timestamp::now() - 8.minutes(), 500));
+    let [old, new, broken] = [StatusCode::ACCEPTED, StatusCode::ACCEPTED, StatusCode::BAD_GATEWAY].map(Webhook::start);
+    for (name, pager) in [("old", &old), ("new", &new), ("broken", &broken)] {
+        run(node, 0, &format!("notify add {name} --pagerduty {} --pagerduty-url {}", "k".repeat(32), pager.url));
+        assert_eq!(pager.next().1["event_action"], "trigger");
+    }
+    eventually("the delivery", || (node.query("/v1/receivers")["receivers"][1]["pending"] == 0).then_some(()));
+    assert!(!run(node, 0, "notify remove old").contains("warning"));
+    assert_eq!(old.next().1["event_action"], "resolve");
+    let again = new.next().1;
+    assert_eq!(again["event_action"], "trigger", "both keys may belong to one service");
+    assert!(run(node, 0, "notify remove broken").contains("1 alert could not be resolved"));
+
+    let failing = Webhook::start(StatusCode::BAD_GATEWAY);
+    create(node, &format!("notify add bot --webhook {}", failing.url));
+    let id = failing.next().0;
+    run(node, 0, &format!("incidents close {}", again["dedup_key"].as_str().unwrap()));
+    failing.requests.try_iter().for_each(drop);
+    assert_eq!(failing.next().0, id, "the closing must wait for the next message");
+}
+
+#[test]
+fn status_names_the_app_that_has_filled_the_budget_for_minutes() {
+    let cluster = single(&["--partitions", "1"]);
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    run(node, 0, "settings --minute-disk-max 4KiB --yes");
+    let now = Timestamp::now();
+    let of_crawler = |number: i64| {
+        let time = (now - (number % 300).minutes()).to_string();
+        json!({"app_id": "crawler", "timestamp": time, "response_time_ms": number, "labels": {"site": format!("s{}", number % 97)}})
+    };
+    let body: String = (0..5000).map(|number| of_crawler(number).to_string() + "\n").collect();
+    node.post_surely("test", 1, &(body + &events(now, 200)));
+    eventually("the warning", || {
+        run(node, 0, "status -o table").contains("its largest apps are crawler (").then_some(())
+    });
+    eventually("the metric", || node.metric("node_evaluator_partitions_lacking_days").filter(|count| *count == 1.0));
 }

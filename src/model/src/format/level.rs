@@ -42,4 +42,4 @@ pub const LEVEL_NOTICES: u16 = 11;
 const _: () = assert!(cluster_base::PROTECTION_LEVEL <= FEATURE_LEVEL);
 
 /// The highest level that this build understands.
-pub const FEATURE_LEVEL: u16 = LEVEL_INCIDENTS;
+pub const FEATURE_LEVEL: u16 = LEVEL_NOTICES;
