@@ -99,6 +99,7 @@ pub const SITUATIONS: &[Situation] = &[
     required("removed_node_switched_off", "a node loses power as soon as its removal has returned"),
     required("source_fenced", "a source's count is watched after a pause or a removal"),
     required("delivery_failed", "a receiver responds to a notification with an error"),
+    optional("notice_delivered", "a receiver is told that apps could not be checked"),
     required("delivery_repeated", "a receiver accepts the same notification again"),
     required("delivery_interrupted", "a fault hits the evaluator's node while a notification is in flight"),
     required("backup_interrupted", "a backup command is killed and repeated"),

@@ -72,6 +72,8 @@ const BUGS: &[(&str, &str, &str)] = &[
     ("removes-needed-node", "impatient-operator", "serves-again"),
     ("ignores-coverage", "backup-and-restore", "counted-once"),
     ("acknowledges-before-sending", "evaluator-lost", "notified"),
+    ("one-partition-stops-detection", "pager", "failure-announced"),
+    ("ignores-own-outages", "pager", "healthy-unannounced"),
 ];
 
 /// Runs one seed with a planted bug and returns the report.

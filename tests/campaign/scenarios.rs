@@ -98,6 +98,11 @@ fn no_notification_is_lost_with_the_evaluator() {
 }
 
 #[test]
+fn long_outages_hide_no_failure_and_page_for_no_healthy_app() {
+    assert_reaches("pager", &["notice_delivered"]);
+}
+
+#[test]
 fn a_restored_cluster_counts_each_event_once() {
     // Seeds 1 to 3 back up the running cluster, all disks and one disk.
     let situations =

@@ -6,8 +6,10 @@ mod conserved;
 mod counted_once;
 mod erased;
 mod exact;
+mod failure_announced;
 mod fresh_reads;
 mod groups;
+mod healthy_unannounced;
 mod kept_out;
 mod labels_add_up;
 mod leader_complete;
@@ -33,7 +35,9 @@ pub use bounded::{bounded, settled_bounds};
 pub use conserved::conserved;
 pub use counted_once::counted_once;
 pub use erased::{check_erased, check_left};
+pub use failure_announced::failure_announced;
 pub use fresh_reads::{Floor, fresh_local, fresh_marked, fresh_shared};
+pub use healthy_unannounced::healthy_unannounced;
 pub use kept_out::kept_out;
 pub use labels_add_up::{LabelRankings, labels_add_up};
 pub use majority_serves::{SETTLED_WITHIN, leaders_stay, majority_serves};
@@ -66,6 +70,8 @@ pub const INVARIANTS: &[(&str, &str)] = &[
     ("erased-exactly", "docs/guides/deleting-data.md"),
     ("took-effect", "docs/reference/guarantees.md, Administrative commands"),
     ("notified", "docs/reference/guarantees.md, Notifications"),
+    ("failure-announced", "docs/reference/guarantees.md, Notifications"),
+    ("healthy-unannounced", "docs/reference/guarantees.md, Notifications"),
     ("kept-out", "docs/operations/security.md"),
     ("log-matching", "Ongaro and Ousterhout, Raft, ATC 2014, section 5.3"),
     ("leader-complete", "Raft, section 5.4"),

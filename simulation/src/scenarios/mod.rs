@@ -111,6 +111,11 @@ pub const SCENARIOS: &[Scenario] = &[
         plan: incidents::evaluator_lost,
     },
     Scenario {
+        name: "pager",
+        about: "apps fail or stay healthy while all, most or some nodes are down for minutes, under an impatient operator",
+        plan: incidents::pager,
+    },
+    Scenario {
         name: "impatient-operator",
         about: "nodes and sources are removed without a pause between commands, during splits and crashes",
         plan: members::impatient_operator,

@@ -114,6 +114,9 @@ pub struct Load {
     /// Whether one more client registers a webhook, and causes and ends outages of its own apps.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub on_call: bool,
+    /// Whether that client also has healthy and failing apps with live traffic. Requires `on_call`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub live_apps: bool,
     /// Clients that send each request once, without identity.
     pub careless: u64,
     /// Clients that read while others send.
@@ -379,6 +382,7 @@ impl Default for Load {
             source: false,
             impatient: false,
             on_call: false,
+            live_apps: false,
             careless: 1,
             readers: 1,
             rude: 0,

@@ -31,6 +31,7 @@ impl Plan {
                 !self.load.on_call || self.allows_on_call(),
                 "on_call cannot be combined with minute_disk_kib, clock_jump, poison_entry or a skew_ms above 5000",
             ),
+            (!self.load.live_apps || self.load.on_call, "live_apps requires on_call"),
             // The simulated operator makes no join tokens.
             (!self.world.certificates || self.creates_together, "certificates requires creates_together"),
             (

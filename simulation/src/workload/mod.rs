@@ -11,6 +11,7 @@ mod impatient;
 mod judge;
 mod kafka_producer;
 mod keyholder;
+mod live_apps;
 mod on_call;
 mod operator;
 mod otlp;

@@ -3,11 +3,13 @@
 //! The failures are backdated, so that one round of the evaluator can open an incident, and the next one can close it.
 
 use super::actor::{Actor, may_try_again};
+use super::live_apps;
 use super::producer::send_until_answered;
 use super::shared::Shared;
 use super::webhook::Webhook;
 use crate::invariants::{Incident, Violation, notified};
 use crate::oracle::OUTAGE_PREFIX;
+use futures::future::try_join;
 use serde_json::json;
 use std::rc::Rc;
 use std::time::Duration;
@@ -71,8 +73,13 @@ pub(super) async fn run(shared: &Rc<Shared>) -> Result<(), Violation> {
 impl OnCall {
     async fn work(&mut self, webhook: &Webhook) -> Result<(), Violation> {
         let shared = self.actor.shared.clone();
-        let mut outages = outages(shared.now_ms(), shared.plan.load_ms);
+        let outages = outages(shared.now_ms(), shared.plan.load_ms);
         self.register().await?;
+        try_join(self.cause(outages, webhook), live_apps::run(&shared, webhook)).await.map(drop)
+    }
+
+    async fn cause(&mut self, mut outages: Vec<Outage>, webhook: &Webhook) -> Result<(), Violation> {
+        let shared = self.actor.shared.clone();
         let mut deadline = None;
         loop {
             let recorded = self.incidents().await?;

@@ -45,19 +45,29 @@ const DELAY: Duration = Duration::from_secs(4);
 
 #[derive(Deserialize)]
 struct Message {
-    incidents: Vec<Notification>,
+    incidents: Vec<Entry>,
+}
+
+#[derive(Deserialize)]
+struct Entry {
+    #[serde(flatten)]
+    notification: Notification,
+    app_id: String,
+    notice: Option<String>,
 }
 
 /// The receiver.
 pub(super) struct Webhook {
     shared: Rc<Shared>,
-    /// The notifications that it has accepted.
+    /// The notifications about apps that it has accepted.
     pub(super) received: RefCell<BTreeSet<Notification>>,
+    /// The apps and the kinds of notices of all messages that it has read, even if it has not accepted them.
+    pub(super) announced: RefCell<BTreeSet<String>>,
 }
 
 impl Webhook {
     pub(super) fn new(shared: &Rc<Shared>) -> Webhook {
-        Webhook { shared: shared.clone(), received: RefCell::default() }
+        Webhook { shared: shared.clone(), received: RefCell::default(), announced: RefCell::default() }
     }
 
     pub(super) fn url() -> String {
@@ -106,6 +116,9 @@ impl Webhook {
 
     async fn respond(&self, request: Request<Incoming>, behavior: Behavior) -> hyper::Result<Response<Empty<Bytes>>> {
         let body = request.into_body().collect().await?.to_bytes();
+        let message: Message = serde_json::from_slice(&body).expect("nodes send the documented JSON");
+        let subjects = message.incidents.iter().map(|entry| entry.notice.as_ref().unwrap_or(&entry.app_id));
+        self.announced.borrow_mut().extend(subjects.cloned());
         self.shared.has_delivery_arrived.set(true);
         let mut response = Response::new(Empty::new());
         if behavior == Behavior::Failing {
@@ -116,16 +129,19 @@ impl Webhook {
         if behavior == Behavior::AcceptsLate {
             sleep(DELAY).await;
         }
-        self.accept(&body);
+        self.accept(message);
         if behavior == Behavior::RespondsLate {
             sleep(DELAY).await;
         }
         Ok(response)
     }
 
-    fn accept(&self, body: &[u8]) {
-        let message: Message = serde_json::from_slice(body).expect("nodes send the documented JSON");
-        for notification in message.incidents {
+    fn accept(&self, message: Message) {
+        for Entry { notification, notice, .. } in message.incidents {
+            if notice.is_some() {
+                coverage::reached("notice_delivered");
+                continue;
+            }
             trace::line(format_args!("webhook: incident {} was {}", notification.id, notification.event));
             if !self.received.borrow_mut().insert(notification) {
                 coverage::reached("delivery_repeated");
