@@ -65,7 +65,7 @@ impl Evaluator {
             notices.extend(earlier.filter(|notice| matches!(notice, Notice::Apps { .. } | Notice::Failing)));
         }
         notices.extend(Notice::of(&report.unchecked));
-        let is_idle = report.app_count == 0 && notices.is_empty();
+        let is_idle = report.app_count == 0 && notices.is_empty() && !known.has_receivers;
         let mut round = Round {
             app_count: report.app_count,
             unchecked: report.unchecked.clone(),

@@ -37,7 +37,7 @@ const UNSTABLE_OUTAGES: u32 = 3;
 /// The evaluator's record. It is stored with postcard.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Watch {
-    /// The time of the last round. `None` if there was nothing to check, so that an idle cluster writes nothing.
+    /// The time of the last round. `None` without apps and receivers, so that an idle cluster writes nothing.
     pub checked: Option<EventTime>,
     /// The outages whose grace periods have not ended. A request can need any partition, for its identity or for another of its apps,
     /// so the outage of one partition can hold up the senders of all apps.

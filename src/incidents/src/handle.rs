@@ -94,7 +94,11 @@ impl Incidents {
     /// Adds a receiver, and announces the open incidents to it.
     pub async fn add_receiver(&self, name: &str, recipient: Recipient) -> Result<ReceiverStatus, Error> {
         let receiver = Receiver::new(self.environment.entropy.next_u64(), recipient);
-        self.try_change(&|state| state.add_receiver(name, &receiver, self.now())).await?;
+        let add = |state: &mut State| {
+            state.begin_watch(self.now());
+            state.add_receiver(name, &receiver, self.now())
+        };
+        self.try_change(&add).await?;
         Ok(status(name, self.state().receivers.get(name).unwrap_or(&receiver)))
     }
 

@@ -22,6 +22,12 @@ impl State {
         }
     }
 
+    /// Records a time if no round has, so that an outage before the first round is recognized too.
+    pub(crate) fn begin_watch(&mut self, now: EventTime) {
+        let watch = self.watch();
+        self.set_watch(Watch { checked: watch.checked.or(Some(now)), ..watch });
+    }
+
     /// Returns everything that keeps incidents from being found.
     pub(crate) fn detection_warnings(&self, now: EventTime) -> Vec<DetectionWarning> {
         let watch = self.watch();
