@@ -27,6 +27,7 @@
 //! | [`attention`] | runs the detector on scans, and lists the apps that have a problem |
 //! | [`deploys`], [`versions`] | find when versions appeared and took over; compare two versions |
 //! | [`significance`] | decides whether two measurements differ by more than chance |
+//! | [`noise`] | estimates how much a statistic varies within a run and between runs |
 //! | [`promql`] | turns PromQL into scans, and evaluates their results |
 //! | [`cache`] | shares concurrent reads, and caches rollups and responses without ever returning stale data |
 //! | [`limits`] | bounds the number, memory and CPU time of large queries, for the node and for each API key |
@@ -43,6 +44,7 @@ mod execute;
 mod hours;
 mod leader;
 pub mod limits;
+pub mod noise;
 pub mod promql;
 mod read;
 pub mod request;

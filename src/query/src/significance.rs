@@ -1,11 +1,12 @@
 //! Decides whether two measurements differ by more than chance and the sketch's bounds can explain. Pure.
 //!
-//! All tests are two-sided, and treat events as independent samples. A weighted event is one sample.
+//! All tests are two-sided, and treat events as independent samples. A weighted event is one sample. Where periods of time are
+//! known, [`noise`](crate::noise) adds what that assumption misses.
 
 pub use hourmark_detect::counts_differ;
 
 use hourmark_detect::{STANDARD_ERRORS, log_likelihood_ratio};
-use hourmark_model::domain::{NS_PER_MS, Quantile, Rollup, SketchConfig, Statistic, Values};
+use hourmark_model::domain::{NS_PER_MS, OutcomeKind, Quantile, Rollup, SketchConfig, Statistic, Values};
 
 /// The half-width of a confidence interval, in standard errors. Two such intervals are apart about as rarely.
 const INTERVAL_STANDARD_ERRORS: f64 = 2.0;
@@ -15,26 +16,35 @@ const AVERAGE_SAMPLES_MIN: f64 = 5.0;
 
 /// How many standard errors a difference must exceed.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Threshold(f64);
+pub struct Threshold(f64);
 
 /// Returns whether two shares differ, each given as `(hits, trials)`. For weighted events, pass numbers of samples.
 pub fn shares_differ(before: (u64, u64), now: (u64, u64)) -> bool {
     Threshold::SINGLE.shares_differ(before, now)
 }
 
-/// Returns whether a quantile differs: its confidence intervals, widened by the sketch's bounds, do not overlap.
-pub fn quantiles_differ(before: &Rollup, now: &Rollup, quantile: Quantile, sketch: &SketchConfig) -> bool {
-    Threshold::SINGLE.quantiles_differ(before, now, quantile, sketch)
+/// Returns 1 if a rollup has only whole milliseconds, and otherwise 0. With such a clock, any change at all can move a quantile by 1 ms.
+pub fn tick_ms(rollups: [&Rollup; 2]) -> f64 {
+    let is_whole = |rollup: &Rollup| {
+        [rollup.sum_ns(), rollup.min().0.into(), rollup.max().0.into()]
+            .iter()
+            .all(|ns| ns.is_multiple_of(NS_PER_MS.into()))
+    };
+    f64::from(rollups.into_iter().any(is_whole))
 }
 
-/// Returns whether the averages differ by Welch's test, and by more than the sketch's relative accuracy.
-pub fn averages_differ(before: &Rollup, now: &Rollup, sketch: &SketchConfig) -> bool {
-    let squared_error = |rollup: &Rollup| variance(rollup, sketch) / (rollup.events() as f64 - 1.0);
-    let samples = before.events().min(now.events()) as f64;
-    means_differ([before.average_ms(), now.average_ms()], squared_error(before) + squared_error(now), samples, sketch)
+/// Returns how many unweighted requests would give the error rate as precisely. A sampler often keeps all failures and few successes,
+/// and the precision depends mostly on the rarer kind.
+pub fn outcome_samples(rollup: &Rollup) -> f64 {
+    let weight = |kind: OutcomeKind| {
+        let part = rollup.part(kind).unwrap_or(rollup);
+        part.count() as f64 / part.events().max(1) as f64
+    };
+    let rate = rollup.error_rate().unwrap_or(0.0);
+    rollup.outcome_count() as f64 / ((1.0 - rate) * weight(OutcomeKind::Error) + rate * weight(OutcomeKind::Ok))
 }
 
-/// Like [`averages_differ`], given the squared standard error of the difference, and the smaller number of samples.
+/// Like [`Threshold::averages_differ`], given the squared standard error of the difference, and the smaller number of samples.
 pub(crate) fn means_differ([before, now]: [f64; 2], squared_error: f64, samples: f64, sketch: &SketchConfig) -> bool {
     // Approximates the wider tails of Student's distribution.
     let chance = STANDARD_ERRORS * (1.0 + 4.0 / (samples - 1.0)) * squared_error.sqrt();
@@ -43,24 +53,46 @@ pub(crate) fn means_differ([before, now]: [f64; 2], squared_error: f64, samples:
 
 impl Threshold {
     /// For a comparison by itself.
-    pub(crate) const SINGLE: Threshold = Threshold(STANDARD_ERRORS);
+    pub const SINGLE: Threshold = Threshold(STANDARD_ERRORS);
 
     /// Returns the threshold at which chance marks any of several comparisons as rarely as a single one (Bonferroni's correction).
     /// The probability of exceeding `z` standard errors falls with `exp(-z² / 2)`.
-    pub(crate) fn among(comparisons: usize) -> Threshold {
+    pub fn among(comparisons: usize) -> Threshold {
         Threshold((STANDARD_ERRORS.powi(2) + 2.0 * (comparisons.max(1) as f64).ln()).sqrt())
+    }
+
+    pub(crate) fn standard_errors(self) -> f64 {
+        self.0
+    }
+
+    /// Returns how many times as large a difference must be as in a single comparison.
+    pub(crate) fn factor(self) -> f64 {
+        self.0 / STANDARD_ERRORS
+    }
+
+    /// Returns whether the averages differ by Welch's test, and by more than the sketch's relative accuracy.
+    pub(crate) fn averages_differ(self, before: &Rollup, now: &Rollup, sketch: &SketchConfig) -> bool {
+        let squared_error =
+            |rollup: &Rollup| self.factor().powi(2) * variance(rollup, sketch) / (rollup.events() as f64 - 1.0);
+        let samples = before.events().min(now.events()) as f64;
+        means_differ(
+            [before.average_ms(), now.average_ms()],
+            squared_error(before) + squared_error(now),
+            samples,
+            sketch,
+        )
     }
 
     /// Returns whether both rollups have outcomes, and their error rates differ.
     pub(crate) fn error_rates_differ(self, before: &Rollup, now: &Rollup) -> bool {
         let samples = |rollup: &Rollup| {
-            let trials = rollup.outcome_count() as f64 * rollup.events() as f64 / rollup.count() as f64;
+            let trials = outcome_samples(rollup);
             rollup.error_rate().map(|rate| ((rate * trials).round() as u64, trials.round() as u64))
         };
         samples(before).zip(samples(now)).is_some_and(|(before, now)| self.shares_differ(before, now))
     }
 
-    /// See [`quantiles_differ`].
+    /// Returns whether a quantile differs: its confidence intervals, widened by the sketch's bounds, are more than a tick apart.
     pub(crate) fn quantiles_differ(
         self,
         before: &Rollup,
@@ -71,10 +103,10 @@ impl Threshold {
         if before.count() == 0 || now.count() == 0 {
             return false;
         }
-        let standard_errors = INTERVAL_STANDARD_ERRORS * self.0 / STANDARD_ERRORS;
+        let standard_errors = INTERVAL_STANDARD_ERRORS * self.factor();
         let (before_low, before_high) = quantile_interval(before, quantile, standard_errors, sketch);
         let (now_low, now_high) = quantile_interval(now, quantile, standard_errors, sketch);
-        now_low > before_high || before_low > now_high
+        (now_low - before_high).max(before_low - now_high) > tick_ms([before, now])
     }
 
     fn shares_differ(self, before: (u64, u64), now: (u64, u64)) -> bool {
@@ -101,7 +133,7 @@ fn quantile_interval(rollup: &Rollup, quantile: Quantile, standard_errors: f64, 
 }
 
 /// Returns the variance of the values in ms².
-fn variance(rollup: &Rollup, sketch: &SketchConfig) -> f64 {
+pub(crate) fn variance(rollup: &Rollup, sketch: &SketchConfig) -> f64 {
     let square = |ms: f64| (ms - rollup.average_ms()).powi(2);
     let sum: f64 = match rollup.values() {
         Values::Exact(values) => values.iter().map(|ns| square(*ns as f64 / NS_PER_MS as f64)).sum(),
@@ -142,6 +174,22 @@ mod tests {
     }
 
     #[test]
+    fn errors_that_were_all_kept_count_fully_beside_sampled_successes() {
+        let sketch = SketchConfig::default();
+        let run = |errors: usize| {
+            let mut rollup = Rollup::default();
+            for (status, weight, samples) in [(200, 100, 1000), (500, 1, errors)] {
+                let weight = Weight(std::num::NonZeroU16::new(weight).unwrap());
+                let event = Rollup::weighted(ResponseTime(1), weight, Outcome::new(Some(status), None), false, &sketch);
+                (0..samples).for_each(|_| rollup.merge(&event, &sketch));
+            }
+            rollup
+        };
+        assert!(Threshold::SINGLE.error_rates_differ(&run(100), &run(500)));
+        assert!(!Threshold::SINGLE.error_rates_differ(&run(100), &run(130)));
+    }
+
+    #[test]
     fn response_times_differ_only_with_enough_samples_whatever_their_weight() {
         let sketch = SketchConfig::default();
         for weight in [Weight::ONE, Weight(std::num::NonZeroU16::MAX)] {
@@ -155,8 +203,12 @@ mod tests {
             ] {
                 let before = spread(samples, 100, weight);
                 let now = spread(samples, now_ms, weight);
-                assert_eq!(quantiles_differ(&before, &now, Quantile::MEDIAN, &sketch), expected, "{samples} {now_ms}");
-                assert_eq!(averages_differ(&now, &before, &sketch), expected, "{samples} {now_ms}");
+                assert_eq!(
+                    Threshold::SINGLE.quantiles_differ(&before, &now, Quantile::MEDIAN, &sketch),
+                    expected,
+                    "{samples} {now_ms}"
+                );
+                assert_eq!(Threshold::SINGLE.averages_differ(&now, &before, &sketch), expected, "{samples} {now_ms}");
             }
         }
     }

@@ -2,8 +2,9 @@
 
 use super::parse_quantiles;
 use crate::error::InvalidParameter;
+use crate::noise::Noise;
 use crate::scan::accumulator::Criterion;
-use crate::significance::{averages_differ, counts_differ, quantiles_differ, shares_differ};
+use crate::significance::{Threshold, counts_differ, shares_differ};
 use hourmark_model::domain::{
     Below, Bounded, NS_PER_MS, OutcomeKind, Quantile, ResponseTime, Rollup, SketchConfig, Statistic,
 };
@@ -122,25 +123,45 @@ impl Measures {
 
     /// Compares two rollups that are not empty. `now` covers `span_ratio` times as much time as `before`.
     pub fn compare(&self, before: &Rollup, now: &Rollup, span_ratio: f64) -> Comparison {
+        self.compare_at(Threshold::SINGLE, before, now, span_ratio)
+    }
+
+    /// Like [`Measures::compare`], but a change is significant only if it also exceeds the noise. `before` is the sum of its baselines.
+    pub fn compare_beyond(&self, noise: &Noise<'_>, before: &Rollup, span_ratio: f64) -> Comparison {
+        let now = noise.now.whole;
+        let mut comparison = self.compare_at(noise.threshold, before, now, span_ratio);
+        let Comparison { count, average, median, quantiles, error_rate, .. } = &mut comparison;
+        let statistics = [Statistic::Count, Statistic::Average, Statistic::Quantile(Quantile::MEDIAN)];
+        let statistics = statistics.into_iter().chain(self.quantiles.iter().copied().map(Statistic::Quantile));
+        let changes = [count, average, median].into_iter().chain(quantiles).zip(statistics.map(Criterion::Latency));
+        for (change, criterion) in changes.chain(error_rate.as_mut().zip(Some(Criterion::ErrorRate))) {
+            if change.is_significant
+                && let Some((from, ratio)) = criterion.of(before, &self.sketch).zip(change.ratio)
+            {
+                change.is_significant = !noise.explains(criterion, from, from * ratio);
+            }
+        }
+        comparison
+    }
+
+    fn compare_at(&self, threshold: Threshold, before: &Rollup, now: &Rollup, span_ratio: f64) -> Comparison {
         let sketch = &self.sketch;
         let change = |statistic: Statistic, is_beyond_chance: bool| {
             Change::new(statistic.of(before, sketch), statistic.of(now, sketch), is_beyond_chance)
         };
-        let quantile = |q: Quantile| change(Statistic::Quantile(q), quantiles_differ(before, now, q, sketch));
+        let quantile = |q: Quantile| change(Statistic::Quantile(q), threshold.quantiles_differ(before, now, q, sketch));
         // An Apdex score varies less by chance than a share of the same value, so the test for shares is safe for it.
         let share = |statistic: Statistic| {
             let samples = |rollup: &Rollup| in_samples(statistic.of(rollup, sketch).value, rollup.count(), rollup);
             change(statistic, shares_differ(samples(before), samples(now)))
         };
         let error_rate = before.error_rate().zip(now.error_rate()).map(|(rate_before, rate_now)| {
-            let samples = |rate: f64, rollup: &Rollup| in_samples(rate, rollup.outcome_count(), rollup);
-            let is_beyond_chance = shares_differ(samples(rate_before, before), samples(rate_now, now));
-            Change::new(exactly(rate_before), exactly(rate_now), is_beyond_chance)
+            Change::new(exactly(rate_before), exactly(rate_now), threshold.error_rates_differ(before, now))
         });
         Comparison {
             before: self.of(before),
-            count: count_change(before, now, span_ratio),
-            average: change(Statistic::Average, averages_differ(before, now, sketch)),
+            count: count_change(threshold, before, now, span_ratio),
+            average: change(Statistic::Average, threshold.averages_differ(before, now, sketch)),
             median: quantile(Quantile::MEDIAN),
             quantiles: self.quantiles.iter().copied().map(quantile).collect(),
             below: self.below.map(|limit| share(Statistic::Below(limit.0))),
@@ -168,12 +189,14 @@ impl Measures {
 }
 
 /// Scales the count of the longer span down to the shorter one. Scaling up would claim events that were never observed.
-fn count_change(before: &Rollup, now: &Rollup, span_ratio: f64) -> Change {
+fn count_change(threshold: Threshold, before: &Rollup, now: &Rollup, span_ratio: f64) -> Change {
     let count_before = before.count() as f64 * span_ratio.min(1.0);
     let count_now = now.count() as f64 / span_ratio.max(1.0);
     // With one weight for both, a new sampling rate is not mistaken for a change in traffic.
     let weight = average_weight(before).max(average_weight(now));
-    Change::new(exactly(count_before), exactly(count_now), counts_differ(count_before / weight, count_now / weight))
+    // The evidence grows with the square root of the samples.
+    let divisor = weight * threshold.factor().powi(2);
+    Change::new(exactly(count_before), exactly(count_now), counts_differ(count_before / divisor, count_now / divisor))
 }
 
 fn exactly(value: f64) -> Bounded {

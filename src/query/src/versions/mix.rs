@@ -3,7 +3,7 @@
 //! A canary often gets other routes than the baseline, so the plain totals can hide a regression or show a false one. Each route is a
 //! stratum, and so are the events without a route. A stratum that the baseline lacks is compared with the whole baseline.
 
-use crate::significance::{means_differ, shares_differ};
+use crate::significance::{means_differ, outcome_samples, shares_differ, tick_ms};
 use hourmark_model::domain::{
     BINS_MAX, NS_PER_MS, Quantile, ResponseTime, Rollup, SketchConfig, Statistic, Values, value_of_bin,
 };
@@ -66,8 +66,10 @@ impl<'a> RouteMix<'a> {
     pub fn error_rate(&self) -> Option<Expected> {
         let [before, now] = self.totals;
         let rate = before.error_rate().and(now.error_rate())?;
-        let errors =
-            |rollup: &Rollup| Sums::of_share(rollup, rollup.error_count().unwrap_or(0), rollup.outcome_count());
+        let errors = |rollup: &Rollup| Sums {
+            samples: outcome_samples(rollup),
+            ..Sums::of_share(rollup, rollup.error_count().unwrap_or(0), rollup.outcome_count())
+        };
         let mean = Mean::of(&self.strata(errors));
         Some(Expected { value: mean.value, differs: mean.differs_from_share(rate, errors(now).samples) })
     }
@@ -82,12 +84,16 @@ impl<'a> RouteMix<'a> {
         let now_key = self.key(ResponseTime((now_ms * NS_PER_MS as f64).round() as u64).min(now.max()));
         // The values of adjacent bins can be almost equal.
         let border = if now_key > expected_key { now_key - 2 } else { now_key + 1 };
-        let differs =
-            now_key.abs_diff(expected_key) > 1 && self.share_up_to(border).differs_from_share(q, now.events() as f64);
-        Expected { value: self.value_ms(expected_key), differs }
+        let expected_ms = self.value_ms(expected_key);
+        let is_beyond_tick = (now_ms - expected_ms).abs()
+            > tick_ms(self.totals) + (now_ms + expected_ms) * self.sketch.relative_accuracy();
+        let differs = now_key.abs_diff(expected_key) > 1
+            && is_beyond_tick
+            && self.share_up_to(border).differs_from_share(q, now.events() as f64);
+        Expected { value: expected_ms, differs }
     }
 
-    /// Tests the average with the limits of [`crate::significance::averages_differ`].
+    /// Tests the average by Welch's test, as for a single route.
     pub fn average(&self) -> Expected {
         let times = |rollup: &Rollup| Sums {
             sum: rollup.sum_ns() as f64 / NS_PER_MS as f64,
