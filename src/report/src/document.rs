@@ -1,8 +1,9 @@
 //! The report as data. Its JSON has the fields of `/v1/top`, and all other outputs are made from it.
 
-use super::condition::Evaluation;
+use super::baseline::Baseline;
+use super::check::Evaluation;
 use super::matching::mismatch;
-use super::run::{App, Run};
+use super::run::{App, Row, Run};
 use hourmark_model::domain::{EventTime, Rollup, Route};
 use hourmark_query::request::measures::Measures;
 use hourmark_table::{Comparison, Measured};
@@ -24,6 +25,9 @@ pub struct Document<'a> {
     /// The baseline.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub compared: Option<Source<'a>>,
+    /// Says so if the variation between runs is unknown.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub caveat: Option<&'static str>,
     /// Says so if most requests have no row in the baseline.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mismatch: Option<String>,
@@ -85,17 +89,24 @@ pub struct Missing<'a> {
 struct Meter<'a> {
     run: &'a Run,
     measures: &'a Measures,
-    /// The duration of the run divided by that of the baseline.
-    span_ratio: f64,
+    baseline: Option<&'a Baseline>,
+    /// The number of routes in all apps.
+    route_count: usize,
 }
 
 impl<'a> Document<'a> {
-    pub fn new(run: &'a Run, baseline: Option<&'a Run>, conditions: &'a [Evaluation], measures: &Measures) -> Self {
-        let span_ratio = baseline.map_or(1.0, |baseline| run.span_ratio(baseline));
-        let meter = Meter { run, measures, span_ratio };
+    pub fn new(
+        run: &'a Run,
+        baseline: Option<&'a Baseline>,
+        conditions: &'a [Evaluation],
+        measures: &Measures,
+    ) -> Self {
+        let meter = Meter { run, measures, baseline, route_count: run.apps.values().map(|app| app.routes.len()).sum() };
+        let caveat = baseline.and_then(Baseline::caveat);
+        let baseline = baseline.map(Baseline::sum);
         let mut apps = Vec::new();
         for (name, app) in &run.apps {
-            apps.push(meter.app(name, app, baseline.and_then(|baseline| baseline.apps.get(name))));
+            apps.push(meter.app(name, app));
         }
         apps.sort_by_key(|app| Reverse(app.entry.measured.numbers.count));
         Document {
@@ -103,7 +114,8 @@ impl<'a> Document<'a> {
             app_count: apps.len(),
             apps,
             total: meter.entry(&run.total),
-            change: meter.change(baseline.map(|baseline| &baseline.total), &run.total),
+            change: meter.change(Row::Total, 1),
+            caveat,
             compared: baseline.map(Source::of),
             mismatch: baseline.and_then(|baseline| mismatch(run, baseline)),
             missing: baseline.map(|baseline| missing(run, baseline)).unwrap_or_default(),
@@ -124,17 +136,17 @@ impl<'a> Source<'a> {
 }
 
 impl Meter<'_> {
-    fn app<'a>(&self, name: &'a str, app: &'a App, before: Option<&App>) -> AppEntry<'a> {
+    fn app<'a>(&self, name: &'a str, app: &'a App) -> AppEntry<'a> {
         let mut routes = Vec::new();
         for (route, rollup) in &app.routes {
-            let change = self.change(before.and_then(|before| before.routes.get(route)), rollup);
+            let change = self.change(Row::Route(name, route), self.route_count);
             routes.push(RouteEntry { route, entry: self.entry(rollup), change });
         }
         routes.sort_by_key(|route| Reverse(route.entry.measured.numbers.count));
         AppEntry {
             app_id: name,
             entry: self.entry(&app.rollup),
-            change: self.change(before.map(|before| &before.rollup), &app.rollup),
+            change: self.change(Row::App(name), self.run.apps.len()),
             route_count: routes.len(),
             count_without_route: app.rollup.count().saturating_sub(app.routes.values().map(Rollup::count).sum()),
             overflowed: app.routes.contains_key(Route::OTHER),
@@ -146,8 +158,11 @@ impl Meter<'_> {
         Entry { measured: self.measures.of(rollup), rate_per_second: self.run.rate(rollup) }
     }
 
-    fn change(&self, before: Option<&Rollup>, now: &Rollup) -> Option<Comparison> {
-        before.map(|before| self.measures.compare(before, now, self.span_ratio))
+    /// Compares a row that is one of `rows` of its kind.
+    fn change(&self, row: Row<'_>, rows: usize) -> Option<Comparison> {
+        let noise = self.baseline?.noise(self.run, row, rows)?;
+        let sum = self.baseline?.sum();
+        Some(self.measures.compare_beyond(&noise, sum.row(row)?.0, self.run.span_ratio(sum)))
     }
 }
 

@@ -7,7 +7,9 @@
 //! The result does not depend on the number of cores, and memory does not grow with the length of the input.
 
 mod activity;
+mod baseline;
 mod catalog;
+mod check;
 mod condition;
 mod document;
 mod labels;
@@ -29,6 +31,7 @@ pub use hourmark_query::versions::VersionPair;
 pub use verdict::Format;
 pub use versions::compare_versions;
 
+use baseline::Baseline;
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::process::{cores, tell};
 use hourmark_model::domain::SketchConfig;
@@ -87,9 +90,10 @@ pub struct Arguments {
     /// Leave out the events from this offset or time on
     #[arg(long, value_name = "TIME")]
     to: Option<Bound>,
-    /// Compare with the run in this file. Offsets in --from and --to also apply to it, but times do not
+    /// Compare with the run in this file. Repeat it for several runs, whose variation then sets the margin. Offsets in --from and --to
+    /// also apply to these runs, but times do not
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
-    baseline: Option<PathBuf>,
+    baseline: Vec<PathBuf>,
     /// Exit with 1 if this condition is true, such as 'p95>300ms' or 'errors>1%'. Can be repeated
     #[arg(long, value_name = "CONDITION")]
     fail_if: Vec<Condition>,
@@ -110,7 +114,7 @@ pub fn run(arguments: &Arguments, render_page: fn(&str) -> String) -> Outcome {
     let paths = if arguments.files.is_empty() { &stdin } else { &arguments.files[..] };
     let inputs: Vec<PathBuf> = paths.iter().chain(&arguments.baseline).cloned().collect();
     check_inputs(&inputs)?;
-    if arguments.baseline.is_none() && arguments.fail_if.iter().any(Condition::is_relative) {
+    if arguments.baseline.is_empty() && arguments.fail_if.iter().any(Condition::is_relative) {
         return Err(Failure::new(
             Exit::Usage,
             "a limit with a sign is a change from another run; pass --baseline FILE",
@@ -121,7 +125,14 @@ pub fn run(arguments: &Arguments, render_page: fn(&str) -> String) -> Outcome {
     let mut messages = Messages::new(rejects.transpose()?, inputs.len());
     let sketch = SketchConfig::default();
     let labels = arguments.labels.clone();
-    let job = Job { window, labels, has_timeline: arguments.html.is_some(), threads: cores().min(THREADS_MAX), sketch };
+    let job = Job {
+        window,
+        labels,
+        has_timeline: arguments.html.is_some(),
+        has_periods: !arguments.baseline.is_empty(),
+        threads: cores().min(THREADS_MAX),
+        sketch,
+    };
     let runs = arguments.read(paths, &job, &mut messages);
     let has_rejected = messages.finish();
     let (run, baseline) = runs.map_err(|failure| match failure.exit {
@@ -143,18 +154,24 @@ pub fn run(arguments: &Arguments, render_page: fn(&str) -> String) -> Outcome {
 
 impl Arguments {
     /// Reads the run and its baseline. Both have events.
-    fn read(&self, paths: &[PathBuf], job: &Job, messages: &mut Messages) -> Result<(Run, Option<Run>), Failure> {
+    fn read(&self, paths: &[PathBuf], job: &Job, messages: &mut Messages) -> Result<(Run, Option<Baseline>), Failure> {
         let mut run = Run::read(paths, &self.fields, job, messages)?;
-        let Some(path) = &self.baseline else { return Ok((run, None)) };
+        if self.baseline.is_empty() {
+            return Ok((run, None));
+        }
         let job = Job { window: job.window.only_offsets(), ..job.clone() };
-        let mut baseline = Run::read(std::slice::from_ref(path), &self.fields, &job, messages)?;
+        let read = |path| Run::read(std::slice::from_ref(path), &self.fields, &job, messages);
+        let mut runs = self.baseline.iter().map(read).collect::<Result<Vec<Run>, _>>()?;
         // The name of a group is not a URL: to replace its IDs would merge the values of the label.
         if job.labels.group_by.is_none() {
-            for (old, new) in matching::align(&mut run, &mut baseline, &job.sketch) {
-                tell(format_args!("comparing {new} with {old} in the baseline"));
+            // A later baseline can rename apps of the run, so the earlier ones are aligned again.
+            for index in (0..runs.len()).chain(0..runs.len() - 1) {
+                for (old, new) in matching::align(&mut run, &mut runs[index], &job.sketch) {
+                    tell(format_args!("comparing {new} with {old} in the baseline"));
+                }
             }
         }
-        Ok((run, Some(baseline)))
+        Ok((run, Some(Baseline::new(runs, &job.sketch))))
     }
 }
 

@@ -2,12 +2,21 @@
 //!
 //! Load tests name their apps by URLs. Routes need nothing of this, because they have neither hosts nor IDs.
 
-use super::run::{App, Run};
+use super::run::{App, Row, Run};
 use hourmark_model::domain::{SketchConfig, Url};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Each unmatched host of one run is compared with each of the other. A test has a few, and a proxy's log can have thousands.
 const HOSTS_MAX: usize = 100;
+
+/// A row is missing from a run if it has less than this part of the share that it has in the baseline.
+const MISSING_PART: f64 = 0.05;
+
+/// If a run should have fewer requests in a row, their absence can be chance.
+const EXPECTED_REQUESTS_MIN: f64 = 10.0;
+
+/// A run cannot stand for its baseline if it lacks the rows of this share of the requests. Probes alone can be more than half.
+const MISSING_SHARE_MAX: f64 = 1.0 / 3.0;
 
 /// Renames and merges apps. Returns the hosts of the baseline that were replaced, each with that of the run.
 pub fn align(run: &mut Run, baseline: &mut Run, sketch: &SketchConfig) -> BTreeMap<String, String> {
@@ -39,6 +48,32 @@ pub fn mismatch(run: &Run, baseline: &Run) -> Option<String> {
         format!("Only {matched} of {total} requests match a row of the baseline")
     };
     (2 * matched < total).then(|| format!("{which}. {}", run.mismatch_advice))
+}
+
+/// Says so if a run lacks the main rows of its baseline, as a canary does that has served only health checks.
+pub fn missing_rows(run: &Run, baseline: &Run) -> Option<String> {
+    let mut missing = Vec::new();
+    for (name, app) in &baseline.apps {
+        let has_routes = !app.routes.is_empty() && run.apps.get(name).is_some_and(|app| !app.routes.is_empty());
+        let rows = match has_routes {
+            true => app.routes.iter().map(|(route, before)| (Row::Route(name, route), route, before)).collect(),
+            false => vec![(Row::App(name), name, &app.rollup)],
+        };
+        for (row, name, before) in rows {
+            let share = before.count() as f64 / baseline.total.count() as f64;
+            let share_now = run.row(row).map_or(0, |(now, _)| now.count()) as f64 / run.total.count() as f64;
+            if share * run.total.events() as f64 >= EXPECTED_REQUESTS_MIN && share_now < MISSING_PART * share {
+                missing.push((share, name));
+            }
+        }
+    }
+    let share: f64 = missing.iter().map(|(share, _)| share).sum();
+    let (_, largest) =
+        missing.iter().max_by(|one, other| one.0.total_cmp(&other.0)).filter(|_| share >= MISSING_SHARE_MAX)?;
+    Some(format!(
+        "the rows of {:.0}% of the baseline's requests are missing or nearly so, such as \"{largest}\"",
+        share * 100.0
+    ))
 }
 
 /// Returns the scheme, host and port of a URL, or a whole name that could be a host.
@@ -101,10 +136,10 @@ fn pair_hosts(now: &Groups, before: &Groups) -> BTreeMap<String, String> {
 fn rename(run: &mut Run, sketch: &SketchConfig, new_name: impl Fn(&str) -> Option<String>) {
     for (name, app) in std::mem::take(&mut run.apps) {
         let merged = run.apps.entry(new_name(&name).unwrap_or(name)).or_default();
+        merged.add(&app, sketch);
         merged.numbers.extend(app.numbers);
-        merged.rollup.merge(&app.rollup, sketch);
-        for (route, rollup) in app.routes {
-            merged.routes.entry(route).or_default().merge(&rollup, sketch);
+        for (route, periods) in &app.periods {
+            merged.add_periods(route, periods, sketch);
         }
     }
 }

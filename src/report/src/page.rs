@@ -1,8 +1,9 @@
 //! The data of the HTML page. The dashboard's `report/main.js` shows it, and `report/types.d.ts` has the same types.
 
-use super::condition::Evaluation;
+use super::baseline::Baseline;
+use super::check::Evaluation;
 use super::document::Document;
-use super::run::{Run, measures};
+use super::run::{Run, measures, merged};
 use super::timeline::CHARTED_APPS_MAX;
 use hourmark_model::domain::{EventTime, Rollup, SketchConfig};
 use hourmark_query::request::measures::Measures;
@@ -37,9 +38,11 @@ struct Charts {
 }
 
 /// Returns the data of the page for a run and a baseline that have timelines.
-pub fn json(run: &Run, baseline: Option<&Run>, conditions: &[Evaluation], sketch: &SketchConfig) -> String {
+pub fn json(run: &Run, baseline: Option<&Baseline>, conditions: &[Evaluation], sketch: &SketchConfig) -> String {
     let mut measures = measures(Some(QUANTILES), sketch);
     let mut report = Document::new(run, baseline, conditions, &measures);
+    // The charts have room for one earlier run, and place it by the start of `compared`.
+    let baseline = baseline.and_then(|baseline| baseline.runs.iter().min_by_key(|run| run.first));
     report.apps.truncate(ROWS_MAX);
     let mut apps = Vec::new();
     for entry in &mut report.apps {
@@ -65,12 +68,6 @@ fn app_points(run: &Run, name: &str, measures: &Measures, sketch: &SketchConfig)
     let charted = run.apps.get(name).filter(|app| app.numbers.last() < Some(&CHARTED_APPS_MAX));
     let Some(app) = charted else { return Vec::new() };
     points(run, measures, |rollups| merged(app.numbers.iter().filter_map(|number| rollups.get(*number)), sketch))
-}
-
-fn merged<'a>(rollups: impl Iterator<Item = &'a Rollup>, sketch: &SketchConfig) -> Rollup {
-    let mut all = Rollup::default();
-    rollups.for_each(|rollup| all.merge(rollup, sketch));
-    all
 }
 
 /// Returns a point for each step in which `select` finds events among the rollups of the apps.

@@ -6,7 +6,7 @@
 use super::catalog::{ALL_ROUTES_MAX, APPS_MAX};
 use super::messages::Messages;
 use super::scan::{Job, Remarks, Scan};
-use super::timeline::Steps;
+use super::timeline::{Steps, TIMED_SERIES_MAX};
 use cluster_base::environment::lock;
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::process::tell;
@@ -28,6 +28,8 @@ pub struct Run {
     /// The time that has events.
     pub active_ms: u64,
     pub total: Rollup,
+    /// The total in each period. Empty unless the job has periods.
+    pub periods: Vec<Rollup>,
     pub apps: BTreeMap<String, App>,
     /// Empty unless the job has a timeline.
     pub steps: Steps,
@@ -45,6 +47,17 @@ pub struct App {
     pub numbers: BTreeSet<usize>,
     pub rollup: Rollup,
     pub routes: BTreeMap<String, Rollup>,
+    /// As [`Run::periods`], for each route, and with the empty name for the whole app.
+    pub periods: BTreeMap<String, Vec<Rollup>>,
+}
+
+/// A row of a report.
+#[derive(Debug, Clone, Copy)]
+pub enum Row<'a> {
+    Total,
+    App(&'a str),
+    /// An app and its route.
+    Route(&'a str, &'a str),
 }
 
 /// The lines of a pipe, with their layout.
@@ -54,6 +67,22 @@ type Spool = (File, Layout);
 struct Tee<'a> {
     lines: Box<dyn Read + Send>,
     copy: Option<&'a File>,
+}
+
+impl App {
+    /// Adds the events of another app, without its periods.
+    pub fn add(&mut self, other: &App, sketch: &SketchConfig) {
+        self.rollup.merge(&other.rollup, sketch);
+        for (route, rollup) in &other.routes {
+            self.routes.entry(route.clone()).or_default().merge(rollup, sketch);
+        }
+    }
+
+    pub fn add_periods(&mut self, route: &str, periods: &[Rollup], sketch: &SketchConfig) {
+        let own = self.periods.entry(route.to_owned()).or_default();
+        own.resize_with(periods.len(), Rollup::default);
+        own.iter_mut().zip(periods).for_each(|(own, period)| own.merge(period, sketch));
+    }
 }
 
 impl Run {
@@ -71,6 +100,17 @@ impl Run {
             }
         }
         Run::of(paths.iter().map(|path| name_of(Some(path.as_path()))).collect(), scan, job)
+    }
+
+    /// Returns the events of a row, and the same events in each period; `None` if the run has no such row.
+    pub fn row(&self, row: Row<'_>) -> Option<(&Rollup, &[Rollup])> {
+        let (app, route) = match row {
+            Row::Total => return Some((&self.total, &self.periods)),
+            Row::App(app) => (self.apps.get(app)?, ""),
+            Row::Route(app, route) => (self.apps.get(app)?, route),
+        };
+        let rollup = if route.is_empty() { &app.rollup } else { app.routes.get(route)? };
+        Some((rollup, app.periods.get(route).map_or(&[], Vec::as_slice)))
     }
 
     /// Returns the events per second of a rollup, or `None` if the run has no duration. All rates of a run have the same divisor.
@@ -103,10 +143,18 @@ impl Run {
         };
         let catalog = lock(&catalog);
         let mut apps = BTreeMap::<String, App>::new();
+        let mut by_period = tally.periods.map(|periods| periods.finish(sketch).rollups).unwrap_or_default();
+        let periods = by_period.iter().map(|(_, rollups)| merged(rollups.iter(), sketch)).collect();
         for (series, rollup) in catalog.series().iter().zip(tally.recorders.finish(sketch)) {
             let app = apps.entry(series.app.to_string()).or_default();
             app.numbers.insert(series.app_number);
             app.rollup.merge(&rollup, sketch);
+            if job.has_periods && series.number < TIMED_SERIES_MAX {
+                let own = by_period.iter_mut().map(|(_, rollups)| rollups.get_mut(series.number).map(std::mem::take));
+                let own: Vec<Rollup> = own.map(Option::unwrap_or_default).collect();
+                app.add_periods("", &own, sketch);
+                app.periods.entry(series.route.to_string()).or_insert(own);
+            }
             if !series.route.is_empty() {
                 app.routes.insert(series.route.to_string(), rollup);
             }
@@ -129,8 +177,7 @@ impl Run {
                  routes for an app, and {ALL_ROUTES_MAX} for all apps."
             ));
         }
-        let mut total = Rollup::default();
-        apps.values().for_each(|app| total.merge(&app.rollup, sketch));
+        let total = merged(apps.values().map(|app| &app.rollup), sketch);
         let active_ms = tally.activity.active_ms(total.events());
         let steps = tally.timeline.map(|timeline| timeline.finish(sketch)).unwrap_or_default();
         let mismatch_advice =
@@ -141,6 +188,7 @@ impl Run {
             last,
             active_ms,
             total,
+            periods,
             apps,
             steps,
             omits_failures,
@@ -219,6 +267,12 @@ fn copy_error(error: &io::Error) -> io::Error {
     io::Error::other(format!(
         "cannot write the temporary copy that offsets need: {error}. Set TMPDIR, pass a file, or use times in --from and --to."
     ))
+}
+
+pub fn merged<'a>(rollups: impl Iterator<Item = &'a Rollup>, sketch: &SketchConfig) -> Rollup {
+    let mut all = Rollup::default();
+    rollups.for_each(|rollup| all.merge(rollup, sketch));
+    all
 }
 
 /// Returns the measures for a constant list of quantiles, or for the default of `/v1/top`.

@@ -8,7 +8,7 @@ use super::catalog::{Catalog, Series};
 use super::labels::LabelFlags;
 use super::recorder::Sample;
 use super::tally::Tally;
-use super::timeline::Timeline;
+use super::timeline::{Purpose, Timeline};
 use super::window::Window;
 use cluster_base::environment::lock;
 use hourmark_console::failure::{Failure, Outcome};
@@ -34,6 +34,8 @@ pub struct Job {
     pub window: Window,
     pub labels: LabelFlags,
     pub has_timeline: bool,
+    /// Whether the run is compared with another one, which needs its noise.
+    pub has_periods: bool,
     pub threads: usize,
     pub sketch: SketchConfig,
 }
@@ -86,7 +88,8 @@ struct Worker<'a> {
 
 impl Job {
     fn new_tally(&self) -> Tally {
-        Tally::new(self.has_timeline.then(Timeline::default), self.sketch.clone())
+        let timeline = self.has_timeline.then(|| Timeline::new(Purpose::Charts));
+        Tally::new(timeline, self.has_periods.then(|| Timeline::new(Purpose::Noise)), self.sketch.clone())
     }
 }
 
@@ -270,13 +273,20 @@ mod tests {
         }
         let read = |threads| {
             let labels = LabelFlags::default();
-            let job =
-                Job { window: Window::default(), labels, has_timeline: true, threads, sketch: SketchConfig::default() };
+            let job = Job {
+                window: Window::default(),
+                labels,
+                has_timeline: true,
+                has_periods: true,
+                threads,
+                sketch: SketchConfig::default(),
+            };
             let mut scan = Scan::new(&job, None);
             scan.read("test", lines.as_bytes(), &Layout::default(), &mut |_| Ok(())).unwrap();
             let routes: Vec<_> = lock(&scan.catalog).series().iter().map(|series| series.route.clone()).collect();
-            let Tally { recorders, activity, timeline, .. } = scan.tally;
-            (routes, recorders.finish(&job.sketch), activity.active_ms(20_000), timeline.unwrap().finish(&job.sketch))
+            let Tally { recorders, activity, timeline, periods, .. } = scan.tally;
+            let steps = [timeline, periods].map(|timeline| timeline.unwrap().finish(&job.sketch));
+            (routes, recorders.finish(&job.sketch), activity.active_ms(20_000), steps)
         };
         let alone = read(1);
         // The two additional series are `(other)` and the one without a route.

@@ -1,6 +1,6 @@
 //! A report as a table, as Markdown or as CSV. Pure.
 
-use super::condition::Evaluation;
+use super::check::Evaluation;
 use super::document::{Document, Entry, Missing, Source};
 use hourmark_console::escape::escaped;
 use hourmark_console::output::row::{Context, Row};
@@ -54,6 +54,7 @@ pub fn text(document: &Document<'_>, mut screen: Screen) -> String {
         text += "\n";
         text += &screen.wrap(&format!("Compared with {}. {LEGEND}", describe(baseline, escaped)));
         text += &draw(changes(&lines));
+        text.extend(document.caveat.map(|caveat| screen.wrap(caveat)));
         text.extend(missing(&document.missing, escaped).map(|note| screen.wrap(&note)));
     }
     text
@@ -68,6 +69,7 @@ pub fn markdown(document: &Document<'_>) -> String {
     if let Some(baseline) = &document.compared {
         text += &format!("\nCompared with {}. {LEGEND}\n\n", describe(baseline, code));
         text += &markdown_table(&lines, &changes(&lines));
+        text.extend(document.caveat.map(|caveat| format!("\n{caveat}\n")));
         text.extend(missing(&document.missing, code).map(|note| format!("\n{note}\n")));
     }
     if !document.conditions.is_empty() {

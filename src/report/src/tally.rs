@@ -11,12 +11,13 @@ pub struct Tally {
     pub recorders: Recorders,
     pub activity: Activity,
     pub timeline: Option<Timeline>,
+    pub periods: Option<Timeline>,
     sketch: SketchConfig,
 }
 
 impl Tally {
-    pub fn new(timeline: Option<Timeline>, sketch: SketchConfig) -> Tally {
-        Tally { recorders: Recorders::default(), activity: Activity::default(), timeline, sketch }
+    pub fn new(timeline: Option<Timeline>, periods: Option<Timeline>, sketch: SketchConfig) -> Tally {
+        Tally { recorders: Recorders::default(), activity: Activity::default(), timeline, periods, sketch }
     }
 
     #[inline]
@@ -24,14 +25,19 @@ impl Tally {
         self.recorders.record(series as usize, sample, &self.sketch);
         self.activity.add(sample.time);
         if let Some(timeline) = &mut self.timeline {
-            timeline.record(app as usize, sample, &self.sketch);
+            timeline.record([series, app], sample, &self.sketch);
+        }
+        if let Some(periods) = &mut self.periods {
+            periods.record([series, app], sample, &self.sketch);
         }
     }
 
     pub fn merge(&mut self, other: Tally) {
         self.recorders.merge(other.recorders, &self.sketch);
         self.activity.merge(&other.activity);
-        if let Some((own, other)) = self.timeline.as_mut().zip(other.timeline) {
+        for (own, other) in
+            self.timeline.iter_mut().zip(other.timeline).chain(self.periods.iter_mut().zip(other.periods))
+        {
             own.merge(other, &self.sketch);
         }
     }

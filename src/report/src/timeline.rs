@@ -1,4 +1,4 @@
-//! The rollups of a run over time, for charts. The step grows with the run, so that the number of points is bounded.
+//! The rollups of a run over time. The step grows with the run, so that the number of steps is bounded.
 
 use super::recorder::{Recorders, Sample};
 use hourmark_model::domain::{EventTime, Rollup, SketchConfig};
@@ -13,10 +13,26 @@ const POINTS_MAX: u64 = 360;
 /// The steps in seconds. Each divides the next, so that points can be merged. After the last one, the step doubles.
 const STEPS: [u64; 11] = [1, 5, 10, 30, 60, 300, 600, 1800, 3600, 6 * 3600, 24 * 3600];
 
+/// The first series of the input have their own periods. All others share one more rollup in each period.
+pub const TIMED_SERIES_MAX: usize = 2000;
+
+/// A run has from half this many periods to this many. Periods should outlast a slow phase, and be enough to give a variance.
+const PERIODS_MAX: usize = 24;
+
+/// What a timeline is for.
+#[derive(Debug, Clone, Copy)]
+pub enum Purpose {
+    /// Many round steps, by the number of the app.
+    Charts,
+    /// A few long periods, by the number of the series.
+    Noise,
+}
+
 /// The steps that have events.
 pub struct Timeline {
+    purpose: Purpose,
     step_ms: u64,
-    /// By the start of the step in ms, and then by the number of the app.
+    /// By the start of the step in ms, and then by the number of the app or series.
     steps: BTreeMap<u64, Recorders>,
 }
 
@@ -24,20 +40,22 @@ pub struct Timeline {
 #[derive(Debug, Default, PartialEq)]
 pub struct Steps {
     pub step_ms: u64,
-    /// The start of each step, ascending, with its rollups by the number of the app.
+    /// The start of each step, ascending, with its rollups by the number of the app or series.
     pub rollups: Vec<(EventTime, Vec<Rollup>)>,
 }
 
-impl Default for Timeline {
-    fn default() -> Timeline {
-        Timeline { step_ms: STEPS[0] * 1000, steps: BTreeMap::new() }
-    }
-}
-
 impl Timeline {
-    pub fn record(&mut self, app_number: usize, sample: &Sample, sketch: &SketchConfig) {
+    pub fn new(purpose: Purpose) -> Timeline {
+        Timeline { purpose, step_ms: STEPS[0] * 1000, steps: BTreeMap::new() }
+    }
+
+    pub fn record(&mut self, [series, app]: [u32; 2], sample: &Sample, sketch: &SketchConfig) {
+        let number = match self.purpose {
+            Purpose::Charts => CHARTED_APPS_MAX.min(app as usize),
+            Purpose::Noise => TIMED_SERIES_MAX.min(series as usize),
+        };
         let known = self.steps.len();
-        self.step_at(sample.time.0).record(app_number.min(CHARTED_APPS_MAX), sample, sketch);
+        self.step_at(sample.time.0).record(number, sample, sketch);
         if self.steps.len() > known {
             self.fit(sketch);
         }
@@ -61,8 +79,15 @@ impl Timeline {
     }
 
     fn fit(&mut self, sketch: &SketchConfig) {
-        while self.span_ms() >= POINTS_MAX * self.step_ms {
+        while self.has_too_many_steps() {
             self.coarsen(sketch);
+        }
+    }
+
+    fn has_too_many_steps(&self) -> bool {
+        match self.purpose {
+            Purpose::Charts => self.span_ms() >= POINTS_MAX * self.step_ms,
+            Purpose::Noise => self.steps.len() > PERIODS_MAX,
         }
     }
 
@@ -73,7 +98,7 @@ impl Timeline {
 
     fn coarsen(&mut self, sketch: &SketchConfig) {
         let next = STEPS.into_iter().map(|seconds| seconds * 1000).find(|ms| *ms > self.step_ms);
-        self.step_ms = next.unwrap_or(2 * self.step_ms);
+        self.step_ms = next.filter(|_| matches!(self.purpose, Purpose::Charts)).unwrap_or(2 * self.step_ms);
         let steps = std::mem::take(&mut self.steps);
         self.add_steps(steps, sketch);
     }

@@ -1,6 +1,8 @@
 //! Prints a report, and turns its conditions into an exit code. `hourmark report` and `hourmark compare` share this.
 
-use super::condition::{Condition, Evaluation};
+use super::baseline::Baseline;
+use super::check::Evaluation;
+use super::condition::Condition;
 use super::document::Document;
 use super::run::{Run, measures};
 use super::show;
@@ -22,7 +24,7 @@ pub enum Format {
 /// Checks the conditions, and prints the report to stdout.
 pub fn print(
     run: &Run,
-    baseline: Option<&Run>,
+    baseline: Option<&Baseline>,
     conditions: &[Condition],
     format: Option<Format>,
     sketch: &SketchConfig,
@@ -34,6 +36,9 @@ pub fn print(
     let format = format.unwrap_or(if screen.is_seen { Format::Table } else { Format::Json });
     if let (Some(mismatch), Format::Json | Format::Csv) = (&document.mismatch, format) {
         tell(format_args!("warning: {mismatch}"));
+    }
+    if let (Some(caveat), Format::Json | Format::Csv) = (document.caveat, format) {
+        tell(format_args!("note: {caveat}"));
     }
     output::print(&match format {
         Format::Table => show::text(&document, screen),

@@ -1,6 +1,7 @@
 //! Treats two versions of an app in a cluster as a run and its baseline, for `hourmark compare`.
 
 use super::activity::Activity;
+use super::baseline::Baseline;
 use super::condition::Condition;
 use super::run::{App, Run};
 use super::timeline::Steps;
@@ -15,7 +16,7 @@ pub fn compare_versions(pair: VersionPair, conditions: &[Condition], format: Opt
     let sketch =
         SketchConfig::new(pair.relative_accuracy).ok_or_else(|| unreadable("unsupported relative accuracy"))?;
     let run = run_of(&pair.app_id, pair.current)?;
-    let baseline = run_of(&pair.app_id, pair.baseline)?;
+    let baseline = Baseline::new(vec![run_of(&pair.app_id, pair.baseline)?], &sketch);
     verdict::conclude(&verdict::print(&run, Some(&baseline), conditions, format, &sketch)?)
 }
 
@@ -38,6 +39,7 @@ fn run_of(app_id: &str, rollups: VersionRollups) -> Result<Run, Failure> {
         active_ms: activity.active_ms(total.events()),
         apps: BTreeMap::from([(app_id.to_owned(), App { rollup: total.clone(), routes, ..App::default() })]),
         total,
+        periods: Vec::new(),
         steps: Steps::default(),
         omits_failures: false,
         is_version: true,
@@ -86,6 +88,7 @@ mod tests {
             ("noise", [(1, 100), (4, 100)].repeat(50), [(4, 95), (1, 95)].repeat(50), false),
         ] {
             let [baseline, run] = [&before, &now].map(|strata| run_of("shop", version(strata)).unwrap());
+            let baseline = Baseline::new(vec![baseline], &sketch);
             for text in ["errors>+1%", "app:errors>+1%", "average>+10%", "p97>+10%"] {
                 let evaluation = text.parse::<Condition>().unwrap().check(&run, Some(&baseline), &sketch);
                 assert_eq!(evaluation.failed, is_worse, "{case}: {evaluation:?}");

@@ -4,6 +4,7 @@
 mod fake;
 mod help;
 mod nodes;
+mod noise;
 mod query;
 mod regressions;
 mod report;

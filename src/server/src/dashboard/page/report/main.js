@@ -156,7 +156,7 @@ function baselineCard(apps, missing) {
     for (const row of [app, ...routes]) subjects.push([nameOf(app.app_id, row.route), row]);
   }
   const names = missing.map(({ app_id, route }) => nameOf(app_id, route));
-  return REPORT.compared && differencesCard(subjects, names);
+  return REPORT.compared && differencesCard(subjects, names, REPORT.caveat);
 }
 
 /** @param {ReportRow} row @param {Point[]} points */

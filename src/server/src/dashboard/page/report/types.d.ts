@@ -20,6 +20,7 @@ interface RunReport extends RunSource {
   total: ReportRow;
   change?: Comparison;
   compared?: RunSource;
+  caveat?: string;
   mismatch?: string;
   missing?: { app_id: string; route: string | null }[];
   conditions: { condition: string; failed: boolean; reasons: string[]; notes?: string[] }[];

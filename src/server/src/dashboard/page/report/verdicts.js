@@ -50,14 +50,16 @@ function differenceRows(name, now) {
 /**
  * @param {[name: string, statistics: Compared][]} subjects
  * @param {string[]} missing the names that only the baseline has
+ * @param {string | undefined} caveat
  */
-export function differencesCard(subjects, missing) {
+export function differencesCard(subjects, missing, caveat) {
   const rows = subjects.flatMap(([name, statistics]) => differenceRows(name, statistics));
   const heads = [head("Name", "name"), ["Statistic", "Baseline", "This run", "Change"].map(label => head(label))];
   const more = missing.length > DIFFERENCES_MAX ? ` and ${whole(missing.length - DIFFERENCES_MAX)} more` : "";
   const remarks = [
     rows.length > DIFFERENCES_MAX && `Showing the first ${DIFFERENCES_MAX}.`,
     missing.length > 0 && `Only in the baseline: ${missing.slice(0, DIFFERENCES_MAX).map(visibleName).join(", ")}${more}.`,
+    caveat,
   ].filter(Boolean);
   const compared = subjects.filter(([, statistics]) => statistics.change).length;
   if (compared < subjects.length) remarks.unshift(`The baseline has ${whole(compared)} of these ${counted(subjects.length, "row")}.`);

@@ -1,0 +1,339 @@
+//! Checks a condition against a run and its baseline. A condition that cannot be checked fails.
+
+use super::baseline::Baseline;
+use super::condition::{Condition, Measure, Scope};
+use super::matching::{mismatch, missing_rows};
+use super::run::{Row, Run, measures};
+use hourmark_model::domain::{Quantile, Rollup, SketchConfig, Statistic};
+use hourmark_query::noise::Noise;
+use hourmark_query::scan::accumulator::Criterion;
+use hourmark_query::significance::tick_ms;
+use hourmark_query::versions::{Expected, RouteMix};
+use serde::Serialize;
+
+/// A failed condition names at most this many apps or routes.
+const REASONS_MAX: usize = 20;
+
+/// With fewer requests beyond a percentile, chance can explain almost any change of it.
+const TAIL_REQUESTS_MIN: f64 = 5.0;
+
+/// No change of a row with fewer requests is beyond chance.
+const ROW_REQUESTS_MIN: u64 = 5;
+
+/// Requests are spread over one-off paths if at least this many such rows have this share of them.
+const ONE_OFF_ROWS_MIN: usize = 10;
+const ONE_OFF_SHARE_MIN: f64 = 0.2;
+
+/// The rows to check, each with the words that name it in a message.
+type Subjects<'a> = Vec<(String, Row<'a>, &'a Rollup)>;
+
+/// One row of a run and of its baseline.
+struct Pair<'a> {
+    /// The sum of the baseline's runs.
+    before: &'a Rollup,
+    noise: Noise<'a>,
+    mix: Option<&'a RouteMix<'a>>,
+    /// What the count of `before` must be multiplied by, to be comparable.
+    span_ratio: f64,
+}
+
+/// The result of checking a condition.
+#[derive(Debug, Serialize)]
+pub struct Evaluation {
+    pub condition: String,
+    pub failed: bool,
+    /// Why the condition failed, with one sentence for each app or route.
+    pub reasons: Vec<String>,
+    /// The changes beyond the limit that chance can explain, the rows that the baseline lacks, and what could have been found.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
+    /// About the smallest change of a response time that would be beyond chance in every row, as a fraction of the baseline's value.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub detectable_change: Option<f64>,
+}
+
+impl Condition {
+    /// Checks a run. A relative condition needs the baseline.
+    pub(crate) fn check(&self, run: &Run, baseline: Option<&Baseline>, sketch: &SketchConfig) -> Evaluation {
+        let mut evaluation = Evaluation {
+            condition: self.text.clone(),
+            failed: false,
+            reasons: Vec::new(),
+            notes: Vec::new(),
+            detectable_change: None,
+        };
+        let subjects = self.scope.subjects(run);
+        match baseline.filter(|_| self.is_relative) {
+            _ if subjects.is_empty() => evaluation.cannot_check("", self.scope.why_empty()),
+            Some(baseline) if let Some(why) = self.scope.why_incomparable(&subjects, run, baseline.sum()) => {
+                evaluation.cannot_check("", &why)
+            }
+            Some(baseline) => self.check_changes(&subjects, run, baseline, sketch, &mut evaluation),
+            None => self.check_values(&subjects, run, sketch, &mut evaluation),
+        }
+        if evaluation.reasons.is_empty() && matches!(self.measure, Measure::ErrorRate | Measure::ErrorCount) {
+            evaluation.note_unknown_outcomes(run, &subjects);
+        }
+        for lines in
+            [&mut evaluation.reasons, &mut evaluation.notes].into_iter().filter(|lines| lines.len() > REASONS_MAX)
+        {
+            let more = lines.len() - REASONS_MAX;
+            lines.truncate(REASONS_MAX);
+            lines.push(format!("and {more} more"));
+        }
+        Evaluation { failed: !evaluation.reasons.is_empty(), ..evaluation }
+    }
+
+    /// Returns whether there are too few requests to test a percentile, but the median meets the condition beyond chance.
+    fn is_confirmed_by_median(&self, pair: &Pair<'_>) -> bool {
+        let Measure::Time(Statistic::Quantile(quantile)) = self.measure else { return false };
+        let now = pair.noise.now.whole;
+        let tail = pair.before.count().min(now.count()) as f64 * quantile.value().min(1.0 - quantile.value());
+        let median = Statistic::Quantile(Quantile::MEDIAN);
+        let [from, to] = [pair.before, now].map(|rollup| median.of(rollup, pair.noise.sketch).value);
+        let expected = Measure::Time(median).expected(pair.mix);
+        let from = expected.map_or(from, |expected| expected.value);
+        tail < TAIL_REQUESTS_MIN
+            && (self.is_true)(&((to - from) / from), &self.limit)
+            && expected.map_or_else(|| Measure::Time(median).differs(pair), |expected| expected.differs)
+    }
+
+    /// Returns about the smallest change of a response time from `from` that is beyond chance, as a signed fraction.
+    fn detectable_change(&self, pair: &Pair<'_>, from: f64) -> Option<f64> {
+        let Measure::Time(statistic) = self.measure else { return None };
+        let direction = if (self.is_true)(&f64::INFINITY, &self.limit) { 1.0 } else { -1.0 };
+        let of_noise = (pair.noise.reach(Criterion::Latency(statistic), from, direction) / from - 1.0).abs();
+        let tick = if statistic == Statistic::Average { 0.0 } else { tick_ms([pair.before, pair.noise.now.whole]) };
+        let of_rounding = tick / from + 2.0 * pair.noise.sketch.relative_accuracy();
+        Some(direction * of_noise.max(of_rounding)).filter(|change| change.is_finite())
+    }
+
+    fn check_values(&self, subjects: &Subjects<'_>, run: &Run, sketch: &SketchConfig, evaluation: &mut Evaluation) {
+        for (place, _, rollup) in subjects {
+            match self.measure.of(rollup, run, sketch) {
+                Ok(value) if (self.is_true)(&value, &self.limit) => {
+                    evaluation.reasons.push(format!("{} = {}{place}", self.name, self.measure.text(value)))
+                }
+                Ok(_) => {}
+                Err(why) => evaluation.cannot_check(place, why),
+            }
+        }
+    }
+
+    fn check_changes(
+        &self,
+        subjects: &Subjects<'_>,
+        run: &Run,
+        baseline: &Baseline,
+        sketch: &SketchConfig,
+        evaluation: &mut Evaluation,
+    ) {
+        let sum = baseline.sum();
+        let rows = subjects.iter().filter(|(_, row, _)| sum.row(*row).is_some()).count();
+        if rows == 0 {
+            return evaluation.cannot_check("", "the baseline has no such row");
+        }
+        let mix = self.scope.route_mix(sum, run, sketch);
+        let expected = self.measure.expected(mix.as_ref());
+        let basis = if expected.is_some() { " for the same mix of routes" } else { "" };
+        // Unlike a rate, a count is compared with that of an average run, however long each run took.
+        let of_one_run = (self.measure == Measure::Count).then(|| 1.0 / baseline.runs.len() as f64);
+        let mut detectable = Vec::new();
+        for (place, row, now) in subjects {
+            let Some(((before, _), mut noise)) = sum.row(*row).zip(baseline.noise(run, *row, rows)) else {
+                evaluation.notes.push(format!("nothing to compare{place}"));
+                continue;
+            };
+            if of_one_run.is_some() {
+                noise.baselines.iter_mut().for_each(|run| run.divisor = 1.0);
+            }
+            let pair = Pair { before, noise, mix: mix.as_ref(), span_ratio: of_one_run.unwrap_or(run.span_ratio(sum)) };
+            let (from, to) = match (self.measure.of(before, sum, sketch), self.measure.of(now, run, sketch)) {
+                (Ok(from), Ok(to)) => {
+                    (expected.map_or(from * of_one_run.unwrap_or(1.0), |expected| expected.value), to)
+                }
+                (Err(why), _) | (_, Err(why)) => {
+                    evaluation.cannot_check(place, why);
+                    continue;
+                }
+            };
+            if before.events().min(now.events()) >= ROW_REQUESTS_MIN {
+                detectable.extend(self.detectable_change(&pair, from).map(|change| (change, place)));
+            }
+            // An increase from 0 is infinite, and exceeds every limit.
+            if (self.is_true)(&((to - from) / from), &self.limit) {
+                let [from, to] = [from, to].map(|value| self.measure.text(value));
+                let change = format!("{} changed from {from} to {to}{place}{basis}", self.name);
+                let differs = expected.map_or_else(|| self.measure.differs(&pair), |expected| expected.differs);
+                match differs || self.is_confirmed_by_median(&pair) {
+                    true => evaluation.reasons.push(change),
+                    false => evaluation.notes.push(format!("{change}, but chance can explain that")),
+                }
+            }
+        }
+        if let Some((change, place)) = detectable.into_iter().max_by(|one, other| one.0.abs().total_cmp(&other.0.abs()))
+        {
+            evaluation.detectable_change = Some(change);
+            evaluation.notes.insert(
+                0,
+                format!("{} must change by about {:+.0}%{place} to be beyond chance", self.name, change * 100.0),
+            );
+        }
+    }
+}
+
+impl Scope {
+    fn subjects<'a>(&self, run: &'a Run) -> Subjects<'a> {
+        let in_app = |name: &String| format!(" in app \"{name}\"");
+        match self {
+            Scope::Total => vec![(String::new(), Row::Total, &run.total)],
+            Scope::Apps(wanted) => {
+                let apps = run.apps.iter().filter(|(name, _)| wanted.as_ref().is_none_or(|wanted| wanted == *name));
+                apps.map(|(name, app)| (in_app(name), Row::App(name), &app.rollup)).collect()
+            }
+            Scope::Routes(wanted) => {
+                let has_routes = run.apps.values().any(|app| !app.routes.is_empty());
+                let mut subjects = Subjects::new();
+                for (name, app) in &run.apps {
+                    // An app without routes must not pass unchecked because another app has some.
+                    if has_routes && app.routes.is_empty() && wanted.is_none() {
+                        subjects.push((in_app(name), Row::App(name), &app.rollup));
+                    }
+                    let routes = app
+                        .routes
+                        .iter()
+                        .filter(|(route, _)| wanted.as_ref().is_none_or(|wanted| is_route(route, wanted)));
+                    subjects.extend(routes.map(|(route, rollup)| {
+                        (format!(" in route \"{route}\" of app \"{name}\""), Row::Route(name, route), rollup)
+                    }));
+                }
+                subjects
+            }
+        }
+    }
+
+    /// Returns `None` unless the subject is the total of a version.
+    fn route_mix<'a>(&self, baseline: &'a Run, run: &'a Run, sketch: &'a SketchConfig) -> Option<RouteMix<'a>> {
+        if !run.is_version || matches!(self, Scope::Routes(_)) {
+            return None;
+        }
+        let (before, now) = baseline.apps.values().zip(run.apps.values()).next()?;
+        RouteMix::new(
+            (&before.rollup, before.routes.iter().collect()),
+            (&now.rollup, now.routes.iter().collect()),
+            sketch,
+        )
+    }
+
+    /// Returns why the changes of its rows would say nothing about the run.
+    fn why_incomparable(&self, subjects: &Subjects<'_>, run: &Run, baseline: &Run) -> Option<String> {
+        let one_off: Vec<&Rollup> =
+            subjects.iter().map(|(.., rollup)| *rollup).filter(|rollup| rollup.events() < ROW_REQUESTS_MIN).collect();
+        let share = one_off.iter().map(|rollup| rollup.count()).sum::<u64>() as f64 / run.total.count() as f64;
+        if one_off.len() >= ONE_OFF_ROWS_MIN && share >= ONE_OFF_SHARE_MIN {
+            let tool = if run.is_version { "`hourmark template add`" } else { "--route-template" };
+            return Some(format!(
+                "{:.0}% of the requests are in {} rows with fewer than {ROW_REQUESTS_MIN} each; group their paths with {tool}, or send more requests",
+                share * 100.0,
+                one_off.len()
+            ));
+        }
+        match self {
+            _ if mismatch(run, baseline).is_some() => Some("too few requests match the baseline".to_owned()),
+            Scope::Apps(Some(_)) if !run.is_version => None,
+            Scope::Routes(Some(_)) => None,
+            _ => missing_rows(run, baseline),
+        }
+    }
+
+    fn why_empty(&self) -> &'static str {
+        if *self == Scope::Routes(None) { "no event has a route" } else { "no row has that name" }
+    }
+}
+
+/// A name without a method selects the routes of all methods.
+fn is_route(route: &str, wanted: &str) -> bool {
+    route == wanted
+        || route.trim_start_matches(|letter: char| letter.is_ascii_uppercase()).strip_prefix(' ') == Some(wanted)
+}
+
+impl Measure {
+    /// Returns the value, or the reason why there is none.
+    fn of(self, rollup: &Rollup, run: &Run, sketch: &SketchConfig) -> Result<f64, &'static str> {
+        const NO_OUTCOME: &str = "no event has a status or an error field";
+        match self {
+            Measure::Time(statistic) => Ok(statistic.of(rollup, sketch).value),
+            Measure::ErrorRate => rollup.error_rate().ok_or(NO_OUTCOME),
+            Measure::ErrorCount => rollup.error_count().map(|count| count as f64).ok_or(NO_OUTCOME),
+            Measure::Count => Ok(rollup.count() as f64),
+            Measure::Rate => run.rate(rollup).ok_or("the run has no duration"),
+        }
+    }
+
+    fn expected(self, mix: Option<&RouteMix<'_>>) -> Option<Expected> {
+        match self {
+            Measure::Time(Statistic::Quantile(quantile)) => Some(mix?.quantile(quantile)),
+            Measure::Time(_) => Some(mix?.average()),
+            Measure::ErrorRate => mix?.error_rate(),
+            Measure::ErrorCount | Measure::Count | Measure::Rate => None,
+        }
+    }
+
+    /// Returns whether the change is beyond chance, by the test that also marks it in the table.
+    fn differs(self, pair: &Pair<'_>) -> bool {
+        let mut measures = measures(None, pair.noise.sketch);
+        if let Measure::Time(Statistic::Quantile(quantile)) = self {
+            measures.quantiles = vec![quantile];
+        }
+        let comparison = measures.compare_beyond(&pair.noise, pair.before, pair.span_ratio);
+        match self {
+            Measure::Time(Statistic::Average) => comparison.average.is_significant,
+            Measure::Time(_) => comparison.quantiles[0].is_significant,
+            Measure::ErrorRate | Measure::ErrorCount => {
+                comparison.error_rate.is_some_and(|change| change.is_significant)
+            }
+            Measure::Count | Measure::Rate => comparison.count.is_significant,
+        }
+    }
+
+    fn text(self, value: f64) -> String {
+        let rounded = |value: f64| (value * 1e4).round() / 1e4;
+        match self {
+            Measure::Time(_) => format!("{} ms", rounded(value)),
+            Measure::ErrorRate => format!("{}%", rounded(value * 100.0)),
+            Measure::ErrorCount | Measure::Count => rounded(value).to_string(),
+            Measure::Rate => format!("{}/s", rounded(value)),
+        }
+    }
+}
+
+impl Evaluation {
+    /// Returns a line for each reason, or one line that says that the run has passed and one for each note.
+    pub fn messages(&self) -> Vec<String> {
+        let condition = &self.condition;
+        if !self.failed {
+            let notes = self.notes.iter().map(|note| format!("note: {note}"));
+            return std::iter::once(format!("passed: --fail-if '{condition}'")).chain(notes).collect();
+        }
+        self.reasons.iter().map(|reason| format!("FAILED: --fail-if '{condition}': {reason}")).collect()
+    }
+
+    fn note_unknown_outcomes(&mut self, run: &Run, subjects: &Subjects<'_>) {
+        if run.omits_failures {
+            self.cannot_check("", "the format omits requests without a response; use a condition on count");
+        }
+        for (place, _, rollup) in subjects {
+            let unknown = rollup.count() - rollup.outcome_count();
+            let text = format!("the outcome of {unknown} of {} requests is unknown", rollup.count());
+            if unknown > rollup.outcome_count() {
+                self.cannot_check(place, &text);
+            } else if unknown > 0 {
+                self.notes.push(text + place);
+            }
+        }
+    }
+
+    fn cannot_check(&mut self, place: &str, why: &str) {
+        self.reasons.push(format!("cannot be checked{place}, because {why}"));
+    }
+}

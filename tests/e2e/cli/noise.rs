@@ -1,0 +1,145 @@
+//! Relative conditions on runs with slow phases, drift, a coarse clock, or rows that cannot be compared.
+
+use crate::support::hourmark;
+use serde_json::{Value, json};
+
+/// Ten requests a second for ten minutes. `request` returns the route, the response time and the status for a number.
+fn run(request: impl Fn(u64) -> (String, f64, u16)) -> String {
+    let line = |number: u64| {
+        let (route, ms, status) = request(number);
+        let timestamp = 1_797_970_500_000 + number * 100;
+        json!({"app_id": "shop", "timestamp": timestamp, "route": route, "response_time_ms": ms, "status": status})
+            .to_string()
+            + "\n"
+    };
+    (0..6000).map(line).collect()
+}
+
+/// Requests that take from 100 to 200 ms, times the factor for their half minute.
+fn timed(factor: impl Fn(u64) -> f64) -> String {
+    run(|number| ("/cart".to_owned(), (100 + number * 37 % 101) as f64 * factor(number / 300), 200))
+}
+
+fn report(baselines: &[&str], now: &str, condition: &str) -> Value {
+    let directory = tempfile::tempdir().unwrap();
+    let mut arguments = vec!["report".to_owned(), "--fail-if".to_owned(), condition.to_owned()];
+    for (number, lines) in [now].iter().chain(baselines).enumerate() {
+        let path = directory.path().join(number.to_string());
+        std::fs::write(&path, lines).unwrap();
+        arguments.push(format!("{}{}", if number == 0 { "" } else { "--baseline=" }, path.display()));
+    }
+    let output = hourmark(&arguments.iter().map(String::as_str).collect::<Vec<_>>());
+    let report: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(report["conditions"][0]["failed"], !output.status.success());
+    report
+}
+
+/// Returns why the condition fails, or an empty text.
+fn reason(baselines: &[&str], now: &str, condition: &str) -> String {
+    report(baselines, now, condition)["conditions"][0]["reasons"][0].as_str().unwrap_or_default().to_owned()
+}
+
+#[test]
+fn a_change_within_the_variation_of_a_run_passes_and_says_what_could_have_been_found() {
+    let phases = |factor: f64| timed(|phase| factor * 1.06_f64.powi((phase * 7 % 20) as i32));
+    for condition in ["p95>+10%", "route:p95>+10%", "average>+10%"] {
+        let passed = report(&[&phases(1.0)], &phases(1.15), condition);
+        assert_eq!(
+            [&passed["conditions"][0]["failed"], &passed["change"]["average"]["is_significant"]],
+            [false; 2],
+            "{condition}"
+        );
+        let detectable = passed["conditions"][0]["detectable_change"].as_f64().unwrap();
+        assert!(
+            reason(&[&phases(1.0)], &phases(1.0 + 1.3 * detectable), condition).contains("changed"),
+            "{condition}: {detectable}"
+        );
+        assert!(reason(&[&timed(|_| 1.0)], &timed(|_| 1.15), condition).contains("changed"), "{condition}");
+    }
+}
+
+#[test]
+fn a_new_stall_or_burst_of_errors_does_not_excuse_itself() {
+    let steady = timed(|_| 1.0);
+    let stalled = timed(|phase| if phase / 2 == 4 { 30.0 } else { 1.0 });
+    for condition in ["p95>+10%", "average>+10%"] {
+        assert!(reason(&[&steady], &stalled, condition).contains("changed"), "{condition}");
+    }
+    let failing = |burst: u64| {
+        run(|number| ("/cart".to_owned(), 5.0, if number % 500 == 0 || number < burst { 500 } else { 200 }))
+    };
+    assert!(reason(&[&failing(0)], &failing(100), "errors>+50%").contains("changed"));
+}
+
+#[test]
+fn the_variation_between_baselines_sets_the_margin() {
+    let [quick, usual, slow, slower, regressed] = [0.88, 1.0, 1.12, 1.2, 1.6].map(|factor| timed(|_| factor));
+    let baselines = [quick.as_str(), &usual, &slow];
+    let alone = report(&[&usual], &slower, "p95>+10%");
+    assert!(alone["conditions"][0]["failed"] == true && alone["caveat"].is_string());
+    for condition in ["p95>+10%", "route:median>+10%", "count<-5%", "rate<-5%"] {
+        let together = report(&baselines, &slower, condition);
+        assert!(together["conditions"][0]["failed"] == false && together["caveat"].is_null(), "{condition}");
+    }
+    assert!(reason(&baselines, &regressed, "p95>+10%").contains("changed"));
+    assert!(reason(&baselines, &usual.repeat(2), "count>+50%").contains("from 6000 to 12000"));
+}
+
+#[test]
+fn one_tick_of_the_clock_is_no_change() {
+    let ticks =
+        |percent: u64, ms: f64| run(|number| ("/cart".to_owned(), if number % 100 < percent { ms } else { 2.0 }, 200));
+    assert_eq!(reason(&[&ticks(3, 3.0)], &ticks(7, 3.0), "p95>+20%"), "");
+    assert!(reason(&[&ticks(3, 3.0)], &ticks(7, 4.0), "p95>+20%").contains("changed"));
+}
+
+#[test]
+fn a_route_needs_more_evidence_among_many() {
+    let errors = |count: u64| {
+        run(|number| {
+            (
+                format!("/r{}", number % 50),
+                5.0,
+                if number % 50 == 0 && number / 50 * 11 % 120 < count { 500 } else { 200 },
+            )
+        })
+    };
+    assert!(reason(&[&errors(0)], &errors(8), "route=/r0:errors>+50%").contains("changed"));
+    assert_eq!(reason(&[&errors(0)], &errors(8), "route:errors>+50%"), "");
+    assert!(reason(&[&errors(0)], &errors(20), "route:errors>+50%").contains("changed"));
+}
+
+#[test]
+fn one_off_paths_cannot_be_checked_by_route() {
+    let slugs = |name: &str, ms: f64| {
+        let slug = |number: u64| -> String {
+            number.to_string().bytes().map(|digit| char::from(digit + b'g' - b'0')).collect()
+        };
+        run(|number| {
+            if number % 3 == 0 {
+                (format!("/users/{name}-{}", slug(number / 9)), ms, 200)
+            } else {
+                ("/feed".to_owned(), 500.0, 200)
+            }
+        })
+    };
+    for name in ["old", "new"] {
+        assert!(
+            reason(&[&slugs("old", 40.0)], &slugs(name, 400.0), "route:p95>+10%").contains("--route-template"),
+            "{name}"
+        );
+    }
+}
+
+#[test]
+fn a_run_of_health_checks_cannot_be_checked() {
+    let orders =
+        |every: u64| run(|number| (if (number + 1) % every == 0 { "/orders" } else { "/health" }.to_owned(), 5.0, 200));
+    for (every, condition) in [(u64::MAX, "errors>+1%"), (3000, "errors>+1%"), (u64::MAX, "route:p95>+10%")] {
+        assert!(
+            reason(&[&orders(2)], &orders(every), condition).contains(r#"missing or nearly so, such as "/orders""#),
+            "{condition}"
+        );
+    }
+    assert_eq!(reason(&[&orders(2)], &orders(u64::MAX), "route=/health:p95>+10%"), "");
+}
