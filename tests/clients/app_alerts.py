@@ -30,7 +30,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "acceptance"))
 import harness
 
 DOCS = Path(harness.ROOT) / "docs"
-GUIDE = (DOCS / "guides/alerting.md").read_text()
+GUIDE = (DOCS / "guides/alerting.md").read_text().split("\n## Prometheus rules\n")[1]
 WAIT_SECONDS = 60
 # Relative to the start of the test. The future minutes keep the result the same while the clock advances.
 MINUTES = range(-70, 6)

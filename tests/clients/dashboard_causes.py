@@ -70,6 +70,19 @@ def failing_receivers_are_listed(page, url):
     expect(table(page, "Failing receivers").get_by_role("row", name="on-call")).to_contain_text("status 500")
 
 
+def unchecked_apps_are_named(page, url):
+    warning = {"detail": "app <b>import</b> cannot be checked"}
+    attention = {"at": iso(END), "app_count": 3, "flagged_count": 0, "apps": [], "unchecked": warning}
+    health = {"open_incidents": 0, "receivers": 1, "failing": [], "muted": False, "detection": [warning]}
+    page.route(re.compile("/v1/attention"), lambda route: route.fulfill(json=attention))
+    page.route("**/v1/notifications", lambda route: route.fulfill(json=health))
+    for view in (RANGE, f"app=orders&{RANGE}", "view=cluster"):
+        page.goto(f"{url}/#{view}")
+        page.reload()
+        expect(page.get_by_text("<b>import</b> cannot be checked")).to_be_visible()
+        expect(page.get_by_text("Nothing needs attention")).to_have_count(0)
+
+
 def pages_work_without_the_routes_for_incidents(page, url):
     page.route(re.compile("/v1/incidents"), lambda route: route.fulfill(status=503, json={"code": "unavailable"}))
     page.route(re.compile("/v1/objectives"), lambda route: route.fulfill(status=403, json={"code": "not_allowed"}))
@@ -87,5 +100,6 @@ TESTS = [
     an_app_has_its_objectives_and_links,
     the_search_finds_routes,
     failing_receivers_are_listed,
+    unchecked_apps_are_named,
     pages_work_without_the_routes_for_incidents,
 ]
