@@ -186,6 +186,10 @@ def compare(node: Server, real: Server) -> None:
     for query in queries:
         for route, times in asked:
             answers = [server.ask(route, query=query, **times) for server in (node, real)]
+            if "{job=" in query:
+                # Only Hourmark knows that events can have a label that the metric lacks.
+                [warning] = answers[0][1].pop("warnings")
+                assert "has no label job" in warning, warning
             for _, body in answers:
                 body.pop("error", None)
                 if body.get("data", {}).get("resultType") in ("vector", "matrix") and not query.startswith("sort"):

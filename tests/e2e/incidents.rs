@@ -228,5 +228,5 @@ fn status_names_the_app_that_has_filled_the_budget_for_minutes() {
     eventually("the warning", || {
         run(node, 0, "status -o table").contains("its largest apps are crawler (").then_some(())
     });
-    eventually("the metric", || node.metric("node_evaluator_partitions_lacking_days").filter(|count| *count == 1.0));
+    eventually("the metric", || node.metric("node_evaluator_partitions_lacking_history").filter(|count| *count == 1.0));
 }

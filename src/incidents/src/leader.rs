@@ -163,7 +163,7 @@ fn show(state: &State, metrics: &IncidentMetrics) {
     }
     metrics.unchecked_apps.set(apps as u64);
     metrics.unchecked_partitions.set(partitions as u64);
-    metrics.partitions_lacking_days.set(watch.forgotten.len() as u64);
+    metrics.partitions_lacking_history.set(watch.forgotten.len() as u64);
     metrics.pending.set(state.outbox.len() as u64);
     metrics.dropped.set(state.receivers.values().map(|receiver| receiver.dropped).sum());
     metrics

@@ -30,7 +30,7 @@ pub struct IncidentMetrics {
     /// Partitions that the last round could not read.
     pub unchecked_partitions: Level,
     /// Partitions that have lost minutes that detection needs.
-    pub partitions_lacking_days: Level,
+    pub partitions_lacking_history: Level,
     /// Attempts to send a message.
     pub deliveries: Counter,
     /// Those that failed.
@@ -62,9 +62,9 @@ impl IncidentMetrics {
                 "evaluator_unchecked_partitions",
                 "Partitions that the last round could not read, or 0 unless this node runs the evaluator",
             ),
-            partitions_lacking_days: metric(
+            partitions_lacking_history: metric(
                 node,
-                "evaluator_partitions_lacking_days",
+                "evaluator_partitions_lacking_history",
                 "Partitions that have lost minutes that detection needs, or 0 unless this node runs the evaluator",
             ),
             deliveries: metric(node, "deliveries", "Attempts to send a message to a receiver"),

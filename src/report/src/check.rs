@@ -233,7 +233,8 @@ impl Scope {
         if one_off.len() >= ONE_OFF_ROWS_MIN && share >= ONE_OFF_SHARE_MIN {
             let tool = if run.is_version { "`hourmark template add`" } else { "--route-template" };
             return Some(format!(
-                "{:.0}% of the requests are in {} rows with fewer than {ROW_REQUESTS_MIN} each; group their paths with {tool}, or send more requests",
+                "{:.0}% of the requests are in {} rows with fewer than {ROW_REQUESTS_MIN} each; group their paths with {tool}, \
+                 or send more requests",
                 share * 100.0,
                 one_off.len()
             ));
