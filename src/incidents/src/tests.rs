@@ -170,6 +170,20 @@ fn the_peak_of_an_erased_route_is_not_compared_with_its_whole_app() {
 }
 
 #[test]
+fn erasing_a_route_removes_its_past_incidents_and_closes_its_silence() {
+    let mut stored = Stored::new();
+    let past = naming("cart", "/pay");
+    let mut silent = incident("login");
+    silent.finding.scope.clone_from(&past.finding.scope);
+    let ended = Incident { closure: closed("cart").incident().closure, ..past.clone() };
+    stored.round(&[Change::Opened(past), Change::Closed(ended), Change::Opened(silent)], NOW);
+    let all = Selection::Prefix(String::new(), Hour(0)..Hour(u32::MAX));
+    stored.change(|state| state.erase(&all, Route::new("/pay").map(ErasedSeries::Route).as_ref(), LATER));
+    assert!(stored.state().incidents.is_empty());
+    assert_eq!(stored.pending("ops"), ["Opened cart", "Closed cart", "Opened login", "Closed login"]);
+}
+
+#[test]
 fn a_stale_evaluator_neither_duplicates_nor_revives_an_incident() {
     let mut stored = Stored::new();
     let second = Change::Opened(Incident::open(incident("cart").finding, EventTime(NOW.0 + 1)));
