@@ -28,6 +28,7 @@
 //! | [`deploys`], [`versions`] | find when versions appeared and took over; compare two versions |
 //! | [`significance`] | decides whether two measurements differ by more than chance |
 //! | [`noise`] | estimates how much a statistic varies within a run and between runs |
+//! | `periods`, [`changes`] | read the periods that show this noise; compare two time ranges with them |
 //! | [`promql`] | turns PromQL into scans, and evaluates their results |
 //! | [`cache`] | shares concurrent reads, and caches rollups and responses without ever returning stale data |
 //! | [`limits`] | bounds the number, memory and CPU time of large queries, for the node and for each API key |
@@ -38,6 +39,7 @@
 mod apps;
 pub mod attention;
 pub mod cache;
+pub mod changes;
 pub mod deploys;
 pub mod error;
 mod execute;
@@ -45,6 +47,7 @@ mod hours;
 mod leader;
 pub mod limits;
 pub mod noise;
+mod periods;
 pub mod promql;
 mod read;
 pub mod request;

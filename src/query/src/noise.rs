@@ -6,6 +6,8 @@
 //! - **Within a run,** each period of time counts as one sample (the method of batch means).
 //! - **Between runs,** each baseline counts as one sample. With one baseline, this variation is unknown.
 //!
+//! Two versions that ran side by side share their slow phases. Only their difference in each period then counts as noise.
+//!
 //! Response times and counts vary by factors, so their margins apply to logarithms.
 
 use crate::scan::accumulator::Criterion;
@@ -20,6 +22,15 @@ const NOISE_GROWTH_MAX: f64 = 2.0;
 
 /// The margin between runs, in their standard deviations. Student's distribution would require 19 for three runs, and find nothing.
 const RUN_DEVIATIONS: f64 = 2.0;
+
+/// The search for a quantile ends at one part in this many, which is finer than a sketch.
+const SEARCH_PRECISION: u64 = 1000;
+
+/// The numerator and the denominator of a ratio, in one period.
+type Cluster = [f64; 2];
+
+/// See [`Observed::whole`] and [`Observed::periods`].
+pub type Row<'a> = (&'a Rollup, &'a [Rollup]);
 
 /// The events of one row in one run.
 #[derive(Debug, Clone, Copy)]
@@ -39,23 +50,43 @@ pub struct Noise<'a> {
     pub now: Observed<'a>,
     /// At least one.
     pub baselines: Vec<Observed<'a>>,
+    /// Whether the run and its only baseline have the same periods.
+    pub is_paired: bool,
     /// The evidence that a difference needs.
     pub threshold: Threshold,
     /// The configuration of all sketches.
     pub sketch: &'a SketchConfig,
 }
 
-impl Noise<'_> {
+impl<'a> Noise<'a> {
+    /// Returns the noise between two rows, each given as its events and the same events in periods.
+    pub fn between(before: Row<'a>, now: Row<'a>, threshold: Threshold, sketch: &'a SketchConfig) -> Noise<'a> {
+        let [before, now] = [before, now].map(|(whole, periods)| Observed { whole, periods, divisor: 1.0 });
+        Noise { now, baselines: vec![before], is_paired: false, threshold, sketch }
+    }
+
     /// Returns whether the measured variation can explain a change. Without periods or further baselines, none is measured.
     pub fn explains(&self, criterion: Criterion, from: f64, to: f64) -> bool {
-        let is_measured = self.baselines.len() > 1 || self.degrees_of_freedom().is_some();
+        let is_measured = self.is_paired || self.baselines.len() > 1 || self.degrees_of_freedom().is_some();
         is_measured && (to - from).abs() <= (self.reach(criterion, from, (to - from).signum()) - from).abs()
     }
 
     /// Returns how far noise can move a statistic from the value `from`: up if `direction` is 1, and down if it is -1.
     pub fn reach(&self, criterion: Criterion, from: f64, direction: f64) -> f64 {
-        let margin = direction * self.within_runs(criterion, direction).max(self.between_runs(criterion));
-        if matches!(criterion, Criterion::Latency(_)) { from * margin.exp() } else { from + margin }
+        let mut margin = self.within_runs(criterion, direction).max(self.between_runs(criterion));
+        if self.is_paired {
+            let of_pairs = self.within_pairs(criterion, direction).unwrap_or(margin);
+            // The shift of a quantile is the ratio of two estimates from sketches.
+            let is_quantile = matches!(criterion, Criterion::Latency(Statistic::Quantile(_)));
+            let of_sketch = if is_quantile { 2.0 * self.sketch.relative_accuracy() } else { 0.0 };
+            margin = margin.min(of_pairs) + of_sketch + (direction * self.shift_by_timing(criterion)).max(0.0);
+        }
+        moved(criterion, from, direction * margin)
+    }
+
+    /// Returns the baseline's value `from` as it would be with the run's share of the requests in each common period.
+    pub fn retimed(&self, criterion: Criterion, from: f64) -> f64 {
+        if self.is_paired { moved(criterion, from, self.shift_by_timing(criterion)).max(0.0) } else { from }
     }
 
     /// More baselines do not lower this margin. A few runs can agree by chance, and it is then the only sign of their drift.
@@ -70,6 +101,50 @@ impl Noise<'_> {
             .min(NOISE_GROWTH_MAX * before * size_ratio.sqrt());
         let normal = self.threshold.standard_errors();
         self.degrees_of_freedom().map_or(normal, |degrees| student(normal, degrees)) * before.hypot(now)
+    }
+
+    /// Returns the margin of a paired test; `None` with too few common periods.
+    fn within_pairs(&self, criterion: Criterion, direction: f64) -> Option<f64> {
+        let before = &self.baselines[0];
+        let pairs = before.clusters(criterion, self.sketch).into_iter().zip(self.now.clusters(criterion, self.sketch));
+        let differences: Vec<Cluster> = pairs
+            .filter(|(before, now)| before[1] > 0.0 && now[1] > 0.0)
+            .map(|(before, [part, size])| [part - size * before[0] / before[1], size])
+            .collect();
+        (differences.len() >= PERIODS_MIN).then(|| {
+            let error = self.now.on_scale(criterion, ratio_error(&differences), -direction, self.sketch);
+            student(self.threshold.standard_errors(), differences.len() as f64 - 1.0) * error
+        })
+    }
+
+    /// Returns how much the baseline would change if its requests were spread over the periods like those of the run. A canary whose
+    /// share grows into the busy hours is slower overall, although it is as fast in each minute.
+    fn shift_by_timing(&self, criterion: Criterion) -> f64 {
+        let before = &self.baselines[0];
+        let reweighted = |measure: &dyn Fn(&Rollup) -> Option<f64>| {
+            let pairs = before.periods.iter().zip(self.now.periods).filter(|(before, _)| before.count() > 0);
+            let weighted =
+                |(before, now): (&Rollup, &Rollup)| Some([measure(before)? * now.count() as f64, now.count() as f64]);
+            let [sum, count] = total(&pairs.filter_map(weighted).collect::<Vec<_>>());
+            sum / count
+        };
+        let Some(plain) = criterion.of(before.whole, self.sketch) else { return 0.0 };
+        let shift = match criterion {
+            Criterion::Latency(Statistic::Quantile(quantile)) => {
+                let mut range = before.whole.min().0..before.whole.max().0;
+                while range.end - range.start > 1 + range.start / SEARCH_PRECISION {
+                    let middle = range.start.midpoint(range.end);
+                    let share = reweighted(&|period| Some(Statistic::Below(middle).of(period, self.sketch).value));
+                    range = if share < quantile.value() { middle..range.end } else { range.start..middle };
+                }
+                let has_pairs = reweighted(&|_| Some(1.0)).is_finite();
+                if has_pairs { (ResponseTime(range.start).as_ms() / plain).ln() } else { 0.0 }
+            }
+            Criterion::Latency(Statistic::Average) => (reweighted(&|period| Some(period.average_ms())) / plain).ln(),
+            Criterion::ErrorRate => reweighted(&Rollup::error_rate) - plain,
+            Criterion::Latency(_) | Criterion::ErrorCount => 0.0,
+        };
+        if shift.is_finite() { shift } else { 0.0 }
     }
 
     /// Returns the half-width of a prediction interval for one more run.
@@ -102,8 +177,37 @@ impl Observed<'_> {
         scaled.is_finite().then_some(scaled)
     }
 
-    /// Returns the standard error of [`Observed::scaled`] in one direction. It is at least that of independent requests.
+    /// Returns the standard error of [`Observed::scaled`] in one direction.
     fn standard_error(&self, criterion: Criterion, direction: f64, sketch: &SketchConfig) -> f64 {
+        let mut clusters = self.clusters(criterion, sketch);
+        clusters.retain(|[_, size]| *size > 0.0);
+        let of_periods = if clusters.len() >= PERIODS_MIN { ratio_error(&clusters) } else { 0.0 };
+        self.on_scale(criterion, of_periods, direction, sketch)
+    }
+
+    /// Expresses a statistic as a ratio of sums over the periods: a quantile as its rank, and a mean relative to its overall value.
+    fn clusters(&self, criterion: Criterion, sketch: &SketchConfig) -> Vec<Cluster> {
+        let overall = criterion.of(self.whole, sketch).unwrap_or(0.0);
+        let of_period = |period: &Rollup| {
+            let count = period.count() as f64;
+            match criterion {
+                _ if period.count() == 0 => [0.0; 2],
+                Criterion::Latency(Statistic::Quantile(_)) => {
+                    [period.below(ResponseTime((overall * NS_PER_MS as f64) as u64), sketch).count as f64, count]
+                }
+                Criterion::Latency(mean @ (Statistic::Average | Statistic::Below(_) | Statistic::Apdex(_))) => {
+                    [count * mean.of(period, sketch).value / overall, count]
+                }
+                Criterion::ErrorRate => [period.error_count().unwrap_or(0) as f64, period.outcome_count() as f64],
+                // The periods of a load test have different rates on purpose.
+                Criterion::Latency(_) | Criterion::ErrorCount => [0.0; 2],
+            }
+        };
+        self.periods.iter().map(of_period).collect()
+    }
+
+    /// Translates the standard error of that ratio to the scale of the margins. The result is at least that of independent requests.
+    fn on_scale(&self, criterion: Criterion, of_periods: f64, direction: f64, sketch: &SketchConfig) -> f64 {
         let whole = self.whole;
         let samples = whole.events() as f64;
         let error = match criterion {
@@ -113,53 +217,44 @@ impl Observed<'_> {
                 let at = |q: f64| {
                     Quantile::new(q.clamp(0.0, 1.0)).map_or(0.0, |q| Statistic::Quantile(q).of(whole, sketch).value)
                 };
-                let limit = ResponseTime((at(q) * NS_PER_MS as f64) as u64);
-                let of_periods =
-                    self.error_of_ratio(|period| [period.below(limit, sketch).count as f64, period.count() as f64]);
                 (at(q + direction * of_periods.max((q * (1.0 - q) / samples).sqrt())) / at(q)).ln().abs()
             }
             Criterion::Latency(Statistic::Average) => {
-                let of_periods =
-                    self.error_of_ratio(|period| [period.sum_ns() as f64 / NS_PER_MS as f64, period.count() as f64]);
-                of_periods.max((variance(whole, sketch) / samples).sqrt()) / whole.average_ms()
+                of_periods.max((variance(whole, sketch) / samples).sqrt() / whole.average_ms())
             }
             Criterion::ErrorRate => {
                 let rate = whole.error_rate().unwrap_or(0.0);
-                let of_periods = self
-                    .error_of_ratio(|period| [period.error_count().unwrap_or(0) as f64, period.outcome_count() as f64]);
                 of_periods.max((rate * (1.0 - rate) / outcome_samples(whole)).sqrt())
             }
-            // The periods of a load test have different rates on purpose.
-            Criterion::Latency(_) | Criterion::ErrorCount => 0.0,
+            Criterion::Latency(_) | Criterion::ErrorCount => of_periods,
         };
         // A response time of zero has no logarithm.
         if error.is_finite() { error } else { 0.0 }
     }
 
-    fn error_of_ratio(&self, parts: impl Fn(&Rollup) -> [f64; 2]) -> f64 {
-        if self.degrees_of_freedom() == 0 {
-            return 0.0;
-        }
-        ratio_error(&self.active().map(parts).collect::<Vec<_>>())
-    }
-
     fn degrees_of_freedom(&self) -> usize {
-        Some(self.active().count()).filter(|count| *count >= PERIODS_MIN).map_or(0, |count| count - 1)
-    }
-
-    fn active(&self) -> impl Iterator<Item = &Rollup> {
-        self.periods.iter().filter(|period| period.count() > 0)
+        let active = self.periods.iter().filter(|period| period.count() > 0).count();
+        if active >= PERIODS_MIN { active - 1 } else { 0 }
     }
 }
 
-/// Returns the standard error of the ratio of two sums, from the numerator and the denominator of each cluster.
+/// Returns the standard error of the ratio of two sums.
 ///
 /// Source: Cochran, "Sampling Techniques", third edition, section 2.11.
-fn ratio_error(clusters: &[[f64; 2]]) -> f64 {
-    let [numerator, denominator] = [0, 1].map(|index| clusters.iter().map(|cluster| cluster[index]).sum::<f64>());
+fn ratio_error(clusters: &[Cluster]) -> f64 {
+    let [numerator, denominator] = total(clusters);
     let squares: f64 = clusters.iter().map(|[part, size]| (part - size * numerator / denominator).powi(2)).sum();
     let count = clusters.len() as f64;
     (squares * count / (count - 1.0)).sqrt() / denominator
+}
+
+/// Moves a value by a distance on the scale of the margins.
+fn moved(criterion: Criterion, value: f64, distance: f64) -> f64 {
+    if matches!(criterion, Criterion::Latency(_)) { value * distance.exp() } else { value + distance }
+}
+
+fn total(clusters: &[Cluster]) -> Cluster {
+    [0, 1].map(|index| clusters.iter().map(|cluster| cluster[index]).sum())
 }
 
 /// Approximates the quantile of Student's distribution that has the probability of this normal quantile.

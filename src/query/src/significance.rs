@@ -92,6 +92,22 @@ impl Threshold {
         samples(before).zip(samples(now)).is_some_and(|(before, now)| self.shares_differ(before, now))
     }
 
+    /// Returns the error rate nearest to that of `before` at which `now` would differ: above it if `direction` is 1, and below it if
+    /// that is -1. Returns `None` if there is no such rate.
+    pub fn detectable_error_rate(self, before: &Rollup, now: &Rollup, direction: f64) -> Option<f64> {
+        let rate = before.error_rate()?;
+        let samples = |rate: f64, rollup: &Rollup| (rate * outcome_samples(rollup), outcome_samples(rollup));
+        let differs =
+            |other: &f64| 2.0 * log_likelihood_ratio(samples(rate, before), samples(*other, now)) > self.0.powi(2);
+        let mut near = rate;
+        let mut far = Some(direction.max(0.0)).filter(differs)?;
+        for _ in 0..f32::MANTISSA_DIGITS {
+            let middle = near.midpoint(far);
+            *(if differs(&middle) { &mut far } else { &mut near }) = middle;
+        }
+        Some(far)
+    }
+
     /// Returns whether a quantile differs: its confidence intervals, widened by the sketch's bounds, are more than a tick apart.
     pub(crate) fn quantiles_differ(
         self,

@@ -13,13 +13,15 @@ pub struct Baseline {
     pub runs: Vec<Run>,
     /// `None` for a single run.
     sum: Option<Run>,
+    /// The events of a version in the periods of the run, if the two ran side by side.
+    pub concurrent: Option<Run>,
     sketch: SketchConfig,
 }
 
 impl Baseline {
     pub fn new(runs: Vec<Run>, sketch: &SketchConfig) -> Baseline {
         assert!(!runs.is_empty(), "a baseline has a run");
-        Baseline { sum: (runs.len() > 1).then(|| sum(&runs, sketch)), runs, sketch: sketch.clone() }
+        Baseline { sum: (runs.len() > 1).then(|| sum(&runs, sketch)), runs, concurrent: None, sketch: sketch.clone() }
     }
 
     /// Returns the events of all runs.
@@ -35,7 +37,19 @@ impl Baseline {
         };
         let baselines =
             Some(Vec::from_iter(self.runs.iter().filter_map(observed))).filter(|found| !found.is_empty())?;
-        Some(Noise { now: observed(run)?, baselines, threshold: Threshold::among(rows), sketch: &self.sketch })
+        Some(Noise {
+            now: observed(run)?,
+            baselines,
+            is_paired: false,
+            threshold: Threshold::among(rows),
+            sketch: &self.sketch,
+        })
+    }
+
+    /// Like [`Baseline::noise`] for the concurrent events.
+    pub fn paired_noise<'a>(&'a self, run: &'a Run, row: Row<'_>, rows: usize) -> Option<Noise<'a>> {
+        let before = self.concurrent.as_ref()?.row(row)?;
+        Some(Noise { is_paired: true, ..Noise::between(before, run.row(row)?, Threshold::among(rows), &self.sketch) })
     }
 
     /// Says so if the margin lacks the variation between runs.

@@ -47,7 +47,7 @@ pub struct Evaluation {
     /// The changes beyond the limit that chance can explain, the rows that the baseline lacks, and what could have been found.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
-    /// About the smallest change of a response time that would be beyond chance in every row, as a fraction of the baseline's value.
+    /// About the smallest change that would be beyond chance in every row, as a fraction of the baseline's value.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub detectable_change: Option<f64>,
 }
@@ -95,17 +95,39 @@ impl Condition {
         let from = expected.map_or(from, |expected| expected.value);
         tail < TAIL_REQUESTS_MIN
             && (self.is_true)(&((to - from) / from), &self.limit)
-            && expected.map_or_else(|| Measure::Time(median).differs(pair), |expected| expected.differs)
+            && Measure::Time(median).differs(pair, expected)
     }
 
-    /// Returns about the smallest change of a response time from `from` that is beyond chance, as a signed fraction.
-    fn detectable_change(&self, pair: &Pair<'_>, from: f64) -> Option<f64> {
-        let Measure::Time(statistic) = self.measure else { return None };
+    /// Returns about the nearest value to `from` that is beyond chance, for a response time or an error rate.
+    fn detectable_value(&self, pair: &Pair<'_>, from: f64) -> Option<f64> {
+        let Pair { before, noise, .. } = pair;
         let direction = if (self.is_true)(&f64::INFINITY, &self.limit) { 1.0 } else { -1.0 };
-        let of_noise = (pair.noise.reach(Criterion::Latency(statistic), from, direction) / from - 1.0).abs();
-        let tick = if statistic == Statistic::Average { 0.0 } else { tick_ms([pair.before, pair.noise.now.whole]) };
-        let of_rounding = tick / from + 2.0 * pair.noise.sketch.relative_accuracy();
-        Some(direction * of_noise.max(of_rounding)).filter(|change| change.is_finite())
+        let of_noise = (noise.reach(self.measure.criterion()?, from, direction) - from).abs();
+        let least = if let Measure::Time(statistic) = self.measure {
+            let tick = if statistic == Statistic::Average { 0.0 } else { tick_ms([before, noise.now.whole]) };
+            tick + 2.0 * noise.sketch.relative_accuracy() * from
+        } else {
+            (noise.threshold.detectable_error_rate(before, noise.now.whole, direction)? - before.error_rate()?).abs()
+        };
+        Some(from + direction * of_noise.max(least))
+    }
+
+    /// Notes the largest of the changes that the rows need. Each is given as the baseline's value and the detectable one.
+    fn note_detectable(&self, rows: Vec<([f64; 2], &String)>, evaluation: &mut Evaluation) {
+        let is_rate = self.measure == Measure::ErrorRate;
+        let size = |[from, to]: [f64; 2]| if is_rate { to - from } else { to / from - 1.0 }.abs();
+        let measurable = rows.into_iter().filter(|(values, _)| size(*values).is_finite());
+        let Some(([from, to], place)) = measurable.max_by(|one, other| size(one.0).total_cmp(&size(other.0))) else {
+            return;
+        };
+        let change = to / from - 1.0;
+        evaluation.detectable_change = change.is_finite().then_some(change);
+        let needed = if is_rate {
+            format!("reach about {}", self.measure.text(to))
+        } else {
+            format!("change by about {:+.0}%", change * 100.0)
+        };
+        evaluation.notes.insert(0, format!("{} must {needed}{place} to be beyond chance", self.name));
     }
 
     fn check_values(&self, subjects: &Subjects<'_>, run: &Run, sketch: &SketchConfig, evaluation: &mut Evaluation) {
@@ -133,17 +155,21 @@ impl Condition {
         if rows == 0 {
             return evaluation.cannot_check("", "the baseline has no such row");
         }
-        let mix = self.scope.route_mix(sum, run, sketch);
+        let mix = self.scope.route_mix(baseline.concurrent.as_ref().unwrap_or(sum), run, sketch);
         let expected = self.measure.expected(mix.as_ref());
         let basis = if expected.is_some() { " for the same mix of routes" } else { "" };
         // Unlike a rate, a count is compared with that of an average run, however long each run took.
         let of_one_run = (self.measure == Measure::Count).then(|| 1.0 / baseline.runs.len() as f64);
         let mut detectable = Vec::new();
         for (place, row, now) in subjects {
-            let Some(((before, _), mut noise)) = sum.row(*row).zip(baseline.noise(run, *row, rows)) else {
+            let Some(((mut before, _), mut noise)) = sum.row(*row).zip(baseline.noise(run, *row, rows)) else {
                 evaluation.notes.push(format!("nothing to compare{place}"));
                 continue;
             };
+            if let Some(paired) = self.measure.criterion().and_then(|_| baseline.paired_noise(run, *row, rows)) {
+                before = paired.baselines[0].whole;
+                noise = paired;
+            }
             if of_one_run.is_some() {
                 noise.baselines.iter_mut().for_each(|run| run.divisor = 1.0);
             }
@@ -157,28 +183,23 @@ impl Condition {
                     continue;
                 }
             };
+            let nearest = self.detectable_value(&pair, from);
+            let from = self.measure.criterion().map_or(from, |criterion| pair.noise.retimed(criterion, from));
             if before.events().min(now.events()) >= ROW_REQUESTS_MIN {
-                detectable.extend(self.detectable_change(&pair, from).map(|change| (change, place)));
+                detectable.extend(nearest.map(|value| ([from, value], place)));
             }
             // An increase from 0 is infinite, and exceeds every limit.
             if (self.is_true)(&((to - from) / from), &self.limit) {
                 let [from, to] = [from, to].map(|value| self.measure.text(value));
-                let change = format!("{} changed from {from} to {to}{place}{basis}", self.name);
-                let differs = expected.map_or_else(|| self.measure.differs(&pair), |expected| expected.differs);
-                match differs || self.is_confirmed_by_median(&pair) {
+                let time = if pair.noise.is_paired { " in the same minutes" } else { "" };
+                let change = format!("{} changed from {from} to {to}{place}{time}{basis}", self.name);
+                match self.measure.differs(&pair, expected) || self.is_confirmed_by_median(&pair) {
                     true => evaluation.reasons.push(change),
                     false => evaluation.notes.push(format!("{change}, but chance can explain that")),
                 }
             }
         }
-        if let Some((change, place)) = detectable.into_iter().max_by(|one, other| one.0.abs().total_cmp(&other.0.abs()))
-        {
-            evaluation.detectable_change = Some(change);
-            evaluation.notes.insert(
-                0,
-                format!("{} must change by about {:+.0}%{place} to be beyond chance", self.name, change * 100.0),
-            );
-        }
+        self.note_detectable(detectable, evaluation);
     }
 }
 
@@ -271,6 +292,15 @@ impl Measure {
         }
     }
 
+    /// Returns `None` for a measure that grows with the traffic.
+    fn criterion(self) -> Option<Criterion> {
+        match self {
+            Measure::Time(statistic) => Some(Criterion::Latency(statistic)),
+            Measure::ErrorRate => Some(Criterion::ErrorRate),
+            Measure::ErrorCount | Measure::Count | Measure::Rate => None,
+        }
+    }
+
     fn expected(self, mix: Option<&RouteMix<'_>>) -> Option<Expected> {
         match self {
             Measure::Time(Statistic::Quantile(quantile)) => Some(mix?.quantile(quantile)),
@@ -280,8 +310,13 @@ impl Measure {
         }
     }
 
-    /// Returns whether the change is beyond chance, by the test that also marks it in the table.
-    fn differs(self, pair: &Pair<'_>) -> bool {
+    /// Returns whether the change is beyond chance, from `expected` if the mix of routes gives one.
+    fn differs(self, pair: &Pair<'_>, expected: Option<Expected>) -> bool {
+        if let Some((expected, criterion)) = expected.zip(self.criterion()) {
+            let value = criterion.of(pair.noise.now.whole, pair.noise.sketch);
+            return expected.differs
+                && value.is_some_and(|value| !pair.noise.explains(criterion, expected.value, value));
+        }
         let mut measures = measures(None, pair.noise.sketch);
         if let Measure::Time(Statistic::Quantile(quantile)) = self {
             measures.quantiles = vec![quantile];

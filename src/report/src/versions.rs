@@ -15,13 +15,16 @@ use std::collections::BTreeMap;
 pub fn compare_versions(pair: VersionPair, conditions: &[Condition], format: Option<Format>) -> Outcome {
     let sketch =
         SketchConfig::new(pair.relative_accuracy).ok_or_else(|| unreadable("unsupported relative accuracy"))?;
+    let concurrent =
+        pair.concurrent.map(|rollups| VersionRollups { windows_ms: pair.current.windows_ms.clone(), ..rollups });
     let run = run_of(&pair.app_id, pair.current)?;
-    let baseline = Baseline::new(vec![run_of(&pair.app_id, pair.baseline)?], &sketch);
+    let mut baseline = Baseline::new(vec![run_of(&pair.app_id, pair.baseline)?], &sketch);
+    baseline.concurrent = concurrent.map(|rollups| run_of(&pair.app_id, rollups)).transpose()?;
     verdict::conclude(&verdict::print(&run, Some(&baseline), conditions, format, &sketch)?)
 }
 
 fn run_of(app_id: &str, rollups: VersionRollups) -> Result<Run, Failure> {
-    let VersionRollups { version, total, routes, windows_ms, .. } = rollups;
+    let VersionRollups { version, total, routes, windows_ms, periods, .. } = rollups;
     let mut activity = Activity::default();
     for window in windows_ms {
         // The times within a window are unknown, so no part of it counts as a pause.
@@ -32,14 +35,15 @@ fn run_of(app_id: &str, rollups: VersionRollups) -> Result<Run, Failure> {
         return Err(Failure::new(Exit::NotFound, format!("no events for version {version:?} of app {app_id:?}")));
     };
     let routes = routes.into_iter().map(|(route, rollup)| (route, rollup.0)).collect();
+    let periods: BTreeMap<_, _> = periods.into_iter().map(|(route, periods)| (route, periods.0)).collect();
     Ok(Run {
         files: vec![format!("version:{version}")],
         first,
         last: EventTime(end.0.saturating_sub(1)),
         active_ms: activity.active_ms(total.events()),
-        apps: BTreeMap::from([(app_id.to_owned(), App { rollup: total.clone(), routes, ..App::default() })]),
+        periods: periods.get("").cloned().unwrap_or_default(),
+        apps: BTreeMap::from([(app_id.to_owned(), App { rollup: total.clone(), routes, periods, ..App::default() })]),
         total,
-        periods: Vec::new(),
         steps: Steps::default(),
         omits_failures: false,
         is_version: true,
@@ -100,6 +104,7 @@ mod tests {
                 relative_accuracy: sketch.relative_accuracy(),
                 current: version(&now),
                 baseline: version(&before),
+                concurrent: None,
             };
             let verdicts = CompareResponse::new(pair, &measures(None, &sketch), &sketch).total.significant;
             assert_eq!(verdicts.errors, is_worse.then_some(Verdict::Worse), "{case}");

@@ -1,6 +1,6 @@
 //! Relative conditions on runs with slow phases, drift, a coarse clock, or rows that cannot be compared.
 
-use crate::support::hourmark;
+use crate::support::{Node, hourmark, single};
 use serde_json::{Value, json};
 
 /// Ten requests a second for ten minutes. `request` returns the route, the response time and the status for a number.
@@ -142,4 +142,98 @@ fn a_run_of_health_checks_cannot_be_checked() {
         );
     }
     assert_eq!(reason(&[&orders(2)], &orders(u64::MAX), "route=/health:p95>+10%"), "");
+}
+
+#[test]
+fn a_condition_on_errors_says_which_rate_it_would_have_found() {
+    let failing = |every: u64| run(|number| ("/cart".to_owned(), 5.0, if number % every == 0 { 500 } else { 200 }));
+    let usual = failing(100);
+    let factor = 1.0 + report(&[&usual], &usual, "errors>+1%")["conditions"][0]["detectable_change"].as_f64().unwrap();
+    assert_eq!(reason(&[&usual], &failing((115.0 / factor) as u64), "errors>+1%"), "");
+    assert!(reason(&[&usual], &failing((85.0 / factor) as u64), "errors>+1%").contains("changed"));
+}
+
+#[test]
+fn the_saved_runs_pass_or_fail_for_the_right_reason() {
+    for (name, variant, format, condition, message) in [
+        ("runs-with-slow-phases", "", "csv", "p95>+10%", "passed:"),
+        ("runs-with-slow-phases", ".slower", "csv", "p95>+10%", "p95 changed"),
+        ("one-tick-of-the-clock", "", "csv", "p95>+20%", "passed:"),
+        ("one-tick-of-the-clock", ".slower", "csv", "p95>+20%", "p95 changed"),
+        ("slugs-hide-a-slowdown", "", "log", "route:p95>+10%", "--route-template"),
+        ("only-health-checks", "", "log", "errors>+1%", "cannot be checked"),
+    ] {
+        let file = |variant: &str| {
+            format!("{}/tests/formats/comparisons/{name}{variant}.{format}.gz", env!("CARGO_MANIFEST_DIR"))
+        };
+        let output = hourmark(&["report", &file(variant), "--baseline", &file(".baseline"), "--fail-if", condition]);
+        let told = String::from_utf8_lossy(&output.stderr);
+        assert!(told.contains(message) && output.status.success() == (message == "passed:"), "{name}{variant}: {told}");
+    }
+}
+
+/// Sends two hours of a version. `minute` returns the number of requests in a minute, and the factor for their response times.
+fn send(node: &Node, start_s: i64, app: &str, version: &str, minute: impl Fn(i64) -> (i64, f64)) {
+    let mut lines = String::new();
+    for offset in 0..120 {
+        let (count, factor) = minute(offset);
+        for number in 0..count {
+            let event = json!({
+                "app_id": app, "timestamp": start_s + 60 * offset, "route": format!("/r{}", number % 2), "status": 200,
+                "response_time_ms": (100.5 + (((offset * count + number) * 37) % 101) as f64) * factor, "labels": {"version": version},
+            });
+            lines += &format!("{event}\n");
+        }
+    }
+    node.post_surely(&format!("{app}-{version}"), 0, &lines);
+}
+
+#[test]
+fn a_cluster_tells_changes_from_slow_phases() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    let start_s = (jiff::Timestamp::now().as_second() / 3600 - 3) * 3600;
+    let phase = |minute: i64| 1.15_f64.powi((minute / 5 * 5 % 12) as i32);
+    let assert_worse = |app: &str, is_side_by_side: bool, is_worse: bool| {
+        let compared = node.query(&format!("/v1/compare?app_id={app}&version=new&baseline=old"));
+        assert_eq!(compared["side_by_side"], is_side_by_side, "{app}");
+        for (row, scope) in [(&compared["total"], ""), (&compared["routes"][0], "route:")] {
+            assert_eq!(row["significant"]["median"], json!(is_worse.then_some("worse")), "{app}");
+            for statistic in ["median", "average"] {
+                let line = format!(
+                    "compare {app} --version new --baseline old --fail-if {scope}{statistic}>+10% --server {}",
+                    node.http
+                );
+                assert_eq!(
+                    hourmark(&line.split(' ').collect::<Vec<_>>()).status.code(),
+                    Some(is_worse.into()),
+                    "{line}"
+                );
+            }
+        }
+    };
+
+    for (app, factor, is_worse) in [("drifting", 1.2, false), ("regressed", 4.0, true)] {
+        send(node, start_s, app, "old", |minute| (100 * i64::from(minute < 60), phase(minute)));
+        send(node, start_s, app, "new", |minute| (100 * i64::from(minute >= 60), factor * phase(minute)));
+        assert_worse(app, false, is_worse);
+        let [from, to] = [3600, 7200].map(|offset| jiff::Timestamp::from_second(start_s + offset).unwrap());
+        let read = |path: &str| node.query(&format!("/v1/{path}app_id={app}&from={from}&to={to}&compare=hour"));
+        for row in
+            [&read("summary?"), &read("top?"), &read("top?")["apps"][0], &read("top?group_by=route&")["routes"][0]]
+        {
+            assert_eq!(row["change"]["average"]["is_significant"], is_worse, "{app}");
+        }
+    }
+
+    // The same small change is found in a canary, although the baseline was slower before the canary began.
+    send(node, start_s, "canary", "old", |minute| (100, if minute < 60 { 9.0 } else { phase(minute) }));
+    send(node, start_s, "canary", "new", |minute| (100 * i64::from(minute >= 60), 1.2 * phase(minute)));
+    assert_worse("canary", true, true);
+
+    // A rollout gives the new version most of its requests while a shared dependency is slow.
+    send(node, start_s, "rollout", "old", |minute| if minute < 90 { (100, 1.0) } else { (20, 3.0) });
+    send(node, start_s, "rollout", "new", |minute| if minute < 90 { (10, 1.0) } else { (100, 3.0) });
+    assert_worse("rollout", true, false);
 }

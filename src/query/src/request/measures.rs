@@ -130,10 +130,18 @@ impl Measures {
     pub fn compare_beyond(&self, noise: &Noise<'_>, before: &Rollup, span_ratio: f64) -> Comparison {
         let now = noise.now.whole;
         let mut comparison = self.compare_at(noise.threshold, before, now, span_ratio);
-        let Comparison { count, average, median, quantiles, error_rate, .. } = &mut comparison;
+        let Comparison { count, average, median, quantiles, error_rate, below, apdex, .. } = &mut comparison;
         let statistics = [Statistic::Count, Statistic::Average, Statistic::Quantile(Quantile::MEDIAN)];
         let statistics = statistics.into_iter().chain(self.quantiles.iter().copied().map(Statistic::Quantile));
-        let changes = [count, average, median].into_iter().chain(quantiles).zip(statistics.map(Criterion::Latency));
+        let statistics = statistics
+            .chain(self.below.map(|limit| Statistic::Below(limit.0)))
+            .chain(self.apdex.map(|target| Statistic::Apdex(target.0)));
+        let changes = [count, average, median]
+            .into_iter()
+            .chain(quantiles)
+            .chain(below)
+            .chain(apdex)
+            .zip(statistics.map(Criterion::Latency));
         for (change, criterion) in changes.chain(error_rate.as_mut().zip(Some(Criterion::ErrorRate))) {
             if change.is_significant
                 && let Some((from, ratio)) = criterion.of(before, &self.sketch).zip(change.ratio)

@@ -1,12 +1,14 @@
 //! The JSON response that compares two versions. Pure.
 
 use super::mix::{Expected, RouteMix};
-use super::rollups::{EncodedRollup, VersionPair, VersionRollups};
+use super::rollups::{VersionPair, VersionRollups};
+use crate::noise::Noise;
 use crate::request::measures::Measures;
 use crate::response::AsOf;
 use crate::response::body::{Csv, FIXED_COLUMNS, Tabular};
+use crate::scan::accumulator::Criterion;
 use crate::significance::Threshold;
-use hourmark_model::domain::{Quantile, Rollup, SketchConfig, Statistic};
+use hourmark_model::domain::{Quantile, SketchConfig, Statistic};
 use hourmark_table::{Cell, Comparison, Cut, Measured, Row, Times, Value};
 use serde::Serialize;
 use std::cmp::Reverse;
@@ -25,6 +27,9 @@ pub struct CompareResponse {
     pub version: String,
     /// The version that it is compared with.
     pub baseline: String,
+    /// Whether the versions ran at the same time. `significant` then compares them minute by minute, and ignores the baseline's other
+    /// events.
+    pub side_by_side: bool,
     /// All events of the two versions, including those without a route. For `significant`, the baseline is weighted to the new
     /// version's mix of routes. The other fields are not weighted.
     pub total: ComparedVersions,
@@ -99,14 +104,25 @@ struct Line<'a> {
 impl CompareResponse {
     /// Compares two versions.
     pub fn new(pair: VersionPair, measures: &Measures, sketch: &SketchConfig) -> CompareResponse {
-        let VersionPair { app_id, times, cut, current, baseline, .. } = pair;
-        let compare = |before: Option<&EncodedRollup>, now: Option<&EncodedRollup>, threshold: Threshold| {
-            let both = before.zip(now);
-            let verdicts = both.map(|(before, now)| Verdicts::new(&before.0, &now.0, threshold, sketch));
+        let VersionPair { app_id, times, cut, current, baseline, concurrent, .. } = pair;
+        let tested = concurrent.as_ref().unwrap_or(&baseline);
+        let compare = |route: &str, threshold: Threshold, mix: Option<&RouteMix<'_>>| {
+            let before = baseline.row(route);
+            let now = current.row(route);
+            let change = before.zip(now).map(|(before, now)| {
+                measures.compare_beyond(&Noise::between(before, now, Threshold::SINGLE, sketch), before.0, 1.0)
+            });
+            let paired = concurrent.as_ref().and_then(|concurrent| concurrent.row(route));
+            let verdicts = paired.or(before).zip(now).map(|(before, now)| {
+                Verdicts::new(
+                    &Noise { is_paired: paired.is_some(), ..Noise::between(before, now, threshold, sketch) },
+                    mix,
+                )
+            });
             ComparedVersions {
-                current: now.map(|now| measures.of(&now.0)),
-                baseline: before.map(|before| measures.of(&before.0)),
-                change: both.map(|(before, now)| measures.compare(&before.0, &now.0, 1.0)),
+                current: now.map(|now| measures.of(now.0)),
+                baseline: before.map(|before| measures.of(before.0)),
+                change,
                 significant: verdicts.unwrap_or_default(),
             }
         };
@@ -114,17 +130,17 @@ impl CompareResponse {
         let threshold = Threshold::among(current.routes.len() + baseline.routes.len() - names.len());
         let mut routes = Vec::new();
         for route in names {
-            let versions = compare(baseline.routes.get(route), current.routes.get(route), threshold);
+            let versions = compare(route, threshold, None);
             routes.push(ComparedRoute { route: route.clone(), versions });
         }
         routes.sort_by_key(|route| Reverse(route.versions.current.as_ref().map(|current| current.numbers.count)));
-        let mut total = compare(baseline.total.as_ref(), current.total.as_ref(), Threshold::SINGLE);
-        total.significant = Verdicts::for_same_mix(&baseline, &current, sketch).unwrap_or(total.significant);
+        let total = compare("", Threshold::SINGLE, route_mix(tested, &current, sketch).as_ref());
         CompareResponse {
             times,
             app_id,
             version: current.version,
             baseline: baseline.version,
+            side_by_side: concurrent.is_some(),
             total,
             routes,
             overflowed: current.has_overflow || baseline.has_overflow,
@@ -135,34 +151,39 @@ impl CompareResponse {
 }
 
 impl Verdicts {
-    fn new(before: &Rollup, now: &Rollup, threshold: Threshold, sketch: &SketchConfig) -> Verdicts {
-        let verdict = |is_higher: bool| if is_higher { Verdict::Worse } else { Verdict::Better };
-        let [median, p95, p99] = [0.5, 0.95, 0.99].map(|q| {
-            let quantile = Quantile::new(q).expect("the constants are quantiles");
-            let value = |rollup: &Rollup| Statistic::Quantile(quantile).of(rollup, sketch).value;
-            threshold.quantiles_differ(before, now, quantile, sketch).then(|| verdict(value(now) > value(before)))
-        });
-        let errors = threshold.error_rates_differ(before, now).then(|| verdict(now.error_rate() > before.error_rate()));
-        Verdicts { errors, median, p95, p99 }
-    }
-
-    fn for_same_mix(baseline: &VersionRollups, current: &VersionRollups, sketch: &SketchConfig) -> Option<Verdicts> {
-        let now = &current.total.as_ref()?.0;
-        let mix = RouteMix::new(
-            (&baseline.total.as_ref()?.0, baseline.routes.iter().map(|(name, rollup)| (name, &rollup.0)).collect()),
-            (now, current.routes.iter().map(|(name, rollup)| (name, &rollup.0)).collect()),
-            sketch,
-        )?;
-        let verdict = |expected: Expected, value: f64| {
-            expected.differs.then_some(if value > expected.value { Verdict::Worse } else { Verdict::Better })
+    fn new(noise: &Noise<'_>, mix: Option<&RouteMix<'_>>) -> Verdicts {
+        let Noise { threshold, sketch, .. } = *noise;
+        let before = noise.baselines[0].whole;
+        let now = noise.now.whole;
+        let verdict = |criterion: Criterion, for_mix: Option<Expected>, differs: bool| {
+            let expected = for_mix.unwrap_or(Expected { value: criterion.of(before, sketch)?, differs });
+            let value = criterion.of(now, sketch)?;
+            (expected.differs && !noise.explains(criterion, expected.value, value))
+                .then_some(if value > expected.value { Verdict::Worse } else { Verdict::Better })
         };
         let [median, p95, p99] = [0.5, 0.95, 0.99].map(|q| {
             let quantile = Quantile::new(q).expect("the constants are quantiles");
-            verdict(mix.quantile(quantile), Statistic::Quantile(quantile).of(now, sketch).value)
+            let differs = threshold.quantiles_differ(before, now, quantile, sketch);
+            verdict(Criterion::Latency(Statistic::Quantile(quantile)), mix.map(|mix| mix.quantile(quantile)), differs)
         });
-        let errors = mix.error_rate().zip(now.error_rate()).and_then(|(expected, rate)| verdict(expected, rate));
-        Some(Verdicts { errors, median, p95, p99 })
+        let errors = verdict(
+            Criterion::ErrorRate,
+            mix.and_then(RouteMix::error_rate),
+            threshold.error_rates_differ(before, now),
+        );
+        Verdicts { errors, median, p95, p99 }
     }
+}
+
+fn route_mix<'a>(
+    before: &'a VersionRollups,
+    now: &'a VersionRollups,
+    sketch: &'a SketchConfig,
+) -> Option<RouteMix<'a>> {
+    let strata = |version: &'a VersionRollups| {
+        Some((&version.total.as_ref()?.0, version.routes.iter().map(|(name, rollup)| (name, &rollup.0)).collect()))
+    };
+    RouteMix::new(strata(before)?, strata(now)?, sketch)
 }
 
 impl Tabular for CompareResponse {
@@ -185,7 +206,8 @@ impl Row for Line<'_> {
 mod tests {
     use super::*;
     use crate::request::measures::MeasureParameters;
-    use hourmark_model::domain::{Minute, NS_PER_MS, Outcome, ResponseTime};
+    use crate::versions::EncodedRollup;
+    use hourmark_model::domain::{Minute, NS_PER_MS, Outcome, ResponseTime, Rollup};
 
     /// The total and each route have 1,000 events.
     fn version(routes: usize, errors: usize, ms: u64) -> VersionRollups {
@@ -201,7 +223,15 @@ mod tests {
     fn compare(baseline: VersionRollups, current: VersionRollups) -> CompareResponse {
         let sketch = SketchConfig::default();
         let times = Times::from(&(Minute(0)..Minute(1)));
-        let pair = VersionPair { app_id: "shop".into(), times, cut: None, relative_accuracy: 0.01, current, baseline };
+        let pair = VersionPair {
+            app_id: "shop".into(),
+            times,
+            cut: None,
+            relative_accuracy: 0.01,
+            current,
+            baseline,
+            concurrent: None,
+        };
         CompareResponse::new(pair, &Measures::parse(None, &MeasureParameters::default(), &sketch).unwrap(), &sketch)
     }
 

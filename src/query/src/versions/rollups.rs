@@ -1,5 +1,6 @@
 //! The rollups of two versions. `hourmark compare` receives them as JSON, because its conditions need whole distributions.
 
+use crate::noise::Row;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hourmark_model::domain::Rollup;
@@ -25,6 +26,9 @@ pub struct VersionPair {
     pub current: VersionRollups,
     /// The version that it is compared with.
     pub baseline: VersionRollups,
+    /// The baseline in the periods of the new version, if the two ran side by side.
+    #[serde(default)]
+    pub concurrent: Option<VersionRollups>,
 }
 
 /// The events of one version. No rollup is empty.
@@ -38,8 +42,19 @@ pub struct VersionRollups {
     pub routes: BTreeMap<String, EncodedRollup>,
     /// Whether some events of the app count in `(other)` instead of their route or version.
     pub has_overflow: bool,
-    /// The windows that have events, in ms since the Unix epoch. Empty unless they were requested.
+    /// The windows that have events, in ms since the Unix epoch.
     pub windows_ms: Vec<Range<u64>>,
+    /// The busiest routes in equal periods, and with the empty name the total. Older nodes send none.
+    #[serde(default)]
+    pub periods: BTreeMap<String, EncodedPeriods>,
+}
+
+impl VersionRollups {
+    /// Returns a route, or for the empty name the total.
+    pub(super) fn row(&self, route: &str) -> Option<Row<'_>> {
+        let whole = if route.is_empty() { self.total.as_ref() } else { self.routes.get(route) };
+        Some((&whole?.0, self.periods.get(route).map(|periods| periods.0.as_slice()).unwrap_or_default()))
+    }
 }
 
 /// A rollup that is serialized as its stored bytes, in Base64.
@@ -57,5 +72,22 @@ impl<'de> Deserialize<'de> for EncodedRollup {
         let bytes = STANDARD.decode(String::deserialize(deserializer)?).map_err(D::Error::custom)?;
         let rollup = StoredRollup::decode(&bytes).map_err(D::Error::custom)?.rollup;
         if rollup.count() > 0 { Ok(EncodedRollup(rollup)) } else { Err(D::Error::custom("a rollup has no events")) }
+    }
+}
+
+/// Rollups that are serialized like [`EncodedRollup`], with null for an empty one.
+#[derive(Debug)]
+pub struct EncodedPeriods(pub Vec<Rollup>);
+
+impl Serialize for EncodedPeriods {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(self.0.iter().map(|period| (period.count() > 0).then(|| EncodedRollup(period.clone()))))
+    }
+}
+
+impl<'de> Deserialize<'de> for EncodedPeriods {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<EncodedPeriods, D::Error> {
+        let periods = Vec::<Option<EncodedRollup>>::deserialize(deserializer)?.into_iter();
+        Ok(EncodedPeriods(periods.map(|period| period.map(|period| period.0).unwrap_or_default()).collect()))
     }
 }

@@ -17,8 +17,7 @@ use hourmark_query::request::time_range::{RangeParameters, TimeRange};
 use hourmark_query::request::{Consistency, ConsistencyName};
 use hourmark_query::response::AsOf;
 use hourmark_query::response::body::Body;
-use hourmark_query::versions::{CompareResponse, VersionPair, VersionRollups};
-use hourmark_table::Times;
+use hourmark_query::versions::{CompareResponse, VersionPair};
 use serde::Deserialize;
 use std::time::Duration;
 use utoipa::IntoParams;
@@ -116,31 +115,8 @@ impl Compare {
     }
 
     async fn read(&self, query: &Query, window: Resolution) -> Result<(VersionPair, Option<AsOf>), Error> {
-        let (current, as_of) = self.read_version(query, &self.version, window).await?;
-        let (baseline, _) = self.read_version(query, &self.baseline, window).await?;
-        let pair = VersionPair {
-            app_id: self.app.to_string(),
-            times: Times::from(&self.range.period(window)),
-            cut: self.range.cut(window),
-            relative_accuracy: query.settings().sketch.relative_accuracy(),
-            current,
-            baseline,
-        };
-        Ok((pair, as_of))
-    }
-
-    async fn read_version(
-        &self,
-        query: &Query,
-        version: &Label,
-        window: Resolution,
-    ) -> Result<(VersionRollups, Option<AsOf>), Error> {
-        let period = self.range.period(window);
-        let (mut rollups, as_of) = query.version_rollups(&self.app, version, period.clone(), &self.consistency).await?;
-        if self.returns_rollups && rollups.total.is_some() {
-            rollups.windows_ms = query.version_windows(&self.app, version, period, window, &self.consistency).await?;
-        }
-        Ok((rollups, as_of))
+        let versions = [&self.baseline, &self.version];
+        Box::pin(query.version_pair(&self.app, versions, &self.range, window, &self.consistency)).await
     }
 }
 

@@ -40,6 +40,9 @@ use hourmark_query::request::{AppsParameters, Consistency, HourParameters, Hours
 use hourmark_query::response::body::Encoding;
 use hourmark_query::response::hours_writer::HoursWriter;
 use hourmark_query::response::{AppResponse, AppsResponse, HourResponse, HoursResponse, SummaryResponse};
+use hourmark_query::scan::Scan;
+use hourmark_query::scan::accumulator::{Accumulator, Reduction};
+use hourmark_scan::{AppFilter, Spans};
 use hourmark_scan::{AppSelection, HourSelection};
 use hourmark_table::Times;
 use limited::Limited;
@@ -326,9 +329,15 @@ async fn summary(
             }
             let (compared, mut change) = (before.as_ref().map(|before| before.period(window)), None);
             if let Some(period) = compared.clone() {
-                let (earlier, ..) = query.summary(&app, period, &filter, &consistency).await?;
+                let (earlier, ..) = query.summary(&app, period.clone(), &filter, &consistency).await?;
                 let span_ratio = before.as_ref().map_or(1.0, |before| range.span_ratio(before, window));
-                change = (earlier.hours > 0).then(|| measures.compare(&earlier.rollup, &summary.rollup, span_ratio));
+                if earlier.hours > 0 {
+                    let periods = Spans(vec![period, range.period(window)]);
+                    let scan = Scan::new(vec![AppFilter::named(&app)], periods, Reduction::Totals).filtered(&filter);
+                    let totals = vec![(0, earlier.rollup), (1, summary.rollup.clone())];
+                    let found = Arc::new(Accumulator { totals, ..Accumulator::default() });
+                    change = Box::pin(query.changes(scan, &found, &measures, span_ratio, &consistency)).await?.total;
+                }
                 has_overflow |= earlier.has_overflow;
             }
             let Times { from, to } = Times::from(&range.period(window));

@@ -12,6 +12,7 @@ use axum::response::Response;
 use futures::TryStreamExt as _;
 use hourmark_model::domain::{AppId, Resolution, Route, Statistic};
 use hourmark_query::Query;
+use hourmark_query::changes::Changes;
 use hourmark_query::error::{Error, InvalidParameter};
 use hourmark_query::request;
 use hourmark_query::request::measures::Measures;
@@ -37,8 +38,8 @@ const APPS_MAX: usize = 1000;
 const DETAILED_APPS_MAX: usize = 200;
 const CURVE_STEPS_MAX: usize = 400;
 
-/// The curves may take as long as the ranking itself.
-const CURVES_TIME_MAX: Duration = Duration::from_secs(30);
+/// The changes and the curves may take as long as the ranking itself.
+const DETAILS_TIME_MAX: Duration = Duration::from_secs(30);
 
 /// The curves of the ranked series.
 #[derive(Default)]
@@ -187,13 +188,19 @@ impl Top {
     ) -> Result<(Body, Vec<AsOf>), Error> {
         let periods = Spans(self.before.iter().chain([&self.range]).map(|range| range.period(window)).collect());
         let scan = self.scan(self.apps.clone(), periods, Reduction::TopK(self.ranking.clone()));
-        let (found, as_of) = query.run_scan(scan, &self.consistency).await?;
-        let Ok(curves) = tokio::time::timeout(CURVES_TIME_MAX, self.curves(query, &found.series)).await else {
+        let (found, as_of) = query.run_scan(scan.clone(), &self.consistency).await?;
+        let found = Arc::new(found);
+        let changes = async {
+            let Some(before) = &self.before else { return Ok(Changes::default()) };
+            query.changes(scan, &found, &self.measures, self.range.span_ratio(before, window), &self.consistency).await
+        };
+        let details = Box::pin(futures::future::try_join(changes, self.curves(query, &found.series)));
+        let Ok(details) = tokio::time::timeout(DETAILS_TIME_MAX, details).await else {
             return Err(Error::Unavailable("the query timed out: use a lower `limit`, or omit `curve`".to_owned()));
         };
-        let curves = curves?;
+        let (changes, curves) = details?;
         let top = self.clone();
-        let serialize = move || encoding.write(&top.response(&found, curves, window));
+        let serialize = move || encoding.write(&top.response(&found, changes, curves, window));
         Ok((query.compute(serialize).await, as_of))
     }
 
@@ -201,19 +208,18 @@ impl Top {
         self.group_by.apply(Scan::new(apps, periods, reduction)).filtered(&self.filter)
     }
 
-    fn response(&self, found: &Accumulator, mut curves: Curves, window: Resolution) -> TopResponse {
+    fn response(&self, found: &Accumulator, changes: Changes, mut curves: Curves, window: Resolution) -> TopResponse {
         let (now, measures) = (self.ranking.period, &self.measures);
-        let span_ratio = self.before.as_ref().map(|before| self.range.span_ratio(before, window));
-        let change = |before: Option<_>, current: Option<_>| Some(measures.compare(before?, current?, span_ratio?));
+        let mut series_changes = changes.series.into_iter();
         let mut apps = Vec::new();
         let mut routes = Vec::new();
         let mut groups = Vec::new();
         let is_by_route = self.group_by == GroupBy::Route;
         let is_by_label = self.group_by.label().is_some();
         for series in &found.series {
+            let change = series_changes.next().flatten();
             let Some(rollup) = series.of(now) else { continue };
             let measured = measures.of(rollup);
-            let change = change(series.of(0), Some(rollup));
             let curve = curves.values.remove(&curve_key(series));
             match &series.route {
                 Some(value) if is_by_label => {
@@ -240,7 +246,7 @@ impl Top {
             count_without_label: is_by_label.then_some(count_ungrouped),
             overflowed: (has_groups || self.filter.has_series()).then_some(found.has_overflow),
             total: found.total(now).map(|total| measures.of(total)),
-            change: change(found.total(0), found.total(now)),
+            change: changes.total,
             compared: self.before.as_ref().map(|before| Times::from(&before.period(window))),
             curves: curves.times,
             cut: self.range.cut_with(self.before.as_ref(), window),

@@ -91,6 +91,7 @@ interface VersionRow {
   significant: Record<"errors" | "median" | "p95" | "p99", "worse" | "better" | null>;
 }
 interface CompareResponse {
+  side_by_side?: boolean;
   total: VersionRow;
   routes: VersionRow[];
 }

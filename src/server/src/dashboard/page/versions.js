@@ -88,12 +88,13 @@ export function versionsCard(state, versions) {
   const deploy = deploys.findLast(({ version }) => version === pair.version);
   const heads = [head("Route", "name"), VERSION_COLUMNS.map(({ label }) => head(label))];
   const body = rows.slice(0, limit + 1).map(row => versionRow(row, state.app));
+  const basis = `${comparison.side_by_side ? "in the same minutes and " : ""}for the same mix of routes`;
   const showing = isCut && `Showing ${whole(limit)} of ${counted(routes.length, "route")}. `;
   return card(
     "Compare versions",
     selectors,
     h("p.remark", {}, h("b", {}, versionVerdict(rows, pair)), deploy && deployText(deploy)),
     h("div.versions", {}, table("Version comparison", heads, body)),
-    h("footer", {}, h("span", {}, showing, "Marked differences are beyond chance, for the same mix of routes."), isCut && moreRowsLink(limit)),
+    h("footer", {}, h("span", {}, showing, `Marked differences are beyond chance, ${basis}.`), isCut && moreRowsLink(limit)),
   );
 }

@@ -1,0 +1,116 @@
+//! Compares the series of a ranking or a summary with an earlier time range, beyond the noise within both ranges.
+//!
+//! That noise can only remove a mark, so periods are read only for the series that would have one if requests were independent.
+
+use crate::error::Error;
+use crate::execute::Query;
+use crate::noise::Noise;
+use crate::periods::{Periods, SeriesKey, divide};
+use crate::request::Consistency;
+use crate::request::measures::Measures;
+use crate::scan::Scan;
+use crate::scan::accumulator::{Accumulator, Reduction};
+use crate::significance::Threshold;
+use hourmark_model::domain::Rollup;
+use hourmark_scan::{AppFilter, SeriesRollups};
+use hourmark_table::Comparison;
+use std::sync::Arc;
+
+/// The periods of each range. More would estimate the noise better, but a ranking holds them for up to 1,000 series.
+const PERIODS: u32 = 12;
+
+/// The periods of a total are read for at most this many apps. They cost up to 60 times as much as the ranking itself.
+const TOTAL_APPS_MAX: u64 = 200;
+
+/// The changes of the result of a scan. A change is `None` unless both ranges have events.
+#[derive(Debug, Default)]
+pub struct Changes {
+    /// That of [`Accumulator::totals`].
+    pub total: Option<Comparison>,
+    /// One for each of [`Accumulator::series`].
+    pub series: Vec<Option<Comparison>>,
+}
+
+impl Query {
+    /// Compares the two periods of a scan, whose result is `found`. The second covers `span_ratio` times as much time as the first.
+    pub async fn changes(
+        &self,
+        mut scan: Scan,
+        found: &Arc<Accumulator>,
+        measures: &Measures,
+        span_ratio: f64,
+        consistency: &Consistency,
+    ) -> Result<Changes, Error> {
+        let independent = self.changes_beyond(Default::default(), found, measures, span_ratio).await;
+        let marked =
+            found.series.iter().zip(&independent.series).filter(|(_, change)| change.as_ref().is_some_and(is_marked));
+        let wanted: Vec<SeriesKey> = marked.map(|(series, _)| key_of(series)).collect();
+        let counts_all = !matches!(&scan.reduction, Reduction::TopK(ranking) if ranking.count_min > 1);
+        let has_few_apps =
+            scan.apps.iter().all(|apps| !apps.is_prefix) || (counts_all && found.series_count <= TOTAL_APPS_MAX);
+        let needs_total = has_few_apps && independent.total.as_ref().is_some_and(is_marked);
+        if !needs_total {
+            scan.apps = wanted.iter().map(|(app, _)| AppFilter::named(app)).collect();
+            scan.apps.dedup();
+        }
+        if scan.apps.is_empty() {
+            return Ok(independent);
+        }
+        let read = |place: usize| {
+            let periods = divide(&scan.periods.0[place], PERIODS);
+            Box::pin(self.periods(Scan { periods, ..scan.clone() }, wanted.clone(), consistency))
+        };
+        let periods = [read(0).await?, read(1).await?];
+        let measured = self.changes_beyond(periods, found, measures, span_ratio).await;
+        Ok(if needs_total { measured } else { Changes { total: independent.total, ..measured } })
+    }
+
+    async fn changes_beyond(
+        &self,
+        periods: [Periods; 2],
+        found: &Arc<Accumulator>,
+        measures: &Measures,
+        span_ratio: f64,
+    ) -> Changes {
+        let found = found.clone();
+        let measures = measures.clone();
+        let sketch = self.settings().sketch.clone();
+        let compare_all = move || {
+            let compare = |[before, now]: [Option<&Rollup>; 2], periods: [&[Rollup]; 2], threshold: Threshold| {
+                let noise = Noise::between((before?, periods[0]), (now?, periods[1]), threshold, &sketch);
+                Some(measures.compare_beyond(&noise, before?, span_ratio))
+            };
+            let of_series = |series: &SeriesRollups| {
+                let key = key_of(series);
+                let own = periods.each_ref().map(|all| all.series.get(&key).map(Vec::as_slice).unwrap_or_default());
+                // A ranking shows the extremes of all its series, however few it lists.
+                compare([series.of(0), series.of(1)], own, Threshold::among(found.series_count as usize))
+            };
+            Changes {
+                total: compare(
+                    [found.total(0), found.total(1)],
+                    [&periods[0].total, &periods[1].total],
+                    Threshold::SINGLE,
+                ),
+                series: found.series.iter().map(of_series).collect(),
+            }
+        };
+        self.compute(compare_all).await
+    }
+}
+
+fn key_of(series: &SeriesRollups) -> SeriesKey {
+    (series.app.clone(), series.route.clone())
+}
+
+/// Returns whether a change that noise could explain is significant.
+fn is_marked(comparison: &Comparison) -> bool {
+    let Comparison { average, median, quantiles, below, apdex, error_rate, .. } = comparison;
+    [average, median]
+        .into_iter()
+        .chain(quantiles)
+        .chain(below)
+        .chain(apdex)
+        .chain(error_rate)
+        .any(|change| change.is_significant)
+}

@@ -1,0 +1,170 @@
+//! Reads two versions of an app, and finds out whether they ran side by side.
+
+use super::rollups::{EncodedPeriods, EncodedRollup, VersionPair, VersionRollups};
+use crate::error::{Error, InvalidParameter};
+use crate::execute::Query;
+use crate::periods::divide;
+use crate::request::Consistency;
+use crate::request::time_range::TimeRange;
+use crate::response::AsOf;
+use crate::scan::accumulator::{Criterion, Ranking, Reduction};
+use crate::scan::{PERIODS_MAX, Scan};
+use hourmark_model::domain::{AppId, Label, MINUTES, Minute, ROUTES_MAX, Resolution, Statistic};
+use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, Spans};
+use hourmark_table::Times;
+use std::ops::Range;
+
+/// Routes change over time, so a long range can have more than an app has at once. To omit some would let them pass unchecked.
+const COMPARED_ROUTES_MAX: usize = 3 * ROUTES_MAX;
+
+/// Periods are kept for this many of the busiest routes. With few requests, the test for independent requests is the stricter one.
+const TIMED_ROUTES_MAX: usize = 100;
+
+/// The periods of a version by itself, which should outlast its slow phases, and of versions that share those phases.
+const SEPARATE_PERIODS: u32 = 24;
+const PAIRED_PERIODS: u32 = 60;
+
+/// Versions ran side by side if this share of the new one's requests have a counterpart in the same period.
+const PAIRED_SHARE_MIN: f64 = 0.8;
+
+/// A request of the baseline is the counterpart of at most this many, so that one forgotten instance does not become the baseline.
+const COUNTERPARTS_MAX: u64 = 10;
+
+/// The windows in which a version has events, each with its count.
+type Windows = Vec<(Range<Minute>, u64)>;
+
+/// What the scans of one version share.
+struct Reader<'a> {
+    query: &'a Query,
+    app: &'a AppId,
+    version: &'a Label,
+    consistency: &'a Consistency,
+}
+
+impl Query {
+    /// Reads the totals and all routes of a baseline and a new version, which `versions` has in this order.
+    pub async fn version_pair(
+        &self,
+        app: &AppId,
+        versions: [&Label; 2],
+        range: &TimeRange,
+        window: Resolution,
+        consistency: &Consistency,
+    ) -> Result<(VersionPair, Option<AsOf>), Error> {
+        let [old, new] = versions.map(|version| Reader { query: self, app, version, consistency });
+        let period = range.period(window);
+        let (new_windows, as_of) = new.windows(&period, window).await?;
+        let (old_windows, _) = old.windows(&period, window).await?;
+        let [old_span, new_span] =
+            [&old_windows, &new_windows].map(|windows| span_of(windows).unwrap_or(period.clone()));
+        let is_paired = ran_side_by_side(&old_windows, &new_windows, &divide(&new_span, SEPARATE_PERIODS));
+        let current = new.rollups(&new_span, if is_paired { PAIRED_PERIODS } else { SEPARATE_PERIODS }).await?;
+        let pair = VersionPair {
+            app_id: app.to_string(),
+            times: Times::from(&period),
+            cut: range.cut(window),
+            relative_accuracy: self.settings().sketch.relative_accuracy(),
+            current: VersionRollups { windows_ms: self.so_far_ms(&new_windows), ..current },
+            baseline: VersionRollups {
+                windows_ms: self.so_far_ms(&old_windows),
+                ..old.rollups(&old_span, SEPARATE_PERIODS).await?
+            },
+            concurrent: if is_paired { Some(old.rollups(&new_span, PAIRED_PERIODS).await?) } else { None },
+        };
+        Ok((pair, as_of))
+    }
+
+    fn so_far_ms(&self, windows: &Windows) -> Vec<Range<u64>> {
+        let now_ms = self.conditions().now().0;
+        let so_far = |(window, _): &(Range<Minute>, u64)| {
+            let start_ms = window.start.start().0;
+            start_ms..window.end.start().0.min(now_ms).max(start_ms + 1)
+        };
+        windows.iter().map(so_far).collect()
+    }
+}
+
+impl Reader<'_> {
+    /// Reads minutes if the period has them and is short enough, and otherwise windows of one or more hours.
+    async fn windows(&self, period: &Range<Minute>, resolution: Resolution) -> Result<(Windows, Option<AsOf>), Error> {
+        // Rounding the start down can add a period.
+        let mut step = (period.end.0 - period.start.0).div_ceil(PERIODS_MAX as u32 - 1).max(resolution.minutes());
+        loop {
+            if step > 1 {
+                step = step.next_multiple_of(MINUTES);
+            }
+            let starts = (period.start.0 / step * step..period.end.0).step_by(step as usize);
+            let all: Vec<_> = starts
+                .map(|start| Minute(start).max(period.start)..Minute(start.saturating_add(step)).min(period.end))
+                .collect();
+            match self.query.run_scan(self.scan(Spans(all.clone()), Reduction::Totals), self.consistency).await {
+                // An hour in the middle can lack minutes, although both ends have them.
+                Err(Error::Undivided(_)) if step == 1 => step = MINUTES,
+                result => {
+                    let (found, mut as_of) = result?;
+                    let windows = found.totals.iter().map(|(place, rollup)| (all[*place].clone(), rollup.count()));
+                    return Ok((windows.collect(), as_of.pop()));
+                }
+            }
+        }
+    }
+
+    async fn rollups(&self, span: &Range<Minute>, period_count: u32) -> Result<VersionRollups, Error> {
+        let busiest_first = Ranking {
+            period: 0,
+            criterion: Some(Criterion::Latency(Statistic::Count)),
+            is_change: false,
+            is_ascending: false,
+            count_min: 1,
+            apps_max: COMPARED_ROUTES_MAX,
+        };
+        let scan =
+            Scan { routes: RouteFilter::Each, ..self.scan(Spans(vec![span.clone()]), Reduction::TopK(busiest_first)) };
+        let (mut found, _) = self.query.run_scan(scan.clone(), self.consistency).await?;
+        if found.series_count > COMPARED_ROUTES_MAX as u64 {
+            let why = format!("a version has more than {COMPARED_ROUTES_MAX} routes: use a shorter time range");
+            return Err(InvalidParameter::new("from", why).into());
+        }
+        let timed = found
+            .series
+            .iter()
+            .take(TIMED_ROUTES_MAX)
+            .map(|series| (series.app.clone(), series.route.clone()))
+            .collect();
+        let periods =
+            self.query.periods(Scan { periods: divide(span, period_count), ..scan }, timed, self.consistency).await?;
+        let of_routes =
+            periods.series.into_iter().filter_map(|((_, route), own)| Some((route?.to_string(), EncodedPeriods(own))));
+        let routes = found.series.into_iter().filter_map(|mut series| {
+            let (_, rollup) = series.rollups.pop()?;
+            Some((series.route?.to_string(), EncodedRollup(rollup)))
+        });
+        Ok(VersionRollups {
+            version: self.version.value.to_string(),
+            total: found.totals.pop().map(|(_, rollup)| EncodedRollup(rollup)),
+            routes: routes.collect(),
+            has_overflow: found.has_overflow,
+            windows_ms: Vec::new(),
+            periods: of_routes.chain([(String::new(), EncodedPeriods(periods.total))]).collect(),
+        })
+    }
+
+    fn scan(&self, periods: Spans, reduction: Reduction) -> Scan {
+        let scan = Scan::new(vec![AppFilter::named(self.app)], periods, reduction);
+        Scan { labels: LabelFilter::One(self.version.clone()), ..scan }
+    }
+}
+
+fn span_of(windows: &Windows) -> Option<Range<Minute>> {
+    Some(windows.first()?.0.start..windows.last()?.0.end)
+}
+
+fn ran_side_by_side(old: &Windows, new: &Windows, periods: &Spans) -> bool {
+    let count_in = |windows: &Windows, period: &Range<Minute>| -> u64 {
+        windows.iter().filter(|(window, _)| period.contains(&window.start)).map(|(_, count)| count).sum()
+    };
+    let paired: u64 =
+        periods.0.iter().map(|period| count_in(new, period).min(COUNTERPARTS_MAX * count_in(old, period))).sum();
+    // Within a single window, one version may just as well have followed the other.
+    new.len() > 1 && paired as f64 >= PAIRED_SHARE_MIN * new.iter().map(|(_, count)| count).sum::<u64>() as f64
+}
