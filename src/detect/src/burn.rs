@@ -2,13 +2,14 @@
 //!
 //! Source: Beyer et al., "The Site Reliability Workbook", chapter 5, "Multiwindow, Multi-Burn-Rate Alerts".
 
-use crate::history::{DAY_MINUTES, HISTORY_MINUTES, hour_of};
+use crate::history::{DAY_MINUTES, hour_of};
 use crate::incident::{Criterion, Ending, Finding, Group, Problem, Reading};
 use crate::objective::Objective;
 use crate::reader::{Reader, select, spans};
 use crate::source::{Error, Selection};
 use crate::statistics::{Tally, highest, suffixes};
 use crate::symptom::weight;
+use crate::tuning::{FAST_END_PART, HISTORY_MINUTES, HITS_MIN, MISSED_PART_MAX, SLOW_END_RATE};
 use futures::StreamExt as _;
 use hourmark_model::domain::{AppId, MINUTES, Minute, Rollup, Route, SketchConfig};
 use hourmark_scan::{AppFilter, RouteFilter, SeriesRollups};
@@ -21,18 +22,8 @@ const WINDOW_MINUTES: [u32; 4] = [360, 60, 30, 5];
 /// the second 5%.
 const FAST_RULES: [(f64, usize, usize); 2] = [(14.4, 1, 3), (6.0, 0, 2)];
 
-/// A low objective cannot reach these rates: at 80%, the highest rate is 5. So a rule is also met if this part of the requests that
-/// should be good is bad.
-const MISSED_PART_MAX: f64 = 0.75;
-
 /// A burn rate of 1 for so long spends 10% of a 30-day budget.
 const SLOW_WINDOW_MINUTES: u32 = 3 * DAY_MINUTES;
-
-/// A slow burn ends below this rate. The margin keeps a rate near 1 from opening and closing it repeatedly.
-const SLOW_END_RATE: f64 = 0.8;
-
-/// The bad requests that the long window needs. One failure of a quiet app would exceed any burn rate.
-const HITS_MIN: f64 = 5.0;
 
 /// How fast an app spends the budget of one objective.
 #[derive(Debug, Clone)]
@@ -170,8 +161,9 @@ impl Burn {
 
     /// Returns the rate of a short window that has half the rate of its rule, which keeps an incident open.
     fn fast_rate(&self) -> Option<f64> {
-        self.fast_rules()
-            .find_map(|(limit, _, short)| Some(self.rate(short)).filter(|rate| *rate >= (limit / 2.0).max(1.0)))
+        self.fast_rules().find_map(|(limit, _, short)| {
+            Some(self.rate(short)).filter(|rate| *rate >= (limit * FAST_END_PART).max(1.0))
+        })
     }
 
     /// Returns the rate of the longest window, if it keeps a slow burn open.

@@ -2,25 +2,19 @@
 //!
 //! A group *stands out* if it has changed, the rest has hardly changed, and chance does not explain that difference.
 
-use crate::statistics::{LIKELY, Tally, highest};
+use crate::statistics::{Tally, highest};
 use crate::symptom::Symptom;
-use crate::traffic::TOLERATED_FRACTION;
-use crate::usual::{REFERENCE_SAMPLES_MIN, SLOW_STEPS, grown};
+use crate::tuning::{
+    CLEARER_FACTOR, CONTRAST_MIN, EXPLAINED_MIN, HITS_MIN, LIKELY, MOST, NEARLY_ALL, PRIOR_HITS, REFERENCE_SAMPLES_MIN,
+    SLOW_STEPS, STRAY_HITS, TOLERATED_FRACTION, UNSEEN_HITS,
+};
+use crate::usual::grown;
 use hourmark_model::domain::{LabelValue, Rollup, SketchConfig};
 use hourmark_scan::SeriesRollups;
 
 /// The places of the two periods that are compared.
 const BEFORE: usize = 0;
 const DURING: usize = 1;
-
-/// A group must have this part of the affected requests, unless the rest has not changed.
-const EXPLAINED_MIN: f64 = 0.8;
-
-/// A group must be affected this many times as much as the rest.
-const CONTRAST_MIN: f64 = 4.0;
-
-/// The usual share of a group is drawn towards that of the app with the weight of so many bad requests.
-const PRIOR_HITS: f64 = 3.0;
 
 /// What has changed.
 #[derive(Debug, Clone, Copy)]
@@ -81,7 +75,7 @@ impl Breakdown {
         let clearest = highest(by_step, Breakdown::clarity);
         // The same delay on all routes exceeds only the limits of the quick ones.
         clearest
-            .filter(|clearest| !as_found.is_everywhere() || clearest.clarity() > 2.0 * as_found.clarity())
+            .filter(|clearest| !as_found.is_everywhere() || clearest.clarity() > CLEARER_FACTOR * as_found.clarity())
             .unwrap_or(as_found)
     }
 
@@ -106,7 +100,7 @@ impl Breakdown {
     /// Returns the group that has all requests, if there is one.
     pub fn only_group(&self) -> Option<&LabelValue> {
         match self.groups.as_slice() {
-            [(value, cell)] if cell.exposed >= 0.99 * self.total.exposed => Some(value),
+            [(value, cell)] if cell.exposed >= NEARLY_ALL * self.total.exposed => Some(value),
             _ => None,
         }
     }
@@ -120,7 +114,7 @@ impl Breakdown {
                 && self.has_changed(*cell)
                 && self.rate(*cell) >= CONTRAST_MIN * self.rate(rest)
                 // Traffic that has only moved to other groups is not missing.
-                && (matches!(self.effect, Effect::Bad(_)) || self.explained_by(*cell) < 2.0)
+                && (matches!(self.effect, Effect::Bad(_)) || self.explained_by(*cell) * MOST < 1.0)
                 && (self.explained_by(*cell) >= EXPLAINED_MIN || !self.has_changed(rest));
             stands_out.then(|| (value.clone(), self.difference(*cell, rest)))
         };
@@ -133,7 +127,7 @@ impl Breakdown {
             let rest = self.total.plus(*cell, -1.0);
             other == value
                 && self.explained_by(*cell) >= EXPLAINED_MIN
-                && (self.affected(rest) < 2.0 || self.rate(rest) < self.rate(*cell) / 2.0)
+                && (self.affected(rest) < STRAY_HITS || self.rate(rest) < MOST * self.rate(*cell))
         })
     }
 
@@ -145,7 +139,7 @@ impl Breakdown {
         // A route that always exceeds the limit of a quicker one seems affected by chance.
         let is_telling = |cell: Cell| cell.exposed >= cell.expected || cell.misfit(0.0) >= LIKELY;
         cells.clone().filter(|cell| is_affected(*cell) && is_telling(*cell)).count() >= 2
-            && cells.all(|cell| is_affected(cell) || overall * cell.exposed < 5.0)
+            && cells.all(|cell| is_affected(cell) || overall * cell.exposed < HITS_MIN)
     }
 
     fn affected(&self, cell: Cell) -> f64 {
@@ -195,7 +189,8 @@ impl Cell {
                 let tally = |series: &SeriesRollups, place: usize| {
                     series.of(place).map(|rollup| symptom.tally(rollup, sketch)).unwrap_or_default()
                 };
-                let prior = (tally(whole, BEFORE) + Tally { hits: 0.5, trials: 20.0 }).share();
+                let prior =
+                    (tally(whole, BEFORE) + Tally { hits: UNSEEN_HITS, trials: REFERENCE_SAMPLES_MIN as f64 }).share();
                 let usual = (tally(series, BEFORE) + Tally { hits: PRIOR_HITS, trials: PRIOR_HITS / prior }).share();
                 let Tally { hits, trials } = tally(series, DURING);
                 Cell { observed: hits, expected: usual * trials, exposed: (1.0 - usual) * trials }

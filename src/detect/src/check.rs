@@ -1,12 +1,13 @@
 //! Runs the steps of a check, and bounds its work.
 
-use crate::history::{CURRENT_MINUTES, DAY_MINUTES, Now, WEEK_DAYS};
-use crate::incident::{Closure, ESCALATION_FACTOR, Ending, Finding, Group, Incident, Problem};
+use crate::history::{DAY_MINUTES, Now, WEEK_DAYS};
+use crate::incident::{Closure, Ending, Finding, Group, Incident, Problem};
 use crate::known::Known;
 use crate::notice::Unchecked;
 use crate::reader::{Reader, spans};
 use crate::screen::{Screen, Suspicion};
 use crate::source::{Error, Selection, Source};
+use crate::tuning::{CURRENT_MINUTES, ESCALATION_FACTOR, YOUNG_MS};
 use crate::usual::RISES;
 use crate::watch::{DROP_AFTER_MS, SILENCE_AFTER_MS};
 use futures::StreamExt as _;
@@ -26,9 +27,6 @@ const ROUTES_MAX: usize = 3;
 
 /// The work that each step may take with [`Effort::Bounded`]: about 25,000 routes, or 100 new findings.
 const STEP_WORK_MAX: usize = 200_000;
-
-/// For so long after it opened, an incident without a cause is examined again, because the evidence grows.
-const YOUNG_MS: u64 = 15 * 60_000;
 
 /// How much a check reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -4,25 +4,11 @@
 //! on it has most of the events that have a version.
 
 use crate::statistics::counts_differ;
+use crate::tuning::{DEPLOY_SAMPLES_ENOUGH, DEPLOY_SAMPLES_MIN, LEAD_SHARE, RETURN_SHARE, SHARE_CHANGE_MIN};
 use hourmark_model::domain::{LabelValue, Minute, Resolution};
 use hourmark_scan::SeriesRollups;
 use std::collections::BTreeMap;
 use std::ops::Range;
-
-/// A majority or an absence is judged by this many received events, which give a share within about 10 percentage points.
-const SAMPLES_ENOUGH: u64 = 100;
-
-/// In a quiet app, this many received events take the lead from a version that has stopped.
-const SAMPLES_MIN: u64 = 3;
-
-/// The share that takes the lead. The margin keeps an even split from counting.
-const LEAD_SHARE: f64 = 0.55;
-
-/// The share that takes the lead again. It is higher, so that two versions that run side by side do not alternate.
-const RETURN_SHARE: f64 = 0.75;
-
-/// A share that changes by more than this between two hours may hide a lead of a few minutes.
-const SHARE_CHANGE_MIN: f64 = 0.05;
 
 /// The events with a version in one window. There is at least one.
 #[derive(Debug)]
@@ -80,7 +66,7 @@ pub fn find(windows: &[Traffic], from: Minute) -> Vec<Found<'_>> {
                 deploys.push(Found { version, first_seen: index, took_over: None, previous, is_rollback: false });
                 Seen { pending: Some(deploys.len() - 1), arrived: index, samples_through: samples }
             });
-            if samples - seen.samples_through >= SAMPLES_ENOUGH {
+            if samples - seen.samples_through >= DEPLOY_SAMPLES_ENOUGH {
                 seen.arrived = index;
             }
             seen.samples_through = samples + window.samples;
@@ -90,7 +76,7 @@ pub fn find(windows: &[Traffic], from: Minute) -> Vec<Found<'_>> {
         let Some(version) = window.busiest().filter(|version| Some(*version) != leader) else { continue };
         let Some((share, judged)) = majority(version, &windows[index..=last_seen[version]]) else { continue };
         let seen = versions.get_mut(version).expect("the versions of this window were just added");
-        let is_unopposed = leader.is_none_or(|leader| last_seen[leader] <= index && judged >= SAMPLES_MIN);
+        let is_unopposed = leader.is_none_or(|leader| last_seen[leader] <= index && judged >= DEPLOY_SAMPLES_MIN);
         let is_beyond_chance = counts_differ(share * judged as f64, (1.0 - share) * judged as f64);
         let share_min = if seen.pending.is_some() { LEAD_SHARE } else { RETURN_SHARE };
         if share >= share_min && (is_unopposed || is_beyond_chance) {
@@ -131,7 +117,7 @@ fn majority(version: &LabelValue, windows: &[Traffic]) -> Option<(f64, u64)> {
         if 2.0 * own <= total {
             return None;
         }
-        if samples >= SAMPLES_ENOUGH {
+        if samples >= DEPLOY_SAMPLES_ENOUGH {
             break;
         }
     }

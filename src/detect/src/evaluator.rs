@@ -3,12 +3,12 @@
 use crate::change::Change;
 use crate::check::{Effort, Report, check};
 use crate::forgotten;
-use crate::history::LASTING_MINUTES;
 use crate::incident::{Closure, Ending, Finding, Group, Incident};
 use crate::known::Known;
 use crate::notice::{Notice, Unchecked};
 use crate::source::{Error, Source};
 use crate::telemetry;
+use crate::tuning::{LASTING_MINUTES, SEPARATE_MINUTES};
 use crate::watch::Watch;
 use hourmark_model::domain::EventTime;
 use hourmark_scan::AppFilter;
@@ -23,9 +23,6 @@ const RESTS_MAX: usize = 14;
 
 /// Bounds the size of the records.
 const OPEN_MAX: usize = 10_000;
-
-/// A much worse problem is an incident of its own if it begins so many minutes after the open one.
-const SEPARATE_MINUTES: u32 = 15;
 
 /// Runs the rounds of a cluster. A new one can take over at any time, because all that matters is in [`Known`].
 #[derive(Debug, Default)]

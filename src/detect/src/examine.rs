@@ -1,6 +1,7 @@
 //! Reads the minutes that confirm or refute a suspicion.
 
-use crate::history::{CURRENT_MINUTES, HISTORY_MINUTES, History, JITTER_MINUTES, LASTING_MINUTES, Timeline, merged};
+use crate::burstiness::Burstiness;
+use crate::history::{History, Timeline, merged};
 use crate::incident::{Criterion, Finding, Group, Numbers, Problem};
 use crate::reader::{Reader, select};
 use crate::rise::{self, Rise};
@@ -8,7 +9,11 @@ use crate::screen::{Screen, Suspicion};
 use crate::source::{Error, Selection};
 use crate::statistics::{Tally, highest};
 use crate::symptom::{Symptom, quantile_ms};
-use crate::traffic::{self, Gap, TOLERATED_FRACTION, before};
+use crate::traffic::{self, Gap, before};
+use crate::tuning::{
+    BEFORE_MINUTES, CURRENT_MINUTES, HISTORY_MINUTES, JITTER_MINUTES, LASTING_MINUTES, MOST, NEWEST_MINUTES,
+    ROUTE_FRACTION, TOLERATED_FRACTION,
+};
 use futures::StreamExt as _;
 use hourmark_model::domain::{AppId, Label, Minute, SketchConfig};
 use hourmark_scan::LabelFilter;
@@ -55,8 +60,8 @@ impl Reader<'_> {
             let during = rise.start..own.now.end();
             // A new instance that only replaces an equally slow one adds no bad requests to its app.
             let added = tally(&whole.today, during.clone()).excess(tally(&whole.today, before(rise.start)).share());
-            let is_added = added >= tally(&own.today, during).excess(rise.level.usual) / 2.0;
-            let is_live = own.today.samples(own.now.last(2)) > 0.0;
+            let is_added = added >= MOST * tally(&own.today, during).excess(rise.level.usual);
+            let is_live = own.today.samples(own.now.last(NEWEST_MINUTES)) > 0.0;
             // Regions and machines differ, so a value without a history of its own gets more room.
             let is_large = !own.days.is_empty() || rise.share >= rise.level.for_part().tolerated;
             (is_added && is_live && is_large).then(|| Finding { scope, ..of_rise(app, problem, rise, &own) })
@@ -132,11 +137,12 @@ impl Reader<'_> {
     ) -> Result<Option<Finding>, Error> {
         let now = self.now;
         let today = self.today(app, scope.as_ref(), HISTORY_MINUTES).await?;
-        let gap = if problem == Problem::Silent { traffic::silence(&today, now) } else { traffic::drop(&today, now) };
+        let find = if problem == Problem::Silent { traffic::silence } else { traffic::drop };
+        let gap = find(&today, now, &Burstiness::NONE);
         // Most suspects are jobs, which end here.
         let may_be_absent = problem == Problem::Silent
             && scope.is_none()
-            && today.samples(now.last(HISTORY_MINUTES - traffic::BEFORE_MINUTES)) == 0.0;
+            && today.samples(now.last(HISTORY_MINUTES - BEFORE_MINUTES)) == 0.0;
         if gap.is_none() && !may_be_absent {
             return Ok(None);
         }
@@ -151,7 +157,7 @@ impl Reader<'_> {
         }
         let history = History { now, today, days, from: self.known.last_recovery(app), is_part: scope.is_some() };
         let gap = match gap {
-            Some(gap) => Some(gap)
+            Some(gap) => find(&history.today, now, &Burstiness::of(&history, gap.start))
                 .filter(|gap| (gap.left == 0.0 || gap.start >= history.from) && !traffic::is_expected(*gap, &history)),
             None => traffic::absence(&history),
         };
@@ -166,7 +172,7 @@ impl Reader<'_> {
 
     /// Returns whether a route has all but stopped, while the rest of its app has gone on.
     async fn has_stopped_alone(&self, app: &AppId, gap: Gap) -> Result<bool, Error> {
-        if gap.left > traffic::ROUTE_FRACTION || self.now.since(gap.start) < f64::from(LASTING_MINUTES) {
+        if gap.left > ROUTE_FRACTION || self.now.since(gap.start) < f64::from(LASTING_MINUTES) {
             return Ok(false);
         }
         let whole = self.today(app, None, HISTORY_MINUTES).await?;

@@ -6,22 +6,14 @@ use crate::history::{DAY_MINUTES, WEEK_DAYS, hour_of};
 use crate::incident::{Criterion, Deploy, Finding, Group};
 use crate::reader::{Reader, select};
 use crate::source::{Error, Selection};
-use crate::statistics::{LIKELY, highest};
+use crate::statistics::highest;
 use crate::symptom::Symptom;
 use crate::traffic::before;
+use crate::tuning::{BLAMED_MINUTES, LATER_MINUTES, LIKELY, MENTIONED_MINUTES, VERSION_BONUS};
 use hourmark_model::domain::{AppId, Label, LabelName, MINUTES, Minute};
 use hourmark_scan::{LabelFilter, RouteFilter};
 use std::collections::BTreeSet;
 use std::ops::Range;
-
-/// A deploy is mentioned if the problem began at most so many minutes after it.
-const MENTIONED_MINUTES: u32 = 30;
-
-/// A version that has replaced all others can only be blamed by its time: the problem must begin within so many minutes.
-const BLAMED_MINUTES: u32 = 5;
-
-/// The start of a problem is an estimate, so a deploy may seem this much later.
-const LATER_MINUTES: u32 = 2;
 
 impl Reader<'_> {
     /// Fills in the cause, the route and the deploy. They stay empty if the minutes before the problem are missing.
@@ -130,8 +122,7 @@ fn choose(finding: &mut Finding, routes: &Breakdown, labels: &[(LabelName, Break
     };
     let of_label = |(name, values): &(LabelName, Breakdown)| {
         let (value, evidence) = standing_out(values)?;
-        // A canary is also one instance. If both explain about as much, the version says more.
-        let preference = if name.is_version() { LIKELY + evidence / 10.0 } else { 0.0 };
+        let preference = if name.is_version() { LIKELY + VERSION_BONUS * evidence } else { 0.0 };
         Some((Group::Label(Label { name: name.clone(), value }), evidence + preference))
     };
     let label = highest(labels.iter().filter_map(of_label), |(_, evidence)| *evidence);

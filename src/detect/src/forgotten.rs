@@ -1,27 +1,22 @@
 //! Deals with earlier days that have lost their minutes: reports them, and recognizes daily patterns from their hours, which are still
 //! stored.
 
-use crate::history::{DAY_MINUTES, DAYS_AGO, HISTORY_MINUTES, Now, WEEK_DAYS, hour_of, is_pattern};
+use crate::history::{DAY_MINUTES, DAYS_AGO, Now, WEEK_DAYS, hour_of, is_pattern};
 use crate::incident::{Criterion, Finding};
 use crate::notice::Unchecked;
 use crate::reader::{Reader, select};
 use crate::source::{Error, Forgotten, Source};
-use crate::statistics::{CERTAIN, Tally};
+use crate::statistics::Tally;
 use crate::symptom::Symptom;
-use crate::traffic::DAY_OFF_FRACTION;
-use crate::usual::OUTAGE_SHARE;
+use crate::tuning::{
+    CERTAIN, DAY_OFF_FRACTION, HISTORY_MINUTES, NOTICEABLE_PART, OUTAGE_SHARE, PAUSE_FACTOR_MAX, PAUSE_MINUTES_MIN,
+};
 use futures::future::join_all;
 use hourmark_model::domain::{EventTime, Hour, MINUTES, Minute, Rollup, SketchConfig};
 use std::collections::BTreeMap;
 
 /// The hours that are read of each day: the one before the problem began, the one in which it began, and the next two.
 const HOURS: usize = 4;
-
-/// Hourly counts vary too much to show a shorter pause.
-const PAUSE_MINUTES_MIN: f64 = 5.0;
-
-/// A pause may last this many times as long as on earlier days.
-const PAUSE_FACTOR_MAX: f64 = 1.5;
 
 /// Updates which partitions lack minutes that a check would read. A partition counts its bytes only if it has lost further hours.
 pub async fn refresh(
@@ -89,8 +84,7 @@ fn has_happened(criterion: Criterion, minutes: f64, hours: &[Rollup; HOURS], ske
         // An outage is reported even if it happens every day.
         Criterion::Share { symptom: Symptom::Failed, found, .. } if found >= OUTAGE_SHARE => false,
         Criterion::Share { symptom, usual, found, .. } => {
-            // As with minutes, a third of the rise is enough.
-            let share_min = usual + (found - usual) / 3.0 * (minutes / hour_minutes).min(1.0);
+            let share_min = usual + (found - usual) * NOTICEABLE_PART * (minutes / hour_minutes).min(1.0);
             let is_alike = |hour: Tally| hour.share() >= share_min && hour.evidence_for(hour.share(), usual) >= CERTAIN;
             symptom.tallies(&hours[..HOURS - 1], sketch).into_iter().any(is_alike)
         }

@@ -1,5 +1,6 @@
 //! The minutes of a series, today and at the same time on earlier days.
 
+use crate::tuning::DELAY_MS;
 use hourmark_model::domain::{EventTime, MINUTES, Minute, Resolution, Rollup, SketchConfig};
 use std::ops::Range;
 
@@ -8,21 +9,6 @@ pub const WEEK_DAYS: u32 = 7;
 
 /// The earlier days that are compared, the oldest first.
 pub const DAYS_AGO: [u32; 4] = [WEEK_DAYS, 3, 2, 1];
-
-/// How far back the start of a problem is searched.
-pub const HISTORY_MINUTES: u32 = 120;
-
-/// How much later than today a daily pattern may have begun. It may have ended twice as much earlier.
-pub const JITTER_MINUTES: u32 = 30;
-
-/// How long anything less than an outage must last. A restart or a cold cache is over sooner.
-pub const LASTING_MINUTES: u32 = 3;
-
-/// The whole minutes that the current numbers cover, and for which a series must be healthy to have recovered.
-pub const CURRENT_MINUTES: u32 = 5;
-
-/// How long senders may hold events back, in ms.
-const DELAY_MS: u64 = 45_000;
 
 /// The time of a check. Minutes are counted from the Unix epoch.
 #[derive(Debug, Clone, Copy)]

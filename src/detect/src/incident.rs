@@ -5,14 +5,12 @@
 use crate::notice::{NOTICE_APP, Notice};
 use crate::objective::fingerprint;
 use crate::symptom::{Symptom, quantile_ms};
+use crate::tuning::ESCALATION_FACTOR;
 use hourmark_model::domain::{AppId, EventTime, Label, LabelValue, Minute, Rollup, Route, SketchConfig};
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 use std::fmt;
 use utoipa::ToSchema;
-
-/// A problem is much worse if it has this many times the affected requests.
-pub const ESCALATION_FACTOR: f64 = 4.0;
 
 /// How long new events may take to show a problem again whose route or label was erased.
 const REDISCOVERY_MS: u64 = 10 * 60_000;

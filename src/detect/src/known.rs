@@ -3,6 +3,7 @@
 use crate::history::{DAY_MINUTES, Now, WEEK_DAYS};
 use crate::incident::{Closure, Criterion, Ending, Finding, Incident, Subject};
 use crate::objective::Objective;
+use crate::tuning::LATER_MINUTES;
 use crate::watch::Watch;
 use hourmark_model::domain::{AppId, EventTime, Minute};
 
@@ -72,7 +73,11 @@ impl Known {
         }
         // Events that were late twice today are late as a habit. A single time may have been an import.
         delays.sort_by(f64::total_cmp);
-        let is_late = delays.iter().rev().nth(1).is_some_and(|delay| now.since(finding.start.0) <= delay + 2.0);
+        let is_late = delays
+            .iter()
+            .rev()
+            .nth(1)
+            .is_some_and(|delay| now.since(finding.start.0) <= delay + f64::from(LATER_MINUTES));
         Some(finding).filter(|finding| !(is_late && matches!(finding.criterion, Criterion::Traffic { .. })))
     }
 }

@@ -1,16 +1,18 @@
-//! Finds incidents and their causes. `docs/guides/attention.md` states the rules.
+//! Finds incidents and their causes. `docs/guides/attention.md` states the rules, and `tuning` has their thresholds.
 //!
 //! A [`check`] has no state of its own. It reads rollups from a [`Source`], and is told which incidents are [`Known`]:
 //!
 //! 1. It *follows* each open incident, against what was usual before that began (`recovery`).
 //! 2. It *screens* all apps and routes with a few coarse periods (`screen`). This is lenient, and yields suspects.
 //! 3. It *examines* the minutes of each suspect, today and on earlier days (`rise` for bad requests, `traffic` for missing ones).
+//!    How large and how long a change must be depends on the series' past (`usual`, `burstiness`).
 //! 4. It *explains* each finding by a route or a label, if the evidence allows (`cause`).
 //!
 //! The [`Evaluator`] turns checks into changes of [`Incident`] records. What it cannot know becomes a [`Notice`]: apps that were
 //! skipped (`survey`), outages of the cluster (`watch`), and the silence of most apps (`telemetry`).
 
 mod burn;
+mod burstiness;
 mod cause;
 mod change;
 mod check;
@@ -36,6 +38,7 @@ mod survey;
 mod symptom;
 mod telemetry;
 mod traffic;
+mod tuning;
 mod usual;
 mod view;
 mod watch;
@@ -50,9 +53,9 @@ pub use incident::{
 pub use known::Known;
 pub use notice::{NOTICE_APP, Notice, Unchecked};
 pub use objective::{Objective, ObjectiveTarget, fingerprint};
-pub use screen::RECENT_MINUTES;
 pub use source::{Error, Forgotten, Page, Pages, Selection, Source};
-pub use statistics::{STANDARD_ERRORS, counts_differ, log_likelihood_ratio};
+pub use statistics::{counts_differ, log_likelihood_ratio};
 pub use symptom::Symptom;
+pub use tuning::{RECENT_MINUTES, STANDARD_ERRORS};
 pub use view::{FindingView, IncidentCause, IncidentDeploy, IncidentView};
 pub use watch::{Lapse, Outages, ROUND_INTERVAL, Watch};

@@ -5,12 +5,10 @@ use crate::reader::{Reader, select};
 use crate::source::{Error, Selection};
 use crate::symptom::Symptom;
 use crate::traffic::{Gap, before};
+use crate::tuning::{MOST, ROLLOUT_MINUTES};
 use hourmark_model::domain::{AppId, Rollup};
 use hourmark_scan::{RouteFilter, SeriesRollups};
 use std::ops::Range;
-
-/// A rolling deploy serves the old and the new route together for up to this long.
-const ROLLOUT_MINUTES: u32 = 15;
 
 impl Reader<'_> {
     /// Returns whether an app is slower mostly because its slow routes are called more often.
@@ -28,17 +26,17 @@ impl Reader<'_> {
         };
         let expected = |series: &SeriesRollups| tally(series, 0).share() * tally(series, 1).trials;
         let added_by_mix = routes.iter().map(expected).sum::<f64>() - expected(whole);
-        Ok(added_by_mix >= tally(whole, 1).excess(usual) / 2.0)
+        Ok(added_by_mix >= MOST * tally(whole, 1).excess(usual))
     }
 
     /// Returns whether new routes have taken over most of a route's missing traffic, as after a renaming.
     pub async fn is_replaced(&self, app: &AppId, gap: Gap) -> Result<bool, Error> {
         let series = self.routes(app, [before(gap.start - ROLLOUT_MINUTES), gap.start..self.now.end()]).await?;
         // A route that was removed by mistake turns into 404 responses.
-        let is_served = |rollup: &&Rollup| Symptom::Rejected.tally(rollup, self.sketch()).share() < 0.5;
+        let is_served = |rollup: &&Rollup| Symptom::Rejected.tally(rollup, self.sketch()).share() < MOST;
         let new = series.iter().filter(|series| series.of(0).is_none()).filter_map(|series| series.of(1));
         let count: u64 = new.filter(is_served).map(Rollup::count).sum();
-        Ok(count as f64 / self.now.since(gap.start) >= gap.rate / 2.0)
+        Ok(count as f64 / self.now.since(gap.start) >= MOST * gap.rate)
     }
 
     /// Returns the app and then its routes, or nothing if the earlier period has no minutes.

@@ -1,19 +1,11 @@
 //! Measures how bad a problem is now, and keeps its worst measurement. Pure.
 
-use crate::history::{CURRENT_MINUTES, History, merged};
+use crate::history::{History, merged};
 use crate::incident::{Criterion, Finding, Numbers, Problem, Reading};
-use crate::statistics::{CERTAIN, LIKELY, Tally, highest};
+use crate::statistics::{Tally, highest};
 use crate::symptom::{Symptom, is_given_up, quantile_ms};
+use crate::tuning::{CLEAR, CURRENT_MINUTES, LIKELY, NEWEST_MINUTES, NEWS_FACTOR, READING_SAMPLES_MIN};
 use hourmark_model::domain::{Rollup, SketchConfig};
-
-/// The complete minutes that give the current traffic.
-const TRAFFIC_MINUTES: u32 = 2;
-
-/// With fewer samples, a reading can be the worst one by chance.
-const SAMPLES_MIN: u64 = 10;
-
-/// A reading is news if it differs from another one by this factor.
-const NEWS_FACTOR: f64 = 1.2;
 
 impl Reading {
     pub(crate) fn differs_from(&self, other: &Reading) -> bool {
@@ -34,7 +26,7 @@ impl Finding {
                 let from = recent.max(today.start);
                 let tallies = symptom.tallies(today.within(from..now.end()), sketch);
                 // A problem usually begins within its first minute, so less evidence excludes that minute.
-                from + last_change(&tallies, if from == self.start.0 { LIKELY } else { CERTAIN / 2.0 })
+                from + last_change(&tallies, if from == self.start.0 { LIKELY } else { CLEAR })
             }
             Criterion::Traffic { .. } | Criterion::Budget { .. } => recent,
         };
@@ -48,7 +40,7 @@ impl Finding {
             is_stale,
         };
         self.show(reading);
-        if self.peak.is_none() || rollup.events() >= SAMPLES_MIN {
+        if self.peak.is_none() || rollup.events() >= READING_SAMPLES_MIN {
             self.keep_peak(reading);
         }
     }
@@ -110,7 +102,7 @@ impl Finding {
             Criterion::Share { symptom, .. } => symptom.tally(rollup, sketch).share(),
             Criterion::Traffic { rate, .. } => {
                 let end = history.now.settled();
-                1.0 - history.today.rate(self.start.0.max(end - TRAFFIC_MINUTES)..end) / rate
+                1.0 - history.today.rate(self.start.0.max(end - NEWEST_MINUTES)..end) / rate
             }
             Criterion::Budget { burn_rate, .. } => burn_rate,
         }
@@ -123,8 +115,8 @@ fn last_change(tallies: &[Tally], first_evidence_min: f64) -> u32 {
     let changes = (1..tallies.len()).filter_map(|index| {
         let [before, after]: [Tally; 2] = [&tallies[..index], &tallies[index..]].map(|part| part.iter().copied().sum());
         let evidence = after.evidence_above(before).max(before.evidence_above(after));
-        let evidence_min = if index == 1 { first_evidence_min } else { CERTAIN / 2.0 };
-        (evidence >= evidence_min && after.trials >= SAMPLES_MIN as f64).then_some((index, evidence))
+        let evidence_min = if index == 1 { first_evidence_min } else { CLEAR };
+        (evidence >= evidence_min && after.trials >= READING_SAMPLES_MIN as f64).then_some((index, evidence))
     });
     // The minute of a change has both shares, so the rest is searched again.
     highest(changes, |(_, evidence)| *evidence)

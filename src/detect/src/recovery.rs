@@ -1,21 +1,13 @@
 //! Follows an open incident: decides whether its series is as it was before the incident began.
 
-use crate::history::{CURRENT_MINUTES, DAY_MINUTES, History, Now, WEEK_DAYS};
+use crate::history::{DAY_MINUTES, History, Now};
 use crate::incident::{Criterion, Ending, Finding, Group};
 use crate::reader::Reader;
 use crate::source::Error;
-use crate::statistics::{CERTAIN, Tally, highest, suffixes};
+use crate::statistics::{Tally, highest, suffixes};
 use crate::traffic::daily_rate;
+use crate::tuning::{CERTAIN, CLEAR, CURRENT_MINUTES, FOLLOWED_MINUTES, MISSING_DAYS_MAX, RETURN_DEVIATIONS};
 use hourmark_model::domain::{Minute, SketchConfig};
-
-/// How many minutes are read. A series without events in them has no bad requests left to check.
-const FOLLOWED_MINUTES: u32 = 60;
-
-/// The evidence that the usual share is back.
-const RECOVERED: f64 = CERTAIN / 2.0;
-
-/// Traffic that has been missing for so long is gone for good, and the days to compare it with have expired.
-const MISSING_DAYS_MAX: u32 = WEEK_DAYS;
 
 /// The first minute without a problem, and why it has ended.
 pub type End = (u32, Ending);
@@ -126,7 +118,7 @@ fn end(finding: &Finding, history: &History, sketch: &SketchConfig) -> Option<En
 /// Returns the position from which the share is tolerable, and clearly the usual one.
 fn healthy_from(tallies: &[Tally], usual: f64, tolerated: f64, found: f64) -> Option<usize> {
     // A relapse in the newest minutes would be diluted by the healthy ones before it.
-    if suffixes(tallies).take(CURRENT_MINUTES as usize).any(|(_, sum)| sum.evidence_for(found, usual) >= RECOVERED) {
+    if suffixes(tallies).take(CURRENT_MINUTES as usize).any(|(_, sum)| sum.evidence_for(found, usual) >= CLEAR) {
         return None;
     }
     // A problem is found when it is at its worst, so half of it is still a problem.
@@ -136,7 +128,7 @@ fn healthy_from(tallies: &[Tally], usual: f64, tolerated: f64, found: f64) -> Op
     // A quiet series may never gather the evidence.
     let is_all_healthy = tallies.len() >= FOLLOWED_MINUTES as usize
         && tallies.iter().copied().sum::<Tally>().share() <= tolerated.min(found.midpoint(usual));
-    if is_all_healthy { Some(0) } else { (sum.evidence_for(usual, found) >= RECOVERED).then_some(index) }
+    if is_all_healthy { Some(0) } else { (sum.evidence_for(usual, found) >= CLEAR).then_some(index) }
 }
 
 /// Returns the minute from which the rate is closer to the expected one than to the dropped one.
@@ -147,6 +139,5 @@ fn traffic_back_from(history: &History, rate: f64, scale: Option<f64>, left: f64
     let border = left.midpoint(1.0) * daily.zip(scale).map_or(rate, |(daily, scale)| daily * scale);
     let surplus = |start: &u32| (today.rate(*start..end) - border) * f64::from(end - start);
     let start = highest(today.start..end, surplus)?;
-    // The surplus must exceed two standard deviations of a Poisson count.
-    (surplus(&start) > 2.0 * (left * border * f64::from(end - start)).sqrt()).then_some(start)
+    (surplus(&start) > RETURN_DEVIATIONS * (left * border * f64::from(end - start)).sqrt()).then_some(start)
 }

@@ -3,34 +3,17 @@
 //! A rise must be certain, which protects quiet series, and larger than tolerated, which protects busy ones: their traffic varies far
 //! more than independent samples would. It must also have lasted, go on, and be no daily pattern.
 
-use crate::history::{CURRENT_MINUTES, History, LASTING_MINUTES, Timeline, merged};
+use crate::burstiness::{lasting_minutes, usual_episode_minutes};
+use crate::history::{History, Timeline, merged};
 use crate::incident::Problem;
-use crate::statistics::{CERTAIN, LIKELY, Tally, change_point, highest, suffixes};
-use crate::usual::{FIRST_DAY, Level, OUTAGE, OUTAGE_SHARE, REFERENCE_SAMPLES_MIN, Reference, levels};
+use crate::statistics::{Tally, change_point, highest, suffixes};
+use crate::tuning::{
+    CERTAIN, CURRENT_MINUTES, HITS_MIN, IDLE_MINUTES, LASTING_MINUTES, LIKELY, NOTICEABLE_PART, OUTAGE_MINUTES,
+    OUTAGE_SHARE, OVER, PARTIAL_OUTAGE_MINUTES, PATTERN_MINUTES, REFERENCE_SAMPLES_MIN, TOTAL_OUTAGE_SHARE,
+    WINDOW_MINUTES_MAX,
+};
+use crate::usual::{FIRST_DAY, Level, OUTAGE, Reference, levels};
 use hourmark_model::domain::{Rollup, SketchConfig};
-
-/// The longest window that is tested.
-pub const WINDOW_MINUTES_MAX: u32 = 30;
-
-/// How long an outage must last.
-const OUTAGE_MINUTES: f64 = 0.75;
-
-/// The first minute of an outage is partly healthy, and would understate it. Unless nearly all requests of that minute have failed, the
-/// check waits for a part of the second minute.
-const PARTIAL_OUTAGE_MINUTES: f64 = 1.25;
-const TOTAL_OUTAGE_SHARE: f64 = 0.95;
-
-/// A single client's retries can make fewer bad requests.
-const HITS_MIN: f64 = 5.0;
-
-/// The evidence that the newest minutes are usual again.
-const OVER: f64 = 5.0;
-
-/// A rise is over if the series has had no events for this long.
-const IDLE_MINUTES: u32 = 15;
-
-/// At most so many minutes of a rise are looked for on earlier days.
-const PATTERN_MINUTES: usize = 10;
 
 /// A share of bad requests that is too high.
 #[derive(Debug, Clone, Copy)]
@@ -52,9 +35,11 @@ pub fn reference_minutes(history: &History) -> Vec<&[Rollup]> {
 
 /// Returns the clearest rise of `today` above what is usual in `history`.
 pub fn find(problem: Problem, today: &Timeline, history: &History, sketch: &SketchConfig) -> Option<Rise> {
-    let rises = usual_levels(problem, history, sketch)
+    let levels = usual_levels(problem, history, sketch);
+    let minutes_min = lasting_minutes(levels.iter().map(|level| spike_minutes(*level, history, sketch)).max()?);
+    let rises = levels
         .into_iter()
-        .filter_map(|level| above(level, today, history, has_lasted, sketch));
+        .filter_map(|level| above(level, today, history, |window| has_lasted(window, minutes_min), sketch));
     highest(rises, |rise| rise.evidence).filter(|rise| !is_pattern(rise, history, sketch))
 }
 
@@ -68,7 +53,8 @@ pub fn find_failures(history: &History, sketch: &SketchConfig) -> Option<Rise> {
         let mut levels = usual_levels(Problem::Failing, history, sketch).into_iter().chain(first_day);
         return Some(Rise { level: levels.find(|level| level.tolerated < OUTAGE_SHARE).unwrap_or(OUTAGE), ..outage });
     }
-    find(Problem::Failing, today, history, sketch).or_else(|| above(first_day?, today, history, has_lasted, sketch))
+    find(Problem::Failing, today, history, sketch)
+        .or_else(|| above(first_day?, today, history, |window| has_lasted(window, LASTING_MINUTES), sketch))
 }
 
 fn usual_levels(problem: Problem, history: &History, sketch: &SketchConfig) -> Vec<Level> {
@@ -95,7 +81,7 @@ fn above(
     level: Level,
     today: &Timeline,
     history: &History,
-    is_serious: fn(&Window<'_>) -> bool,
+    is_serious: impl Fn(&Window<'_>) -> bool,
     sketch: &SketchConfig,
 ) -> Option<Rise> {
     today.active().next_back().filter(|last| *last >= history.now.ago(IDLE_MINUTES))?;
@@ -124,6 +110,15 @@ fn above(
     Some(Rise { level, start, share: sum.share(), evidence })
 }
 
+/// Returns for how long a series usually exceeds its tolerance; 0 if it does not.
+fn spike_minutes(level: Level, history: &History, sketch: &SketchConfig) -> u32 {
+    let spikes = |minutes: &[Rollup]| {
+        let tallies = level.symptom.tallies(minutes, sketch).into_iter();
+        tallies.map(|tally| tally.share() > level.tolerated && level.above_usual(tally) >= LIKELY).collect()
+    };
+    usual_episode_minutes(reference_minutes(history).into_iter().map(spikes))
+}
+
 /// Returns the newest episode of a window that begins at `first`, if the series had recovered from an earlier one.
 fn last_episode(tallies: &[Tally], first: usize, level: Level) -> Option<(usize, Tally)> {
     let follows_recovery = |&(index, sum): &(usize, Tally)| {
@@ -139,36 +134,38 @@ fn is_outage(window: &Window<'_>) -> bool {
     window.sum.share() >= OUTAGE_SHARE && window.elapsed_minutes >= minutes_min
 }
 
-/// A burst of up to a minute touches two of them, so the rise must remain without its two worst minutes.
-fn has_lasted(window: &Window<'_>) -> bool {
+/// The rise must remain without its worst minutes, or healthy minutes after a spike would make that spike look lasting.
+fn has_lasted(window: &Window<'_>, minutes_min: u32) -> bool {
     let mut tallies = window.tallies.to_vec();
     tallies.sort_by(|one, other| other.excess(window.usual).total_cmp(&one.excess(window.usual)));
-    let rest: Tally = tallies.into_iter().skip(2).sum();
-    window.elapsed_minutes >= f64::from(LASTING_MINUTES)
+    let rest: Tally = tallies.into_iter().skip(minutes_min as usize - 1).sum();
+    window.elapsed_minutes >= f64::from(minutes_min)
         && window.shows_in(rest)
         && rest.evidence_for(rest.share(), window.usual) >= LIKELY
 }
 
 impl Window<'_> {
-    /// Returns whether a part of it has at least a third of its rise.
+    /// Returns whether some of its minutes have a noticeable part of its rise.
     fn shows_in(&self, part: Tally) -> bool {
-        part.excess(self.usual + (self.sum.share() - self.usual) / 3.0) >= 0.0
+        part.excess(self.usual + (self.sum.share() - self.usual) * NOTICEABLE_PART) >= 0.0
     }
 
     fn is_over(&self) -> bool {
-        let newest_third = self.tallies.iter().rev().take(self.tallies.len() / 3 + 1).copied().sum();
-        !self.shows_in(newest_third)
+        let length = (self.tallies.len() as f64 * NOTICEABLE_PART) as usize + 1;
+        let newest_part = self.tallies.iter().rev().take(length).copied().sum();
+        !self.shows_in(newest_part)
             || suffixes(self.tallies).any(|(_, newest)| newest.evidence_for(self.usual, self.sum.share()) >= OVER)
     }
 }
 
-/// Returns whether earlier days had at least a third of the rise at about this time.
+/// Returns whether earlier days had a noticeable part of the rise at about this time.
 fn is_pattern(rise: &Rise, history: &History, sketch: &SketchConfig) -> bool {
     let Level { symptom, usual, .. } = rise.level;
     let length = (history.now.since(rise.start) as usize).clamp(1, PATTERN_MINUTES);
     let is_alike = |minutes: &[Tally]| {
         let sum: Tally = minutes.iter().copied().sum();
-        sum.share() >= usual + (rise.share - usual) / 3.0 && rise.level.above_usual(sum) >= CERTAIN / 3.0
+        sum.share() >= usual + (rise.share - usual) * NOTICEABLE_PART
+            && rise.level.above_usual(sum) >= CERTAIN * NOTICEABLE_PART
     };
     history.is_pattern(|day| symptom.tallies(&day.minutes, sketch).windows(length).any(is_alike))
 }

@@ -4,18 +4,15 @@
 
 use crate::history::{DAY_MINUTES, Now, WEEK_DAYS, hour_of};
 use crate::incident::{Group, Problem};
-use crate::rise::WINDOW_MINUTES_MAX;
-use crate::statistics::{CERTAIN, Tally, evidence_below, highest, suffixes};
-use crate::traffic::{ROUTE_FRACTION, TOLERATED_FRACTION};
-use crate::usual::{FIRST_DAY, Level, OUTAGE, REFERENCE_SAMPLES_MIN, RISES, Reference, levels};
+use crate::statistics::{Tally, evidence_below, highest, suffixes};
+use crate::tuning::{
+    CLEAR, CURRENT_MINUTES, FAINT_FACTOR, NEWEST_MINUTES, RECENT_MINUTES, REFERENCE_SAMPLES_MIN, ROUTE_FRACTION,
+    TOLERATED_FRACTION, WINDOW_MINUTES_MAX,
+};
+use crate::usual::{FIRST_DAY, Level, OUTAGE, RISES, Reference, levels};
 use hourmark_model::domain::{Rollup, Route, SketchConfig, UNMATCHED};
 use hourmark_scan::SeriesRollups;
 use std::ops::Range;
-
-/// A check needs the minutes of at least this long.
-pub const RECENT_MINUTES: u32 = 15;
-
-const SUSPICIOUS: f64 = CERTAIN / 2.0;
 
 /// The earlier days, the oldest first. With today's hour, two of them outvote one that had an incident.
 const DAYS_AGO: [u32; 3] = [WEEK_DAYS, 2, 1];
@@ -43,13 +40,13 @@ pub struct Suspicion {
 impl Screen {
     /// Looks for apps that fail most requests, or have just stopped.
     pub fn for_outages(now: Now) -> Screen {
-        Screen::new(now, Vec::new(), &[5, 2, 1])
+        Screen::new(now, Vec::new(), &[CURRENT_MINUTES, NEWEST_MINUTES, 1])
     }
 
     /// Looks for all problems.
     pub fn for_all(now: Now) -> Screen {
         let hours = DAYS_AGO.map(|days| days * DAY_MINUTES).into_iter().chain([WINDOW_MINUTES_MAX + 60]);
-        let starts = [WINDOW_MINUTES_MAX, RECENT_MINUTES, 5, 2, 1];
+        let starts = [WINDOW_MINUTES_MAX, RECENT_MINUTES, CURRENT_MINUTES, NEWEST_MINUTES, 1];
         Screen::new(now, hours.map(|ago| hour_of(now.ago(ago))).collect(), &starts)
     }
 
@@ -89,7 +86,7 @@ impl Screen {
                 suspect(problem, excess, false);
             } else if is_app
                 && self.hours > 0
-                && let Some(excess) = self.excess(series, &levels, |level| 2.0 * level.usual, sketch)
+                && let Some(excess) = self.excess(series, &levels, |level| FAINT_FACTOR * level.usual, sketch)
             {
                 suspect(problem, excess, true);
             }
@@ -144,7 +141,7 @@ impl Screen {
             let tallies: Vec<Tally> = (self.hours..self.periods.len()).map(tally).collect();
             // The running minute is too short to be a window.
             for (index, sum) in suffixes(&tallies).skip(1) {
-                if sum.share() >= share_min(level) && level.above_usual(sum) >= SUSPICIOUS {
+                if sum.share() >= share_min(level) && level.above_usual(sum) >= CLEAR {
                     let places = self.hours + index..self.periods.len();
                     let minutes = self.now.since(self.periods[places.start].start);
                     excesses.push((sum.share() - level.usual) * total(series, places, Rollup::count) / minutes);
@@ -157,7 +154,7 @@ impl Screen {
     /// Returns the requests per minute that a window lacks, compared with the period before it.
     fn missing(&self, series: &SeriesRollups) -> Option<f64> {
         let running = self.running();
-        let left_max = if series.route.is_some() { 2.0 * ROUTE_FRACTION } else { TOLERATED_FRACTION };
+        let left_max = if series.route.is_some() { FAINT_FACTOR * ROUTE_FRACTION } else { TOLERATED_FRACTION };
         let length =
             |places: &Range<usize>| f64::from(self.periods[places.end - 1].end - self.periods[places.start].start);
         let test = |before: usize, first: usize| {
@@ -165,7 +162,7 @@ impl Screen {
             let rate = total(series, before.clone(), Rollup::count) / length(&before);
             let left = total(series, window.clone(), Rollup::count) / length(&window) / rate;
             let expected = total(series, before.clone(), Rollup::events) * length(&window) / length(&before);
-            (left <= left_max && evidence_below(left * expected, expected) >= SUSPICIOUS).then_some(rate * (1.0 - left))
+            (left <= left_max && evidence_below(left * expected, expected) >= CLEAR).then_some(rate * (1.0 - left))
         };
         let last_five = running - 3;
         let mut pairs: Vec<(usize, usize)> = (self.hours.max(1)..=last_five).map(|first| (first - 1, first)).collect();

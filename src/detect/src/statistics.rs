@@ -1,20 +1,8 @@
 //! The statistical tests. *Evidence* is a log-likelihood ratio: chance exceeds `x` with a probability of less than `exp(-x)`.
 
+use crate::tuning::{CERTAIN, NEARLY_ALL, SHARE_MIN, STANDARD_ERRORS};
 use std::iter::Sum;
 use std::ops::Add;
-
-/// The evidence that a change is no chance. Chance reaches it less than once in a million tests.
-pub const CERTAIN: f64 = 14.0;
-
-/// The evidence that a certain change is also larger than the tolerated one.
-pub const LIKELY: f64 = 3.0;
-
-/// A series may vary by this many of its own standard deviations.
-pub const DEVIATIONS: f64 = 5.0;
-
-/// Two measurements differ if they are this many standard errors apart. Chance does that in about 1 of 400 comparisons, so a table of
-/// many apps rarely has a false mark.
-pub const STANDARD_ERRORS: f64 = 3.0;
 
 /// Bad requests among all requests, in samples: weights change the share, but add no certainty.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
@@ -43,8 +31,7 @@ impl Tally {
 
     /// Returns the evidence for one share against another, which is negative if the other fits better.
     pub fn evidence_for(self, share: f64, other: f64) -> f64 {
-        // At 0 or 1, a single request would outweigh all others.
-        let [share, other] = [share, other].map(|share| share.clamp(0.0001, 0.99));
+        let [share, other] = [share, other].map(|share| share.clamp(SHARE_MIN, NEARLY_ALL));
         self.hits * (share / other).ln() + (self.trials - self.hits) * ((1.0 - share) / (1.0 - other)).ln()
     }
 }
@@ -123,6 +110,19 @@ pub fn excess_deviation(measurements: impl Iterator<Item = (f64, f64)>) -> f64 {
     (variance - margin * variances.iter().sum::<f64>() / count).max(0.0).sqrt()
 }
 
+/// Returns the variance of the count in blocks of `length` minutes, as a multiple of a Poisson count's variance; 1 without data.
+///
+/// Each block is compared with the next, so that a slow trend adds little. The median keeps outages and spikes out of the result.
+pub fn dispersion(periods: &[Vec<f64>], length: usize) -> f64 {
+    /// The median of the square of a standard normal variable.
+    const CHI_SQUARED_MEDIAN: f64 = 0.4549;
+    let squares = periods.iter().flat_map(|counts| counts.windows(2 * length)).filter_map(|pair| {
+        let [first, second]: [f64; 2] = [&pair[..length], &pair[length..]].map(|block| block.iter().sum());
+        (first + second > 0.0).then(|| (first - second).powi(2) / (first + second))
+    });
+    median(squares).map_or(1.0, |square| square / CHI_SQUARED_MEDIAN)
+}
+
 /// Returns the middle value, or the higher of two.
 pub fn median(values: impl Iterator<Item = f64>) -> Option<f64> {
     let mut values: Vec<f64> = values.collect();
@@ -133,4 +133,59 @@ pub fn median(values: impl Iterator<Item = f64>) -> Option<f64> {
 /// Returns the item with the highest score.
 pub fn highest<T>(items: impl IntoIterator<Item = T>, score: impl Fn(&T) -> f64) -> Option<T> {
     items.into_iter().max_by(|one, other| score(one).total_cmp(&score(other)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use rand::rngs::Xoshiro256PlusPlus;
+    use rand::{RngExt, SeedableRng};
+
+    #[test]
+    fn the_g_test_matches_a_published_example() {
+        // Heart attacks with a placebo and with aspirin. Agresti, "Categorical Data Analysis", has G² = 25.37.
+        let statistic = 2.0 * log_likelihood_ratio((189.0, 11_034.0), (104.0, 11_037.0));
+        assert!((statistic - 25.37).abs() < 0.005, "{statistic}");
+    }
+
+    #[test]
+    fn evidence_closely_bounds_the_probabilities_in_the_poisson_and_binomial_tables() {
+        let binomial = |hits: f64, trials: f64, share: f64| Tally { hits, trials }.evidence_for(hits / trials, share);
+        for (evidence, published) in [
+            (evidence_below(0.0, 5.0), 0.0067),
+            (evidence_below(2.0, 10.0), 0.0028),
+            (evidence_below(10.0, 20.0), 0.0108),
+            (binomial(15.0, 20.0, 0.5), 0.0207),
+            (binomial(7.0, 20.0, 0.1), 0.0024),
+        ] {
+            assert!((1.0..5.0).contains(&((-evidence).exp() / published)), "{evidence} {published}");
+        }
+    }
+
+    #[test]
+    fn the_excess_deviation_is_what_sampling_leaves_of_the_standard_deviation() {
+        // The data set NumAcc1 of NIST's Statistical Reference Datasets has the standard deviation 1.
+        let with = |variance: f64| {
+            excess_deviation([1e7 + 1.0, 1e7 + 3.0, 1e7 + 2.0].into_iter().map(|value| (value, variance)))
+        };
+        assert_eq!([with(0.0), with(0.375), with(1.0)], [1.0, 0.5, 0.0]);
+    }
+
+    #[test]
+    fn the_change_point_is_the_start_of_the_newest_rise() {
+        let tallies = [30.0, 1.0, 0.0, 2.0, 18.0, 22.0, 19.0].map(|hits| Tally { hits, trials: 100.0 });
+        assert_eq!([change_point(&tallies, 0.01, 0.2), change_point(&tallies[..3], 0.01, 0.2)], [4, 3]);
+    }
+
+    #[test]
+    fn the_dispersion_is_the_size_of_the_bursts_despite_an_outage() {
+        let mut random = Xoshiro256PlusPlus::seed_from_u64(1);
+        let mut bursts: Vec<f64> =
+            (0..2000).map(|_| (0..1000).filter(|_| random.random_bool(0.02)).count() as f64).collect();
+        bursts[500..520].fill(0.0);
+        for (size, length) in [(1.0, 1), (1.0, 3), (6.0, 3)] {
+            let found = dispersion(&[bursts.iter().map(|count| count * size).collect()], length);
+            assert!((0.8..1.25).contains(&(found / size)), "{size} {length}: {found}");
+        }
+    }
 }

@@ -1,8 +1,8 @@
 //! Keeps the problem of one app or partition from failing a whole check, and remembers what was skipped.
 
 use crate::reader::{Reader, spans};
-use crate::screen::RECENT_MINUTES;
 use crate::source::{Error, Page, Selection};
+use crate::tuning::RECENT_MINUTES;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _};
 use hourmark_model::domain::{AppId, Hour, Minute};

@@ -20,6 +20,15 @@ pub enum Symptom {
 
 impl Symptom {
     pub(crate) fn tally(self, rollup: &Rollup, sketch: &SketchConfig) -> Tally {
+        self.weighted_tally(rollup, &Sampling::of(std::slice::from_ref(rollup)), sketch)
+    }
+
+    pub(crate) fn tallies(self, rollups: &[Rollup], sketch: &SketchConfig) -> Vec<Tally> {
+        let sampling = Sampling::of(rollups);
+        rollups.iter().map(|rollup| self.weighted_tally(rollup, &sampling, sketch)).collect()
+    }
+
+    fn weighted_tally(self, rollup: &Rollup, sampling: &Sampling, sketch: &SketchConfig) -> Tally {
         if rollup.count() == 0 {
             return Tally::default();
         }
@@ -35,11 +44,45 @@ impl Symptom {
                 (slow(rollup).saturating_sub(slow_failures), rollup.count() - rollup.count_of(OutcomeKind::Error))
             }
         };
-        Tally { hits: hits as f64 / weight(rollup), trials: trials as f64 / weight(rollup) }
+        let weight =
+            sampling.success_weight(rollup) * if self == Symptom::Failed { sampling.error_factor } else { 1.0 };
+        Tally { hits: hits as f64 / weight, trials: trials as f64 / weight }
+    }
+}
+
+/// How some rollups were sampled. A sampler often keeps all failures and few successes. That is estimated for all rollups together,
+/// because otherwise those with failures would count for more than the others.
+struct Sampling {
+    /// The average weight of the successes, if any have weights.
+    success_weight: Option<f64>,
+    /// Turns the weight of the successes into the equal weight that would give the error rate as precisely.
+    error_factor: f64,
+}
+
+impl Sampling {
+    fn of(rollups: &[Rollup]) -> Sampling {
+        let mut sampling = Sampling { success_weight: None, error_factor: 1.0 };
+        if !rollups.iter().any(Rollup::is_estimated) {
+            return sampling;
+        }
+        let sum = |kind: OutcomeKind, count: fn(&Rollup) -> u64| {
+            rollups.iter().filter_map(|rollup| rollup.part(kind)).map(count).sum::<u64>() as f64
+        };
+        let [successes, failures] = [OutcomeKind::Ok, OutcomeKind::Error].map(|kind| sum(kind, Rollup::count));
+        if successes > 0.0 && failures > 0.0 {
+            sampling.success_weight = Some(successes / sum(OutcomeKind::Ok, Rollup::events));
+            let if_sampled_alike =
+                |rollup: &Rollup| rollup.count_of(OutcomeKind::Error) as f64 / sampling.success_weight(rollup);
+            let relative_weight =
+                rollups.iter().map(if_sampled_alike).sum::<f64>() / sum(OutcomeKind::Error, Rollup::events);
+            // The precision of a share depends mostly on the rarer kind.
+            sampling.error_factor = (successes * relative_weight + failures) / (successes + failures);
+        }
+        sampling
     }
 
-    pub(crate) fn tallies(self, rollups: &[Rollup], sketch: &SketchConfig) -> Vec<Tally> {
-        rollups.iter().map(|rollup| self.tally(rollup, sketch)).collect()
+    fn success_weight(&self, rollup: &Rollup) -> f64 {
+        rollup.part(OutcomeKind::Ok).map(weight).or(self.success_weight).unwrap_or_else(|| weight(rollup))
     }
 }
 
@@ -62,4 +105,34 @@ pub fn is_given_up(rollup: &Rollup) -> bool {
 
 fn is_rejection(outcome: Outcome) -> bool {
     outcome.kind() == Some(OutcomeKind::Ok) && matches!(outcome.status(), Some(400..=499))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use hourmark_model::domain::Weight;
+
+    #[test]
+    fn failures_that_were_all_kept_count_almost_fully_and_bias_no_minute() {
+        let sketch = SketchConfig::default();
+        let sum = |error_weight: u16| {
+            let minutes = [0, 0, 0, 20].map(|errors| {
+                let mut rollup = Rollup::default();
+                for (status, weight, samples) in [(200, 100, 100), (500, error_weight, errors)] {
+                    let weight = Weight(weight.try_into().unwrap());
+                    let event =
+                        Rollup::weighted(ResponseTime(1), weight, Outcome::new(Some(status), None), false, &sketch);
+                    (0..samples).for_each(|_| rollup.merge(&event, &sketch));
+                }
+                rollup
+            });
+            Symptom::Failed.tallies(&minutes, &sketch).into_iter().sum::<Tally>()
+        };
+        assert_eq!(sum(100), Tally { hits: 20.0, trials: 420.0 });
+        assert!(
+            (19.0..20.0).contains(&sum(1).hits) && (sum(1).share() - 20.0 / 40_020.0).abs() < 1e-12,
+            "{:?}",
+            sum(1)
+        );
+    }
 }

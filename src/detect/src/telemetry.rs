@@ -4,33 +4,18 @@
 //! *part* of the notice, and is announced only if it outlasts the notice.
 
 use crate::change::Change;
-use crate::history::LASTING_MINUTES;
 use crate::incident::{Closure, Criterion, Ending, Finding, Incident};
 use crate::known::Known;
 use crate::notice::Notice;
 use crate::reader::{Reader, spans};
 use crate::source::Selection;
+use crate::tuning::{
+    COMMON_SILENCE_MINUTES, LASTING_MINUTES, LATER_MINUTES, RECOVERY_MS, SILENT_APPS_MIN, STEADY_MINUTES,
+    STOPPED_MS_MIN,
+};
 use futures::StreamExt as _;
-use hourmark_model::domain::{EventTime, MS_PER_MINUTE, Minute};
+use hourmark_model::domain::{EventTime, Minute};
 use hourmark_scan::AppFilter;
-
-/// Fewer silent apps are better named in a page each.
-const APPS_MIN: usize = 3;
-
-/// An app was steady if it had events in most of so many minutes.
-const STEADY_MINUTES: u32 = 5;
-
-/// A silence belongs to a notice if it began at most so many minutes later. It may seem [`STEADY_MINUTES`] earlier in a quiet app.
-const LATER_MINUTES: u32 = 2;
-
-/// The shortest time in which an app must have had no events to count as stopped.
-const STOPPED_MS_MIN: u64 = 20_000;
-
-/// Until a silence is this old, the other apps may only seem to have stopped, because their senders hold events back.
-const CERTAIN_MINUTES: f64 = 2.5;
-
-/// For so long after a notice has closed, the incidents of apps that have returned can still recover without being announced.
-const RECOVERY_MS: u64 = 10 * MS_PER_MINUTE;
 
 impl Reader<'_> {
     /// Adds a notice before the findings if most apps have stopped together. While that is not certain, removes their findings instead.
@@ -42,10 +27,12 @@ impl Reader<'_> {
         starts.sort_unstable();
         let Some(&start) = starts.get(starts.len() / 2) else { return };
         let (stopped, steady) = self.census(apps, start.0).await;
-        if stopped < APPS_MIN || 2 * stopped <= steady {
+        if stopped < SILENT_APPS_MIN || 2 * stopped <= steady {
             return;
         }
-        if (starts.len() >= APPS_MIN && 2 * starts.len() > steady) || self.now.since(start.0) >= CERTAIN_MINUTES {
+        if (starts.len() >= SILENT_APPS_MIN && 2 * starts.len() > steady)
+            || self.now.since(start.0) >= COMMON_SILENCE_MINUTES
+        {
             findings.insert(0, Finding::of_notice(Notice::NoTelemetry { stopped, steady, names: Vec::new() }, start));
         } else {
             findings.retain(|finding| !is_simultaneous(finding, start));

@@ -2,34 +2,15 @@
 //!
 //! Today's minutes show a [`Gap`]. Earlier days then tell an incident from the end of a job, of a spike or of office hours.
 
-use crate::history::{History, LASTING_MINUTES, Now, Timeline, WEEK_DAYS};
-use crate::statistics::{CERTAIN, DEVIATIONS, LIKELY, evidence_below, excess_deviation, highest, median};
+use crate::burstiness::{Burstiness, lasting_minutes};
+use crate::history::{History, Now, Timeline, WEEK_DAYS};
+use crate::statistics::{evidence_below, highest, median};
+use crate::tuning::{
+    ALIKE_DROP_EXPONENT, ALIKE_RATE_FACTOR, BEFORE_MINUTES, BUSY_SILENCE_SAMPLES, CERTAIN, CURRENT_MINUTES,
+    DAY_OFF_FRACTION, GAP_CERTAIN, LASTING_MINUTES, LIKELY, NEWEST_MINUTES, PAUSED_FACTOR_MAX, SHIFT_MINUTES,
+    SILENT_MINUTES, TOLERATED_FRACTION, UNSEEN_HITS,
+};
 use std::ops::Range;
-
-/// Traffic may fall to this fraction.
-pub const TOLERATED_FRACTION: f64 = 0.7;
-
-/// The traffic of one route may fall to this fraction, because the mix of routes changes for many reasons.
-pub const ROUTE_FRACTION: f64 = 0.25;
-
-/// The minutes before a gap that give the expected rate. A series must have been active for as long: a short load test is not.
-pub const BEFORE_MINUTES: u32 = 30;
-
-/// The shortest silence. It leaves room for a sender that flushes once a minute.
-pub const SILENT_MINUTES: f64 = 1.4;
-
-/// The evidence for a gap, which for a silence is the number of missing samples. It is more than [`CERTAIN`], because requests come
-/// in bursts.
-const GAP_CERTAIN: f64 = 18.0;
-
-/// A drop must leave less than this fraction of the traffic of earlier days.
-const DAILY_FRACTION: f64 = 0.7;
-
-/// A day off has less than this fraction of today's traffic.
-pub const DAY_OFF_FRACTION: f64 = 0.05;
-
-/// How much earlier or later than today a daily gap may have begun.
-const SHIFT_MINUTES: u32 = 25;
 
 /// Requests that are missing.
 #[derive(Debug, Clone, Copy)]
@@ -47,18 +28,21 @@ pub fn before(start: u32) -> Range<u32> {
 }
 
 /// Returns the time since the last event as a gap, unless the series often pauses for so long.
-pub fn silence(today: &Timeline, now: Now) -> Option<Gap> {
+pub fn silence(today: &Timeline, now: Now, burstiness: &Burstiness) -> Option<Gap> {
     let active: Vec<u32> = today.active().collect();
     let last = *active.last().filter(|_| active.len() >= BEFORE_MINUTES as usize)?;
     let start = last + 1;
     let rate = today.rate(before(start));
     // The count of the last minute tells when in that minute the events stopped.
     let pause = now.since(last) - (today.rate(last..start) / rate).min(1.0);
-    // A job that has just ended must not raise what is expected of the remaining traffic.
-    let mut samples: Vec<f64> = before(last).step_by(5).map(|minute| today.samples(minute..minute + 5) / 5.0).collect();
+    // The second quietest block counts, so that a job that has just ended does not raise what is expected of the remaining traffic.
+    let blocks = before(last).step_by(CURRENT_MINUTES as usize);
+    let mut samples: Vec<f64> = blocks.map(|minute| today.samples(minute..minute + CURRENT_MINUTES)).collect();
     samples.sort_by(f64::total_cmp);
-    let missing = pause * samples[1];
-    let is_silent = pause >= SILENT_MINUTES && missing >= GAP_CERTAIN && pause >= plausible_pause(&active);
+    let missing = pause * samples[1] / f64::from(CURRENT_MINUTES);
+    let may_be_dip = burstiness.dip_minutes > 0 && pause < f64::from(LASTING_MINUTES) && missing < BUSY_SILENCE_SAMPLES;
+    let is_silent =
+        pause >= SILENT_MINUTES && missing >= GAP_CERTAIN && !may_be_dip && pause >= plausible_pause(&active);
     is_silent.then_some(Gap { start, rate, left: 0.0 })
 }
 
@@ -74,29 +58,32 @@ pub fn absence(history: &History) -> Option<Gap> {
 }
 
 /// Returns the clearest drop that goes on. A drop to nothing is left to [`silence`].
-pub fn drop(today: &Timeline, now: Now) -> Option<Gap> {
+pub fn drop(today: &Timeline, now: Now, burstiness: &Burstiness) -> Option<Gap> {
     let end = now.settled();
     let steady_from = today.active().nth(BEFORE_MINUTES as usize)?;
-    let newest_rate = today.rate(end - 2..end);
+    let newest_rate = Some(today.rate(end - NEWEST_MINUTES..end)).filter(|rate| *rate > 0.0)?;
+    let rate_in = |minute: u32| today.rate(minute..minute + 1);
     let test = |start: u32| {
         let rate = today.rate(before(start));
         let left = today.rate(start..end) / rate;
-        let expected = today.samples(before(start)) * f64::from(end - start) / f64::from(BEFORE_MINUTES);
-        // The earlier rate is an estimate too.
-        let certainty = f64::from(BEFORE_MINUTES) / f64::from(BEFORE_MINUTES + end - start);
-        let expected = certainty * expected;
-        let evidence = evidence_below(left * expected, expected);
-        let earlier_rates =
-            today.active().take_while(|minute| *minute < start).map(|minute| today.rate(minute..minute + 1));
-        let has_dropped = evidence >= GAP_CERTAIN
-            && evidence_below(left * expected, tolerated_fraction(today, start) * expected) >= LIKELY
-            && newest_rate > 0.0
-            && [newest_rate, today.rate(start..start + 1)].iter().all(|low| *low <= left.midpoint(1.0) * rate)
+        // The earlier rate is an estimate too, so a window never counts for more samples than the minutes before it have.
+        let expected = today.samples(before(start)) * f64::from(end - start) / f64::from(BEFORE_MINUTES + end - start);
+        let independent = expected / burstiness.dispersion(end - start);
+        let is_low = |found: f64| found <= left.midpoint(1.0) * rate;
+        let is_below = |usual: f64| left * rate <= TOLERATED_FRACTION * usual;
+        let earlier_rates = today.active().take_while(|minute| *minute < start).map(rate_in);
+        let has_dropped = evidence_below(left * independent, independent) >= GAP_CERTAIN
+            && evidence_below(left * independent, TOLERATED_FRACTION * independent) >= LIKELY
+            && is_low(rate_in(start))
+            && is_low(newest_rate)
+            && median((start..end).map(rate_in)).is_some_and(is_low)
             // The end of a spike is no drop.
-            && median(earlier_rates).is_some_and(|usual| left * rate <= TOLERATED_FRACTION * usual);
-        has_dropped.then_some((Gap { start, rate, left }, evidence))
+            && median(earlier_rates).is_some_and(is_below)
+&& median(before(start).map(rate_in)).is_some_and(is_below);
+        has_dropped.then_some((Gap { start, rate, left }, evidence_below(left * expected, expected)))
     };
-    highest((steady_from..=end - LASTING_MINUTES).filter_map(test), |(_, evidence)| *evidence).map(|(gap, _)| gap)
+    let (gap, _) = highest((steady_from..=end - LASTING_MINUTES).filter_map(test), |(_, evidence)| *evidence)?;
+    (end - gap.start >= lasting_minutes(burstiness.dip_minutes)).then_some(gap)
 }
 
 /// Removes the days that had hardly any traffic, unless all did. Otherwise a weekend would explain any gap on the two days after it.
@@ -117,12 +104,13 @@ pub fn is_expected(gap: Gap, history: &History) -> bool {
     let length = history.now.settled().saturating_sub(gap.start).max(1);
     // What is left may be all that is usual, after an unusually busy hour.
     let usual = daily_rate(&history.days, &(gap.start..gap.start + length)).unwrap_or(0.0);
-    gap.left * gap.rate > DAILY_FRACTION * usual
+    gap.left * gap.rate > TOLERATED_FRACTION * usual
         || history.is_pattern(|day| {
             let starts = (gap.start - SHIFT_MINUTES).max(day.start)..=gap.start + SHIFT_MINUTES;
             let lowest = starts.map(|start| day.rate(start..start + length)).fold(f64::INFINITY, f64::min);
             // The day was about as quiet, or fell by most of the same factor.
-            lowest <= 1.1 * gap.left * gap.rate || lowest <= gap.left.powf(0.7).max(0.05) * day.rate(before(gap.start))
+            lowest <= ALIKE_RATE_FACTOR * gap.left * gap.rate
+                || lowest <= gap.left.powf(ALIKE_DROP_EXPONENT).max(DAY_OFF_FRACTION) * day.rate(before(gap.start))
         })
 }
 
@@ -140,15 +128,7 @@ fn plausible_pause(active: &[u32]) -> f64 {
     if pauses.is_empty() {
         return 0.0;
     }
-    let goes_on = 1.0 - pauses.len() as f64 / (f64::from(pauses.iter().sum::<u32>()) + 0.5);
-    CERTAIN / -goes_on.ln()
-}
-
-/// Lowers [`TOLERATED_FRACTION`] for a series whose rate varied much before `start`.
-fn tolerated_fraction(today: &Timeline, start: u32) -> f64 {
-    let blocks = before(start)
-        .step_by(LASTING_MINUTES as usize)
-        .map(|minute| 1.0 + today.samples(minute..minute + LASTING_MINUTES));
-    let deviation = excess_deviation(blocks.map(|samples| (samples.ln(), 1.0 / samples)));
-    TOLERATED_FRACTION.min((-DEVIATIONS * deviation).exp())
+    let paused = f64::from(pauses.iter().sum::<u32>());
+    let goes_on = 1.0 - pauses.len() as f64 / (paused + UNSEEN_HITS);
+    (CERTAIN / -goes_on.ln()).min(PAUSED_FACTOR_MAX * paused)
 }

@@ -3,57 +3,23 @@
 //! Every figure is the median of the references, so a past incident in one of them changes nothing.
 
 use crate::incident::Problem;
-use crate::statistics::{DEVIATIONS, Tally, excess_deviation, median};
+use crate::statistics::{Tally, excess_deviation, median};
 use crate::symptom::{Symptom, quantile_ms};
+use crate::tuning::{
+    ASSUMED_SAMPLES, DEVIATIONS, ERROR_MARGIN, FIRST_DAY_SHARES, OUTAGE_SHARES, PART_ERROR_FACTOR, PART_FACTOR,
+    REJECTION_MARGIN, SHARE_FACTOR, SLOW_STEPS, SLOWDOWN, SLOWDOWN_MS, SWING_FACTOR_MAX, SWING_FACTOR_MIN, SWING_MAX,
+    SlowStep, UNSEEN_HITS,
+};
 use hourmark_model::domain::{NS_PER_MS, ResponseTime, Rollup, SketchConfig};
 
 /// The problems that are a rise in bad requests.
 pub const RISES: [Problem; 3] = [Problem::Failing, Problem::Rejecting, Problem::Slower];
 
-/// A reference with fewer samples is ignored.
-pub const REFERENCE_SAMPLES_MIN: u64 = 20;
-
-/// An app that fails this share of its requests has an outage, whatever is usual for it.
-pub const OUTAGE_SHARE: f64 = 0.5;
-
 /// What the errors of an app are compared with if it has an outage.
-pub const OUTAGE: Level = Level::assumed(0.1, 0.3);
+pub const OUTAGE: Level = Level::assumed(OUTAGE_SHARES);
 
 /// What the errors of an app are compared with on its first day.
-pub const FIRST_DAY: Level = Level::assumed(0.01, 0.05);
-
-/// A share may grow by this factor, and by the margin of its symptom.
-const SHARE_FACTOR: f64 = 2.5;
-const ERROR_MARGIN: f64 = 0.004;
-/// Clients cause rejections, and a scanner should not wake anyone.
-const REJECTION_MARGIN: f64 = 0.05;
-
-/// An error rate may swing by a factor in this range, but by at most so many times its square root: from 1% to 4.5%.
-const SWING_FACTOR_MIN: f64 = 3.0;
-const SWING_FACTOR_MAX: f64 = 8.0;
-const SWING_MAX: f64 = 0.35;
-
-/// Response times may grow by this factor, and by this many ms.
-const SLOWDOWN: f64 = 1.6;
-const SLOWDOWN_MS: f64 = 5.0;
-
-/// From a general slowdown to a slow tail: the fewer requests are slow, the slower they must be.
-pub const SLOW_STEPS: [SlowStep; 5] = [
-    SlowStep { q: 0.5, factor: 1.0, medians: 1.0, share: 0.5 },
-    SlowStep { q: 0.9, factor: 1.0, medians: 1.3, share: 0.1 },
-    SlowStep { q: 0.99, factor: 1.0, medians: 2.0, share: 0.01 },
-    SlowStep { q: 0.99, factor: 2.0, medians: 4.0, share: 0.004 },
-    SlowStep { q: 0.99, factor: 5.0, medians: 8.0, share: 0.002 },
-];
-
-/// A `share` of the requests may exceed both `factor` times the usual quantile `q` and so many usual `medians`, each multiplied by
-/// the tolerated slowdown.
-pub struct SlowStep {
-    q: f64,
-    factor: f64,
-    medians: f64,
-    share: f64,
-}
+pub const FIRST_DAY: Level = Level::assumed(FIRST_DAY_SHARES);
 
 /// The usual and the tolerated share of a symptom.
 #[derive(Debug, Clone, Copy)]
@@ -73,13 +39,13 @@ pub struct Reference<'a> {
 }
 
 impl Level {
-    const fn assumed(usual: f64, tolerated: f64) -> Level {
-        Level { symptom: Symptom::Failed, usual, tolerated, trials: 10_000.0 }
+    const fn assumed([usual, tolerated]: [f64; 2]) -> Level {
+        Level { symptom: Symptom::Failed, usual, tolerated, trials: ASSUMED_SAMPLES }
     }
 
-    /// Returns the level for a route or a label. An app has many of them, and each varies more than their sum.
+    /// Returns the level for a route or a label.
     pub fn for_part(self) -> Level {
-        let factor = if self.symptom == Symptom::Failed { 1.3 } else { 2.0 };
+        let factor = if self.symptom == Symptom::Failed { PART_ERROR_FACTOR } else { PART_FACTOR };
         Level { tolerated: (self.tolerated * factor).min(self.tolerated.midpoint(1.0)), ..self }
     }
 
@@ -137,8 +103,7 @@ fn level(symptom: Symptom, margin: f64, references: &[Reference<'_>], sketch: &S
         .filter(|tally| tally.trials > 0.0)
         .collect();
     let trials: f64 = tallies.iter().map(|tally| tally.trials).sum();
-    // References without a bad request do not prove that there are none.
-    let usual = median(tallies.iter().map(|tally| tally.share()))?.max(0.5 / trials);
+    let usual = median(tallies.iter().map(|tally| tally.share()))?.max(UNSEEN_HITS / trials);
     let deviation = median(references.iter().map(|reference| share_deviation(symptom, reference, sketch)))?;
     let mut tolerated = grown(usual).max(usual + margin).max(usual + DEVIATIONS * deviation);
     if symptom == Symptom::Failed {
@@ -151,7 +116,7 @@ fn level(symptom: Symptom, margin: f64, references: &[Reference<'_>], sketch: &S
 /// Returns how far an error rate may swing. Rare errors vary by factors, and few of them cannot show that a series is steady, so a
 /// part of their sampling variance counts too.
 fn error_swing(usual: f64, deviation: f64, blocks_per_trial: f64) -> f64 {
-    let relative_deviation = (deviation.powi(2) + usual * blocks_per_trial / 2.0).sqrt() / usual;
+    let relative_deviation = (deviation.powi(2) + usual * blocks_per_trial * UNSEEN_HITS).sqrt() / usual;
     (usual * (DEVIATIONS * relative_deviation).exp().clamp(SWING_FACTOR_MIN, SWING_FACTOR_MAX))
         .min(usual + SWING_MAX * usual.sqrt())
 }

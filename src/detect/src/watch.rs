@@ -3,11 +3,10 @@
 //! A cluster that is down can record nothing. So each round records its time, and the next round recognizes an outage by the gap.
 
 use crate::change::Change;
-use crate::history::LASTING_MINUTES;
 use crate::incident::{Closure, Ending, Finding, Incident};
 use crate::notice::Notice;
 use crate::source::Forgotten;
-use crate::traffic::SILENT_MINUTES;
+use crate::tuning::{LASTING_MINUTES, SILENT_MINUTES};
 use hourmark_model::domain::{EventTime, MS_PER_MINUTE, Minute};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

@@ -2,7 +2,7 @@
 
 use crate::random::Random;
 use crate::service::{DAY, Harm, RATES, Rhythm, Service, TODAY};
-use crate::simulation::{Simulation, minutes_of};
+use crate::simulation::{Simulation, World, minutes_of};
 use crate::watch::describe;
 use hourmark_detect::Incident;
 use hourmark_model::domain::LabelName;
@@ -33,12 +33,13 @@ pub struct Healthy {
 
 impl Healthy {
     /// Evaluates one service for a day, and returns a line for each incident. Successive numbers have different traffic levels.
-    pub fn run(&self, number: usize, seed: u64, history_days: u32) -> Vec<String> {
+    pub fn run(&self, number: usize, world: World) -> Vec<String> {
+        let World { seed, history_days, .. } = world;
         let mut random = Random::named(&format!("{seed} {} {number}", self.name));
         let mut service = Service::draw(RATES[number % RATES.len()], &mut random);
         let days: Vec<f64> = (0..=history_days).rev().map(|days| f64::from(TODAY - days * DAY)).collect();
         (self.shape)(&mut service, &days, &mut random);
-        let mut simulation = Simulation::new(service, random);
+        let mut simulation = Simulation::new(service, world, random);
         simulation.fill(TODAY - history_days * DAY..TODAY);
         simulation.evaluate(TODAY..TODAY + DAY);
 

@@ -10,6 +10,7 @@
 
 mod faults;
 mod healthy;
+mod irregularity;
 mod memory;
 mod random;
 mod replay;
@@ -23,7 +24,8 @@ use clap::Parser;
 use clap::builder::PossibleValuesParser;
 use faults::FAULTS;
 use healthy::HEALTHY;
-use service::RATES;
+use service::{Harm, RATES};
+use simulation::World;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::{io, thread};
@@ -47,6 +49,15 @@ struct Flags {
     /// The days of history before the evaluated day.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(0..=30))]
     history_days: u32,
+    /// Gives all services the bursts, dips and drift of real traffic.
+    #[arg(long)]
+    bursty: bool,
+    /// Fails unless this percentage of the sudden incidents is found within 15 minutes.
+    #[arg(long)]
+    found_min: Option<f64>,
+    /// Fails if there are more false incidents in 100 service-days.
+    #[arg(long)]
+    false_max: Option<f64>,
     /// Prints a line for each mistake.
     #[arg(long)]
     verbose: bool,
@@ -56,6 +67,10 @@ struct Flags {
 }
 
 impl Flags {
+    fn world(&self) -> World {
+        World { seed: self.seed, history_days: self.history_days, is_bursty: self.bursty }
+    }
+
     fn selects(&self, name: &str) -> bool {
         self.kind.is_empty() || self.kind.iter().any(|kind| kind == name)
     }
@@ -67,16 +82,21 @@ fn main() -> io::Result<()> {
         return replay::replay(io::stdin().lock(), flags.seed);
     }
     println!("seed {}, {} days of history\n", flags.seed, flags.history_days);
-    run_trials(&flags);
-    run_healthy(&flags);
-    Ok(())
+    let found = run_trials(&flags);
+    let false_rate = run_healthy(&flags);
+    // A figure that was not measured is NaN, which meets no goal.
+    if flags.found_min.is_none_or(|min| found >= min) && flags.false_max.is_none_or(|max| false_rate <= max) {
+        return Ok(());
+    }
+    Err(io::Error::other(format!("missed a goal: found {found:.1}%, and {false_rate:.1} false incidents in 100 days")))
 }
 
 fn kinds() -> PossibleValuesParser {
     PossibleValuesParser::new(FAULTS.iter().map(|fault| fault.name).chain(HEALTHY.iter().map(|kind| kind.name)))
 }
 
-fn run_trials(flags: &Flags) {
+/// Returns the percentage of the sudden incidents that were found within 15 minutes.
+fn run_trials(flags: &Flags) -> f64 {
     let mut trials = Vec::new();
     for fault in FAULTS.iter().filter(|fault| flags.selects(fault.name)) {
         for &size in fault.sizes {
@@ -85,25 +105,30 @@ fn run_trials(flags: &Flags) {
             }
         }
     }
-    let scores = in_parallel(&trials, |trial| trial.run(flags.seed, flags.history_days));
+    let scores = in_parallel(&trials, |trial| trial.run(flags.world()));
     if flags.verbose {
         scores.iter().flat_map(|score| &score.mistakes).for_each(|line| println!("{line}"));
     }
     if !scores.is_empty() {
         report::print_trials(&scores);
     }
+    let sudden = scores.iter().filter(|score| score.trial.fault.harm != Harm::Drift);
+    let found = sudden.clone().filter(|score| score.found.is_some_and(|found| found.delay_minutes <= 15.0));
+    100.0 * found.count() as f64 / sudden.count() as f64
 }
 
-fn run_healthy(flags: &Flags) {
+/// Returns the false incidents in 100 service-days.
+fn run_healthy(flags: &Flags) -> f64 {
     let kinds = HEALTHY.iter().filter(|kind| flags.selects(kind.name));
     let services: Vec<_> = kinds.flat_map(|kind| (0..flags.healthy).map(move |number| (kind, number))).collect();
-    let days = in_parallel(&services, |(kind, number)| (kind.name, kind.run(*number, flags.seed, flags.history_days)));
+    let days = in_parallel(&services, |(kind, number)| (kind.name, kind.run(*number, flags.world())));
     if flags.verbose {
         days.iter().flat_map(|(_, incidents)| incidents).for_each(|line| println!("{line}"));
     }
     if !days.is_empty() {
         report::print_healthy(&days);
     }
+    100.0 * days.iter().flat_map(|(_, incidents)| incidents).count() as f64 / days.len() as f64
 }
 
 /// Runs one job at a time on each core, and returns the results in the order of the jobs.

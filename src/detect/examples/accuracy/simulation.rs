@@ -1,5 +1,6 @@
 //! Generates the requests of a service minute by minute, and shows them to the detector as they happen.
 
+use crate::irregularity::Irregularity;
 use crate::random::{Noise, Random};
 use crate::service::{Effect, Endpoint, Harm, Pod, Service, pod_at};
 use crate::watch::Watch;
@@ -18,8 +19,20 @@ pub struct Simulation {
     random: Random,
     /// Each has a fast part, and a slow part that makes days differ.
     noise: Factors<[Noise; 2]>,
+    irregularity: Option<Irregularity>,
     /// A buffer for the events of each group.
     batches: Vec<Vec<(Outcome, ResponseTime)>>,
+}
+
+/// What all simulations of a run share.
+#[derive(Clone, Copy)]
+pub struct World {
+    /// Selects the services and their traffic.
+    pub seed: u64,
+    /// The days of history before the evaluated day.
+    pub history_days: u32,
+    /// Whether services have an [`Irregularity`].
+    pub is_bursty: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -40,7 +53,7 @@ struct Request {
 
 impl Simulation {
     /// Starts without events.
-    pub fn new(service: Service, mut random: Random) -> Simulation {
+    pub fn new(service: Service, world: World, mut random: Random) -> Simulation {
         let mut draw = |low: f64, high: f64| {
             [Noise::new(random.between(low, high), random.magnitude(3.0, 20.0)), Noise::new(low, 600.0)]
         };
@@ -52,7 +65,16 @@ impl Simulation {
         };
         let app = AppId::new("service").expect("the name is short ASCII");
         let batches = vec![Vec::new(); service.groups.len()];
-        Simulation { service, watch: Watch::start(), affected: Vec::new(), app, random, noise, batches }
+        Simulation {
+            service,
+            watch: Watch::start(),
+            affected: Vec::new(),
+            app,
+            random,
+            noise,
+            irregularity: world.is_bursty.then(Irregularity::new),
+            batches,
+        }
     }
 
     /// Generates history, without rounds.
@@ -76,15 +98,19 @@ impl Simulation {
 
     /// Returns the requests of a minute, sorted by status.
     fn requests(&mut self, minute: f64) -> Vec<Request> {
-        let Simulation { service, random, noise, affected, .. } = self;
+        let Simulation { service, random, noise, irregularity, affected, .. } = self;
         let load = service.rhythm.at(minute);
         let mut step = |parts: &mut [Noise; 2]| parts[0].at(minute, random) * parts[1].at(minute, random);
-        let shared = Factors {
+        let mut shared = Factors {
             rate: step(&mut noise.rate) * service.peak_rate,
             latency: step(&mut noise.latency) * (0.8 + 0.3 * load),
             errors: step(&mut noise.errors),
             rejections: step(&mut noise.rejections),
         };
+        if let Some(irregularity) = irregularity {
+            shared.rate *= irregularity.traffic(minute, shared.rate * load, random);
+            shared.latency *= irregularity.latency(minute, random);
+        }
         let overlaps = |span: &Range<f64>| span.start < minute + 1.0 && minute < span.end;
         let effects: Vec<&Effect> = service.effects.iter().filter(|effect| overlaps(&effect.during)).collect();
         // All of the minute gets the higher rate, and `Request::apply` drops the surplus outside of the effect.

@@ -3,7 +3,7 @@
 use crate::faults::{Fault, Place};
 use crate::random::Random;
 use crate::service::{DAY, Harm, Service, TODAY, pod_at};
-use crate::simulation::{Simulation, event_time, minutes_of};
+use crate::simulation::{Simulation, World, event_time, minutes_of};
 use crate::watch::describe;
 use hourmark_detect::Incident;
 
@@ -76,14 +76,15 @@ pub enum Closing {
 
 impl Trial {
     /// Simulates and scores it.
-    pub fn run(self, seed: u64, history_days: u32) -> Score {
+    pub fn run(self, world: World) -> Score {
+        let World { seed, history_days, .. } = world;
         let name = format!("{} {} at {}/min #{}", self.fault.name, self.size, self.rate, self.number);
         let mut random = Random::named(&format!("{seed} {name}"));
         let start = f64::from(TODAY) + random.between(0.0, f64::from(DAY));
         let minutes = if self.fault.harm == Harm::Drift { 360.0 } else { random.magnitude(20.0, 90.0) };
         let end = start + minutes;
         let (service, target) = self.fault.stage(self.size, self.rate, start..end, &mut random);
-        let mut simulation = Simulation::new(service, random);
+        let mut simulation = Simulation::new(service, world, random);
         self.simulate(&mut simulation, start as u32, end as u32, history_days);
 
         let Simulation { service, watch, affected, .. } = simulation;

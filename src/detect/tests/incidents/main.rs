@@ -2,6 +2,7 @@
 
 #![cfg(test)]
 
+mod bursts;
 #[path = "../../examples/accuracy/memory.rs"]
 mod memory;
 mod messages;

@@ -1,0 +1,306 @@
+//! The thresholds of all decisions about an app. After changing one, run `.ci/release accuracy`.
+//!
+//! Limits of work are beside the code that they limit, and the timing of the cluster's own outages is in `watch`.
+
+use hourmark_model::domain::MS_PER_MINUTE;
+
+// Evidence, which is a log-likelihood ratio (see `statistics`).
+
+/// The evidence that a change is no chance. Chance reaches it less than once in a million tests.
+pub const CERTAIN: f64 = 14.0;
+
+/// The evidence for a decision that pages nobody: a suspicion, a recovery or a new current value.
+pub const CLEAR: f64 = CERTAIN / 2.0;
+
+/// The evidence that the newest minutes are usual again.
+pub const OVER: f64 = 5.0;
+
+/// The evidence that a certain change is also larger than the tolerated one.
+pub const LIKELY: f64 = 3.0;
+
+/// A series may vary by this many of its own standard deviations.
+pub const DEVIATIONS: f64 = 5.0;
+
+/// Two measurements differ if they are this many standard errors apart. Chance does that in about 1 of 400 comparisons, so a table of
+/// many apps rarely has a false mark.
+pub const STANDARD_ERRORS: f64 = 3.0;
+
+/// A single client's retries can make fewer bad requests.
+pub const HITS_MIN: f64 = 5.0;
+
+/// A reference with fewer samples is ignored.
+pub const REFERENCE_SAMPLES_MIN: u64 = 20;
+
+/// Not having seen something does not prove that it never happens, so it counts as seen this often (Jeffreys' prior).
+pub const UNSEEN_HITS: f64 = 0.5;
+
+// Fractions that several rules share.
+
+/// Shares are compared within this and [`NEARLY_ALL`]. At 0 or 1, a single request would outweigh all others.
+pub const SHARE_MIN: f64 = 0.0001;
+
+/// Other minutes or days show a rise too if they have this part of it.
+pub const NOTICEABLE_PART: f64 = 1.0 / 3.0;
+
+/// An explanation accounts for a change if it covers this part of the change.
+pub const MOST: f64 = 0.5;
+
+/// What is beyond this share is negligible.
+pub const NEARLY_ALL: f64 = 0.99;
+
+// Time.
+
+/// How far back the start of a problem is searched.
+pub const HISTORY_MINUTES: u32 = 120;
+
+/// How much later than today a daily pattern may have begun. It may have ended twice as much earlier.
+pub const JITTER_MINUTES: u32 = 30;
+
+/// How long anything less than an outage must last. A restart or a cold cache is over sooner.
+pub const LASTING_MINUTES: u32 = 3;
+
+/// The whole minutes that the current numbers cover, and for which a series must be healthy to have recovered.
+pub const CURRENT_MINUTES: u32 = 5;
+
+/// The whole minutes that give the current traffic.
+pub const NEWEST_MINUTES: u32 = 2;
+
+/// A check needs the minutes of at least this long.
+pub const RECENT_MINUTES: u32 = 15;
+
+/// How long senders may hold events back, in ms.
+pub const DELAY_MS: u64 = 45_000;
+
+/// The start of a problem is an estimate, so a deploy or the silence of another app may seem this much later.
+pub const LATER_MINUTES: u32 = 2;
+
+// Burstiness.
+
+/// The longest blocks whose variance is learned. Longer ones are too few, and show mostly the daily rhythm.
+pub const DISPERSION_MINUTES_MAX: usize = 10;
+
+/// A change must outlast [`LASTING_MINUTES`] by this many of the usual dips or spikes of its series.
+pub const EPISODE_FACTOR: u32 = 2;
+
+/// Longer dips and spikes count as this long, so that any lasting problem is reported within a quarter of an hour.
+pub const EPISODE_MINUTES_MAX: u32 = 4;
+
+// Errors, rejections and slowdowns.
+
+/// A share may grow by this factor, and by the margin of its symptom.
+pub const SHARE_FACTOR: f64 = 2.5;
+pub const ERROR_MARGIN: f64 = 0.004;
+
+/// Clients cause rejections, and a scanner should not wake anyone.
+pub const REJECTION_MARGIN: f64 = 0.05;
+
+/// An error rate may swing by a factor in this range, but by at most so many times its square root: from 1% to 4.5%.
+pub const SWING_FACTOR_MIN: f64 = 3.0;
+pub const SWING_FACTOR_MAX: f64 = 8.0;
+pub const SWING_MAX: f64 = 0.35;
+
+/// Response times may grow by this factor, and by this many ms.
+pub const SLOWDOWN: f64 = 1.6;
+pub const SLOWDOWN_MS: f64 = 5.0;
+
+/// From a general slowdown to a slow tail: the fewer requests are slow, the slower they must be.
+pub const SLOW_STEPS: [SlowStep; 5] = [
+    SlowStep { q: 0.5, factor: 1.0, medians: 1.0, share: 0.5 },
+    SlowStep { q: 0.9, factor: 1.0, medians: 1.3, share: 0.1 },
+    SlowStep { q: 0.99, factor: 1.0, medians: 2.0, share: 0.01 },
+    SlowStep { q: 0.99, factor: 2.0, medians: 4.0, share: 0.004 },
+    SlowStep { q: 0.99, factor: 5.0, medians: 8.0, share: 0.002 },
+];
+
+/// A `share` of the requests may exceed both `factor` times the usual quantile `q` and so many usual `medians`, each multiplied by
+/// the tolerated slowdown.
+pub struct SlowStep {
+    pub q: f64,
+    pub factor: f64,
+    pub medians: f64,
+    pub share: f64,
+}
+
+/// A route or a label gets this many times the tolerance. An app has many of them, and each varies more than their sum.
+pub const PART_FACTOR: f64 = 2.0;
+
+/// The same for errors, whose tolerance already grows when there are few requests.
+pub const PART_ERROR_FACTOR: f64 = 1.3;
+
+/// The screening suspects the labels of an app whose bad requests have grown by this factor, and a route whose traffic is within this
+/// factor of [`ROUTE_FRACTION`].
+pub const FAINT_FACTOR: f64 = 2.0;
+
+/// The longest window that is tested.
+pub const WINDOW_MINUTES_MAX: u32 = 30;
+
+/// A rise is over if the series has had no events for this long.
+pub const IDLE_MINUTES: u32 = 15;
+
+/// At most so many minutes of a rise are looked for on earlier days.
+pub const PATTERN_MINUTES: usize = 10;
+
+// Errors that are too many for any app.
+
+/// An app that fails this share of its requests has an outage, whatever is usual for it.
+pub const OUTAGE_SHARE: f64 = 0.5;
+
+/// How long an outage must last.
+pub const OUTAGE_MINUTES: f64 = 0.75;
+
+/// The first minute of an outage is partly healthy, and would understate it. Unless nearly all requests of that minute have failed, the
+/// check waits for a part of the second minute.
+pub const PARTIAL_OUTAGE_MINUTES: f64 = 1.25;
+pub const TOTAL_OUTAGE_SHARE: f64 = 0.95;
+
+/// The usual and the tolerated error rate that an outage must exceed beyond chance.
+pub const OUTAGE_SHARES: [f64; 2] = [0.1, 0.3];
+
+/// The same for an app without earlier days.
+pub const FIRST_DAY_SHARES: [f64; 2] = [0.01, 0.05];
+
+/// These rates count as measured on this many samples, so that they add almost no uncertainty.
+pub const ASSUMED_SAMPLES: f64 = 10_000.0;
+
+// Missing traffic.
+
+/// Traffic may fall to this fraction.
+pub const TOLERATED_FRACTION: f64 = 0.7;
+
+/// The traffic of one route may fall to this fraction, because the mix of routes changes for many reasons.
+pub const ROUTE_FRACTION: f64 = 0.25;
+
+/// The minutes before a gap that give the expected rate. A series must have been active for as long: a short load test is not.
+pub const BEFORE_MINUTES: u32 = 30;
+
+/// The shortest silence. It leaves room for a sender that flushes once a minute.
+pub const SILENT_MINUTES: f64 = 1.4;
+
+/// The evidence for a gap, which for a silence is the number of missing samples. It is more than [`CERTAIN`], because the rate and its
+/// dispersion are estimates.
+pub const GAP_CERTAIN: f64 = 18.0;
+
+/// A silence that lacks this many samples is reported without waiting for the end of a usual dip.
+pub const BUSY_SILENCE_SAMPLES: f64 = 200.0;
+
+/// Earlier pauses excuse a silence of at most this many times their sum, because an outage often begins with a few short ones.
+pub const PAUSED_FACTOR_MAX: f64 = 3.0;
+
+/// A day off has less than this fraction of today's traffic.
+pub const DAY_OFF_FRACTION: f64 = 0.05;
+
+/// How much earlier or later than today a daily gap may have begun.
+pub const SHIFT_MINUTES: u32 = 25;
+
+/// An earlier day was as quiet as today if it had at most this many times today's traffic.
+pub const ALIKE_RATE_FACTOR: f64 = 1.1;
+
+/// An earlier day fell as far as today if it fell to this power of today's fraction, such as to 62% instead of 50%.
+pub const ALIKE_DROP_EXPONENT: f64 = 0.7;
+
+/// Hourly counts vary too much to show a shorter pause.
+pub const PAUSE_MINUTES_MIN: f64 = 5.0;
+
+/// A pause may last this many times as long as on earlier days.
+pub const PAUSE_FACTOR_MAX: f64 = 1.5;
+
+/// A rolling deploy serves the old and the new route together for up to this long.
+pub const ROLLOUT_MINUTES: u32 = 15;
+
+// The silence of most apps.
+
+/// Fewer silent apps are better named in a page each.
+pub const SILENT_APPS_MIN: usize = 3;
+
+/// An app was steady if it had events in most of so many minutes.
+pub const STEADY_MINUTES: u32 = 5;
+
+/// The shortest time in which an app must have had no events to count as stopped.
+pub const STOPPED_MS_MIN: u64 = 20_000;
+
+/// Until a silence is this old, the other apps may only seem to have stopped, because their senders hold events back.
+pub const COMMON_SILENCE_MINUTES: f64 = 2.5;
+
+/// For so long after a notice has closed, the incidents of apps that have returned can still recover without being announced.
+pub const RECOVERY_MS: u64 = 10 * MS_PER_MINUTE;
+
+// Causes.
+
+/// A group must have this part of the affected requests, unless the rest has not changed.
+pub const EXPLAINED_MIN: f64 = 0.8;
+
+/// A group must be affected this many times as much as the rest.
+pub const CONTRAST_MIN: f64 = 4.0;
+
+/// The usual share of a group is drawn towards that of the app with the weight of so many bad requests.
+pub const PRIOR_HITS: f64 = 3.0;
+
+/// Fewer bad requests outside a group do not show that the rest of the app is affected.
+pub const STRAY_HITS: f64 = 2.0;
+
+/// If all groups are slow, another limit of response times must give this many times the evidence to be used instead.
+pub const CLEARER_FACTOR: f64 = 2.0;
+
+/// A canary is also one instance. The version says more, so its evidence counts for this fraction more.
+pub const VERSION_BONUS: f64 = 0.1;
+
+/// A deploy is mentioned if the problem began at most so many minutes after it.
+pub const MENTIONED_MINUTES: u32 = 30;
+
+/// A version that has replaced all others can only be blamed by its time: the problem must begin within so many minutes.
+pub const BLAMED_MINUTES: u32 = 5;
+
+// Deploys.
+
+/// A majority or an absence is judged by this many received events, which give a share within about 10 percentage points.
+pub const DEPLOY_SAMPLES_ENOUGH: u64 = 100;
+
+/// In a quiet app, this many received events take the lead from a version that has stopped.
+pub const DEPLOY_SAMPLES_MIN: u64 = 3;
+
+/// The share that takes the lead. The margin keeps an even split from counting.
+pub const LEAD_SHARE: f64 = 0.55;
+
+/// The share that takes the lead again. It is higher, so that two versions that run side by side do not alternate.
+pub const RETURN_SHARE: f64 = 0.75;
+
+/// A share that changes by more than this between two hours may hide a lead of a few minutes.
+pub const SHARE_CHANGE_MIN: f64 = 0.05;
+
+// Objectives. The windows and rates of the SRE workbook are in `burn`.
+
+/// A low objective cannot reach these rates: at 80%, the highest rate is 5. So a rule is also met if this part of the requests that
+/// should be good is bad.
+pub const MISSED_PART_MAX: f64 = 0.75;
+
+/// A slow burn ends below this rate. The margin keeps a rate near 1 from opening and closing it repeatedly.
+pub const SLOW_END_RATE: f64 = 0.8;
+
+/// A fast burn ends below this part of the rate at which it began, so that it does not flap.
+pub const FAST_END_PART: f64 = 0.5;
+
+// Open incidents.
+
+/// For so long after it opened, an incident without a cause is examined again, because the evidence grows.
+pub const YOUNG_MS: u64 = 15 * 60_000;
+
+/// A problem is much worse if it has this many times the affected requests.
+pub const ESCALATION_FACTOR: f64 = 4.0;
+
+/// A much worse problem is an incident of its own if it begins so many minutes after the open one.
+pub const SEPARATE_MINUTES: u32 = 15;
+
+/// With fewer samples, a reading can be the worst one by chance.
+pub const READING_SAMPLES_MIN: u64 = 10;
+
+/// A reading is news if it differs from another one by this factor.
+pub const NEWS_FACTOR: f64 = 1.2;
+
+/// How many minutes are read. A series without events in them has no bad requests left to check.
+pub const FOLLOWED_MINUTES: u32 = 60;
+
+/// Traffic that has been missing for so long is gone permanently, and the days to compare it with have expired.
+pub const MISSING_DAYS_MAX: u32 = 7;
+
+/// Returned traffic must exceed its limit by this many standard deviations of a Poisson count.
+pub const RETURN_DEVIATIONS: f64 = 2.0;
