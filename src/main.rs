@@ -5,7 +5,8 @@ use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use hourmark_auth::KEY_PREFIX;
 use hourmark_cli::commands::{
     apps, audit, backup, bad_records, certs, compare, completions, dev, erase, export, incidents, join_token, key,
-    labels, link, man, nodes, notify, query, restore, settings, slo, source, start, status, template, top, verify,
+    labels, link, man, nodes, notify, otlp, query, restore, settings, slo, source, start, status, template, top,
+    verify,
 };
 use hourmark_cli::help::group_commands;
 use hourmark_server::dashboard::report_page;
@@ -77,6 +78,7 @@ enum Command {
     Erase(erase::Arguments),
     Settings(settings::Arguments),
     Template(template::Arguments),
+    Otlp(otlp::Arguments),
     BadRecords(bad_records::Arguments),
     Backup(backup::Arguments),
     Restore(restore::Arguments),
@@ -142,6 +144,7 @@ fn main() -> ExitCode {
         Command::Erase(arguments) => erase::run(&arguments),
         Command::Settings(arguments) => settings::run(&arguments),
         Command::Template(arguments) => template::run(&arguments),
+        Command::Otlp(arguments) => otlp::run(&arguments),
         Command::BadRecords(arguments) => bad_records::run(&arguments),
         Command::Backup(arguments) => backup::run(&arguments),
         Command::Restore(arguments) => restore::run(&arguments),

@@ -70,6 +70,14 @@ def failing_receivers_are_listed(page, url):
     expect(table(page, "Failing receivers").get_by_role("row", name="on-call")).to_contain_text("status 500")
 
 
+def services_that_send_only_metrics_are_named(page, url):
+    page.route("**/v1/otlp/metrics-only", lambda route: route.fulfill(json={"apps": ["<b>mail</b>"]}))
+    for view in (RANGE, "range=1h"):
+        page.goto(f"{url}/#{view}")
+        page.reload()
+        expect(page.get_by_text("“<b>mail</b>” has sent metrics")).to_be_visible()
+
+
 def unchecked_apps_are_named(page, url):
     warning = {"detail": "app <b>import</b> cannot be checked"}
     attention = {"at": iso(END), "app_count": 3, "flagged_count": 0, "apps": [], "unchecked": warning}
@@ -100,6 +108,7 @@ TESTS = [
     an_app_has_its_objectives_and_links,
     the_search_finds_routes,
     failing_receivers_are_listed,
+    services_that_send_only_metrics_are_named,
     unchecked_apps_are_named,
     pages_work_without_the_routes_for_incidents,
 ]

@@ -21,6 +21,7 @@ mod labels;
 mod logs;
 mod manual;
 mod operation;
+mod otlp;
 mod query_commands;
 mod requests;
 mod route_names;

@@ -9,6 +9,7 @@ mod bad_records;
 mod command_error;
 mod erasures;
 mod incidents;
+mod otlp;
 mod records;
 mod settings;
 mod sources;
@@ -30,6 +31,7 @@ pub use incidents::{
     NewMute, NewReceiver, NotificationHealth, ObjectiveDefinition, ObjectiveList, ObjectiveStatus, ReceiverKind,
     ReceiverList, ReceiverStatus, ReceiverTest,
 };
+pub use otlp::{MetricsOnlyResponse, OtlpChange, OtlpResponse, SpanPatterns};
 pub use records::{ProducerRecords, SourcePreview, SourceRecords};
 pub use settings::{AllSettings, AllSettingsUpdate, ChangeableSettings, OFF, Settings, SettingsChange, SettingsUpdate};
 pub use sources::{

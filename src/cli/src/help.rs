@@ -8,7 +8,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ("Run", &["dev", "start"]),
     ("Send and query", &["report", "send", "source", "top", "query", "compare", "apps", "labels", "export"]),
     ("Incidents", &["incidents", "notify", "slo", "link"]),
-    ("Manage data", &["erase", "settings", "template", "bad-records", "backup", "restore"]),
+    ("Manage data", &["erase", "settings", "template", "otlp", "bad-records", "backup", "restore"]),
     ("Manage the cluster", &["status", "verify", "drain", "remove"]),
     ("Security", &["key", "certs", "join-token", "audit"]),
     ("Tools", &["bench", "simulate", "completions", "man"]),

@@ -318,13 +318,12 @@ impl Eraser for Commands {
             let window = window.unwrap_or(current.settings.window);
             let minutes = minutes.applied_to(current.settings.minutes);
             let labels = labels.applied_to(current.settings.labels);
-            let templates = current.settings.templates.clone();
             let settings = current_settings::encode(&Settings {
                 retention: retention.clone(),
                 window,
                 minutes,
-                templates,
                 labels,
+                ..Settings::clone(&current.settings)
             });
             let changed = self.cluster.change_settings(base.unwrap_or(revision), settings, deadline).await;
             match changed.map_err(not_appended)? {

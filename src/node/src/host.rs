@@ -2,6 +2,7 @@
 
 use super::brokers;
 use super::checks::{self, Checks};
+use super::metric_senders::{self, MetricSenders};
 use super::outcomes;
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -38,6 +39,7 @@ pub struct ProductHost {
     sources: OnceLock<Arc<Supervisor>>,
     backups: OnceLock<Replicas>,
     checks: OnceLock<Checks>,
+    pub metric_senders: MetricSenders,
 }
 
 impl ProductHost {
@@ -64,6 +66,7 @@ impl ProductHost {
             sources: OnceLock::new(),
             backups: OnceLock::new(),
             checks: OnceLock::new(),
+            metric_senders: MetricSenders::default(),
         }
     }
 
@@ -159,6 +162,9 @@ impl Host for ProductHost {
         if hourmark_recovery::is_request(&request) {
             let Some(replicas) = self.backups.get() else { return Bytes::new() };
             return replicas.serve(partition, &request).await;
+        }
+        if metric_senders::is_request(&request) {
+            return self.metric_senders.serve();
         }
         if checks::is_request(&request) {
             let Some(checks) = self.checks.get() else { return Bytes::new() };

@@ -19,13 +19,16 @@ mod host;
 mod housekeeping;
 mod incidents;
 mod kafka;
+mod metric_senders;
 mod notice;
+mod otlp;
 mod outcomes;
 mod partition;
 #[cfg(feature = "planted-bugs")]
 mod planted;
 mod reads;
 mod repair;
+mod setting_changes;
 mod templates;
 
 pub use certificates::ReadFile;
@@ -49,7 +52,7 @@ use host::ProductHost;
 use hourmark_aggregate::Aggregation;
 use hourmark_auth::KnownApps;
 use hourmark_backup::cluster::Source;
-use hourmark_config::{Config, NodeConfig, OtlpConfig};
+use hourmark_config::{Config, NodeConfig};
 use hourmark_incidents::Incidents;
 use hourmark_ingest::Intake;
 use hourmark_kafka::consumer::Writer;
@@ -61,7 +64,6 @@ use hourmark_server::access::KeyGate;
 use hourmark_server::admin::{Eraser, Starting};
 use hourmark_server::http;
 use hourmark_server::http::{BoundServer, Guard, Limits, Origins};
-use hourmark_server::ingest::otlp;
 use hourmark_settings::current_settings::CurrentSettings;
 use hourmark_settings::{ClusterSettings, feature_level};
 use hourmark_store::{Engine, Policy, Store};
@@ -241,41 +243,21 @@ impl Node {
         let aggregation = start_aggregation(config, environment, &cluster, &store, settings, &metrics).await?;
         housekeeping::start(environment, &cluster, &store, &aggregation);
         freshness::start(environment, &cluster, &store);
-        // Reads: other nodes query this node through the host, and clients through `query`.
-        let scanners = Arc::new(Workers::new(&environment.tasks, Resource::QueryCpu, &metrics.overload));
-        let stored: Arc<dyn hourmark_query::StoredReads> =
-            Arc::new(StoreReads { store: store.clone(), tasks: environment.tasks.clone(), scanners: scanners.clone() });
-        #[cfg(feature = "planted-bugs")]
-        let stored = planted::stored(stored);
-        let open = OpenReads { cluster: cluster.clone(), aggregation: aggregation.clone(), store: store.clone() };
-        let lateness = Duration::from_millis(settings.lateness_ms);
-        host.serve_with(PartitionReader::new(
-            stored.clone(),
-            Some(Arc::new(open)),
-            settings.sketch(),
-            lateness,
-            scanners,
-        ));
-        let query_settings = hourmark_query::Settings {
-            sketch: settings.sketch(),
-            lateness,
-            cache_bytes_max: config.cache_bytes,
-            memory_bytes_max: config.query_bytes(),
-            ..hourmark_query::Settings::default()
-        };
         let current = CurrentSettings::new(&cluster, environment);
-        let query = Query::new(
-            partitions(&cluster),
-            stored,
-            Arc::new(current.clone()),
-            &environment.tasks,
-            query_settings,
-            &metrics,
-        );
+        let open = OpenReads { cluster: cluster.clone(), aggregation: aggregation.clone(), store: store.clone() };
+        let query = start_reads(config, environment, &host, open, settings, &current, &metrics);
         let (incidents, query) = incidents::start(config, environment, &cluster, &http_address, query, &metrics);
         // Writes, the operators' routes, and the switch to the routes of a node that serves.
         let eraser = start_erasing(config, environment, &cluster, &store, incidents.clone(), &metrics, &kafka);
         let apps = KnownApps::start(environment, Arc::new(ClusterApps(query.clone())), config.apps_max);
+        let otlp = Arc::new(otlp::Otlp {
+            cluster: cluster.clone(),
+            settings: current.clone(),
+            rules: otlp::rules(&node_config.otlp).map_err(Error::Configuration)?,
+            senders: host.metric_senders.clone(),
+            apps: apps.clone(),
+            query: query.clone(),
+        });
         let append = append(ClusterAppend { cluster: cluster.clone(), settings: current.clone(), apps }, environment);
         let (ingest, overload) = (metrics.ingest.clone(), metrics.overload.clone());
         let intake = Intake::with_overload(environment, append.clone(), ingest_settings(config), ingest, overload);
@@ -285,7 +267,7 @@ impl Node {
             hourmark_sources::start(environment, &cluster, &store, writer, &metrics.board);
         host.serve_sources(supervisor);
         host.serve_backups(hourmark_recovery::Replicas::start(environment, &cluster, &store, &aggregation));
-        let otlp = otlp::endpoints(intake.clone(), otlp_rules(&node_config.otlp)?, metrics.otlp.clone());
+        let exports = hourmark_server::ingest::otlp::endpoints(intake.clone(), otlp.clone(), metrics.otlp.clone());
         let source = NodeSource {
             cluster: cluster.clone(),
             query: query.clone(),
@@ -301,7 +283,8 @@ impl Node {
         kafka.serve(&cluster, &host, &intake, &gate);
         server.switch(http::assemble([
             hourmark_server::ingest::endpoints(intake),
-            otlp,
+            exports,
+            hourmark_server::admin::otlp_endpoints(otlp),
             hourmark_server::kafka::endpoints(cluster.node_id().0, kafka.bad_records.clone()),
             hourmark_server::query::endpoints(query.clone()),
             hourmark_server::incidents::endpoints(incidents, query),
@@ -330,6 +313,37 @@ impl Node {
             tracing::warn!(%error, "cannot flush the store; the next start will recover the missing data from the log");
         }
     }
+}
+
+/// Starts to serve queries: those of other nodes through the host, and those of clients through the result.
+fn start_reads(
+    config: &Config,
+    environment: &Environment,
+    host: &ProductHost,
+    open: OpenReads,
+    settings: ClusterSettings,
+    current: &CurrentSettings,
+    metrics: &Metrics,
+) -> Query {
+    let partitions = partitions(&open.cluster);
+    let scanners = Arc::new(Workers::new(&environment.tasks, Resource::QueryCpu, &metrics.overload));
+    let stored: Arc<dyn hourmark_query::StoredReads> = Arc::new(StoreReads {
+        store: open.store.clone(),
+        tasks: environment.tasks.clone(),
+        scanners: scanners.clone(),
+    });
+    #[cfg(feature = "planted-bugs")]
+    let stored = planted::stored(stored);
+    let lateness = Duration::from_millis(settings.lateness_ms);
+    host.serve_with(PartitionReader::new(stored.clone(), Some(Arc::new(open)), settings.sketch(), lateness, scanners));
+    let query_settings = hourmark_query::Settings {
+        sketch: settings.sketch(),
+        lateness,
+        cache_bytes_max: config.cache_bytes,
+        memory_bytes_max: config.query_bytes(),
+        ..hourmark_query::Settings::default()
+    };
+    Query::new(partitions, stored, Arc::new(current.clone()), &environment.tasks, query_settings, metrics)
 }
 
 async fn start_http(
@@ -531,16 +545,6 @@ fn start_error(config: &Config, error: &cluster::Error) -> Error {
         cluster::Error::Left { .. } => Error::Removed(text),
         _ => Error::Failed(text),
     }
-}
-
-fn otlp_rules(config: &OtlpConfig) -> Result<otlp::Rules, Error> {
-    Ok(otlp::Rules {
-        error_statuses: config.error_statuses().map_err(Error::Configuration)?,
-        exclude: config.exclude.clone(),
-        labels: config.labels.clone(),
-        weights: config.weights.then_some(true),
-        ..otlp::Rules::default()
-    })
 }
 
 #[cfg(test)]

@@ -24,6 +24,13 @@ pub fn for_each_span(body: &[u8], rules: &Rules, detail: Detail, visit: &mut Vis
     Ok(())
 }
 
+/// Calls `visit` for each readable resource of an `ExportMetricsServiceRequest`.
+pub fn for_each_metrics_resource(body: &[u8], rules: &Rules, visit: &mut dyn FnMut(&Resource<'_>)) {
+    if let Some([all]) = str::from_utf8(body).ok().and_then(|text| checked_fields(text, ["resourceMetrics"])) {
+        elements(all, &mut |metrics| visit(&read_resource(fields(metrics, ["resource"])[0], rules)));
+    }
+}
+
 fn read_resource<'a>(object: &'a str, rules: &Rules) -> Resource<'a> {
     let mut builder = ResourceBuilder::new(rules);
     for_each_attribute(fields(object, ["attributes"])[0], &mut |key, value| builder.set(key.as_bytes(), value.text()));

@@ -12,6 +12,7 @@
 mod export;
 pub mod grpc;
 mod json;
+mod metrics;
 mod namespaces;
 mod protobuf;
 mod protocol;
@@ -25,6 +26,7 @@ mod traces;
 mod wire;
 
 pub use export::{Exported, export};
+pub use metrics::senders_of_metrics;
 pub use namespaces::Namespaces;
 pub use protocol::{Encoding, Malformed, Signal};
 pub use response::{Code, PartialSuccess, Status};

@@ -55,6 +55,14 @@ pub fn for_each_span(body: &[u8], rules: &Rules, detail: Detail, visit: &mut Vis
     Ok(())
 }
 
+/// Calls `visit` for each readable resource of an `ExportMetricsServiceRequest`, which has the same outer fields.
+pub fn for_each_metrics_resource(body: &[u8], rules: &Rules, visit: &mut dyn FnMut(&Resource<'_>)) {
+    let mut request = Fields(body);
+    while let Ok(Some(resource_metrics)) = request.find(REQUEST_RESOURCE_SPANS) {
+        read_resource(resource_metrics, rules, Detail::Requests).iter().for_each(&mut *visit);
+    }
+}
+
 fn read_resource<'a>(resource_spans: &'a [u8], rules: &Rules, detail: Detail) -> Result<Resource<'a>, Malformed> {
     let mut builder = ResourceBuilder::new(rules);
     let mut resources = Fields(resource_spans);

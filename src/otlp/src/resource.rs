@@ -2,7 +2,7 @@
 
 use crate::namespaces::Service;
 use crate::rules::{AppBuilder, Rules};
-use hourmark_model::domain::LabelName;
+use hourmark_model::domain::{LabelName, SamplingRate, app_in_environment};
 use hourmark_model::format::{LabelSet, LabelSets};
 use hourmark_readers::LabelField;
 use hourmark_readers::spans::{StandardLabels, bounded_label};
@@ -20,6 +20,7 @@ pub struct Resource<'a> {
     selected: SelectedLabels<'a>,
     /// The set of the spans that have no labels of their own.
     set: OnceCell<LabelSet>,
+    sampling_rate: OnceCell<Option<SamplingRate>>,
     /// Until [`Resource::take_service`] is called.
     namespace: Cell<Option<Cow<'a, str>>>,
 }
@@ -40,8 +41,28 @@ impl Resource<'_> {
     #[inline]
     pub fn take_service(&self) -> Option<Service> {
         let namespace = self.namespace.take()?.into_owned();
-        let environment = self.standard.pairs().find(|(name, _)| *name == LabelName::ENVIRONMENT).unwrap_or_default().1;
+        let environment = self.environment(&[]).unwrap_or_default();
         Some(Service { app: self.app.clone(), environment: environment.to_owned(), namespace })
+    }
+
+    /// Returns the name under which its events are stored.
+    pub fn stored_app(&self, rules: &Rules) -> String {
+        let environment = self.environment(&rules.labels).filter(|_| rules.splits_environments);
+        app_in_environment(&self.app, environment, &mut String::new()).unwrap_or(&self.app).to_owned()
+    }
+
+    /// Returns the rate that the cluster declares for it. All calls must pass the same `rules`.
+    #[inline]
+    pub fn sampling_rate(&self, rules: &Rules) -> Option<SamplingRate> {
+        if rules.cluster.sampling_rates.is_empty() {
+            return None;
+        }
+        *self.sampling_rate.get_or_init(|| rules.cluster.sampling_rate(&self.stored_app(rules)))
+    }
+
+    fn environment<'s>(&'s self, fields: &'s [LabelField]) -> Option<&'s str> {
+        let mut pairs = self.selected.pairs(fields).chain(self.standard.pairs());
+        pairs.find(|(name, _)| *name == LabelName::ENVIRONMENT).map(|(_, value)| value)
     }
 
     /// Returns the labels of one of its spans. All calls must pass the same `sets`.

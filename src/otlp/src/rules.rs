@@ -1,11 +1,12 @@
 //! What users can configure: the name of a span's app, its labels, the routes to leave out, further failures, and whether spans have weights.
 
-use hourmark_model::domain::{APP_ID_BYTES_MAX, AppId};
+use hourmark_model::domain::{APP_ID_BYTES_MAX, AppId, OtlpSettings};
 use hourmark_readers::spans::UNKNOWN_SERVICE;
 use hourmark_readers::{ErrorStatuses, LabelField, RoutePattern};
 use std::borrow::Cow;
 use std::fmt;
 use std::str::FromStr;
+use std::sync::Arc;
 
 const SERVICE_NAME: &str = "service.name";
 
@@ -28,6 +29,10 @@ pub struct Rules {
     pub error_statuses: ErrorStatuses,
     /// The attributes of spans or resources that become labels. They take precedence over the standard ones.
     pub labels: Vec<LabelField>,
+    /// The cluster's exclusions and sampling rates.
+    pub cluster: Arc<OtlpSettings>,
+    /// Whether the cluster names apps `ENVIRONMENT/APP`. Its sampling rates apply to that name.
+    pub splits_environments: bool,
 }
 
 /// A text in which each `{key}` stands for an attribute of the span's resource, such as `{service.namespace}/{service.name}`.

@@ -7,8 +7,8 @@ use crate::response::UNWEIGHTED;
 use crate::rules::Rules;
 use crate::span::{Detail, Span};
 use crate::{json, protobuf};
-use hourmark_model::domain::{Details, Event, EventTime, NS_PER_MS, Outcome, ResponseTime};
-use hourmark_readers::spans::{Nesting, SWITCHING_PROTOCOLS, is_excluded_as, is_queue_poll};
+use hourmark_model::domain::{Details, Event, EventTime, NS_PER_MS, Outcome, ResponseTime, RouteTemplates, Weight};
+use hourmark_readers::spans::{Nesting, SWITCHING_PROTOCOLS, is_excluded_as, is_excluded_by, is_queue_poll};
 use hourmark_readers::{Field, Reason, Sink, sampling};
 use std::collections::BTreeSet;
 
@@ -105,16 +105,23 @@ impl Mapper<'_> {
         };
         if request.status == Some(SWITCHING_PROTOCOLS)
             || is_excluded_as(route_kind, &self.rules.exclude, request.method, route, &mut self.route_name)
+            || is_excluded_by(&self.rules.cluster, &span.attributes, || {
+                RouteTemplates::default().write_name(route_kind, request.method, route, &mut self.route_name);
+                &self.route_name
+            })
         {
             return Ok(Mapped::Ignored);
         }
         let response_time = duration(span)?;
         let time = EventTime(span.start_ns / NS_PER_MS);
         let sampled = sampling::weight(span.trace_state, span.span_number, time, response_time);
-        if sampled.is_some() && self.rules.weights.is_none() {
+        let declared = resource
+            .sampling_rate(self.rules)
+            .map(|rate| Weight::rounded(1.0 / rate.fraction(), span.span_number, time, response_time));
+        if sampled.is_some() && declared.is_none() && self.rules.weights.is_none() {
             sink.warn(UNWEIGHTED, "if your own sampler sets the rate in tracestate, send the header Hourmark-Weights: true, and otherwise false");
         }
-        let weight = sampled.filter(|_| self.rules.weights == Some(true)).unwrap_or_default();
+        let weight = sampled.filter(|_| self.rules.weights == Some(true)).or(declared).unwrap_or_default();
         let outcome =
             self.rules.error_statuses.apply(request.status, Outcome::new(request.status, Some(request.has_failed)));
         let details = Details { method: request.method, route, outcome, weight };

@@ -97,9 +97,14 @@ impl RoutePattern {
 
     /// Like [`RoutePattern::matches`] for a result of [`Route::write_name`].
     pub(crate) fn matches_name(&self, name: &str) -> bool {
-        let text = if after_method(&self.0).is_some() { name } else { after_method(name).unwrap_or(name) };
-        !name.is_empty() && matches_wildcards(&self.0, text)
+        matches_route(&self.0, name)
     }
+}
+
+/// Like [`RoutePattern::matches_name`] for the text of a pattern.
+pub(crate) fn matches_route(pattern: &str, name: &str) -> bool {
+    let text = if after_method(pattern).is_some() { name } else { after_method(name).unwrap_or(name) };
+    !name.is_empty() && matches_wildcards(pattern, text)
 }
 
 /// A condition on one field of a record: `FIELD=VALUE` or `FIELD!=VALUE`. In the value, `*` matches any text, and `|` separates choices.
@@ -149,11 +154,15 @@ impl fmt::Display for FieldFilter {
 }
 
 fn matches_wildcards(pattern: &str, text: &str) -> bool {
+    let Some((start, last)) = pattern.rsplit_once('*') else { return pattern == text };
+    after_wildcards(start, text).is_some_and(|rest| rest.ends_with(last))
+}
+
+/// Returns what follows the shortest start of a text that matches a pattern.
+pub(crate) fn after_wildcards<'t>(pattern: &str, text: &'t str) -> Option<&'t str> {
     let mut parts = pattern.split('*');
-    let Some(rest) = text.strip_prefix(parts.next().unwrap_or_default()) else { return false };
-    let Some(last) = parts.next_back() else { return rest.is_empty() };
-    let rest = parts.try_fold(rest, |rest, part| Some(rest.split_once(part)?.1));
-    rest.is_some_and(|rest| rest.ends_with(last))
+    let rest = text.strip_prefix(parts.next()?)?;
+    parts.try_fold(rest, |rest, part| Some(rest.split_once(part)?.1))
 }
 
 /// The text after a method in upper case and a space.

@@ -10,9 +10,11 @@ pub use crate::json::scalar;
 pub use crate::json_members::{elements, entries};
 
 use crate::left_out::LeftOut;
-use crate::options::RoutePattern;
+use crate::options::{RoutePattern, after_wildcards, matches_route};
 use crate::outcome::{Status, Statuses, grpc_has_failed, grpc_number_has_failed, span_has_failed};
-use hourmark_model::domain::{LabelName, LabelValue, ROUTE_BYTES_MAX, RouteKind, RouteTemplates, UNMATCHED};
+use hourmark_model::domain::{
+    LabelName, LabelValue, OtlpSettings, ROUTE_BYTES_MAX, RouteKind, RouteTemplates, UNMATCHED,
+};
 use std::borrow::Cow;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
@@ -161,6 +163,17 @@ pub fn is_excluded_as(
     patterns.iter().any(|pattern| pattern.matches_name(name))
 }
 
+/// Returns whether a cluster's settings exclude a request. `name` returns the name of its route, and is called only if that is needed.
+pub fn is_excluded_by<'n>(
+    settings: &OtlpSettings,
+    attributes: &Attributes<'_>,
+    name: impl FnOnce() -> &'n str,
+) -> bool {
+    let has_route = |name: &str| settings.excluded_routes.iter().any(|pattern| matches_route(pattern, name));
+    settings.excluded_user_agents.iter().any(|pattern| after_wildcards(pattern, attributes.user_agent).is_some())
+        || (!settings.excluded_routes.is_empty() && has_route(name()))
+}
+
 /// What the attributes of one span say about its request.
 #[derive(Debug, Clone, Default)]
 pub struct Attributes<'a> {
@@ -173,6 +186,7 @@ pub struct Attributes<'a> {
     destination_template: &'a str,
     destination: &'a str,
     operation: &'a str,
+    user_agent: &'a str,
     status: Option<u64>,
     has_failed: bool,
 }
@@ -194,7 +208,7 @@ impl<'a> Attributes<'a> {
     /// Returns false for a key that the setters ignore, so that a reader need not decode its value.
     #[inline]
     pub fn may_read(key: &[u8]) -> bool {
-        matches!(key.first_chunk::<4>(), Some(b"http" | b"url." | b"rpc." | b"mess" | b"erro" | b"otel"))
+        matches!(key.first_chunk::<4>(), Some(b"http" | b"url." | b"rpc." | b"mess" | b"erro" | b"otel" | b"user"))
     }
 
     /// Reads an attribute that is a string or a boolean, or the text of a number.
@@ -204,6 +218,8 @@ impl<'a> Attributes<'a> {
             "http.route" => self.route = value,
             "url.path" | "http.target" | "http.path" => self.path = value,
             "url.full" | "http.url" => self.url = value,
+            // Envoy uses the last name.
+            "user_agent.original" | "http.user_agent" | "user_agent" => self.user_agent = value,
             "rpc.service" => self.rpc_service = value,
             "rpc.method" => self.rpc_method = value,
             "messaging.destination.template" => self.destination_template = value,

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use cluster::{Cluster, LOST_MAJORITY_ADVICE, PartitionId, Target};
 use hourmark_backup::cluster::ClusterError;
 use hourmark_model::format::codec::{self, Reader};
-use hourmark_model::format::{LEVEL_BACKUPS, LEVEL_NOTICES, RecordTotals, RestorePhase};
+use hourmark_model::format::{FEATURE_LEVEL, LEVEL_BACKUPS, RecordTotals, RestorePhase};
 use hourmark_server::admin::CommandError;
 use hourmark_settings::feature_level;
 use serde::de::DeserializeOwned;
@@ -61,7 +61,7 @@ pub fn check_level(cluster: &Cluster) -> Result<(), ClusterError> {
 
 /// Checks that all nodes understand the records and settings of any backup.
 pub fn check_restore_level(cluster: &Cluster) -> Result<(), ClusterError> {
-    feature_level::check(cluster, LEVEL_NOTICES).map_err(|error| match error {
+    feature_level::check(cluster, FEATURE_LEVEL).map_err(|error| match error {
         CommandError::Unavailable(reason) => ClusterError::Unavailable(reason),
         error => ClusterError::Rejected(error.to_string()),
     })

@@ -1,19 +1,18 @@
 //! The cluster's changeable settings: a sealed layout (CRC32C) in postcard. Version 1 is a [`Retention`], and stands for windows of an
 //! hour. Version 2, from feature level 3 on, has a [`Window`] behind it. Version 3, from feature level 5 on, adds a [`MinuteRetention`];
 //! the earlier versions stand for its default. Version 4, from feature level 8 on, adds [`RouteTemplates`]. Version 5, from feature
-//! level 9 on, adds [`LabelSettings`].
+//! level 9 on, adds [`LabelSettings`]. Version 6, from feature level 12 on, adds [`OtlpSettings`].
 
 use bytes::Bytes;
 use cluster::Cluster;
 use cluster::environment::{Environment, lock};
 use hourmark_model::domain::{
-    EventTime, Expiry, Hour, LabelSettings, MinuteRetention, Retention, RouteTemplates, Window,
+    EventTime, Expiry, Hour, LabelSettings, MinuteRetention, OtlpSettings, Retention, RouteTemplates, Window,
 };
 use hourmark_model::format;
 use hourmark_model::format::{LEVEL_BREAKDOWNS, LEVEL_LABELS, LEVEL_SCANS, codec};
 use hourmark_model::segment::LEVEL_SEGMENTS;
 use hourmark_query::Conditions;
-use serde::{Deserialize, Serialize};
 use std::sync::{Arc, Mutex};
 
 const LAYOUT: &str = "settings";
@@ -21,7 +20,8 @@ const VERSION_OF_HOURS: u8 = 1;
 const VERSION_WITH_WINDOW: u8 = 2;
 const VERSION_WITH_MINUTES: u8 = 3;
 const VERSION_WITH_TEMPLATES: u8 = 4;
-const VERSION: u8 = 5;
+const VERSION_WITH_LABELS: u8 = 5;
+const VERSION: u8 = 6;
 
 /// The settings of one revision.
 #[derive(Clone, Default)]
@@ -33,7 +33,7 @@ pub struct Revision {
 }
 
 /// The settings that can change, in the order of their layout.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Settings {
     /// How long hours are kept.
     pub retention: Retention,
@@ -45,6 +45,8 @@ pub struct Settings {
     pub templates: RouteTemplates,
     /// How labels are treated, once the cluster can store them.
     pub labels: LabelSettings,
+    /// How spans become events.
+    pub otlp: Arc<OtlpSettings>,
 }
 
 /// The settings by this node's copy of them, and what has expired by its clock. Cheap to clone.
@@ -136,9 +138,14 @@ impl Conditions for CurrentSettings {
 
 /// Writes the settings in the oldest version that has them.
 pub fn encode(settings: &Settings) -> Bytes {
-    let Settings { retention, window, minutes, templates, labels } = settings;
+    let Settings { retention, window, minutes, templates, labels, otlp } = settings;
     match window {
-        _ if *labels != LabelSettings::default() => codec::seal_value(VERSION, settings),
+        _ if **otlp != OtlpSettings::default() => {
+            codec::seal_value(VERSION, &(retention, window, minutes, templates, labels, &**otlp))
+        }
+        _ if *labels != LabelSettings::default() => {
+            codec::seal_value(VERSION_WITH_LABELS, &(retention, window, minutes, templates, labels))
+        }
         _ if !templates.is_empty() => {
             codec::seal_value(VERSION_WITH_TEMPLATES, &(retention, window, minutes, templates))
         }
@@ -172,7 +179,13 @@ pub fn decode(bytes: &[u8]) -> Result<Settings, format::Error> {
         Some(VERSION_WITH_TEMPLATES) => {
             (read.retention, read.window, read.minutes, read.templates) = reader.last_value()?;
         }
-        _ => read = reader.last_value()?,
+        Some(VERSION_WITH_LABELS) => {
+            (read.retention, read.window, read.minutes, read.templates, read.labels) = reader.last_value()?;
+        }
+        _ => {
+            let (retention, window, minutes, templates, labels, otlp) = reader.last_value()?;
+            read = Settings { retention, window, minutes, templates, labels, otlp: Arc::new(otlp) };
+        }
     }
     Ok(read)
 }
@@ -180,6 +193,7 @@ pub fn decode(bytes: &[u8]) -> Result<Settings, format::Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use hourmark_model::domain::SamplingRate;
     use hourmark_model::format::golden;
 
     #[test]
@@ -189,12 +203,18 @@ mod tests {
         let minutes = MinuteRetention { hours: 48, bytes_max: 1 << 30 };
         let templates = RouteTemplates::new(["/shop/{slug}".to_owned()].into()).unwrap();
         let labels = LabelSettings { instance_hours: Some(48), split_environments: true };
+        let otlp = Arc::new(OtlpSettings {
+            excluded_routes: ["/health*".to_owned()].into(),
+            excluded_user_agents: ["kube-probe".to_owned()].into(),
+            sampling_rates: [("shop-*".to_owned(), SamplingRate::new(0.1).unwrap())].into(),
+        });
         for (name, settings) in [
             ("changeable-settings-v1", hours.clone()),
             ("changeable-settings-v2", Settings { window: Window::Quarter, ..hours.clone() }),
             ("changeable-settings-v3", Settings { window: Window::Quarter, minutes, ..hours.clone() }),
             ("changeable-settings-v4", Settings { templates, ..hours.clone() }),
-            ("changeable-settings-v5", Settings { labels, ..hours }),
+            ("changeable-settings-v5", Settings { labels, ..hours.clone() }),
+            ("changeable-settings-v6", Settings { otlp, ..hours }),
         ] {
             golden::check(name, &encode(&settings));
             assert_eq!(decode(&golden::read(name)), Ok(settings));

@@ -2,9 +2,10 @@
 
 use super::LIMITS;
 use bytes::Bytes;
+use hourmark::domain::AppId;
 use hourmark::format::{Batch, BatchBuilder};
 use hourmark::ingest::readers::{Expired, Sink};
-use hourmark_otlp::{Encoding, Rules, grpc, read_traces};
+use hourmark_otlp::{Encoding, Rules, grpc, read_traces, senders_of_metrics};
 
 pub fn check(body: &[u8]) {
     if let Ok(message) = grpc::unframe(&Bytes::copy_from_slice(body)) {
@@ -17,8 +18,10 @@ pub fn check(body: &[u8]) {
         app: "{deployment.environment.name}/{service.name}".parse().expect("a template"),
         exclude: vec!["/health*".parse().expect("a pattern")],
         labels: vec!["method=http.request.method".parse().expect("a label")],
+        ..Rules::default()
     };
     for encoding in [Encoding::Protobuf, Encoding::Json] {
+        assert!(senders_of_metrics(body, encoding, &other_rules).iter().all(|app| AppId::check(app).is_ok()));
         let spans = count_spans(body, encoding, &Rules::default());
         // The settings decide what becomes of a span, but not whether the body is valid.
         assert_eq!(spans, count_spans(body, encoding, &other_rules));

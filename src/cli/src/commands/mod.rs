@@ -20,6 +20,7 @@ pub mod link;
 pub mod man;
 pub mod nodes;
 pub mod notify;
+pub mod otlp;
 pub mod query;
 pub mod restore;
 pub mod settings;

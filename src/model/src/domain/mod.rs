@@ -12,6 +12,7 @@ mod identity;
 mod label;
 mod label_settings;
 mod minute;
+mod otlp_settings;
 mod outcome;
 mod quantile;
 mod quarter_hour;
@@ -44,6 +45,7 @@ pub use label::{
 };
 pub use label_settings::{LabelSettings, app_in_environment};
 pub use minute::{MINUTES, MS_PER_MINUTE, Minute, MinuteRetention, Resolution};
+pub use otlp_settings::{OtlpSettings, SamplingRate};
 pub use outcome::{Outcome, OutcomeKind, STATUS_MAX};
 pub use quantile::Quantile;
 pub use quarter_hour::{QUARTERS, QuarterHour, Window};

@@ -39,7 +39,10 @@ pub const LEVEL_INCIDENTS: u16 = 10;
 /// Version 2 of incident records, the evaluator's watch and its notices, and the request for the usage of minutes.
 pub const LEVEL_NOTICES: u16 = 11;
 
+/// Version 6 of the settings, which has those for spans, and the request for the senders of metrics.
+pub const LEVEL_OTLP_SETTINGS: u16 = 12;
+
 const _: () = assert!(cluster_base::PROTECTION_LEVEL <= FEATURE_LEVEL);
 
 /// The highest level that this build understands.
-pub const FEATURE_LEVEL: u16 = LEVEL_NOTICES;
+pub const FEATURE_LEVEL: u16 = LEVEL_OTLP_SETTINGS;

@@ -6,7 +6,7 @@ use hourmark_auth::key::{Key, Right};
 use hourmark_backup::protocol;
 
 /// The roots of the query routes.
-const QUERIES: [&str; 13] = [
+const QUERIES: [&str; 14] = [
     "/v1/apps",
     "/v1/hours",
     "/v1/summary",
@@ -20,6 +20,7 @@ const QUERIES: [&str; 13] = [
     "/v1/incidents",
     "/v1/objectives",
     "/v1/links",
+    "/v1/otlp/metrics-only",
 ];
 
 /// What a request needs in a closed cluster.
@@ -57,6 +58,7 @@ impl Requirement {
                 | "/v1/cluster/producer-records"
                 | "/v1/digest"
                 | "/v1/notifications"
+                | "/v1/otlp/settings"
                 | "/v1/settings"
                 | "/v1/templates",
             ) => Requirement::ForAllApps(Right::Read),

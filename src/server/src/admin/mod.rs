@@ -5,7 +5,7 @@
 //! if nothing is wrong), `/v1/quarantine` the entries that could not be aggregated, and `/metrics` all metrics.
 //! `/v1/nodes` drains and removes nodes. `/v1/erase` and `DELETE /v1/apps` erase hours, and
 //! `/v1/settings` says how long they are kept. `/v1/sources` manages the Kafka topics that the cluster reads, and
-//! `/v1/templates` the templates that name routes.
+//! `/v1/templates` the templates that name routes. `/v1/otlp` has the settings for spans.
 
 mod eraser;
 mod routes;
@@ -17,6 +17,7 @@ pub use hourmark_api::CommandError;
 pub use routes::corrections::correction_endpoints;
 pub use routes::endpoints;
 pub use routes::erase::erase_endpoints;
+pub use routes::otlp::{OtlpAdmin, otlp_endpoints};
 pub use routes::sources::source_endpoints;
 pub use routes::starting::Starting;
 pub use routes::templates::{TemplateStore, template_endpoints};

@@ -13,11 +13,14 @@ use axum::extract::{Request, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
 use axum::routing::post;
-use hourmark_ingest::{Error, Intake};
+use bytes::Bytes;
+use hourmark_ingest::intake::catching_panics;
+use hourmark_ingest::{Error, Intake, Permit, decompress};
 use hourmark_metrics::OtlpMetrics;
 pub use hourmark_otlp::Rules;
-use hourmark_otlp::{AppTemplate, Encoding, Exported, Namespaces, PartialSuccess, Signal, grpc};
+use hourmark_otlp::{AppTemplate, Encoding, Exported, Namespaces, PartialSuccess, Signal, grpc, senders_of_metrics};
 use hourmark_readers::Encoding as Compression;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use utoipa::{OpenApi, ToSchema};
@@ -31,8 +34,17 @@ const WEIGHTS_HEADER: &str = "Hourmark-Weights";
 /// When to retry a request that needs an upgrade of the cluster.
 const RETRY_AFTER_UPGRADE: Duration = Duration::from_secs(5);
 
-/// The routes of this module. The headers of a request override `defaults`.
-pub fn endpoints(intake: Intake, defaults: Rules, metrics: OtlpMetrics) -> Endpoints {
+/// What receiving OTLP needs from the rest of the node. `src/node` implements it.
+pub trait Host: Send + Sync + 'static {
+    /// Returns the current rules of the node and of its cluster. The headers of a request override them.
+    fn rules(&self) -> Rules;
+
+    /// Notes that the services of these apps have sent metrics.
+    fn note_metrics(&self, apps: BTreeSet<String>);
+}
+
+/// The routes of this module.
+pub fn endpoints(intake: Intake, host: Arc<dyn Host>, metrics: OtlpMetrics) -> Endpoints {
     let mut routes = Router::new();
     for signal in Signal::ALL {
         let handler = match signal {
@@ -42,17 +54,25 @@ pub fn endpoints(intake: Intake, defaults: Rules, metrics: OtlpMetrics) -> Endpo
         };
         routes = routes.route(signal.http_path(), handler.clone()).route(signal.grpc_path(), handler);
     }
-    let routes =
-        routes.with_state(Receiver { intake, defaults: Arc::new(defaults), namespaces: Arc::default(), metrics });
+    let routes = routes.with_state(Receiver { intake, host, namespaces: Arc::default(), metrics });
     Endpoints { routes, openapi: Api::openapi(), shortcut: None }
 }
 
 #[derive(Clone)]
 struct Receiver {
     intake: Intake,
-    defaults: Arc<Rules>,
+    host: Arc<dyn Host>,
     namespaces: Arc<Namespaces>,
     metrics: OtlpMetrics,
+}
+
+/// An export whose body has arrived.
+struct Received {
+    rules: Rules,
+    encoding: Encoding,
+    compression: Compression,
+    message: Bytes,
+    permit: Permit,
 }
 
 #[derive(OpenApi)]
@@ -110,6 +130,10 @@ async fn export_traces(
 async fn export_metrics(State(receiver): State<Receiver>, request: Request) -> Result<Response, Problem> {
     let transport = transport(&request)?;
     receiver.metrics.metrics_discarded.inc();
+    // The metrics are discarded anyway, so their sender need not hear of an error.
+    if let Ok(apps) = read_senders(&receiver, transport, request).await {
+        receiver.host.note_metrics(apps);
+    }
     Ok(transport.success(&PartialSuccess::default()))
 }
 
@@ -139,10 +163,35 @@ fn transport(request: &Request) -> Result<Transport, Problem> {
 }
 
 async fn accept(receiver: &Receiver, transport: Transport, request: Request) -> Result<Exported, Problem> {
-    let Receiver { intake, defaults, namespaces, .. } = receiver;
+    let Received { rules, encoding, compression, message, permit } = receive(receiver, transport, request).await?;
+    hourmark_otlp::export(&receiver.intake, &receiver.namespaces, rules, encoding, compression, message, permit)
+        .await
+        .map_err(rejection)
+}
+
+async fn read_senders(
+    receiver: &Receiver,
+    transport: Transport,
+    request: Request,
+) -> Result<BTreeSet<String>, Problem> {
+    let Caller(key) = Caller::of(request.extensions());
+    let Received { rules, encoding, compression, message, permit } = receive(receiver, transport, request).await?;
+    let bytes_max = receiver.intake.settings().body_bytes_max;
+    let read = move |permit: &mut Permit| {
+        let message = decompress(message, compression, bytes_max, permit)?;
+        catching_panics(|| Ok(senders_of_metrics(&message, encoding, &rules)))
+    };
+    let (mut apps, _) = receiver.intake.prepare(permit, read).await.map_err(rejection)?;
+    apps.retain(|app| key.check_app(app).is_ok());
+    Ok(apps)
+}
+
+async fn receive(receiver: &Receiver, transport: Transport, request: Request) -> Result<Received, Problem> {
+    let intake = &receiver.intake;
+    let defaults = receiver.host.rules();
     let (head, body) = request.into_parts();
     let weights = weights(&head.headers)?.or(defaults.weights);
-    let rules = Rules { app: app_template(&head.headers)?, weights, ..Rules::clone(defaults) };
+    let rules = Rules { app: app_template(&head.headers)?, weights, ..defaults };
     let Caller(quota) = Caller::of(&head.extensions);
     let mut permit = intake.admit().map_err(errors::overloaded)?.within(quota);
     let body = receive::body(intake, headers::length(&head.headers), body, &mut permit).await?;
@@ -157,7 +206,7 @@ async fn accept(receiver: &Receiver, transport: Transport, request: Request) -> 
             (Encoding::Protobuf, compression, message.bytes)
         }
     };
-    hourmark_otlp::export(intake, namespaces, rules, encoding, compression, message, permit).await.map_err(rejection)
+    Ok(Received { rules, encoding, compression, message, permit })
 }
 
 fn app_template(headers: &HeaderMap) -> Result<AppTemplate, Problem> {

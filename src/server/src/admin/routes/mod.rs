@@ -8,6 +8,7 @@ pub mod corrections;
 pub mod erase;
 mod metrics;
 mod nodes;
+pub mod otlp;
 mod settings;
 pub mod sources;
 pub mod starting;

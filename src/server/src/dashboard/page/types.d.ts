@@ -387,6 +387,7 @@ interface OverviewData {
   usual?: Usual;
   incidents?: IncidentList;
   matches?: RouteMatch[];
+  metricsOnly?: { apps: string[] };
 }
 interface ClusterData {
   status: { cluster?: ClusterResponse };

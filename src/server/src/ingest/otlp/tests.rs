@@ -6,7 +6,6 @@ use crate::http::testing::with_key;
 use crate::http::{Routes, assemble};
 use axum::body::Body;
 use axum::response::IntoResponse;
-use bytes::Bytes;
 use hourmark_auth::{Account, Scope};
 use hourmark_ingest::Settings;
 use hourmark_ingest::testing::{FakeLog, Fault, NOON_MS, PARTITIONS, environment};
@@ -34,6 +33,14 @@ struct Seen {
     body: Bytes,
 }
 
+impl Host for Rules {
+    fn rules(&self) -> Rules {
+        self.clone()
+    }
+
+    fn note_metrics(&self, _: BTreeSet<String>) {}
+}
+
 impl Node {
     fn new(log: &Arc<FakeLog>, exclude: &[RoutePattern]) -> Node {
         let metrics = Metrics::new();
@@ -45,7 +52,7 @@ impl Node {
         let settings = Settings { body_bytes_max: 10_000, ..Settings::default() };
         let intake = Intake::new(&environment, log.clone(), settings, metrics.ingest.clone());
         let rules = Rules { exclude: exclude.to_vec(), weights: Some(true), ..Rules::default() };
-        Node { routes: assemble([endpoints(intake, rules, metrics.otlp.clone())]), metrics }
+        Node { routes: assemble([endpoints(intake, Arc::new(rules), metrics.otlp.clone())]), metrics }
     }
 
     async fn post(&self, path: &str, headers: &[(&str, &str)], body: Vec<u8>) -> Seen {

@@ -1,12 +1,13 @@
 // The view of all apps: what needs attention, their combined charts, and a row for each.
 
+import { getOptional } from "../api.js";
 import { attentionCard, findingsBy } from "../components/attention.js";
 import { redCharts } from "../components/charts.js";
 import { h } from "../components/dom.js";
 import { compact, throughput, visibleName } from "../components/format.js";
 import { errorRateText, rateBadge } from "../components/statistics.js";
 import { averageRate } from "../components/timeline.js";
-import { amount, pageHeading } from "../components/widgets.js";
+import { amount, icon, pageHeading } from "../components/widgets.js";
 import { chartOptions, coverage, scaleToggle, timeControls } from "../controls.js";
 import { csvButton } from "../download.js";
 import { incidentBands, incidentsSource, pastIncidentsCard } from "../incidents.js";
@@ -19,6 +20,21 @@ import { rankingCard, rankingCsv } from "../table.js";
 import { emptyRange } from "./empty.js";
 
 const FINDING_ROWS = 5;
+const METRICS_ONLY_NAMES = 5;
+
+/** @param {string[]} apps */
+function metricsOnlyNotice(apps) {
+  if (!apps.length) return undefined;
+  const names = apps.slice(0, METRICS_ONLY_NAMES).map(app => `“${visibleName(app)}”`);
+  if (apps.length > names.length) names.push("others");
+  return h(
+    "p.notice.warn",
+    {},
+    icon("alert"),
+    `${new Intl.ListFormat("en").format(names)} ${apps.length === 1 ? "has" : "have"} sent metrics, which Hourmark discards, but no requests. ` +
+      "Check that traces are exported too (OTEL_TRACES_EXPORTER=otlp).",
+  );
+}
 
 /** @type {View<OverviewData>} */
 export const overviewView = {
@@ -29,10 +45,11 @@ export const overviewView = {
     environments: environmentsSource(state),
     usual: usualSource(state),
     incidents: incidentsSource(state),
+    metricsOnly: { key: ["metrics-only"], isOptional: true, load: signal => getOptional("v1/otlp/metrics-only", {}, signal) },
     ...(state.search && !state.wall ? { matches: routeMatchesSource(state) } : {}),
   }),
 
-  heading: (state, { ranking, series, environments }) => [
+  heading: (state, { ranking, series, environments, metricsOnly }) => [
     pageHeading(
       [state.search ? `Apps matching “${visibleName(state.search)}”` : "All apps", state.env && ` in ${visibleName(state.env)}`],
       coverage(state, ranking?.top, series),
@@ -40,6 +57,7 @@ export const overviewView = {
       csvButton("Download CSV", "apps", ranking?.top.total && (() => rankingCsv(ranking))),
     ),
     environmentBar(state, environments),
+    !state.wall && metricsOnlyNotice(metricsOnly?.apps ?? []),
   ],
 
   content(state, { attention, ranking, series, usual, incidents, matches }) {

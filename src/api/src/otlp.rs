@@ -1,0 +1,119 @@
+//! The requests and the responses below `/v1/otlp`.
+
+use hourmark_auth::Scope;
+use hourmark_model::domain::{OtlpSettings, ROUTE_BYTES_MAX, Route, SamplingRate};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use utoipa::ToSchema;
+
+/// Each span is compared with each pattern.
+const PATTERNS_MAX: usize = 100;
+
+/// Each resource of an export is compared with each of them.
+const SAMPLING_RATES_MAX: usize = 1000;
+
+/// Selects spans. In each pattern, `*` matches any text.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct SpanPatterns {
+    /// Patterns for the whole route, with an optional method.
+    #[schema(value_type = Vec<String>, example = json!(["/health*"]))]
+    pub routes: BTreeSet<String>,
+    /// Patterns for the start of the user agent. They are case-sensitive.
+    #[schema(value_type = Vec<String>, example = json!(["kube-probe"]))]
+    pub user_agents: BTreeSet<String>,
+}
+
+/// A change of the settings for spans. Whatever it omits stays as it is.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct OtlpChange {
+    /// The exclusions to add.
+    pub exclude: SpanPatterns,
+    /// The exclusions to remove, if they exist.
+    pub include: SpanPatterns,
+    /// The fraction of requests that have a span, from 0.0001 to 1, by app or by a prefix such as `shop-*`. Null removes a rate.
+    pub sampling_rates: BTreeMap<String, Option<f64>>,
+}
+
+/// The cluster's settings for spans.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct OtlpResponse {
+    /// The spans that are left out.
+    pub exclude: SpanPatterns,
+    /// The fraction of requests that have a span, by app or prefix.
+    pub sampling_rates: BTreeMap<String, f64>,
+    /// After a change, the nodes that have not confirmed it yet.
+    pub pending_nodes: Vec<u64>,
+}
+
+/// The services that have sent metrics in the last 10 minutes, but have no events.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
+pub struct MetricsOnlyResponse {
+    /// The apps that their spans would count for, sorted. At most 100 are listed.
+    pub apps: Vec<String>,
+}
+
+impl OtlpChange {
+    /// Returns the settings after the change, or the name of an invalid field and the reason.
+    pub fn applied_to(&self, current: &OtlpSettings) -> Result<OtlpSettings, (&'static str, String)> {
+        let OtlpChange { exclude, include, .. } = self;
+        Ok(OtlpSettings {
+            excluded_routes: patterns(&current.excluded_routes - &include.routes, &exclude.routes)
+                .map_err(|why| ("routes", why))?,
+            excluded_user_agents: patterns(&current.excluded_user_agents - &include.user_agents, &exclude.user_agents)
+                .map_err(|why| ("user_agents", why))?,
+            sampling_rates: self.rates(current.sampling_rates.clone()).map_err(|why| ("sampling_rates", why))?,
+        })
+    }
+
+    fn rates(&self, mut rates: BTreeMap<String, SamplingRate>) -> Result<BTreeMap<String, SamplingRate>, String> {
+        for (apps, fraction) in &self.sampling_rates {
+            Scope::parse(std::slice::from_ref(apps))?;
+            let invalid = || format!("the rate of {apps:?} must be a fraction from {} to 1", SamplingRate::MIN);
+            match fraction {
+                Some(fraction) => rates.insert(apps.clone(), SamplingRate::new(*fraction).ok_or_else(invalid)?),
+                None => rates.remove(apps),
+            };
+        }
+        if rates.len() > SAMPLING_RATES_MAX {
+            return Err(format!("a cluster can have at most {SAMPLING_RATES_MAX}: use prefixes, such as shop-*"));
+        }
+        Ok(rates)
+    }
+}
+
+impl From<&OtlpSettings> for OtlpResponse {
+    fn from(settings: &OtlpSettings) -> OtlpResponse {
+        OtlpResponse {
+            exclude: SpanPatterns {
+                routes: settings.excluded_routes.clone(),
+                user_agents: settings.excluded_user_agents.clone(),
+            },
+            sampling_rates: settings
+                .sampling_rates
+                .iter()
+                .map(|(apps, rate)| (apps.clone(), rate.fraction()))
+                .collect(),
+            pending_nodes: Vec::new(),
+        }
+    }
+}
+
+fn patterns(mut kept: BTreeSet<String>, added: &BTreeSet<String>) -> Result<BTreeSet<String>, String> {
+    for pattern in added {
+        if !Route::is_valid(pattern) || pattern.trim() != pattern {
+            return Err(format!(
+                "a pattern must have 1 to {ROUTE_BYTES_MAX} bytes, without control characters or outer spaces"
+            ));
+        }
+        if pattern.trim_matches('*').is_empty() {
+            return Err(format!("{pattern:?} would exclude all requests"));
+        }
+        kept.insert(pattern.clone());
+    }
+    if kept.len() > PATTERNS_MAX {
+        return Err(format!("a cluster can exclude at most {PATTERNS_MAX}: use * to combine them"));
+    }
+    Ok(kept)
+}

@@ -1,0 +1,145 @@
+//! `hourmark otlp`: manages the cluster's exclusions and sampling rates for spans.
+
+use crate::confirm::{new_key, tell_pending_settings};
+use hourmark_api::{OtlpChange, OtlpResponse, SpanPatterns};
+use hourmark_client::Method;
+use hourmark_console::connection::{Connection, DEFAULT_TIMEOUT};
+use hourmark_console::failure::{Exit, Failure, Outcome};
+use hourmark_console::output::{self, Format, Output, Table, json};
+use hourmark_console::runtime::block_on;
+use hourmark_model::domain::SamplingRate;
+
+const PATH: &str = "/v1/otlp/settings";
+
+/// Leave out probes, and declare sampling rates for spans
+///
+/// These settings apply to the spans that any node receives over OTLP from then on. They need no restart.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  # Leave out the probes of Kubernetes, and a health check
+  hourmark otlp exclude --user-agent kube-probe --route '/health*'
+
+  # Count each span of some apps as ten requests
+  hourmark otlp sampling 10% --app 'shop-*'")]
+pub struct Arguments {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Action {
+    /// Leave out the spans that match any of these patterns
+    Exclude(Selection),
+    /// Remove exclusions
+    Include(Selection),
+    /// Declare which fraction of their requests some apps export
+    Sampling {
+        /// The rate of the apps' sampler, such as 0.1 or 10%, or off to remove a rate
+        #[arg(value_parser = parse_rate)]
+        rate: Rate,
+        /// An app, or a prefix such as 'shop-*'. Can be repeated
+        #[arg(long, required = true)]
+        app: Vec<String>,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// List the exclusions and the sampling rates
+    List(Common),
+}
+
+#[derive(Debug, clap::Args)]
+struct Selection {
+    /// A route, such as '/health*' or 'GET /ping'. Can be repeated
+    #[arg(long, value_name = "PATTERN", required_unless_present = "user_agent")]
+    route: Vec<String>,
+    /// The start of a user agent, such as kube-probe. A * matches any text. Can be repeated
+    #[arg(long, value_name = "PATTERN")]
+    user_agent: Vec<String>,
+    #[command(flatten)]
+    common: Common,
+}
+
+#[derive(Debug, clap::Args)]
+struct Common {
+    #[command(flatten)]
+    connection: Connection,
+    #[command(flatten)]
+    output: Output,
+}
+
+/// A fraction, or `None` for `off`.
+#[derive(Debug, Clone, Copy)]
+struct Rate(Option<f64>);
+
+/// Runs the subcommand, and prints the settings.
+pub fn run(arguments: &Arguments) -> Outcome {
+    let none = OtlpChange::default();
+    let (common, change) = match &arguments.action {
+        Action::Exclude(spans) => (&spans.common, Some(OtlpChange { exclude: spans.patterns(), ..none })),
+        Action::Include(spans) => (&spans.common, Some(OtlpChange { include: spans.patterns(), ..none })),
+        Action::Sampling { rate, app, common } => {
+            (common, Some(OtlpChange { sampling_rates: app.iter().map(|app| (app.clone(), rate.0)).collect(), ..none }))
+        }
+        Action::List(common) => (common, None),
+    };
+    block_on(async {
+        let client = common.connection.client()?;
+        let mut settings: OtlpResponse = client.ask(PATH, DEFAULT_TIMEOUT).await?;
+        if let Some(change) = change {
+            check_removals(&change, &settings)?;
+            settings = client.change_once(Method::Post, PATH, &json(&change), &new_key(), DEFAULT_TIMEOUT).await?;
+            tell_pending_settings(&client, &settings.pending_nodes).await;
+        }
+        show(&settings, common.output.format())
+    })
+}
+
+impl Selection {
+    fn patterns(&self) -> SpanPatterns {
+        SpanPatterns {
+            routes: self.route.iter().cloned().collect(),
+            user_agents: self.user_agent.iter().cloned().collect(),
+        }
+    }
+}
+
+fn parse_rate(text: &str) -> Result<Rate, &'static str> {
+    if text == "off" {
+        return Ok(Rate(None));
+    }
+    let fraction = text.replace('%', "e-2").parse().ok().and_then(SamplingRate::new);
+    fraction
+        .map(|rate| Rate(Some(rate.fraction())))
+        .ok_or("expected a rate from 0.01% to 100%, such as 10% or 0.1, or off")
+}
+
+fn check_removals(change: &OtlpChange, current: &OtlpResponse) -> Outcome {
+    let routes = change.include.routes.difference(&current.exclude.routes);
+    let user_agents = change.include.user_agents.difference(&current.exclude.user_agents);
+    let rates = change
+        .sampling_rates
+        .iter()
+        .filter(|(apps, rate)| rate.is_none() && !current.sampling_rates.contains_key(*apps));
+    match routes.chain(user_agents).chain(rates.map(|(apps, _)| apps)).next() {
+        Some(unknown) => {
+            Err(Failure::new(Exit::NotFound, format!("no setting for {unknown:?}; run `hourmark otlp list`")))
+        }
+        None => Ok(()),
+    }
+}
+
+fn show(settings: &OtlpResponse, format: Format) -> Outcome {
+    let mut table = Table::new(["kind", "pattern", "effect"]);
+    for (kind, patterns) in [("route", &settings.exclude.routes), ("user agent", &settings.exclude.user_agents)] {
+        table.rows.extend(patterns.iter().map(|pattern| vec![kind.to_owned(), pattern.clone(), "excluded".to_owned()]));
+    }
+    for (apps, rate) in &settings.sampling_rates {
+        table.rows.push(vec!["app".to_owned(), apps.clone(), format!("sampled at {rate}")]);
+    }
+    output::print(&match format {
+        Format::Table => table.to_text(),
+        Format::Csv => table.to_csv(),
+        Format::Json => json(settings),
+    })
+}

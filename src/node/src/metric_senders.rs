@@ -1,0 +1,69 @@
+//! Remembers which services have recently sent metrics to this node, and tells other nodes. Nothing is stored.
+
+use bytes::Bytes;
+use cluster::environment::lock;
+use cluster::{Cluster, Target};
+use futures::future::join_all;
+use hourmark_model::format::LEVEL_OTLP_SETTINGS;
+use hourmark_model::format::codec::{self, Reader};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::time::Instant;
+
+const LAYOUT: &str = "senders of metrics";
+const VERSION: u8 = 133;
+const _: () = assert!(VERSION != hourmark_query::MESSAGE_VERSION);
+
+/// SDKs export their metrics every minute, and a load balancer spreads the exports over the nodes.
+const REMEMBERED_FOR: Duration = Duration::from_mins(10);
+
+/// Bounds the memory and the response.
+const APPS_MAX: usize = 2000;
+
+/// When each app has last sent metrics. Cheap to clone.
+#[derive(Clone, Default)]
+pub struct MetricSenders(Arc<Mutex<BTreeMap<String, Instant>>>);
+
+/// Returns whether another node's request is for [`MetricSenders::serve`].
+pub fn is_request(request: &[u8]) -> bool {
+    request.first() == Some(&VERSION)
+}
+
+impl MetricSenders {
+    pub fn note(&self, apps: &[&str]) {
+        let mut seen = lock(&self.0);
+        if seen.len() + apps.len() > APPS_MAX {
+            seen.retain(|_, time| time.elapsed() < REMEMBERED_FOR);
+        }
+        for &app in apps {
+            if seen.len() < APPS_MAX || seen.contains_key(app) {
+                seen.insert(app.to_owned(), Instant::now());
+            }
+        }
+    }
+
+    pub fn serve(&self) -> Bytes {
+        codec::seal_value(VERSION, &self.recent())
+    }
+
+    /// Returns the apps of this node, and of the nodes with a replica that respond before the deadline.
+    pub async fn of_cluster(&self, cluster: &Cluster, deadline: Instant) -> BTreeSet<String> {
+        let mut holders = BTreeMap::new();
+        for partition in cluster.partitions() {
+            holders.extend(cluster.holders(partition).into_iter().map(|node| (node, partition)));
+        }
+        holders.retain(|node, _| cluster.is_alive(*node) && cluster.feature_level() >= LEVEL_OTLP_SETTINGS);
+        let requests = holders.into_iter().map(|(node, partition)| async move {
+            let response = cluster.call(partition, Target::Node(node), codec::seal_value(VERSION, &()), deadline).await;
+            codec::open(LAYOUT, VERSION, &response.ok()?).and_then(Reader::last_value::<Vec<String>>).ok()
+        });
+        join_all(requests).await.into_iter().flatten().flatten().chain(self.recent()).collect()
+    }
+
+    fn recent(&self) -> Vec<String> {
+        let mut seen = lock(&self.0);
+        seen.retain(|_, time| time.elapsed() < REMEMBERED_FOR);
+        seen.keys().cloned().collect()
+    }
+}

@@ -1,0 +1,25 @@
+//! Finds out which services an export of metrics comes from. The metrics themselves are not decoded.
+
+use crate::namespaces::SERVICES_MAX;
+use crate::protocol::Encoding;
+use crate::rules::Rules;
+use crate::{json, protobuf};
+use hourmark_model::domain::AppId;
+use hourmark_readers::spans::UNKNOWN_SERVICE;
+use std::collections::BTreeSet;
+
+/// Returns the apps that the spans of an export's services would count for. Resources without a service, such as hosts, are left out.
+pub fn senders_of_metrics(body: &[u8], encoding: Encoding, rules: &Rules) -> BTreeSet<String> {
+    let for_each_resource = match encoding {
+        Encoding::Protobuf => protobuf::for_each_metrics_resource,
+        Encoding::Json => json::for_each_metrics_resource,
+    };
+    let mut apps = BTreeSet::new();
+    for_each_resource(body, rules, &mut |resource| {
+        if apps.len() < SERVICES_MAX && !resource.app.ends_with(UNKNOWN_SERVICE) && AppId::check(&resource.app).is_ok()
+        {
+            apps.insert(resource.stored_app(rules));
+        }
+    });
+    apps
+}

@@ -1,0 +1,83 @@
+//! The routes of the cluster's settings for spans, and of the services that send only metrics.
+
+use crate::access::{Audit, Caller};
+use crate::http::{Endpoints, Problem, read_json};
+use async_trait::async_trait;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::HeaderMap;
+use axum::routing::get;
+use axum::{Json, Router};
+use hourmark_api::{MetricsOnlyResponse, OtlpChange, OtlpResponse};
+use hourmark_auth::RequestQuota;
+use std::sync::Arc;
+use utoipa::OpenApi;
+
+/// What these routes need from the cluster. `src/node` implements it.
+#[async_trait]
+pub trait OtlpAdmin: Send + Sync + 'static {
+    /// Returns the settings as far as this node knows them.
+    fn settings(&self) -> OtlpResponse;
+
+    /// Changes them, and waits a little for all nodes to use the result.
+    async fn change(&self, change: &OtlpChange) -> Result<OtlpResponse, Problem>;
+
+    /// Returns [`MetricsOnlyResponse::apps`], within the scope of a key.
+    async fn metrics_only(&self, key: &RequestQuota) -> Vec<String>;
+}
+
+/// The routes below `/v1/otlp`.
+pub fn otlp_endpoints(admin: Arc<dyn OtlpAdmin>) -> Endpoints {
+    let routes = Router::new()
+        .route("/v1/otlp/settings", get(otlp_settings).post(change_otlp_settings))
+        .route("/v1/otlp/metrics-only", get(metrics_only))
+        .with_state(admin);
+    Endpoints { routes, openapi: Api::openapi(), shortcut: None }
+}
+
+#[derive(OpenApi)]
+#[openapi(paths(otlp_settings, change_otlp_settings, metrics_only))]
+struct Api;
+
+/// Returns the exclusions and sampling rates for spans.
+#[utoipa::path(get, path = "/v1/otlp/settings", tag = "otlp", responses(
+    (status = 200, description = "The settings that this node knows", body = OtlpResponse)
+))]
+async fn otlp_settings(State(admin): State<Arc<dyn OtlpAdmin>>) -> Json<OtlpResponse> {
+    Json(admin.settings())
+}
+
+/// Changes the exclusions and sampling rates for spans.
+///
+/// They apply to the spans that arrive afterwards. A retried export still counts once.
+#[utoipa::path(post, path = "/v1/otlp/settings", tag = "otlp", request_body = OtlpChange, responses(
+    (status = 200, description = "The settings after the change", body = OtlpResponse),
+    (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
+    (status = 409, description = "`feature_level`, `settings_changed`", body = Problem, content_type = "application/problem+json"),
+    (status = 503, description = "`unavailable`: the settings may or may not have changed", body = Problem, content_type = "application/problem+json")
+))]
+async fn change_otlp_settings(
+    State(admin): State<Arc<dyn OtlpAdmin>>,
+    audit: Audit,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Json<OtlpResponse>, Problem> {
+    let change: OtlpChange = read_json(&headers, body).await?;
+    let [added, removed] = [&change.exclude, &change.include].map(|spans| spans.routes.len() + spans.user_agents.len());
+    let rates = change.sampling_rates.len();
+    audit
+        .begin(
+            &format!("add {added} and remove {removed} exclusions of spans, and change {rates} sampling rates"),
+            false,
+        )
+        .await?;
+    admin.change(&change).await.map(Json)
+}
+
+/// Lists the services that send only metrics, which are discarded.
+#[utoipa::path(get, path = "/v1/otlp/metrics-only", tag = "otlp", responses(
+    (status = 200, description = "The services, without those of nodes or partitions that do not respond", body = MetricsOnlyResponse)
+))]
+async fn metrics_only(State(admin): State<Arc<dyn OtlpAdmin>>, Caller(key): Caller) -> Json<MetricsOnlyResponse> {
+    Json(MetricsOnlyResponse { apps: admin.metrics_only(&key).await })
+}
