@@ -51,7 +51,13 @@ impl Burstiness {
 pub fn usual_episode_minutes(periods: impl Iterator<Item = Vec<bool>>) -> u32 {
     let mut lengths = Vec::new();
     for minutes in periods {
-        lengths.extend(minutes.split(|is_abnormal| !is_abnormal).map(<[bool]>::len).filter(|length| *length > 1));
+        let abnormal: Vec<usize> = (0..minutes.len()).filter(|minute| minutes[*minute]).collect();
+        // An incident can have a few normal minutes, and still counts once.
+        for episode in abnormal.chunk_by(|one, next| next - one <= LASTING_MINUTES as usize) {
+            lengths.extend(
+                episode.chunk_by(|one, next| next - one == 1).map(<[usize]>::len).max().filter(|length| *length > 1),
+            );
+        }
     }
     lengths.sort_unstable();
     lengths.into_iter().nth_back(1).map_or(0, |length| EPISODE_MINUTES_MAX.min(length as u32))

@@ -36,10 +36,12 @@ pub fn reference_minutes(history: &History) -> Vec<&[Rollup]> {
 /// Returns the clearest rise of `today` above what is usual in `history`.
 pub fn find(problem: Problem, today: &Timeline, history: &History, sketch: &SketchConfig) -> Option<Rise> {
     let levels = usual_levels(problem, history, sketch);
-    let minutes_min = lasting_minutes(levels.iter().map(|level| spike_minutes(*level, history, sketch)).max()?);
-    let rises = levels
-        .into_iter()
-        .filter_map(|level| above(level, today, history, |window| has_lasted(window, minutes_min), sketch));
+    let spikes: Vec<u32> = levels.iter().map(|level| spike_minutes(*level, today, history, sketch)).collect();
+    let rises = levels.into_iter().enumerate().filter_map(|(index, level)| {
+        // A usual slowdown sometimes reaches the next level too.
+        let minutes_min = lasting_minutes(spikes[index].max(spikes[index.saturating_sub(1)]));
+        above(level, today, history, |window| has_lasted(window, minutes_min), sketch)
+    });
     highest(rises, |rise| rise.evidence).filter(|rise| !is_pattern(rise, history, sketch))
 }
 
@@ -110,11 +112,13 @@ fn above(
     Some(Rise { level, start, share: sum.share(), evidence })
 }
 
-/// Returns for how long a series usually exceeds its tolerance; 0 if it does not.
-fn spike_minutes(level: Level, history: &History, sketch: &SketchConfig) -> u32 {
+/// Returns for how long a series usually exceeds its tolerance by a noticeable part of what it does now; 0 if it does not.
+fn spike_minutes(level: Level, today: &Timeline, history: &History, sketch: &SketchConfig) -> u32 {
+    let newest = level.symptom.tally(&merged(today.within(history.now.last(LASTING_MINUTES)), sketch), sketch);
+    let share_min = level.tolerated.max(NOTICEABLE_PART * newest.share());
     let spikes = |minutes: &[Rollup]| {
         let tallies = level.symptom.tallies(minutes, sketch).into_iter();
-        tallies.map(|tally| tally.share() > level.tolerated && level.above_usual(tally) >= LIKELY).collect()
+        tallies.map(|tally| tally.share() > share_min && level.above_usual(tally) >= LIKELY).collect()
     };
     usual_episode_minutes(reference_minutes(history).into_iter().map(spikes))
 }

@@ -117,6 +117,7 @@ impl Mapper<'_> {
         let sampled = sampling::weight(span.trace_state, span.span_number, time, response_time);
         let declared = resource
             .sampling_rate(self.rules)
+            .filter(|_| self.rules.weights != Some(true) || !sampling::has_threshold(span.trace_state))
             .map(|rate| Weight::rounded(1.0 / rate.fraction(), span.span_number, time, response_time));
         if sampled.is_some() && declared.is_none() && self.rules.weights.is_none() {
             sink.warn(UNWEIGHTED, "if your own sampler sets the rate in tracestate, send the header Hourmark-Weights: true, and otherwise false");

@@ -23,6 +23,12 @@ const NOISE_GROWTH_MAX: f64 = 2.0;
 /// The margin between runs, in their standard deviations. Student's distribution would require 19 for three runs, and find nothing.
 const RUN_DEVIATIONS: f64 = 2.0;
 
+/// One period in this many, and at least two, may belong to an incident. An incident in a baseline must not excuse any later change.
+const INCIDENT_ONE_IN: usize = 8;
+
+/// Such a period counts as at most this many times as far out as the other periods.
+const OUTLIER_FACTOR: f64 = 2.0;
+
 /// The search for a quantile ends at one part in this many, which is finer than a sketch.
 const SEARCH_PRECISION: u64 = 1000;
 
@@ -181,8 +187,19 @@ impl Observed<'_> {
     fn standard_error(&self, criterion: Criterion, direction: f64, sketch: &SketchConfig) -> f64 {
         let mut clusters = self.clusters(criterion, sketch);
         clusters.retain(|[_, size]| *size > 0.0);
-        let of_periods = if clusters.len() >= PERIODS_MIN { ratio_error(&clusters) } else { 0.0 };
-        self.on_scale(criterion, of_periods, direction, sketch)
+        if clusters.len() < PERIODS_MIN {
+            return self.on_scale(criterion, 0.0, direction, sketch);
+        }
+        let Criterion::Latency(quantile @ Statistic::Quantile(_)) = criterion else {
+            return self.on_scale(criterion, ratio_error(&without_incident(clusters)), direction, sketch);
+        };
+        // Most requests beyond a high quantile are in a few periods even without an incident, so their ranks are not limited. The
+        // quantiles of the periods show whether the result is due to an incident.
+        let own_quantile =
+            |period: &Rollup| [period.count() as f64 * quantile.of(period, sketch).value.ln(), period.count() as f64];
+        let own_quantiles = self.periods.iter().filter(|period| period.count() > 0).map(own_quantile).collect();
+        let error_max = OUTLIER_FACTOR * ratio_error(&without_incident(own_quantiles));
+        self.on_scale(criterion, ratio_error(&clusters), direction, sketch).min(error_max)
     }
 
     /// Expresses a statistic as a ratio of sums over the periods: a quantile as its rank, and a mean relative to its overall value.
@@ -246,6 +263,20 @@ fn ratio_error(clusters: &[Cluster]) -> f64 {
     let squares: f64 = clusters.iter().map(|[part, size]| (part - size * numerator / denominator).powi(2)).sum();
     let count = clusters.len() as f64;
     (squares * count / (count - 1.0)).sqrt() / denominator
+}
+
+/// Moves the outermost clusters towards the median ratio (winsorizing). There must be [`PERIODS_MIN`], and none may be empty.
+fn without_incident(mut clusters: Vec<Cluster>) -> Vec<Cluster> {
+    let ratio = |[part, size]: &Cluster| part / size;
+    clusters.sort_by(|one, other| ratio(one).total_cmp(&ratio(other)));
+    let median = ratio(&clusters[clusters.len() / 2]);
+    let residual = |[part, size]: &Cluster| part - size * median;
+    clusters.sort_by(|one, other| residual(other).abs().total_cmp(&residual(one).abs()));
+    let limit = OUTLIER_FACTOR * residual(&clusters[(clusters.len() / INCIDENT_ONE_IN).max(2)]).abs();
+    clusters
+        .iter()
+        .map(|cluster @ &[_, size]| [size * median + residual(cluster).min(limit).max(-limit), size])
+        .collect()
 }
 
 /// Moves a value by a distance on the scale of the margins.

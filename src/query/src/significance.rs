@@ -108,6 +108,21 @@ impl Threshold {
         Some(far)
     }
 
+    /// Like [`Threshold::detectable_error_rate`] for a quantile in ms, if all response times of `now` changed by the same factor.
+    pub fn detectable_quantile(
+        self,
+        [before, now]: [&Rollup; 2],
+        quantile: Quantile,
+        direction: f64,
+        sketch: &SketchConfig,
+    ) -> Option<f64> {
+        let [(before_low, before_high), (now_low, now_high)] = [before, now]
+            .map(|rollup| quantile_interval(rollup, quantile, INTERVAL_STANDARD_ERRORS * self.factor(), sketch));
+        let tick = tick_ms([before, now]);
+        let factor = if direction > 0.0 { (before_high + tick) / now_low } else { (before_low - tick) / now_high };
+        (factor.is_finite() && factor > 0.0).then(|| factor * Statistic::Quantile(quantile).of(now, sketch).value)
+    }
+
     /// Returns whether a quantile differs: its confidence intervals, widened by the sketch's bounds, are more than a tick apart.
     pub(crate) fn quantiles_differ(
         self,

@@ -19,6 +19,11 @@ pub fn weight(trace_state: &str, span_id: u64, time: EventTime, response_time: R
     Some(Weight::rounded(count, span_id, time, response_time))
 }
 
+/// Returns whether a `tracestate` has a sampling threshold, even one that keeps every span.
+pub fn has_threshold(trace_state: &str) -> bool {
+    adjusted_count(trace_state).is_some()
+}
+
 /// Returns how many requests the span stands for, or `None` if it has no valid threshold. For example, `ot=th:c` means 4.
 fn adjusted_count(trace_state: &str) -> Option<f64> {
     let values = trace_state.split(',').find_map(|member| member.trim_ascii().strip_prefix("ot="))?;

@@ -4,10 +4,9 @@ use super::baseline::Baseline;
 use super::condition::{Condition, Measure, Scope};
 use super::matching::{mismatch, missing_rows};
 use super::run::{Row, Run, measures};
-use hourmark_model::domain::{Quantile, Rollup, SketchConfig, Statistic};
+use hourmark_model::domain::{Quantile, Rollup, Route, SketchConfig, Statistic};
 use hourmark_query::noise::Noise;
 use hourmark_query::scan::accumulator::Criterion;
-use hourmark_query::significance::tick_ms;
 use hourmark_query::versions::{Expected, RouteMix};
 use serde::Serialize;
 
@@ -103,13 +102,16 @@ impl Condition {
         let Pair { before, noise, .. } = pair;
         let direction = if (self.is_true)(&f64::INFINITY, &self.limit) { 1.0 } else { -1.0 };
         let of_noise = (noise.reach(self.measure.criterion()?, from, direction) - from).abs();
-        let least = if let Measure::Time(statistic) = self.measure {
-            let tick = if statistic == Statistic::Average { 0.0 } else { tick_ms([before, noise.now.whole]) };
-            tick + 2.0 * noise.sketch.relative_accuracy() * from
-        } else {
-            (noise.threshold.detectable_error_rate(before, noise.now.whole, direction)? - before.error_rate()?).abs()
+        let Noise { threshold, sketch, now, .. } = *noise;
+        let least = match self.measure {
+            Measure::Time(statistic @ Statistic::Quantile(quantile)) => {
+                threshold.detectable_quantile([before, now.whole], quantile, direction, sketch)?
+                    - statistic.of(before, sketch).value
+            }
+            Measure::Time(_) => sketch.relative_accuracy() * from,
+            _ => threshold.detectable_error_rate(before, now.whole, direction)? - before.error_rate()?,
         };
-        Some(from + direction * of_noise.max(least))
+        Some(from + direction * of_noise.max(least.abs()))
     }
 
     /// Notes the largest of the changes that the rows need. Each is given as the baseline's value and the detectable one.
@@ -248,16 +250,19 @@ impl Scope {
 
     /// Returns why the changes of its rows would say nothing about the run.
     fn why_incomparable(&self, subjects: &Subjects<'_>, run: &Run, baseline: &Run) -> Option<String> {
+        // Beyond the limit of routes, further paths are merged into one row.
+        let is_one_off = |row: Row<'_>, rollup: &Rollup| {
+            rollup.events() < ROW_REQUESTS_MIN || matches!(row, Row::Route(_, Route::OTHER))
+        };
         let one_off: Vec<&Rollup> =
-            subjects.iter().map(|(.., rollup)| *rollup).filter(|rollup| rollup.events() < ROW_REQUESTS_MIN).collect();
+            subjects.iter().filter_map(|&(_, row, rollup)| is_one_off(row, rollup).then_some(rollup)).collect();
         let share = one_off.iter().map(|rollup| rollup.count()).sum::<u64>() as f64 / run.total.count() as f64;
         if one_off.len() >= ONE_OFF_ROWS_MIN && share >= ONE_OFF_SHARE_MIN {
             let tool = if run.is_version { "`hourmark template add`" } else { "--route-template" };
             return Some(format!(
-                "{:.0}% of the requests are in {} rows with fewer than {ROW_REQUESTS_MIN} each; group their paths with {tool}, \
-                 or send more requests",
-                share * 100.0,
-                one_off.len()
+                "{:.0}% of the requests are in rows with fewer than {ROW_REQUESTS_MIN} each, or in (other); group their paths with \
+                 {tool}, or send more requests",
+                share * 100.0
             ));
         }
         match self {

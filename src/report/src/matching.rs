@@ -53,6 +53,7 @@ pub fn mismatch(run: &Run, baseline: &Run) -> Option<String> {
 /// Says so if a run lacks the main rows of its baseline, as a canary does that has served only health checks.
 pub fn missing_rows(run: &Run, baseline: &Run) -> Option<String> {
     let mut missing = Vec::new();
+    let mut row_count = 0;
     for (name, app) in &baseline.apps {
         let has_routes = !app.routes.is_empty() && run.apps.get(name).is_some_and(|app| !app.routes.is_empty());
         let rows = match has_routes {
@@ -62,14 +63,17 @@ pub fn missing_rows(run: &Run, baseline: &Run) -> Option<String> {
         for (row, name, before) in rows {
             let share = before.count() as f64 / baseline.total.count() as f64;
             let share_now = run.row(row).map_or(0, |(now, _)| now.count()) as f64 / run.total.count() as f64;
-            if share * run.total.events() as f64 >= EXPECTED_REQUESTS_MIN && share_now < MISSING_PART * share {
+            let is_expected = share * run.total.events() as f64 >= EXPECTED_REQUESTS_MIN;
+            row_count += usize::from(is_expected);
+            if is_expected && share_now < MISSING_PART * share {
                 missing.push((share, name));
             }
         }
     }
     let share: f64 = missing.iter().map(|(share, _)| share).sum();
-    let (_, largest) =
-        missing.iter().max_by(|one, other| one.0.total_cmp(&other.0)).filter(|_| share >= MISSING_SHARE_MAX)?;
+    // Probes can be most requests of a quiet app, but they are few of its routes.
+    let is_much = share >= MISSING_SHARE_MAX || 2 * missing.len() >= row_count;
+    let (_, largest) = missing.iter().max_by(|one, other| one.0.total_cmp(&other.0)).filter(|_| is_much)?;
     Some(format!(
         "the rows of {:.0}% of the baseline's requests are missing or nearly so, such as \"{largest}\"",
         share * 100.0

@@ -72,6 +72,17 @@ fn a_new_stall_or_burst_of_errors_does_not_excuse_itself() {
 }
 
 #[test]
+fn an_incident_in_the_baseline_excuses_no_regression() {
+    let incident = run(|number| {
+        let ms = (100 + number * 37 % 101) as f64;
+        if number / 200 == 7 { ("/cart".to_owned(), 10.0 * ms, 500) } else { ("/cart".to_owned(), ms, 200) }
+    });
+    assert!(reason(&[&incident], &timed(|_| 2.0), "p95>+10%").contains("changed"));
+    let failing = run(|number| ("/cart".to_owned(), 5.0, if number % 10 == 0 { 500 } else { 200 }));
+    assert!(reason(&[&incident], &failing, "errors>+50%").contains("changed"));
+}
+
+#[test]
 fn the_variation_between_baselines_sets_the_margin() {
     let [quick, usual, slow, slower, regressed] = [0.88, 1.0, 1.12, 1.2, 1.6].map(|factor| timed(|_| factor));
     let baselines = [quick.as_str(), &usual, &slow];
@@ -111,10 +122,9 @@ fn a_route_needs_more_evidence_among_many() {
 
 #[test]
 fn one_off_paths_cannot_be_checked_by_route() {
+    let slug =
+        |number: u64| -> String { number.to_string().bytes().map(|digit| char::from(digit + b'g' - b'0')).collect() };
     let slugs = |name: &str, ms: f64| {
-        let slug = |number: u64| -> String {
-            number.to_string().bytes().map(|digit| char::from(digit + b'g' - b'0')).collect()
-        };
         run(|number| {
             if number % 3 == 0 {
                 (format!("/users/{name}-{}", slug(number / 9)), ms, 200)
@@ -123,6 +133,8 @@ fn one_off_paths_cannot_be_checked_by_route() {
             }
         })
     };
+    let unique = run(|number| (format!("/users/{}", slug(number)), 5.0, 200));
+    assert!(reason(&[&unique], &unique, "route:p95>+10%").contains("100% of the requests"));
     for name in ["old", "new"] {
         assert!(
             reason(&[&slugs("old", 40.0)], &slugs(name, 400.0), "route:p95>+10%").contains("--route-template"),
@@ -141,6 +153,7 @@ fn a_run_of_health_checks_cannot_be_checked() {
             "{condition}"
         );
     }
+    assert!(reason(&[&orders(10)], &orders(u64::MAX), "errors>+1%").contains("missing"));
     assert_eq!(reason(&[&orders(2)], &orders(u64::MAX), "route=/health:p95>+10%"), "");
 }
 
@@ -196,7 +209,7 @@ fn a_cluster_tells_changes_from_slow_phases() {
     let start_s = (jiff::Timestamp::now().as_second() / 3600 - 3) * 3600;
     let phase = |minute: i64| 1.15_f64.powi((minute / 5 * 5 % 12) as i32);
     let assert_worse = |app: &str, is_side_by_side: bool, is_worse: bool| {
-        let compared = node.query(&format!("/v1/compare?app_id={app}&version=new&baseline=old"));
+        let compared = node.query(&format!("/v1/compare?app_id={app}&version=new&baseline=old&last=30d"));
         assert_eq!(compared["side_by_side"], is_side_by_side, "{app}");
         for (row, scope) in [(&compared["total"], ""), (&compared["routes"][0], "route:")] {
             assert_eq!(row["significant"]["median"], json!(is_worse.then_some("worse")), "{app}");
@@ -228,8 +241,8 @@ fn a_cluster_tells_changes_from_slow_phases() {
     }
 
     // The same small change is found in a canary, although the baseline was slower before the canary began.
-    send(node, start_s, "canary", "old", |minute| (100, if minute < 60 { 9.0 } else { phase(minute) }));
-    send(node, start_s, "canary", "new", |minute| (100 * i64::from(minute >= 60), 1.2 * phase(minute)));
+    send(node, start_s, "canary", "old", |minute| (100, if minute < 70 { 9.0 } else { phase(minute) }));
+    send(node, start_s, "canary", "new", |minute| (100 * i64::from(minute >= 70), 1.2 * phase(minute)));
     assert_worse("canary", true, true);
 
     // A rollout gives the new version most of its requests while a shared dependency is slow.

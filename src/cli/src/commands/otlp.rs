@@ -38,8 +38,8 @@ enum Action {
         /// The rate of the apps' sampler, such as 0.1 or 10%, or off to remove a rate
         #[arg(value_parser = parse_rate)]
         rate: Rate,
-        /// An app, or a prefix such as 'shop-*'. Can be repeated
-        #[arg(long, required = true)]
+        /// Apps, or prefixes such as 'shop-*', separated by commas
+        #[arg(long, required = true, value_delimiter = ',')]
         app: Vec<String>,
         #[command(flatten)]
         common: Common,

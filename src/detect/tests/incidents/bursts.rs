@@ -27,7 +27,7 @@ fn minutes_until_found(mut shop: Shop, fault: Fault) -> Option<u32> {
 fn a_change_must_outlast_the_usual_ones_but_not_a_single_past_incident() {
     for (fault, expected) in [(DIP, [4, 10]), (FAILING, [3, 9]), (SLOW, [3, 9])] {
         assert_eq!(
-            [&[100][..], &[100, 80]].map(|past| minutes_until_found(after(fault, past), fault)),
+            [&[100, 96][..], &[100, 80]].map(|past| minutes_until_found(after(fault, past), fault)),
             expected.map(Some)
         );
     }
@@ -37,4 +37,16 @@ fn a_change_must_outlast_the_usual_ones_but_not_a_single_past_incident() {
 fn the_outage_of_a_busy_app_does_not_wait() {
     assert_eq!(minutes_until_found(after(FAILING, &[100, 80]), |request| request.status = Some(500)), Some(1));
     assert_eq!(minutes_until_found(after(DIP, &[100, 80]), SILENT), Some(2));
+}
+
+#[test]
+fn small_spikes_do_not_delay_a_much_larger_one() {
+    assert_eq!(
+        minutes_until_found(after(|request| request.ms *= 2.0, &[100, 80]), |request| request.ms *= 50.0),
+        Some(3)
+    );
+    assert_eq!(
+        minutes_until_found(after(|request| request.respond_if(request.number < 3, Some(500)), &[100, 80]), FAILING),
+        Some(3)
+    );
 }

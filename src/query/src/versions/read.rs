@@ -55,9 +55,17 @@ impl Query {
         let period = range.period(window);
         let (new_windows, as_of) = new.windows(&period, window).await?;
         let (old_windows, _) = old.windows(&period, window).await?;
-        let [old_span, new_span] =
+        let [old_span, mut new_span] =
             [&old_windows, &new_windows].map(|windows| span_of(windows).unwrap_or(period.clone()));
-        let is_paired = ran_side_by_side(&old_windows, &new_windows, &divide(&new_span, SEPARATE_PERIODS));
+        let is_paired = if new_windows.iter().any(|(window, _)| window.end.0 - window.start.0 > 1) {
+            // The range was read in hours, but the new version's part of it may be short enough for minutes.
+            let (old_minutes, _) = old.windows(&new_span, Resolution::Minute).await?;
+            let (new_minutes, _) = new.windows(&new_span, Resolution::Minute).await?;
+            new_span = span_of(&new_minutes).unwrap_or(new_span);
+            ran_side_by_side(&old_minutes, &new_minutes, &new_span)
+        } else {
+            ran_side_by_side(&old_windows, &new_windows, &new_span)
+        };
         let current = new.rollups(&new_span, if is_paired { PAIRED_PERIODS } else { SEPARATE_PERIODS }).await?;
         let pair = VersionPair {
             app_id: app.to_string(),
@@ -98,7 +106,7 @@ impl Reader<'_> {
                 .map(|start| Minute(start).max(period.start)..Minute(start.saturating_add(step)).min(period.end))
                 .collect();
             match self.query.run_scan(self.scan(Spans(all.clone()), Reduction::Totals), self.consistency).await {
-                // An hour in the middle can lack minutes, although both ends have them.
+                // Only a scan finds out whether each hour has minutes.
                 Err(Error::Undivided(_)) if step == 1 => step = MINUTES,
                 result => {
                     let (found, mut as_of) = result?;
@@ -159,7 +167,8 @@ fn span_of(windows: &Windows) -> Option<Range<Minute>> {
     Some(windows.first()?.0.start..windows.last()?.0.end)
 }
 
-fn ran_side_by_side(old: &Windows, new: &Windows, periods: &Spans) -> bool {
+fn ran_side_by_side(old: &Windows, new: &Windows, span: &Range<Minute>) -> bool {
+    let periods = divide(span, SEPARATE_PERIODS);
     let count_in = |windows: &Windows, period: &Range<Minute>| -> u64 {
         windows.iter().filter(|(window, _)| period.contains(&window.start)).map(|(_, count)| count).sum()
     };

@@ -10,6 +10,7 @@ use hourmark_auth::{Account, Scope};
 use hourmark_ingest::Settings;
 use hourmark_ingest::testing::{FakeLog, Fault, NOON_MS, PARTITIONS, environment};
 use hourmark_metrics::Metrics;
+use hourmark_model::domain::{OtlpSettings, SamplingRate};
 use hourmark_readers::RoutePattern;
 use http_body_util::BodyExt;
 use serde_json::{Value, json};
@@ -43,6 +44,10 @@ impl Host for Rules {
 
 impl Node {
     fn new(log: &Arc<FakeLog>, exclude: &[RoutePattern]) -> Node {
+        Node::with(log, Rules { exclude: exclude.to_vec(), weights: Some(true), ..Rules::default() })
+    }
+
+    fn with(log: &Arc<FakeLog>, rules: Rules) -> Node {
         let metrics = Metrics::new();
         let environment = environment();
         // Each node needs an identity of its own, and the entropy of tests is always the same.
@@ -51,7 +56,7 @@ impl Node {
         }
         let settings = Settings { body_bytes_max: 10_000, ..Settings::default() };
         let intake = Intake::new(&environment, log.clone(), settings, metrics.ingest.clone());
-        let rules = Rules { exclude: exclude.to_vec(), weights: Some(true), ..Rules::default() };
+
         Node { routes: assemble([endpoints(intake, Arc::new(rules), metrics.otlp.clone())]), metrics }
     }
 
@@ -261,5 +266,18 @@ fn only_errors_that_can_pass_get_a_delay() {
         assert_eq!(grpc.headers()["grpc-status"], grpc_status);
         assert_eq!(grpc.headers()["grpc-message"], "code: 100%25 \"%C3%A9\"%0A.");
         assert_eq!(grpc.headers().contains_key("google.rpc.retryinfo-bin"), is_retryable);
+    }
+}
+
+#[tokio::test]
+async fn a_trusted_threshold_wins_over_the_declared_rate() {
+    let sampling_rates = [("*".to_owned(), SamplingRate::new(0.1).unwrap())].into();
+    let cluster = Arc::new(OtlpSettings { sampling_rates, ..OtlpSettings::default() });
+    for (state, weights, weight) in
+        [("", Some(true), 10), ("ot=th:0", Some(true), 1), ("ot=th:8", Some(true), 2), ("ot=th:8", None, 10)]
+    {
+        let log = Arc::default();
+        Node::with(&log, Rules { weights, cluster: cluster.clone(), ..Rules::default() }).export(request(state)).await;
+        assert_eq!(log.details()[0].2, weight, "{state}");
     }
 }
