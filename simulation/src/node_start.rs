@@ -54,6 +54,8 @@ pub struct NodeStart {
     pub certificates: Arc<Mutex<Option<Pem>>>,
     /// A key that it accepts for everything.
     pub admin_key: Option<Secret>,
+    /// The feature level that it reports instead of its own.
+    pub feature_level: Option<u16>,
     /// Completes when the node is to shut down.
     pub shutdown: LocalBoxFuture<'static, ()>,
 }

@@ -71,6 +71,7 @@ const BUGS: &[(&str, &str, &str)] = &[
     ("ignores-fences", "impatient-operator", "took-effect"),
     ("removes-needed-node", "impatient-operator", "serves-again"),
     ("ignores-coverage", "backup-and-restore", "counted-once"),
+    ("home-by-partition", "upgrade-and-restore", "counted-once"),
     ("acknowledges-before-sending", "evaluator-lost", "notified"),
     ("one-partition-stops-detection", "pager", "failure-announced"),
     ("ignores-own-outages", "pager", "healthy-unannounced"),

@@ -1,7 +1,7 @@
 //! Backups and restores.
 
 use super::draw::{leader, random};
-use crate::schedule::{Backup, Fault, Load, Origin, Plan, swarm};
+use crate::schedule::{Backup, Fault, Load, Origin, Plan, Who, swarm};
 use rand::RngExt;
 
 pub(super) fn backup_and_restore(seed: u64) -> Plan {
@@ -24,4 +24,20 @@ pub(super) fn backup_and_restore(seed: u64) -> Plan {
     // The backups begin at 4500 and 9000 ms.
     plan.at(random.random_range(4500..5000), Fault::Kill { who: leader(&mut random), down_ms: 1000 })
         .at(random.random_range(9000..10_000), Fault::PowerCut { who: leader(&mut random), down_ms: 1000 })
+}
+
+pub(super) fn upgrade_and_restore(seed: u64) -> Plan {
+    let mut random = random(seed);
+    let mut plan = Plan::new("upgrade-and-restore", seed, 12_000);
+    // At this level, all bodies share one home.
+    plan.first_level = Some(12);
+    plan.partitions = 3;
+    plan.load = Load { producers: 6, deduplicates: true, exporters: 3, readers: 0, apps: 6, ..Load::default() };
+    plan.world.disk_ms = (10, 80);
+    let from = [Origin::Cluster, Origin::AllDisks][(seed % 2) as usize];
+    plan.backup = Some(Backup { from, before_end_ms: 3000, ..swarm::backup(&mut random, 3, 5) });
+    // The second backup begins at 9000 ms, so it can be from before, during or after the last upgrade.
+    plan.at(random.random_range(500..2000), Fault::Stop { who: Who::Node(1), down_ms: 500 })
+        .at(random.random_range(2000..3500), Fault::Kill { who: Who::Node(2), down_ms: 500 })
+        .at(random.random_range(3500..10_000), Fault::PowerCut { who: Who::Node(3), down_ms: 500 })
 }

@@ -307,6 +307,11 @@ pub const SCENARIOS: &[Scenario] = &[
         about: "a cluster or its disks are backed up while leaders fail, and restored into more partitions under faults",
         plan: backups::backup_and_restore,
     },
+    Scenario {
+        name: "upgrade-and-restore",
+        about: "bodies are retried across a rolling upgrade that changes their homes, and across a restore",
+        plan: backups::upgrade_and_restore,
+    },
     Scenario { name: "lone-node", about: "a single-node cluster repeatedly loses power", plan: processes::lone_node },
 ];
 

@@ -30,6 +30,9 @@ pub struct Plan {
     /// Within how many ms a request must be acked at nodes that no fault affects; 0: whenever. For plans that leave a majority alone.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub acked_within_ms: u64,
+    /// The feature level that each node reports until its first restart, which is then an upgrade.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_level: Option<u16>,
     /// Partitions, 1 to 8.
     pub partitions: u16,
     /// Unix time at the beginning, in ms.
@@ -426,6 +429,7 @@ impl Plan {
             nodes: 3,
             creates_together: false,
             acked_within_ms: 0,
+            first_level: None,
             partitions: 2,
             began_ms: BEGAN_MS,
             load_ms,
@@ -457,6 +461,7 @@ impl Plan {
         // Another seed gives the cluster another ID.
         let new = Plan::new(&self.scenario, !self.seed, load_ms);
         let plan = Plan {
+            first_level: None,
             nodes,
             partitions,
             began_ms: self.began_ms,

@@ -127,6 +127,7 @@ pub fn plan(seed: u64) -> Plan {
         nodes,
         creates_together: false,
         acked_within_ms: 0,
+        first_level: None,
         partitions: random.random_range(1..=if nodes > 4 { 4 } else { 8 }),
         began_ms,
         load_ms,

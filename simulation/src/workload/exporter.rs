@@ -13,7 +13,7 @@ use rand::RngExt;
 /// One export in this many is JSON.
 const JSON_ONE_IN: u32 = 4;
 
-/// One acknowledged export in this many is sent again, as if its response had been lost.
+/// After one export in this many, that export and a random earlier one are sent again, as if their responses had been lost.
 const REPEAT_ONE_IN: u32 = 8;
 
 /// SDKs drop an export after any other error, including 408.
@@ -23,6 +23,7 @@ const RETRIED_STATUSES: [u16; 4] = [429, 502, 503, 504];
 pub(super) async fn run(mut actor: Actor) {
     actor.shared.begun().await;
     let mut sequence = 0u64;
+    let mut earlier = Vec::new();
     while !actor.shared.has_ended.get() {
         sequence += 1;
         let events = draw_requests(&mut actor);
@@ -37,6 +38,12 @@ pub(super) async fn run(mut actor: Actor) {
         mark_outcome(&actor.client, "ack", || format!("{} spans", events.len()));
         if actor.random.random_range(0..REPEAT_ONE_IN) == 0 {
             send_until_acknowledged(&mut actor, &export).await;
+            earlier.push(export);
+            // In other plans, clocks can jump beyond the time for which a body is remembered.
+            if actor.shared.plan.first_level.is_some() {
+                let export = &earlier[actor.random.random_range(0..earlier.len())];
+                send_until_acknowledged(&mut actor, export).await;
+            }
         }
         actor.pause().await;
     }

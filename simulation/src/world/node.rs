@@ -121,6 +121,7 @@ impl Node {
             wait_for_all: Duration::from_millis(plan.world.wait_for_all_ms),
             certificates: self.certificates.clone(),
             admin_key: plan.load.keys.then(|| Secret::new(ADMIN_KEY)),
+            feature_level: plan.first_level.filter(|_| self.incarnation == 1),
             shutdown: Box::pin(async move { stop.notified().await }),
         };
         trace::line(format_args!("{} starts, incarnation {}", self.name, self.incarnation));

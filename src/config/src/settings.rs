@@ -116,6 +116,9 @@ pub struct NodeConfig {
     pub otlp: OtlpConfig,
     /// The settings for Kafka producers.
     pub kafka: KafkaConfig,
+    /// The feature level that the node reports. The simulator lowers it to test upgrades. Not part of the stable interface.
+    #[doc(hidden)]
+    pub feature_level: u16,
 }
 
 /// The settings whose names begin with `otlp_`.
@@ -144,7 +147,13 @@ impl OtlpConfig {
 
 impl From<Config> for NodeConfig {
     fn from(base: Config) -> Self {
-        NodeConfig { base, log_format: LogFormat::Text, otlp: OtlpConfig::default(), kafka: KafkaConfig::default() }
+        NodeConfig {
+            base,
+            log_format: LogFormat::Text,
+            otlp: OtlpConfig::default(),
+            kafka: KafkaConfig::default(),
+            feature_level: hourmark_model::format::FEATURE_LEVEL,
+        }
     }
 }
 

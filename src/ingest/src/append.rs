@@ -35,6 +35,12 @@ pub trait Append: Send + Sync + 'static {
         false
     }
 
+    /// Returns where such requests are recognised first. Not part of the stable interface.
+    #[doc(hidden)]
+    fn body_homes(&self) -> BodyHomes {
+        BodyHomes::Shared
+    }
+
     /// Whether all replicas of the log can store routes, outcomes and weights. If not, routes and outcomes are dropped, and requests
     /// with weights are rejected.
     fn stores_details(&self) -> bool {
@@ -64,6 +70,18 @@ pub trait Append: Send + Sync + 'static {
     async fn append_bulk(&self, partition: PartitionId, entry: Bytes, deadline: Instant) -> Result<Bytes, AppendError> {
         self.append(partition, entry, deadline).await
     }
+}
+
+/// The homes of the requests that are identified by their body.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum BodyHomes {
+    /// They all have the same one, because some replicas are too old for anything else.
+    #[default]
+    Shared,
+    /// Each has its own, unless its first attempt used the shared one.
+    Upgraded,
+    /// Each has its own, and the cluster has never used the shared one.
+    Own,
 }
 
 // The message of `ClockSkew` names this limit.

@@ -16,6 +16,7 @@ mod naming;
 mod source;
 mod translate;
 
+pub use body_identity::first_app_id;
 pub use source::{BodyHash, Source, catching_panics};
 pub use translate::{Declared, Sent, Translation};
 
@@ -40,6 +41,7 @@ use hourmark_readers::{Encoding, Expired, Rejections, Sink};
 use naming::Naming;
 use source::{Hashing, Native};
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -168,6 +170,8 @@ struct Shared {
     builders: BuilderPool,
     /// Identifies this process in the entries that it appends.
     edge: u128,
+    /// Whether the shared home of bodies has said that it needs no more lookups.
+    is_handed_over: AtomicBool,
     batchers: Mutex<BTreeMap<(PartitionId, Lane), Batcher>>,
 }
 
@@ -204,6 +208,7 @@ impl Intake {
             buffers: BufferPool::default(),
             builders: BuilderPool::default(),
             edge,
+            is_handed_over: AtomicBool::new(false),
             batchers: Mutex::default(),
         };
         Intake { shared: Arc::new(shared) }

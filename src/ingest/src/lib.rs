@@ -25,7 +25,7 @@ mod request;
 pub mod testing;
 
 pub use admission::{Overloaded, Permit, key_share};
-pub use append::{Append, AppendError};
+pub use append::{Append, AppendError, BodyHomes};
 pub use batcher::SEQUENCE_SPAN_MAX;
 pub use body::{Body, DecompressError, collect, decompress};
 pub use buffers::POOLED_BYTES_MIN;

@@ -1,13 +1,13 @@
 //! A log in memory that fails appends as networks and elections do, and shows which events count.
 
 use super::admission::{Admission, Permit};
-use super::append::{Append, AppendError};
+use super::append::{Append, AppendError, BodyHomes};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::PartitionId;
 use cluster_base::environment::{Clock, Entropy, Environment, SystemDisk, Tasks, TcpNetwork, ThreadPool, WallClock};
 use hourmark_metrics::Level;
-use hourmark_model::domain::{Coverage, DedupResult, DedupResults, Identity, SLOTS, TimeLimits};
+use hourmark_model::domain::{Coverage, DedupResult, DedupResults, Identity, ProducerId, SLOTS, TimeLimits};
 use hourmark_model::format::{Batch, Entry, EventsEntry};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -65,6 +65,8 @@ pub struct FakeLog {
     pub lacks_labels: AtomicBool,
     /// The setting `split_environments`.
     pub splits_environments: AtomicBool,
+    /// See [`Append::body_homes`].
+    pub body_homes: Mutex<BodyHomes>,
     /// Bulk appends wait while this is true.
     pub holds_bulk: tokio::sync::watch::Sender<bool>,
 }
@@ -176,6 +178,11 @@ impl Partition {
             true => hourmark_model::domain::KafkaSequence::from(identity.sequence).first.into(),
             false => identity.sequence.0,
         };
+        if identity.producer == ProducerId::of_handover() {
+            let first = self.identities.get(&(ProducerId::of_bodies().into(), sequence));
+            let unknown = if self.identities.is_empty() { DedupResult::Reused } else { DedupResult::Accepted };
+            return first.map_or(unknown, |&(_, limits, offset)| DedupResult::Duplicate { offset, limits });
+        }
         let key = (identity.producer.as_str().to_owned(), sequence);
         match self.identities.get(&key) {
             _ if self.is_table_full => DedupResult::TableFull,
@@ -194,6 +201,10 @@ impl Partition {
 impl Append for FakeLog {
     fn identifies_bodies(&self) -> bool {
         true
+    }
+
+    fn body_homes(&self) -> BodyHomes {
+        *self.body_homes.lock().expect("no test has panicked with the lock")
     }
 
     fn splits_environments(&self) -> bool {

@@ -109,6 +109,7 @@ pub struct GaugeCollector {
     health: Arc<Mutex<HealthGauges>>,
     minutes: Arc<Mutex<BTreeMap<u16, MinuteGauges>>>,
     sources: Arc<Mutex<BTreeMap<String, SourceGauges>>>,
+    body_horizon_seconds: Arc<Mutex<Option<u64>>>,
     damaged_files: Arc<Mutex<u64>>,
     /// `None` while the node starts. A zero would trigger the alert for missing backups.
     last_backup_seconds: Arc<Mutex<Option<u64>>>,
@@ -134,6 +135,12 @@ impl GaugeCollector {
     #[doc(hidden)]
     pub fn show_damaged_files(&self, count: u64) {
         *lock(&self.damaged_files) = count;
+    }
+
+    /// Replaces for how long requests are recognised by their body. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn show_body_horizon(&self, seconds: Option<u64>) {
+        *lock(&self.body_horizon_seconds) = seconds;
     }
 
     /// Replaces the Unix time of the last backup.
@@ -168,6 +175,16 @@ impl Collector for GaugeCollector {
             MetricType::Gauge,
         )?;
         ConstGauge::new(1_u64).encode(family.encode_family(&[("version", env!("CARGO_PKG_VERSION"))])?)?;
+        if let Some(seconds) = *lock(&self.body_horizon_seconds) {
+            let help = "For how long a retried OTLP export or deduplicated body counts once, in the busiest partition of this node. It \
+                        is 7200 unless a high rate of requests has shortened it";
+            ConstGauge::new(seconds).encode(encoder.encode_descriptor(
+                "store_deduplication_horizon",
+                help,
+                Some(&Unit::Seconds),
+                MetricType::Gauge,
+            )?)?;
+        }
         let help = "1 if this node has heard from the member recently, otherwise 0";
         let mut family = encoder.encode_descriptor("cluster_member_alive", help, None, MetricType::Gauge)?;
         for (id, member) in &health.members {

@@ -386,6 +386,7 @@ mod tests {
             partitions: [(0, ReplicationGauges::default())].into(),
             ..HealthGauges::default()
         });
+        metrics.board.show_body_horizon(Some(0));
         metrics.board.show_minutes([(0, MinuteGauges { bytes: 0, start_seconds: Some(0) })].into());
         metrics.kafka_records.add("shop", &[("read", 1)]);
         metrics.board.show_last_backup(0);

@@ -169,6 +169,10 @@ impl Source for NodeSource {
         self.query.scrape(prefix, apps_max).await
     }
 
+    fn body_horizon_seconds(&self) -> Option<u64> {
+        self.store.partitions().iter().map(|partition| partition.body_horizon().as_secs()).min()
+    }
+
     fn stored_minutes(&self) -> BTreeMap<u16, MinuteGauges> {
         let partitions = self.store.partitions().into_iter().map(|partition| {
             let stored = partition.minutes();

@@ -4,11 +4,12 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::{Cluster, PartitionId};
 use hourmark_auth::KnownApps;
-use hourmark_ingest::{Append, AppendError};
+use hourmark_ingest::{Append, AppendError, BodyHomes};
 use hourmark_model::domain::{Expiry, RouteTemplates};
 use hourmark_model::format::{
-    LEVEL_BODY_IDENTITIES, LEVEL_BREAKDOWNS, LEVEL_LABELS, RESTORING_MESSAGE, RESTORING_RESPONSE,
+    LEVEL_BODY_HOMES, LEVEL_BODY_IDENTITIES, LEVEL_BREAKDOWNS, LEVEL_LABELS, RESTORING_MESSAGE, RESTORING_RESPONSE,
 };
+use hourmark_settings::ClusterSettings;
 use hourmark_settings::current_settings::CurrentSettings;
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -40,6 +41,14 @@ impl Append for ClusterAppend {
 
     fn identifies_bodies(&self) -> bool {
         self.cluster.feature_level() >= LEVEL_BODY_IDENTITIES
+    }
+
+    fn body_homes(&self) -> BodyHomes {
+        match ClusterSettings::founding_level(&self.cluster.settings()) {
+            _ if self.cluster.feature_level() < LEVEL_BODY_HOMES => BodyHomes::Shared,
+            Some(LEVEL_BODY_HOMES..) => BodyHomes::Own,
+            _ => BodyHomes::Upgraded,
+        }
     }
 
     fn stores_details(&self) -> bool {

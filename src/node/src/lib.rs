@@ -58,7 +58,6 @@ use hourmark_ingest::Intake;
 use hourmark_kafka::consumer::Writer;
 use hourmark_limits::Workers;
 use hourmark_metrics::{Level, Metrics, Resource};
-use hourmark_model::format::FEATURE_LEVEL;
 use hourmark_query::{PartitionReader, Query};
 use hourmark_server::access::KeyGate;
 use hourmark_server::admin::{Eraser, Starting};
@@ -232,7 +231,7 @@ impl Node {
         let host = ProductHost::new(environment.clone(), engine, policy, metrics.store.clone(), starting, gate.clone());
         let host = Arc::new(host);
         let cluster =
-            Cluster::start(environment.clone(), cluster_config(config, &http_address, tls), host.clone()).await;
+            Cluster::start(environment.clone(), cluster_config(node_config, &http_address, tls), host.clone()).await;
         let cluster = cluster.map_err(|error| start_error(config, &error))?;
         let settings =
             ClusterSettings::decode(&cluster.settings()).map_err(|error| Error::Failed(error.to_string()))?;
@@ -443,10 +442,11 @@ fn start_erasing(
     commands
 }
 
-fn cluster_config(config: &Config, http_address: &str, tls: Option<Tls>) -> cluster::Config {
+fn cluster_config(node_config: &NodeConfig, http_address: &str, tls: Option<Tls>) -> cluster::Config {
+    let NodeConfig { base: ref config, feature_level, .. } = *node_config;
     let is_named = !config.node_name.is_empty();
     cluster::Config {
-        build: cluster::Build { version: env!("CARGO_PKG_VERSION").to_owned(), feature_level: FEATURE_LEVEL },
+        build: cluster::Build { version: env!("CARGO_PKG_VERSION").to_owned(), feature_level },
         node_name: if is_named { config.node_name.clone() } else { config.first_name() },
         keeps_name: !is_named,
         http_address: http_address.to_owned(),
@@ -460,7 +460,7 @@ fn cluster_config(config: &Config, http_address: &str, tls: Option<Tls>) -> clus
         wait_for_all: config.wait_for_all.unwrap_or_default(),
         partitions: config.partitions,
         replication_factor: u8::try_from(config.replication_factor).unwrap_or(u8::MAX),
-        settings: ClusterSettings::of(config).encode(),
+        settings: ClusterSettings::of(config).encode_at(feature_level),
         replace_after: config.replace_after,
         heartbeat_interval: config.heartbeat_interval,
         election_timeout_min: config.election_timeout_min,

@@ -9,6 +9,7 @@ use crate::protocol::Encoding;
 use crate::response::PartialSuccess;
 use crate::rules::Rules;
 use crate::traces::{Remarks, read_with_remarks};
+use crate::{json, protobuf};
 use bytes::Bytes;
 use hourmark_ingest::intake::{Declared, Sent, catching_panics};
 use hourmark_ingest::{BodyHash, Error, Intake, Permit, Source, Submission};
@@ -41,7 +42,12 @@ pub async fn export(
     };
     let sent =
         Sent { declared: Declared::Other, encoding: compression, bytes: message, mapping: None, is_strict: false };
-    let (sent, permit, identity) = intake.identify_by_body(sent, &options, permit).await?;
+    let naming = Rules { app: rules.app.clone(), ..Rules::default() };
+    let first_app = move |body: &[u8]| match encoding {
+        Encoding::Protobuf => protobuf::first_app(body, &naming),
+        Encoding::Json => json::first_app(body, &naming),
+    };
+    let (sent, permit, identity) = intake.identify_with_home(sent, &options, permit, first_app).await?;
     intake.metrics().bytes.inc_by(sent.bytes.len() as u64);
     let traces = Arc::new(Traces { message: sent.bytes, encoding, rules, remarks: Mutex::default() });
     let submission = Submission { source: traces.clone(), producer: Some(identity), is_strict: false };

@@ -24,6 +24,15 @@ pub fn for_each_span(body: &[u8], rules: &Rules, detail: Detail, visit: &mut Vis
     Ok(())
 }
 
+/// Returns the app of the first resource.
+pub fn first_app(body: &[u8], rules: &Rules) -> Option<String> {
+    let mut app = None;
+    elements(fields(str::from_utf8(body).ok()?, ["resourceSpans"])[0], &mut |spans| {
+        app.get_or_insert_with(|| read_resource(fields(spans, ["resource"])[0], rules).app);
+    });
+    app
+}
+
 /// Calls `visit` for each readable resource of an `ExportMetricsServiceRequest`.
 pub fn for_each_metrics_resource(body: &[u8], rules: &Rules, visit: &mut dyn FnMut(&Resource<'_>)) {
     if let Some([all]) = str::from_utf8(body).ok().and_then(|text| checked_fields(text, ["resourceMetrics"])) {

@@ -55,6 +55,11 @@ pub fn for_each_span(body: &[u8], rules: &Rules, detail: Detail, visit: &mut Vis
     Ok(())
 }
 
+/// Returns the app of the first resource.
+pub fn first_app(body: &[u8], rules: &Rules) -> Option<String> {
+    Some(read_resource(Fields(body).find(REQUEST_RESOURCE_SPANS).ok()??, rules, Detail::Ids).ok()?.app)
+}
+
 /// Calls `visit` for each readable resource of an `ExportMetricsServiceRequest`, which has the same outer fields.
 pub fn for_each_metrics_resource(body: &[u8], rules: &Rules, visit: &mut dyn FnMut(&Resource<'_>)) {
     let mut request = Fields(body);

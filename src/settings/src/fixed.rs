@@ -15,7 +15,8 @@ pub struct ClusterSettings {
     pub lateness_ms: u64,
 }
 
-/// Version of the encoding: a version byte, then the settings in postcard.
+/// Version of the encoding: a version byte, then the settings in postcard. From feature level 13 on, the level of the node that
+/// created the cluster follows, which older versions ignore.
 const VERSION: u8 = 1;
 
 impl ClusterSettings {
@@ -28,6 +29,16 @@ impl ClusterSettings {
     /// Encodes the settings.
     pub fn encode(&self) -> Bytes {
         postcard::to_extend(self, vec![VERSION]).expect("a Vec takes any number of bytes").into()
+    }
+
+    /// Encodes the settings for a node of this feature level that creates a cluster.
+    pub fn encode_at(&self, level: u16) -> Bytes {
+        postcard::to_extend(&level, self.encode().to_vec()).expect("a Vec takes any number of bytes").into()
+    }
+
+    /// Returns the feature level at which a cluster with these settings was created, if they have it.
+    pub fn founding_level(bytes: &[u8]) -> Option<u16> {
+        postcard::from_bytes::<(u8, ClusterSettings, u16)>(bytes).ok().map(|(.., level)| level)
     }
 
     /// Decodes the settings.
@@ -61,6 +72,11 @@ mod tests {
         assert_eq!(
             ClusterSettings::decode(&hourmark_model::format::golden::read("cluster-settings-v1")).unwrap(),
             settings
+        );
+        assert_eq!(ClusterSettings::decode(&settings.encode_at(13)).unwrap(), settings);
+        assert_eq!(
+            [settings.encode(), settings.encode_at(13)].map(|bytes| ClusterSettings::founding_level(&bytes)),
+            [None, Some(13)]
         );
         assert!(ClusterSettings::decode(&[2, 0]).is_err());
         assert!(ClusterSettings::decode(&[]).is_err());

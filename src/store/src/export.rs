@@ -138,10 +138,14 @@ impl Exporter {
         self.totals
     }
 
-    /// Reads a producer's window or a page of rollups. Returns whether there was anything left to do.
+    /// Reads a window of requests or a page of rollups. Returns whether there was anything left to do.
     fn read_on(&mut self) -> Result<bool, Error> {
+        let hour = self.capture.summary().running_hour().0;
+        if let Some((_, generation)) = self.capture.next_bodies() {
+            self.pending.extend(dedup::body_records(&generation, hour, self.coverage));
+            return Ok(true);
+        }
         if let Some((owner, window)) = self.producers.pop_first() {
-            let hour = self.capture.summary().running_hour().0;
             self.pending.extend(dedup::requests_records(&owner, &window, hour, self.coverage));
             return Ok(true);
         }

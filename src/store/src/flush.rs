@@ -8,7 +8,7 @@ use super::rows::{RowBatch, flush_since};
 use super::state::{Condition, Inner, PartitionState, Shared};
 use crate::blocks::packing::Packing;
 use crate::dedup::sequence_windows::{Chunk, Piece, SequenceWindows, Slot};
-use crate::dedup::{IngestNodeSlot, ProducerSlot};
+use crate::dedup::{BodyPage, IngestNodeSlot, ProducerSlot};
 use crate::delete::tombstones::Tombstones;
 use crate::rows::keys;
 use crate::rows::keys::{Generation, RowKind};
@@ -144,6 +144,7 @@ struct Captured {
     tombstones: Tombstones,
     producers: Vec<(Piece, PieceValue<ProducerSlot>)>,
     ingest_nodes: Vec<(Piece, PieceValue<IngestNodeSlot>)>,
+    bodies: Vec<(Piece, PieceValue<BodyPage>)>,
     overlays: Vec<Arc<Mutex<Overlay>>>,
     consumed_bytes: u64,
     behind_since: Option<Instant>,
@@ -245,6 +246,8 @@ impl Inner {
         self.behind_since.filter(|_| self.condition == Condition::Sound && !self.is_changing)?;
         self.epoch += 1;
         let producers = take_pieces(&mut self.identities_at_consumed.producers, &self.identities_at_applied.producers);
+        let bodies =
+            take_pieces(&mut self.identities_at_consumed.bodies.pages, &self.identities_at_applied.bodies.pages);
         let ingest_nodes =
             take_pieces(&mut self.identities_at_consumed.ingest_nodes, &self.identities_at_applied.ingest_nodes);
         self.snapshots.retain(|overlay| overlay.strong_count() > 0);
@@ -258,6 +261,7 @@ impl Inner {
             tombstones,
             producers,
             ingest_nodes,
+            bodies,
             overlays: self.snapshots.iter().filter_map(std::sync::Weak::upgrade).collect(),
             consumed_bytes: self.consumed_bytes,
             behind_since: self.behind_since.take(),
@@ -272,6 +276,7 @@ impl Inner {
         self.recent_dirty = recent.dirty();
         self.identities_at_consumed.producers.return_dirty(pieces(captured.producers));
         self.identities_at_consumed.ingest_nodes.return_dirty(pieces(captured.ingest_nodes));
+        self.identities_at_consumed.bodies.pages.return_dirty(pieces(captured.bodies));
         self.behind_since = captured.behind_since;
     }
 }
@@ -352,6 +357,7 @@ impl Shared {
             &captured.ingest_nodes,
             [RowKind::IngestNodeHead, RowKind::IngestNodeChunk],
         );
+        self.put_pieces(&mut batch, generation, &captured.bodies, [RowKind::BodyHead, RowKind::BodyPage]);
         batch.put(self.key(generation, &keys::state()), captured.summary.encode());
         batch.put(keys::current(self.id), encode_current(generation));
         Ok(batch)

@@ -2,14 +2,22 @@
 //!
 //! The hash covers the body as the client wrote it, not the events that are parsed from it: two requests that differ only in ignored
 //! fields, such as a host name, are different requests. It does not cover the compression, which may differ between attempts.
+//!
+//! The home of such a request is the slot of its first app, as the body names it. Every attempt must find the same one, so that rule
+//! depends on no setting, and must never change. See decision 33.
 
 use super::translate::{Declared, Sent};
-use super::{Error, Intake};
+use super::{Error, INLINE_BYTES_MAX, Intake};
 use crate::admission::Permit;
+use crate::append::BodyHomes;
 use crate::body;
-use hourmark_model::domain::{ProducerId, Sequence};
+use hourmark_model::domain::{ProducerId, Sequence, slot_of};
 use hourmark_readers::{Encoding, Format};
+use memchr::memmem;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+/// The start of a body in which its first app is looked for.
+const APP_BYTES_MAX: usize = 4096;
 
 impl Intake {
     /// Decompresses a body, and returns the identity under which its retries are recognised. `options` is the text that says how the
@@ -18,24 +26,58 @@ impl Intake {
     /// Returns [`Error::Unsupported`] only while some nodes cannot identify a request by its body.
     pub async fn identify_by_body(
         &self,
+        sent: Sent,
+        options: &str,
+        permit: Permit,
+    ) -> Result<(Sent, Permit, (ProducerId, Sequence)), Error> {
+        self.identify_with_home(sent, options, permit, first_app_id).await
+    }
+
+    /// Like [`Intake::identify_by_body`]. `first_app` gets the uncompressed body, and may depend only on that and on `options`. Not part
+    /// of the stable interface.
+    #[doc(hidden)]
+    pub async fn identify_with_home(
+        &self,
         mut sent: Sent,
         options: &str,
         mut permit: Permit,
+        first_app: impl FnOnce(&[u8]) -> Option<String> + Send + 'static,
     ) -> Result<(Sent, Permit, (ProducerId, Sequence)), Error> {
         if !self.shared.append.identifies_bodies() {
             return Err(Error::Unsupported("some nodes are too old to deduplicate it".to_owned()));
         }
         let seed = xxh3_64_with_seed(options.as_bytes(), type_number(sent.declared));
         let bytes_max = self.settings().body_bytes_max;
-        let worker = self.shared.workers.acquire(permit.allowance().key_name()).await;
-        let identify = move || {
+        let is_quick = sent.encoding == Encoding::Identity && sent.bytes.len() <= INLINE_BYTES_MAX;
+        let identify = move |permit: &mut Permit| {
             let encoding = std::mem::replace(&mut sent.encoding, Encoding::Identity);
-            sent.bytes = body::decompress(sent.bytes, encoding, bytes_max, &mut permit)?;
-            let sequence = Sequence(xxh3_64_with_seed(&sent.bytes, seed));
-            Ok((sent, permit, (ProducerId::of_bodies(), sequence)))
+            sent.bytes = body::decompress(sent.bytes, encoding, bytes_max, permit)?;
+            let app = super::catching_panics(|| Ok(first_app(&sent.bytes)))?;
+            Ok::<_, Error>((Sequence(xxh3_64_with_seed(&sent.bytes, seed)), app, sent))
         };
-        worker.run(identify).await
+        let ((sequence, app, sent), permit) =
+            if is_quick { (identify(&mut permit)?, permit) } else { self.prepare(permit, identify).await? };
+        Ok((sent, permit, (self.producer_of_body(app.as_deref()), sequence)))
     }
+
+    fn producer_of_body(&self, first_app: Option<&str>) -> ProducerId {
+        if self.shared.append.body_homes() == BodyHomes::Shared {
+            return ProducerId::of_bodies();
+        }
+        let slot = first_app.map_or_else(|| ProducerId::of_bodies().slot(), slot_of);
+        if cluster_base::planted::has("home-by-partition") {
+            return ProducerId::of_bodies_at(self.shared.append.slots()[usize::from(slot)].0);
+        }
+        ProducerId::of_bodies_at(slot)
+    }
+}
+
+/// Returns the text of the first `"app_id": "…"`. It uses no parser, because parsers improve. A wrong result only costs a second round.
+pub fn first_app_id(body: &[u8]) -> Option<String> {
+    const KEY: &[u8] = b"\"app_id\"";
+    let start = &body[..body.len().min(APP_BYTES_MAX)];
+    let text = start[memmem::find(start, KEY)? + KEY.len()..].split(|byte| *byte == b'"').nth(1)?;
+    Some(String::from_utf8_lossy(text).into_owned())
 }
 
 /// These numbers are part of stored hashes, so they must not change.

@@ -23,7 +23,7 @@ use super::naming::{Naming, times};
 use super::source::{Hashing, Source};
 use super::{Error, Intake, Receipt};
 use crate::admission::Permit;
-use crate::append::AppendError;
+use crate::append::{AppendError, BodyHomes};
 use crate::authorization;
 use crate::batcher::Outcome;
 use crate::lane::Lane;
@@ -31,11 +31,14 @@ use crate::request::{PartitionEvents, Request};
 use cluster_base::{Offset, PartitionId};
 use futures::future::{TryFutureExt, try_join_all};
 use hourmark_auth::Denied;
-use hourmark_model::domain::{Coverage, DedupResult, Expiry, Identity, ProducerId, SLOTS, Sequence, TimeLimits};
+use hourmark_model::domain::{
+    Coverage, DedupResult, Expiry, Identity, ProducerId, ProducerKind, SLOTS, Sequence, TimeLimits,
+};
 use hourmark_model::format::Part;
 use hourmark_readers::Reason;
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use tokio::time::Instant;
 
 /// The delivery of one request.
@@ -164,6 +167,9 @@ impl<'a> Delivery<'a> {
         identified: Identified,
     ) -> Result<ControlFlow<Restored, HomeDecision>, Error> {
         let Identified { source, mut identity } = identified;
+        if self.began_in_shared_home(&identity).await? {
+            identity.producer = ProducerId::of_bodies();
+        }
         let Identity { limits, body_hash, .. } = identity;
         let slots = self.intake.shared.append.slots();
         let home = slots[usize::from(identity.producer.slot())];
@@ -215,6 +221,28 @@ impl<'a> Delivery<'a> {
             announce_to_all_partitions(&mut request, &slots, home);
         }
         Ok(ControlFlow::Continue(HomeDecision { home, identity, receipt, remaining: request, events_total }))
+    }
+
+    /// Returns whether a body had its first attempt before the cluster's upgrade. All its attempts must then use the shared home.
+    async fn began_in_shared_home(&self, identity: &Identity) -> Result<bool, Error> {
+        let shared = &self.intake.shared;
+        if ProducerKind::of(&identity.producer) != ProducerKind::HomedBodies
+            || shared.is_handed_over.load(Ordering::Relaxed)
+            || shared.append.body_homes() == BodyHomes::Own
+        {
+            return Ok(false);
+        }
+        let no_events = Request::default().take(shared.append.slots()[usize::from(ProducerId::of_bodies().slot())]);
+        match self.send(no_events, Some(Identity { producer: ProducerId::of_handover(), ..*identity })).await?.result {
+            DedupResult::Duplicate { .. } => Ok(true),
+            DedupResult::Accepted => Ok(false),
+            DedupResult::Reused => {
+                shared.is_handed_over.store(true, Ordering::Relaxed);
+                Ok(false)
+            }
+            DedupResult::Expired => Err(Error::SequenceExpired),
+            DedupResult::TableFull => Err(Error::TooManyProducers),
+        }
     }
 
     /// Reports the events that the backup has as duplicates, and delivers the others under [`Identity::of_remainder`].

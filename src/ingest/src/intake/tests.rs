@@ -2,6 +2,7 @@
 
 mod environments;
 mod fairness;
+mod homes;
 mod lanes;
 mod restore;
 

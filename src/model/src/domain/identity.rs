@@ -1,6 +1,6 @@
 //! Which producer sent a request under which number, so that retries are recognised, and what became of each part of it.
 
-use super::TimeLimits;
+use super::{SLOTS, TimeLimits};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_128_with_seed;
@@ -13,6 +13,8 @@ pub const SEQUENCES_MIN: u64 = 4096;
 
 // How an ID encodes its `ProducerKind`. Partitions store the IDs, so these must never change.
 const BODIES: &str = "  bodies";
+const HOMED_BODIES_PREFIX: &str = "   b";
+const HANDOVER: &str = "   handover";
 const KAFKA_PREFIX: &str = "   k";
 const REMAINDER_PREFIX: &str = "  remainder ";
 pub(crate) const SOURCE_PREFIX: &str = "  source ";
@@ -34,9 +36,22 @@ impl ProducerId {
         ProducerId(BODIES.to_owned())
     }
 
-    /// Whether this is [`ProducerId::of_bodies`].
+    /// Like [`ProducerId::of_bodies`] for the requests whose home is this slot. Needs feature level 13. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn of_bodies_at(slot: u16) -> ProducerId {
+        assert!(slot < SLOTS, "there is no slot {slot}");
+        ProducerId(format!("{HOMED_BODIES_PREFIX}{slot:03x}"))
+    }
+
+    /// See [`ProducerKind::Handover`]. Needs feature level 13. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn of_handover() -> ProducerId {
+        ProducerId(HANDOVER.to_owned())
+    }
+
+    /// Whether its requests are identified by their body.
     pub fn is_of_bodies(&self) -> bool {
-        ProducerKind::of(self) == ProducerKind::Bodies
+        matches!(ProducerKind::of(self), ProducerKind::Bodies | ProducerKind::HomedBodies)
     }
 
     /// The producer of a Kafka client's batches for one topic partition. Its sequences are [`KafkaSequence`]s. Needs feature level 6.
@@ -66,7 +81,12 @@ impl ProducerId {
 
     /// The slot whose partition is the first to see this producer's requests.
     pub fn slot(&self) -> u16 {
-        super::slot_of(&self.0)
+        self.home_of_bodies().unwrap_or_else(|| super::slot_of(&self.0))
+    }
+
+    fn home_of_bodies(&self) -> Option<u16> {
+        let digits = self.0.strip_prefix(HOMED_BODIES_PREFIX).filter(|digits| digits.len() == 3)?;
+        u16::from_str_radix(digits, 16).ok().filter(|slot| *slot < SLOTS)
     }
 }
 
@@ -77,6 +97,11 @@ pub enum ProducerKind {
     Client,
     /// All requests that are identified by the hash of their body, see [`ProducerId::of_bodies`].
     Bodies,
+    /// Such requests with a home of their own, see [`ProducerId::of_bodies_at`].
+    HomedBodies,
+    /// Looks a hash up in the shared home of [`ProducerKind::Bodies`], which accepts no new ones from then on. The result is
+    /// `Duplicate` if that home has the request, `Reused` if no further lookups are needed, and otherwise `Accepted`.
+    Handover,
     /// An idempotent Kafka producer on one topic partition, see [`ProducerId::of_kafka`].
     Kafka,
     /// A topic partition that a source reads, or the fence of a source.
@@ -90,6 +115,8 @@ impl ProducerKind {
     pub fn of(producer: &ProducerId) -> ProducerKind {
         match producer.as_str() {
             BODIES => ProducerKind::Bodies,
+            HANDOVER => ProducerKind::Handover,
+            _ if producer.home_of_bodies().is_some() => ProducerKind::HomedBodies,
             id if id.starts_with(KAFKA_PREFIX) => ProducerKind::Kafka,
             id if id.starts_with(SOURCE_PREFIX) => ProducerKind::Source,
             id if id.starts_with(REMAINDER_PREFIX) => ProducerKind::Remainder,
@@ -160,11 +187,11 @@ impl Identity {
         // The run of a Kafka batch differs between attempts.
         let sequence = match ProducerKind::of(&self.producer) {
             ProducerKind::Kafka => Sequence(KafkaSequence::from(self.sequence).first.into()),
-            ProducerKind::Client | ProducerKind::Bodies | ProducerKind::Source | ProducerKind::Remainder => {
-                self.sequence
-            }
+            _ => self.sequence,
         };
-        let hash = xxh3_128_with_seed(self.producer.0.as_bytes(), sequence.0);
+        // The attempts of a body can have different homes, before and after an upgrade.
+        let name = if self.producer.is_of_bodies() { BODIES } else { self.producer.as_str() };
+        let hash = xxh3_128_with_seed(name.as_bytes(), sequence.0);
         Identity { producer: ProducerId(format!("{REMAINDER_PREFIX}{hash:032x}")), sequence, ..*self }
     }
 }
@@ -264,6 +291,9 @@ mod tests {
             ("shop", ProducerKind::Client),
             ("  bodies2", ProducerKind::Client),
             ("  bodies", ProducerKind::Bodies),
+            ("   b3ff", ProducerKind::HomedBodies),
+            ("   b400", ProducerKind::Client),
+            ("   handover", ProducerKind::Handover),
             ("   k1.0.2.3", ProducerKind::Kafka),
             ("  source 0000000000000007/0", ProducerKind::Source),
             ("  remainder 1f", ProducerKind::Remainder),

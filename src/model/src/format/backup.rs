@@ -146,12 +146,13 @@ impl Record {
     /// Returns the slot whose partition restores it; `None` if every partition does.
     ///
     /// Requests go to their producer's home partition. Commands have no home, and are recognized by having their hash as their sequence.
+    /// The bodies of the shared home do not say which home their retries will have.
     pub fn slot(&self) -> Option<u16> {
         match self {
             Record::Rollups(record) => Some(record.app.slot()),
             Record::Requests(record) => {
                 let has_commands = record.requests.iter().any(|request| request.sequence == request.body_hash);
-                (!has_commands).then(|| record.producer.slot())
+                (!has_commands && record.producer != ProducerId::of_bodies()).then(|| record.producer.slot())
             }
         }
     }

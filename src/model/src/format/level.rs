@@ -42,7 +42,10 @@ pub const LEVEL_NOTICES: u16 = 11;
 /// Version 6 of the settings, which has those for spans, and the request for the senders of metrics.
 pub const LEVEL_OTLP_SETTINGS: u16 = 12;
 
+/// A home of its own for each request that is identified by its body, and the compact table of these requests.
+pub const LEVEL_BODY_HOMES: u16 = 13;
+
 const _: () = assert!(cluster_base::PROTECTION_LEVEL <= FEATURE_LEVEL);
 
 /// The highest level that this build understands.
-pub const FEATURE_LEVEL: u16 = LEVEL_OTLP_SETTINGS;
+pub const FEATURE_LEVEL: u16 = LEVEL_BODY_HOMES;

@@ -84,6 +84,12 @@ pub trait Source: Send + Sync + 'static {
         BTreeMap::new()
     }
 
+    /// Returns for how long all of this node's replicas recognise a body; `None` without replicas. Not part of the stable interface.
+    #[doc(hidden)]
+    fn body_horizon_seconds(&self) -> Option<u64> {
+        None
+    }
+
     /// Returns when the cluster's last successful backup began, in ms since the epoch; 0 if there was none.
     fn last_backup_ms(&self) -> u64 {
         0

@@ -145,9 +145,12 @@ async fn accept(
     let bytes = receive::body(intake, length, body, &mut permit).await?;
     let mut sent = Sent { declared, encoding, bytes, mapping: None, is_strict };
     if let Some(query) = deduplicate.filter(|_| producer.is_none()) {
+        let fixed_app = options.as_ref().and_then(|options| options.mapping.fixed_app.clone());
+        let first_app = |body: &[u8]| fixed_app.or_else(|| hourmark_ingest::intake::first_app_id(body));
         let identity;
-        (sent, permit, identity) =
-            Box::pin(intake.identify_by_body(sent, &query, permit)).await.map_err(errors::deduplication)?;
+        (sent, permit, identity) = Box::pin(intake.identify_with_home(sent, &query, permit, first_app))
+            .await
+            .map_err(errors::deduplication)?;
         producer = Some(identity);
     }
     intake

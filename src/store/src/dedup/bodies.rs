@@ -1,75 +1,187 @@
 //! Recognises retries of requests that have no sequence number, by the hash of their body. Pure.
 //!
-//! Hashes have no order, so the rule for producers ("remember the highest sequences") does not work for them. They are remembered in
-//! *generations* instead. A generation ends with its hour, or when it is full. Each is a window in the table of producers, under a name
-//! that no producer can have, so it is stored, snapshotted and digested like any other window.
+//! Hashes have no order, so they are appended to [pages](BodyPage) as they arrive, and a flush writes only the newest pages. The pages
+//! of a *generation* are one window, so they are stored, snapshotted and digested like any other. A generation ends with its hour or
+//! when it is full, and is forgotten as a whole. Its index exists only in memory.
 //!
-//! The newest [`GENERATIONS`] are kept. While no generation fills up, a hash is thus remembered for at least two hours. Otherwise it is
-//! remembered for at least one hour or one full generation of newer requests, whichever is less. Hours without requests start no
-//! generation, so an outage does not count, but no hash is recognised after [`AGE_MAX_HOURS`]. A request is never rejected for lack of
-//! room: log shippers would retry it forever.
+//! A request is remembered until [`REQUESTS_MIN`] newer ones have arrived, or requests in [`HOURS`] later hours. So an outage does not
+//! count, but no request is recognised after a day. A request is never rejected for lack of room: senders would retry it forever.
 
-use super::sequence_windows::{Owner, SequenceWindow, SequenceWindows, Slot};
+use super::body_page::{Attempt, BodyPage, PAGE_REQUESTS};
+use super::sequence_windows::{Owner, SequenceWindow, SequenceWindows};
+use super::shared_home::is_recent;
+use hashbrown::HashTable;
+use hourmark_model::domain::MS_PER_HOUR;
 use hourmark_model::format::PARTS_MAX;
-use std::ops::Bound;
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher as _, RandomState};
+use std::time::Duration;
 
-/// Requests in a full generation. Each takes about 200 bytes of memory.
-pub const GENERATION_REQUESTS_MAX: u64 = 1 << 16;
-const _: () = assert!((PARTS_MAX as u64) < GENERATION_REQUESTS_MAX);
+/// The capacity of a hash table with 65,536 buckets.
+pub const GENERATION_REQUESTS: usize = 57_344;
+const _: () = assert!(GENERATION_REQUESTS <= u16::MAX as usize && PARTS_MAX < GENERATION_REQUESTS);
 
-const GENERATIONS: usize = 3;
-const AGE_MAX_HOURS: u32 = 24;
+/// A collector retries for five minutes. This covers that at 2,000 requests a second, in about 15 MB.
+pub const REQUESTS_MIN: usize = 11 * GENERATION_REQUESTS;
 
-/// The start of every generation's name. A producer ID has no control characters.
-const PREFIX: &str = "\0";
+/// The first of these hours can begin immediately after a request, so this guarantees one hour less.
+const HOURS: usize = 3;
 
-/// Returns the first attempt of the request with this hash, if it is remembered.
-pub fn find<T: Slot>(table: &SequenceWindows<T>, hash: u64, hour: u32) -> Option<&T> {
-    let recent = generations(table).filter(|(_, window)| is_recent(window.seen_hour(), hour));
-    recent.filter_map(|(_, window)| window.get(hash)).next()
+pub type Generation = SequenceWindow<BodyPage>;
+
+/// The remembered requests of a partition.
+#[derive(Debug, Clone)]
+pub struct Bodies {
+    /// A generation's name is the log's clock at its start, and a number (big endian). The clock of a restored generation is 0.
+    pub pages: SequenceWindows<BodyPage>,
+    /// The position of each hash in its generation.
+    indexes: BTreeMap<Owner, HashTable<u16>>,
+    /// Senders can choose their hashes. No result depends on the order of an index.
+    hasher: RandomState,
 }
 
-/// Remembers the first attempt of a request that [`find`] does not know. `hour` is that of the log's clock, `offset` that of the entry.
-pub fn remember<T: Slot>(table: &mut SequenceWindows<T>, hash: u64, first: T, hour: u32, offset: u64) {
-    let newest = generations(table).next_back();
-    let current = newest.filter(|(_, window)| window.seen_hour() == hour && window.count() < GENERATION_REQUESTS_MAX);
-    let owner = match current {
-        Some((owner, _)) => owner.clone(),
-        None => begin_generation(table, hour, offset),
-    };
-    table.insert(&owner, hash, first, offset);
-}
-
-/// Returns whether a window of the table of producers is a generation.
-pub fn is_generation(owner: &[u8]) -> bool {
-    owner.starts_with(PREFIX.as_bytes())
-}
-
-/// Returns whether the hashes of a generation from `seen_hour` are still recognised in `hour`.
-pub fn is_recent(seen_hour: u32, hour: u32) -> bool {
-    hour < seen_hour.saturating_add(AGE_MAX_HOURS)
-}
-
-/// Returns the name of the generation that the entry at `offset` begins. Names sort by age.
-pub fn generation_name(offset: u64) -> Owner {
-    format!("{PREFIX}{offset:020}").as_bytes().into()
-}
-
-fn begin_generation<T: Slot>(table: &mut SequenceWindows<T>, hour: u32, offset: u64) -> Owner {
-    let existing: Vec<Owner> = generations(table).map(|(owner, _)| owner.clone()).collect();
-    for oldest in existing.iter().rev().skip(GENERATIONS - 1) {
-        table.evict(oldest);
+impl Bodies {
+    pub fn new() -> Bodies {
+        Bodies { pages: SequenceWindows::new(), indexes: BTreeMap::new(), hasher: RandomState::new() }
     }
-    // Names are never used again. An entry has fewer parts than a generation, so it begins at most one.
-    let owner = generation_name(offset);
-    table.admit(&owner, hour);
-    owner
+
+    /// Returns a copy that shares the pages, and does not record changes.
+    pub fn untracked(&self) -> Bodies {
+        Bodies { pages: self.pages.untracked(), indexes: self.indexes.clone(), hasher: self.hasher.clone() }
+    }
+
+    /// Builds the indexes of pages that were loaded.
+    pub fn index_all(&mut self) {
+        for (name, generation) in self.pages.owners().clone() {
+            (0..length(&generation)).for_each(|position| self.index(&name, position));
+        }
+    }
+
+    /// Returns the newest record of a request, if it is still recognised in this hour.
+    pub fn find(&self, hash: u64, hour: u32) -> Option<Attempt> {
+        let key = self.hasher.hash_one(hash);
+        self.pages.owners().values().zip(self.indexes.values()).rev().find_map(|(generation, index)| {
+            let position = index.find(key, |position| hash_at(generation, *position) == Some(hash))?;
+            let (page, place) = locate(generation, *position).filter(|_| is_recent(generation.seen_hour(), hour))?;
+            page.attempts().nth(place)
+        })
+    }
+
+    /// Remembers a request that [`Bodies::find`] does not know. If that begins a generation, returns the first hour that is kept.
+    pub fn remember(&mut self, attempt: Attempt, clock_ms: u64, hour: u32) -> Option<u32> {
+        if let Some(name) =
+            self.open_generation(|name, generation| !is_restored(name) && generation.seen_hour() == hour)
+        {
+            self.append(&name, attempt, attempt.offset);
+            return None;
+        }
+        // An entry has fewer parts than a generation, so it begins at most one.
+        let name = name(clock_ms.max(1), attempt.offset);
+        self.pages.admit(&name, hour);
+        self.append(&name, attempt, attempt.offset);
+        Some(self.forget_old(hour))
+    }
+
+    /// Adds a request of a backup from `hour`, which replaces an earlier record of its hash. `offset` is that of the restore step.
+    pub fn restore(&mut self, attempt: Attempt, hour: u32, offset: u64) {
+        let name = self.open_generation(|_, _| true).unwrap_or_else(|| {
+            let name = name(0, self.indexes.len() as u64);
+            self.pages.admit(&name, hour);
+            name
+        });
+        self.pages.see(&name, hour);
+        self.append(&name, attempt, offset);
+    }
+
+    /// Returns for how long every request is remembered at the recent rate.
+    pub fn horizon(&self, clock_ms: u64) -> Duration {
+        let guaranteed_ms = (HOURS as u64 - 1) * MS_PER_HOUR;
+        let filled_ms = self.oldest_needed().map_or(u64::MAX, |name| clock_ms.saturating_sub(began_ms(name)));
+        Duration::from_millis(guaranteed_ms.min(filled_ms))
+    }
+
+    fn open_generation(&self, fits: impl Fn(&Owner, &Generation) -> bool) -> Option<Owner> {
+        let (name, generation) = self.pages.owners().last_key_value()?;
+        (length(generation) < GENERATION_REQUESTS && fits(name, generation)).then(|| name.clone())
+    }
+
+    fn append(&mut self, name: &Owner, attempt: Attempt, offset: u64) {
+        let generation = self.pages.window(name).expect("the generation has begun");
+        let position = length(generation);
+        let number = (position / PAGE_REQUESTS) as u64;
+        let page = generation.get(number).unwrap_or(&BodyPage::default()).with(attempt);
+        if page.len() > 1 {
+            self.pages.remove(name, number, offset);
+        }
+        self.pages.insert(name, number, page, offset);
+        self.index(name, position);
+    }
+
+    fn index(&mut self, name: &Owner, position: usize) {
+        let generation = self.pages.window(name).expect("the generation has begun");
+        let hash = |position: &u16| hash_at(generation, *position).unwrap_or_default();
+        let key = |position: &u16| self.hasher.hash_one(hash(position));
+        let position = position as u16;
+        let index = self.indexes.entry(name.clone()).or_default();
+        index.entry(key(&position), |other| hash(other) == hash(&position), key).insert(position);
+    }
+
+    /// Returns the first hour that is kept.
+    fn forget_old(&mut self, hour: u32) -> u32 {
+        let hours: BTreeSet<u32> = self.live().map(|(_, generation)| generation.seen_hour()).collect();
+        let first_hour = hours.into_iter().nth_back(HOURS - 1).unwrap_or(0);
+        let oldest_needed = self.oldest_needed().cloned().unwrap_or_default();
+        for (name, generation) in self.pages.owners().clone() {
+            if name < oldest_needed || generation.seen_hour() < first_hour || !is_recent(generation.seen_hour(), hour) {
+                self.pages.evict(&name);
+                self.indexes.remove(&name);
+            }
+        }
+        first_hour
+    }
+
+    /// Returns the generation from which on there are [`REQUESTS_MIN`] requests, if there are that many.
+    fn oldest_needed(&self) -> Option<&Owner> {
+        let mut count = 0;
+        self.live().rev().find_map(|(name, generation)| {
+            count += length(generation);
+            (count >= REQUESTS_MIN).then_some(name)
+        })
+    }
+
+    /// Restored requests are not in the order of their age, so they must not displace each other.
+    fn live(&self) -> impl DoubleEndedIterator<Item = (&Owner, &Generation)> {
+        self.pages
+            .owners()
+            .iter()
+            .filter(|(name, _)| !is_restored(name))
+            .map(|(name, generation)| (name, &**generation))
+    }
 }
 
-/// The generations, oldest first.
-fn generations<T: Slot>(
-    table: &SequenceWindows<T>,
-) -> impl DoubleEndedIterator<Item = (&Owner, &Arc<SequenceWindow<T>>)> {
-    table.owners().range::<[u8], _>((Bound::Included(PREFIX.as_bytes()), Bound::Excluded(&b"\x01"[..])))
+fn name(began_ms: u64, number: u64) -> Owner {
+    [began_ms.to_be_bytes(), number.to_be_bytes()].as_flattened().into()
+}
+
+fn began_ms(name: &[u8]) -> u64 {
+    name.first_chunk().copied().map_or(0, u64::from_be_bytes)
+}
+
+fn is_restored(name: &[u8]) -> bool {
+    began_ms(name) == 0
+}
+
+/// Only the last page can be partly filled.
+fn length(generation: &Generation) -> usize {
+    generation.slots().next_back().map_or(0, |(_, last)| (generation.count() as usize - 1) * PAGE_REQUESTS + last.len())
+}
+
+fn locate(generation: &Generation, position: u16) -> Option<(&BodyPage, usize)> {
+    let place = usize::from(position) % PAGE_REQUESTS;
+    let page = generation.get((usize::from(position) / PAGE_REQUESTS) as u64)?;
+    (place < page.len()).then_some((page, place))
+}
+
+fn hash_at(generation: &Generation, position: u16) -> Option<u64> {
+    locate(generation, position).map(|(page, place)| page.hash(place))
 }

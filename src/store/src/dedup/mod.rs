@@ -18,7 +18,7 @@
 //! - Each ingest node's newest [`EDGE_SPAN`] numbers are remembered, which covers all entries that it may have in
 //!   flight. When the table of ingest nodes is full, the nodes that were silent for [`INGEST_NODE_IDLE_HOURS`] hours
 //!   are forgotten.
-//! - Requests that are identified by their body have rules of their own, see `bodies.rs`.
+//! - Requests that are identified by their body have rules of their own, see `bodies.rs` and `shared_home.rs`.
 //! - Of a Kafka producer, only a few batches are remembered, see `kafka.rs`.
 //! - The offsets of sources are never forgotten, see `sources.rs`.
 //!
@@ -27,13 +27,18 @@
 //! The limits are constants, because replicas with different limits would give different results.
 
 mod bodies;
+mod body_page;
 mod kafka;
 mod restore;
 pub mod sequence_windows;
+mod shared_home;
 mod sources;
 
-pub use restore::{requests_records, source_offsets};
+pub use body_page::BodyPage;
+pub use restore::{body_records, requests_records, source_offsets};
 
+use bodies::Bodies;
+use body_page::Attempt;
 use hourmark_model::domain::{
     Acceptance, DedupResult, DedupResults, Identity, KafkaSequence, MS_PER_HOUR, ProducerKind, SEQUENCES_MIN,
     TimeLimits,
@@ -146,6 +151,8 @@ pub struct Identities {
     pub producers: SequenceWindows<ProducerSlot>,
     /// The ingest nodes' entries, by number of the ingest node (big endian).
     pub ingest_nodes: SequenceWindows<IngestNodeSlot>,
+    /// The requests that are identified by their body.
+    pub bodies: Bodies,
     /// The log's clock: the largest stamp of any entry, ms since the epoch.
     pub clock_ms: u64,
     /// How far the partition has been restored.
@@ -198,6 +205,7 @@ impl Identities {
         Identities {
             producers: SequenceWindows::new(),
             ingest_nodes: SequenceWindows::new(),
+            bodies: Bodies::new(),
             clock_ms: 0,
             restore_phase: RestorePhase::None,
             limits,
@@ -209,10 +217,25 @@ impl Identities {
         Identities {
             producers: self.producers.untracked(),
             ingest_nodes: self.ingest_nodes.untracked(),
+            bodies: self.bodies.untracked(),
             clock_ms: self.clock_ms,
             restore_phase: self.restore_phase,
             limits: self.limits.clone(),
         }
+    }
+
+    /// Completes tables whose rows have all been loaded.
+    pub fn finish_loading(&mut self) {
+        // Loading has marked the rows as changed.
+        self.producers.take_dirty();
+        self.ingest_nodes.take_dirty();
+        self.bodies.pages.take_dirty();
+        self.bodies.index_all();
+    }
+
+    /// Returns how many rows have changed since the last flush.
+    pub fn dirty(&self) -> usize {
+        self.producers.dirty() + self.ingest_nodes.dirty() + self.bodies.pages.dirty()
     }
 
     /// The limits of the tables.
@@ -222,7 +245,7 @@ impl Identities {
 
     /// XOR of the hashes of all that is remembered.
     pub fn digest(&self) -> u64 {
-        self.producers.digest() ^ self.ingest_nodes.digest()
+        self.producers.digest() ^ self.ingest_nodes.digest() ^ self.bodies.pages.digest()
     }
 
     /// Returns the next offset of each topic partition of which a source has committed a range.
@@ -274,9 +297,7 @@ impl Identities {
     fn recall(&self, slot: &IngestNodeSlot, identities: &[Option<Identity>]) -> DedupResults {
         let results = slot.outcomes().zip(identities).map(|(outcome, identity)| match outcome {
             Outcome::Accepted => DedupResult::Accepted,
-            Outcome::Duplicate => {
-                identity.as_ref().and_then(|it| self.first(it)).map_or(DedupResult::Expired, ProducerSlot::repeat)
-            }
+            Outcome::Duplicate => identity.as_ref().and_then(|it| self.duplicate(it)).unwrap_or(DedupResult::Expired),
             Outcome::Reused => DedupResult::Reused,
             Outcome::Expired => DedupResult::Expired,
             Outcome::TableFull => DedupResult::TableFull,
@@ -284,15 +305,20 @@ impl Identities {
         DedupResults { offset: slot.offset, parts: results.collect() }
     }
 
-    /// Returns the first attempt of a request, if it is remembered.
-    fn first(&self, identity: &Identity) -> Option<&ProducerSlot> {
+    /// Returns the result for a retry of a request, if its first attempt is remembered.
+    fn duplicate(&self, identity: &Identity) -> Option<DedupResult> {
         let kind = ProducerKind::of(&identity.producer);
-        if kind == ProducerKind::Bodies {
-            return bodies::find(&self.producers, identity.sequence.0, self.hour());
+        if matches!(kind, ProducerKind::Bodies | ProducerKind::HomedBodies | ProducerKind::Handover) {
+            let shared = shared_home::find(&self.producers, identity.sequence.0, self.hour()).map(ProducerSlot::repeat);
+            if shared.is_some() || kind != ProducerKind::HomedBodies {
+                return shared;
+            }
+            let Attempt { offset, limits, .. } = self.bodies.find(identity.sequence.0, self.hour())?;
+            return Some(DedupResult::Duplicate { offset, limits });
         }
         let window = self.producers.window(identity.producer.as_str().as_bytes())?;
         let sequence = self.sequence(identity, kind);
-        window.get(sequence).filter(|_| !is_forgotten(window, kind, sequence))
+        window.get(sequence).filter(|_| !is_forgotten(window, kind, sequence)).map(ProducerSlot::repeat)
     }
 
     /// Returns the sequence under which a request is remembered. A Kafka producer's sequence is extended to 64 bits, so
@@ -327,7 +353,15 @@ impl Identities {
             ProducerKind::Client | ProducerKind::Kafka | ProducerKind::Remainder => {
                 self.judge_by_sequence(offset, identity, kind)
             }
-            ProducerKind::Bodies => self.judge_by_body(offset, identity),
+            ProducerKind::HomedBodies => self.duplicate(identity).unwrap_or_else(|| self.accept_body(offset, identity)),
+            ProducerKind::Bodies => {
+                self.duplicate(identity).unwrap_or_else(|| self.accept_in_shared_home(offset, identity))
+            }
+            ProducerKind::Handover => {
+                let hour = self.hour();
+                let is_needed = shared_home::hand_over(&mut self.producers, hour);
+                self.duplicate(identity).unwrap_or(if is_needed { DedupResult::Accepted } else { DedupResult::Reused })
+            }
             ProducerKind::Source => {
                 let range = SourceRange::offsets_of(identity).expect("every identity of a source has offsets");
                 sources::judge(&mut self.producers, identity, range, offset)
@@ -363,14 +397,22 @@ impl Identities {
         }
     }
 
-    /// Like `judge_by_sequence`, for a request whose sequence is the hash of its body.
-    fn judge_by_body(&mut self, offset: u64, identity: &Identity) -> DedupResult {
-        if let Some(first) = bodies::find(&self.producers, identity.sequence.0, self.hour()) {
-            return first.repeat();
+    fn accept_body(&mut self, offset: u64, identity: &Identity) -> DedupResult {
+        let attempt =
+            Attempt { hash: identity.sequence.0, home: identity.producer.slot(), offset, limits: identity.limits };
+        if let Some(first_hour) = self.bodies.remember(attempt, self.clock_ms, self.hour()) {
+            shared_home::forget_before(&mut self.producers, first_hour);
+        }
+        DedupResult::Accepted
+    }
+
+    fn accept_in_shared_home(&mut self, offset: u64, identity: &Identity) -> DedupResult {
+        if shared_home::is_closed(&self.producers) {
+            return DedupResult::TableFull;
         }
         let first = ProducerSlot { body_hash: identity.body_hash, offset, limits: identity.limits };
         let hour = self.hour();
-        bodies::remember(&mut self.producers, identity.sequence.0, first, hour, offset);
+        shared_home::remember(&mut self.producers, identity.sequence.0, first, hour, offset);
         DedupResult::Accepted
     }
 

@@ -3,9 +3,11 @@
 //! A producer's new home partition gets the windows of all original partitions. It remembers each request with the [`Coverage`] of those
 //! that had it. What one of them has forgotten is forgotten in the result, because that partition may have counted it.
 
+use super::bodies::{Bodies, Generation};
+use super::body_page::Attempt;
 use super::kafka::MARKER;
 use super::sequence_windows::{Owner, SequenceWindow, SequenceWindows};
-use super::{Identities, ProducerSlot, bodies};
+use super::{Identities, ProducerSlot, shared_home};
 use hourmark_model::domain::{Coverage, KafkaSequence, ProducerId, ProducerKind};
 use hourmark_model::format::{
     RECORD_REQUESTS_MAX, Record, RememberedRequest, RequestsRecord, RestoreAction, RestoreStep, SourceId, TopicOffsets,
@@ -24,8 +26,8 @@ struct KafkaWindow {
 
 /// Returns the records of a window in the table of producers. `hour`: that of the log's clock. `own`: the coverage of this partition.
 pub fn requests_records(owner: &[u8], window: &Window, hour: u32, own: Coverage) -> Vec<Record> {
-    let producer = match bodies::is_generation(owner) {
-        true => bodies::is_recent(window.seen_hour(), hour).then(ProducerId::of_bodies),
+    let producer = match shared_home::is_generation(owner) {
+        true => shared_home::is_recent(window.seen_hour(), hour).then(ProducerId::of_bodies),
         false => str::from_utf8(owner)
             .ok()
             .and_then(ProducerId::new)
@@ -45,6 +47,33 @@ pub fn requests_records(owner: &[u8], window: &Window, hour: u32, own: Coverage)
         Record::Requests(RequestsRecord { producer: producer.clone(), floor, seen_hour, requests: requests.to_vec() })
     };
     if requests.is_empty() { vec![record(&[])] } else { requests.chunks(RECORD_REQUESTS_MAX).map(record).collect() }
+}
+
+/// Like [`requests_records`] for a generation of bodies. Each home has its own records.
+pub fn body_records(generation: &Generation, hour: u32, own: Coverage) -> Vec<Record> {
+    let seen_hour = generation.seen_hour();
+    let mut homes: BTreeMap<u16, BTreeMap<u64, RememberedRequest>> = BTreeMap::new();
+    let pages = generation.slots().filter(|_| shared_home::is_recent(seen_hour, hour));
+    for Attempt { hash, home, offset, limits } in pages.flat_map(|(_, page)| page.attempts()) {
+        let coverage = Coverage::from_offset(offset).unwrap_or(own);
+        homes
+            .entry(home)
+            .or_default()
+            .insert(hash, RememberedRequest { sequence: hash, body_hash: 0, limits, coverage });
+    }
+    let mut records = Vec::new();
+    for (home, requests) in homes {
+        for requests in Vec::from_iter(requests.into_values()).chunks(RECORD_REQUESTS_MAX) {
+            let producer = ProducerId::of_bodies_at(home);
+            records.push(Record::Requests(RequestsRecord {
+                producer,
+                floor: 0,
+                seen_hour,
+                requests: requests.to_vec(),
+            }));
+        }
+    }
+    records
 }
 
 /// Returns the stored offsets of all sources.
@@ -72,7 +101,7 @@ impl Identities {
             RestoreAction::Add { records, .. } => {
                 for record in records {
                     if let Record::Requests(record) = record {
-                        merge(&mut self.producers, record, offset);
+                        merge(self, record, offset);
                     }
                 }
             }
@@ -83,17 +112,31 @@ impl Identities {
     }
 }
 
-fn merge(table: &mut SequenceWindows<ProducerSlot>, record: &RequestsRecord, offset: u64) {
+fn merge(identities: &mut Identities, record: &RequestsRecord, offset: u64) {
+    let table = &mut identities.producers;
     match ProducerKind::of(&record.producer) {
         ProducerKind::Client | ProducerKind::Remainder => {
             let owner = Owner::from(record.producer.as_str().as_bytes());
             merge_window(table, &owner, record.floor, record, offset);
         }
         // Generations are named for offsets of this log, so all restored bodies share the oldest name.
-        ProducerKind::Bodies => merge_window(table, &bodies::generation_name(0), 0, record, offset),
+        ProducerKind::Bodies => merge_window(table, &shared_home::generation_name(0), 0, record, offset),
+        ProducerKind::HomedBodies => merge_bodies(&mut identities.bodies, record, offset),
         ProducerKind::Kafka => merge_kafka(table, record, offset),
-        // The offsets of a source are restored with its definition.
-        ProducerKind::Source => {}
+        // The offsets of a source are restored with its definition, and lookups are not remembered.
+        ProducerKind::Source | ProducerKind::Handover => {}
+    }
+}
+
+fn merge_bodies(bodies: &mut Bodies, record: &RequestsRecord, offset: u64) {
+    for &RememberedRequest { sequence: hash, limits, coverage, .. } in &record.requests {
+        let known = bodies.find(hash, record.seen_hour).and_then(|known| Coverage::from_offset(known.offset));
+        let coverage = known.map_or(coverage, |known| known.union(coverage));
+        bodies.restore(
+            Attempt { hash, home: record.producer.slot(), offset: coverage.to_offset(), limits },
+            record.seen_hour,
+            offset,
+        );
     }
 }
 
@@ -252,6 +295,9 @@ mod tests {
                 for (owner, window) in copies[usize::from(*number)].identities.producers.owners() {
                     records.extend(requests_records(owner, window, HOUR, own));
                 }
+                for generation in copies[usize::from(*number)].identities.bodies.pages.owners().values() {
+                    records.extend(body_records(generation, HOUR, own));
+                }
             }
             let mut partition = Partition::new();
             let finish = RestoreAction::Finish { records: 1, baseline: Baseline::default() };
@@ -283,7 +329,12 @@ mod tests {
 
     #[test]
     fn a_restored_request_names_the_partitions_that_had_it_even_after_a_second_restore() {
-        for producer in [ProducerId::new("p").unwrap(), ProducerId::of_bodies(), ProducerId::of_kafka(1, 0, 2, 3)] {
+        for producer in [
+            ProducerId::new("p").unwrap(),
+            ProducerId::of_bodies(),
+            ProducerId::of_bodies_at(5),
+            ProducerId::of_kafka(1, 0, 2, 3),
+        ] {
             let mut copies = [Partition::new(), Partition::new(), Partition::new()];
             for subset in 0..8_u64 {
                 for (number, copy) in copies.iter_mut().enumerate() {

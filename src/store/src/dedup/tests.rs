@@ -1,5 +1,7 @@
 //! Results, and when producers, ingest nodes and sequences are forgotten.
 
+mod homes;
+
 use super::*;
 use crate::dedup::sequence_windows::{Chunk, SequenceWindow};
 use DedupResult::{Accepted, Expired, Reused, TableFull};
@@ -283,7 +285,7 @@ fn a_body_is_recognised_after_an_outage_but_not_after_a_day() {
 #[test]
 fn a_flood_of_bodies_is_accepted_in_bounded_memory() {
     let mut log = Log::new();
-    let generation = bodies::GENERATION_REQUESTS_MAX;
+    let generation = shared_home::GENERATION_REQUESTS_MAX;
     let identity = |hash| Some(identity(ProducerId::of_bodies().as_str(), hash, 0));
     for number in 0..4 * generation / 512 {
         let decision = log.entry(7, number, (number * 512..(number + 1) * 512).map(identity).collect());

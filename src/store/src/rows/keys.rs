@@ -20,6 +20,7 @@
 //! | 8 | offset of a command (8, big endian) | its tombstone |
 //! | 9, 10 | see [`crate::segments::convert`] | routes and minutes of format version 3, until they are converted |
 //! | 11 | [bucket](Bucket::to_bytes) | the list of its segments. In a snapshot, the key of a series follows, and the value is a chunk |
+//! | 12, 13 | as for 3 and 4, with the name of a generation of bodies | its head, and one of its pages |
 //!
 //! A *generation* is one complete set of a partition's rows. A snapshot is installed into a new one; then the row that names the
 //! current generation is changed, which replaces the whole state at once.
@@ -57,6 +58,10 @@ pub enum RowKind {
     Minutes = 10,
     /// The segments of a bucket.
     Segments = 11,
+    /// Head of a generation of bodies.
+    BodyHead = 12,
+    /// Page of a generation of bodies.
+    BodyPage = 13,
 }
 
 /// The number of a complete set of a partition's rows. The first is 1.
@@ -201,6 +206,8 @@ pub fn kind(suffix: &[u8]) -> Option<RowKind> {
         RowKind::LabelHours,
         RowKind::Minutes,
         RowKind::Segments,
+        RowKind::BodyHead,
+        RowKind::BodyPage,
     ];
     kinds.into_iter().find(|kind| suffix.first() == Some(&(*kind as u8)))
 }

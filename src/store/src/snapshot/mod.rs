@@ -8,7 +8,7 @@
 //! | 1 rows | number of rows (varint), then per row the suffix of its key ([`crate::rows::keys`]) and its value (length, bytes each) |
 //! | 2 end, the last chunk | number of rows in all (varint) |
 //!
-//! The rows are, in this order: windows of producers, windows of ingest nodes (the head of each before its chunks),
+//! The rows are, in this order: windows of producers, of ingest nodes and of bodies (the head of each before its chunks),
 //! hours of apps, chunks of routes and minutes, quarantined entries. Each group is in the order of its suffixes. The
 //! digests in the header cover these rows. Each hour is a row of its own here, and each bucket is one segment: how a
 //! replica divides them is its own matter.
@@ -25,7 +25,7 @@ use super::error::{Error, damaged};
 use super::rows::Row;
 use super::state::{Condition, PartitionState, Shared};
 use crate::dedup::sequence_windows::{Owner, SequenceWindow, Slot};
-use crate::dedup::{IngestNodeSlot, ProducerSlot};
+use crate::dedup::{BodyPage, IngestNodeSlot, ProducerSlot};
 use crate::delete::tombstones::Tombstones;
 use crate::rows::keys;
 use crate::rows::keys::{Generation, RowKind};
@@ -65,6 +65,7 @@ pub struct Capture {
     overlay: Arc<Mutex<Overlay>>,
     producers: BTreeMap<Owner, Arc<SequenceWindow<ProducerSlot>>>,
     ingest_nodes: BTreeMap<Owner, Arc<SequenceWindow<IngestNodeSlot>>>,
+    bodies: BTreeMap<Owner, Arc<SequenceWindow<BodyPage>>>,
     /// Rows of quarantined entries that may not be in the row store.
     quarantined: BTreeMap<Vec<u8>, Vec<u8>>,
     /// Their offsets. The row store may have them as they were before an erasure.
@@ -85,6 +86,7 @@ enum Stage {
     Header,
     Producers,
     IngestNodes,
+    Bodies,
     Rollups,
     Segments,
     Quarantined(Vec<u8>),
@@ -117,6 +119,7 @@ impl PartitionState {
             overlay,
             producers: inner.identities_at_consumed.producers.owners().clone(),
             ingest_nodes: inner.identities_at_consumed.ingest_nodes.owners().clone(),
+            bodies: inner.identities_at_consumed.bodies.pages.owners().clone(),
             quarantined: unwritten.quarantined.iter().flat_map(quarantine::rows).collect(),
             unwritten_entries: unwritten.quarantined.iter().map(|entry| entry.offset).collect(),
             quarantine_changes: inner.quarantine_changes,
@@ -214,6 +217,11 @@ impl Capture {
         std::mem::take(&mut self.producers)
     }
 
+    /// Takes the oldest generation of bodies that is left.
+    pub fn next_bodies(&mut self) -> Option<(Owner, Arc<SequenceWindow<BodyPage>>)> {
+        self.bodies.pop_first()
+    }
+
     /// Returns the XOR of the hashes of the rows of quarantined entries, in place of reading any chunk. Blocks.
     pub fn quarantine_digest(&mut self) -> Result<u64, Error> {
         self.stage = Stage::Quarantined(vec![RowKind::Quarantined as u8]);
@@ -250,6 +258,10 @@ impl Capture {
             },
             Stage::IngestNodes => match self.ingest_nodes.pop_first() {
                 Some((owner, window)) => (window_rows(&owner, &window, INGEST_NODE_KINDS), Stage::IngestNodes),
+                None => (Vec::new(), Stage::Bodies),
+            },
+            Stage::Bodies => match self.next_bodies() {
+                Some((owner, window)) => (window_rows(&owner, &window, BODY_KINDS), Stage::Bodies),
                 None => (Vec::new(), Stage::Rollups),
             },
             Stage::Rollups => match self.next_rollups()? {
@@ -344,6 +356,7 @@ impl SnapshotChunks for Chunks {
 }
 
 const PRODUCER_KINDS: [RowKind; 2] = [RowKind::ProducerHead, RowKind::ProducerChunk];
+const BODY_KINDS: [RowKind; 2] = [RowKind::BodyHead, RowKind::BodyPage];
 const INGEST_NODE_KINDS: [RowKind; 2] = [RowKind::IngestNodeHead, RowKind::IngestNodeChunk];
 
 /// The rows of a window, its head first.

@@ -73,7 +73,14 @@ pub fn partition(id: PartitionId, rows: &dyn RowStore, limits: Limits) -> Result
     if !has_digest {
         summary.rows_digest = rows_digest(id, generation, rows)?;
     }
-    for kind in [RowKind::ProducerHead, RowKind::ProducerChunk, RowKind::IngestNodeHead, RowKind::IngestNodeChunk] {
+    for kind in [
+        RowKind::ProducerHead,
+        RowKind::ProducerChunk,
+        RowKind::IngestNodeHead,
+        RowKind::IngestNodeChunk,
+        RowKind::BodyHead,
+        RowKind::BodyPage,
+    ] {
         let prefix = keys::key(id, generation, &[kind as u8]);
         for_each(rows, &prefix, &prefix_end(&prefix), |(key, value)| {
             let (_, suffix) = keys::split(&key).ok_or_else(|| damaged(id, &key, "key"))?;
@@ -89,9 +96,7 @@ pub fn partition(id: PartitionId, rows: &dyn RowStore, limits: Limits) -> Result
             "the deduplication records do not match the partition's state",
         ));
     }
-    // Loading marked all of it as changed, but it is what the rows say.
-    identities.producers.take_dirty();
-    identities.ingest_nodes.take_dirty();
+    identities.finish_loading();
     let (prefix, mut tombstones) = (keys::key(id, generation, &[RowKind::Tombstone as u8]), Tombstones::default());
     for_each(rows, &prefix, &prefix_end(&prefix), |(key, value)| {
         tombstones.0.push(Tombstone::decode(&value).map_err(|error| damaged(id, &key, error))?.into());
@@ -154,6 +159,8 @@ pub fn window_row(identities: &mut Identities, suffix: &[u8], value: &[u8]) -> R
         Some(RowKind::ProducerChunk) => chunk(&mut identities.producers, suffix, value),
         Some(RowKind::IngestNodeHead) => head(&mut identities.ingest_nodes, &suffix[1..], value),
         Some(RowKind::IngestNodeChunk) => chunk(&mut identities.ingest_nodes, suffix, value),
+        Some(RowKind::BodyHead) => head(&mut identities.bodies.pages, &suffix[1..], value),
+        Some(RowKind::BodyPage) => chunk(&mut identities.bodies.pages, suffix, value),
         _ => Err("it is not a deduplication row".to_owned()),
     }
 }

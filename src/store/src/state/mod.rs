@@ -243,6 +243,13 @@ impl PartitionState {
         self.shared.lock().applied()
     }
 
+    /// Returns for how long a request is recognised by its body, at the recent rate. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn body_horizon(&self) -> std::time::Duration {
+        let identities = &self.shared.lock().identities_at_applied;
+        identities.bodies.horizon(identities.clock_ms)
+    }
+
     /// Returns the next offset of each topic partition of which a source has committed a range, as of `applied`.
     pub fn source_offsets(&self, source: SourceId) -> TopicOffsets {
         self.shared.lock().identities_at_applied.source_offsets(source)
@@ -429,9 +436,7 @@ impl Inner {
 
     /// Rows that changed since the last flush.
     pub fn dirty_rows(&self) -> usize {
-        self.recent_dirty.rows
-            + self.identities_at_consumed.producers.dirty()
-            + self.identities_at_consumed.ingest_nodes.dirty()
+        self.recent_dirty.rows + self.identities_at_consumed.dirty()
     }
 
     /// The rollups that wait for a flush.
