@@ -246,6 +246,18 @@ impl Cluster {
         self.node.append_with(partition.into(), Priority::Bulk, payload, deadline).await
     }
 
+    /// Like [`Cluster::append`], for entries that all nodes append at the same moment. The leader waits briefly for them, so that they
+    /// share a round. Not part of the stable interface.
+    #[doc(hidden)]
+    pub async fn append_paced(
+        &self,
+        partition: PartitionId,
+        payload: Bytes,
+        deadline: Instant,
+    ) -> Result<Appended, AppendError> {
+        self.node.append_with(partition.into(), Priority::Paced, payload, deadline).await
+    }
+
     /// How often an entry was appended again since the start, because it was unknown whether it had arrived.
     pub fn append_retries(&self) -> u64 {
         self.node.append_retries.load(Ordering::Relaxed)

@@ -72,6 +72,7 @@ struct Forward {
 }
 
 /// What the receiver of a forwarded request does if it does not lead. It follows the [`Forward`]; older builds neither send nor read it.
+/// The same holds for the flag after it, which says whether an append has [`Priority::Paced`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 enum Role {
     /// It rejects a request for the leader.
@@ -250,8 +251,8 @@ impl Node {
         if hop.node == self.id() {
             return self.append_as_leader(group, priority, payload, deadline).await;
         }
-        let is_live = priority == Priority::Live;
-        let (answer, body) = match self.forward(message::FORWARD, hop, group, is_live, payload, deadline).await {
+        let flags = [priority != Priority::Bulk, priority == Priority::Paced];
+        let (answer, body) = match self.forward(message::FORWARD, hop, group, flags, payload, deadline).await {
             Ok(answer) => answer,
             Err(TransportError::TooLarge { .. }) => return Err(AppendError::TooLarge),
             Err(error) => {
@@ -332,7 +333,7 @@ impl Node {
             return Ok(self.serve_here(partition, target, request).await);
         }
         let at_leader = target == Target::Leader;
-        match self.forward(message::CALL, hop, partition.into(), at_leader, request, deadline).await {
+        match self.forward(message::CALL, hop, partition.into(), [at_leader, false], request, deadline).await {
             Ok((Forwarded::Served, body)) => Ok(Attempt::Done(body)),
             Ok((Forwarded::NotLeader(leader), _)) => Ok(Attempt::Elsewhere(leader)),
             Ok(_) => Ok(Attempt::Again),
@@ -356,7 +357,7 @@ impl Node {
         kind: u8,
         hop: Hop,
         group: GroupId,
-        flag: bool,
+        [flag, is_paced]: [bool; 2],
         payload: Bytes,
         deadline: Instant,
     ) -> Result<(Forwarded, Bytes), TransportError> {
@@ -364,7 +365,8 @@ impl Node {
         let forward = Forward { budget_ms: budget.as_millis() as u32, flag };
         // Calls must not wait behind bulk data; their answers are seldom large.
         let lane = if kind == message::CALL { Lane::Control } else { Lane::Bulk };
-        let request = Request { kind, group, header: envelope::encode(&(forward, hop.role)), body: vec![payload] };
+        let request =
+            Request { kind, group, header: envelope::encode(&(forward, hop.role, is_paced)), body: vec![payload] };
         let response = self.transport().call(hop.node, lane, request, Instant::now() + budget + GRACE).await?;
         let body = response.body.into_iter().next().unwrap_or_default();
         Ok((envelope::decode(&response.header).unwrap_or(Forwarded::Unknown), body))
@@ -375,7 +377,11 @@ impl Node {
         let Ok(forward) = envelope::decode::<Forward>(&request.header) else { return };
         let payload = request.body.into_iter().next().unwrap_or_default();
         let deadline = Instant::now() + Duration::from_millis(forward.budget_ms.into());
-        let priority = if forward.flag { Priority::Live } else { Priority::Bulk };
+        let priority = match envelope::decode::<(Forward, Role, bool)>(&request.header) {
+            Ok((_, _, true)) => Priority::Paced,
+            _ if forward.flag => Priority::Live,
+            _ => Priority::Bulk,
+        };
         let is_relay = matches!(envelope::decode::<(Forward, Role)>(&request.header), Ok((_, Role::Relay)));
         let leader = is_relay.then(|| self.leader_of(request.group)).flatten();
         let hop = Hop::to(leader.filter(|leader| self.is_linked(*leader)).unwrap_or(self.id()));

@@ -120,7 +120,7 @@ impl Replica {
         // Clients' entries may be waiting for this leader's own, which come one at a time: so those need no credit.
         let units = if term.is_some() { 0 } else { units };
         let credit = match priority {
-            Priority::Live => &self.inner.live_credit,
+            Priority::Live | Priority::Paced => &self.inner.live_credit,
             Priority::Bulk => &self.inner.bulk_credit,
         };
         let credit = timeout_at(deadline, credit.clone().acquire_many_owned(units)).await;

@@ -36,6 +36,8 @@ const LONE_BYTES_MAX: usize = 256;
 const ROUND_BYTES_MAX: usize = READ_BYTES_MAX;
 /// The longest pause, so that after a round that stalled the next one does not wait as long again.
 const PAUSE_MAX: Duration = Duration::from_millis(10);
+/// How long a paced entry waits for those of other nodes: the usual difference of their clocks, and a trip between zones.
+const GATHERING: Duration = Duration::from_millis(10);
 /// Most rounds under way.
 const ROUNDS_MAX: usize = 8;
 /// Most entries that are taken from the channel at a time.
@@ -46,6 +48,8 @@ const TAKEN_MAX: usize = 1024;
 pub(crate) enum Priority {
     /// It overtakes bulk appends that wait, and is never stopped by the log's reader.
     Live,
+    /// Like `Live`, but other nodes append at the same moment, so it waits briefly for their entries.
+    Paced,
     /// It waits for as long as the log's reader is too far behind.
     Bulk,
 }
@@ -66,6 +70,8 @@ struct Waiting {
     bulk: Queue,
     /// The pause after the last round, if there is one.
     pause: Option<Pause>,
+    /// Until when the live queue is held, because all its entries are paced.
+    gathering: Option<Instant>,
     /// How far the log's reader is behind.
     lag: Lag,
 }
@@ -96,14 +102,16 @@ struct Round {
 impl Round {
     fn begin(proposals: &[Proposal]) -> Round {
         let size = size(proposals);
-        let is_shared = (proposals.len() > 1 || size.total > LONE_BYTES_MAX) && size.total < ROUND_BYTES;
+        // The senders of paced entries are not about to write again.
+        let is_paced = proposals.iter().any(|proposal| proposal.priority == Priority::Paced);
+        let is_shared = !is_paced && (proposals.len() > 1 || size.total > LONE_BYTES_MAX) && size.total < ROUND_BYTES;
         Round { began: Instant::now(), is_shared, size, last: None }
     }
 }
 
 fn size(proposals: &[Proposal]) -> Size {
     let bytes = |proposal: &Proposal| proposal.payload.len();
-    let live = proposals.iter().filter(|proposal| proposal.priority == Priority::Live);
+    let live = proposals.iter().filter(|proposal| proposal.priority != Priority::Bulk);
     Size { total: proposals.iter().map(bytes).sum(), live: live.map(bytes).sum() }
 }
 
@@ -139,7 +147,16 @@ impl Queue {
 impl Waiting {
     fn push(&mut self, proposal: Proposal) {
         match proposal.priority {
-            Priority::Live => self.live.push(proposal),
+            Priority::Live => {
+                self.gathering = None;
+                self.live.push(proposal);
+            }
+            Priority::Paced => {
+                if self.live.proposals.is_empty() {
+                    self.gathering = Some(Instant::now() + GATHERING);
+                }
+                self.live.push(proposal);
+            }
             Priority::Bulk => {
                 // The sender of a held entry gives up and sends it again. These copies must not pile up.
                 if self.bulk.proposals.front().is_some_and(|oldest| oldest.done.is_closed()) {
@@ -150,9 +167,13 @@ impl Waiting {
         }
     }
 
+    fn holds_live_until(&self, now: Instant) -> Option<Instant> {
+        self.lag.holds_live_until(now).max(self.gathering.filter(|until| now < *until))
+    }
+
     /// The queues that have entries and are not held, in the order in which a round takes them.
     fn ready(&mut self, now: Instant) -> impl Iterator<Item = &mut Queue> {
-        let live = self.lag.holds_live_until(now).is_none().then_some(&mut self.live);
+        let live = self.holds_live_until(now).is_none().then_some(&mut self.live);
         let bulk = (!self.lag.holds_bulk()).then_some(&mut self.bulk);
         live.into_iter().chain(bulk).filter(|queue| !queue.proposals.is_empty())
     }
@@ -175,7 +196,7 @@ impl Waiting {
     fn due(&mut self, under_way: usize, now: Instant) -> Option<Instant> {
         let may_begin = under_way == 0 && self.ready_bytes(now).is_some();
         let pause = self.pause.as_ref().filter(|_| may_begin).map(|pause| pause.until);
-        let hold = self.lag.holds_live_until(now).filter(|_| !self.live.proposals.is_empty());
+        let hold = self.holds_live_until(now).filter(|_| !self.live.proposals.is_empty());
         pause.into_iter().chain(hold).min()
     }
 
@@ -385,6 +406,21 @@ mod tests {
         assert_eq!(sizes(waiting.next_round(3, Instant::now())), Some(vec![3 * ROUND_BYTES_MAX]));
         assert_eq!(sizes(waiting.next_round(1, Instant::now())), None);
         assert_eq!(sizes(waiting.next_round(0, Instant::now())), Some(vec![7]));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn paced_entries_gather_but_delay_no_live_entry() {
+        for (last, wait) in [(Priority::Paced, GATHERING), (Priority::Live, Duration::ZERO)] {
+            let (entries, _callers) = waiting(&[ROUND_BYTES, 20]);
+            let mut waiting = Waiting::default();
+            for (entry, priority) in entries.live.proposals.into_iter().zip([Priority::Paced, last]) {
+                assert_eq!(sizes(waiting.next_round(0, Instant::now())), None);
+                waiting.push(Proposal { priority, ..entry });
+            }
+            let now = Instant::now();
+            assert_eq!(waiting.due(0, now).unwrap_or(now), now + wait);
+            assert_eq!(sizes(waiting.next_round(0, now + wait)), Some(vec![ROUND_BYTES, 20]));
+        }
     }
 
     #[test]

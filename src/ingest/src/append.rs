@@ -64,6 +64,17 @@ pub trait Append: Send + Sync + 'static {
     /// bytes until the deadline; an entry counts once however often it is appended.
     async fn append(&self, partition: PartitionId, entry: Bytes, deadline: Instant) -> Result<Bytes, AppendError>;
 
+    /// Like [`Append::append`], for entries that all nodes append at the same moment. Not part of the stable interface.
+    #[doc(hidden)]
+    async fn append_paced(
+        &self,
+        partition: PartitionId,
+        entry: Bytes,
+        deadline: Instant,
+    ) -> Result<Bytes, AppendError> {
+        self.append(partition, entry, deadline).await
+    }
+
     /// Like [`Append::append`], for the events of bulk writes. The log may hold the entry until aggregation has caught up, and let
     /// other entries overtake it. Not part of the stable interface.
     #[doc(hidden)]

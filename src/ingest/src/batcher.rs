@@ -7,7 +7,7 @@
 //!
 //! - An idle node adds no latency, and a busy one writes large entries. While few entries are in flight, the next one is appended at
 //!   once. Otherwise parts are collected until an entry is answered, they fill an entry, or the oldest has waited for
-//!   [`queue::AGE_MAX`].
+//!   [`queue::AGE_MAX`]. In the paced lane, they are collected until the next tick, or until they fill an entry.
 //! - An entry is encoded once. However often it is appended, (edge, sequence) tells every replica whether it has seen it.
 //! - The sequences in flight span fewer than [`SEQUENCE_SPAN_MAX`]: a replica remembers that many.
 //! - Parts for a partition that does not answer must not use up the node's budget for all partitions. When the budget is nearly used up,
@@ -22,15 +22,16 @@ pub use queue::{Outcome, SEQUENCE_SPAN_MAX};
 use super::admission::{Admission, Permit};
 use super::append::{Append, AppendError};
 use super::lane::Lane;
+use super::pace::until_tick;
 use cluster_base::PartitionId;
-use cluster_base::environment::Environment;
+use cluster_base::environment::{Environment, WallClock};
 use futures::future::Either;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use hourmark_metrics::IngestMetrics;
 use hourmark_model::domain::DedupResults;
 use hourmark_model::format::Part;
-use queue::{PARTS_WAITING_MAX, PendingEntry, Queue, QueuedPart, Waiter};
+use queue::{AGE_MAX, PARTS_WAITING_MAX, PendingEntry, Queue, QueuedPart, Waiter};
 use std::future::Future;
 use std::sync::Arc;
 use tokio::sync::mpsc::error::TrySendError;
@@ -42,6 +43,8 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 #[derive(Clone)]
 pub struct Batcher {
     parts: mpsc::Sender<QueuedPart>,
+    /// The clock whose ticks its parts wait for, in the paced lane.
+    ticks: Option<WallClock>,
 }
 
 impl Batcher {
@@ -60,15 +63,9 @@ impl Batcher {
         let appender = Appender { append, partition, lane, metrics };
         environment.tasks.spawn(
             "ingest batcher",
-            run(
-                environment.clone(),
-                appender,
-                Queue::new(lane.edge(edge), lane.entry_bytes_target()),
-                admission,
-                arrivals,
-            ),
+            run(environment.clone(), appender, Queue::new(lane.edge(edge), lane), admission, arrivals),
         );
-        Batcher { parts }
+        Batcher { parts, ticks: (lane == Lane::Paced).then(|| environment.clock.clone()) }
     }
 
     /// Sends a part and waits for its outcome, until `deadline` at most. Dropping the future does not stop a part that was sent.
@@ -80,7 +77,8 @@ impl Batcher {
     ) -> impl Future<Output = Result<Outcome, AppendError>> + use<> {
         let (reply, outcome) = oneshot::channel();
         let waiter = Waiter { deadline, reply, permit };
-        let outcome = match self.parts.try_send(QueuedPart { part, since: Instant::now(), waiter }) {
+        let due = Instant::now() + self.ticks.as_ref().map_or(AGE_MAX, |clock| until_tick(clock.since_epoch()));
+        let outcome = match self.parts.try_send(QueuedPart { part, due, waiter }) {
             // Boxed, because it is rare, and every request holds the memory of this future.
             Err(TrySendError::Full(part)) => {
                 let parts = self.parts.clone();

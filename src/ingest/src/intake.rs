@@ -27,6 +27,7 @@ use super::body;
 use super::body::{Body, DecompressError};
 use super::buffers::{BufferPool, BuilderPool};
 use super::lane::Lane;
+use super::pace::Pace;
 use super::request::{BatchTooLarge, Request, partition_of};
 use cluster_base::PartitionId;
 use cluster_base::environment::{Environment, lock};
@@ -48,6 +49,9 @@ use tokio::time::Instant;
 
 /// Bodies up to this size are read on the async thread: 32 KiB are 400 events, some 50 µs.
 const INLINE_BYTES_MAX: usize = 32 * 1024;
+
+/// Requests that wait for a tick take at most one in this many of the places for requests.
+const WAITING_SHARE: u64 = 8;
 
 /// Why a request with weights is rejected during a rolling upgrade.
 const WEIGHTS_UNSUPPORTED: &str = "it has weights, which require feature level 5, and nothing was stored: run \
@@ -172,6 +176,7 @@ struct Shared {
     edge: u128,
     /// Whether the shared home of bodies has said that it needs no more lookups.
     is_handed_over: AtomicBool,
+    pace: Mutex<Pace>,
     batchers: Mutex<BTreeMap<(PartitionId, Lane), Batcher>>,
 }
 
@@ -209,6 +214,7 @@ impl Intake {
             builders: BuilderPool::default(),
             edge,
             is_handed_over: AtomicBool::new(false),
+            pace: Mutex::default(),
             batchers: Mutex::default(),
         };
         Intake { shared: Arc::new(shared) }
@@ -260,7 +266,14 @@ impl Intake {
     pub async fn check(&self, submission: Submission, permit: Permit) -> Result<Checked<'_>, Error> {
         let Submission { source, producer, is_strict } = submission;
         let deadline = Instant::now() + self.shared.settings.deadline;
-        let delivery = Delivery { intake: self, is_strict, deadline, events: 0, permit: Arc::new(permit) };
+        let delivery = Delivery {
+            intake: self,
+            is_strict,
+            deadline,
+            events: 0,
+            is_paced: AtomicBool::new(false),
+            permit: Arc::new(permit),
+        };
         let naming = if self.shared.append.splits_environments() { Naming::ByEnvironment } else { Naming::AsSent };
         delivery.check(source, naming.mark(self.time_limits()), producer).await
     }
@@ -332,6 +345,11 @@ impl Intake {
             earliest: age_max.map_or(TimeLimits::NONE.earliest, |age| ms(now.saturating_sub(age))),
             latest: future_max.map_or(TimeLimits::NONE.latest, |ahead| ms(now.saturating_add(ahead))),
         }
+    }
+
+    /// Returns whether a request that could wait for the next tick should do so.
+    fn should_wait(&self) -> bool {
+        lock(&self.shared.pace).admit(self.now(), self.shared.settings.in_flight_requests_max / WAITING_SHARE)
     }
 
     fn batcher(&self, partition: PartitionId, lane: Lane) -> Batcher {

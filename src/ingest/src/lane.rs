@@ -19,6 +19,8 @@ const LIVE_PART_BYTES_MAX: usize = LIVE_BYTES_MAX / 4;
 pub enum Lane {
     /// For small writes, which the leader appends first.
     Live,
+    /// For small writes that wait for the next [tick](crate::pace).
+    Paced,
     /// For large writes, which the leader holds while aggregation is behind.
     Bulk,
 }
@@ -41,6 +43,7 @@ impl Lane {
     ) -> Result<Bytes, AppendError> {
         match self {
             Lane::Live => log.append(partition, entry, deadline).await,
+            Lane::Paced => log.append_paced(partition, entry, deadline).await,
             Lane::Bulk => log.append_bulk(partition, entry, deadline).await,
         }
     }
@@ -48,7 +51,7 @@ impl Lane {
     /// Returns the size at which an entry takes no further part.
     pub(crate) fn entry_bytes_target(self) -> usize {
         match self {
-            Lane::Live => LIVE_ENTRY_BYTES_TARGET,
+            Lane::Live | Lane::Paced => LIVE_ENTRY_BYTES_TARGET,
             Lane::Bulk => ENTRY_BYTES_TARGET,
         }
     }
@@ -60,6 +63,7 @@ impl Lane {
     pub(crate) fn edge(self, process: u128) -> u128 {
         match self {
             Lane::Live => process,
+            Lane::Paced => process ^ 1,
             Lane::Bulk => !process,
         }
     }

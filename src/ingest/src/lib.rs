@@ -20,6 +20,7 @@ mod body;
 mod buffers;
 pub mod intake;
 mod lane;
+mod pace;
 mod request;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;

@@ -67,6 +67,15 @@ impl Append for ClusterAppend {
         self.respond(self.cluster.append(partition, entry, deadline)).await
     }
 
+    async fn append_paced(
+        &self,
+        partition: PartitionId,
+        entry: Bytes,
+        deadline: Instant,
+    ) -> Result<Bytes, AppendError> {
+        self.respond(self.cluster.append_paced(partition, entry, deadline)).await
+    }
+
     async fn append_bulk(&self, partition: PartitionId, entry: Bytes, deadline: Instant) -> Result<Bytes, AppendError> {
         self.respond(self.cluster.append_bulk(partition, entry, deadline)).await
     }

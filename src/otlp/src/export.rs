@@ -16,6 +16,10 @@ use hourmark_ingest::{BodyHash, Error, Intake, Permit, Source, Submission};
 use hourmark_readers::{Encoding as Compression, Sink};
 use std::sync::{Arc, Mutex, MutexGuard};
 
+/// Only smaller exports wait for others. SDKs send a full batch of 512 spans immediately, and more may be waiting behind it.
+const SMALL_SPANS_MAX: u64 = 256;
+const SMALL_BYTES_MAX: usize = 128 << 10;
+
 /// The outcome of an export request whose events are durable.
 #[derive(Debug)]
 pub struct Exported {
@@ -52,7 +56,7 @@ pub async fn export(
     let traces = Arc::new(Traces { message: sent.bytes, encoding, rules, remarks: Mutex::default() });
     let submission = Submission { source: traces.clone(), producer: Some(identity), is_strict: false };
     let receipt = intake.submit(submission, permit).await?;
-    let Remarks { ignored, services } = std::mem::take(&mut *traces.remarks());
+    let Remarks { ignored, services, .. } = std::mem::take(&mut *traces.remarks());
     let mut response = PartialSuccess::of(&receipt.rejections);
     if let Some(warning) = namespaces.observe(services) {
         tracing::warn!("{warning}");
@@ -78,6 +82,10 @@ impl Traces {
 impl Source for Traces {
     fn bytes(&self) -> usize {
         self.message.len()
+    }
+
+    fn may_wait(&self) -> bool {
+        self.rules.is_periodic && self.remarks().spans < SMALL_SPANS_MAX && self.bytes() < SMALL_BYTES_MAX
     }
 
     /// The sequence number covers the whole message already, so nothing is hashed here.

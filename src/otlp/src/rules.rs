@@ -33,6 +33,8 @@ pub struct Rules {
     pub cluster: Arc<OtlpSettings>,
     /// Whether the cluster names apps `ENVIRONMENT/APP`. Its sampling rates apply to that name.
     pub splits_environments: bool,
+    /// Whether the sender pauses between its exports, so that a later response does not slow it down.
+    pub is_periodic: bool,
 }
 
 /// A text in which each `{key}` stands for an attribute of the span's resource, such as `{service.namespace}/{service.name}`.

@@ -15,6 +15,8 @@ use std::collections::BTreeSet;
 /// What a body has besides its events.
 #[derive(Default)]
 pub struct Remarks {
+    /// The number of all spans.
+    pub spans: u64,
     /// The number of valid spans that did not become events.
     pub ignored: u64,
     /// The resources that have events and a namespace.
@@ -65,7 +67,7 @@ pub fn read_with_remarks(
             Err(reason) => sink.reject(record, reason, &resource.app),
         }
     })?;
-    Ok(remarks)
+    Ok(Remarks { spans: record, ..remarks })
 }
 
 struct Mapper<'r> {

@@ -2,6 +2,7 @@
 
 use crate::admission::{Admission, CHECK_INTERVAL, Permit};
 use crate::append::AppendError;
+use crate::lane::Lane;
 use bytes::Bytes;
 use hourmark_model::domain::{DedupResult, DedupResults};
 use hourmark_model::format::{Entry, EventsEntry, PARTS_MAX, Part};
@@ -42,7 +43,8 @@ pub struct Outcome {
 /// A part that waits for its entry.
 pub struct QueuedPart {
     pub part: Part,
-    pub since: Instant,
+    /// Until when it waits for others at most.
+    pub due: Instant,
     pub waiter: Waiter,
 }
 
@@ -92,8 +94,7 @@ pub struct PendingEntry {
 /// - The waiter at index `i` of an entry gets the result of part `i`.
 pub struct Queue {
     edge: u128,
-    /// An entry ends with the part with which it reaches this size.
-    entry_bytes_target: usize,
+    lane: Lane,
     parts: VecDeque<QueuedPart>,
     /// The size of all `parts`.
     bytes: usize,
@@ -106,10 +107,10 @@ pub struct Queue {
 }
 
 impl Queue {
-    pub fn new(edge: u128, entry_bytes_target: usize) -> Queue {
+    pub fn new(edge: u128, lane: Lane) -> Queue {
         Queue {
             edge,
-            entry_bytes_target,
+            lane,
             parts: VecDeque::new(),
             bytes: 0,
             next_sequence: 0,
@@ -134,7 +135,8 @@ impl Queue {
 
     /// Whether the next entry is to be made now.
     pub fn is_due(&self, now: Instant) -> bool {
-        let is_due_early = self.in_flight.len() < IMMEDIATE_MAX || self.bytes >= self.entry_bytes_target;
+        let is_idle = self.lane != Lane::Paced && self.in_flight.len() < IMMEDIATE_MAX;
+        let is_due_early = is_idle || self.bytes >= self.lane.entry_bytes_target();
         self.due_at().is_some_and(|due_at| is_due_early || due_at <= now)
     }
 
@@ -143,11 +145,11 @@ impl Queue {
         self.due_at().or(self.check_at)
     }
 
-    /// When the oldest part has waited for [`AGE_MAX`]; `None` if there is no part, or if too many entries are in flight.
+    /// When the oldest part is due; `None` if there is no part, or if too many entries are in flight.
     fn due_at(&self) -> Option<Instant> {
         let span = self.in_flight.first_key_value().map_or(0, |(oldest, _)| self.next_sequence - oldest);
         let may_follow = self.in_flight.len() < IN_FLIGHT_MAX && span < SEQUENCE_SPAN_MAX;
-        self.parts.front().filter(|_| may_follow).map(|oldest| oldest.since + AGE_MAX)
+        self.parts.front().filter(|_| may_follow).map(|oldest| oldest.due)
     }
 
     /// Makes an entry of the oldest parts; the queue must be due. Drops parts whose requests no longer wait. `None` if no others are left.
@@ -155,7 +157,7 @@ impl Queue {
         let mut parts = Vec::new();
         let mut waiters = Vec::new();
         let mut bytes = 0;
-        while bytes < self.entry_bytes_target
+        while bytes < self.lane.entry_bytes_target()
             && parts.len() < PARTS_MAX
             && let Some(next) = self.parts.pop_front()
         {

@@ -38,7 +38,7 @@ use hourmark_model::format::Part;
 use hourmark_readers::Reason;
 use std::ops::ControlFlow;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::time::Instant;
 
 /// The delivery of one request.
@@ -50,6 +50,8 @@ pub(super) struct Delivery<'a> {
     pub(super) deadline: Instant,
     /// The number of events in the request, which selects the [`Lane`] of its parts. Set by [`Delivery::check`].
     pub(super) events: u64,
+    /// Whether its next part waits for a tick. Only the first one can, and the others then follow together with those of other requests.
+    pub(super) is_paced: AtomicBool,
     /// The request's share of the node's memory budget. Each part holds it until the part has an outcome.
     pub(super) permit: Arc<Permit>,
 }
@@ -129,6 +131,7 @@ impl<'a> Delivery<'a> {
         }
         self.authorize(&request).await?;
         self.events = request.event_count();
+        self.is_paced = AtomicBool::new(source.may_wait() && self.intake.should_wait());
         let identified = producer.map(|(producer, sequence)| Identified {
             source,
             identity: Identity { producer, sequence, body_hash, limits: naming.mark(limits) },
@@ -333,7 +336,10 @@ impl<'a> Delivery<'a> {
         identity: Option<Identity>,
     ) -> impl Future<Output = Result<Outcome, AppendError>> + use<> {
         let PartitionEvents { partition, events, batch } = part;
-        let lane = Lane::of(self.events, batch.len());
+        let lane = match Lane::of(self.events, batch.len()) {
+            Lane::Live if self.is_paced.swap(false, Ordering::Relaxed) => Lane::Paced,
+            lane => lane,
+        };
         let part = Part { identity, events, batch };
         self.intake.batcher(partition, lane).send(part, self.deadline, self.permit.clone())
     }

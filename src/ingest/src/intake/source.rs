@@ -20,6 +20,13 @@ pub trait Source: Send + Sync + 'static {
     /// Gives `sink` each record, and `hash` the bytes that identify the request. An error rejects the whole request.
     fn read(&self, sink: &mut Sink<'_>, hash: &mut BodyHash) -> Result<(), Error>;
 
+    /// Whether it is small, and a later response would not slow its sender down. It is called after [`Source::read`]. Not part of the
+    /// stable interface.
+    #[doc(hidden)]
+    fn may_wait(&self) -> bool {
+        false
+    }
+
     /// Whether the same events with other labels have the same hash. Not part of the stable interface.
     #[doc(hidden)]
     fn hash_omits_labels(&self) -> bool {

@@ -156,7 +156,7 @@ impl Link {
         .await;
     }
 
-    fn idle_since(&self) -> Option<Instant> {
+    pub fn idle_since(&self) -> Option<Instant> {
         let activity = lock(&self.activity);
         (activity.requests == 0).then_some(activity.idle_since)
     }

@@ -6,7 +6,7 @@ use super::context::Context;
 use super::drain::SharedBody;
 use super::error::Problem;
 use super::kind::{is_ingest, is_query_or_write};
-use super::otlp::{Transport, translate_error};
+use super::otlp::{Periodic, Transport, translate_error};
 use axum::body::Body;
 use axum::http::request::Parts;
 use axum::http::{Method, Request, Response, StatusCode, Version, header};
@@ -35,7 +35,7 @@ pub fn answer(
     link: &Arc<Link>,
     request: Request<Incoming>,
 ) -> impl Future<Output = Result<Response<Body>, Infallible>> + Send + use<> {
-    let (head, body) = request.into_parts();
+    let (mut head, body) = request.into_parts();
     let body = (!body.is_end_stream()).then(|| SharedBody::new(body, &head.headers));
     let (origin, encoding) = (context.origins.allowed(&head), Encoding::wanted(&head.headers));
     // HTTP/2 cannot linger, and some of its clients drop an answer that cuts their request off.
@@ -43,6 +43,9 @@ pub fn answer(
     // An operator's request runs to its end, so that the audit log gets its outcome. With HTTP/2, hyper drops a request that is reset.
     let ends_with_client = head.version != Version::HTTP_2 && is_query_or_write(&head);
     let otlp = Transport::of(&head.uri, &head.headers);
+    if otlp.is_some() && link.idle_since().is_some_and(|since| since.elapsed() >= Periodic::PAUSE_MIN) {
+        head.extensions.insert(Periodic);
+    }
     let in_progress = link.begin_request();
     // Begun here, and boxed: every open connection has room for the future below, which therefore holds no request.
     let begun = match context.origins.intercept(&head).or_else(|| without_length(&head)) {

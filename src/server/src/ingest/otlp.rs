@@ -6,7 +6,7 @@ mod tests;
 use super::{errors, headers, receive};
 use crate::access::Caller;
 use crate::http::description::Binary;
-use crate::http::otlp::Transport;
+use crate::http::otlp::{Periodic, Transport};
 use crate::http::{Endpoints, Problem};
 use axum::Router;
 use axum::extract::{Request, State};
@@ -191,7 +191,8 @@ async fn receive(receiver: &Receiver, transport: Transport, request: Request) ->
     let defaults = receiver.host.rules();
     let (head, body) = request.into_parts();
     let weights = weights(&head.headers)?.or(defaults.weights);
-    let rules = Rules { app: app_template(&head.headers)?, weights, ..defaults };
+    let is_periodic = head.extensions.get::<Periodic>().is_some();
+    let rules = Rules { app: app_template(&head.headers)?, weights, is_periodic, ..defaults };
     let Caller(quota) = Caller::of(&head.extensions);
     let mut permit = intake.admit().map_err(errors::overloaded)?.within(quota);
     let body = receive::body(intake, headers::length(&head.headers), body, &mut permit).await?;
