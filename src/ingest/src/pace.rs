@@ -5,14 +5,15 @@
 
 use std::time::Duration;
 
-/// The time between two ticks.
-pub const TICK: Duration = Duration::from_millis(250);
+/// A request then waits for less than 200 ms on average, and is acknowledged within half a second.
+const TICKS_PER_SECOND: u32 = 3;
+const TICK_NS: u32 = 1_000_000_000_u32.div_ceil(TICKS_PER_SECOND);
 
 /// Senders are counted over this many ticks. That is five seconds, the default interval of OpenTelemetry's SDKs.
-const WINDOW_TICKS: u128 = 20;
+const WINDOW_TICKS: u128 = 5 * TICKS_PER_SECOND as u128;
 
-/// With fewer senders, most ticks would have one request or none, and waiting would save nothing.
-const SENDERS_MIN: u64 = 2 * WINDOW_TICKS as u64;
+/// With fewer senders, a tick would have at most one request for each partition, and waiting would save nothing.
+const SENDERS_MIN: u64 = 40;
 
 /// Counts the requests that could wait.
 #[derive(Debug, Default)]
@@ -26,7 +27,7 @@ pub struct Pace {
 impl Pace {
     /// Returns whether a request that could wait should do so. At most `waiting_max` do, so that they cannot use up a node's budget.
     pub fn admit(&mut self, since_epoch: Duration, waiting_max: u64) -> bool {
-        let tick = since_epoch.as_nanos() / TICK.as_nanos();
+        let tick = u128::from((since_epoch * TICKS_PER_SECOND).as_secs());
         match (tick / WINDOW_TICKS).checked_sub(self.tick / WINDOW_TICKS) {
             _ if tick == self.tick => {}
             Some(0) => *self = Pace { tick, in_tick: 0, ..*self },
@@ -41,7 +42,7 @@ impl Pace {
 
 /// Returns the time until the next tick.
 pub fn until_tick(since_epoch: Duration) -> Duration {
-    TICK - Duration::from_nanos((since_epoch.as_nanos() % TICK.as_nanos()) as u64)
+    Duration::new(0, TICK_NS - since_epoch.subsec_nanos() % TICK_NS)
 }
 
 #[cfg(test)]

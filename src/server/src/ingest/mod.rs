@@ -67,7 +67,7 @@ struct Api;
     tag = "ingest",
     params(
         ("errors_max" = Option<usize>, Query, maximum = 16384, description = "The maximum number of rejected lines to list. By default, up to 100 lines that fit into a response of 4 KB"),
-        ("deduplicate" = Option<bool>, Query, description = "Count a request only once if the same body is sent again with the same URL and content type within two hours, or sooner if the cluster gets more than 65,536 such requests per hour. For senders that cannot set `Hourmark-Sequence`"),
+        ("deduplicate" = Option<bool>, Query, description = "Count a request only once if the same body is sent again with the same URL and content type within two hours, unless its partition has received 630,000 such requests since. For senders that cannot set `Hourmark-Sequence`"),
         ("strict" = Option<bool>, Query, description = "Reject the whole request with status 400 if any line is invalid"),
         ("app" = Option<String>, Query, max_length = 256, description = "The field that contains the app name. Use a.b for a nested field"),
         ("fixed_app" = Option<String>, Query, max_length = 256, description = "The app name for all events. Use this instead of `app`"),

@@ -281,3 +281,30 @@ async fn a_trusted_threshold_wins_over_the_declared_rate() {
         assert_eq!(log.details()[0].2, weight, "{state}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn only_the_small_exports_of_many_periodic_senders_wait_and_they_share_an_entry() {
+    let (log, node) = start();
+    let has_waited = async |number: usize, spans: usize, is_periodic: bool| {
+        let empty_spans = [0x0a, 4, 0x12, 2, 0x12, 0].repeat(spans - 1);
+        let body = Body::from([request(&format!("n={number}")), empty_spans].concat());
+        let mut request = axum::http::Request::post("/v1/traces").header(PROTOBUF.0, PROTOBUF.1).body(body).unwrap();
+        if is_periodic {
+            request.extensions_mut().insert(Periodic);
+        }
+        let began = tokio::time::Instant::now();
+        assert_eq!(node.send(request).await.status, 200);
+        began.elapsed().as_millis() > 100
+    };
+    for number in 0..40 {
+        assert!(!has_waited(number, 1, true).await, "there are few senders");
+    }
+    assert!(!has_waited(40, 1, false).await, "the sender waits for each response");
+    assert!(!has_waited(41, 512, true).await, "the batch is full");
+    let appends = log.appends();
+    assert!(has_waited(42, 1, true).await);
+    let (alone, appends) = (log.appends() - appends, log.appends());
+    let together = futures::future::join_all((50..70).map(|number| has_waited(number, 1, true))).await;
+    assert_eq!((together, log.appends() - appends), (vec![true; 20], alone));
+    assert_eq!(log.events().into_values().collect::<Vec<_>>(), [63]);
+}
