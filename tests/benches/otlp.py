@@ -83,13 +83,16 @@ def export(service: int) -> bytes:
     return field(1, field(1, attributes(1, resource)) + field(2, scope))
 
 
+def head(body: bytes) -> bytes:
+    return b"POST /v1/traces HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/x-protobuf\r\nContent-Length: %d\r\n\r\n" % len(body)
+
+
 class Request:
     """An encoded HTTP request. All but its start is in a file, which `sendfile` sends without copying it."""
 
     def __init__(self, body: bytes, directory: str) -> None:
         before, _, after = body.partition(PLACEHOLDER)
-        head = f"POST /v1/traces HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/x-protobuf\r\nContent-Length: {len(body)}\r\n\r\n"
-        self.start = head.encode() + before
+        self.start = head(body) + before
         self.rest_bytes = len(after)
         self.rest, _ = tempfile.mkstemp(dir=directory)
         os.write(self.rest, after)

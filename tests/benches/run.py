@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Measures the results of docs/reference/performance.md, in about 17 minutes on two slow cores.
+"""Measures the results of docs/reference/performance.md, in about 20 minutes on two slow cores.
 
-    tests/benches/run.py [--tiny] [fleet] [live] [files] [otlp] [failover]
+    tests/benches/run.py [--tiny] [fleet] [live] [files] [otlp] [pods] [failover]
 
 Runs all parts by default. `fleet` also measures query latency. The binary is HOURMARK_BINARY, by default target/release/hourmark.
 Needs Linux, Python 3.11 and about 10 GB of temporary space, and installs its Python packages in ~/.cache/hourmark/benches.
@@ -68,6 +68,11 @@ def describe_otlp(results: dict) -> Iterator[str]:
     yield f"{otlp['spans_per_s']:,.0f} spans per second, with {otlp['span_bytes']} bytes per span"
 
 
+def describe_pods(results: dict) -> Iterator[str]:
+    pods = results["medians"]["pods"]
+    yield f"{pods['cores']:.2f} cores, {pods['request_bytes']:.0f} bytes per request and node, p99 {pods['p99_ms']:.0f} ms"
+
+
 def describe_failover(results: dict) -> Iterator[str]:
     pauses = results["Kill"] + results["Pause"] + results["Split"]
     yield f"Write pause: {statistics.median(pauses):.2f} s ({min(pauses)} to {max(pauses)} s in {len(pauses)} trials)"
@@ -89,6 +94,7 @@ PARTS = {
     "live": Part("benches/live_routes.py", "--series 500 --rate 500 --seconds 10", 5.5, describe_live),
     "files": Part("benches/files.py", "--events 20k", 3, describe_files),
     "otlp": Part("benches/otlp.py", "--spans 5k", 1, describe_otlp),
+    "pods": Part("benches/pods.py", "--pods 50 --seconds 5", 2.5, describe_pods),
     "failover": Part("chaos/failover.py --rounds 2", "", 1.5, describe_failover),
 }
 
@@ -99,7 +105,7 @@ def check_requirements(names: list[str]) -> None:
     packages = {"time": "time"} if "files" in names else {}
     if "failover" in names:
         if os.geteuid() != 0:
-            sys.exit("error: failover needs root: run as root, or name the other parts (fleet live files otlp)")
+            sys.exit("error: failover needs root: run as root, or name the other parts (fleet live files otlp pods)")
         packages |= {"ip": "iproute2", "mkfs.ext4": "e2fsprogs", "mount": "mount", "unshare": "util-linux", "fsfreeze": "util-linux"}
     if missing := {package for program, package in packages.items() if not shutil.which(program)}:
         sys.exit(f"error: programs are missing; on Debian, run: apt-get install {' '.join(sorted(missing))}")
