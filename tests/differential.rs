@@ -240,6 +240,8 @@ fn quick_ways_agree_with_the_exact_one() {
         let request = Request::read(&body, Format::Lines, limits, &slots).expect("one body is no batch too large");
         let (events, read) =
             request.partitions.first().map_or((0, &[][..]), |events| (events.events, &events.batch[..]));
+        // A public record has no annotation. The tests of the executor compare those.
+        let read = hourmark_readers::without_annotations(read).map_or_else(|| read.to_vec(), Vec::from);
         let (batch, refused) = exact(&body, &limits);
         assert!(
             read == batch && request.rejections.listed == refused,

@@ -124,7 +124,9 @@ impl<'a> Events<'a> {
 /// A batch with details or labels has a type of its own. A node that is too old for it returns `unsupported_media_type`, and the sequence number
 /// stays unused. Under the other type, that node would use the number up for an invalid batch.
 pub fn batch_media_type(batch: &[u8]) -> &'static str {
-    if Batch::has_labels(batch) {
+    if Batch::has_annotations(batch) {
+        "application/vnd.hourmark.batch.v3"
+    } else if Batch::has_labels(batch) {
         "application/vnd.hourmark.batch.v2.labels"
     } else if Batch::has_details(batch) {
         "application/vnd.hourmark.batch.v2"

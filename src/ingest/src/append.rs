@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::PartitionId;
 use hourmark_auth::KnownApps;
-use hourmark_model::domain::{CLOCK_AHEAD_MAX_MS, Expiry, RouteTemplates};
+use hourmark_model::domain::{AnnotationPolicy, CLOCK_AHEAD_MAX_MS, Expiry, RouteTemplates};
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -51,6 +51,12 @@ pub trait Append: Send + Sync + 'static {
     #[doc(hidden)]
     fn stores_labels(&self) -> bool {
         false
+    }
+
+    /// Returns which parts of annotations the cluster keeps. Not part of the stable interface.
+    #[doc(hidden)]
+    fn annotation_policy(&self) -> AnnotationPolicy {
+        AnnotationPolicy::Nothing
     }
 
     /// Whether new requests name their apps `ENVIRONMENT/APP`. Not part of the stable interface.

@@ -391,6 +391,7 @@ impl Shared {
                 if !keeps_details {
                     sink.drop_details();
                 }
+                sink.restrict_annotations(self.append.annotation_policy());
                 if !self.append.stores_labels() {
                     sink.drop_labels();
                 }

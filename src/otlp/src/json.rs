@@ -69,6 +69,7 @@ fn visit_span(
         trace_state: &found.trace_state,
         attributes: Attributes::default(),
         labels: SelectedLabels::default(),
+        failure: found.failure(),
     };
     if detail == Detail::Requests && span.is_request() {
         for_each_attribute(found.attributes, &mut |key, value| {

@@ -9,7 +9,7 @@ use crate::rules::Rules;
 use crate::span::{Detail, Span, Visitor, whole};
 use crate::wire::{Fields, Value};
 use hourmark_readers::LabelField;
-use hourmark_readers::spans::{Attributes, Kind};
+use hourmark_readers::spans::{Attributes, Kind, describe_failure};
 use std::borrow::Cow;
 
 const REQUEST_RESOURCE_SPANS: u64 = 1;
@@ -27,7 +27,11 @@ const SPAN_KIND: u64 = 6;
 const SPAN_START: u64 = 7;
 const SPAN_END: u64 = 8;
 const SPAN_ATTRIBUTES: u64 = 9;
+const SPAN_EVENTS: u64 = 11;
 const SPAN_STATUS: u64 = 15;
+const EVENT_NAME: u64 = 2;
+const EVENT_ATTRIBUTES: u64 = 3;
+const STATUS_MESSAGE: u64 = 2;
 const STATUS_CODE: u64 = 3;
 const STATUS_CODE_ERROR: u64 = 2;
 
@@ -104,7 +108,9 @@ fn span<'a>(message: &'a [u8], detail: Detail, labels: &[LabelField]) -> Result<
         trace_state: "",
         attributes: Attributes::default(),
         labels: SelectedLabels::default(),
+        failure: String::new(),
     };
+    let mut may_explain = false;
     let mut fields = Fields(message);
     while let Some(field) = fields.read()? {
         match field {
@@ -112,8 +118,14 @@ fn span<'a>(message: &'a [u8], detail: Detail, labels: &[LabelField]) -> Result<
             (SPAN_ID, Value::Bytes(id)) => span.span_id = id,
             (SPAN_PARENT_ID, Value::Bytes(id)) => span.parent_id = id,
             (SPAN_KIND, Value::Varint(kind)) => span.kind = Kind::from_number(kind),
+            // A status that has only its code is shorter.
+            (SPAN_EVENTS | SPAN_STATUS, Value::Bytes([_, _, _, ..])) => may_explain = true,
             _ => {}
         }
+    }
+    if may_explain {
+        // A malformed event rejects no span.
+        span.failure = read_failure(message).unwrap_or_default();
     }
     if detail == Detail::Requests && span.is_request() {
         read_request(message, &mut span)?;
@@ -155,6 +167,29 @@ fn read_labels<'a>(message: &'a [u8], labels: &[LabelField]) -> Result<SelectedL
         }
     }
     Ok(selected)
+}
+
+#[cold]
+fn read_failure(span: &[u8]) -> Result<String, Malformed> {
+    let status = Fields(Fields(span).find(SPAN_STATUS)?.unwrap_or_default()).find(STATUS_MESSAGE)?.unwrap_or_default();
+    let mut events = Fields(span);
+    let mut exception = Fields(&[]);
+    while exception.0.is_empty()
+        && let Some(event) = events.find(SPAN_EVENTS)?
+    {
+        if Fields(event).find(EVENT_NAME)? == Some(b"exception") {
+            exception = Fields(event);
+        }
+    }
+    let [mut kind, mut message] = [None, None];
+    while let Some(attribute) = exception.find(EVENT_ATTRIBUTES)? {
+        match key_and_value(attribute)? {
+            (b"exception.type", value) => kind = text_of(value)?,
+            (b"exception.message", value) => message = text_of(value)?,
+            _ => {}
+        }
+    }
+    Ok(describe_failure(&String::from_utf8_lossy(status), &kind.unwrap_or_default(), &message.unwrap_or_default()))
 }
 
 fn read_status(status: &[u8], attributes: &mut Attributes<'_>) -> Result<(), Malformed> {

@@ -19,6 +19,8 @@ pub struct Span<'a> {
     pub trace_state: &'a str,
     pub attributes: Attributes<'a>,
     pub labels: SelectedLabels<'a>,
+    /// What its status or its first exception says.
+    pub failure: String,
 }
 
 impl Span<'_> {
@@ -31,7 +33,7 @@ impl Span<'_> {
 /// How much of each span a decoder must read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Detail {
-    /// The kind and the IDs.
+    /// The kind, the IDs and the failure.
     Ids,
     /// Also the other fields, if the span is a request.
     Requests,

@@ -1,5 +1,6 @@
 //! Turns the spans of an export request into events. Pure: the same body and rules give the same events on every node.
 
+use crate::causes::{Causes, Family};
 use crate::namespaces::{SERVICES_MAX, Service};
 use crate::protocol::{Encoding, Malformed};
 use crate::resource::Resource;
@@ -7,9 +8,12 @@ use crate::response::UNWEIGHTED;
 use crate::rules::Rules;
 use crate::span::{Detail, Span};
 use crate::{json, protobuf};
-use hourmark_model::domain::{Details, Event, EventTime, NS_PER_MS, Outcome, ResponseTime, RouteTemplates, Weight};
+use hourmark_model::domain::{
+    Annotation, Details, Event, EventTime, NS_PER_MS, Outcome, OutcomeKind, ResponseTime, RouteTemplates, Weight,
+};
 use hourmark_readers::spans::{Nesting, SWITCHING_PROTOCOLS, is_excluded_as, is_excluded_by, is_queue_poll};
 use hourmark_readers::{Field, Reason, Sink, sampling};
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
 /// What a body has besides its events.
@@ -28,7 +32,7 @@ pub struct Remarks {
 /// Returns how many spans were ignored: those that are not requests, are [replaced](Nesting) by another span of this body, are queue
 /// polls or WebSocket connections, or are excluded. After an error, `sink` is unchanged.
 ///
-/// Cost: two passes over the body, and eight bytes for each request.
+/// Cost: two passes over the body, and eight bytes for each request. A third pass is needed if a descendant may explain a failure.
 pub fn read_traces(body: &[u8], encoding: Encoding, rules: &Rules, sink: &mut Sink<'_>) -> Result<u64, Malformed> {
     read_with_remarks(body, encoding, rules, sink).map(|remarks| remarks.ignored)
 }
@@ -45,12 +49,32 @@ pub fn read_with_remarks(
     };
     // A span is exported when it ends, so a parent usually follows its child.
     let mut keys = Vec::new();
+    let mut has_failures = false;
     for_each_span(body, rules, Detail::Ids, &mut |resource, span| {
+        has_failures |= span.is_some_and(|span| !span.failure.is_empty());
         keys.extend(span.and_then(|span| nesting(&resource.app, span)?.replaces));
     })?;
     keys.sort_unstable();
 
-    let mut mapper = Mapper { rules, keys, route: String::new(), route_name: String::new() };
+    let find_causes = || {
+        let mut family = Family::default();
+        if has_failures {
+            for_each_span(body, rules, Detail::Ids, &mut |resource, span| {
+                span.iter().for_each(|span| family.add(&resource.app, span))
+            })
+            .expect("the same pass has succeeded before");
+        }
+        family.causes()
+    };
+    let mut mapper = Mapper {
+        rules,
+        encoding,
+        keys,
+        causes: LazyCell::new(&find_causes),
+        trace_id: Vec::new(),
+        route: String::new(),
+        route_name: String::new(),
+    };
     let mut record = 0;
     let mut remarks = Remarks::default();
     for_each_span(body, rules, Detail::Requests, &mut |resource, span| {
@@ -74,7 +98,10 @@ struct Mapper<'r> {
     rules: &'r Rules,
     /// The sorted keys that [replace](Nesting::replaces) spans.
     keys: Vec<u64>,
+    encoding: Encoding,
+    causes: LazyCell<Causes, &'r dyn Fn() -> Causes>,
     /// Buffers that all spans reuse.
+    trace_id: Vec<u8>,
     route: String,
     route_name: String,
 }
@@ -130,7 +157,18 @@ impl Mapper<'_> {
         let details = Details { method: request.method, route, outcome, weight };
         sink.set_route_kind(route_kind);
         let labels = resource.labels(&self.rules.labels, &span.labels, sink.label_sets());
-        sink.push_labeled(record, &Event { app_id: app, time, response_time, details }, labels);
+        let message = match outcome.kind() {
+            Some(OutcomeKind::Error) if span.failure.is_empty() => self.causes.of(app, span),
+            Some(OutcomeKind::Error) => &span.failure,
+            _ => "",
+        };
+        write_hex(span.trace_id, self.encoding, &mut self.trace_id);
+        sink.push_annotated(
+            record,
+            &Event { app_id: app, time, response_time, details },
+            labels,
+            Annotation { trace_id: &self.trace_id, message },
+        );
         Ok(Mapped::Pushed)
     }
 
@@ -138,6 +176,17 @@ impl Mapper<'_> {
         nesting(app, span)
             .and_then(|nesting| nesting.replaced_by)
             .is_some_and(|key| self.keys.binary_search(&key).is_ok())
+    }
+}
+
+/// Replaces `text` by an ID as tracing tools show it.
+fn write_hex(id: &[u8], encoding: Encoding, text: &mut Vec<u8>) {
+    let digit = |value: u8| value + if value < 10 { b'0' } else { b'a' - 10 };
+    text.clear();
+    match encoding {
+        Encoding::Protobuf => text.extend(id.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)])),
+        Encoding::Json if id.iter().all(u8::is_ascii_hexdigit) => text.extend(id.iter().map(u8::to_ascii_lowercase)),
+        Encoding::Json => {}
     }
 }
 

@@ -138,6 +138,18 @@ impl Layout {
         self.table().is_some_and(|table| table.is_optional(column))
     }
 
+    /// Whether this column of a table is read only for the trace ID or the error message. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn only_annotates(&self, column: usize) -> bool {
+        self.table().is_some_and(|table| table.only_annotates(column))
+    }
+
+    /// Whether its lines were made from spans, and have their annotations between two tabs. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn has_tabbed_annotations(&self) -> bool {
+        matches!(self.mapped.as_deref(), Some(Mapped { shape: Shape::Objects(objects), .. }) if objects.are_spans)
+    }
+
     pub(crate) fn syntax(&self) -> Syntax<'_> {
         self.mapped.as_deref().map_or(Syntax::Native { weight_field: self.weight_field.as_deref() }, Syntax::Mapped)
     }

@@ -1,8 +1,8 @@
 //! Parses events from every supported input format, and detects the format from the first bytes.
 //!
 //! The native format is NDJSON with the fields `app_id`, `timestamp` and `response_time_ms`, and the optional fields `route`, `method`,
-//! `status`, `error` and `labels`. [`TextReader`] reads a whole body of it, by the rules in [`ndjson`]. The events of all formats go into a
-//! [`Sink`]. Any other input takes these steps:
+//! `status`, `error`, `labels`, `trace_id` and `error_message`. [`TextReader`] reads a whole body of it, by the rules in [`ndjson`]. The
+//! events of all formats go into a [`Sink`]. Any other input takes these steps:
 //!
 //! | step | module | result |
 //! |---|---|---|
@@ -18,6 +18,7 @@
 //!
 //! Ambiguous input is rejected with a message that shows each interpretation and the option that selects one.
 
+mod annotation;
 mod app_names;
 mod cells;
 mod detect;
@@ -68,7 +69,7 @@ pub use outcome::ErrorStatuses;
 pub use reason::{Field, Reason};
 pub use rejections::{REJECTIONS_LISTED_MAX, Rejections};
 pub use scanner::Scanner;
-pub use sink::{Batches, Sink, without_details, without_labels};
+pub use sink::{Batches, Sink, without_annotations, without_details, without_labels};
 pub use stages::HELD_BYTES_MAX;
 pub use stages::rows::ColumnsChange;
 pub use syntax::BYTE_ORDER_MARK;

@@ -28,7 +28,7 @@ impl Format {
     }
 }
 
-const FORMATS: [(&str, Format); 7] = [
+const FORMATS: [(&str, Format); 8] = [
     ("application/x-ndjson", Format::Lines),
     ("application/ndjson", Format::Lines),
     ("application/jsonl", Format::Lines),
@@ -38,6 +38,7 @@ const FORMATS: [(&str, Format); 7] = [
     ("application/vnd.hourmark.batch.v2", Format::Batch),
     // The same for nodes that cannot read the column of labels.
     ("application/vnd.hourmark.batch.v2.labels", Format::Batch),
+    ("application/vnd.hourmark.batch.v3", Format::Batch),
 ];
 
 /// How a body is compressed.

@@ -2,6 +2,7 @@
 //!
 //! A reader gives each value that it finds to [`Optional`], which turns them into [`Details`].
 
+use crate::annotation::{Contribution, MESSAGE_FIELD, RawAnnotation, TRACE_ID_FIELD};
 use crate::json::has_escapes;
 use crate::labels::{LABELS_FIELD, RawLabels};
 use crate::left_out::LeftOut;
@@ -10,7 +11,7 @@ use crate::stages::encoding::text;
 use hourmark_model::domain::{Details, EventTime, Outcome, ResponseTime, RouteKind, Weight};
 use std::borrow::Cow;
 
-/// An optional field. The first six are those of the native format. The others are the ways in which tools say the same.
+/// An optional field. The first eight are those of the native format. The others are the ways in which tools say the same.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OptionalField {
     Route,
@@ -20,6 +21,9 @@ pub enum OptionalField {
     Weight,
     /// A JSON object of labels.
     Labels,
+    TraceId,
+    /// It does not make the request a failure.
+    ErrorMessage,
     /// A request line such as `GET /cart HTTP/1.1`, a URL or a path. Other text, such as `-`, is ignored.
     Request,
     /// The opposite of an error, such as `true` or `KO`. It takes precedence over an error and the status.
@@ -64,7 +68,29 @@ impl OptionalField {
     pub fn native(weight_field: Option<&str>) -> impl Iterator<Item = (&str, OptionalField)> {
         let fixed =
             [("route", Self::Route), ("method", Self::Method), ("status", Self::Status), ("error", Self::Error)];
-        fixed.into_iter().chain(weight_field.map(|name| (name, Self::Weight))).chain([(LABELS_FIELD, Self::Labels)])
+        let annotations = [(TRACE_ID_FIELD, Self::TraceId), (MESSAGE_FIELD, Self::ErrorMessage)].into_iter();
+        let others = fixed
+            .into_iter()
+            .chain(weight_field.map(|name| (name, Self::Weight)))
+            .chain([(LABELS_FIELD, Self::Labels)]);
+        others.chain(annotations.filter(move |(name, _)| Some(*name) != weight_field))
+    }
+
+    /// Returns what it contributes to the annotation of an event.
+    #[inline]
+    pub fn contribution(self) -> Option<Contribution> {
+        match self {
+            Self::TraceId => Some(Contribution::TraceId),
+            Self::ErrorMessage => Some(Contribution::Message),
+            Self::Error | Self::Exception | Self::OtherError => Some(Contribution::Error),
+            Self::Message => Some(Contribution::Reason),
+            _ => None,
+        }
+    }
+
+    /// Returns whether it contributes to nothing else.
+    pub fn only_annotates(self) -> bool {
+        matches!(self, Self::TraceId | Self::ErrorMessage)
     }
 }
 
@@ -74,6 +100,7 @@ pub struct Optional<'a> {
     route: Cow<'a, str>,
     method: Cow<'a, str>,
     pub labels: RawLabels<'a>,
+    pub annotation: RawAnnotation<'a>,
     /// What the record says about its outcome.
     pub evidence: Evidence,
     weight: Option<f64>,
@@ -257,6 +284,9 @@ impl<'a> Optional<'a> {
     #[inline]
     pub fn set_json(&mut self, field: OptionalField, json: &'a str) {
         self.clear(field);
+        if let Some(kind) = field.contribution() {
+            self.annotation.add_json(kind, json);
+        }
         match json.as_bytes() {
             any if field == OptionalField::Labels => self.labels.json = any.into(),
             [b'"', ..] if has_escapes(json.as_bytes()) => match serde_json::from_str::<String>(json) {
@@ -279,6 +309,9 @@ impl<'a> Optional<'a> {
     #[inline]
     pub fn set_cell(&mut self, field: OptionalField, cell: Cow<'a, [u8]>) {
         self.clear(field);
+        if let Some(kind) = field.contribution() {
+            self.annotation.add(kind, cell.clone());
+        }
         match field {
             _ if cell.is_empty() && field != OptionalField::Exception => {}
             OptionalField::Status | OptionalField::Weight => self.set_number(field, &cell),

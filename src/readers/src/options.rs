@@ -32,13 +32,21 @@ pub struct Options {
     /// The fields that are read as labels. Not part of the stable interface.
     #[doc(hidden)]
     pub labels: Vec<LabelField>,
+    /// The field that has the trace ID. Not part of the stable interface.
+    #[doc(hidden)]
+    pub trace_id: Option<String>,
+    /// The field that has the message of a failure. Not part of the stable interface.
+    #[doc(hidden)]
+    pub error_message: Option<String>,
 }
 
 impl Options {
     /// Whether no option is given.
     pub fn is_empty(&self) -> bool {
         self.mapping.is_empty()
-            && [&self.log_format, &self.route, &self.status].iter().all(|text| text.is_none())
+            && [&self.log_format, &self.route, &self.status, &self.trace_id, &self.error_message]
+                .iter()
+                .all(|text| text.is_none())
             && self.start.is_none()
             && self.exclude.is_empty()
             && self.filter.is_none()

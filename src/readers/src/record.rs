@@ -4,7 +4,8 @@ use crate::doubts::Profile;
 use crate::left_out::LeftOut;
 use crate::optional::Optional;
 use crate::sink::Sink;
-use hourmark_model::domain::Event;
+use crate::stages::encoding::text;
+use hourmark_model::domain::{Annotation, Event};
 
 /// A line that is not rejected.
 pub struct Record<'a> {
@@ -36,7 +37,13 @@ impl Record<'_> {
         if let Ok(event) = &self.event {
             sink.set_route_kind(self.optional.route_kind);
             let labels = sink.label_set(&self.optional.labels);
-            sink.push_labeled(self.number, event, labels);
+            let raw = &self.optional.annotation;
+            sink.push_annotated(
+                self.number,
+                event,
+                labels,
+                Annotation { trace_id: &raw.trace_id, message: &text(raw.message()) },
+            );
         }
     }
 }

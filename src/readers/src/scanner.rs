@@ -3,8 +3,9 @@
 use crate::executor::{Entries, Executor, Hit, Output, Series};
 use crate::layout::Layout;
 use crate::record::Record;
+use crate::stages::encoding::text;
 use crate::{LeftOut, Rejections, Sink};
-use hourmark_model::domain::{EventTime, ResponseTime};
+use hourmark_model::domain::{Annotation, EventTime, ResponseTime};
 use hourmark_model::format::BatchBuilder;
 use std::collections::BTreeMap;
 
@@ -35,7 +36,7 @@ impl Scanner {
     pub fn read(
         &mut self,
         text: &[u8],
-        each: impl FnMut(&mut Series, EventTime, ResponseTime),
+        each: impl FnMut(&mut Series, EventTime, ResponseTime, Annotation<'_>),
     ) -> (Rejections, BTreeMap<LeftOut, u64>) {
         let mut builder = BatchBuilder::default();
         let mut sink = Sink::unlimited(&mut builder);
@@ -46,11 +47,13 @@ impl Scanner {
     }
 }
 
-impl<F: FnMut(&mut Series, EventTime, ResponseTime)> Output for Visitor<F> {
-    fn hits(&mut self, _: u64, hits: &[Hit], entries: &mut Entries, sink: &mut Sink<'_>) {
+impl<F: FnMut(&mut Series, EventTime, ResponseTime, Annotation<'_>)> Output for Visitor<F> {
+    fn hits(&mut self, _: u64, hits: &[Hit], text: &[u8], entries: &mut Entries, sink: &mut Sink<'_>) {
         for hit in hits {
             if let Some(series) = entries.series[hit.series as usize].unless_skipped(sink) {
-                (self.each)(series, hit.time, hit.response_time);
+                let annotation =
+                    if hit.annotation.is_empty() { Annotation::default() } else { hit.annotation.within(text) };
+                (self.each)(series, hit.time, hit.response_time, annotation);
             }
         }
     }
@@ -59,7 +62,13 @@ impl<F: FnMut(&mut Series, EventTime, ResponseTime)> Output for Visitor<F> {
         if let Ok(event) = &record.event {
             sink.rejections.warn_if_implausible(event.app_id, event.response_time);
             self.series.set(record, sink.templates());
-            (self.each)(&mut self.series, event.time, event.response_time);
+            let raw = &record.optional.annotation;
+            (self.each)(
+                &mut self.series,
+                event.time,
+                event.response_time,
+                Annotation { trace_id: &raw.trace_id, message: &text(raw.message()) },
+            );
         }
     }
 }

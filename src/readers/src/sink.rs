@@ -9,8 +9,8 @@ use crate::reason::Reason;
 use crate::rejections::Rejections;
 use bytes::Bytes;
 use hourmark_model::domain::{
-    AppId, Details, Event, EventTime, LABEL_NAME_BYTES_MAX, Outcome, ResponseTime, RouteKind, RouteTemplates,
-    TimeLimits, Weight, app_in_environment,
+    Annotation, AnnotationPolicy, AppId, Details, Event, EventTime, LABEL_NAME_BYTES_MAX, Outcome, ResponseTime,
+    RouteKind, RouteTemplates, TimeLimits, Weight, app_in_environment,
 };
 use hourmark_model::format::{Batch, BatchBuilder, Detail, LabelSet, LabelSets};
 use std::collections::BTreeMap;
@@ -26,6 +26,7 @@ pub struct Sink<'s> {
     partition_of: &'s dyn Fn(&str) -> u16,
     keeps_details: bool,
     keeps_labels: bool,
+    annotations: AnnotationPolicy,
     splits_environments: bool,
     has_renamed_apps: bool,
     /// Scratch memory for the name of an app with its environment.
@@ -56,6 +57,7 @@ impl<'s> Sink<'s> {
             partition_of,
             keeps_details: true,
             keeps_labels: true,
+            annotations: AnnotationPolicy::All,
             splits_environments: false,
             has_renamed_apps: false,
             app_name: String::new(),
@@ -89,7 +91,16 @@ impl<'s> Sink<'s> {
     pub fn drop_details(&mut self) {
         self.keeps_details = false;
         self.keeps_labels = false;
+        self.annotations = AnnotationPolicy::Nothing;
         self.builder.drop_details();
+    }
+
+    /// Keeps only these parts of annotations. It must not have events yet. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn restrict_annotations(&mut self, policy: AnnotationPolicy) {
+        if self.keeps_details {
+            self.annotations = policy;
+        }
     }
 
     /// Drops the labels of all events. It must not have events yet. Not part of the stable interface.
@@ -157,6 +168,27 @@ impl<'s> Sink<'s> {
         }
     }
 
+    /// Like [`Sink::push_labeled`] for an event with an annotation. Not part of the stable interface.
+    #[doc(hidden)]
+    #[inline]
+    pub fn push_annotated(&mut self, record: u64, event: &Event<'_>, labels: LabelSet, annotation: Annotation<'_>) {
+        let events_before = self.builder.len();
+        self.push_labeled(record, event, labels);
+        if !annotation.is_empty() && self.builder.len() > events_before {
+            self.annotate_last(annotation);
+        }
+    }
+
+    /// Annotates the event that was just accepted.
+    #[inline]
+    pub(crate) fn annotate_last(&mut self, annotation: Annotation<'_>) {
+        match self.annotations {
+            AnnotationPolicy::Nothing => {}
+            AnnotationPolicy::TraceIds => self.builder.annotate_last(Annotation { message: "", ..annotation }),
+            AnnotationPolicy::All => self.builder.annotate_last(annotation),
+        }
+    }
+
     /// Rejects a record that is not an event. `app` is empty if it is unknown.
     #[cold]
     pub fn reject(&mut self, record: u64, reason: Reason, app: &str) {
@@ -198,6 +230,7 @@ impl<'s> Sink<'s> {
     /// Like [`Sink::push_batch`] for a decoded batch. Not part of the stable interface.
     #[doc(hidden)]
     pub fn push_decoded(&mut self, mut batch: Batch<'_>) {
+        batch.restrict_annotations(self.annotations);
         if self.splits_environments && batch.labels().has_environments() {
             return self.push_each(&batch);
         }
@@ -313,8 +346,11 @@ impl<'s> Sink<'s> {
                 let set = sets[place];
                 let labels =
                     *own_sets.entry(table.members(set)).or_insert_with(|| self.label_sets().number(table.of(set)));
+                let (trace_id, message) = batch.annotation(record as usize);
+                let trace_id = if trace_id.is_none() { String::new() } else { trace_id.to_string() };
+                let annotation = Annotation { trace_id: trace_id.as_bytes(), message };
                 record += 1;
-                self.push_labeled(record, &Event { app_id, time, response_time, details }, labels);
+                self.push_annotated(record, &Event { app_id, time, response_time, details }, labels, annotation);
             }
         });
     }
@@ -376,11 +412,18 @@ pub fn without_details(batch: &[u8]) -> Option<Bytes> {
 
 /// Encodes the events of a batch again without their labels. Returns `None` for a batch that has no labels or is invalid.
 pub fn without_labels(batch: &[u8]) -> Option<Bytes> {
-    if !Batch::has_labels(batch) {
-        return None;
-    }
+    Batch::has_labels(batch).then(|| encode_again(batch, |batch| batch.drop_labels()))?
+}
+
+/// Like [`without_labels`] for trace IDs and error messages.
+pub fn without_annotations(batch: &[u8]) -> Option<Bytes> {
+    Batch::has_annotations(batch)
+        .then(|| encode_again(batch, |batch| batch.restrict_annotations(AnnotationPolicy::Nothing)))?
+}
+
+fn encode_again(batch: &[u8], change: fn(&mut Batch<'_>)) -> Option<Bytes> {
     let mut batch = Batch::decode(batch).ok()?;
-    batch.drop_labels();
+    change(&mut batch);
     let mut batches = batch.name_and_split(&RouteTemplates::default(), RouteKind::Named, |_| 0, |_, _| true);
     batches.pop().map(|(_, _, bytes)| bytes)
 }

@@ -339,6 +339,18 @@ fn is_uuid(text: &str) -> bool {
         && text.bytes().all(|byte| byte == b'-' || byte.is_ascii_hexdigit())
 }
 
+/// Returns the message of a span's status, unless the type and the message of its exception say the same and more.
+pub fn describe_failure(status: &str, kind: &str, message: &str) -> String {
+    let exception = if message.starts_with(kind) {
+        message.to_owned()
+    } else if message.is_empty() {
+        kind.to_owned()
+    } else {
+        format!("{kind}: {message}")
+    };
+    if exception.contains(status) { exception } else { status.to_owned() }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,5 +1,6 @@
 //! Inputs of all kinds, from their bytes to their events.
 
+mod annotations;
 mod cases;
 mod cost;
 mod json;

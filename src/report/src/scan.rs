@@ -202,7 +202,7 @@ impl Worker<'_> {
         }
         let mut first = EventTime(u64::MAX);
         let mut last = EventTime(0);
-        let (rejections, left_out) = self.scanner.read(&body.bytes, |series, time, value| {
+        let (rejections, left_out) = self.scanner.read(&body.bytes, |series, time, value, _| {
             parsed.remarks.events += 1;
             first = first.min(time);
             last = last.max(time);

@@ -6,6 +6,7 @@
 
 use super::buffer::Buffer;
 use super::pipe::is_stop;
+use super::uncounted::Uncounted;
 use bytes::Bytes;
 use hourmark_readers::REJECTIONS_LISTED_MAX;
 use hourmark_readers::ndjson::LINE_BYTES_MAX;
@@ -77,8 +78,9 @@ pub struct Chunker<R> {
     /// Lines before which an earlier run has cut by time.
     planned: VecDeque<u64>,
     is_cut_by_time: bool,
-    /// See [`Chunker::not_counting`].
-    uncounted_columns: Vec<bool>,
+    /// Whether the last read ended because a line had waited long enough.
+    has_waited: bool,
+    uncounted: Uncounted,
 }
 
 impl<R: Read> Chunker<R> {
@@ -93,7 +95,8 @@ impl<R: Read> Chunker<R> {
             next_line: 1,
             planned: VecDeque::new(),
             is_cut_by_time: false,
-            uncounted_columns: Vec::new(),
+            has_waited: false,
+            uncounted: Uncounted::Nothing,
         }
     }
 
@@ -102,12 +105,9 @@ impl<R: Read> Chunker<R> {
         Chunker { planned: lines.iter().copied().collect(), is_cut_by_time: !lines.is_empty(), ..self }
     }
 
-    /// For the rows of a Parquet file: the cells of the marked columns do not count towards the size of a body.
-    ///
-    /// Earlier versions left these cells empty. If they counted, a file that such a version has sent would be cut into more bodies, and
-    /// the additional ones would count twice.
-    pub fn not_counting(self, columns: Vec<bool>) -> Chunker<R> {
-        Chunker { uncounted_columns: if columns.contains(&true) { columns } else { Vec::new() }, ..self }
+    /// Cuts where it would if the lines lacked these parts.
+    pub(crate) fn not_counting(self, uncounted: Uncounted) -> Chunker<R> {
+        Chunker { uncounted, ..self }
     }
 
     /// The number of the line that the next piece begins with.
@@ -126,8 +126,9 @@ impl<R: Read> Chunker<R> {
         if self.rest.is_empty() {
             return Ok(None);
         }
-        if !self.uncounted_columns.is_empty() && !self.is_large() {
-            let cut = self.end_of_counted_rows()?;
+        if !self.uncounted.is_nothing(self.is_large())
+            && let cut @ 1.. = self.end_of_counted_lines()?
+        {
             let lines = count_lines(&self.rest[..cut]);
             return Ok(Some(Piece::Body(self.cut_off(cut, lines))));
         }
@@ -174,6 +175,7 @@ impl<R: Read> Chunker<R> {
     /// Reads until `rest` holds `wanted` bytes, the stream ends, or a whole line has waited long enough.
     fn fill(&mut self, wanted: usize) -> io::Result<()> {
         let mut waiting_since = None;
+        self.has_waited = false;
         while self.rest.len() < wanted && !self.is_at_end {
             match self.rest.fill(&mut self.source, wanted) {
                 Ok(is_full) => self.is_at_end = !is_full,
@@ -187,6 +189,7 @@ impl<R: Read> Chunker<R> {
                 Err(_) if waiting_since.get_or_insert_with(Instant::now).elapsed() < LINGER => {}
                 Err(_) => {
                     self.is_cut_by_time = true;
+                    self.has_waited = true;
                     break;
                 }
             }
@@ -194,27 +197,34 @@ impl<R: Read> Chunker<R> {
         Ok(())
     }
 
-    /// The end of the rows whose counted bytes fit into a body, and at least of the first row. Rows of Parquet are never too long.
-    fn end_of_counted_rows(&mut self) -> io::Result<usize> {
+    /// Returns the end of the lines whose counted bytes fit into a body; 0 if the first one does not fit.
+    fn end_of_counted_lines(&mut self) -> io::Result<usize> {
+        let mut bytes_max = self.body_bytes.next_multiple_of(if self.is_large() { LARGE_STEP_BYTES } else { 1 });
         let mut cut = 0;
         let mut counted = 0;
-        let mut rows = 0;
-        while rows < LINES_MAX {
+        let mut lines = 0;
+        while self.is_large() || lines < LINES_MAX {
             let Some(end) = memchr(b'\n', &self.rest[cut..]) else {
                 if self.is_at_end {
                     return Ok(self.rest.len());
                 }
-                self.fill(self.rest.len() + self.body_bytes)?;
+                // A live pipe has no more for now.
+                if self.has_waited || self.rest.len() - cut > bytes_max + LINE_END_MAX {
+                    break;
+                }
+                self.fill(self.rest.len() + LARGE_STEP_BYTES)?;
                 continue;
             };
-            let row = &self.rest[cut..=cut + end];
-            let is_header = self.next_line == 1 && rows == 0;
-            counted += if is_header { row.len() } else { counted_bytes(row, &self.uncounted_columns) };
-            if counted > self.body_bytes && rows > 0 {
+            let line = &self.rest[cut..=cut + end];
+            counted += self.uncounted.counted_bytes(self.next_line + lines as u64, line, self.is_large());
+            if counted > bytes_max {
                 break;
             }
-            cut += row.len();
-            rows += 1;
+            cut += line.len();
+            lines += 1;
+            if lines == LARGE_LINES {
+                bytes_max = counted.next_multiple_of(LARGE_STEP_BYTES);
+            }
         }
         Ok(cut)
     }
@@ -257,20 +267,6 @@ impl<R: Read> Chunker<R> {
         self.next_line += 1;
         Ok(Piece::TooLong(self.next_line - 1))
     }
-}
-
-/// The length that a row of CSV would have if the marked columns were empty.
-fn counted_bytes(row: &[u8], uncounted_columns: &[bool]) -> usize {
-    let mut column = 0;
-    let mut is_quoted = false;
-    let mut counted = 0;
-    for byte in row {
-        is_quoted ^= *byte == b'"';
-        let ends_cell = !is_quoted && matches!(byte, b',' | b'\n');
-        counted += usize::from(ends_cell || uncounted_columns.get(column) != Some(&true));
-        column += usize::from(ends_cell);
-    }
-    counted
 }
 
 /// Number of lines; the last one may lack its line feed.
@@ -370,7 +366,8 @@ mod tests {
         let starts = |cell: &str, uncounted: &[bool], body_bytes| -> Vec<u64> {
             let rows: String = (0..40_u64).map(|row| format!("\"a,\",{cell},{}\n", row * row)).collect();
             let table = format!("app,route,time\n{rows}");
-            let mut chunker = Chunker::new(table.as_bytes(), body_bytes).not_counting(uncounted.to_vec());
+            let mut chunker = Chunker::new(table.as_bytes(), body_bytes)
+                .not_counting(Uncounted::Columns { small: uncounted.to_vec(), large: Vec::new() });
             std::iter::from_fn(|| chunker.next_piece().unwrap()).map(|piece| piece.first_line()).collect()
         };
         for body_bytes in (1..60).chain([400, 1000]) {
@@ -379,6 +376,25 @@ mod tests {
                 starts("", &[], body_bytes),
                 "{body_bytes}"
             );
+        }
+    }
+
+    #[test]
+    fn annotations_move_no_cut() {
+        let starts = |added: &str, uncounted, body_bytes| -> Vec<u64> {
+            let lines: String = (0..200_000_u64).map(|line| format!("{},{added}\n", line * line)).collect();
+            let text = format!("a,b\n{lines}");
+            let mut chunker = Chunker::new(text.as_bytes(), body_bytes).not_counting(uncounted);
+            std::iter::from_fn(|| chunker.next_piece().unwrap()).map(|piece| piece.first_line()).collect()
+        };
+        for body_bytes in [50_000, 1 << 20, LARGE_BODY_BYTES] {
+            let expected = starts("", Uncounted::Nothing, body_bytes);
+            assert!(expected.len() > 2);
+            for uncounted in
+                [Uncounted::Tabbed, Uncounted::Columns { small: vec![false, true], large: vec![false, true] }]
+            {
+                assert_eq!(starts("\tid\tmessage\t", uncounted, body_bytes), expected);
+            }
         }
     }
 

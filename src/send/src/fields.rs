@@ -33,6 +33,12 @@ pub struct Fields {
     /// Field with the status
     #[arg(long, value_name = "FIELD")]
     status_field: Option<String>,
+    /// Field with the trace ID
+    #[arg(long, value_name = "FIELD")]
+    trace_id_field: Option<String>,
+    /// Field with the message of a failure
+    #[arg(long, value_name = "FIELD")]
+    error_message_field: Option<String>,
     /// Read a field as a label, such as version=release or instance=kubernetes.pod_name. Can be repeated
     #[arg(long = "label", value_name = "NAME=FIELD")]
     label_fields: Vec<LabelField>,
@@ -98,6 +104,8 @@ impl Fields {
         options.error_statuses = self.error_status.clone().unwrap_or_default();
         options.route.clone_from(&self.route_field);
         options.status.clone_from(&self.status_field);
+        options.trace_id.clone_from(&self.trace_id_field);
+        options.error_message.clone_from(&self.error_message_field);
         options.exclude.clone_from(&self.exclude);
         options.labels.clone_from(&self.label_fields);
         options
@@ -157,6 +165,8 @@ impl Fields {
             ("decimal", self.decimal.map(|mark| mark.to_string())),
             ("route-field", self.route_field.clone()),
             ("status-field", self.status_field.clone()),
+            ("trace-id-field", self.trace_id_field.clone()),
+            ("error-message-field", self.error_message_field.clone()),
             ("log-format", self.log_format.clone()),
             ("start", self.start.map(|time| time.to_string())),
             ("where", self.filter.as_ref().map(FieldFilter::to_string)),

@@ -101,14 +101,14 @@ impl Flow<'_> {
         ledger: &mut Ledger,
         report: &mut Report,
     ) -> Result<(), Abort> {
-        let Input { lines, plan, uncounted_columns, position, .. } = input;
+        let Input { lines, plan, uncounted, position, .. } = input;
         let mut failure: Option<Abort> = None;
         let turn = watch::Sender::new(Turn { last_piece: 0, has_failed: false });
         let mut in_flight = FuturesUnordered::new();
         // The first line of each request in flight.
         let mut pending = BTreeSet::new();
         let mut next_piece = 0;
-        let chunker = Chunker::new(lines, self.body_bytes).not_counting(uncounted_columns);
+        let chunker = Chunker::new(lines, self.body_bytes).not_counting(uncounted);
         let mut idle = Some(chunker.cutting_before(&self.arguments.cuts));
         let mut reading: Option<BoxFuture<'static, Cut>> = None;
         let mut is_interrupted = self.stop.as_ref().is_some_and(Stop::is_set);

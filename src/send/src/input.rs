@@ -4,6 +4,7 @@ use super::fields::Fields;
 use super::parquet::Rows;
 use super::pipe::{Stop, is_stop};
 use super::source::Source;
+use super::uncounted::Uncounted;
 use hourmark_console::failure::{Exit, Failure};
 use hourmark_console::process::{quoted, tell};
 use hourmark_readers::{ColumnsChange, DetectError, HEAD_BYTES, PARQUET_MAGIC, Plan};
@@ -25,8 +26,7 @@ pub struct Input {
     pub lines: Box<dyn Read + Send>,
     /// The detected format. Its layout parses `lines`.
     pub plan: Plan,
-    /// See [`Chunker::not_counting`](super::chunk::Chunker::not_counting).
-    pub uncounted_columns: Vec<bool>,
+    pub(crate) uncounted: Uncounted,
     /// See [`Source::position`].
     pub position: Arc<AtomicU64>,
     /// The length of a regular file.
@@ -115,14 +115,14 @@ impl Input {
             source.map_err(|error| Failure::new(Exit::Usage, format!("cannot open {name}: {error}")))?;
         let failed = |error: io::Error| Failure::io(format!("reading {name}"), &error);
         let (head, recognised) = read_head(&mut reader, &name, fields).map_err(failed)?;
-        let mut uncounted_columns = Vec::new();
+        let mut uncounted = Uncounted::Nothing;
         let (lines, plan) = if head.starts_with(PARQUET_MAGIC) {
             let rows = match path.filter(|_| length.is_some() && !is_compressed) {
                 Some(path) => File::open(path).and_then(Rows::new),
                 None => whole(head, reader).and_then(Rows::new),
             };
             let (rows, recognised) = rows.and_then(|rows| rows.recognise(fields)).map_err(failed)?;
-            uncounted_columns.clone_from(&rows.optional_columns);
+            uncounted = rows.uncounted.clone();
             let lines: Box<dyn Read + Send> = Box::new(rows.showing(position.clone(), length.unwrap_or(0)));
             (lines, plan_or_failure(recognised, &name, fields, false)?)
         } else {
@@ -135,8 +135,8 @@ impl Input {
         let change = Arc::<OnceLock<ColumnsChange>>::default();
         Ok(Input {
             lines: Box::new(UntilChange(lines, change.clone())),
+            uncounted: if plan.layout.has_tabbed_annotations() { Uncounted::Tabbed } else { uncounted },
             plan,
-            uncounted_columns,
             position,
             length,
             change,

@@ -32,6 +32,7 @@ mod rejects;
 mod report;
 mod sender;
 mod source;
+mod uncounted;
 
 pub use chunk::{Chunker, Piece};
 pub use fields::Fields;

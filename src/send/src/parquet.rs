@@ -2,6 +2,7 @@
 
 use super::fields::Fields;
 use super::parquet_depth;
+use super::uncounted::Uncounted;
 use hourmark_model::domain::EventTime;
 use hourmark_readers::{DetectError, HEAD_BYTES, Plan};
 use parquet::basic::{ConvertedType, LogicalType, TimeUnit};
@@ -29,8 +30,7 @@ pub struct Rows {
     file: Arc<dyn FileReader>,
     /// The columns that are no lists, with their numbers in the file. Those that are not read are left empty.
     columns: Vec<(usize, ColumnDescPtr, bool)>,
-    /// For each column, whether it has an optional field, such as the route.
-    pub optional_columns: Vec<bool>,
+    pub uncounted: Uncounted,
     readers: Vec<Option<ColumnReader>>,
     next_group: usize,
     /// Rows of the current group that are not read yet.
@@ -75,7 +75,7 @@ impl Rows {
         Rows {
             file,
             columns,
-            optional_columns: Vec::new(),
+            uncounted: Uncounted::Nothing,
             readers: Vec::new(),
             next_group: 0,
             left: 0,
@@ -91,8 +91,12 @@ impl Rows {
         let recognised = fields.options().recognise_parquet_rows(&head, head.len() < HEAD_BYTES);
         let layout = recognised.as_ref().ok().map(|plan| fields.weighted(plan.clone()).layout);
         let mut rows = Rows::of(self.file, |column| layout.as_ref().is_none_or(|layout| layout.uses(column)));
-        let is_optional = |column| layout.as_ref().is_some_and(|layout| layout.is_optional(column));
-        rows.optional_columns = (0..rows.columns.len()).map(is_optional).collect();
+        if let Some(layout) = layout {
+            let (small, large) = (0..rows.columns.len())
+                .map(|column| (layout.is_optional(column), layout.only_annotates(column)))
+                .unzip();
+            rows.uncounted = Uncounted::Columns { small, large };
+        }
         Ok((rows, recognised))
     }
 

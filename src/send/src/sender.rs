@@ -9,7 +9,7 @@ use hourmark_client::{Client, Error, Events, Receipt, Rejection};
 use hourmark_console::body_format::BodyFormat;
 use hourmark_console::process::tell;
 use hourmark_model::format::Batch;
-use hourmark_readers::{Layout, without_details, without_labels};
+use hourmark_readers::{Layout, without_annotations, without_details, without_labels};
 use std::cell::Cell;
 use std::io::{self, Write as _};
 use std::time::Duration;
@@ -121,7 +121,7 @@ impl Sender<'_> {
 
     /// Like [`Sender::request`], with [`Client::offer`].
     ///
-    /// A server that is too old for labels, or for all details, gets the batch without them. Nodes deduplicate all forms as the same request.
+    /// A server that is too old for some optional fields gets the batch without them. Nodes deduplicate all forms as the same request.
     pub async fn offer(
         &self,
         sequence: u64,
@@ -134,6 +134,10 @@ impl Sender<'_> {
             }
             response => return Ok(response),
         };
+        // No statistic is lost, so this needs no warning.
+        if let Some(unannotated) = without_annotations(&body) {
+            return Box::pin(self.offer(sequence, unannotated, format)).await;
+        }
         if let Some(unlabeled) = without_labels(&body) {
             if !self.has_warned_of_labels.replace(true) {
                 let server = &rejection.response.server;
@@ -164,6 +168,7 @@ impl Sender<'_> {
     ) -> Result<Result<Receipt, Rejection>, Error> {
         let media_type = match format {
             // The node must not take the literal parts of templates for IDs.
+            BodyFormat::Binary if Batch::has_annotations(&body) => "application/vnd.hourmark.batch.v3; routes=named",
             BodyFormat::Binary if Batch::has_labels(&body) => "application/vnd.hourmark.batch.v2.labels; routes=named",
             BodyFormat::Binary if Batch::has_details(&body) => "application/vnd.hourmark.batch.v2; routes=named",
             _ => format.media_type(),

@@ -5,7 +5,7 @@ use crate::records::{self, RecordBatch};
 use crate::values::{Mapper, Values};
 use cluster_base::PartitionId;
 use hourmark_ingest::{Permit, Source as _};
-use hourmark_model::domain::{Expiry, RouteTemplates, TimeLimits, slot_of};
+use hourmark_model::domain::{AnnotationPolicy, Expiry, RouteTemplates, TimeLimits, slot_of};
 use hourmark_model::format::{
     BATCH_BYTES_MAX, Batch, BatchBuilder, CountedOffsets, RecordCounts, WEIGHTED_BATCH_BYTES_MAX,
 };
@@ -45,6 +45,7 @@ pub struct Decoder {
     pub templates: RouteTemplates,
     /// False while some replicas cannot store labels.
     pub keeps_labels: bool,
+    pub annotations: AnnotationPolicy,
     /// The Hourmark partition of each slot.
     pub slots: Arc<[PartitionId]>,
     /// The events to leave out. None of these offsets may lie inside a wanted range.
@@ -161,6 +162,7 @@ impl Decoder {
         let limits = TimeLimits { earliest: since.unwrap_or(self.limits.earliest), ..self.limits };
         let mut sink = Sink::new(&mut self.builder, limits, Expired::by(self.expiry.as_deref()), &partition_of);
         sink.use_templates(self.templates.clone());
+        sink.restrict_annotations(self.annotations);
         if !self.keeps_labels {
             sink.drop_labels();
         }

@@ -41,6 +41,8 @@ pub fn mapper(fields: &BTreeMap<String, String>, exclude: &[String]) -> Result<M
             "decimal" => options.mapping.decimal = Some(parse(name, value)?),
             "route_field" => options.route = Some(value.clone()),
             "status_field" => options.status = Some(value.clone()),
+            "trace_id_field" => options.trace_id = Some(value.clone()),
+            "error_message_field" => options.error_message = Some(value.clone()),
             "error_status" => options.error_statuses = parse(name, value)?,
             "where" => options.filter = Some(parse(name, value)?),
             "since" => since = Some(start_of_hour(value)?),

@@ -93,6 +93,7 @@ impl Writer {
             expiry: self.append.expiry(),
             templates: self.append.route_templates(),
             keeps_labels: self.append.stores_labels(),
+            annotations: self.append.annotation_policy(),
             slots: self.append.slots(),
             counted,
             batch_bytes_max: settings.body_bytes_max,

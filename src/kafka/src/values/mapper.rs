@@ -76,6 +76,7 @@ impl Mapper {
         let (date, clock) = time.split_once('+').map_or((time.as_str(), None), |(date, clock)| (date, Some(clock)));
         let fields = [
             (options.filter.as_ref().map(FieldFilter::field), ""),
+            (options.trace_id.as_deref(), ""),
             (app.as_deref(), "app"),
             (Some(date), if clock.is_some() { "2026-01-01" } else { "2026-01-01T00:00:00Z" }),
             (clock, "00:00:00Z"),

@@ -1,5 +1,6 @@
 //! The types that all modules share: apps, event times, hours, rollups, producers. No I/O, no async, no clock.
 
+mod annotation;
 mod app_id;
 mod below;
 mod calendar;
@@ -27,6 +28,7 @@ mod statistic;
 mod time;
 mod units;
 
+pub use annotation::{Annotation, AnnotationPolicy, TraceId, pattern_of};
 pub use app_id::{APP_ID_BYTES_MAX, AppId, AppIdError, SLOTS, slot_of};
 pub use below::Below;
 pub use calendar::{civil_from_days, days_from_civil, days_in_month, is_leap_year};
@@ -53,7 +55,9 @@ pub use response_time::{NS_PER_MS, ResponseTime, ms_from_ns};
 pub use retention::{Expiry, Retention};
 pub use rfc3339::{fraction_ms, parse_rfc3339};
 pub use rollup::{EXACT_VALUES_MAX, Rollup, Values};
-pub use route::{NOT_FOUND_ROUTES_MAX, ROUTE_BYTES_MAX, ROUTES_MAX, Route, RouteKind, RouteTemplates, UNMATCHED, Url};
+pub use route::{
+    NOT_FOUND_ROUTES_MAX, ROUTE_BYTES_MAX, ROUTES_MAX, Route, RouteKind, RouteTemplates, UNMATCHED, Url, redact,
+};
 pub use sketch::{BINS_MAX, RELATIVE_ACCURACY_DEFAULT, Sketch, SketchConfig, value_of_bin};
 pub use statistic::{Bounded, Statistic};
 pub use time::{CLOCK_AHEAD_MAX_MS, EventTime, Hour, MS_PER_HOUR, TimeLimits};

@@ -4,11 +4,13 @@
 
 mod ids;
 mod randomness;
+mod redaction;
 mod templates;
 #[cfg(test)]
 mod tests;
 mod url;
 
+pub use redaction::redact;
 pub use templates::RouteTemplates;
 pub use url::Url;
 

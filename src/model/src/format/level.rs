@@ -45,6 +45,9 @@ pub const LEVEL_OTLP_SETTINGS: u16 = 12;
 /// A home of its own for each request that is identified by its body, and the compact table of these requests.
 pub const LEVEL_BODY_HOMES: u16 = 13;
 
+/// Batches with trace IDs and error messages, exemplars, their settings, and receivers that quote them.
+pub const LEVEL_EXEMPLARS: u16 = 14;
+
 const _: () = assert!(cluster_base::PROTECTION_LEVEL <= FEATURE_LEVEL);
 
 /// The highest level that this build understands.

@@ -108,7 +108,13 @@ impl<'a> Head<'a> {
         let shown_name = if name.is_empty() { "NDJSON" } else { name };
         let mut why = None;
         for count in [SAMPLED, SAMPLED_MAX] {
-            let Some((columns, tool)) = objects::sample(self.lines().take(count), self.options) else { continue };
+            let Some((mut columns, tool)) = objects::sample(self.lines().take(count), self.options) else { continue };
+            // Only failures have this field, and the first lines may have none.
+            if let Some(name) = &self.options.error_message
+                && !columns.iter().any(|column| column.name.eq_ignore_ascii_case(name))
+            {
+                columns.push(Column::new(name.clone(), String::new()));
+            }
             let are_own = columns
                 .iter()
                 .all(|column| ["app_id", "timestamp", "response_time_ms"].contains(&column.name.as_str()));

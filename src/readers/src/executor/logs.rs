@@ -37,6 +37,7 @@ impl Logs {
         for (part, target) in &of_path {
             plan.ids = match (part, target) {
                 (_, Target::Label(_) | Target::Cell(TIME | CLOCK | VALUE)) => return None,
+                (_, Target::Optional(field)) if field.contribution().is_some() => return None,
                 (Part::Section, _)
                     if plan.ids != Ids::None && targets.iter().chain(&of_path).filter(is_route).count() == 1 =>
                 {

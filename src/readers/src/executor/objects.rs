@@ -270,6 +270,7 @@ impl Split for Objects {
 fn are_rivals(one: Target, other: Target) -> bool {
     let effects = |target: Target| match target {
         Target::Cell(_) | Target::Label(_) | Target::Optional(OptionalField::Labels) => 0,
+        Target::Optional(field) if field.only_annotates() => 0,
         Target::Optional(OptionalField::Route) => 0b0001,
         Target::Optional(OptionalField::Method) => 0b0010,
         Target::Optional(OptionalField::Request) => 0b0011,

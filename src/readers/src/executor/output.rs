@@ -1,5 +1,6 @@
 //! Where the executor's events go.
 
+use super::annotations::Locations;
 use super::cache::Entries;
 use crate::record::Record;
 use crate::sink::Sink;
@@ -16,12 +17,13 @@ pub struct Hit {
     pub series: u32,
     /// An index into [`Entries::labels`], or beyond them for a line without labels.
     pub labels: u32,
+    pub annotation: Locations,
 }
 
 /// Receives the valid lines of a text, in order.
 pub trait Output {
-    /// Receives consecutive lines, of which the first has the number `first`.
-    fn hits(&mut self, first: u64, hits: &[Hit], entries: &mut Entries, sink: &mut Sink<'_>);
+    /// Receives consecutive lines, of which the first has the number `first` and begins `text`.
+    fn hits(&mut self, first: u64, hits: &[Hit], text: &[u8], entries: &mut Entries, sink: &mut Sink<'_>);
 
     /// Receives a line from the reference reader.
     fn record(&mut self, record: &Record<'_>, sink: &mut Sink<'_>);
@@ -38,11 +40,11 @@ pub struct Columns {
 }
 
 impl Columns {
-    /// Appends a line that is left out, or whose names the batch may not have yet.
+    /// Appends a line that is left out, or whose names the batch may not have yet. Returns whether it has become an event.
     #[cold]
     #[inline(never)]
-    fn push_named(&mut self, number: u64, hit: &Hit, entries: &mut Entries, sink: &mut Sink<'_>) {
-        let Some(series) = entries.series[hit.series as usize].unless_skipped(sink) else { return };
+    fn push_named(&mut self, number: u64, hit: &Hit, entries: &mut Entries, sink: &mut Sink<'_>) -> bool {
+        let Some(series) = entries.series[hit.series as usize].unless_skipped(sink) else { return false };
         let labels = entries.labels.get_mut(hit.labels as usize).map_or(LabelSet::EMPTY, |(labels, set)| {
             *set.get_or_insert_with(|| {
                 self.labels.push(hit.labels);
@@ -56,11 +58,12 @@ impl Columns {
             series.numbers = numbers;
             self.series.push(hit.series);
         }
+        numbers.is_some()
     }
 }
 
 impl Output for Columns {
-    fn hits(&mut self, first: u64, hits: &[Hit], entries: &mut Entries, sink: &mut Sink<'_>) {
+    fn hits(&mut self, first: u64, hits: &[Hit], text: &[u8], entries: &mut Entries, sink: &mut Sink<'_>) {
         for (number, hit) in (first..).zip(hits) {
             let series = &entries.series[hit.series as usize];
             if let Some([app, route]) = series.numbers
@@ -70,8 +73,11 @@ impl Output for Columns {
             {
                 let detail = Detail { route, outcome: series.outcome, weight: series.weight };
                 sink.push_numbered(app, hit.time, hit.response_time, detail, labels);
-            } else {
-                self.push_named(number, hit, entries, sink);
+            } else if !self.push_named(number, hit, entries, sink) {
+                continue;
+            }
+            if !hit.annotation.is_empty() {
+                sink.annotate_last(hit.annotation.within(text));
             }
         }
     }

@@ -1,5 +1,6 @@
 //! The flat plan that the executor runs, and what it needs from a splitter.
 
+use crate::annotation::Contribution;
 use crate::cells::record::{CLOCK, KIND, TIME, VALUE};
 use crate::formats::target::Target;
 use crate::optional::OptionalField;
@@ -21,7 +22,7 @@ pub struct Plan {
     pub texts: u64,
     /// The set that is part of the key without IDs and queries.
     pub paths: u64,
-    /// The set of error messages. Their words make no difference.
+    /// The set of error messages. Their words make no difference to the key.
     pub messages: u64,
     /// The slot with the name of a metric, and the metrics that are requests. The key of another metric has only its name.
     pub kind: usize,
@@ -29,6 +30,10 @@ pub struct Plan {
     /// The set that is the key of the labels.
     pub labels: u64,
     pub ids: Ids,
+    /// The set that contributes to annotations, the set that has only the trace ID, and the slots that can have the message.
+    pub annotations: u64,
+    pub trace_id: u64,
+    pub message_sources: Vec<(usize, Contribution)>,
 }
 
 /// Which IDs in a path make no difference.
@@ -84,7 +89,15 @@ impl Plan {
                 fields.push(field.clone());
             }
             let slot = fields.iter().position(|known| known == field).filter(|slot| *slot < UNUSED)?;
+            if let Target::Optional(field) = target
+                && let Some(kind) = field.contribution()
+            {
+                plan.annotations |= 1 << slot;
+                plan.message_sources.extend((kind != Contribution::TraceId).then_some((slot, kind)));
+            }
             match target {
+                Target::Optional(OptionalField::TraceId) => plan.trace_id = 1 << slot,
+                Target::Optional(OptionalField::ErrorMessage) => {}
                 Target::Cell(TIME) => plan.time = slot,
                 Target::Cell(CLOCK) => plan.clock = Some(slot),
                 Target::Cell(VALUE) => plan.value = slot,

@@ -1,5 +1,6 @@
 //! The loop over the lines that fit the plan. It is compiled for each splitter and instruction set.
 
+use super::annotations::Locations;
 use super::cache::Cache;
 use super::key::{Key, may_mask, tells_ids_apart};
 use super::logs::Logs;
@@ -14,7 +15,7 @@ use crate::record::{Record, Skip};
 use crate::reference::Syntax;
 use crate::vector::positions;
 use fearless_simd::{Level, Simd, dispatch};
-use hourmark_model::domain::{EventTime, ResponseTime, RouteKind, RouteTemplates, TimeLimits};
+use hourmark_model::domain::{EventTime, OutcomeKind, ResponseTime, RouteKind, RouteTemplates, TimeLimits};
 use std::collections::BTreeSet;
 
 /// A run pauses after so many bytes, while its hits are still in the processor's cache.
@@ -134,7 +135,16 @@ impl Steps {
                 && response_time < AMBIGUOUS_MIN
             {
                 let Some((series, labels)) = cache.find(&self.key, &self.label_key) else { return (at, Stop::Missed) };
-                hits.push(Hit { time, response_time, series, labels });
+                let mut annotation = Locations::default();
+                if splitter.present() & self.plan.annotations != 0 {
+                    let has_failed =
+                        || cache.entries.series[series as usize].outcome.kind() == Some(OutcomeKind::Error);
+                    let Some(found) = Locations::find(&self.plan, splitter, text, at, has_failed) else {
+                        return (at, Stop::Declined);
+                    };
+                    annotation = found;
+                }
+                hits.push(Hit { time, response_time, series, labels, annotation });
                 at += length;
             } else {
                 return (at, Stop::Declined);

@@ -83,7 +83,8 @@ impl Executor {
                 valid_end += valid_length(&text[valid_end..text.len().min(at + AHEAD_BYTES)]);
                 program.run(&text[at..valid_end], sink.limits(), cache, hits)
             };
-            output.hits(number, hits, &mut cache.entries, sink);
+            let run = if wrapper.is_some() { &unwrapped.padded } else { &text[at..] };
+            output.hits(number, hits, run, &mut cache.entries, sink);
             at += used;
             number += hits.len() as u64;
             hit_count += hits.len() as u64;

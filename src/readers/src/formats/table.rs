@@ -267,6 +267,13 @@ impl Table {
         self.roles.get(column).is_some_and(|role| role.cells == 0 && (role.optional.is_some() || role.is_label))
     }
 
+    /// Whether this column is read only for the trace ID or the error message.
+    pub fn only_annotates(&self, column: usize) -> bool {
+        self.roles.get(column).is_some_and(|role| {
+            role.cells == 0 && !role.is_label && role.optional.is_some_and(OptionalField::only_annotates)
+        })
+    }
+
     /// Reads weights from the column with this name, or with this number from 1, if there is one.
     pub fn use_weights(&mut self, name: &str) {
         let by_name = self.names.iter().rposition(|known| known == name);

@@ -2,7 +2,7 @@
 //!
 //! Callers decide which spans are requests and how numbers are read, because files and requests have different rules for both.
 
-use super::is_error_status;
+use super::{describe_failure, is_error_status};
 use crate::json::scalar;
 use crate::json_members::{elements, entries};
 use std::borrow::Cow;
@@ -23,6 +23,7 @@ pub struct OtlpSpan<'a> {
     /// The list for [`for_each_attribute`].
     pub attributes: &'a str,
     status: &'a str,
+    events: &'a str,
 }
 
 impl<'a> OtlpSpan<'a> {
@@ -34,6 +35,22 @@ impl<'a> OtlpSpan<'a> {
     /// Returns whether the span's own status is Error.
     pub fn has_error_status(&self) -> bool {
         is_error_status(&scalar(fields(self.status, ["code"])[0]))
+    }
+
+    /// Returns what its status and its first exception say; empty if they say nothing.
+    pub fn failure(&self) -> String {
+        let mut exception = None;
+        elements(self.events, &mut |event| {
+            let [name, attributes] = fields(event, ["name", "attributes"]);
+            exception = exception.or((name == "\"exception\"").then_some(attributes));
+        });
+        let [mut kind, mut message] = [""; 2];
+        for_each_attribute(exception.unwrap_or_default(), |key, [text, ..]| match &*key {
+            "exception.type" => kind = text,
+            "exception.message" => message = text,
+            _ => {}
+        });
+        describe_failure(&scalar(fields(self.status, ["message"])[0]), &scalar(kind), &scalar(message))
     }
 
     fn parse(object: &'a str) -> Option<OtlpSpan<'a>> {
@@ -48,10 +65,11 @@ impl<'a> OtlpSpan<'a> {
             "endTimeUnixNano",
             "attributes",
             "status",
+            "events",
         ];
-        let [texts @ .., start, end, attributes, status] = checked_fields(object, names)?;
+        let [texts @ .., start, end, attributes, status, events] = checked_fields(object, names)?;
         let [name, kind, trace_state, ids @ ..] = texts.map(scalar);
-        Some(OtlpSpan { name, kind, ids, trace_state, times: [start, end], attributes, status })
+        Some(OtlpSpan { name, kind, ids, trace_state, times: [start, end], attributes, status, events })
     }
 }
 

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use hourmark_auth::Scope;
 use hourmark_client::{ErrorResponse, Rejection};
 use hourmark_console::body_format::BodyFormat;
-use hourmark_model::domain::{Details, EventTime, ResponseTime};
+use hourmark_model::domain::{Annotation, Details, EventTime, ResponseTime};
 use hourmark_model::format::{self, Batch, BatchBuilder, Detail};
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
@@ -32,6 +32,8 @@ pub struct App {
     label_indexes: Vec<Vec<u32>>,
     /// The names and values of the labels of the whole batch.
     labels: Arc<[(String, String)]>,
+    /// The trace ID and the message of each event.
+    annotations: Vec<(String, String)>,
 }
 
 /// The progress of a batch that is sent in parts. Apps are given by their index in [`apps_of`] that batch.
@@ -80,6 +82,7 @@ pub fn apps_of(batch: &[u8]) -> Result<Vec<App>, format::Error> {
             table.labels().iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect();
         batch.for_each_app_with_labels(|name, events, details, sets| {
             let first = apps.last().map_or(1, |app| app.places.end);
+            let annotations = (0..events.len()).map(|place| batch.annotation(first as usize - 1 + place));
             apps.push(App {
                 name: name.to_owned(),
                 places: first..first + events.len() as u64,
@@ -88,6 +91,7 @@ pub fn apps_of(batch: &[u8]) -> Result<Vec<App>, format::Error> {
                 routes: routes.clone(),
                 label_indexes: sets.iter().map(|set| table.members(*set).to_vec()).collect(),
                 labels: labels.clone(),
+                annotations: annotations.map(|(id, message)| (id.to_string(), message.to_owned())).collect(),
             });
         });
     }
@@ -100,6 +104,8 @@ pub fn batch_of(apps: &[App], part: &[usize]) -> Bytes {
     for app in part.iter().map(|index| &apps[*index]) {
         for (place, (time, value)) in app.events.iter().enumerate() {
             builder.add(&app.name, *time, *value);
+            let (trace_id, message) = &app.annotations[place];
+            builder.annotate_last(Annotation { trace_id: trace_id.as_bytes(), message });
             if let Some(&Detail { route, outcome, weight }) = app.details.get(place) {
                 let route = (route as usize).checked_sub(1).map_or("", |number| app.routes[number].as_str());
                 builder.describe_last(&Details { method: "", route, outcome, weight });

@@ -86,6 +86,8 @@ struct Api;
         ("log_format" = Option<String>, Query, max_length = 2048, description = "The log_format of nginx or the LogFormat of Apache with which the log was written"),
         ("start" = Option<String>, Query, description = "The start of a load test whose results have only offsets, in RFC 3339"),
         ("exclude" = Option<String>, Query, max_length = 256, description = "Leave out the routes that match this pattern, in which * matches any text. Can be repeated up to 32 times"),
+        ("trace_id_field" = Option<String>, Query, max_length = 256, description = "The field that contains the trace ID"),
+        ("error_message_field" = Option<String>, Query, max_length = 256, description = "The field that contains the message of a failure"),
         ("Hourmark-Producer" = Option<String>, Header, min_length = 1, max_length = 256, example = "web-1", description = "An ID for the sender, 1 to 256 bytes"),
         ("Hourmark-Sequence" = Option<u64>, Header, format = "uint64", example = 1, description = "The request's sequence number. Never reuse a number for a different body, even after a restart"),
         ("Content-Encoding" = Option<String>, Header, description = "The compression of the body: gzip or zstd")

@@ -50,6 +50,8 @@ struct RawParameters {
     decimal: Option<String>,
     route_field: Option<String>,
     status_field: Option<String>,
+    trace_id_field: Option<String>,
+    error_message_field: Option<String>,
     error_status: Option<String>,
     #[serde(rename = "where")]
     filter: Option<String>,
@@ -116,6 +118,8 @@ impl RawParameters {
         }
         options.route = field("route_field", self.route_field.take())?;
         options.status = field("status_field", self.status_field.take())?;
+        options.trace_id = field("trace_id_field", self.trace_id_field.take())?;
+        options.error_message = field("error_message_field", self.error_message_field.take())?;
         options.filter = parse("where", self.filter.take())?;
         options.error_statuses = parse("error_status", self.error_status.take())?.unwrap_or_default();
         options.log_format = self.log_format.take();

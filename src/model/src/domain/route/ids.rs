@@ -110,7 +110,7 @@ pub fn is_placeholder(segment: &str) -> bool {
 }
 
 /// Decodes twice, because clients encode parameters that are encoded already.
-fn decoded(text: &str) -> Cow<'_, [u8]> {
+pub fn decoded(text: &str) -> Cow<'_, [u8]> {
     match percent_decode(text.as_bytes()).into() {
         Cow::Owned(once) => percent_decode(&once).collect(),
         unchanged => unchanged,
@@ -172,7 +172,7 @@ fn is_version(text: &[u8]) -> bool {
 }
 
 /// Also with separators, as in a UUID, a MAC address or an IPv6 address.
-fn is_hex(text: &[u8]) -> bool {
+pub fn is_hex(text: &[u8]) -> bool {
     let is_separator = |byte: &u8| matches!(byte, b'-' | b':') && text.len() > HASH_BYTES_MIN;
     text.len() >= HEX_BYTES_MIN
         && text.iter().all(|byte| byte.is_ascii_hexdigit() || is_separator(byte))

@@ -9,7 +9,7 @@ pub const ID: &str = "{id}";
 const WEB_SCHEMES: [&str; 4] = ["http", "https", "ws", "wss"];
 
 /// A number of up to this many digits is neither a secret nor a phone number.
-const SHORT_NUMBER_DIGITS_MAX: usize = 6;
+pub const SHORT_NUMBER_DIGITS_MAX: usize = 6;
 
 /// A URL, a path or any other text, without credentials, query and fragment.
 #[derive(Debug, Clone, Copy, Default)]

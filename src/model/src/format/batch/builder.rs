@@ -1,13 +1,14 @@
 //! Builds batches: numbers the apps, groups the events by these numbers with a counting sort, and writes them column by column.
 
+use super::annotations::{AnnotationRef, AnnotationTable, Annotations};
 use super::column;
 use super::details::{self, Detail};
 use super::label_sets::{LabelSet, LabelSets, LabelTable};
 use super::labels;
 use super::names::Names;
 use super::routes::Routes;
-use super::{Batch, SCALE_AT, SCALES, VERSION, VERSION_WITH_DETAILS};
-use crate::domain::{self, Details, EventTime, ResponseTime, RouteKind, RouteTemplates};
+use super::{Batch, SCALE_AT, SCALES, VERSION, VERSION_WITH_ANNOTATIONS, VERSION_WITH_DETAILS};
+use crate::domain::{self, Annotation, Details, EventTime, ResponseTime, RouteKind, RouteTemplates};
 use crate::format::codec::{self, VARINT_BYTES_MAX, put_bytes, put_varint, zigzag};
 use bytes::Bytes;
 
@@ -25,12 +26,17 @@ pub struct BatchBuilder {
     /// The labels of the events, up to the last one that has any.
     labels: Vec<LabelSet>,
     label_sets: LabelSets,
+    /// The annotations of the events, up to the last one that has any.
+    annotation_refs: Vec<AnnotationRef>,
+    annotations: Annotations,
     /// Scratch memory: the events, grouped by app. Like the following fields it is kept only to save allocations.
     grouped: Vec<Grouped>,
     /// Scratch memory: their details, if any event has some.
     grouped_details: Vec<Detail>,
     /// Scratch memory: their labels, if any event has some.
     grouped_labels: Vec<LabelSet>,
+    /// Scratch memory: the same for annotations.
+    grouped_annotations: Vec<AnnotationRef>,
     /// Scratch memory: share and number of each app, in the order in which apps are written.
     order: Vec<(u16, u32)>,
     /// Scratch memory: where the next event of each app goes.
@@ -56,6 +62,7 @@ pub(super) struct Optional<'a> {
     pub routes: &'a [&'a [u8]],
     pub labels: &'a [LabelSet],
     pub label_table: &'a LabelTable<'a>,
+    pub annotations: Option<(&'a AnnotationTable<'a>, &'a [AnnotationRef])>,
 }
 
 impl BatchBuilder {
@@ -136,12 +143,21 @@ impl BatchBuilder {
         set_last(&mut self.labels, self.events.len(), set);
     }
 
-    /// Forgets the routes, outcomes, weights and labels of the events so far, for a cluster that cannot store them yet.
+    /// Sets the annotation of the event that was added last. There must be one (asserted). Not part of the stable interface.
+    #[doc(hidden)]
+    #[inline]
+    pub fn annotate_last(&mut self, annotation: Annotation<'_>) {
+        set_last(&mut self.annotation_refs, self.events.len(), self.annotations.add(annotation));
+    }
+
+    /// Forgets the optional fields of the events so far, for a cluster that cannot store them yet.
     pub fn drop_details(&mut self) {
         self.details.clear();
         self.routes.clear();
         self.labels.clear();
         self.label_sets.clear();
+        self.annotation_refs.clear();
+        self.annotations.clear();
     }
 
     /// How many events it holds.
@@ -186,6 +202,8 @@ impl BatchBuilder {
             + self.events.capacity() * size_of::<Event>()
             + self.routes.memory_bytes()
             + self.label_sets.memory_bytes()
+            + self.annotations.memory_bytes()
+            + (self.annotation_refs.capacity() + self.grouped_annotations.capacity()) * size_of::<AnnotationRef>()
             + (self.labels.capacity() + self.grouped_labels.capacity()) * size_of::<LabelSet>()
             + (self.details.capacity() + self.grouped_details.capacity()) * size_of::<Detail>()
             + self.grouped.capacity() * size_of::<Grouped>()
@@ -196,7 +214,8 @@ impl BatchBuilder {
     /// Encodes all events and leaves the builder empty.
     pub fn finish(&mut self) -> Bytes {
         let mut batches = self.finish_by(|_| 0);
-        let none = Optional { details: &[], routes: &[], labels: &[], label_table: &LabelTable::default() };
+        let none =
+            Optional { details: &[], routes: &[], labels: &[], label_table: &LabelTable::default(), annotations: None };
         batches.pop().map_or_else(|| encode(std::iter::empty(), &[], 0, none), |(_, _, batch)| batch)
     }
 
@@ -211,6 +230,7 @@ impl BatchBuilder {
         self.group();
         let routes = self.routes.names();
         let label_table = self.label_sets.table();
+        let annotation_table = self.annotations.redacted();
         let (mut batches, mut start) = (Vec::new(), 0);
         for apps in self.order.chunk_by(|one, other| one.0 == other.0) {
             let directory = apps.iter().map(|(_, app)| (self.names.name(*app), self.counts[*app as usize]));
@@ -222,6 +242,7 @@ impl BatchBuilder {
                 routes: &routes,
                 labels: self.grouped_labels.get(places.clone()).unwrap_or_default(),
                 label_table: &label_table,
+                annotations: Some(&annotation_table).zip(self.grouped_annotations.get(places.clone())),
             };
             let batch = encode(directory, &self.grouped[places], self.names.total_bytes(), optional);
             batches.push((apps[0].0, count, batch));
@@ -265,16 +286,8 @@ impl BatchBuilder {
         // Filling the memory in order brings it into the cache much faster than the scattered writes would.
         self.grouped.clear();
         self.grouped.resize(self.events.len(), (EventTime(0), ResponseTime(0)));
-        self.grouped_labels.clear();
-        if !self.labels.is_empty() {
-            self.grouped_labels.resize(self.events.len(), LabelSet::EMPTY);
-            let mut places = self.places.clone();
-            for (event, set) in self.events.iter().zip(&self.labels) {
-                let place = &mut places[event.app as usize];
-                self.grouped_labels[*place as usize] = *set;
-                *place += 1;
-            }
-        }
+        group_column(&self.labels, &self.events, &self.places, &mut self.grouped_labels);
+        group_column(&self.annotation_refs, &self.events, &self.places, &mut self.grouped_annotations);
         self.grouped_details.clear();
         if !self.details.is_empty() {
             self.grouped_details.resize(self.events.len(), Detail::default());
@@ -285,6 +298,20 @@ impl BatchBuilder {
                 self.grouped_details[*place as usize] = *detail;
             }
             self.grouped[*place as usize] = (*time, *value);
+            *place += 1;
+        }
+    }
+}
+
+/// Groups an optional column by app. `starts` has the first place of each app.
+fn group_column<T: Copy + Default>(column: &[T], events: &[Event], starts: &[u32], grouped: &mut Vec<T>) {
+    grouped.clear();
+    if !column.is_empty() {
+        grouped.resize(events.len(), T::default());
+        let mut places = starts.to_vec();
+        for (event, value) in events.iter().zip(column) {
+            let place = &mut places[event.app as usize];
+            grouped[*place as usize] = *value;
             *place += 1;
         }
     }
@@ -348,6 +375,9 @@ pub(super) fn encode_with<'a>(
         out[0] = VERSION_WITH_DETAILS;
         out[SCALE_AT] |= labels::LABELS << 4;
         out.extend(column);
+    }
+    if optional.annotations.is_some_and(|(table, column)| table.put(&mut out, column, details, bytes_max)) {
+        out[0] = VERSION_WITH_ANNOTATIONS;
     }
     codec::seal(out)
 }

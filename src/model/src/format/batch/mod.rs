@@ -2,18 +2,20 @@
 //!
 //! | field | size | meaning |
 //! |---|---|---|
-//! | version | 1 | 1, or 2 if it has optional columns (from feature level 5 on) |
+//! | version | 1 | 1; 2 if it has optional columns (from feature level 5 on); 3 if it has further columns (from level 14 on) |
 //! | checksum | 4 | CRC32C of the version and of all that follows, little endian |
-//! | scale | 1 | 0..=6: values are in units of 10^scale ns; in version 2, plus 16 times the bits of the optional columns |
+//! | scale | 1 | 0..=6: values are in units of 10^scale ns; from version 2 on, plus 16 times the bits of the optional columns |
 //! | apps | varint | how many groups follow in the directory |
 //! | directory | per app | length (varint) and bytes of the app id, number of its events (varint, at least 1) |
 //! | times | per event | ms since the epoch, difference to the one before (first: to 0), zigzag varint; app by app |
 //! | values | per event | response time in units of the scale, varint; app by app |
 //! | optional columns | | [outcomes, weights and routes](details), and [labels] (from feature level 9 on) |
+//! | further columns | | in version 3: [annotations] |
 //!
 //! The events of an app are in the order in which they were added. The builder lists each app once, but readers do not rely on
 //! it.
 
+mod annotations;
 mod builder;
 mod column;
 mod details;
@@ -28,11 +30,13 @@ pub use details::Detail;
 pub use label_sets::{LabelSet, LabelSets, LabelTable};
 
 use super::codec::{self, Error, Reader, unzigzag};
-use crate::domain::{AppId, EventTime, ResponseTime};
+use crate::domain::{AnnotationPolicy, AppId, EventTime, ResponseTime, TraceId, redact};
+use annotations::{AnnotationRef, AnnotationTable};
 
 const LAYOUT: &str = "batch";
 const VERSION: u8 = 1;
 const VERSION_WITH_DETAILS: u8 = 2;
+const VERSION_WITH_ANNOTATIONS: u8 = 3;
 
 /// The position of the scale, after the version and the checksum.
 const SCALE_AT: usize = 5;
@@ -69,6 +73,9 @@ pub struct Batch<'a> {
     /// One for each event, or none at all.
     labels: Vec<LabelSet>,
     label_table: LabelTable<'a>,
+    /// One for each event, or none at all.
+    annotations: Vec<AnnotationRef>,
+    annotation_table: AnnotationTable<'a>,
 }
 
 impl<'a> Batch<'a> {
@@ -78,7 +85,7 @@ impl<'a> Batch<'a> {
             return Err(Error::TooLarge(LAYOUT, Batch::bytes_max(bytes)));
         }
         let has_details = Batch::has_details(bytes);
-        let mut reader = codec::open(LAYOUT, if has_details { VERSION_WITH_DETAILS } else { VERSION }, bytes)?;
+        let mut reader = codec::open(LAYOUT, if has_details { bytes[0] } else { VERSION }, bytes)?;
         let byte = reader.byte()?;
         let (scale, columns) = if has_details { (byte & 15, byte >> 4) } else { (byte, 0) };
         let scale = *SCALES.get(usize::from(scale)).ok_or(reader.invalid("scale"))?;
@@ -100,9 +107,18 @@ impl<'a> Batch<'a> {
         let values_start = bytes.len() - reader.remaining();
         take_values(&mut reader, &mut events, scale)?;
         let plain_end = bytes.len() - reader.remaining();
-        let (details, routes) = details::take(&mut reader, columns, if columns == 0 { 0 } else { events.len() })?;
+        let (details, routes) = details::take(
+            &mut reader,
+            columns,
+            if columns == 0 && !Batch::has_annotations(bytes) { 0 } else { events.len() },
+        )?;
         let (label_table, labels) =
             if Batch::has_labels(bytes) { labels::take(&mut reader, events.len())? } else { Default::default() };
+        let (annotation_table, annotations) = if Batch::has_annotations(bytes) {
+            annotations::take(&mut reader, events.len())?
+        } else {
+            Default::default()
+        };
         reader.end()?;
         Ok(Batch {
             bytes,
@@ -116,12 +132,39 @@ impl<'a> Batch<'a> {
             routes,
             labels,
             label_table,
+            annotations,
+            annotation_table,
         })
     }
 
     /// Returns whether an encoded batch has the version with optional columns.
     pub fn has_details(bytes: &[u8]) -> bool {
-        bytes.first() == Some(&VERSION_WITH_DETAILS)
+        matches!(bytes, [VERSION_WITH_DETAILS | VERSION_WITH_ANNOTATIONS, ..])
+    }
+
+    /// Returns whether an encoded batch has trace IDs or error messages. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn has_annotations(bytes: &[u8]) -> bool {
+        bytes.first() == Some(&VERSION_WITH_ANNOTATIONS)
+    }
+
+    /// Returns the trace ID and the message of an event. Events are numbered from 0, app by app. Not part of the stable interface.
+    #[doc(hidden)]
+    #[inline]
+    pub fn annotation(&self, event: usize) -> (TraceId<'_>, &str) {
+        self.annotation_table.get(self.annotations.get(event).copied().unwrap_or_default())
+    }
+
+    /// Drops what the policy does not keep, and redacts the remaining messages. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn restrict_annotations(&mut self, policy: AnnotationPolicy) {
+        self.is_changed |= Batch::has_annotations(self.bytes);
+        let messages = &mut self.annotation_table.messages;
+        match policy {
+            AnnotationPolicy::Nothing => self.annotations.clear(),
+            AnnotationPolicy::TraceIds => messages.clear(),
+            AnnotationPolicy::All => messages.iter_mut().for_each(|message| *message = redact(message).into()),
+        }
     }
 
     /// Returns whether an encoded batch has the column of weights.
@@ -140,9 +183,10 @@ impl<'a> Batch<'a> {
         if Batch::has_weights(bytes) { WEIGHTED_BATCH_BYTES_MAX } else { BATCH_BYTES_MAX }
     }
 
-    /// Forgets the routes, outcomes, weights and labels, for a cluster that cannot store them yet.
+    /// Forgets all optional fields, for a cluster that cannot store them yet.
     pub fn drop_details(&mut self) {
         self.details.clear();
+        self.annotations.clear();
         self.drop_labels();
     }
 

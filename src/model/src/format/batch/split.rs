@@ -43,7 +43,13 @@ impl Batch<'_> {
         let scale = self.scale();
         // The scale is the only choice that a writer has.
         if usize::from(scale) != scale_of(&self.events) {
-            let none = Optional { details: &[], routes: &[], labels: &[], label_table: &LabelTable::default() };
+            let none = Optional {
+                details: &[],
+                routes: &[],
+                labels: &[],
+                label_table: &LabelTable::default(),
+                annotations: None,
+            };
             return Some(encode(
                 self.apps.iter().map(|(app, count)| (app.as_bytes(), *count as u32)),
                 &self.events,
@@ -68,6 +74,8 @@ impl Batch<'_> {
             return None;
         }
         texts.into_iter().for_each(|text| *text = Route::OTHER);
+        // A message may repeat what is erased.
+        self.annotations.clear();
         self.is_changed = true;
         self.name_and_split(&RouteTemplates::default(), RouteKind::Named, |_| 0, |_, _| true)
             .pop()
@@ -130,11 +138,13 @@ impl Batch<'_> {
             apps.map(|runs| (self.apps[runs[0].app as usize].0.as_bytes(), count_events(runs))).collect();
         let plain_bytes = directory.iter().map(|(name, _)| name.len()).sum::<usize>()
             + runs.iter().map(|run| VARINT_BYTES_MAX + run.times.len() + run.values.len()).sum::<usize>();
+        let annotations = select(&self.annotations, runs);
         let optional = Optional {
             details: &select(&self.details, runs),
             routes,
             labels: &select(&self.labels, runs),
             label_table: &self.label_table,
+            annotations: Some((&self.annotation_table, &annotations)),
         };
         // A part of the values may allow a larger scale than all of them. Usually the first run rules that out.
         let scales = runs.iter().map(|run| scale_of(&self.events[run.places.clone()]));

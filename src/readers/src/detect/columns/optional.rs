@@ -1,13 +1,14 @@
 //! Chooses the fields that an event can do without, and those that tell requests from other records.
 
 use super::{Choice, Chosen, Fields, fit_name};
+use crate::annotation::{MESSAGE_FIELD, TRACE_ID_FIELD};
 use crate::cells::record::{KindField, VALUE};
 use crate::detect::tools::{
     GRPC_NAMES, LEVEL_NAMES, LOGGER_NAMES, MESSAGE_NAMES, METHOD_NAMES, ROUTE_NAMES, STATUS_NAMES, Tool, WEIGHT_NAMES,
 };
 use crate::optional::OptionalField::{
-    self, Error, Exception, GrpcStatus, Method, Operation, OtherApp, OtherError, Parent, Request, ResponseFlags, Route,
-    Samples, SpanStatus, Status, Success, Upgrade, Weight,
+    self, Error, ErrorMessage, Exception, GrpcStatus, Method, Operation, OtherApp, OtherError, Parent, Request,
+    ResponseFlags, Route, Samples, SpanStatus, Status, Success, TraceId, Upgrade, Weight,
 };
 use crate::optional::request_parts;
 use crate::options::Options;
@@ -24,6 +25,12 @@ const EXACT_NAMES: [(OptionalField, &str); 7] = [
     (OtherError, "exception"),
     (GrpcStatus, "grpc_status"),
 ];
+
+/// Common names without case and separators, the likeliest first.
+const TRACE_ID_NAMES: &[&str] =
+    &["traceid", "oteltraceid", "ddtraceid", "traceparent", "xb3traceid", "xamzntraceid", "logginggoogleapiscomtrace"];
+const ERROR_MESSAGE_NAMES: &[&str] =
+    &["errormessage", "failuremessage", "exceptionmessage", "errormsg", "statusmessage"];
 
 /// A table of spans may have a prefix before the names of attributes.
 const OPERATION_NAMES: [&str; 2] = ["messaging.operation", "messaging.operation.type"];
@@ -71,6 +78,26 @@ impl Fields<'_> {
         choice.has_connections = name_of(&[ResponseFlags]).is_some() && name_of(&[Method, Route, Request]).is_some();
         let unread = self.common(&chosen, WEIGHT_NAMES, |text| text.parse::<u32>().is_ok()).filter(|_| tool.is_none());
         choice.unread_weight = unread.map(|column| fit_name(&self.columns[column].name));
+        self.choose_annotations(choice, options)
+    }
+
+    /// These fields are chosen last, so that they never take a column on which a statistic depends.
+    fn choose_annotations(&self, choice: &mut Choice, options: &Options) -> Result<(), String> {
+        for (field, given, native, names) in [
+            (TraceId, self.named(&options.trace_id, "trace-id-field")?, TRACE_ID_FIELD, TRACE_ID_NAMES),
+            (
+                ErrorMessage,
+                self.named(&options.error_message, "error-message-field")?,
+                MESSAGE_FIELD,
+                ERROR_MESSAGE_NAMES,
+            ),
+        ] {
+            match given.or_else(|| self.exactly(native)).or_else(|| self.common(&choice.columns, names, |_| true)) {
+                Some(column) if choice.optional.iter().any(|(_, other)| *other == column) => {}
+                Some(column) => choice.optional.push((field, column)),
+                None => choice.unseen.push((field, native.to_owned())),
+            }
+        }
         Ok(())
     }
 

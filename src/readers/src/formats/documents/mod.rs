@@ -146,8 +146,15 @@ impl Document {
         let mut columns = objects::columns(lines).unwrap_or_default();
         // Without a request in the first lines, any name may be that of an attribute.
         let is_open = !columns.iter().any(|column| column.name == value);
-        let given =
-            [&options.mapping.app, &options.mapping.time, &options.mapping.value, &options.route, &options.status];
+        let given = [
+            &options.mapping.app,
+            &options.mapping.time,
+            &options.mapping.value,
+            &options.route,
+            &options.status,
+            &options.trace_id,
+            &options.error_message,
+        ];
         let given = given
             .into_iter()
             .filter_map(Option::as_deref)
@@ -168,6 +175,8 @@ impl Document {
         let is_given = |field: OptionalField| match field {
             OptionalField::Route | OptionalField::Request => options.route.is_some(),
             OptionalField::Status | OptionalField::GrpcStatus => options.status.is_some(),
+            OptionalField::TraceId => options.trace_id.is_some(),
+            OptionalField::ErrorMessage => options.error_message.is_some(),
             _ => false,
         };
         choice.optional.retain(|(field, _)| is_given(*field));
@@ -178,6 +187,7 @@ impl Document {
             choice.unseen.push((OptionalField::Template, span::TEMPLATE_FIELD.to_owned()));
         }
         let mut objects = Objects::new(&columns, &choice);
+        objects.are_spans = !matches!(self, Document::Har);
         left_out.iter().for_each(|(field, kind)| objects.leave_out(field, *kind));
         Ok((objects, choice))
     }

@@ -9,13 +9,18 @@ use hourmark_model::domain::{APP_ID_BYTES_MAX, RouteKind, Weight};
 use std::borrow::Cow;
 
 /// The names of the optional fields in a line. The prefix keeps them apart from attributes.
-pub const OPTIONAL_FIELDS: [(OptionalField, &str); 5] = [
+pub const OPTIONAL_FIELDS: [(OptionalField, &str); 7] = [
     (OptionalField::Route, "span.route"),
     (OptionalField::Method, "span.method"),
     (OptionalField::Status, "span.status"),
     (OptionalField::Error, "span.error"),
     (OptionalField::Labels, "span.labels"),
+    (OptionalField::TraceId, "span.trace_id"),
+    (OptionalField::ErrorMessage, "span.error_message"),
 ];
+
+/// More than is kept of a message, and too little to make a line too long.
+const ANNOTATION_BYTES_MAX: usize = 2048;
 
 /// The field with the weight of a sampled span. Users pass it as `--weight-field`.
 pub const WEIGHT_FIELD: &str = "tracestate";
@@ -69,12 +74,24 @@ pub struct Span<'a> {
     pub start: Option<i128>,
     pub duration: Option<i128>,
     pub has_error_status: bool,
+    /// What its status or its events say about a failure.
+    pub failure: String,
     /// The weight that its `tracestate` implies, if it is sampled.
     pub weight: Option<Weight>,
     pub attributes: Pairs<'a>,
 }
 
 impl Span<'_> {
+    /// Zipkin and Jaeger have the message in a tag.
+    fn message(&self) -> &str {
+        let tag = |name| self.attributes.iter().find(|(key, _)| key == name).map(|(_, value)| &**value);
+        if self.failure.is_empty() {
+            ["otel.status_description", "error.message", "error"].into_iter().find_map(tag).unwrap_or_default()
+        } else {
+            &self.failure
+        }
+    }
+
     /// Adds its line to the queue.
     pub fn write(&self, names: Names, queue: &mut Queue, out: &mut Vec<u8>) {
         if out.len() > HELD_BYTES_MAX {
@@ -89,7 +106,7 @@ impl Span<'_> {
         }
         let (request, route_kind) = attributes.request_and_kind(&self.name);
         let number = |number: Option<i128>| number.map_or(String::new(), |number| number.to_string());
-        let [route, method, status, error, labels] = OPTIONAL_FIELDS.map(|(_, name)| name);
+        let [route, method, status, error, labels, trace_id, message] = OPTIONAL_FIELDS.map(|(_, name)| name);
         let own: [(&str, &str); 8] = [
             (names.app, &self.service.name),
             (names.name, &self.name),
@@ -119,6 +136,15 @@ impl Span<'_> {
             line.extend_from_slice(&self.service.labels);
             line.push(b'}');
         }
+        // The length of the rest of a line decides where an import is cut, and must stay the same in all releases.
+        line.pop();
+        for (name, value) in [(trace_id, self.ids[0]), (message, self.message())] {
+            line.extend_from_slice(b"\t,");
+            put_json_string(&mut line, name);
+            line.push(b':');
+            put_json_string(&mut line, &value[..value.ceil_char_boundary(ANNOTATION_BYTES_MAX)]);
+        }
+        line.extend_from_slice(b"\t}");
         queue.push(line, Nesting::of(self.kind, &self.service.name, self.ids.map(str::as_bytes), &attributes), out);
     }
 }

@@ -72,8 +72,18 @@ fn otlp_span(found: &OtlpSpan<'_>, service: &Service, queue: &mut Queue, out: &m
     });
     let has_error_status = found.has_error_status();
     let attributes = otlp_attributes(found.attributes);
-    let span =
-        Span { service, name: found.name.clone(), kind, ids, start, duration, weight, has_error_status, attributes };
+    let span = Span {
+        service,
+        name: found.name.clone(),
+        kind,
+        ids,
+        start,
+        duration,
+        weight,
+        has_error_status,
+        failure: found.failure(),
+        attributes,
+    };
     span.write(OTLP, queue, out);
 }
 
@@ -121,6 +131,7 @@ fn zipkin_span(span: &str, queue: &mut Queue, out: &mut Vec<u8>) -> bool {
         start: time(start),
         duration: integer(duration),
         has_error_status: false,
+        failure: String::new(),
         weight: None,
         attributes,
     };
@@ -185,6 +196,7 @@ fn jaeger_span(span: &str, services: &BTreeMap<String, Service>, queue: &mut Que
         start: time(start),
         duration: integer(duration),
         has_error_status: false,
+        failure: String::new(),
         weight: None,
         attributes,
     };

@@ -159,7 +159,15 @@ fn build(format: &Format, fields: &Fields<'_>, is_apache: bool, options: &Option
 fn without_dollars(options: &Options) -> Options {
     let mut options = options.clone();
     let mapping = &mut options.mapping;
-    let names = [&mut mapping.app, &mut mapping.time, &mut mapping.value, &mut options.route, &mut options.status];
+    let names = [
+        &mut mapping.app,
+        &mut mapping.time,
+        &mut mapping.value,
+        &mut options.route,
+        &mut options.status,
+        &mut options.trace_id,
+        &mut options.error_message,
+    ];
     let labels = options.labels.iter_mut().map(|label| &mut label.field);
     for name in names.into_iter().flatten().chain(labels).chain(options.filter.as_mut().map(|filter| &mut filter.field))
     {

@@ -85,9 +85,14 @@ impl Candidates {
         choice.labels.iter().map(|(name, column)| (name.clone(), self.parts[*column].clone())).collect()
     }
 
-    /// The optional fields of the layout, with the route and the status replaced by those that the user names.
+    /// The optional fields of the layout, with those that the user names in place of its own.
     pub fn optional(&self, mut optional: Vec<(OptionalField, Part)>, options: &Options) -> Vec<(OptionalField, Part)> {
-        for (field, name) in [(OptionalField::Route, &options.route), (OptionalField::Status, &options.status)] {
+        for (field, name) in [
+            (OptionalField::Route, &options.route),
+            (OptionalField::Status, &options.status),
+            (OptionalField::TraceId, &options.trace_id),
+            (OptionalField::ErrorMessage, &options.error_message),
+        ] {
             if let Some(column) = name.as_ref().and_then(|name| self.find(name)) {
                 let is_line = !Request::of_line(self.columns[column].sample.as_bytes()).method.is_empty();
                 let field = match field {

@@ -30,6 +30,8 @@ pub struct Objects {
     names: [Option<String>; CELLS],
     paths: Paths<Target>,
     labels: Vec<LabelName>,
+    /// Whether the lines were made from the spans of a document.
+    pub are_spans: bool,
 }
 
 impl Objects {
@@ -50,7 +52,7 @@ impl Objects {
         for (index, (_, column)) in choice.labels.iter().enumerate() {
             paths.add(&columns[*column].name, Target::Label(index));
         }
-        Objects { names, paths, labels: choice.labels.iter().map(|(name, _)| name.clone()).collect() }
+        Objects { names, paths, labels: choice.labels.iter().map(|(name, _)| name.clone()).collect(), are_spans: false }
     }
 
     /// Reads the weight of each event from this field, instead of the one that the tool has for it.
