@@ -91,7 +91,13 @@ fn checkpoint(entry: &EventsEntry, round: u64) -> Bytes {
         tally: table.tally(),
         ..Checkpoint::default()
     };
-    checkpoint_entry::encode(&head, &table, Format { limits: None, has_runs: true, bytes_max: usize::MAX }, &config).1
+    checkpoint_entry::encode(
+        &head,
+        &table,
+        Format { limits: None, expired_exemplars: None, has_runs: true, bytes_max: usize::MAX },
+        &config,
+    )
+    .1
 }
 
 fn apply(state: &PartitionState, round: &[Bytes; 2]) {

@@ -34,7 +34,9 @@ use actors::registry::Registry;
 use cluster_base::environment::Environment;
 use cluster_base::{Offset, PartitionId, Term};
 use hourmark_metrics::AggregateMetrics;
-use hourmark_scan::{OpenSelection, OpenSeries, OpenWindows, PageSelection, SeriesSelection};
+use hourmark_scan::{
+    ExemplarSelection, OpenExemplars, OpenSelection, OpenSeries, OpenWindows, PageSelection, SeriesSelection,
+};
 use ractor::{Actor, ActorRef, RpcReplyPort};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -124,6 +126,18 @@ impl Aggregation {
         deadline: Instant,
     ) -> Result<Vec<OpenSeries>, ReadError> {
         self.read(partition, after, |reply| Wanted::Series(Box::new(selection), reply), deadline).await
+    }
+
+    /// Like [`Aggregation::open_series`], for exemplars. Not part of the stable interface.
+    #[doc(hidden)]
+    pub async fn open_exemplars(
+        &self,
+        partition: PartitionId,
+        after: Option<Offset>,
+        selection: ExemplarSelection,
+        deadline: Instant,
+    ) -> Result<OpenExemplars, ReadError> {
+        self.read(partition, after, |reply| Wanted::Exemplars(Box::new(selection), reply), deadline).await
     }
 
     async fn read<T: Send + 'static>(

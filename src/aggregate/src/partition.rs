@@ -66,6 +66,12 @@ pub trait Partition: Send + Sync + 'static {
         limits
     }
 
+    /// Returns the newest hour whose exemplars exceed their disk budget. Not part of the stable interface.
+    #[doc(hidden)]
+    fn expired_exemplars(&self) -> Option<Hour> {
+        None
+    }
+
     /// Returns whether all nodes store routes and minutes in segments. Not part of the stable interface.
     #[doc(hidden)]
     fn has_segments(&self) -> bool {

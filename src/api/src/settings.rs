@@ -47,6 +47,16 @@ pub struct AllSettings {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub split_environments: Option<bool>,
+    /// Whether the error messages of new events are stored. The default is true, but false in a cluster that was upgraded from
+    /// 0.2.0. If a request omits this field, the value stays unchanged.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub error_messages: Option<bool>,
+    /// The disk space that exemplars may use on each node, or `off`, which deletes all of them. The default is `1GiB`. If a request
+    /// omits this field, the value stays unchanged.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false, example = "1GiB")]
+    pub exemplar_disk_max: Option<String>,
     /// The number of times that the settings have changed. A request with an outdated revision is rejected.
     pub revision: Option<u64>,
 }

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use cluster::{Cluster, PartitionId};
 use hourmark_auth::KnownApps;
 use hourmark_ingest::{Append, AppendError, BodyHomes};
-use hourmark_model::domain::{Expiry, RouteTemplates};
+use hourmark_model::domain::{AnnotationPolicy, Expiry, RouteTemplates};
 use hourmark_model::format::{
     LEVEL_BODY_HOMES, LEVEL_BODY_IDENTITIES, LEVEL_BREAKDOWNS, LEVEL_LABELS, RESTORING_MESSAGE, RESTORING_RESPONSE,
 };
@@ -57,6 +57,14 @@ impl Append for ClusterAppend {
 
     fn splits_environments(&self) -> bool {
         hourmark_query::Conditions::splits_environments(&self.settings)
+    }
+
+    fn annotation_policy(&self) -> AnnotationPolicy {
+        match self.settings.events().filter(|events| events.exemplar_bytes_max > 0) {
+            None => AnnotationPolicy::Nothing,
+            Some(events) if events.error_messages == Some(true) => AnnotationPolicy::All,
+            Some(_) => AnnotationPolicy::TraceIds,
+        }
     }
 
     fn stores_labels(&self) -> bool {

@@ -7,15 +7,15 @@ use cluster::{AppendError, Cluster, NodeId, Offset, PartitionId, Target};
 use futures::future::{join, join_all};
 use hourmark_incidents::Incidents;
 use hourmark_model::domain::{
-    Coverage, DedupResult, DedupResults, ErasedSeries, EventTime, Expiry, Identity, LabelSettings, MinuteRetention,
-    ProducerId, Retention, SLOTS, Selection, Sequence, TimeLimits, Window,
+    Coverage, DedupResult, DedupResults, ErasedSeries, EventSettings, EventTime, Expiry, Identity, LabelSettings,
+    MinuteRetention, ProducerId, Retention, SLOTS, Selection, Sequence, TimeLimits, Window,
 };
 use hourmark_model::format::{
-    Command, CommandEntry, Envelope, LEVEL_BREAKDOWNS, LEVEL_COMMANDS, LEVEL_LABELS, LEVEL_ROUTE_ERASURES, LEVEL_SCANS,
-    RESTORING_MESSAGE, RESTORING_RESPONSE, encode_command,
+    Command, CommandEntry, Envelope, LEVEL_BREAKDOWNS, LEVEL_COMMANDS, LEVEL_EXEMPLARS, LEVEL_LABELS,
+    LEVEL_ROUTE_ERASURES, LEVEL_SCANS, RESTORING_MESSAGE, RESTORING_RESPONSE, encode_command,
 };
 use hourmark_query::Conditions as _;
-use hourmark_server::admin::{CommandError, Eraser, LabelChange, MinuteChange, Outcome};
+use hourmark_server::admin::{CommandError, Eraser, EventChange, LabelChange, MinuteChange, Outcome};
 use hourmark_server::http;
 use hourmark_settings::current_settings::{self, CurrentSettings, Settings};
 use hourmark_settings::feature_level;
@@ -279,13 +279,18 @@ impl Eraser for Commands {
         minutes: MinuteChange,
         base: Option<u64>,
     ) -> Result<(u64, Window, MinuteRetention), CommandError> {
-        let (revision, window, minutes, _) =
-            self.set_with_labels(retention, window, minutes, LabelChange::default(), base).await?;
+        let (revision, window, minutes, _) = self
+            .set_with_labels(retention, window, minutes, LabelChange::default(), EventChange::default(), base)
+            .await?;
         Ok((revision, window, minutes))
     }
 
     fn labels(&self) -> Option<LabelSettings> {
         self.settings.labels()
+    }
+
+    fn events(&self) -> Option<EventSettings> {
+        self.settings.events()
     }
 
     async fn set_with_labels(
@@ -294,9 +299,11 @@ impl Eraser for Commands {
         window: Option<Window>,
         minutes: MinuteChange,
         labels: LabelChange,
+        events: EventChange,
         base: Option<u64>,
     ) -> Result<(u64, Window, MinuteRetention, LabelSettings), CommandError> {
         let level = match window {
+            _ if !events.is_empty() => LEVEL_EXEMPLARS,
             _ if !labels.is_empty() => LEVEL_LABELS,
             _ if !minutes.is_empty() => LEVEL_BREAKDOWNS,
             Some(Window::Quarter) => LEVEL_SCANS,
@@ -323,6 +330,7 @@ impl Eraser for Commands {
                 window,
                 minutes,
                 labels,
+                events: events.applied_to(current.settings.events),
                 ..Settings::clone(&current.settings)
             });
             let changed = self.cluster.change_settings(base.unwrap_or(revision), settings, deadline).await;

@@ -85,6 +85,11 @@ impl hourmark_aggregate::Partition for LedPartition {
         self.state.minutes_within(limits)
     }
 
+    fn expired_exemplars(&self) -> Option<Hour> {
+        let share = self.settings.events()?.exemplar_bytes_max.div_ceil(self.partitions as u64);
+        hourmark_store::exemplars_beyond(&self.state.reader(), share)
+    }
+
     fn has_segments(&self) -> bool {
         self.settings.has_segments()
     }

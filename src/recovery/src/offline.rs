@@ -378,6 +378,7 @@ fn describe_losses(state: &PartitionState) -> Vec<String> {
     let describe = |(bucket, damage)| {
         let what = match bucket {
             Bucket::Minutes(hour) => format!("the minutes of the hour {hour}"),
+            Bucket::Exemplars(_) => unreachable!("backups have no exemplars"),
             Bucket::Day(day) => format!("routes and labels in the day that starts at {day}"),
         };
         format!("Partition {} lacks {what}, but the hours of its apps are complete ({damage}).", state.id())

@@ -4,12 +4,14 @@
 //! Types that are serialized are parts of the messages between nodes, so their fields keep their order and types.
 
 mod compat;
+mod exemplars;
 mod labels;
 mod reads;
 mod series;
 mod stored_at;
 
 pub use compat::{AppRollups, Periods, ScanSelection, Scanned, StoredScan};
+pub use exemplars::{ExemplarList, ExemplarSelection, FoundExemplar, OpenExemplars};
 pub use labels::{LabelFilter, PageSelection, group_name};
 pub use reads::{
     AppHours, AppSelection, FilledHours, HourSelection, OpenSelection, OpenTable, OpenWindows, StoredApps, StoredHours,

@@ -1,16 +1,19 @@
 //! The cluster's changeable settings: a sealed layout (CRC32C) in postcard. Version 1 is a [`Retention`], and stands for windows of an
 //! hour. Version 2, from feature level 3 on, has a [`Window`] behind it. Version 3, from feature level 5 on, adds a [`MinuteRetention`];
 //! the earlier versions stand for its default. Version 4, from feature level 8 on, adds [`RouteTemplates`]. Version 5, from feature
-//! level 9 on, adds [`LabelSettings`]. Version 6, from feature level 12 on, adds [`OtlpSettings`].
+//! level 9 on, adds [`LabelSettings`]. Version 6, from feature level 12 on, adds [`OtlpSettings`]. Version 7, from feature level 14 on,
+//! adds [`EventSettings`].
 
+use crate::fixed::ClusterSettings;
 use bytes::Bytes;
 use cluster::Cluster;
 use cluster::environment::{Environment, lock};
 use hourmark_model::domain::{
-    EventTime, Expiry, Hour, LabelSettings, MinuteRetention, OtlpSettings, Retention, RouteTemplates, Window,
+    EventSettings, EventTime, Expiry, Hour, LabelSettings, MinuteRetention, OtlpSettings, Retention, RouteTemplates,
+    Window,
 };
 use hourmark_model::format;
-use hourmark_model::format::{LEVEL_BREAKDOWNS, LEVEL_LABELS, LEVEL_SCANS, codec};
+use hourmark_model::format::{LEVEL_BREAKDOWNS, LEVEL_EXEMPLARS, LEVEL_LABELS, LEVEL_SCANS, codec};
 use hourmark_model::segment::LEVEL_SEGMENTS;
 use hourmark_query::Conditions;
 use std::sync::{Arc, Mutex};
@@ -21,7 +24,8 @@ const VERSION_WITH_WINDOW: u8 = 2;
 const VERSION_WITH_MINUTES: u8 = 3;
 const VERSION_WITH_TEMPLATES: u8 = 4;
 const VERSION_WITH_LABELS: u8 = 5;
-const VERSION: u8 = 6;
+const VERSION_WITH_OTLP: u8 = 6;
+const VERSION: u8 = 7;
 
 /// The settings of one revision.
 #[derive(Clone, Default)]
@@ -47,6 +51,8 @@ pub struct Settings {
     pub labels: LabelSettings,
     /// How spans become events.
     pub otlp: Arc<OtlpSettings>,
+    /// What is kept of single events.
+    pub events: EventSettings,
 }
 
 /// The settings by this node's copy of them, and what has expired by its clock. Cheap to clone.
@@ -77,6 +83,15 @@ impl CurrentSettings {
     /// Returns the settings for labels; `None` until all nodes can store them.
     pub fn labels(&self) -> Option<LabelSettings> {
         self.has_labels().then(|| self.get().map(|current| current.settings.labels).unwrap_or_default())
+    }
+
+    /// Returns what is kept of single events, with this cluster's defaults; `None` until all nodes can keep anything.
+    pub fn events(&self) -> Option<EventSettings> {
+        let mut events = self.get().map(|current| current.settings.events).unwrap_or_default();
+        events
+            .error_messages
+            .get_or_insert_with(|| ClusterSettings::founding_level(&self.cluster.settings()) >= Some(LEVEL_EXEMPLARS));
+        (self.cluster.feature_level() >= LEVEL_EXEMPLARS).then_some(events)
     }
 
     /// Returns whether all nodes store routes and minutes in segments.
@@ -138,10 +153,13 @@ impl Conditions for CurrentSettings {
 
 /// Writes the settings in the oldest version that has them.
 pub fn encode(settings: &Settings) -> Bytes {
-    let Settings { retention, window, minutes, templates, labels, otlp } = settings;
+    let Settings { retention, window, minutes, templates, labels, otlp, events } = settings;
     match window {
+        _ if *events != EventSettings::default() => {
+            codec::seal_value(VERSION, &(retention, window, minutes, templates, labels, &**otlp, events))
+        }
         _ if **otlp != OtlpSettings::default() => {
-            codec::seal_value(VERSION, &(retention, window, minutes, templates, labels, &**otlp))
+            codec::seal_value(VERSION_WITH_OTLP, &(retention, window, minutes, templates, labels, &**otlp))
         }
         _ if *labels != LabelSettings::default() => {
             codec::seal_value(VERSION_WITH_LABELS, &(retention, window, minutes, templates, labels))
@@ -182,9 +200,13 @@ pub fn decode(bytes: &[u8]) -> Result<Settings, format::Error> {
         Some(VERSION_WITH_LABELS) => {
             (read.retention, read.window, read.minutes, read.templates, read.labels) = reader.last_value()?;
         }
-        _ => {
+        Some(VERSION_WITH_OTLP) => {
             let (retention, window, minutes, templates, labels, otlp) = reader.last_value()?;
-            read = Settings { retention, window, minutes, templates, labels, otlp: Arc::new(otlp) };
+            read = Settings { retention, window, minutes, templates, labels, otlp: Arc::new(otlp), ..read };
+        }
+        _ => {
+            let (retention, window, minutes, templates, labels, otlp, events) = reader.last_value()?;
+            read = Settings { retention, window, minutes, templates, labels, otlp: Arc::new(otlp), events };
         }
     }
     Ok(read)
@@ -214,7 +236,14 @@ mod tests {
             ("changeable-settings-v3", Settings { window: Window::Quarter, minutes, ..hours.clone() }),
             ("changeable-settings-v4", Settings { templates, ..hours.clone() }),
             ("changeable-settings-v5", Settings { labels, ..hours.clone() }),
-            ("changeable-settings-v6", Settings { otlp, ..hours }),
+            ("changeable-settings-v6", Settings { otlp, ..hours.clone() }),
+            (
+                "changeable-settings-v7",
+                Settings {
+                    events: EventSettings { error_messages: Some(false), exemplar_bytes_max: 1 << 20 },
+                    ..hours
+                },
+            ),
         ] {
             golden::check(name, &encode(&settings));
             assert_eq!(decode(&golden::read(name)), Ok(settings));

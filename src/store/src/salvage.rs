@@ -60,6 +60,8 @@ pub async fn finish(state: &PartitionState, others: Vec<PartitionState>) -> Resu
 fn open_intact(stored: &StoredPartition) -> Result<PartitionState, Error> {
     let mut lost = BTreeMap::new();
     let state = stored.load(&mut |files, bucket, number| match files.check(bucket, number) {
+        // Backups have no exemplars.
+        _ if bucket.has_exemplars() => Ok(None),
         Err(Error::Damaged { what, .. }) => {
             lost.entry(bucket).and_modify(|all| *all = format!("{all}; {what}")).or_insert(what);
             Ok(None)

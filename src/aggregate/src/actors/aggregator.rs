@@ -12,6 +12,7 @@ use super::messages::{AggregatorMessage, Read, Wanted};
 use crate::partition::{Partition, ProposeError};
 use crate::windows::checkpoint_entry;
 use crate::windows::erasures::Erasures;
+use crate::windows::exemplars::Thresholds;
 use crate::windows::filling::{Filling, Overtaken};
 use crate::windows::imports::Imports;
 use crate::windows::labels::LabelPlaces;
@@ -26,7 +27,7 @@ use futures::FutureExt;
 use hourmark_metrics::AggregateMetrics;
 use hourmark_model::domain::SketchConfig;
 use hourmark_model::format::{Checkpoint, CheckpointResult, Consumed};
-use hourmark_scan::{OpenSelection, OpenSeries, OpenTable, OpenWindows};
+use hourmark_scan::{OpenExemplars, OpenSelection, OpenSeries, OpenTable, OpenWindows};
 use ractor::{Actor, ActorProcessingErr, ActorRef, ActorStatus};
 use std::collections::VecDeque;
 use std::panic::AssertUnwindSafe;
@@ -119,6 +120,7 @@ impl Actor for Aggregator {
                 imports: Imports::default(),
                 places: RoutePlaces::default(),
                 label_places: LabelPlaces::default(),
+                thresholds: Thresholds::default(),
                 erasures: Erasures::new(arguments.partition.expiry()),
             },
             in_flight: None,
@@ -414,7 +416,7 @@ impl State {
         let mut erasures = self.in_flight.iter().map(|in_flight| &in_flight.erasures).chain([&self.filling.erasures]);
         let is_blocked = erasures.any(|erasures| match &read.wanted {
             Wanted::Windows(selection, _) => erasures.hold_up(selection),
-            Wanted::Series(..) => erasures.erases(),
+            Wanted::Series(..) | Wanted::Exemplars(..) => erasures.erases(),
         });
         self.filling.aggregated >= read.after && !is_blocked
     }
@@ -443,6 +445,11 @@ impl State {
                 });
                 let watermark_ms = self.before_idleness_ms.unwrap_or(self.filling.watermark.reached_ms());
                 let _ = reply.send(OpenWindows { tables: tables.collect(), watermark_ms });
+            }
+            Wanted::Exemplars(selection, reply) => {
+                let mut found = OpenExemplars::new();
+                tables.for_each(|(_, table, _)| table.add_exemplars(&selection, &mut found));
+                let _ = reply.send(found);
             }
             Wanted::Series(selection, reply) => {
                 let pages = tables.map(|(base, table, _)| OpenSeries { base, page: table.page(&selection, sketch) });

@@ -48,6 +48,7 @@ impl Arguments {
     pub fn checkpoint_format(&self) -> Format {
         Format {
             limits: self.minute_limits().map(|limits| self.partition.minutes_within(limits)),
+            expired_exemplars: self.partition.expired_exemplars(),
             has_runs: self.partition.has_segments(),
             bytes_max: self.partition.entry_bytes_max(),
         }

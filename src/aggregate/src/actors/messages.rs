@@ -8,7 +8,7 @@
 use crate::partition::{Partition, ProposeError};
 use cluster_base::{Offset, PartitionId, Term};
 use hourmark_model::format::CheckpointResult;
-use hourmark_scan::{OpenSelection, OpenSeries, OpenWindows, PageSelection};
+use hourmark_scan::{ExemplarSelection, OpenExemplars, OpenSelection, OpenSeries, OpenWindows, PageSelection};
 use ractor::RpcReplyPort;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -75,4 +75,6 @@ pub enum Wanted {
     Windows(OpenSelection, RpcReplyPort<OpenWindows>),
     /// A page of a scan.
     Series(Box<PageSelection>, RpcReplyPort<Vec<OpenSeries>>),
+    /// The exemplars of an app.
+    Exemplars(Box<ExemplarSelection>, RpcReplyPort<OpenExemplars>),
 }

@@ -8,15 +8,18 @@ use super::breakdown::Breakdown;
 use super::cells::{CellKey, WindowKey};
 use super::window_table::{ALL_HOURS, WindowTable};
 use bytes::Bytes;
-use hourmark_model::domain::{AppId, SketchConfig};
+use hourmark_model::domain::{AppId, Hour, SketchConfig};
 use hourmark_model::format::{Breakdowns, Cell, Checkpoint, Entry, MinuteLimits};
-use hourmark_model::segment::{self, RunsWriter};
+use hourmark_model::segment::{self, Bucket, PageWriter, Runs, RunsWriter};
+use std::collections::BTreeMap;
 
 /// What the cluster accepts.
 #[derive(Debug, Clone, Copy)]
 pub struct Format {
     /// Which minutes are kept; `None` while the cluster cannot store any.
     pub limits: Option<MinuteLimits>,
+    /// The exemplars of this hour and all earlier ones expire.
+    pub expired_exemplars: Option<Hour>,
     /// Whether all nodes can apply runs. Older ones need cells.
     pub has_runs: bool,
     /// The largest entry.
@@ -46,13 +49,19 @@ const FALLBACKS: [(Detail, &str); 5] = [
 ///
 /// `head`: the checkpoint without deltas and quarantined entries.
 pub fn encode(head: &Checkpoint, table: &WindowTable, format: Format, sketch: &SketchConfig) -> (Checkpoint, Bytes) {
-    // Labels in the log prove that all nodes can apply runs, even if this node has not heard of that yet.
-    let format = Format { has_runs: format.has_runs || table.has_labels(), ..format };
-    let mut encoded = encode_with(head, table, format, Detail::Labels(usize::MAX), sketch);
+    let exemplars = exemplar_runs(table);
+    let has_exemplars = !exemplars.is_empty();
+    // Labels or annotations in the log prove that all nodes can apply runs, even if this node has not heard of that yet.
+    let format = Format { has_runs: format.has_runs || table.has_labels() || has_exemplars, ..format };
+    let mut encoded = encode_with(head, table, format, Detail::Labels(usize::MAX), exemplars, sketch);
+    if encoded.1.len() > format.bytes_max && has_exemplars {
+        tracing::warn!(through = head.through, "a checkpoint is too large; its events will have no exemplars");
+        encoded = encode_with(head, table, format, Detail::Labels(usize::MAX), Runs::new(), sketch);
+    }
     for (detail, lost) in FALLBACKS {
         if encoded.1.len() > format.bytes_max && (table.has_labels() || detail < Detail::RoutesAndMinutes) {
             tracing::warn!(through = head.through, "a checkpoint is too large; its events will lose {lost}");
-            encoded = encode_with(head, table, format, detail, sketch);
+            encoded = encode_with(head, table, format, detail, Runs::new(), sketch);
         }
     }
     encoded
@@ -63,6 +72,7 @@ fn encode_with(
     table: &WindowTable,
     format: Format,
     detail: Detail,
+    mut exemplars: Runs,
     sketch: &SketchConfig,
 ) -> (Checkpoint, Bytes) {
     let mut checkpoint = Checkpoint { quarantined: table.quarantined().to_vec(), ..head.clone() };
@@ -84,7 +94,12 @@ fn encode_with(
         }
     }
     if format.has_runs {
-        let entry = segment::checkpoint_entry(&checkpoint, format.limits, &runs.finish());
+        exemplars.extend(format.expired_exemplars.map(|hour| (Bucket::Exemplars(hour), Vec::new())));
+        let entry = segment::checkpoint_entry(
+            &checkpoint,
+            format.limits,
+            &runs.finish().into_iter().chain(exemplars).collect(),
+        );
         return (checkpoint, entry);
     }
     // Details in the log prove that all nodes support them, even if this node has not heard of that yet.
@@ -92,6 +107,18 @@ fn encode_with(
     let breakdowns = has_cells.then_some(Breakdowns { limits: format.limits, cells });
     let entry = Entry::encode_checkpoint(&checkpoint, breakdowns.as_ref());
     (checkpoint, entry)
+}
+
+fn exemplar_runs(table: &WindowTable) -> Runs {
+    let mut hours: BTreeMap<Hour, PageWriter> = BTreeMap::new();
+    for app in table.sorted_apps() {
+        if let Some(candidates) = &app.candidates {
+            candidates.select(&app.id, &app.by_route.series, |hour, key, chunk| {
+                hours.entry(hour).or_default().push(key, chunk)
+            });
+        }
+    }
+    hours.into_iter().map(|(hour, mut pages)| (Bucket::Exemplars(hour), pages.take_all())).collect()
 }
 
 /// Adds the series with these numbers, which are in the order of their keys.

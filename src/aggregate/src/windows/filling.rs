@@ -1,6 +1,7 @@
 //! The table that an aggregator is filling, and how log entries are aggregated into it.
 
 use super::erasures::Erasures;
+use super::exemplars::Thresholds;
 use super::imports::Imports;
 use super::labels::LabelPlaces;
 use super::routes::RoutePlaces;
@@ -47,6 +48,8 @@ pub struct Filling {
     pub places: RoutePlaces,
     /// Which labels have a place.
     pub label_places: LabelPlaces,
+    /// What an event has to beat to become an exemplar.
+    pub thresholds: Thresholds,
     /// What commands mean for reads of the table.
     pub erasures: Erasures,
 }
@@ -59,6 +62,7 @@ impl Filling {
             imports: std::mem::take(&mut self.imports),
             places: std::mem::take(&mut self.places),
             label_places: std::mem::take(&mut self.label_places),
+            thresholds: std::mem::take(&mut self.thresholds),
             erasures: self.erasures.clone(),
             ..*self
         }
@@ -142,6 +146,9 @@ impl Filling {
             Ok(EntryBody::Command(entry)) => {
                 if arguments.partition.acceptance(offset).ok_or(Overtaken)?.counts(0) {
                     self.erasures.begin_with(&entry.command);
+                    if !cluster_base::planted::has("threshold-survives-erasure") {
+                        self.thresholds = Thresholds::default();
+                    }
                 }
                 self.table.pass_command();
                 Ok(None)
@@ -203,7 +210,7 @@ impl Filling {
         };
         let admission =
             Admission { routes: &mut self.places, stored_routes, labels: &mut self.label_places, stored_labels };
-        let history = History { imports: &mut self.imports, earlier, admission };
+        let history = History { imports: &mut self.imports, earlier, admission, thresholds: &mut self.thresholds };
         let result = acceptance.map(|acceptance| {
             self.table.aggregate_after(history, events, &acceptance, &mut self.watermark, &arguments.settings.sketch)
         });

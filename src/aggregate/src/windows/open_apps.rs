@@ -2,6 +2,7 @@
 
 use super::breakdown::Breakdown;
 use super::cells::CellKey;
+use super::exemplars::Candidates;
 use cluster_base::environment::lock;
 use hashbrown::HashTable;
 use hourmark_model::domain::{AppId, Hour, Rollup, SketchConfig};
@@ -29,6 +30,8 @@ pub struct OpenApp {
     pub by_route: Breakdown,
     /// Has each event again for each further label.
     pub by_label: Option<Box<Breakdown>>,
+    /// They refer to the series of `by_route`.
+    pub candidates: Option<Box<Candidates>>,
 }
 
 impl OpenApps {
@@ -92,7 +95,7 @@ impl OpenApps {
     fn insert(&mut self, name: &str, hash: u64) -> u32 {
         let id = AppId::new(name).expect("a checked batch holds app ids only");
         let place = u32::try_from(self.apps.len()).expect("fewer apps than a checkpoint may have bytes");
-        self.apps.push(OpenApp { id, by_route: Breakdown::default(), by_label: None });
+        self.apps.push(OpenApp { id, by_route: Breakdown::default(), by_label: None, candidates: None });
         self.index.insert_unique(hash, place, |place| self::hash(self.apps[*place as usize].id.as_str()));
         place
     }
@@ -145,7 +148,7 @@ impl OpenApp {
 
 /// The low bits of XXH3 are the app's slot, and a partition's apps share many of them. The hash table needs bits that differ, so
 /// the halves are swapped.
-fn hash(name: &str) -> u64 {
+pub fn hash(name: &str) -> u64 {
     xxh3_64(name.as_bytes()).rotate_left(32)
 }
 

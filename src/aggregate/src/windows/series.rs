@@ -92,6 +92,12 @@ impl SeriesNumbers {
         series.map_or((None, None), |series| (series.route.as_ref(), series.label.as_ref()))
     }
 
+    /// Returns a hash of the route and the label of the series with this number, which is the same in all tables.
+    #[inline]
+    pub fn hash(&self, number: u32) -> u64 {
+        number.checked_sub(1).map_or(0, |index| self.series[index as usize].hash)
+    }
+
     /// Like [`SeriesNumbers::get`], in the form that scans select by.
     pub fn parts(&self, number: u32) -> SeriesParts<'_> {
         let (route, label) = self.get(number);

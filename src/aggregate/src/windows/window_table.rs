@@ -5,21 +5,24 @@
 
 use super::breakdown::PENDING_MAX;
 use super::cells::{CellKey, Pending, WindowKey};
+use super::exemplars::Thresholds;
 use super::hour_set::HourSet;
 use super::imports::{Arrival, Imports};
 use super::labels::{HashedLabel, LabelPlaces};
 use super::open_apps::{OpenApp, OpenApps};
+use super::pass::{Pass, Placed};
 use super::routes::{RouteName, RoutePlaces};
 use super::scan;
-use super::series::{Admission, SeriesName};
+use super::series::Admission;
 use super::watermark::Watermark;
 use hourmark_model::domain::{
     Acceptance, AppId, EventTime, Hour, MS_PER_HOUR, Minute, Outcome, ResponseTime, Rollup, SketchConfig, Window,
 };
 use hourmark_model::format;
-use hourmark_model::format::{Batch, Detail, EventsEntry, LabelSet, LabelTable, Quarantined, Tally};
+use hourmark_model::format::{Batch, Detail, EventsEntry, LabelSet, Quarantined, Tally};
 use hourmark_scan::{
-    AppHours, AppSelection, FilledHours, PageSelection, ScanSelection, Scanned, SeriesPage, SeriesSelection,
+    AppHours, AppSelection, ExemplarSelection, FilledHours, OpenExemplars, PageSelection, ScanSelection, Scanned,
+    SeriesPage, SeriesSelection,
 };
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
@@ -60,6 +63,8 @@ pub struct History<'a> {
     pub earlier: &'a EarlierHours<'a>,
     /// The routes and labels that have a place.
     pub admission: Admission<'a>,
+    /// What an event has to beat to become an exemplar.
+    pub thresholds: &'a mut Thresholds,
 }
 
 impl Default for WindowTable {
@@ -109,6 +114,7 @@ impl WindowTable {
         let none = FilledHours { span: Hour(0)..Hour(u32::MAX), hours: Vec::new() };
         let history = History {
             imports: &mut Imports::default(),
+            thresholds: &mut Thresholds::default(),
             earlier: &|_, _| none.clone(),
             admission: Admission {
                 routes: &mut RoutePlaces::default(),
@@ -168,6 +174,8 @@ impl WindowTable {
                 labels,
                 label_table,
                 newest_ms: 0,
+                annotated: Batch::has_annotations(&part.batch).then_some(&batch),
+                series: Vec::new(),
             };
             batch.for_each_app_with_labels(|app_id, events, details, labels| {
                 self.aggregate_app(app_id, events, details, labels, &mut pass, &mut history);
@@ -292,6 +300,19 @@ impl WindowTable {
         scan::page(&self.apps, selection, config)
     }
 
+    /// Adds the chunks that a read of exemplars needs.
+    pub(crate) fn add_exemplars(&self, selection: &ExemplarSelection, found: &mut OpenExemplars) {
+        let Some(OpenApp { id, by_route, candidates: Some(candidates), .. }) = self.apps.find(selection.app.as_str())
+        else {
+            return;
+        };
+        candidates.select(id, &by_route.series, |hour, key, chunk| {
+            if selection.route.is_none() || key.route() == selection.route {
+                found.entry(hour).or_default().push(key, chunk, 0);
+            }
+        });
+    }
+
     /// Aggregates one app's events: buffers them, and records them in their cells whenever the buffer is full.
     /// `details` and `labels`: one for each event, or none.
     fn aggregate_app(
@@ -373,7 +394,7 @@ impl WindowTable {
             }
             self.bytes += app.by_route.record_if_full(self.pending_max, config);
         }
-        self.bytes += app.pending_bytes();
+        self.bytes += app.pending_bytes() + pass.add_candidates(app, events, details, labels, history.thresholds);
         self.late += late;
     }
 }
@@ -382,100 +403,6 @@ impl WindowTable {
 #[inline]
 fn is_late(hour: Hour, sealed_hours: u64, gaps: Option<&HourSet>) -> bool {
     u64::from(hour.0) < sealed_hours && !gaps.is_some_and(|gaps| gaps.contains(hour))
-}
-
-/// What is needed to aggregate the events of one part.
-struct Pass<'a> {
-    arrival: Arrival<'a>,
-    watermark: &'a mut Watermark,
-    config: &'a SketchConfig,
-    /// The minutes that are kept apart.
-    minutes: Range<Minute>,
-    /// The routes of its batch.
-    routes: Vec<RouteName<'a>>,
-    /// For each route, the series of its last event, and what else that depended on. It saves most lookups by name.
-    last_series: Vec<Option<(SeriesContext, u32)>>,
-    /// Counts the apps so far.
-    app_number: u32,
-    /// The labels of its batch, and the sets that refer to them.
-    labels: Vec<HashedLabel<'a>>,
-    label_table: &'a LabelTable<'a>,
-    /// The time of its newest event so far.
-    newest_ms: u64,
-}
-
-/// The number of an app in its batch, an hour and the labels.
-type SeriesContext = (u32, Hour, LabelSet);
-
-impl Pass<'_> {
-    #[inline]
-    fn labels_of(&self, set: LabelSet) -> impl DoubleEndedIterator<Item = &HashedLabel<'_>> {
-        self.label_table.members(set).iter().map(|label| &self.labels[*label as usize])
-    }
-
-    /// Adds an event to the series of its route and version. Returns about how many more bytes its cell takes in a checkpoint.
-    #[inline(always)]
-    fn add_to_route(&mut self, app: &mut OpenApp, event: Placed, admission: &mut Admission<'_>) -> usize {
-        let series = if event.detail.route == 0 { 0 } else { self.series_of_route(app, event, admission) };
-        app.by_route.add_detailed(
-            CellKey::new(event.window, series),
-            event.value,
-            event.detail,
-            event.is_late,
-            self.config,
-        )
-    }
-
-    #[inline(always)]
-    fn series_of_route(&mut self, app: &mut OpenApp, event: Placed, admission: &mut Admission<'_>) -> u32 {
-        let index = event.detail.route as usize - 1;
-        let hour = event.window.hour();
-        let context = (self.app_number, hour, event.labels);
-        let is_not_found = event.detail.outcome.status() == Some(404);
-        let route = match self.last_series[index] {
-            _ if is_not_found => {
-                admission.routes.name_of_not_found(&app.id, hour.day(), self.routes[index], admission.stored_routes)
-            }
-            Some((known, series)) if known == context => return series,
-            _ => self.routes[index],
-        };
-        let label = self.labels_of(event.labels).rfind(|label| label.is_version());
-        let series = app.by_route.series.number(&app.id, SeriesName { route: Some(&route), label }, hour, admission);
-        self.last_series[index] = (!is_not_found).then_some((context, series));
-        series
-    }
-
-    /// Like [`Pass::add_to_route`], for the series of its other labels.
-    fn add_to_labels(
-        &self,
-        app: &mut OpenApp,
-        event: Placed,
-        admission: &mut Admission<'_>,
-        pending_max: usize,
-    ) -> usize {
-        let by_label = app.by_label.get_or_insert_default();
-        by_label.expect_details();
-        let mut bytes = 0;
-        for label in self.labels_of(event.labels).filter(|label| event.detail.route == 0 || !label.is_version()) {
-            let name = SeriesName { route: None, label: Some(label) };
-            let series = by_label.series.number(&app.id, name, event.window.hour(), admission);
-            if series != 0 {
-                let cell = CellKey::new(event.window, series);
-                bytes += by_label.add_detailed(cell, event.value, event.detail, event.is_late, self.config);
-            }
-        }
-        bytes + by_label.record_if_full(pending_max, self.config)
-    }
-}
-
-/// An event with optional fields, whose window is known.
-#[derive(Clone, Copy)]
-struct Placed {
-    window: WindowKey,
-    is_late: bool,
-    value: ResponseTime,
-    detail: Detail,
-    labels: LabelSet,
 }
 
 #[cfg(test)]

@@ -29,7 +29,7 @@ const INSTANCES_MERGED: &str = "permanently merge the instances beyond the new r
 /// Recent data is also stored by minute: by default for 8 days, in at most 2 GiB per node. The oldest minutes are deleted
 /// when either limit is reached.
 ///
-/// If a change would erase data or lowers a limit for minutes or instances, the command prompts for confirmation.
+/// If a change would erase data or lowers a limit for minutes, instances or exemplars, the command prompts for confirmation.
 #[derive(Debug, clap::Args)]
 #[command(group = ArgGroup::new("change"), after_help = "\
 Examples:
@@ -76,6 +76,12 @@ pub struct Arguments {
     /// retention apply to that name
     #[arg(long, value_name = "on|off", value_parser = environments::on_or_off, conflicts_with = "change")]
     split_environments: Option<bool>,
+    /// Store the error messages of new events, for exemplars. This is on in a new cluster, and off in an upgraded one
+    #[arg(long, value_name = "on|off", value_parser = environments::on_or_off, conflicts_with = "change")]
+    error_messages: Option<bool>,
+    /// Disk space that exemplars may use on each node, such as 1GiB, or off to delete them all. The newest hour may exceed it
+    #[arg(long, value_name = "SIZE", conflicts_with = "change")]
+    exemplar_disk_max: Option<String>,
     #[command(flatten)]
     confirmation: Confirmation,
     #[command(flatten)]
@@ -91,7 +97,8 @@ pub fn run(arguments: &Arguments) -> Outcome {
 
 async fn execute(arguments: &Arguments) -> Outcome {
     let (client, confirmation) = (arguments.connection.client()?, &arguments.confirmation);
-    let current: AllSettings = client.ask("/v1/settings?minutes=true&labels=true", confirmation.timeout).await?;
+    let current: AllSettings =
+        client.ask("/v1/settings?minutes=true&labels=true&exemplars=true", confirmation.timeout).await?;
     let Some(settings) = arguments.changed(current.clone())? else {
         return show(&current, arguments.output.format());
     };
@@ -131,6 +138,9 @@ async fn execute(arguments: &Arguments) -> Outcome {
     if arguments.minute_retention.as_deref() == Some("off") {
         tell("warning: without minutes, the cluster detects no incidents and sends no notifications about them");
     }
+    if arguments.error_messages == Some(false) {
+        tell("stored messages stay until their exemplars expire; to delete them now, pass --exemplar-disk-max off");
+    }
     show(&change.settings, arguments.output.format())?;
     let Some(is_split) = arguments.split_environments else { return Ok(()) };
     tell(environments::explain(is_split));
@@ -151,8 +161,12 @@ impl Arguments {
         if has_labels && settings.instance_retention.is_none() {
             return Err(too_old_for("labels"));
         }
+        let has_exemplars = self.error_messages.is_some() || self.exemplar_disk_max.is_some();
+        if has_exemplars && settings.exemplar_disk_max.is_none() {
+            return Err(too_old_for("exemplars"));
+        }
         match (self.retention.clone(), self.prefix.clone()) {
-            (None, None) if self.window.is_none() && !has_minutes && !has_labels => return Ok(None),
+            (None, None) if self.window.is_none() && !has_minutes && !has_labels && !has_exemplars => return Ok(None),
             (None, None) => {
                 let window =
                     self.window.as_deref().map(|name| if name == "1h" { Window::Hour } else { Window::Quarter });
@@ -161,6 +175,8 @@ impl Arguments {
                 settings.minute_disk_max = self.minute_disk_max.clone().or(settings.minute_disk_max);
                 settings.instance_retention = self.instance_retention.clone().or(settings.instance_retention);
                 settings.split_environments = self.split_environments.or(settings.split_environments);
+                settings.error_messages = self.error_messages.or(settings.error_messages);
+                settings.exemplar_disk_max = self.exemplar_disk_max.clone().or(settings.exemplar_disk_max);
             }
             (Some(retention), None) => settings.retention = retention,
             (Some(retention), Some(prefix)) => drop(settings.retention_by_prefix.insert(prefix, retention)),
@@ -187,7 +203,10 @@ fn loss_of_detail(new: &AllSettings, old: &AllSettings) -> Option<String> {
     };
     let minutes = keeps_fewer_minutes(new, old).then_some(MINUTES_DELETED);
     let instances = (instance_hours(new) < instance_hours(old)).then_some(INSTANCES_MERGED);
-    let losses: Vec<&str> = minutes.into_iter().chain(instances).collect();
+    let exemplar_bytes = |settings: &AllSettings| settings.exemplar_disk_max.as_deref().and_then(parse_bytes);
+    let exemplars =
+        (exemplar_bytes(new) < exemplar_bytes(old)).then_some("permanently delete the exemplars beyond the new limit");
+    let losses: Vec<&str> = minutes.into_iter().chain(instances).chain(exemplars).collect();
     (!losses.is_empty()).then(|| losses.join(", and "))
 }
 
@@ -218,9 +237,18 @@ fn show(settings: &AllSettings, format: Format) -> Outcome {
         .instance_retention
         .as_ref()
         .map_or(String::new(), |kept| format!("instance retention: {kept}\nsplit environments: {split}\n"));
+    let messages = if settings.error_messages == Some(true) { "on" } else { "off" };
+    let exemplars = settings
+        .exemplar_disk_max
+        .as_ref()
+        .map_or(String::new(), |size| format!("error messages: {messages}\nexemplar disk max: {size}\n"));
     output::print(&match format {
         Format::Table => {
-            format!("{}\nwindow: {}\n{minutes}{labels}", table.to_text(), settings.window.unwrap_or_default())
+            format!(
+                "{}\nwindow: {}\n{minutes}{labels}{exemplars}",
+                table.to_text(),
+                settings.window.unwrap_or_default()
+            )
         }
         Format::Csv => table.to_csv(),
         Format::Json => json(settings),

@@ -9,6 +9,8 @@ mod coverage;
 mod distribution;
 mod erasure;
 mod event;
+mod event_settings;
+mod exemplar;
 mod identity;
 mod label;
 mod label_settings;
@@ -36,6 +38,8 @@ pub use coverage::{COVERAGE_PARTITIONS_MAX, Coverage};
 pub use distribution::{Estimate, table_quantiles};
 pub use erasure::{Erased, ErasedSeries, Selection};
 pub use event::{Details, Event, Weight};
+pub use event_settings::EventSettings;
+pub use exemplar::{Best, Exemplar, ExemplarKind, Rank};
 pub(crate) use identity::SOURCE_PREFIX;
 pub use identity::{
     Acceptance, DedupResult, DedupResults, Identity, KafkaSequence, PRODUCER_ID_BYTES_MAX, ProducerId, ProducerKind,

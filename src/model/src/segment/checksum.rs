@@ -79,6 +79,9 @@ impl Checksummer {
         chunk: Chunk<'_>,
         windows: WindowSet,
     ) -> Result<Checksum, Error> {
+        if bucket.has_exemplars() {
+            return Ok(Checksum::default());
+        }
         let seed = bucket.to_bytes().iter().fold(0, |seed, byte| seed << 8 | u64::from(*byte));
         let own = xxh3_64_with_seed(key.0, seed);
         let app = chunk.counts_in_app().then(|| xxh3_64_with_seed(key.whole_app().0, seed));
@@ -110,7 +113,9 @@ impl SubAssign for Checksum {
 /// Checks that a series can have this chunk in this bucket.
 pub(super) fn check_place(bucket: Bucket, key: SeriesKey<'_>, chunk: Chunk<'_>) -> Result<(), Error> {
     let is_valid = key.is_valid()
+        && chunk.has_exemplars() == bucket.has_exemplars()
         && match bucket {
+            Bucket::Exemplars(hour) => chunk.has_exemplars_of(hour),
             Bucket::Minutes(_) => !chunk.counts_in_app() || key.has_route(),
             // The hours of apps are rows of the store.
             Bucket::Day(_) => !chunk.counts_in_app() && key != key.whole_app() && chunk.windows()? <= bucket.windows(),

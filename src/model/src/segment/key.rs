@@ -18,6 +18,8 @@ pub enum Bucket {
     Day(Hour),
     /// The minutes of this hour.
     Minutes(Hour),
+    /// The exemplars of this hour. Its windows are erased only all together.
+    Exemplars(Hour),
 }
 
 /// The key of a series: an app with a set of labels.
@@ -63,7 +65,7 @@ impl Bucket {
     pub fn hours(self) -> Range<Hour> {
         match self {
             Bucket::Day(day) => day..Hour(day.0.saturating_add(HOURS_PER_DAY)),
-            Bucket::Minutes(hour) => hour..Hour(hour.0.saturating_add(1)),
+            Bucket::Minutes(hour) | Bucket::Exemplars(hour) => hour..Hour(hour.0.saturating_add(1)),
         }
     }
 
@@ -74,8 +76,8 @@ impl Bucket {
                 let wanted = (day.0..self.hours().end.0).filter(|hour| is_wanted(Hour(*hour)));
                 wanted.fold(0, |windows, hour| windows | 1 << (hour - day.0))
             }
-            Bucket::Minutes(hour) if is_wanted(hour) => self.windows(),
-            Bucket::Minutes(_) => 0,
+            Bucket::Minutes(hour) | Bucket::Exemplars(hour) if is_wanted(hour) => self.windows(),
+            Bucket::Minutes(_) | Bucket::Exemplars(_) => 0,
         }
     }
 
@@ -84,15 +86,25 @@ impl Bucket {
         (1 << if matches!(self, Bucket::Day(_)) { HOURS_PER_DAY } else { MINUTES }) - 1
     }
 
+    /// Returns whether it has exemplars instead of cells.
+    pub fn has_exemplars(self) -> bool {
+        matches!(self, Bucket::Exemplars(_))
+    }
+
     /// Returns whether it has the minutes of an hour before `first`.
     pub fn has_minutes_before(self, first: Hour) -> bool {
         matches!(self, Bucket::Minutes(hour) if hour < first)
     }
 
-    /// Returns 0 for a day or 1 for minutes, and the first hour (big endian). The bytes are ordered like the buckets.
+    /// Returns 0 for a day, 1 for minutes or 2 for exemplars, and the first hour (big endian). The bytes are ordered like the buckets.
     pub fn to_bytes(self) -> [u8; Bucket::BYTES] {
         let [a, b, c, d] = self.hours().start.0.to_be_bytes();
-        [u8::from(matches!(self, Bucket::Minutes(_))), a, b, c, d]
+        let kind = match self {
+            Bucket::Day(_) => 0,
+            Bucket::Minutes(_) => 1,
+            Bucket::Exemplars(_) => 2,
+        };
+        [kind, a, b, c, d]
     }
 
     /// Reads what [`Bucket::to_bytes`] wrote, and returns the bytes after it.
@@ -102,6 +114,7 @@ impl Bucket {
         match kind {
             0 if hour.day() == hour => Some((Bucket::Day(hour), rest)),
             1 => Some((Bucket::Minutes(hour), rest)),
+            2 => Some((Bucket::Exemplars(hour), rest)),
             _ => None,
         }
     }

@@ -116,7 +116,7 @@ impl Merger {
 
     /// Divides a chunk into pieces that each have at most `bytes_max` bytes or a single cell, and calls `out` for each.
     pub fn split(&mut self, chunk: Chunk<'_>, bytes_max: usize, out: &mut dyn FnMut(Chunk<'_>)) -> Result<(), Error> {
-        let windows = if chunk.0.len() > bytes_max { chunk.windows()? } else { 0 };
+        let windows = if chunk.0.len() > bytes_max && !chunk.has_exemplars() { chunk.windows()? } else { 0 };
         if windows.count_ones() <= 1 {
             out(chunk);
             return Ok(());
@@ -134,6 +134,9 @@ impl Merger {
 
     /// Merges all series of one app. Its own series sorts before those of its routes and labels.
     fn merge_app(&mut self, all: &Entries, entries: &[Entry], out: &mut Output<'_>) -> Result<(), Error> {
+        if all.chunk(&entries[0]).has_exemplars() {
+            return self.merge_exemplars(all, entries, out);
+        }
         let app = all.key(&entries[0]).whole_app();
         let (whole, labelled) = entries.split_at(entries.partition_point(|entry| all.key(entry) == app));
         let counting = || labelled.iter().filter(|entry| all.chunk(entry).counts_in_app());
@@ -149,6 +152,20 @@ impl Merger {
         }
         for series in labelled.chunk_by(|one, next| all.key(one) == all.key(next)) {
             self.merge_series(all, series, count_in_app && all.chunk(&series[0]).counts_in_app(), out)?;
+        }
+        Ok(())
+    }
+
+    fn merge_exemplars(&mut self, all: &Entries, entries: &[Entry], out: &mut Output<'_>) -> Result<(), Error> {
+        let unerased: Vec<&Entry> = entries.iter().filter(|entry| entry.windows == ALL_WINDOWS).collect();
+        let mut events = Vec::new();
+        for route in unerased.chunk_by(|one, next| all.key(one) == all.key(next)) {
+            if route.len() == 1 || cluster_base::planted::has("merge-keeps-first") {
+                out(all.key(route[0]), all.chunk(route[0]));
+            } else {
+                route.iter().try_for_each(|entry| all.chunk(entry).exemplars(|exemplar| events.push(exemplar)))?;
+                out(all.key(route[0]), Chunk::select_exemplars(&mut events, &mut self.chunk));
+            }
         }
         Ok(())
     }

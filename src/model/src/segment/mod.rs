@@ -11,12 +11,15 @@
 //! Everything is additive. A series can have chunks in many runs and segments, and its rollup for a window is the sum of all their cells.
 //! So a write never reads, and a [`Merger`] may combine any chunks at any time without changing a result or a [`Checksum`].
 //!
+//! [Exemplars](exemplars) have buckets of their own, with the same pages and another kind of chunk.
+//!
 //! This module is not part of the stable Rust interface.
 
 mod bits;
 mod cell;
 mod checksum;
 mod chunk;
+mod exemplars;
 mod key;
 mod merge;
 mod page;

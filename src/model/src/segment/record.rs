@@ -77,5 +77,6 @@ fn period_of(bucket: Bucket) -> Period {
     match bucket {
         Bucket::Day(day) => Period::RouteHours(day),
         Bucket::Minutes(hour) => Period::Minutes(hour),
+        Bucket::Exemplars(_) => unreachable!("backups have no exemplars"),
     }
 }

@@ -1,7 +1,7 @@
 //! Runs: what one checkpoint adds to the routes and minutes, as [pages](super::page) for each bucket.
 //!
 //! In a checkpoint, each run is its [bucket](Bucket::to_bytes), the number of its pages (varint), and the length and bytes of each page.
-//! Runs are ascending by bucket.
+//! Runs are ascending by bucket. A run of exemplars without pages expires those of its hour and of all earlier ones.
 
 use super::cell::CellView;
 use super::chunk::Chunk;

@@ -4,7 +4,8 @@ use async_trait::async_trait;
 use cluster::NodeId;
 use hourmark_api::CommandError;
 use hourmark_model::domain::{
-    Erased, ErasedSeries, Expiry, LabelSettings, MinuteRetention, ProducerId, Retention, Selection, Window,
+    Erased, ErasedSeries, EventSettings, Expiry, LabelSettings, MinuteRetention, ProducerId, Retention, Selection,
+    Window,
 };
 use hourmark_model::format::{Command, Token};
 use std::collections::BTreeSet;
@@ -72,7 +73,13 @@ pub trait Eraser: Send + Sync + 'static {
         None
     }
 
-    /// Like [`Eraser::set_with_minutes`], and also changes and returns the settings for labels. Not part of the stable interface.
+    /// Like [`Eraser::minutes`] for single events. Not part of the stable interface.
+    #[doc(hidden)]
+    fn events(&self) -> Option<EventSettings> {
+        None
+    }
+
+    /// Like [`Eraser::set_with_minutes`], and also changes the settings for labels and for single events. Not part of the stable interface.
     #[doc(hidden)]
     async fn set_with_labels(
         &self,
@@ -80,10 +87,11 @@ pub trait Eraser: Send + Sync + 'static {
         window: Option<Window>,
         minutes: MinuteChange,
         labels: LabelChange,
+        events: EventChange,
         base: Option<u64>,
     ) -> Result<(u64, Window, MinuteRetention, LabelSettings), CommandError> {
-        if !labels.is_empty() {
-            return Err(CommandError::Unavailable("this node cannot store labels".to_owned()));
+        if !labels.is_empty() || !events.is_empty() {
+            return Err(CommandError::Unavailable("this node cannot store labels or exemplars".to_owned()));
         }
         let (revision, window, minutes) = self.set_with_minutes(retention, window, minutes, base).await?;
         Ok((revision, window, minutes, LabelSettings::default()))
@@ -110,6 +118,30 @@ impl LabelChange {
         LabelSettings {
             instance_hours: self.instance_hours.unwrap_or(current.instance_hours),
             split_environments: self.split_environments.unwrap_or(current.split_environments),
+        }
+    }
+}
+
+/// A change of the settings for single events. A field that is `None` stays as it is.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct EventChange {
+    /// See [`EventSettings::error_messages`].
+    pub error_messages: Option<bool>,
+    /// See [`EventSettings::exemplar_bytes_max`].
+    pub exemplar_bytes_max: Option<u64>,
+}
+
+impl EventChange {
+    /// Returns whether it sets no field.
+    pub fn is_empty(self) -> bool {
+        self == EventChange::default()
+    }
+
+    /// Returns the settings after the change.
+    pub fn applied_to(self, current: EventSettings) -> EventSettings {
+        EventSettings {
+            error_messages: self.error_messages.or(current.error_messages),
+            exemplar_bytes_max: self.exemplar_bytes_max.unwrap_or(current.exemplar_bytes_max),
         }
     }
 }

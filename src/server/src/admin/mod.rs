@@ -12,7 +12,7 @@ mod routes;
 mod source;
 mod sources;
 
-pub use eraser::{Eraser, LabelChange, MinuteChange, Outcome};
+pub use eraser::{Eraser, EventChange, LabelChange, MinuteChange, Outcome};
 pub use hourmark_api::CommandError;
 pub use routes::corrections::correction_endpoints;
 pub use routes::endpoints;

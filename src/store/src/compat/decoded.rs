@@ -47,7 +47,7 @@ impl Decoded {
         for ((bucket, app), series) in self.apps {
             let with_minutes = match bucket {
                 Bucket::Day(_) => hours_with_minutes(reader, &app, bucket)?,
-                Bucket::Minutes(_) => 0,
+                Bucket::Minutes(_) | Bucket::Exemplars(_) => 0,
             };
             for (route, windows) in series {
                 count += windows.len() as u64;

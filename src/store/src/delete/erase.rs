@@ -136,7 +136,10 @@ impl Erasing {
             let end = page.rows.last().filter(|_| page.has_more).map_or(hours.end, |(last, _)| Hour(last.0 + 1));
             walk.reach(end);
             self.bucket_hours = hours.start..end;
-            let buckets = page.rows.iter().flat_map(|(hour, _)| [Bucket::Day(hour.day()), Bucket::Minutes(*hour)]);
+            let buckets = page
+                .rows
+                .iter()
+                .flat_map(|(hour, _)| [Bucket::Day(hour.day()), Bucket::Minutes(*hour), Bucket::Exemplars(*hour)]);
             let keeps_hours = self.scoped.series.is_some();
             self.buckets.extend(buckets.filter(|bucket| (self.erases || keeps_hours) && self.cursors.has(*bucket)));
             for (hour, stored) in page.rows.iter().filter(|_| !keeps_hours) {
@@ -162,7 +165,7 @@ impl Erasing {
     fn read_bucket(&mut self, reader: &Reader, bucket: Bucket) -> Result<usize, Error> {
         let app = self.bucket_app.clone().expect("buckets are those of an app's hours");
         let scoped = Arc::clone(&self.scoped);
-        let series = scoped.series.as_ref();
+        let series = scoped.series.as_ref().filter(|_| !bucket.has_exemplars());
         let prefix =
             series.map_or_else(|| SeriesKey::encode(&app, None), |series| SeriesKey::erased_prefix(&app, series));
         let windows = bucket.windows_of(|hour| self.bucket_hours.contains(&hour));
@@ -178,7 +181,7 @@ impl Erasing {
             };
             Ok(())
         })?;
-        if erased != Checksum::default() {
+        if erased != Checksum::default() || (bucket.has_exemplars() && bytes > 0) {
             if let Some(mut moved) = moved {
                 if self.erases {
                     let copies = self.copies.entry(bucket).or_default();

@@ -54,7 +54,8 @@ impl Tombstone {
 
     /// Returns the windows that it hides of a series in a segment.
     pub fn hidden_windows(&self, bucket: Bucket, key: SeriesKey<'_>) -> WindowSet {
-        if self.series.as_ref().is_some_and(|series| key.after_erasing(series).is_none()) {
+        // Erasing a series hides all exemplars of its app. If single ones went, the rest would depend on when a replica has merged.
+        if !bucket.has_exemplars() && self.series.as_ref().is_some_and(|series| key.after_erasing(series).is_none()) {
             return 0;
         }
         let app = key.app_name();

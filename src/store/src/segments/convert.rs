@@ -69,7 +69,7 @@ impl<'a> OldKey<'a> {
     fn hour(self) -> Hour {
         match self.bucket {
             Bucket::Day(day) => Hour(day.0 + self.window as u32),
-            Bucket::Minutes(hour) => hour,
+            Bucket::Minutes(hour) | Bucket::Exemplars(hour) => hour,
         }
     }
 }

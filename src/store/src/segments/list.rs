@@ -112,9 +112,15 @@ impl SegmentList {
         self.change(bucket, |all| all.iter_mut().for_each(|listed| listed.tombstones.push(Arc::clone(tombstone))));
     }
 
-    /// Drops the minutes of the hours before `first`.
+    /// Drops the minutes and the exemplars of the hours before `first`.
     pub fn expire_minutes(&mut self, first: Hour) {
-        while let Some((&bucket, _)) = self.buckets.range(Bucket::Minutes(Hour(0))..Bucket::Minutes(first)).next() {
+        self.expire(Bucket::Minutes, first);
+        self.expire(Bucket::Exemplars, first);
+    }
+
+    /// Drops the buckets of one kind for the hours before `first`.
+    pub fn expire(&mut self, kind: fn(Hour) -> Bucket, first: Hour) {
+        while let Some((&bucket, _)) = self.buckets.range(kind(Hour(0))..kind(first)).next() {
             let expired = self.change(bucket, std::mem::take);
             self.retired.extend(expired.into_iter().filter(Listed::is_file).map(|listed| listed.segment));
         }

@@ -100,6 +100,11 @@ impl AllEntries {
         AllEntries { sketch: sketch.clone(), buckets, begun: None, splitter: Merger::new(sketch) }
     }
 
+    /// Leaves out the exemplars.
+    pub fn skip_exemplars(&mut self) {
+        self.buckets.retain(|bucket, _| !bucket.has_exemplars());
+    }
+
     /// Calls `out` for the next entries, ascending by bucket and key. Returns false if there were none left.
     ///
     /// A chunk above `bytes_max` is divided by its windows, so that a key can repeat.

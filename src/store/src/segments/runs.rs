@@ -16,6 +16,8 @@ pub struct NewRuns {
     runs: Vec<(Bucket, Segment)>,
     /// The change of the partition's totals.
     totals: BreakdownTotals,
+    /// The exemplars of earlier hours expire.
+    pub exemplars_from: Hour,
 }
 
 impl NewRuns {
@@ -53,6 +55,7 @@ impl NewRuns {
     pub fn add_to(self, list: &mut SegmentList, totals: &mut BreakdownTotals) {
         totals.apply(&self.totals);
         self.runs.into_iter().for_each(|(bucket, run)| list.add(bucket, run));
+        list.expire(Bucket::Exemplars, self.exemplars_from);
     }
 }
 

@@ -212,6 +212,11 @@ impl Capture {
         has_read.inspect_err(|error| self.shared.report(self.generation, error))
     }
 
+    /// Leaves out the exemplars, which are in no digest.
+    pub fn skip_exemplars(&mut self) {
+        self.segments.skip_exemplars();
+    }
+
     /// Takes the windows of the producers, which are then in no chunk.
     pub fn take_producers(&mut self) -> BTreeMap<Owner, Arc<SequenceWindow<ProducerSlot>>> {
         std::mem::take(&mut self.producers)

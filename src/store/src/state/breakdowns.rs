@@ -43,12 +43,16 @@ pub struct StoredMinutes {
 impl BreakdownTotals {
     /// Counts cells.
     pub fn add(&mut self, bucket: Bucket, checksum: Checksum) {
-        *self.of(bucket) += checksum;
+        if let Some(total) = self.of(bucket) {
+            *total += checksum;
+        }
     }
 
     /// Reverts [`BreakdownTotals::add`].
     pub fn remove(&mut self, bucket: Bucket, checksum: Checksum) {
-        *self.of(bucket) -= checksum;
+        if let Some(total) = self.of(bucket) {
+            *total -= checksum;
+        }
     }
 
     /// Applies a change.
@@ -88,6 +92,7 @@ impl BreakdownTotals {
         match bucket {
             Bucket::Day(_) => self.routes == other.routes,
             Bucket::Minutes(hour) => self.minutes.get(&hour) == other.minutes.get(&hour),
+            Bucket::Exemplars(_) => true,
         }
     }
 
@@ -128,10 +133,11 @@ impl BreakdownTotals {
         exceeding.map_or(Hour(0), |(_, hour)| Hour(hour.0 + 1))
     }
 
-    fn of(&mut self, bucket: Bucket) -> &mut Checksum {
+    fn of(&mut self, bucket: Bucket) -> Option<&mut Checksum> {
         match bucket {
-            Bucket::Day(_) => &mut self.routes,
-            Bucket::Minutes(hour) => self.minutes.entry(hour).or_default(),
+            Bucket::Day(_) => Some(&mut self.routes),
+            Bucket::Minutes(hour) => Some(self.minutes.entry(hour).or_default()),
+            Bucket::Exemplars(_) => None,
         }
     }
 }

@@ -72,6 +72,9 @@ impl CheckpointRuns {
             if bucket.has_minutes_before(minutes_from) {
                 continue;
             }
+            if bucket.has_exemplars() && pages.is_empty() {
+                checked.exemplars_from = bucket.hours().end;
+            }
             bytes += pages.iter().map(Bytes::len).sum::<usize>();
             if let Some(expiry) = expiry {
                 pages = runs::unexpired(bucket, &pages, expiry, &shared.sketch)?;

@@ -76,7 +76,7 @@ fn labeled_table_of(
 }
 
 fn checkpoint(table: &WindowTable, has_runs: bool, bytes_max: usize) -> (format::Checkpoint, Bytes) {
-    let format = Format { limits: None, has_runs, bytes_max };
+    let format = Format { expired_exemplars: None, limits: None, has_runs, bytes_max };
     checkpoint_entry::encode(&format::Checkpoint::default(), table, format, &SketchConfig::default())
 }
 

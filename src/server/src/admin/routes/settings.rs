@@ -2,7 +2,7 @@
 
 use super::commands::{self, DryRun, give, key};
 use crate::access::Audit;
-use crate::admin::eraser::{Eraser, LabelChange, MinuteChange};
+use crate::admin::eraser::{Eraser, EventChange, LabelChange, MinuteChange};
 use crate::http::{Problem, flag, read_json, read_parameters};
 use axum::Json;
 use axum::body::Body;
@@ -10,8 +10,8 @@ use axum::extract::State;
 use axum::http::{HeaderMap, Uri};
 use hourmark_api::{AllSettings, AllSettingsUpdate, FOREVER, OFF, parse_retention};
 use hourmark_model::domain::{
-    AppId, Expiry, LabelSettings, MinuteRetention, Retention, Selection, Window, format_bytes, format_duration,
-    parse_bytes,
+    AppId, EventSettings, Expiry, LabelSettings, MinuteRetention, Retention, Selection, Window, format_bytes,
+    format_duration, parse_bytes,
 };
 use serde::Deserialize;
 use std::sync::Arc;
@@ -25,16 +25,19 @@ const PREFIXES_MAX: usize = 256;
 struct Parameters {
     minutes: Option<String>,
     labels: Option<String>,
+    exemplars: Option<String>,
 }
 
 /// Returns the retention and time resolution settings.
 ///
-/// `minute_retention` and `minute_disk_max` are included only with `minutes=true`, and `instance_retention` and
-/// `split_environments` only with `labels=true`, because older clients reject unknown fields.
+/// `minute_retention` and `minute_disk_max` are included only with `minutes=true`, `instance_retention` and `split_environments`
+/// only with `labels=true`, and `error_messages` and `exemplar_disk_max` only with `exemplars=true`,
+/// because older clients reject unknown fields.
 #[utoipa::path(get, path = "/v1/settings", tag = "erase",
     params(
         ("minutes" = Option<bool>, Query, description = "Include the settings for minutes. They are still omitted until all nodes are upgraded"),
-        ("labels" = Option<bool>, Query, description = "Include the settings for labels. They are still omitted until all nodes are upgraded")
+        ("labels" = Option<bool>, Query, description = "Include the settings for labels. They are still omitted until all nodes are upgraded"),
+        ("exemplars" = Option<bool>, Query, description = "Include the settings for exemplars. They are still omitted until all nodes are upgraded")
     ),
     responses(
         (status = 200, description = "The settings that this node knows", body = AllSettings),
@@ -42,14 +45,15 @@ struct Parameters {
     )
 )]
 pub(super) async fn settings(State(eraser): State<Arc<dyn Eraser>>, uri: Uri) -> Result<Json<AllSettings>, Problem> {
-    let Parameters { minutes, labels } = read_parameters(&uri)?;
+    let Parameters { minutes, labels, exemplars } = read_parameters(&uri)?;
     let has_minutes = flag("minutes", minutes.as_deref())?;
     let has_labels = flag("labels", labels.as_deref())?;
+    let has_exemplars = flag("exemplars", exemplars.as_deref())?;
     // The revision is read first, so that a request based on this response cannot undo a change in between.
     let expiry = eraser.expiry();
     let minutes = eraser.minutes().filter(|_| has_minutes);
     let labels = eraser.labels().filter(|_| has_labels);
-    Ok(Json(written(&expiry, eraser.window(), minutes, labels)))
+    Ok(Json(written(&expiry, eraser.window(), minutes, labels, eraser.events().filter(|_| has_exemplars))))
 }
 
 /// Replaces the settings, and erases the data that is older than the new retention.
@@ -103,13 +107,20 @@ pub(super) async fn change_settings(
         what += &format!(", instance retention {}", retention_text(labels.instance_hours));
         what += if labels.split_environments { ", environments split" } else { "" };
     }
+    let event_change = event_change(&wanted)?;
+    let events = (!event_change.is_empty()).then(|| event_change.applied_to(eraser.events().unwrap_or_default()));
+    if let Some(events) = events {
+        what += &format!(", exemplars {}", exemplar_disk_max(events));
+        what += if events.error_messages == Some(true) { " with messages" } else { " without messages" };
+    }
     audit.begin(&what, dry_run).await?;
     if !dry_run {
-        (expiry.revision, window, minutes, labels) =
-            eraser.set_with_labels(&expiry.retention, wanted.window, change, label_change, wanted.revision).await?;
+        (expiry.revision, window, minutes, labels) = eraser
+            .set_with_labels(&expiry.retention, wanted.window, change, label_change, event_change, wanted.revision)
+            .await?;
     }
     let labels = (!label_change.is_empty()).then_some(labels);
-    let settings = written(&expiry, window, (!change.is_empty()).then_some(minutes), labels);
+    let settings = written(&expiry, window, (!change.is_empty()).then_some(minutes), labels, events);
     let expired = give(&*eraser, Selection::Expired(expiry), None, dry_run, key).await?;
     Ok(Json(AllSettingsUpdate { settings, expired }))
 }
@@ -130,13 +141,21 @@ fn retention(settings: &AllSettings) -> Result<Retention, Problem> {
 fn minute_change(settings: &AllSettings) -> Result<MinuteChange, Problem> {
     Ok(MinuteChange {
         hours: settings.minute_retention.as_deref().map(minute_hours).transpose()?,
-        bytes_max: settings.minute_disk_max.as_deref().map(minute_bytes).transpose()?,
+        bytes_max: settings.minute_disk_max.as_deref().map(|text| size("minute_disk_max", text)).transpose()?,
     })
 }
 
 fn label_change(settings: &AllSettings) -> Result<LabelChange, Problem> {
     let instance_hours = settings.instance_retention.as_deref().map(|text| hours("instance_retention", text));
     Ok(LabelChange { instance_hours: instance_hours.transpose()?, split_environments: settings.split_environments })
+}
+
+fn event_change(settings: &AllSettings) -> Result<EventChange, Problem> {
+    let bytes = settings
+        .exemplar_disk_max
+        .as_deref()
+        .map(|text| if text == OFF { Ok(0) } else { size("exemplar_disk_max", text) });
+    Ok(EventChange { error_messages: settings.error_messages, exemplar_bytes_max: bytes.transpose()? })
 }
 
 fn minute_hours(text: &str) -> Result<u32, Problem> {
@@ -150,10 +169,10 @@ fn minute_hours(text: &str) -> Result<u32, Problem> {
     })
 }
 
-fn minute_bytes(text: &str) -> Result<u64, Problem> {
+fn size(name: &str, text: &str) -> Result<u64, Problem> {
     parse_bytes(text).filter(|bytes| *bytes > 0).map(|bytes| bytes as u64).ok_or_else(|| {
         let why = format!("{text:?} is not a valid size: use a size above zero, such as 500MiB or 2GiB");
-        Problem::bad_parameter("minute_disk_max", why)
+        Problem::bad_parameter(name, why)
     })
 }
 
@@ -167,6 +186,7 @@ fn written(
     window: Window,
     minutes: Option<MinuteRetention>,
     labels: Option<LabelSettings>,
+    events: Option<EventSettings>,
 ) -> AllSettings {
     let mut rules = expiry.retention.0.clone();
     AllSettings {
@@ -177,6 +197,8 @@ fn written(
         minute_disk_max: minutes.map(minute_disk_max),
         instance_retention: labels.map(|labels| retention_text(labels.instance_hours)),
         split_environments: labels.map(|labels| labels.split_environments),
+        error_messages: events.and_then(|events| events.error_messages),
+        exemplar_disk_max: events.map(exemplar_disk_max),
         revision: Some(expiry.revision),
     }
 }
@@ -187,6 +209,13 @@ fn minute_retention(minutes: MinuteRetention) -> String {
 
 fn minute_disk_max(minutes: MinuteRetention) -> String {
     format_bytes(usize::try_from(minutes.bytes_max).unwrap_or(usize::MAX))
+}
+
+fn exemplar_disk_max(events: EventSettings) -> String {
+    match events.exemplar_bytes_max {
+        0 => OFF.to_owned(),
+        bytes => format_bytes(usize::try_from(bytes).unwrap_or(usize::MAX)),
+    }
 }
 
 fn retention_text(hours: Option<u32>) -> String {
@@ -217,6 +246,6 @@ mod tests {
         for text in ["0h", "90m", "745h", "forever", ""] {
             assert!(minute_hours(text).is_err(), "{text}");
         }
-        assert_eq!(["2GiB", "0", "much"].map(|text| minute_bytes(text).ok()), [Some(2 << 30), None, None]);
+        assert_eq!(["2GiB", "0", "much"].map(|text| size("size", text).ok()), [Some(2 << 30), None, None]);
     }
 }
