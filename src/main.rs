@@ -4,9 +4,9 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use hourmark_auth::KEY_PREFIX;
 use hourmark_cli::commands::{
-    apps, audit, backup, bad_records, certs, compare, completions, dev, erase, export, incidents, join_token, key,
-    labels, link, man, nodes, notify, otlp, query, restore, settings, slo, source, start, status, template, top,
-    verify,
+    apps, audit, backup, bad_records, certs, compare, completions, dev, erase, exemplars, export, incidents,
+    join_token, key, labels, link, man, nodes, notify, otlp, query, restore, settings, slo, source, start, status,
+    template, top, verify,
 };
 use hourmark_cli::help::group_commands;
 use hourmark_server::dashboard::report_page;
@@ -70,6 +70,7 @@ enum Command {
     Compare(compare::Arguments),
     Apps(apps::Arguments),
     Labels(labels::Arguments),
+    Exemplars(exemplars::Arguments),
     Export(export::Arguments),
     Incidents(incidents::Arguments),
     Notify(notify::Arguments),
@@ -135,6 +136,7 @@ fn main() -> ExitCode {
         Command::Compare(arguments) => compare::run(&arguments),
         Command::Apps(arguments) => apps::run(&arguments),
         Command::Labels(arguments) => labels::run(&arguments),
+        Command::Exemplars(arguments) => exemplars::run(&arguments),
         Command::Export(arguments) => export::run(&arguments),
         Command::Incidents(arguments) => incidents::run(&arguments),
         Command::Notify(arguments) => notify::run(&arguments),

@@ -71,6 +71,8 @@ const BUGS: &[(&str, &str, &str)] = &[
     ("ignores-fences", "impatient-operator", "took-effect"),
     ("removes-needed-node", "impatient-operator", "serves-again"),
     ("ignores-coverage", "backup-and-restore", "counted-once"),
+    ("merge-keeps-first", "exemplars", "exemplars-exact"),
+    ("threshold-survives-erasure", "exemplars", "exemplars-exact"),
     ("home-by-partition", "upgrade-and-restore", "counted-once"),
     ("acknowledges-before-sending", "evaluator-lost", "notified"),
     ("one-partition-stops-detection", "pager", "failure-announced"),

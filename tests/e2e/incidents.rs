@@ -77,9 +77,16 @@ fn an_outage_notifies_a_webhook_and_its_incident_survives_a_restart() {
     run(node, 0, "notify test bot");
     assert_eq!(webhook.receive(&secret)["event"], "test");
 
+    let quoting = Webhook::start(StatusCode::OK);
+    run(node, 0, &format!("notify add quoting --webhook {} --secret {secret} --exemplars", quoting.url));
+    run(node, 0, "link set Trace https://example.com/{trace_id}");
+
     let start = Timestamp::now() - 8.minutes();
-    node.post_surely("test", 1, &events(start, 500));
+    node.post_surely("test", 1, &events(start, 500).replace('}', r#","trace_id":"ab12","error_message":"no stock"}"#));
     let opened = webhook.receive(&secret);
+    assert!(!opened.to_string().contains("no stock"));
+    let exemplar = json!({"error_message": "no stock", "trace_id": "ab12", "trace_url": "https://example.com/ab12"});
+    assert_eq!(quoting.receive(&secret)["exemplar"], exemplar);
     assert_eq!([&opened["event"], &opened["app_id"], &opened["problem"]], ["opened", "cart", "failing"]);
     let id = opened["id"].as_str().unwrap();
     assert!(run(node, 0, "incidents --open -o table").contains(id));

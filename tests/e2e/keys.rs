@@ -91,6 +91,7 @@ fn no_operation_passes_without_a_key_that_is_meant_for_it() {
         "GET /v1/deploys",
         "POST /v1/erase",
         "POST /v1/events",
+        "GET /v1/exemplars",
         "GET /v1/export",
         "GET /v1/hours",
         "GET /v1/hours/2026-01-01T12",
@@ -193,7 +194,7 @@ fn a_key_over_its_quota_is_refused_and_others_are_not() {
 fn keys_hold_on_every_node_at_once_and_after_a_restart() {
     let mut cluster = three();
     let nodes = &mut cluster.nodes;
-    eventually("the feature level", || (nodes[0].get("/v1/cluster")?.body["feature_level"] == 13).then_some(()));
+    eventually("the feature level", || (nodes[0].get("/v1/cluster")?.body["feature_level"] == 14).then_some(()));
     let admin = create(&nodes[0], "", "ops --can admin");
     let brief = create(&nodes[1], &admin, "brief --can read --expires 1s");
     let writer = create(&nodes[2], &admin, "writer --can write");

@@ -11,6 +11,7 @@ mod cluster;
 mod damage;
 mod dev;
 mod erase;
+mod exemplars;
 mod exit_codes;
 mod files;
 mod http_reference;

@@ -45,7 +45,9 @@ fn routes_of(node: &Node, app: &str, path: &str, flags: &[&str]) -> Counts {
     let [report, _] = run(&[&["report", path, "--fixed-app", app, "-o", "json"], flags].concat());
     run(&[&["send", path, "--fixed-app", app, "--again", "--server", &node.http], flags].concat());
     let routes = stored(node, app);
-    assert_eq!(counts(&serde_json::from_str(&report).unwrap()), routes, "{path}");
+    let mut report: Value = serde_json::from_str(&report).unwrap();
+    report.as_object_mut().unwrap().retain(|name, _| name != "slowest" && name != "errors");
+    assert_eq!(counts(&report), routes, "{path}");
     routes
 }
 

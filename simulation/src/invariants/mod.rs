@@ -6,6 +6,7 @@ mod conserved;
 mod counted_once;
 mod erased;
 mod exact;
+mod exemplars_exact;
 mod failure_announced;
 mod fresh_reads;
 mod groups;
@@ -35,6 +36,7 @@ pub use bounded::{bounded, settled_bounds};
 pub use conserved::conserved;
 pub use counted_once::counted_once;
 pub use erased::{check_erased, check_left};
+pub use exemplars_exact::{Annotated, exemplars_exact};
 pub use failure_announced::failure_announced;
 pub use fresh_reads::{Floor, fresh_local, fresh_marked, fresh_shared};
 pub use healthy_unannounced::healthy_unannounced;
@@ -64,6 +66,7 @@ pub const INVARIANTS: &[(&str, &str)] = &[
     ("minutes-add-up", "docs/internals/decisions/0023-errors-routes-and-minutes.md"),
     ("outcomes-add-up", "docs/internals/decisions/0023-errors-routes-and-minutes.md"),
     ("labels-add-up", "docs/guides/labels.md"),
+    ("exemplars-exact", "docs/guides/exemplars.md"),
     ("fresh-reads", "docs/reference/guarantees.md, Reads; Herlihy and Wing, Linearizability, TOPLAS 1990"),
     ("monotone", "docs/reference/guarantees.md, Reads; docs/internals/architecture.md, The one invariant"),
     ("receipts-stable", "docs/reference/guarantees.md, Exactly once"),

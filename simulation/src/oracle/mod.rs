@@ -23,6 +23,9 @@ pub const ERASED_PREFIX: &str = "erased-";
 /// The apps of the impatient operator, who checks them without the ledger, begin with this.
 pub const COPY_PREFIX: &str = "copy-";
 
+/// The apps of the annotator begin with this. They are not in the ledger.
+pub const ANNOTATED_PREFIX: &str = "annotated-";
+
 /// The apps of the on-call client begin with this. They are not in the ledger.
 pub const OUTAGE_PREFIX: &str = "outage-";
 

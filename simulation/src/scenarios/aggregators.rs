@@ -1,7 +1,7 @@
-//! Aggregators that panic or hang.
+//! Aggregators that panic, hang or are replaced.
 
 use super::draw::{leader, random};
-use crate::schedule::{Fault, Plan};
+use crate::schedule::{Fault, Load, Plan};
 use rand::RngExt;
 
 pub(super) fn poison_entry(seed: u64) -> Plan {
@@ -25,4 +25,15 @@ pub(super) fn aggregators_hang(seed: u64) -> Plan {
         .at(3000, Fault::AggregatorsHang { who: leader(&mut random), ms: 45_000 })
         .at(60_000, Fault::AggregatorsHang { who: leader(&mut random), ms: 40_000 })
         .at(70_000, Fault::Kill { who: leader(&mut random), down_ms: 3000 })
+}
+
+pub(super) fn exemplars(seed: u64) -> Plan {
+    let mut random = random(seed);
+    let mut plan = Plan::new("exemplars", seed, 36_000);
+    plan.load = Load { annotates: true, producers: 1, careless: 0, readers: 0, pause_ms: 400, ..Load::default() };
+    // Frequent flushes lead to compactions. An erasure purges the log, so the node that is down for long needs snapshots.
+    plan.world.write_out_ms = 1000;
+    plan.at(random.random_range(3000..6000), Fault::Kill { who: leader(&mut random), down_ms: 16_000 })
+        .at(random.random_range(23_000..27_000), Fault::Split { who: leader(&mut random), ms: 3000 })
+        .at(random.random_range(28_000..32_000), Fault::PowerCutAll { down_ms: 500 })
 }

@@ -312,6 +312,11 @@ pub const SCENARIOS: &[Scenario] = &[
         about: "bodies are retried across a rolling upgrade that changes their homes, and across a restore",
         plan: backups::upgrade_and_restore,
     },
+    Scenario {
+        name: "exemplars",
+        about: "the slowest and failed requests are selected and erased while leaders fail",
+        plan: aggregators::exemplars,
+    },
     Scenario { name: "lone-node", about: "a single-node cluster repeatedly loses power", plan: processes::lone_node },
 ];
 

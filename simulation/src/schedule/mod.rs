@@ -120,6 +120,9 @@ pub struct Load {
     /// Whether that client also has healthy and failing apps with live traffic. Requires `on_call`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub live_apps: bool,
+    /// Whether one more client sends events with trace IDs and messages, erases them, and checks their exemplars.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub annotates: bool,
     /// Clients that send each request once, without identity.
     pub careless: u64,
     /// Clients that read while others send.
@@ -386,6 +389,7 @@ impl Default for Load {
             impatient: false,
             on_call: false,
             live_apps: false,
+            annotates: false,
             careless: 1,
             readers: 1,
             rude: 0,

@@ -261,6 +261,7 @@ fn load(random: &mut StdRng, load_ms: u64) -> Load {
         impatient: false,
         on_call: false,
         live_apps: false,
+        annotates: false,
         producers: random.random_range(1..=3),
         deduplicates: false,
         exporters: 0,

@@ -2,11 +2,13 @@
 
 use super::shared::Shared;
 use crate::client::Client;
+use crate::invariants::Violation;
 use crate::node_start::ADMIN_KEY;
 use crate::{coverage, timeline};
 use cluster::Secret;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
+use serde_json::Value;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -55,6 +57,29 @@ impl Actor {
         let longest = if self.burst > 0 { longest / 20 + 1 } else { longest };
         let pause = self.random.random_range(longest / 20..=longest);
         tokio::time::sleep(Duration::from_millis(pause)).await;
+    }
+
+    /// Sends a request to one node after the other until it is answered.
+    pub async fn request(
+        &mut self,
+        method: &str,
+        path: &str,
+        headers: &[(&str, &str)],
+        body: &str,
+    ) -> Result<Value, Violation> {
+        loop {
+            let host = self.any_host();
+            match self.client.send(&host, method, path, headers, body.to_owned()).await {
+                Ok(answer) if answer.status == 200 || answer.body["code"] == "all_lines_rejected" => {
+                    return Ok(answer.body);
+                }
+                Ok(answer) if !may_try_again(answer.status) => {
+                    let detail = format!("{method} {path} returned {} {}", answer.status, answer.body);
+                    return Err(Violation::new("receipts-stable", detail));
+                }
+                _ => self.back_off().await,
+            }
+        }
     }
 
     /// Waits before trying again.

@@ -1,7 +1,7 @@
 //! A client that erases its own apps and changes their retention. It does one thing after the other, each until it is answered, so it
 //! always knows exactly what must be there and what must be gone.
 
-use super::actor::{Actor, mark_outcome, may_try_again};
+use super::actor::{Actor, mark_outcome};
 use super::values::ndjson;
 use crate::answer::hour_text;
 use crate::client::NoAnswer;
@@ -107,7 +107,7 @@ impl Eraser {
             ("hourmark-producer", "eraser"),
             ("hourmark-sequence", &sequence),
         ];
-        let receipt = self.request("POST", "/v1/events", &headers, &ndjson(&events)).await?;
+        let receipt = self.actor.request("POST", "/v1/events", &headers, &ndjson(&events)).await?;
         for (app, time, value) in &events {
             self.actor.shared.ledger.borrow_mut().acked_cells.add(app, *time, *value);
         }
@@ -129,7 +129,7 @@ impl Eraser {
         }
         let (number, amount) =
             (self.next_number(), (gone.len() as u64, gone.iter().map(|(_, tally)| tally.count).sum()));
-        let answer = self.request("DELETE", &path, &[("idempotency-key", &number)], "").await?;
+        let answer = self.actor.request("DELETE", &path, &[("idempotency-key", &number)], "").await?;
         check_erased(&path, &answer, amount)?;
         mark_outcome(&self.actor.client, "ack", || format!("erased {path}"));
         self.last = Some((path, number, amount));
@@ -144,7 +144,7 @@ impl Eraser {
     async fn repeat(&mut self, key: &Key) -> Result<(), Violation> {
         let Some((path, number, amount)) = self.last.clone() else { return Ok(()) };
         self.add(key, 2).await?;
-        check_erased(&path, &self.request("DELETE", &path, &[("idempotency-key", &number)], "").await?, amount)
+        check_erased(&path, &self.actor.request("DELETE", &path, &[("idempotency-key", &number)], "").await?, amount)
     }
 
     /// Replaces an hour that a node has cached by as many other events.
@@ -184,8 +184,10 @@ impl Eraser {
         let settings =
             json!({"retention": "forever", "window": window, "retention_by_prefix": rules, "revision": self.revision});
         let settings = self.actor.shared.with_minute_limits(settings);
-        let answer =
-            self.request("PUT", "/v1/settings", &[("content-type", "application/json")], &settings.to_string()).await?;
+        let answer = self
+            .actor
+            .request("PUT", "/v1/settings", &[("content-type", "application/json")], &settings.to_string())
+            .await?;
         self.revision += 1;
         let old = self.old_key().1;
         let gone: Vec<_> = self.left.extract_if(.., |key, _| expires && key.1 == old).collect();
@@ -203,7 +205,7 @@ impl Eraser {
         let has_jumps = shared.plan.steps.iter().any(|step| matches!(step.fault, Fault::ClockJump { .. }));
         if hour_of(shared.now_ms() - shared.plan.world.skew_ms) > self.hour(0) && !has_jumps {
             // Its partition has to serve first.
-            self.request("DELETE", &format!("/v1/apps/{}?dry_run=true", oldest.0), &[], "").await?;
+            self.actor.request("DELETE", &format!("/v1/apps/{}?dry_run=true", oldest.0), &[], "").await?;
             sleep(Duration::from_millis(EXPIRES_WITHIN_MS)).await;
             keys.push(oldest);
         }
@@ -229,29 +231,6 @@ impl Eraser {
     fn next_number(&mut self) -> String {
         self.sequence += 1;
         self.sequence.to_string()
-    }
-
-    /// Sends a request to one node after the other until it is answered.
-    async fn request(
-        &mut self,
-        method: &str,
-        path: &str,
-        headers: &[(&str, &str)],
-        body: &str,
-    ) -> Result<Value, Violation> {
-        loop {
-            let host = self.actor.any_host();
-            match self.actor.client.send(&host, method, path, headers, body.to_owned()).await {
-                Ok(answer) if answer.status == 200 || answer.body["code"] == "all_lines_rejected" => {
-                    return Ok(answer.body);
-                }
-                Ok(answer) if !may_try_again(answer.status) => {
-                    let detail = format!("{method} {path} returned {} {}", answer.status, answer.body);
-                    return Err(Violation::new("receipts-stable", detail));
-                }
-                _ => self.actor.back_off().await,
-            }
-        }
     }
 }
 

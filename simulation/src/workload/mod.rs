@@ -1,6 +1,7 @@
 //! The clients of a run. They know nothing of the faults, and use only the public protocols.
 
 mod actor;
+mod annotator;
 mod auditor;
 mod backup;
 mod careless;
@@ -90,6 +91,9 @@ pub fn clients(shared: &Rc<Shared>) -> LocalBoxFuture<'static, turmoil::Result> 
     }
     if let Some(liveness) = shared.plan.liveness.clone() {
         running.push(Box::pin(prober::run(actor("prober"), liveness)));
+    }
+    if load.annotates {
+        running.push(Box::pin(annotator::run(actor("annotator"))));
     }
     shared.running.set(running.len() as u64);
     let shared = shared.clone();

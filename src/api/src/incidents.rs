@@ -80,6 +80,9 @@ pub struct NewReceiver {
     pub prefix: Option<String>,
     /// The dashboard's address in links. The default is the advertised HTTP address of the sending node.
     pub dashboard_url: Option<String>,
+    /// Whether its notifications quote an error message and link a trace. The default is false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub exemplars: bool,
 }
 
 /// The format of a receiver's notifications.
@@ -132,6 +135,9 @@ pub struct ReceiverStatus {
     pub host: String,
     /// It is notified about the apps whose name starts with this. Empty for all apps.
     pub prefix: String,
+    /// Whether its notifications quote an error message and link a trace. The default is false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub exemplars: bool,
     /// The notifications that wait for delivery.
     pub pending: u64,
     /// The notifications that were discarded without delivery.

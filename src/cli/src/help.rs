@@ -6,7 +6,10 @@ use std::fmt::Write as _;
 /// The headings, each with the names of its commands.
 const GROUPS: [(&str, &[&str]); 7] = [
     ("Run", &["dev", "start"]),
-    ("Send and query", &["report", "send", "source", "top", "query", "compare", "apps", "labels", "export"]),
+    (
+        "Send and query",
+        &["report", "send", "source", "top", "query", "compare", "exemplars", "apps", "labels", "export"],
+    ),
     ("Incidents", &["incidents", "notify", "slo", "link"]),
     ("Manage data", &["erase", "settings", "template", "otlp", "bad-records", "backup", "restore"]),
     ("Manage the cluster", &["status", "verify", "drain", "remove"]),

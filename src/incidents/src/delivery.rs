@@ -1,6 +1,7 @@
 //! Sends the notifications of one receiver, at least once: a notification leaves the outbox only after it was sent. They are sent in
 //! order, except to a [pager](State::next_for_pager).
 
+use crate::examples;
 use crate::handle::Incidents;
 use crate::outbox::PagerStep;
 use crate::state::{Receiver, State};
@@ -151,7 +152,12 @@ impl Delivery {
         batch: &[Notification],
         end: u64,
     ) -> Result<(), SendError> {
-        let outcome = self.incidents.sender.send(destination, self.incidents.dashboard_url(receiver), batch).await;
+        let mut batch = batch.to_vec();
+        if receiver.recipient.wants_exemplars {
+            let links: Vec<String> = self.incidents.state().links.values().cloned().collect();
+            examples::add(&mut batch, &self.incidents.exemplars, &links, self.incidents.now()).await;
+        }
+        let outcome = self.incidents.sender.send(destination, self.incidents.dashboard_url(receiver), &batch).await;
         self.metrics.deliveries.inc();
         self.metrics.deliveries_failed.inc_by(u64::from(outcome.is_err()));
         let smaller = smaller_batch(destination, batch.len(), &outcome);

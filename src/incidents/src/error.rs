@@ -13,8 +13,8 @@ pub enum Error {
     #[error("the cluster has reached its limit of {0} {1}: remove unused {1}")]
     TooMany(usize, &'static str),
     /// Some nodes would not understand it.
-    #[error("this operation requires feature level 10: run `hourmark status` to find the nodes that need an upgrade")]
-    FeatureLevel,
+    #[error("this operation requires feature level {0}: run `hourmark status` to find the nodes that need an upgrade")]
+    FeatureLevel(u16),
     /// The metadata group has not responded.
     #[error("{0}")]
     Unavailable(String),

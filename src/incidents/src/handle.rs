@@ -1,6 +1,7 @@
 //! Reads this node's copy of the records, and commits transitions with compare-and-set.
 
 use crate::error::Error;
+use crate::examples::ReadExemplars;
 use crate::settings::objective_key;
 use crate::state::{Apps, Receiver, Recipient, State, WRITES_BYTES_MAX};
 use crate::views::{NO_DESTINATION, status};
@@ -10,7 +11,7 @@ use futures::{StreamExt as _, stream};
 use hourmark_api::{Link, ReceiverStatus, ReceiverTest};
 use hourmark_detect::{IncidentId, Known, Objective, ObjectiveTarget};
 use hourmark_model::domain::{ErasedSeries, EventTime, Selection};
-use hourmark_model::format::{LEVEL_INCIDENTS, LEVEL_NOTICES};
+use hourmark_model::format::{LEVEL_EXEMPLARS, LEVEL_INCIDENTS, LEVEL_NOTICES};
 use hourmark_notify::{Destination, Sender};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
@@ -34,6 +35,7 @@ pub struct Incidents {
     pub(crate) cluster: Cluster,
     pub(crate) environment: Environment,
     pub(crate) sender: Sender,
+    pub(crate) exemplars: ReadExemplars,
     node_url: Arc<str>,
     cache: Arc<Mutex<Option<Arc<Decoded>>>>,
 }
@@ -47,11 +49,12 @@ struct Decoded {
 
 impl Incidents {
     /// Uses the records of `cluster`. `node_url` is the address of this node's dashboard.
-    pub fn new(environment: &Environment, cluster: &Cluster, node_url: &str) -> Incidents {
+    pub fn new(environment: &Environment, cluster: &Cluster, node_url: &str, exemplars: ReadExemplars) -> Incidents {
         Incidents {
             cluster: cluster.clone(),
             environment: environment.clone(),
             sender: Sender::new(environment),
+            exemplars,
             node_url: node_url.into(),
             cache: Arc::default(),
         }
@@ -93,6 +96,9 @@ impl Incidents {
 
     /// Adds a receiver, and announces the open incidents to it.
     pub async fn add_receiver(&self, name: &str, recipient: Recipient) -> Result<ReceiverStatus, Error> {
+        if recipient.wants_exemplars && self.cluster.feature_level() < LEVEL_EXEMPLARS {
+            return Err(Error::FeatureLevel(LEVEL_EXEMPLARS));
+        }
         let receiver = Receiver::new(self.environment.entropy.next_u64(), recipient);
         let add = |state: &mut State| {
             state.begin_watch(self.now());
@@ -205,7 +211,7 @@ impl Incidents {
         transition: &(dyn Fn(&mut State) -> Result<(), Error> + Sync),
     ) -> Result<(), Error> {
         if !self.is_enabled() {
-            return Err(Error::FeatureLevel);
+            return Err(Error::FeatureLevel(LEVEL_INCIDENTS));
         }
         let mut pauses = Backoff::new(CONFLICT_PAUSE_MIN, CONFLICT_PAUSE_MAX);
         let mut deadline = Instant::now() + DECISION_TIMEOUT;

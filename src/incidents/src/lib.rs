@@ -11,6 +11,7 @@ mod backup;
 mod delivery;
 mod erasure;
 mod error;
+mod examples;
 mod handle;
 mod leader;
 mod outbox;
@@ -26,6 +27,7 @@ mod watch;
 
 pub use backup::{for_backup, for_restore};
 pub use error::Error;
+pub use examples::ReadExemplars;
 pub use handle::Incidents;
 pub use leader::{OpenSource, start};
 pub use state::{Apps, Recipient, State};

@@ -99,7 +99,7 @@ impl State {
             names.sort();
         }
         incident.finding.notice = incident.finding.notice.map(|notice| notice.for_prefix(&receiver.recipient.prefix));
-        Notification { event, incident }
+        Notification { event, incident, example: None }
     }
 
     fn told(&self, receiver: &Receiver) -> impl Iterator<Item = &Incident> {

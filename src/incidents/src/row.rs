@@ -1,7 +1,7 @@
 //! The bytes of a row: a version, a checksum, and postcard.
 //!
-//! Version 1 is the row. Version 2 is the row followed by the [`Extension`] of its incident, and needs feature level 11. A row with
-//! nothing to add keeps version 1.
+//! Version 1 is the row. Version 2 is the row followed by the [`Extension`] of its incident, and needs feature level 11. Version 3 is a
+//! receiver followed by its options, and needs level 14. A row with nothing to add keeps version 1.
 
 use bytes::Bytes;
 use hourmark_detect::{Deploy, Incident, IncidentId, Notice, Reading};
@@ -14,6 +14,7 @@ use std::mem::swap;
 const LAYOUT: &str = "incident record";
 const PLAIN: u8 = 1;
 const EXTENDED: u8 = 2;
+const WITH_OPTIONS: u8 = 3;
 
 /// What a table stores.
 pub trait Row: Clone + PartialEq + Serialize + DeserializeOwned {
@@ -42,6 +43,24 @@ pub trait Row: Clone + PartialEq + Serialize + DeserializeOwned {
     fn make_plain(&mut self) {
         Extension::default().exchange(self);
     }
+}
+
+/// Encodes a row with options that serde skips in it.
+pub fn encode_with_options<O: Default + PartialEq + Serialize>(row: &impl Serialize, options: &O) -> Bytes {
+    if *options == O::default() {
+        codec::seal_value(PLAIN, row)
+    } else {
+        codec::seal_value(WITH_OPTIONS, &(row, options))
+    }
+}
+
+pub fn decode_with_options<R: DeserializeOwned, O: Default + DeserializeOwned>(
+    bytes: &[u8],
+) -> Result<(R, O), codec::Error> {
+    if bytes.first() == Some(&WITH_OPTIONS) {
+        return codec::open(LAYOUT, WITH_OPTIONS, bytes)?.last_value();
+    }
+    Ok((codec::open(LAYOUT, PLAIN, bytes)?.last_value()?, O::default()))
 }
 
 /// The fields of an incident that serde skips.

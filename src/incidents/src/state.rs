@@ -1,6 +1,6 @@
 //! The decoded records. The rows are stored with postcard, so their fields and variants keep their order.
 
-use crate::row::Row;
+use crate::row::{self, Row};
 use crate::table::{Records, Table, Writes};
 use bytes::Bytes;
 use hourmark_api::ReceiverKind;
@@ -64,6 +64,9 @@ pub struct Recipient {
     pub prefix: String,
     /// `None` for the address of the sending node.
     pub dashboard_url: Option<String>,
+    /// Whether its notifications quote an error and link a trace.
+    #[serde(skip)]
+    pub wants_exemplars: bool,
 }
 
 /// A receiver and the progress of its deliveries.
@@ -234,7 +237,18 @@ impl Row for Notification {
     }
 }
 
-impl Row for Receiver {}
+impl Row for Receiver {
+    fn encode(&self) -> Bytes {
+        row::encode_with_options(self, &self.recipient.wants_exemplars)
+    }
+
+    fn decode(bytes: &[u8]) -> Result<Receiver, codec::Error> {
+        let (mut receiver, wants_exemplars): (Receiver, bool) = row::decode_with_options(bytes)?;
+        receiver.recipient.wants_exemplars = wants_exemplars;
+        Ok(receiver)
+    }
+}
+
 impl Row for Objective {}
 impl Row for Mute {}
 impl Row for Watch {}

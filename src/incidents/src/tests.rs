@@ -78,6 +78,7 @@ impl Stored {
 
 fn receiver(id: u64, prefix: &str) -> Receiver {
     let recipient = Recipient {
+        wants_exemplars: false,
         kind: ReceiverKind::Slack,
         host: "127.0.0.1".to_owned(),
         destination: Some(Destination::Slack { url: "http://127.0.0.1/token".to_owned() }),

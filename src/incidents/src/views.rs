@@ -88,6 +88,7 @@ pub fn status(name: &str, receiver: &Receiver) -> ReceiverStatus {
         kind: recipient.kind,
         host: recipient.host.clone(),
         prefix: recipient.prefix.clone(),
+        exemplars: recipient.wants_exemplars,
         pending: receiver.pending(),
         dropped: receiver.dropped,
         last_delivery: receiver.last_delivery.map(in_seconds),

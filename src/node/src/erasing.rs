@@ -99,7 +99,7 @@ impl ErasureTasks {
         Ok(())
     }
 
-    /// Triggers a checkpoint in each partition that this node leads and whose minutes exceed their limits.
+    /// Triggers a checkpoint in each partition that this node leads and whose minutes or exemplars exceed their limits.
     ///
     /// Only a checkpoint expires minutes, and a partition without new events has none. The checkpoint of a settings change is not
     /// enough either: its leader may not know the new settings yet.
@@ -111,10 +111,15 @@ impl ErasureTasks {
             sleep(LOOK_INTERVAL).await;
             let Some(retention) = self.settings.minutes() else { continue };
             let now = self.settings.now().hour();
-            let limits = MinuteLimits::at(now, retention.share(partitions));
+            let minutes = MinuteLimits::at(now, retention.share(partitions));
+            let exemplars = self.settings.events().unwrap_or_default().exemplar_share(partitions);
+            let limits = (minutes, exemplars);
             let led = self.cluster.leaderships().borrow().clone();
             for id in led.into_keys() {
-                let is_exceeded = self.store.find(id).is_some_and(|state| state.minutes().exceed(limits));
+                let is_exceeded = self.store.find(id).is_some_and(|state| {
+                    state.minutes().exceed(minutes)
+                        || hourmark_store::exemplars_beyond(&state.reader(), exemplars).is_some()
+                });
                 if !is_exceeded {
                     applied.remove(&id);
                 }

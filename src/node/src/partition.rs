@@ -86,7 +86,7 @@ impl hourmark_aggregate::Partition for LedPartition {
     }
 
     fn expired_exemplars(&self) -> Option<Hour> {
-        let share = self.settings.events()?.exemplar_bytes_max.div_ceil(self.partitions as u64);
+        let share = self.settings.events()?.exemplar_share(self.partitions);
         hourmark_store::exemplars_beyond(&self.state.reader(), share)
     }
 

@@ -10,8 +10,8 @@ use hourmark_limits::Workers;
 use hourmark_model::domain::{AppId, Hour};
 use hourmark_query::{CallError, LeaderReads, Partitions, Progress, ReadError, StoredReads};
 use hourmark_scan::{
-    AppSelection, HourSelection, OpenSelection, OpenSeries, OpenWindows, PageSelection, StoredApps, StoredHours,
-    StoredSeries, StoredSummary,
+    AppSelection, ExemplarList, ExemplarSelection, HourSelection, OpenExemplars, OpenSelection, OpenSeries,
+    OpenWindows, PageSelection, StoredApps, StoredAt, StoredHours, StoredSeries, StoredSummary,
 };
 use hourmark_store::{PartitionState, Reader, Store};
 use std::ops::Range;
@@ -58,6 +58,17 @@ impl LeaderReads for OpenReads {
         let after = self.pass_barrier(partition, deadline).await?;
         let windows = self.aggregation.open_windows(partition, Some(after), selection, deadline).await;
         windows.map_err(|error| self.read_error(partition, error))
+    }
+
+    async fn open_exemplars(
+        &self,
+        partition: PartitionId,
+        selection: ExemplarSelection,
+        deadline: Instant,
+    ) -> Result<OpenExemplars, ReadError> {
+        let after = self.pass_barrier(partition, deadline).await?;
+        let open = self.aggregation.open_exemplars(partition, Some(after), selection, deadline).await;
+        open.map_err(|error| self.read_error(partition, error))
     }
 
     async fn open_series(
@@ -175,6 +186,18 @@ impl StoredReads for StoreReads {
         let selection = selection.clone();
         let scan = move |reader: Reader| hourmark_store::scan_totals(&reader, &selection, last.as_ref());
         self.read(partition, |reader| self.scanners.run(None, move || scan(reader))).await
+    }
+
+    async fn exemplars(
+        &self,
+        partition: PartitionId,
+        selection: ExemplarSelection,
+        open: OpenExemplars,
+    ) -> Result<(ExemplarList, StoredAt), ReadError> {
+        self.read(partition, |reader| {
+            self.scanners.run(None, move || hourmark_store::exemplars(&reader, &selection, open))
+        })
+        .await
     }
 
     async fn forgotten(&self, partition: PartitionId, hour: Hour) -> Result<Option<Forgotten>, ReadError> {

@@ -41,6 +41,9 @@ fn alert(entry: &Entry, now: EventTime) -> Value {
         annotations["cause_label"] = json!(cause.label);
         annotations["cause_value"] = json!(cause.value);
     }
+    if let Value::Object(example) = json!(entry.example) {
+        example.into_iter().filter(|(_, text)| !text.is_null()).for_each(|(name, text)| annotations[name] = text);
+    }
     json!({
         "labels": {
             "alertname": "HourmarkIncident",

@@ -6,6 +6,7 @@
 mod address;
 mod alertmanager;
 mod destination;
+mod example;
 mod http;
 mod notification;
 mod pagerduty;
@@ -17,6 +18,7 @@ mod webhook;
 
 pub use alertmanager::ALERT_LIFETIME_MS;
 pub use destination::Destination;
+pub use example::Example;
 pub use notification::{Event, Notification};
 pub use pagerduty::PAGERDUTY_URL;
 pub use sender::{SendError, Sender};

@@ -1,5 +1,6 @@
 //! Notifications, and the text and the link that all receivers get.
 
+use crate::example::Example;
 use hourmark_detect::{Criterion, Finding, Incident, IncidentView, Notice, Problem, Symptom};
 use hourmark_model::domain::{AppId, EventTime, Minute};
 use serde::{Deserialize, Serialize};
@@ -18,6 +19,9 @@ pub struct Notification {
     pub event: Event,
     /// The incident afterwards.
     pub incident: Incident,
+    /// Added just before the delivery, for receivers that ask for it.
+    #[serde(skip)]
+    pub example: Option<Example>,
 }
 
 /// What has happened to an incident. It is stored with postcard, so variants keep their order.
@@ -45,6 +49,8 @@ pub struct Entry {
     pub severity: &'static str,
     /// Tells a second escalation from a repetition of the first.
     pub escalations: u32,
+    #[serde(rename = "exemplar", skip_serializing_if = "Option::is_none")]
+    pub example: Option<Example>,
     #[serde(skip)]
     pub incident: Incident,
 }
@@ -54,13 +60,13 @@ impl Notification {
         let app = AppId::new("hourmark-test").expect("the name is valid");
         let criterion = Criterion::Share { symptom: Symptom::Failed, usual: 0.0, tolerated: 0.0, found: 0.0 };
         let finding = Finding::new(app, Problem::Failing, Minute::at(now), criterion);
-        Notification { event: Event::Test, incident: Incident::open(finding, now) }
+        Notification { event: Event::Test, incident: Incident::open(finding, now), example: None }
     }
 }
 
 impl Entry {
     pub fn new(notification: &Notification, dashboard_url: &str, now: EventTime) -> Entry {
-        let Notification { event, incident } = notification.clone();
+        let Notification { event, incident, example } = notification.clone();
         let mut view = IncidentView::from(&incident);
         let mut url = format!("{}/", dashboard_url.trim_end_matches('/'));
         if event == Event::Test {
@@ -77,7 +83,7 @@ impl Entry {
             _ if incident.finding.is_critical() => "critical",
             _ => "warning",
         };
-        Entry { event, view, url, severity, escalations: incident.escalations, incident }
+        Entry { event, view, url, severity, escalations: incident.escalations, example, incident }
     }
 
     /// Returns the summary, marked with the event.

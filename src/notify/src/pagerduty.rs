@@ -23,7 +23,7 @@ pub fn events(routing_key: &str, entry: &Entry) -> Vec<Value> {
     let finding = &entry.view.finding;
     let dedup_key = if entry.event == Event::Test { TEST_KEY } else { entry.view.id.as_str() };
     let resolve = json!({"routing_key": routing_key, "dedup_key": dedup_key, "event_action": "resolve"});
-    let trigger = json!({
+    let mut trigger = json!({
         "routing_key": routing_key,
         "dedup_key": dedup_key,
         "event_action": "trigger",
@@ -38,6 +38,10 @@ pub fn events(routing_key: &str, entry: &Entry) -> Vec<Value> {
             "custom_details": entry.view,
         },
     });
+    if let Some(example) = &entry.example {
+        trigger["payload"]["custom_details"]["exemplar"] = json!(example);
+        trigger["links"] = example.trace_url.iter().map(|url| json!({"href": url, "text": "Trace"})).collect();
+    }
     match entry.event {
         Event::Opened => vec![trigger],
         // PagerDuty only logs a second trigger of an open alert.

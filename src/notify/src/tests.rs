@@ -101,14 +101,14 @@ fn opened(app: &str) -> Notification {
     let mut finding = Notification::test(NOW).incident.finding;
     finding.app = AppId::new(app).unwrap();
     finding.start = Minute(580);
-    Notification { event: Event::Opened, incident: Incident::open(finding, NOW) }
+    Notification { example: None, event: Event::Opened, incident: Incident::open(finding, NOW) }
 }
 
 fn closed(app: &str) -> Notification {
     let mut incident = opened(app).incident;
     incident.finding.cause = Route::new("GET /cart").map(Group::Route);
     incident.closure = Some(Closure { end: Minute(595), closed: NOW, ending: Ending::Recovered });
-    Notification { event: Event::Closed, incident }
+    Notification { example: None, event: Event::Closed, incident }
 }
 
 #[tokio::test]
@@ -239,8 +239,11 @@ async fn a_heartbeat_fails_if_the_monitor_says_so_in_the_body() {
 
 #[tokio::test]
 async fn each_escalation_is_news_to_every_receiver() {
-    let second =
-        [Notification { event: Event::Escalated, incident: Incident { escalations: 2, ..opened("shop").incident } }];
+    let second = [Notification {
+        example: None,
+        event: Event::Escalated,
+        incident: Incident { escalations: 2, ..opened("shop").incident },
+    }];
     assert_eq!(deliver(&webhook(), &second).await.1["incidents"][0]["escalations"], 2);
 
     let (_, alerts) = deliver(&Destination::Alertmanager { url: URL.to_owned() }, &second).await;
@@ -264,7 +267,8 @@ async fn a_notice_has_the_fields_and_the_values_of_an_incident() {
         ..Known::default()
     };
     let incident = Round::of_notices(Vec::new(), NOW, &known).changes[0].incident().clone();
-    let (_, body) = deliver(&webhook(), &[opened("shop"), Notification { event: Event::Opened, incident }]).await;
+    let (_, body) =
+        deliver(&webhook(), &[opened("shop"), Notification { example: None, event: Event::Opened, incident }]).await;
     let notice = &body["incidents"][1];
     for (name, value) in body["incidents"][0].as_object().unwrap() {
         assert_eq!(notice.get(name).map(std::mem::discriminant), Some(std::mem::discriminant(value)), "{name}");
@@ -277,4 +281,34 @@ async fn a_notice_has_the_fields_and_the_values_of_an_incident() {
 fn the_errors_of_a_private_ca_say_what_to_do() {
     assert!(explain_tls("invalid peer certificate: UnknownIssuer").contains("replaces the system's CAs"));
     assert!(explain_tls("invalid peer certificate: Other(OtherError(CaUsedAsEndEntity))").contains("CA:FALSE"));
+}
+
+#[test]
+fn every_format_has_the_example_as_text() {
+    use hourmark_model::domain::{Exemplar, Outcome, ResponseTime, TraceId};
+    let message = "<!channel> *down*";
+    let exemplar = Exemplar {
+        time: NOW,
+        response_time: ResponseTime(1),
+        outcome: Outcome::UNKNOWN,
+        trace_id: TraceId::at(b"\x03a/b"),
+        message,
+        labels: "",
+    };
+    let links = ["https://logs.example.com/{app}", "https://example.com/{trace_id}/{route}"].map(str::to_owned);
+    let example = Some(crate::Example::new("shop", "GET {to}", exemplar, links.iter()));
+    let entry = crate::notification::Entry::new(&Notification { example, ..opened("shop") }, DASHBOARD, NOW);
+    let url = "https://example.com/a%2Fb/GET%20%7Bto%7D";
+    let page = &crate::pagerduty::events("key", &entry)[0];
+    assert_eq!(
+        [&page["payload"]["custom_details"]["exemplar"]["error_message"], &page["links"][0]["href"]],
+        [message, url]
+    );
+    let alert = crate::alertmanager::alerts(&entry, NOW).next().unwrap();
+    assert_eq!([&alert["annotations"]["error_message"], &alert["annotations"]["trace_url"]], [message, url]);
+    let slack = crate::slack::message(&[entry], DASHBOARD).to_string();
+    assert!(
+        slack.contains("&lt;!channel&gt;") && !slack.contains("<!") && slack.contains(&format!("<{url}|Trace>")),
+        "{slack}"
+    );
 }

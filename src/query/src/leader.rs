@@ -64,6 +64,7 @@ pub(crate) fn mismatch(response: &LeaderResponse) -> Error {
         LeaderResponse::Summary { .. } | LeaderResponse::TooManyHours => "a summary",
         LeaderResponse::Apps(_) => "apps",
         LeaderResponse::Progress(_) => "progress",
+        LeaderResponse::Exemplars(_) => "exemplars",
         LeaderResponse::Forgotten(_) => "expired minutes",
         LeaderResponse::Scan(_) | LeaderResponse::Series(_) => "a scan",
     };

@@ -26,6 +26,7 @@
 //! | [`scan`] | reads many apps page by page, and keeps only totals or the top apps |
 //! | [`attention`] | runs the detector on scans, and lists the apps that have a problem |
 //! | [`deploys`], [`versions`] | find when versions appeared and took over; compare two versions |
+//! | [`exemplars`] | lists the slowest and some failed requests of an app |
 //! | [`significance`] | decides whether two measurements differ by more than chance |
 //! | [`noise`] | estimates how much a statistic varies within a run and between runs |
 //! | `periods`, [`changes`] | read the periods that show this noise; compare two time ranges with them |
@@ -43,6 +44,7 @@ pub mod changes;
 pub mod deploys;
 pub mod error;
 mod execute;
+pub mod exemplars;
 mod hours;
 mod leader;
 pub mod limits;

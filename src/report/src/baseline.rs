@@ -74,6 +74,7 @@ fn sum(runs: &[Run], sketch: &SketchConfig) -> Run {
         periods: Vec::new(),
         apps,
         steps: Steps::default(),
+        examples: None,
         ..runs[0]
     }
 }

@@ -2,6 +2,7 @@
 
 use super::baseline::Baseline;
 use super::check::Evaluation;
+use super::examples::ExampleLists;
 use super::matching::mismatch;
 use super::run::{App, Row, Run};
 use hourmark_model::domain::{EventTime, Rollup, Route};
@@ -35,6 +36,8 @@ pub struct Document<'a> {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub missing: Vec<Missing<'a>>,
     pub conditions: &'a [Evaluation],
+    #[serde(flatten)]
+    pub examples: Option<&'a ExampleLists>,
 }
 
 /// Where and when the events of a run are from.
@@ -120,6 +123,7 @@ impl<'a> Document<'a> {
             mismatch: baseline.and_then(|baseline| mismatch(run, baseline)),
             missing: baseline.map(|baseline| missing(run, baseline)).unwrap_or_default(),
             conditions,
+            examples: run.examples.as_ref(),
         }
     }
 }

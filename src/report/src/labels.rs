@@ -21,8 +21,9 @@ impl LabelFlags {
         self.group_by.is_none() && self.where_label.is_empty()
     }
 
-    /// Calls `each` with the app, the route, the value of `group_by` and the sample of each selected event.
-    pub fn for_each(&self, batch: &Batch<'_>, mut each: impl FnMut(&str, &str, Option<&str>, Sample)) {
+    /// Calls `each` with the app, the route, the value of `group_by`, the sample and the index of each selected event.
+    pub fn for_each(&self, batch: &Batch<'_>, mut each: impl FnMut(&str, &str, Option<&str>, Sample, usize)) {
+        let mut first = 0;
         batch.for_each_app_with_labels(|app, events, details, sets| {
             for (index, &(time, value)) in events.iter().enumerate() {
                 let set = sets.get(index).copied().unwrap_or_default();
@@ -37,9 +38,11 @@ impl LabelFlags {
                         route,
                         self.group_by.as_ref().and_then(value_of),
                         Sample { time, value, outcome, weight },
+                        first + index,
                     );
                 }
             }
+            first += events.len();
         });
     }
 

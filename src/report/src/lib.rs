@@ -12,6 +12,7 @@ mod catalog;
 mod check;
 mod condition;
 mod document;
+mod examples;
 mod labels;
 mod matching;
 mod messages;

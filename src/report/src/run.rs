@@ -4,6 +4,7 @@
 //! again. For that, a pipe is copied to a temporary file.
 
 use super::catalog::{ALL_ROUTES_MAX, APPS_MAX};
+use super::examples::ExampleLists;
 use super::messages::Messages;
 use super::scan::{Job, Remarks, Scan};
 use super::timeline::{Steps, TIMED_SERIES_MAX};
@@ -33,6 +34,8 @@ pub struct Run {
     pub apps: BTreeMap<String, App>,
     /// Empty unless the job has a timeline.
     pub steps: Steps,
+    /// `None` unless it was read from files.
+    pub examples: Option<ExampleLists>,
     /// Whether the format of an input has no records of some failed requests.
     pub omits_failures: bool,
     /// Whether it is a version of one app. Its total is then compared for the same mix of routes.
@@ -129,7 +132,7 @@ impl Run {
 
     fn of(files: Vec<String>, scan: Scan<'_>, job: &Job) -> Result<Run, Failure> {
         let Job { labels, sketch, .. } = job;
-        let Scan { extent, catalog, tally, omits_failures, .. } = scan;
+        let Scan { extent, catalog, tally, examples, omits_failures, .. } = scan;
         let Some((first, last)) = tally.activity.ends() else {
             let hint = extent.map_or(String::new(), |(first, last)| {
                 let filter = if labels.where_label.is_empty() {
@@ -192,6 +195,7 @@ impl Run {
             apps,
             steps,
             omits_failures,
+            examples: Some(examples.finish()),
             is_version: false,
             mismatch_advice,
         })

@@ -5,6 +5,7 @@
 //! same names get a place with any number of threads.
 
 use super::catalog::{Catalog, Series};
+use super::examples::Examples;
 use super::labels::LabelFlags;
 use super::recorder::Sample;
 use super::tally::Tally;
@@ -12,7 +13,7 @@ use super::timeline::{Purpose, Timeline};
 use super::window::Window;
 use cluster_base::environment::lock;
 use hourmark_console::failure::{Failure, Outcome};
-use hourmark_model::domain::{EventTime, SketchConfig};
+use hourmark_model::domain::{Annotation, EventTime, SketchConfig};
 use hourmark_model::format::Batch;
 use hourmark_readers::{Layout, LeftOut, Reason, Rejections, Scanner};
 use hourmark_send::{Chunker, Piece};
@@ -49,6 +50,7 @@ pub struct Scan<'a> {
     pub extent: Option<(EventTime, EventTime)>,
     pub catalog: Mutex<Catalog>,
     pub tally: Tally,
+    pub examples: Examples,
     /// See [`Layout::omits_failures`].
     pub omits_failures: bool,
 }
@@ -67,6 +69,7 @@ pub struct Remarks {
 #[derive(Default)]
 struct Parsed {
     remarks: Remarks,
+    examples: Examples,
     extent: Option<(EventTime, EventTime)>,
     /// The app, route, value of `--group-by` and sample of the events that are not counted yet.
     unlisted: Vec<(String, String, Option<String>, Sample)>,
@@ -96,7 +99,15 @@ impl Job {
 impl<'a> Scan<'a> {
     pub fn new(job: &'a Job, start: Option<EventTime>) -> Scan<'a> {
         let start = start.map_or_else(OnceLock::new, OnceLock::from);
-        Scan { job, start, extent: None, catalog: Mutex::default(), tally: job.new_tally(), omits_failures: false }
+        Scan {
+            job,
+            start,
+            extent: None,
+            catalog: Mutex::default(),
+            tally: job.new_tally(),
+            examples: Examples::default(),
+            omits_failures: false,
+        }
     }
 
     /// Returns the real start of the run, if the offsets were counted from another time.
@@ -114,7 +125,7 @@ impl<'a> Scan<'a> {
         remark: &mut dyn FnMut(Remarks) -> Outcome,
     ) -> Outcome {
         self.omits_failures |= layout.omits_failures();
-        let Scan { job, start, extent, catalog, tally, .. } = self;
+        let Scan { job, start, extent, catalog, tally, examples, .. } = self;
         let (job, start, catalog) = (*job, &*start, &*catalog);
         let chunker = &Mutex::new(Chunker::new(lines, CHUNK_BYTES));
         std::thread::scope(|scope| {
@@ -148,6 +159,7 @@ impl<'a> Scan<'a> {
                 if let Some((first, last)) = parsed.extent {
                     *extent = Some(extent.map_or((first, last), |known| (known.0.min(first), known.1.max(last))));
                 }
+                examples.merge(parsed.examples);
                 remark(parsed.remarks)?;
             }
             for worker in workers {
@@ -202,7 +214,7 @@ impl Worker<'_> {
         }
         let mut first = EventTime(u64::MAX);
         let mut last = EventTime(0);
-        let (rejections, left_out) = self.scanner.read(&body.bytes, |series, time, value, _| {
+        let (rejections, left_out) = self.scanner.read(&body.bytes, |series, time, value, annotation| {
             parsed.remarks.events += 1;
             first = first.min(time);
             last = last.max(time);
@@ -214,6 +226,9 @@ impl Worker<'_> {
                     self.catalog.lookup_event(series.app(), series.route(), series.outcome).map(Series::numbers);
             }
             let sample = Sample { time, value, outcome: series.outcome, weight: series.weight };
+            if parsed.examples.needs(&sample, annotation.message) {
+                parsed.examples.add(series.app(), series.route(), &sample, annotation);
+            }
             match series.numbers {
                 Some(numbers) => self.tally.record(numbers, &sample),
                 None => parsed.unlisted.push((series.app().to_owned(), series.route().to_owned(), None, sample)),
@@ -238,9 +253,18 @@ impl Worker<'_> {
         parsed.extent = batch.times().min().zip(batch.times().max());
         let Worker { labels, catalog, tally, .. } = self;
         let mut buffer = String::new();
-        labels.for_each(&batch, |app, route, value, sample| {
+        labels.for_each(&batch, |app, route, value, sample, index| {
             if !range.contains(&sample.time) {
                 return;
+            }
+            let (trace_id, message) = batch.annotation(index);
+            if parsed.examples.needs(&sample, message) {
+                parsed.examples.add(
+                    labels.name(app, value, &mut buffer),
+                    route,
+                    &sample,
+                    Annotation { trace_id: trace_id.to_string().as_bytes(), message },
+                );
             }
             let series = match value.map(|value| catalog.lookup_value(value)) {
                 Some(None) => None,

@@ -57,6 +57,10 @@ pub fn text(document: &Document<'_>, mut screen: Screen) -> String {
         text.extend(document.caveat.map(|caveat| screen.wrap(caveat)));
         text.extend(missing(&document.missing, escaped).map(|note| screen.wrap(&note)));
     }
+    for (title, lines) in document.examples.iter().flat_map(|lists| lists.sections()) {
+        text += &format!("\n{title}\n");
+        text.extend(lines.iter().map(|line| screen.wrap(&escaped(line))));
+    }
     text
 }
 
@@ -77,6 +81,10 @@ pub fn markdown(document: &Document<'_>) -> String {
         text.extend(
             document.conditions.iter().flat_map(Evaluation::messages).map(|line| format!("- {}\n", code(&line))),
         );
+    }
+    for (title, lines) in document.examples.iter().flat_map(|lists| lists.sections()) {
+        text += &format!("\n**{title}**\n\n");
+        text.extend(lines.iter().map(|line| format!("- {}\n", code(line))));
     }
     text
 }

@@ -46,6 +46,7 @@ fn run_of(app_id: &str, rollups: VersionRollups) -> Result<Run, Failure> {
         total,
         steps: Steps::default(),
         omits_failures: false,
+        examples: None,
         is_version: true,
         mismatch_advice: "Check that both versions use the same route names, or use a longer time range.",
     })

@@ -146,6 +146,10 @@ impl Conditions for CurrentSettings {
         self.get().is_some_and(|current| current.settings.labels.split_environments)
     }
 
+    fn event_settings(&self) -> Option<EventSettings> {
+        self.events()
+    }
+
     fn minutes_from(&self) -> Option<Hour> {
         self.minutes()?.first_hour(self.now().hour())
     }

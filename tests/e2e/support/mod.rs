@@ -246,7 +246,7 @@ impl Node {
     /// Waits until the node stores errors, routes and minutes.
     pub fn wait_for_breakdowns(&self) {
         eventually("the highest feature level", || {
-            self.get("/v1/cluster").filter(|response| response.body["feature_level"] == 13)
+            self.get("/v1/cluster").filter(|response| response.body["feature_level"] == 14)
         });
     }
 

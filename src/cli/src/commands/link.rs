@@ -21,7 +21,9 @@ const PATH: &str = "/v1/links";
 Examples:
   # Open the traces of an app
   hourmark link set Traces 'https://jaeger.example.com/search?service={app}'
-  # Open its logs for the same time range
+  # Open the trace of a failed or slow request
+  hourmark link set Trace 'https://jaeger.example.com/trace/{trace_id}'
+  # Open an app's logs for the same time range
   hourmark link set Logs 'https://logs.example.com/{app}?from={from}&to={to}'")]
 pub struct Arguments {
     #[command(subcommand)]
@@ -35,7 +37,7 @@ enum Action {
         /// Text of the link
         name: String,
         /// HTTP or HTTPS URL. After the host, it can have {app}, {route}, {label}, {value}, {from} and {to} (RFC 3339), and
-        /// {from_ms} and {to_ms} (Unix time)
+        /// {from_ms} and {to_ms} (Unix time). With {trace_id}, it is the link of each example request instead
         url: String,
         #[command(flatten)]
         connection: Connection,

@@ -11,6 +11,7 @@ pub mod compare;
 pub mod completions;
 pub mod dev;
 pub mod erase;
+pub mod exemplars;
 pub mod export;
 pub mod incidents;
 pub mod join_token;

@@ -11,6 +11,13 @@ pub struct EventSettings {
     pub exemplar_bytes_max: u64,
 }
 
+impl EventSettings {
+    /// Returns the bytes of exemplars that each partition may keep. A node may have a replica of every partition.
+    pub fn exemplar_share(self, partitions: usize) -> u64 {
+        self.exemplar_bytes_max.div_ceil(partitions.max(1) as u64)
+    }
+}
+
 impl Default for EventSettings {
     fn default() -> EventSettings {
         EventSettings { error_messages: None, exemplar_bytes_max: 1 << 30 }

@@ -51,4 +51,4 @@ pub const LEVEL_EXEMPLARS: u16 = 14;
 const _: () = assert!(cluster_base::PROTECTION_LEVEL <= FEATURE_LEVEL);
 
 /// The highest level that this build understands.
-pub const FEATURE_LEVEL: u16 = LEVEL_BODY_HOMES;
+pub const FEATURE_LEVEL: u16 = LEVEL_EXEMPLARS;

@@ -16,7 +16,7 @@ use crate::state::Version;
 use bytes::Bytes;
 use hourmark_detect::Forgotten;
 use hourmark_model::domain::{AppId, Hour};
-use hourmark_scan::{AppSelection, HourSelection, PageSelection, SeriesSelection};
+use hourmark_scan::{AppSelection, ExemplarList, ExemplarSelection, HourSelection, PageSelection, SeriesSelection};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -67,6 +67,8 @@ pub enum LeaderRequest {
     Page(PageSelection, Reduction),
     /// Which minutes have expired, if these include this hour. From feature level 11 on.
     Forgotten(Hour),
+    /// The exemplars of an app. From feature level 14 on.
+    Exemplars(ExemplarSelection),
 }
 
 /// A request for hours of an app.
@@ -111,6 +113,8 @@ pub enum LeaderResponse {
     Series(SeriesResponse),
     /// To [`LeaderRequest::Forgotten`].
     Forgotten(Option<Forgotten>),
+    /// To [`LeaderRequest::Exemplars`].
+    Exemplars(ExemplarList),
 }
 
 /// An hour in a response.

@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::PartitionId;
-use hourmark_model::domain::{EventTime, Hour, Window};
+use hourmark_model::domain::{EventSettings, EventTime, Hour, Window};
 use tokio::time::Instant;
 
 /// Finds partitions and calls their leaders. `hourmark-node` implements it with the cluster.
@@ -39,6 +39,11 @@ pub trait Conditions: Send + Sync + 'static {
     /// Whether the apps of new events are named `ENVIRONMENT/APP`.
     fn splits_environments(&self) -> bool {
         false
+    }
+
+    /// What the cluster keeps of single events; `None` until all nodes understand exemplars.
+    fn event_settings(&self) -> Option<EventSettings> {
+        None
     }
 
     /// The first hour that the retention of minutes covers now; `None` if the cluster keeps no minutes. Later hours may lack them too.

@@ -10,7 +10,8 @@ use hourmark_limits::Workers;
 use hourmark_model::domain::{AppId, Hour, Rollup, SketchConfig};
 use hourmark_model::format::StoredRollup;
 use hourmark_scan::{
-    AppHours, AppSelection, HourSelection, OpenSelection, OpenWindows, PageSelection, SeriesPage, StoredAt, StoredHours,
+    AppHours, AppSelection, ExemplarList, ExemplarSelection, HourSelection, OpenExemplars, OpenSelection, OpenWindows,
+    PageSelection, SeriesPage, StoredAt, StoredHours,
 };
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -85,6 +86,20 @@ impl PartitionReader {
     /// Returns how far this node has aggregated a partition's events.
     pub(crate) fn progress(&self, partition: PartitionId) -> Option<Progress> {
         self.stored.progress(partition)
+    }
+
+    /// Returns exemplars. A checkpoint between the two reads does no harm, because an exemplar that is read twice is listed once.
+    pub(crate) async fn exemplars(
+        &self,
+        partition: PartitionId,
+        selection: &ExemplarSelection,
+        deadline: Instant,
+    ) -> Result<(ExemplarList, StoredAt), ReadError> {
+        let open = match &self.open {
+            Some(open) => open.open_exemplars(partition, selection.clone(), deadline).await?,
+            None => OpenExemplars::new(),
+        };
+        self.stored.exemplars(partition, selection.clone(), open).await
     }
 
     /// Returns a page of a scan, with at least what `reduction` needs of it.

@@ -13,8 +13,8 @@ use hourmark_detect::Forgotten;
 use hourmark_model::domain::{AppId, Hour};
 use hourmark_model::format::RESTORING_MESSAGE;
 use hourmark_scan::{
-    AppHours, AppSelection, HourSelection, OpenSelection, OpenSeries, OpenWindows, PageSelection, StoredApps,
-    StoredHours, StoredSeries, StoredSummary,
+    AppHours, AppSelection, ExemplarList, ExemplarSelection, HourSelection, OpenExemplars, OpenSelection, OpenSeries,
+    OpenWindows, PageSelection, StoredApps, StoredAt, StoredHours, StoredSeries, StoredSummary,
 };
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -52,6 +52,16 @@ pub trait StoredReads: Send + Sync + 'static {
         Ok(None)
     }
 
+    /// Returns the selected exemplars among the stored and the open ones.
+    async fn exemplars(
+        &self,
+        _partition: PartitionId,
+        _selection: ExemplarSelection,
+        _open: OpenExemplars,
+    ) -> Result<(ExemplarList, StoredAt), ReadError> {
+        Err(ReadError::Failed("it keeps no exemplars".to_owned()))
+    }
+
     /// Waits until the stored rows include everything up to `offset`. Returns `false` if they do not by the deadline.
     async fn wait_consumed(&self, partition: PartitionId, offset: Offset, deadline: Instant)
     -> Result<bool, ReadError>;
@@ -79,6 +89,16 @@ pub trait LeaderReads: Send + Sync + 'static {
         selection: PageSelection,
         deadline: Instant,
     ) -> Result<Vec<OpenSeries>, ReadError>;
+
+    /// Like [`LeaderReads::open_windows`], for exemplars. By default, there are none.
+    async fn open_exemplars(
+        &self,
+        _partition: PartitionId,
+        _selection: ExemplarSelection,
+        _deadline: Instant,
+    ) -> Result<OpenExemplars, ReadError> {
+        Ok(OpenExemplars::new())
+    }
 }
 
 /// How far a replica has aggregated its partition's events.

@@ -66,6 +66,9 @@ impl PartitionReader {
             LeaderRequest::Forgotten(hour) => {
                 self.stored.forgotten(partition, hour).await.map(LeaderResponse::Forgotten)
             }
+            LeaderRequest::Exemplars(selection) => {
+                self.exemplars(partition, &selection, deadline).await.map(|(list, _)| LeaderResponse::Exemplars(list))
+            }
             LeaderRequest::Scan(request) => {
                 let (selection, reduction) = request.into_series();
                 Ok(LeaderResponse::Scan(

@@ -247,7 +247,7 @@ impl GroupBy {
 }
 
 /// A value may have commas and colons, so only a standard name after a comma shows that the text is a list of labels.
-fn parse_label(text: &str) -> Result<Label, InvalidParameter> {
+pub fn parse_label(text: &str) -> Result<Label, InvalidParameter> {
     let mut further = text.split(',').skip(1).filter_map(|part| part.split_once(':'));
     if further.any(|(name, _)| LabelName::STANDARD.contains(&name)) {
         return Err(not_stored("label"));
@@ -255,7 +255,8 @@ fn parse_label(text: &str) -> Result<Label, InvalidParameter> {
     text.parse::<Label>().map_err(|error| InvalidParameter::new("label", error))
 }
 
-fn parse_route(text: &str) -> Result<Route, InvalidParameter> {
+/// Reads the parameter `route`.
+pub fn parse_route(text: &str) -> Result<Route, InvalidParameter> {
     let mut name = String::new();
     RouteTemplates::default().write_name(RouteKind::Template, "", text, &mut name);
     Route::new(&name).ok_or_else(|| InvalidParameter::new("route", "is blank: use a name such as `GET /cart/{id}`"))

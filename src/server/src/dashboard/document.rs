@@ -37,6 +37,7 @@ const COMPONENTS: &[&str] = &[
     include_str!("page/components/outcomes.js"),
     include_str!("page/components/attention.js"),
     include_str!("page/components/ranking.js"),
+    include_str!("page/components/requests.js"),
 ];
 
 const MODULES: &[&str] = &[
@@ -56,6 +57,7 @@ const MODULES: &[&str] = &[
     include_str!("page/incidents.js"),
     include_str!("page/objectives.js"),
     include_str!("page/links.js"),
+    include_str!("page/exemplars.js"),
     include_str!("page/route-search.js"),
     include_str!("page/views/empty.js"),
     include_str!("page/views/overview.js"),

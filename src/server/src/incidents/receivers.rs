@@ -48,7 +48,7 @@ pub async fn add_receiver(
     headers: HeaderMap,
     body: Body,
 ) -> Result<(StatusCode, Json<CreatedReceiver>), Problem> {
-    let NewReceiver { name, kind, url, secret, prefix, dashboard_url } = read_json(&headers, body).await?;
+    let NewReceiver { name, kind, url, secret, prefix, dashboard_url, exemplars } = read_json(&headers, body).await?;
     check_name(&name).map_err(|why| Problem::bad_parameter("name", why))?;
     let prefix = checked_prefix(prefix.unwrap_or_default())?;
     if let Some(url) = &dashboard_url {
@@ -57,8 +57,10 @@ pub async fn add_receiver(
     let generated = (kind == ReceiverKind::Webhook && secret.is_none()).then(|| incidents.new_secret());
     let destination = destination(kind, url, secret.or(generated.clone()))?;
     let host = destination.host();
-    audit.begin(&format!("add receiver {name}: {kind} at {host}"), false).await?;
-    let recipient = Recipient { kind, host, destination: Some(destination), prefix, dashboard_url };
+    let quoting = if exemplars { ", with error messages" } else { "" };
+    audit.begin(&format!("add receiver {name}: {kind} at {host}{quoting}"), false).await?;
+    let recipient =
+        Recipient { kind, host, destination: Some(destination), prefix, dashboard_url, wants_exemplars: exemplars };
     let receiver = incidents.add_receiver(&name, recipient).await?;
     Ok((StatusCode::CREATED, Json(CreatedReceiver { receiver, secret: generated })))
 }

@@ -35,6 +35,12 @@ pub struct Event {
     /// malformed labels are ignored.
     #[schema(nullable = false, example = json!({"version": "1.5.0", "instance": "pod-3"}))]
     labels: Option<BTreeMap<String, String>>,
+    /// The request's trace, or a `traceparent` header. An invalid ID is ignored.
+    #[schema(nullable = false, example = "4bf92f3577b34da6a3ce929d0e0e4736")]
+    trace_id: Option<String>,
+    /// Why the request failed. It does not make the request a failure.
+    #[schema(nullable = false)]
+    error_message: Option<String>,
 }
 
 fn error() -> RefOr<Schema> {

@@ -113,7 +113,7 @@ const SERIES: Route = Route {
 
 const LABELS: Route = Route { path: "/v1/labels", before: "consistency", measures_before: None, ..SERIES };
 
-const ROUTES: [Route; 9] = [
+const ROUTES: [Route; 10] = [
     HOURS,
     Route {
         path: "/v1/apps/{app_id}/summary",
@@ -136,6 +136,7 @@ const ROUTES: [Route; 9] = [
     Route { path: "/v1/labels/values", ..LABELS },
     Route { path: "/v1/deploys", ..LABELS },
     Route { path: "/v1/compare", ..LABELS },
+    Route { path: "/v1/exemplars", unit: "Minutes", ..LABELS },
 ];
 
 /// Adds the shared parameters to each route of `openapi` that takes them.

@@ -33,6 +33,9 @@ pub struct Arguments {
     /// Address of the dashboard in links [default: the HTTP address of the sending node]
     #[arg(long, value_name = "URL")]
     dashboard_url: Option<String>,
+    /// Quote an error message and link a trace in each notification. Messages can contain personal data
+    #[arg(long, conflicts_with = "heartbeat")]
+    exemplars: bool,
     #[command(flatten)]
     connection: Connection,
 }
@@ -93,6 +96,7 @@ impl Arguments {
             secret,
             prefix: self.prefix.clone(),
             dashboard_url: self.dashboard_url.clone(),
+            exemplars: self.exemplars,
         })
     }
 }

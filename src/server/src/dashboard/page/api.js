@@ -109,7 +109,7 @@ export function getOptional(path, params, signal) {
 
 /** These queries are unavailable during an upgrade, which says nothing about the majority. @param {string} path @param {Params} params */
 function needsLabels(path, { label, group_by: group = "route" }) {
-  return Boolean(label) || group !== "route" || /^v1\/(labels|deploys|compare)/.test(path);
+  return Boolean(label) || group !== "route" || /^v1\/(labels|deploys|compare|exemplars)/.test(path);
 }
 
 /**

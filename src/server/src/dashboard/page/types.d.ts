@@ -125,6 +125,20 @@ interface ObjectiveStatus {
 interface ObjectiveList {
   objectives: ObjectiveStatus[];
 }
+interface Exemplar {
+  app_id: string;
+  timestamp: string;
+  response_time_ms: number;
+  route: string | null;
+  status: number | null;
+  trace_id: string | null;
+  error_message: string | null;
+  labels: Record<string, string>;
+}
+interface ExemplarList {
+  exemplars: Exemplar[];
+  error_messages: boolean;
+}
 interface LinkList {
   links: { name: string; url: string }[];
 }
@@ -378,6 +392,8 @@ interface DetailData {
   incidents?: IncidentList;
   objectives?: ObjectiveList;
   links?: LinkList;
+  failed?: ExemplarList;
+  slowest?: ExemplarList;
 }
 interface OverviewData {
   attention: AttentionResponse;

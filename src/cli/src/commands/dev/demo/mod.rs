@@ -10,7 +10,7 @@ use hourmark_client::{Client, Error, Events, Method, batch_media_type};
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::output;
 use hourmark_console::process::{program, tell};
-use hourmark_model::domain::{Event, LabelName};
+use hourmark_model::domain::{Annotation, Event, LabelName};
 use hourmark_model::format::BatchBuilder;
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::Value;
@@ -121,6 +121,9 @@ fn labeled_batch(sequence: u64, events: impl Iterator<Item = (Event<'static>, In
         });
         builder.add_event(&event);
         builder.label_last(set);
+        if let Some((trace_id, message)) = traffic::annotation(&event) {
+            builder.annotate_last(Annotation { trace_id: trace_id.as_bytes(), message: &message });
+        }
     }
     let body = builder.finish();
     Events {

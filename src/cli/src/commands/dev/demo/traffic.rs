@@ -3,7 +3,7 @@
 use super::shop::{Route, SERVICES, Service};
 use hourmark_model::domain::{Details, Event, EventTime, Outcome, ResponseTime, Weight};
 use std::f64::consts::TAU;
-use xxhash_rust::xxh3::xxh3_64_with_seed;
+use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128_with_seed};
 
 /// Times in this module are seconds since the Unix epoch.
 pub const MINUTE: u64 = 60;
@@ -16,6 +16,9 @@ pub const INCIDENT_AGE: u64 = 10 * MINUTE;
 pub const INCIDENT_LENGTH: u64 = 45 * MINUTE;
 /// How often the staged incident returns. It must stay rare, or it would become the usual behavior.
 pub const INCIDENT_PERIOD: u64 = 5 * HOUR;
+
+/// Faster requests have no trace, unless they fail.
+const TRACED_MIN: ResponseTime = ResponseTime(100_000_000);
 
 /// How many instances each service has. Each of them adds to the load time.
 const INSTANCES: u64 = 2;
@@ -131,6 +134,19 @@ impl Traffic {
             _ => None,
         }
     }
+}
+
+/// Returns the trace ID and the error message of a request. Like a tail sampler, the shop traces only failed and slow requests.
+pub fn annotation(event: &Event<'_>) -> Option<(String, String)> {
+    let id = || xxh3_128_with_seed(&event.time.0.to_le_bytes(), event.response_time.0);
+    let message = match (event.app_id, event.details.outcome.status()?) {
+        ("payments", 503) => "RuntimeError: signing key has expired".to_owned(),
+        (_, 503) => "PoolError: no database connection is available".to_owned(),
+        (_, 500) => format!("ConnectionResetError: connection to 10.0.3.{}:5432 was reset", 10 + id() % 3),
+        _ if event.response_time < TRACED_MIN => return None,
+        _ => String::new(),
+    };
+    Some((format!("{:032x}", id()), message))
 }
 
 /// Returns the status of a request, and the median response time of requests like it.

@@ -6,6 +6,7 @@ import { byId, fill, h } from "../components/dom.js";
 import { counted, durationText, elapsed, spanOf, spanText, whole } from "../components/format.js";
 import { statusCards, statusCodes } from "../components/outcomes.js";
 import { rankingTable, rowName } from "../components/ranking.js";
+import { errorText, requestLine, requestList } from "../components/requests.js";
 import { PERCENTILES, statisticTiles } from "../components/statistics.js";
 import { timelineOf } from "../components/timeline.js";
 import { card, nameText, pageHeading } from "../components/widgets.js";
@@ -165,6 +166,16 @@ function statusCard(row, points = []) {
   return points.length ? statusCards(row, runTimeline(points), {}) : card("Status codes", null, statusCodes(row));
 }
 
+function exampleCards() {
+  const line = (/** @type {Exemplar} */ request) => requestLine(request, nameText(nameOf(request.app_id, request.route)));
+  const errors = REPORT.errors.map(error => [errorText(error.error_message, h("b", {}, counted(error.count, "time"))), line(error)]);
+  const rest = REPORT.errors_uncounted > 0 && h("span.unit", {}, `Too many kinds to count ${whole(REPORT.errors_uncounted)} more`);
+  return [
+    errors.length > 0 && card("Most frequent errors", rest, requestList("Most frequent errors", errors)),
+    card("Slowest requests", null, requestList("Slowest requests", REPORT.slowest.map(line))),
+  ];
+}
+
 function runContent() {
   const total = { ...REPORT.total, change: REPORT.change };
   const rows = REPORT.apps.map((app, index) => ({ ...app, curve: curveOf(DATA.apps[index].points) }));
@@ -177,6 +188,7 @@ function runContent() {
     REPORT.app_count === 1 && routesCard(REPORT.apps[0]),
     baselineCard(REPORT.apps, REPORT.missing ?? []),
     statusCard(total, DATA.total.points),
+    h("div.halves", {}, exampleCards()),
   ];
 }
 

@@ -21,6 +21,9 @@ interface RunReport extends RunSource {
   change?: Comparison;
   compared?: RunSource;
   caveat?: string;
+  errors: (Exemplar & { count: number })[];
+  errors_uncounted: number;
+  slowest: Exemplar[];
   mismatch?: string;
   missing?: { app_id: string; route: string | null }[];
   conditions: { condition: string; failed: boolean; reasons: string[]; notes?: string[] }[];

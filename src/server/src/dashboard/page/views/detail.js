@@ -12,6 +12,7 @@ import { averageRate } from "../components/timeline.js";
 import { card, nameText, pageHeading, placeholder } from "../components/widgets.js";
 import { chartOptions, coverage, scaleToggle, timeControls } from "../controls.js";
 import { csvButton, fetchCsv } from "../download.js";
+import { exemplarCards, exemplarsSource } from "../exemplars.js";
 import { findingsInView, incidentBands, incidentsSource, pastIncidentsCard } from "../incidents.js";
 import { labelsSource, splitSource, versionsSource } from "../label-sources.js";
 import { filterBar, labelCards, mixedEnvironmentsNotice } from "../labels.js";
@@ -65,6 +66,8 @@ export const detailView = {
     incidents: incidentsSource(state),
     objectives: objectivesSource(state),
     links: linksSource(),
+    failed: exemplarsSource(state, "failed"),
+    slowest: exemplarsSource(state, "slowest"),
   }),
 
   heading: (state, { totals, series, labels, links }) => [
@@ -79,7 +82,7 @@ export const detailView = {
     linkBar(state, links),
   ],
 
-  content(state, { attention, totals, series, routes, curves, usual, labels, versions, incidents, objectives }) {
+  content(state, { attention, totals, series, routes, curves, usual, labels, versions, incidents, objectives, ...others }) {
     const findings = findingsInView(state, attention?.apps);
     const scope = (state.route || state.label) && h("footer", {}, "These numbers cover the last minutes. The tiles cover the time range.");
     const list = attention && findings.length > 0 && [findingList(findings, attention.at, subjectLink), scope];
@@ -95,6 +98,7 @@ export const detailView = {
       problem,
       summary ? statisticTiles(summary, rate, COMPARISONS[comparisonOf(state)]) : h("dl.tiles.pending"),
       timeCharts(state, { series, curves }, options),
+      h("div.halves", {}, exemplarCards(state, others)),
       pastIncidentsCard(state, incidents),
       h("div.stack", {}, versionsCard(state, versions)),
       h(

@@ -1,0 +1,128 @@
+//! Lists the exemplars of an app.
+
+use crate::error::Error;
+use crate::execute::Query;
+use crate::leader::mismatch;
+use crate::read::message::{LeaderRequest, LeaderResponse};
+use crate::request::Consistency;
+use crate::response::AsOf;
+use crate::response::body::{Csv, Tabular};
+use hourmark_model::domain::{Exemplar, OutcomeKind, ms_from_ns};
+use hourmark_scan::{ExemplarList, ExemplarSelection};
+use hourmark_table::{Cell, Milliseconds, Row, Times, Value};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use utoipa::ToSchema;
+
+/// Examples of an app's requests. Their number says nothing about the number of requests.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct ExemplarsResponse {
+    /// The time range.
+    #[serde(flatten)]
+    pub times: Times,
+    /// The slowest request first, or the newest failure first.
+    pub exemplars: Vec<ExemplarView>,
+    /// Whether there are more than `limit`. Failures with different messages are then preferred.
+    pub truncated: bool,
+    /// Whether the cluster stores the error messages of new events.
+    pub error_messages: bool,
+    /// How current the result is. Present only with `consistency=local`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub as_of: Option<AsOf>,
+}
+
+/// One request.
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+#[schema(as = Exemplar)]
+pub struct ExemplarView {
+    /// Its app.
+    pub app_id: String,
+    /// Its time, in UTC.
+    #[schema(format = DateTime)]
+    pub timestamp: String,
+    /// How long it took.
+    pub response_time_ms: f64,
+    /// Its route, or null.
+    pub route: Option<String>,
+    /// Its status, or null.
+    pub status: Option<u16>,
+    /// Whether it has failed. Null if that is unknown.
+    pub error: Option<bool>,
+    /// Its trace, or null.
+    pub trace_id: Option<String>,
+    /// Why it has failed, without credentials and IDs, or null.
+    pub error_message: Option<String>,
+    /// Its labels.
+    pub labels: BTreeMap<String, String>,
+}
+
+impl ExemplarView {
+    /// Describes an event of this app and route.
+    pub fn new(app: &str, route: Option<&str>, exemplar: Exemplar<'_>) -> ExemplarView {
+        ExemplarView {
+            app_id: app.to_owned(),
+            timestamp: exemplar.time.to_string(),
+            response_time_ms: ms_from_ns(exemplar.response_time.0.into()),
+            route: route.map(str::to_owned),
+            status: exemplar.outcome.status(),
+            error: exemplar.outcome.kind().map(|kind| kind == OutcomeKind::Error),
+            trace_id: (!exemplar.trace_id.is_none()).then(|| exemplar.trace_id.to_string()),
+            error_message: (!exemplar.message.is_empty()).then(|| exemplar.message.to_owned()),
+            labels: exemplar.each_label().map(|(name, value)| (name.to_owned(), value.to_owned())).collect(),
+        }
+    }
+
+    /// Returns its duration, route, status and trace in one line.
+    pub fn summary(&self) -> String {
+        let ms = self.response_time_ms;
+        let duration = format!("{ms:.*} ms", if ms < 100.0 { 2 } else { 0 });
+        let status = self.status.map(|status| format!("status {status}"));
+        let trace = self.trace_id.as_ref().map(|id| format!("trace {id}"));
+        [Some(duration), self.route.clone(), status, trace].into_iter().flatten().collect::<Vec<_>>().join("  ")
+    }
+}
+
+impl Tabular for ExemplarsResponse {
+    fn to_csv(&self) -> Csv {
+        Csv::of(&self.exemplars, &["timestamp", "response_time_ms", "status", "route", "trace_id", "error_message"])
+    }
+}
+
+impl Row for ExemplarView {
+    fn cells(&self) -> Vec<Cell<'_>> {
+        vec![
+            Cell::new("timestamp", Value::TimeText(&self.timestamp)),
+            Cell::new("response_time_ms", Value::Ms(Milliseconds::Near(self.response_time_ms))),
+            Cell::nullable("status", self.status.map(u64::from), Value::Count),
+            Cell::nullable("route", self.route.as_deref(), Value::text),
+            Cell::nullable("trace_id", self.trace_id.as_deref(), Value::text),
+            Cell::nullable("error_message", self.error_message.as_deref(), Value::text),
+        ]
+    }
+}
+
+impl Query {
+    /// Returns the selected exemplars, and for a local read how current they are.
+    pub async fn exemplars(
+        &self,
+        selection: &ExemplarSelection,
+        consistency: &Consistency,
+    ) -> Result<(ExemplarList, Option<AsOf>), Error> {
+        if self.conditions().event_settings().is_none() {
+            return Err(Error::Unavailable(
+                "some nodes are too old to keep exemplars: run `hourmark status` to find them".to_owned(),
+            ));
+        }
+        let source = self.source(&selection.app, consistency).await?;
+        self.admit(consistency, source.deadline).await?;
+        if source.is_local {
+            let (list, at) = self.inner.local.exemplars(source.partition, selection, source.deadline).await?;
+            return Ok((list, Some(AsOf::new(source.partition, &at))));
+        }
+        match self.call_leader(source.partition, LeaderRequest::Exemplars(selection.clone()), source.deadline).await? {
+            LeaderResponse::Exemplars(list) => Ok((list, None)),
+            other => Err(mismatch(&other)),
+        }
+    }
+}
