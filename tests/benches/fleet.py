@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Compares a day of a fleet of services, with routes, errors and minutes, in Hourmark and in ClickHouse: load time, disk and queries.
 
-    tests/benches/fleet.py [--events 20M] [--apps 500] [--hours 24] [--skew 0.9] [--rounds 2] [--labels]
+    tests/benches/fleet.py [--events 20M] [--apps 500] [--hours 24] [--skew 0.9] [--rounds 2] [--labels | --traces]
 
 Needs `pip install chdb numpy polars`, and takes the binary from HOURMARK_BINARY. Apps and routes have heavy-tailed rates and a daily
 rhythm, and each route has its own log-normal response times. The events end at the last midnight, so all of them get minutes. Their file
@@ -14,7 +14,7 @@ Embedded ClickHouse loads one copy of the raw events. Its parts are merged befor
 
 --labels compares the same events with and without three labels, and needs no ClickHouse. Each app has one or two rolling deploys a day,
 which change its `version` and replace each `instance`. It has 2 to 30 instances, depending on its traffic, and each instance is in one of
-three regions. The second file has about 220 bytes per event.
+three regions. The second file has about 220 bytes per event. --traces does the same with a trace ID on every event.
 """
 
 import argparse
@@ -85,6 +85,7 @@ class Day:
     start: int
     end: int
     has_labels: bool = False
+    has_traces: bool = False
 
     @property
     def span(self) -> str:
@@ -163,16 +164,18 @@ def generate(options: argparse.Namespace, day: Day) -> None:
             }
             if deployments:
                 columns["labels"] = deployments.labels(app_numbers[chosen], columns["timestamp"])
+            if day.has_traces:
+                columns["trace_id"] = numpy.frombuffer(numpy.random.default_rng(hour).bytes(16 * events).hex().encode(), "S32").astype(str)
             polars.DataFrame(columns).write_ndjson(output)
     unfinished.rename(day.file)
 
 
-def prepare_day(options: argparse.Namespace, *, has_labels: bool = False) -> Day:
+def prepare_day(options: argparse.Namespace, *, has_labels: bool = False, has_traces: bool = False) -> Day:
     """Returns the day that ends at the last midnight, and generates its file unless it is cached."""
     end = options.midnight
     name = f"hourmark-fleet-{options.events}-{options.apps}-{options.hours}-{options.skew}-{options.seed}-{end}"
-    name += "-labels.ndjson" if has_labels else ".ndjson"
-    day = Day(pathlib.Path(tempfile.gettempdir(), name), options.events, end - options.hours * HOUR_SECONDS, end, has_labels)
+    name += "-labels" * has_labels + "-traces" * has_traces + ".ndjson"
+    day = Day(pathlib.Path(tempfile.gettempdir(), name), options.events, end - options.hours * HOUR_SECONDS, end, has_labels, has_traces)
     if not day.file.exists():
         generate(options, day)
     return day
@@ -324,6 +327,12 @@ def hourmark(options: argparse.Namespace, day: Day) -> dict:
         numbers |= {name: median_ms(functools.partial(fetch, cluster.urls[0] + path)) for name, path in paths.items()}
         if day.has_labels:
             numbers |= query_labels(cluster, day)
+        if day.has_traces:
+            slowest = f"/v1/exemplars?{day.span}&app_id=svc-0000&kind=slowest"
+            numbers["exemplars_ms"] = median_ms(functools.partial(fetch, cluster.urls[0] + slowest))
+            summary = cluster.result(f"/v1/summary?{day.span}&app_id=svc-0000")
+            if cluster.result(slowest)["exemplars"][0]["response_time_ms"] != summary["max_ms"]:
+                raise SystemExit("the slowest request is not an exemplar")
         if not has_minutes(cluster, day):
             raise SystemExit("the day has lost minutes, so its queries cannot be compared: use fewer events")
         return numbers | restart(cluster, day)
@@ -425,6 +434,14 @@ def compare_labels(options: argparse.Namespace, results: Results) -> None:
     results.goal("disk with labels / without", results.ratio("labels", "hourmark", "disk_mb")[0], 2, is_at_least=False)
 
 
+def compare_traces(options: argparse.Namespace, results: Results) -> None:
+    plain = prepare_day(options)
+    traced = prepare_day(options, has_traces=True)
+    results.turns({"hourmark": lambda: hourmark(options, plain), "traces": lambda: hourmark(options, traced)})
+    add_isolation_goals(results, results.runs["hourmark"] + results.runs["traces"])
+    results.goal("ingest rate with trace IDs / without", results.ratio("hourmark", "traces", "load_s")[0], 0.75)
+
+
 def main() -> None:
     parser = side_by_side.parser(__doc__, base_port=25400, rounds=2)
     parser.set_defaults(midnight=int(time.time()) // DAY_SECONDS * DAY_SECONDS)
@@ -436,6 +453,7 @@ def main() -> None:
     parser.add_argument("--nodes", type=int, default=3)
     parser.add_argument("--pause", type=float, default=10, help="seconds between the load and the queries")
     parser.add_argument("--labels", action="store_true", help="compare events with and without labels, instead of with ClickHouse")
+    parser.add_argument("--traces", action="store_true", help="compare events with and without trace IDs")
     options = parser.parse_args()
     if not 1 <= options.hours <= 41:
         parser.error("--hours must be from 1 to 41, because a series has at most 2,500 minutes")
@@ -443,6 +461,8 @@ def main() -> None:
     results = Results(options)
     if options.labels:
         compare_labels(options, results)
+    elif options.traces:
+        compare_traces(options, results)
     else:
         compare(options, results)
     results.finish()

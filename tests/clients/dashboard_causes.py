@@ -55,6 +55,26 @@ def an_app_has_its_objectives_and_links(page, url):
     assert "slo" not in link_state(page)
 
 
+def failures_show_their_messages_as_text_and_link_their_traces(page, url):
+    shared = {"app_id": "signing", "timestamp": END - MINUTE, "status": 500}
+    messages = ["<b>key</b> 1 has expired", "<b>key</b> 22 has expired", "no stock"]
+    events = [
+        {**shared, "route": f"/{route}", "response_time_ms": ms, "trace_id": f"{route}+1", "error_message": message}
+        for route, ms, message in zip("abc", [5, 900, 7], messages, strict=True)
+    ]
+    assert page.request.post(f"{url}/v1/events", data=events).ok
+    hourmark(url, "link", "set", "Trace", f"{url}/trace/{{trace_id}}?route={{route}}")
+    page.goto(f"{url}/#app=signing&{RANGE}")
+    page.reload()
+    failures = page.get_by_role("list", name="Example failures").locator(".error-text")
+    expect(failures).to_have_text([messages[0], "no stock"])
+    slowest = page.get_by_role("list", name="Slowest requests").get_by_role("link")
+    expect(slowest.first).to_have_attribute("href", f"{url}/trace/b%2B1?route=%2Fb")
+    expect(page.get_by_role("link", name="Trace", exact=True)).to_have_count(0)
+    click(table(page, "Routes"), "/c")
+    expect(failures).to_have_text(["no stock"])
+
+
 def the_search_finds_routes(page, url):
     page.goto(f"{url}/#range=6h")
     page.get_by_role("searchbox").fill("T/{id")
@@ -107,6 +127,7 @@ TESTS = [
     a_flood_of_401s_is_no_improvement,
     an_app_has_its_objectives_and_links,
     the_search_finds_routes,
+    failures_show_their_messages_as_text_and_link_their_traces,
     failing_receivers_are_listed,
     services_that_send_only_metrics_are_named,
     unchecked_apps_are_named,
