@@ -41,6 +41,10 @@ pub trait Append: Send + Sync + 'static {
         BodyHomes::Shared
     }
 
+    /// Records for all nodes that no request uses the shared home any more. Not part of the stable interface.
+    #[doc(hidden)]
+    fn end_handover(&self) {}
+
     /// Whether all replicas of the log can store routes, outcomes and weights. If not, routes and outcomes are dropped, and requests
     /// with weights are rejected.
     fn stores_details(&self) -> bool {
@@ -97,7 +101,7 @@ pub enum BodyHomes {
     Shared,
     /// Each has its own, unless its first attempt used the shared one.
     Upgraded,
-    /// Each has its own, and the cluster has never used the shared one.
+    /// Each has its own, and the shared one has no requests.
     Own,
 }
 

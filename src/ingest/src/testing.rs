@@ -203,6 +203,10 @@ impl Append for FakeLog {
         true
     }
 
+    fn end_handover(&self) {
+        *self.body_homes.lock().expect("no test has panicked with the lock") = BodyHomes::Own;
+    }
+
     fn body_homes(&self) -> BodyHomes {
         *self.body_homes.lock().expect("no test has panicked with the lock")
     }

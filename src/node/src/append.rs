@@ -1,16 +1,19 @@
 //! Implements the log that `ingest` appends to.
 
+use crate::setting_changes;
 use async_trait::async_trait;
 use bytes::Bytes;
+use cluster::environment::{Environment, Tasks};
 use cluster::{Cluster, PartitionId};
 use hourmark_auth::KnownApps;
 use hourmark_ingest::{Append, AppendError, BodyHomes};
 use hourmark_model::domain::{AnnotationPolicy, Expiry, RouteTemplates};
 use hourmark_model::format::{
-    LEVEL_BODY_HOMES, LEVEL_BODY_IDENTITIES, LEVEL_BREAKDOWNS, LEVEL_LABELS, RESTORING_MESSAGE, RESTORING_RESPONSE,
+    LEVEL_BODY_HOMES, LEVEL_BODY_IDENTITIES, LEVEL_BREAKDOWNS, LEVEL_EXEMPLARS, LEVEL_LABELS, RESTORING_MESSAGE,
+    RESTORING_RESPONSE,
 };
 use hourmark_settings::ClusterSettings;
-use hourmark_settings::current_settings::CurrentSettings;
+use hourmark_settings::current_settings::{CurrentSettings, Settings};
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -19,6 +22,7 @@ pub struct ClusterAppend {
     pub cluster: Cluster,
     pub settings: CurrentSettings,
     pub apps: KnownApps,
+    tasks: Tasks,
 }
 
 #[async_trait]
@@ -47,8 +51,18 @@ impl Append for ClusterAppend {
         match ClusterSettings::founding_level(&self.cluster.settings()) {
             _ if self.cluster.feature_level() < LEVEL_BODY_HOMES => BodyHomes::Shared,
             Some(LEVEL_BODY_HOMES..) => BodyHomes::Own,
+            _ if self.settings.get().is_some_and(|current| current.settings.is_handed_over) => BodyHomes::Own,
             _ => BodyHomes::Upgraded,
         }
+    }
+
+    fn end_handover(&self) {
+        let (cluster, current) = (self.cluster.clone(), self.settings.clone());
+        self.tasks.spawn("end of the handover", async move {
+            let edit = |settings| Ok(Settings { is_handed_over: true, ..settings });
+            // After a failure, the next node that starts asks the shared home once more, and tries again.
+            let _ = setting_changes::change(&cluster, &current, LEVEL_EXEMPLARS, edit).await;
+        });
     }
 
     fn stores_details(&self) -> bool {
@@ -90,6 +104,15 @@ impl Append for ClusterAppend {
 }
 
 impl ClusterAppend {
+    pub fn new(
+        environment: &Environment,
+        cluster: &Cluster,
+        settings: &CurrentSettings,
+        apps: KnownApps,
+    ) -> ClusterAppend {
+        ClusterAppend { cluster: cluster.clone(), settings: settings.clone(), apps, tasks: environment.tasks.clone() }
+    }
+
     /// Runs an append unless this node is in conflict with its cluster, and translates the outcome.
     async fn respond(
         &self,

@@ -257,7 +257,7 @@ impl Node {
             apps: apps.clone(),
             query: query.clone(),
         });
-        let append = append(ClusterAppend { cluster: cluster.clone(), settings: current.clone(), apps }, environment);
+        let append = append(ClusterAppend::new(environment, &cluster, &current, apps), environment);
         let (ingest, overload) = (metrics.ingest.clone(), metrics.overload.clone());
         let intake = Intake::with_overload(environment, append.clone(), ingest_settings(config), ingest, overload);
         let writer =

@@ -200,7 +200,10 @@ fn check_addition(action: &RestoreAction, partition: PartitionId, owners: &[Part
         return Err(ClusterError::Rejected("the step must add records".to_owned()));
     };
     if records.iter().filter_map(Record::slot).any(|slot| owners[usize::from(slot)] != partition) {
-        return Err(ClusterError::Rejected(format!("the step has a record that is not for partition {partition}")));
+        return Err(ClusterError::Rejected(format!(
+            "the step has a record that is not for partition {partition}; run the command again with the `hourmark` of \
+             the cluster's version"
+        )));
     }
     if records.len() > 1 && records.iter().map(Record::bytes).sum::<usize>() > STEP_BYTES_MAX {
         return Err(ClusterError::Rejected(format!("the step has more than {STEP_BYTES_MAX} bytes of records")));

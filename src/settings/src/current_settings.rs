@@ -2,7 +2,7 @@
 //! hour. Version 2, from feature level 3 on, has a [`Window`] behind it. Version 3, from feature level 5 on, adds a [`MinuteRetention`];
 //! the earlier versions stand for its default. Version 4, from feature level 8 on, adds [`RouteTemplates`]. Version 5, from feature
 //! level 9 on, adds [`LabelSettings`]. Version 6, from feature level 12 on, adds [`OtlpSettings`]. Version 7, from feature level 14 on,
-//! adds [`EventSettings`].
+//! adds [`EventSettings`] and [`Settings::is_handed_over`].
 
 use crate::fixed::ClusterSettings;
 use bytes::Bytes;
@@ -53,6 +53,8 @@ pub struct Settings {
     pub otlp: Arc<OtlpSettings>,
     /// What is kept of single events.
     pub events: EventSettings,
+    /// Whether the former shared home of bodies has forgotten its last request, so that nodes need not ask it any more.
+    pub is_handed_over: bool,
 }
 
 /// The settings by this node's copy of them, and what has expired by its clock. Cheap to clone.
@@ -157,11 +159,12 @@ impl Conditions for CurrentSettings {
 
 /// Writes the settings in the oldest version that has them.
 pub fn encode(settings: &Settings) -> Bytes {
-    let Settings { retention, window, minutes, templates, labels, otlp, events } = settings;
+    let Settings { retention, window, minutes, templates, labels, otlp, events, is_handed_over } = settings;
     match window {
-        _ if *events != EventSettings::default() => {
-            codec::seal_value(VERSION, &(retention, window, minutes, templates, labels, &**otlp, events))
-        }
+        _ if *events != EventSettings::default() || *is_handed_over => codec::seal_value(
+            VERSION,
+            &(retention, window, minutes, templates, labels, &**otlp, events, is_handed_over),
+        ),
         _ if **otlp != OtlpSettings::default() => {
             codec::seal_value(VERSION_WITH_OTLP, &(retention, window, minutes, templates, labels, &**otlp))
         }
@@ -209,8 +212,17 @@ pub fn decode(bytes: &[u8]) -> Result<Settings, format::Error> {
             read = Settings { retention, window, minutes, templates, labels, otlp: Arc::new(otlp), ..read };
         }
         _ => {
-            let (retention, window, minutes, templates, labels, otlp, events) = reader.last_value()?;
-            read = Settings { retention, window, minutes, templates, labels, otlp: Arc::new(otlp), events };
+            let (retention, window, minutes, templates, labels, otlp, events, is_handed_over) = reader.last_value()?;
+            read = Settings {
+                retention,
+                window,
+                minutes,
+                templates,
+                labels,
+                otlp: Arc::new(otlp),
+                events,
+                is_handed_over,
+            };
         }
     }
     Ok(read)
@@ -245,6 +257,7 @@ mod tests {
                 "changeable-settings-v7",
                 Settings {
                     events: EventSettings { error_messages: Some(false), exemplar_bytes_max: 1 << 20 },
+                    is_handed_over: true,
                     ..hours
                 },
             ),

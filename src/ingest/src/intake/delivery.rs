@@ -240,7 +240,9 @@ impl<'a> Delivery<'a> {
             DedupResult::Duplicate { .. } => Ok(true),
             DedupResult::Accepted => Ok(false),
             DedupResult::Reused => {
-                shared.is_handed_over.store(true, Ordering::Relaxed);
+                if !shared.is_handed_over.swap(true, Ordering::Relaxed) {
+                    shared.append.end_handover();
+                }
                 Ok(false)
             }
             DedupResult::Expired => Err(Error::SequenceExpired),

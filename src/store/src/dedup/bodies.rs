@@ -93,7 +93,7 @@ impl Bodies {
         self.append(&name, attempt, offset);
     }
 
-    /// Returns for how long every request is remembered at the recent rate.
+    /// Returns the age up to which no request has been forgotten. It falls below the time limit only once the table is full.
     pub fn horizon(&self, clock_ms: u64) -> Duration {
         let guaranteed_ms = (HOURS as u64 - 1) * MS_PER_HOUR;
         let filled_ms = self.oldest_needed().map_or(u64::MAX, |name| clock_ms.saturating_sub(began_ms(name)));

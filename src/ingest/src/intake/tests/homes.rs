@@ -48,6 +48,16 @@ async fn a_retry_counts_once_across_the_upgrade_and_a_change_of_names_wherever_i
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn the_end_of_the_handover_is_recorded_only_if_the_shared_home_has_no_requests() {
+    for (first, expected) in [(Shared, Upgraded), (Own, Own)] {
+        let site = Site::new();
+        send_body(&site, first, &lines(1)).await.unwrap();
+        send_body(&site, Upgraded, &lines(2)).await.unwrap();
+        assert_eq!(*site.log.body_homes.lock().unwrap(), expected);
+    }
+}
+
 #[test]
 fn the_rule_for_the_first_app_never_changes() {
     let late = format!(r#"{{"a":"{}","app_id":"shop"}}"#, "x".repeat(4096));
