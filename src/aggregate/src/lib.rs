@@ -34,9 +34,7 @@ use actors::registry::Registry;
 use cluster_base::environment::Environment;
 use cluster_base::{Offset, PartitionId, Term};
 use hourmark_metrics::AggregateMetrics;
-use hourmark_scan::{
-    ExemplarSelection, OpenExemplars, OpenSelection, OpenSeries, OpenWindows, PageSelection, SeriesSelection,
-};
+use hourmark_scan::{AppFilter, OpenExemplars, OpenSelection, OpenSeries, OpenWindows, PageSelection, SeriesSelection};
 use ractor::{Actor, ActorRef, RpcReplyPort};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -134,7 +132,7 @@ impl Aggregation {
         &self,
         partition: PartitionId,
         after: Option<Offset>,
-        selection: ExemplarSelection,
+        selection: AppFilter,
         deadline: Instant,
     ) -> Result<OpenExemplars, ReadError> {
         self.read(partition, after, |reply| Wanted::Exemplars(Box::new(selection), reply), deadline).await

@@ -1,6 +1,6 @@
 //! Says which apps and hours each chunk has, so that the loss of a chunk can be described without it.
 
-use hourmark_model::domain::AppId;
+use hourmark_model::domain::{AppId, is_companion};
 use hourmark_model::format::{Period, Record};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,6 +12,9 @@ pub struct Inventory {
     pub apps: Vec<AppId>,
     /// For each chunk of the manifest.
     pub chunks: Vec<Contents>,
+    /// Whether some apps have outgoing calls.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_calls: bool,
 }
 
 /// What one chunk has.
@@ -25,7 +28,10 @@ pub struct Contents {
 
 /// Numbers the apps of a backup.
 #[derive(Default)]
-pub struct AppNumbers(BTreeMap<AppId, usize>);
+pub struct AppNumbers {
+    apps: BTreeMap<AppId, usize>,
+    has_calls: bool,
+}
 
 impl AppNumbers {
     /// Returns the contents of a chunk with these records.
@@ -34,8 +40,9 @@ impl AppNumbers {
         let mut numbers = BTreeSet::new();
         for record in records {
             if let Record::Rollups(record) = record {
-                let next = self.0.len();
-                numbers.insert(*self.0.entry(record.app.clone()).or_insert(next));
+                self.has_calls |= is_companion(record.app.as_str());
+                let next = self.apps.len();
+                numbers.insert(*self.apps.entry(record.app.owner()).or_insert(next));
                 period = Some(record.period);
             }
         }
@@ -45,8 +52,8 @@ impl AppNumbers {
     }
 
     pub fn into_inventory(self, chunks: Vec<Contents>) -> Inventory {
-        let by_number: BTreeMap<usize, AppId> = self.0.into_iter().map(|(app, number)| (number, app)).collect();
-        Inventory { apps: by_number.into_values().collect(), chunks }
+        let by_number: BTreeMap<usize, AppId> = self.apps.into_iter().map(|(app, number)| (number, app)).collect();
+        Inventory { apps: by_number.into_values().collect(), chunks, has_calls: self.has_calls }
     }
 }
 

@@ -10,7 +10,7 @@ use hourmark_limits::Workers;
 use hourmark_model::domain::{AppId, Hour};
 use hourmark_query::{CallError, LeaderReads, Partitions, Progress, ReadError, StoredReads};
 use hourmark_scan::{
-    AppSelection, ExemplarList, ExemplarSelection, HourSelection, OpenExemplars, OpenSelection, OpenSeries,
+    AppFilter, AppSelection, ExemplarList, ExemplarSelection, HourSelection, OpenExemplars, OpenSelection, OpenSeries,
     OpenWindows, PageSelection, StoredApps, StoredAt, StoredHours, StoredSeries, StoredSummary,
 };
 use hourmark_store::{PartitionState, Reader, Store};
@@ -63,7 +63,7 @@ impl LeaderReads for OpenReads {
     async fn open_exemplars(
         &self,
         partition: PartitionId,
-        selection: ExemplarSelection,
+        selection: AppFilter,
         deadline: Instant,
     ) -> Result<OpenExemplars, ReadError> {
         let after = self.pass_barrier(partition, deadline).await?;

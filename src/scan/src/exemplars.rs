@@ -10,7 +10,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-/// The chunks of an app that may not be stored yet, by hour.
+/// The chunks of some apps that may not be stored yet, by hour.
 pub type OpenExemplars = BTreeMap<Hour, Entries>;
 
 /// Which exemplars are read.
@@ -120,6 +120,7 @@ impl ExemplarList {
     ) -> Result<(), Error> {
         let mut routes = Vec::new();
         merger.merge(&mut entries, &mut |key, chunk| routes.push((key.route(), chunk.0.to_vec())))?;
+        routes.retain(|(route, _)| selection.route.is_none() || *route == selection.route);
         let mut found = Vec::new();
         let mut kept = Vec::new();
         for (route, chunk) in &routes {

@@ -9,7 +9,9 @@ pub use collector::Collector;
 
 use super::StoredAt;
 use cluster_base::Offset;
-use hourmark_model::domain::{AppId, Hour, Minute, OutcomeKind, Rollup, Route, SketchConfig};
+use hourmark_model::domain::{
+    AppId, COMPANION_SUFFIX, Hour, Minute, OutcomeKind, Rollup, Route, SketchConfig, is_companion, owner_of,
+};
 use serde::{Deserialize, Serialize};
 use std::ops::{Bound, Range};
 
@@ -114,16 +116,29 @@ impl AppFilter {
         AppFilter { text: app.to_string(), is_prefix: false, part: String::new() }
     }
 
-    /// Whether the name begins rightly. Those that do are next to each other.
+    /// Returns the filter for the companions of its apps, which have their outgoing calls. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn calls(mut self) -> AppFilter {
+        // This released type cannot get another field, so `part` says which kind of app is selected.
+        if !is_companion(&self.part) {
+            self.part.push(COMPANION_SUFFIX);
+            self.text.extend((!self.is_prefix).then_some(COMPANION_SUFFIX));
+        }
+        self
+    }
+
+    /// Whether the name is `text` or, for a prefix, begins with it. Such names are next to each other.
     pub fn spans(&self, name: &str) -> bool {
         if self.is_prefix { name.starts_with(&self.text) } else { name == self.text }
     }
 
     /// Whether it has this app.
     pub fn has(&self, name: &str) -> bool {
-        let part = self.part.as_bytes();
+        let is_of_kind = is_companion(name) == is_companion(&self.part)
+            || (is_companion(name) && cluster_base::planted::has("lists-companions"));
+        let part = owner_of(&self.part).as_bytes();
         let has_part = || name.as_bytes().windows(part.len()).any(|found| found.eq_ignore_ascii_case(part));
-        self.spans(name) && (part.is_empty() || has_part())
+        is_of_kind && self.spans(name) && (part.is_empty() || has_part())
     }
 
     /// Returns where its names begin, but not before `from`.

@@ -243,7 +243,7 @@ impl State {
 
     /// Aggregates the entries that the table has room for, and returns the others.
     async fn aggregate(&mut self, mut entries: VecDeque<Committed>) -> Result<VecDeque<Committed>, Overtaken> {
-        let (entries_before, counted_before) = (self.filling.table.entries(), self.filling.table.tally().counted);
+        let (entries_before, counted_before) = (self.filling.table.entries(), self.filling.table.requests());
         let bytes: usize = entries.iter().map(payload_bytes).sum();
         let in_flight = self.in_flight.as_ref().map(|in_flight| in_flight.table.clone());
         if bytes <= INLINE_BYTES_MAX && !self.arguments.partition.store_may_wait() {
@@ -257,7 +257,7 @@ impl State {
         if self.filling.table.entries() > entries_before {
             self.last_event = Instant::now();
         }
-        self.arguments.metrics.folded.inc_by(self.filling.table.tally().counted - counted_before);
+        self.arguments.metrics.folded.inc_by(self.filling.table.requests() - counted_before);
         Ok(entries)
     }
 

@@ -8,7 +8,7 @@
 use crate::partition::{Partition, ProposeError};
 use cluster_base::{Offset, PartitionId, Term};
 use hourmark_model::format::CheckpointResult;
-use hourmark_scan::{ExemplarSelection, OpenExemplars, OpenSelection, OpenSeries, OpenWindows, PageSelection};
+use hourmark_scan::{AppFilter, OpenExemplars, OpenSelection, OpenSeries, OpenWindows, PageSelection};
 use ractor::RpcReplyPort;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -76,5 +76,5 @@ pub enum Wanted {
     /// A page of a scan.
     Series(Box<PageSelection>, RpcReplyPort<Vec<OpenSeries>>),
     /// The exemplars of an app.
-    Exemplars(Box<ExemplarSelection>, RpcReplyPort<OpenExemplars>),
+    Exemplars(Box<AppFilter>, RpcReplyPort<OpenExemplars>),
 }

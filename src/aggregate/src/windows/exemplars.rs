@@ -1,14 +1,16 @@
-//! The events that may become exemplars. Pure.
+//! The events that may become exemplars, and the links that may be the lowest. Pure.
 //!
 //! An event is a *candidate* if it beats the earlier events of its route and window. Of `n` events in random order, about `2 ln n` do. The
 //! thresholds outlive checkpoints, so a window that lasts for 150 checkpoints does not add its best events to each of them.
 
 use super::series::SeriesNumbers;
 use hashbrown::HashTable;
-use hourmark_model::domain::{AppId, Best, EventTime, Exemplar, ExemplarKind, Hour, Outcome, ResponseTime, TraceId};
+use hourmark_model::domain::{
+    AppId, Best, EventTime, Exemplar, ExemplarKind, Hour, LINKS_KEPT, Link, Outcome, ResponseTime, TraceId,
+};
 use hourmark_model::segment::{Chunk, SeriesKey};
 
-/// The capacity of a hash table of 9 MB. Forgetting thresholds changes no result, and only causes more candidates.
+/// The capacity of a hash table: 9 MB of ranks, or 5 MB of links. Forgetting thresholds changes no result, and only causes more candidates.
 const WINDOWS_MAX: usize = 114_688;
 
 /// An estimate of what a candidate takes in a checkpoint, besides its texts.
@@ -16,12 +18,17 @@ const CANDIDATE_BYTES: usize = 12;
 
 /// The ranks to beat, by a hash of the app, the route and the window. They must be forgotten when the events that set them are erased.
 #[derive(Debug, Default)]
-pub struct Thresholds(HashTable<(u64, [Best<()>; 2])>);
+pub struct Thresholds {
+    ranks: HashTable<(u64, [Best<()>; 2])>,
+    links: HashTable<(u64, [u64; LINKS_KEPT])>,
+}
 
 /// The candidates of an app in one table.
 #[derive(Debug, Clone, Default)]
 pub struct Candidates {
     events: Vec<Candidate>,
+    /// Each with the number of its series.
+    links: Vec<(u32, Link)>,
     trace_ids: Vec<u8>,
     texts: String,
 }
@@ -38,22 +45,43 @@ struct Candidate {
     lengths: [u16; 2],
 }
 
+enum Item<'a> {
+    Event(&'a Candidate),
+    Link(&'a Link),
+}
+
 impl Thresholds {
     /// Returns whether an event is a candidate. `route` is a hash of its app and route.
     #[inline]
     pub fn admit(&mut self, route: u64, event: &Exemplar<'_>) -> bool {
-        if self.0.len() == WINDOWS_MAX {
-            self.0.clear();
-        }
-        let key = route ^ event.window().wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        let entry = self.0.entry(key, |(other, _)| *other == key, |(key, _)| *key);
-        let (_, best) = entry.or_insert_with(|| (key, Default::default())).into_mut();
+        let best = threshold(&mut self.ranks, route, event.window(), Default::default());
         let mut is_kept = false;
         for (kind, best) in ExemplarKind::ALL.into_iter().zip(best) {
             is_kept |= event.rank(kind).is_some_and(|rank| best.offer(rank, ()));
         }
         is_kept
     }
+
+    /// Like [`Thresholds::admit`] for a link.
+    #[inline]
+    pub fn admit_link(&mut self, route: u64, link: Link) -> bool {
+        let lowest = threshold(&mut self.links, route, link.window, [u64::MAX; LINKS_KEPT]);
+        let highest = LINKS_KEPT - 1;
+        if link.hash < lowest[highest] && !lowest.contains(&link.hash) {
+            lowest[highest] = link.hash;
+            lowest.sort_unstable();
+        }
+        link.hash <= lowest[highest]
+    }
+}
+
+#[inline]
+fn threshold<T>(table: &mut HashTable<(u64, T)>, route: u64, window: u64, initial: T) -> &mut T {
+    if table.len() == WINDOWS_MAX {
+        table.clear();
+    }
+    let key = route ^ window.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    &mut table.entry(key, |(other, _)| *other == key, |(key, _)| *key).or_insert((key, initial)).into_mut().1
 }
 
 impl Candidates {
@@ -70,6 +98,12 @@ impl Candidates {
         CANDIDATE_BYTES + trace_id.bytes().len() + message.len() + labels.len()
     }
 
+    /// Like [`Candidates::push`] for a link.
+    pub fn push_link(&mut self, series: u32, link: Link) -> usize {
+        self.links.push((series, link));
+        CANDIDATE_BYTES
+    }
+
     /// Calls `out` with the chunk of each route and hour, ascending by key.
     pub fn select(&self, app: &AppId, series: &SeriesNumbers, mut out: impl FnMut(Hour, SeriesKey<'_>, Chunk<'_>)) {
         // The versions of a route are different series, but share their exemplars.
@@ -79,15 +113,24 @@ impl Candidates {
         {
             versions.iter().for_each(|number| routes[*number as usize] = place);
         }
-        let mut sorted: Vec<_> =
-            self.events.iter().map(|event| ((routes[event.series as usize], event.time.hour()), event)).collect();
-        sorted.sort_by_key(|(chunk, _)| *chunk);
-        let (mut key, mut events, mut bytes) = Default::default();
+        let events = self.events.iter().map(|event| (event.series, event.time, Item::Event(event)));
+        let links = self.links.iter().map(|(series, link)| (*series, link.time(), Item::Link(link)));
+        let mut sorted: Vec<_> = events
+            .chain(links)
+            .map(|(series, time, item)| ((routes[series as usize], time.hour()), series, item))
+            .collect();
+        sorted.sort_by_key(|(chunk, ..)| *chunk);
+        let (mut key, mut events, mut links, mut bytes) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
         for chunk in sorted.chunk_by(|one, next| one.0 == next.0) {
-            let ((_, hour), first) = chunk[0];
-            SeriesKey::write(app, series.get(first.series).0, &mut key);
-            Vec::extend(&mut events, chunk.iter().map(|(_, event)| self.get(event)));
-            out(hour, SeriesKey(&key), Chunk::select_exemplars(&mut events, &mut bytes));
+            let ((_, hour), number, _) = chunk[0];
+            SeriesKey::write(app, series.get(number).0, &mut key);
+            for (_, _, item) in chunk {
+                match item {
+                    Item::Event(event) => events.push(self.get(event)),
+                    Item::Link(link) => links.push(**link),
+                }
+            }
+            out(hour, SeriesKey(&key), Chunk::select_exemplars(&mut events, &mut links, &mut bytes));
         }
     }
 

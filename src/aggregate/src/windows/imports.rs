@@ -128,7 +128,7 @@ impl Imports {
         }
         self.sweep(stamp_ms);
         let producer = part.identity.as_ref().map(|identity| &identity.producer);
-        let app = || AppId::new(name).expect("a checked batch holds app ids only");
+        let app = || AppId::stored(name).expect("a checked batch holds app ids only");
         let has_room = self.apps.len() < APPS_MAX;
         let is_continued = |import: &Import| {
             part.events >= BULK_EVENTS || (producer.is_some() && import.producer.as_ref() == producer)

@@ -62,12 +62,26 @@ impl OpenApps {
 
     /// The first `limit` apps from a name on that begin with `prefix`, ascending by name.
     pub fn first(&self, from: Bound<&str>, prefix: &str, limit: usize) -> Vec<&OpenApp> {
+        self.first_where(from, prefix, limit, |_| true)
+    }
+
+    /// Like [`OpenApps::first`], for only some names.
+    pub fn first_where(
+        &self,
+        from: Bound<&str>,
+        prefix: &str,
+        limit: usize,
+        is_wanted: impl Fn(&str) -> bool,
+    ) -> Vec<&OpenApp> {
         let mut by_name = lock(&self.by_name);
         self.add_new_apps(&mut by_name);
         let is_before = |name: &str| name < prefix || !RangeBounds::<str>::contains(&(from, Bound::Unbounded), name);
         let start = by_name.partition_point(|place| is_before(self.name(*place)));
         let apps = by_name[start..].iter().map(|place| &self.apps[*place as usize]);
-        apps.take_while(|app| app.id.as_str().starts_with(prefix)).take(limit).collect()
+        apps.take_while(|app| app.id.as_str().starts_with(prefix))
+            .filter(|app| is_wanted(app.id.as_str()))
+            .take(limit)
+            .collect()
     }
 
     /// Few new apps cost few comparisons, however many there are already.
@@ -93,7 +107,7 @@ impl OpenApps {
     }
 
     fn insert(&mut self, name: &str, hash: u64) -> u32 {
-        let id = AppId::new(name).expect("a checked batch holds app ids only");
+        let id = AppId::stored(name).expect("a checked batch holds app ids only");
         let place = u32::try_from(self.apps.len()).expect("fewer apps than a checkpoint may have bytes");
         self.apps.push(OpenApp { id, by_route: Breakdown::default(), by_label: None, candidates: None });
         self.index.insert_unique(hash, place, |place| self::hash(self.apps[*place as usize].id.as_str()));

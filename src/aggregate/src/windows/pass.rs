@@ -8,7 +8,7 @@ use super::open_apps::{self, OpenApp};
 use super::routes::RouteName;
 use super::series::{Admission, SeriesName};
 use super::watermark::Watermark;
-use hourmark_model::domain::{EventTime, Exemplar, Hour, Minute, ResponseTime, SketchConfig};
+use hourmark_model::domain::{EventTime, Exemplar, Hour, Link, Minute, ResponseTime, SketchConfig, is_companion};
 use hourmark_model::format::{Batch, Detail, LabelSet, LabelTable};
 use std::ops::Range;
 
@@ -66,7 +66,7 @@ impl Pass<'_> {
         let index = event.detail.route as usize - 1;
         let hour = event.window.hour();
         let context = (self.app_number, hour, event.labels);
-        let is_not_found = event.detail.outcome.status() == Some(404);
+        let is_not_found = event.detail.outcome.status() == Some(404) && !is_companion(app.id.as_str());
         let route = match self.last_series[index] {
             _ if is_not_found => {
                 admission.routes.name_of_not_found(&app.id, hour.day(), self.routes[index], admission.stored_routes)
@@ -96,13 +96,19 @@ impl Pass<'_> {
         let mut text = String::new();
         let mut bytes = 0;
         for (index, (&(time, response_time), &series)) in events.iter().zip(&self.series[first..]).enumerate() {
+            if !self.minutes.contains(&Minute::at(time)) {
+                continue;
+            }
+            let route = app_hash ^ app.by_route.series.hash(series);
+            if let Some(link) = batch.link(first + index).map(|hash| Link::at(time, hash))
+                && thresholds.admit_link(route, link)
+            {
+                bytes += app.candidates.get_or_insert_default().push_link(series, link);
+            }
             let (trace_id, message) = batch.annotation(first + index);
             let event =
                 Exemplar { time, response_time, outcome: details[index].outcome, trace_id, message, labels: "" };
-            if !(trace_id.is_none() && message.is_empty())
-                && self.minutes.contains(&Minute::at(time))
-                && thresholds.admit(app_hash ^ app.by_route.series.hash(series), &event)
-            {
+            if !(trace_id.is_none() && message.is_empty()) && thresholds.admit(route, &event) {
                 Exemplar::write_labels(self.label_table.of(labels.get(index).copied().unwrap_or_default()), &mut text);
                 bytes += app.candidates.get_or_insert_default().push(series, Exemplar { labels: &text, ..event });
             }

@@ -7,7 +7,7 @@
 //! Only the leader decides this, in log order, and its checkpoints carry the result. What it remembers is a cache of the stored rows and
 //! the open tables, so a new leader continues where the old one has stopped.
 
-use hourmark_model::domain::{AppId, Hour, NOT_FOUND_ROUTES_MAX, ROUTES_MAX, Route, UNMATCHED};
+use hourmark_model::domain::{AppId, Hour, NOT_FOUND_ROUTES_MAX, ROUTES_MAX, Route, UNMATCHED, is_companion};
 use std::collections::BTreeMap;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -43,8 +43,8 @@ struct Day {
     loaded: usize,
     /// How many of the others began with a 404 response.
     not_found: usize,
-    /// Saves counting again for each URL of a scanner.
-    is_full: bool,
+    /// At least so many places are taken on this day and the day before. It saves counting again for each URL of a scanner.
+    taken_min: usize,
     /// The last table that has used it.
     table: u64,
 }
@@ -72,9 +72,10 @@ impl RoutePlaces {
         if self.day(app, day_before, stored).routes.binary_search(&route.hash).is_err() {
             let [today, before] = [day, day_before].map(|day| &self.days[&(app.clone(), day)]);
             let new_today = || today.routes.iter().filter(|hash| before.routes.binary_search(hash).is_err()).count();
-            let may_be_full = before.routes.len() + today.routes.len() >= ROUTES_MAX;
-            if today.is_full || (may_be_full && before.routes.len() + new_today() >= ROUTES_MAX) {
-                self.day(app, day, stored).is_full = true;
+            let places = if is_companion(app.as_str()) { places_for(route.name) } else { ROUTES_MAX };
+            let may_be_full = before.routes.len() + today.routes.len() >= places;
+            if today.taken_min >= places || (may_be_full && before.routes.len() + new_today() >= places) {
+                self.day(app, day, stored).taken_min = today.taken_min.max(places);
                 return false;
             }
         }
@@ -130,10 +131,27 @@ impl RoutePlaces {
             let mut routes: Vec<_> = names.map(|name| RouteName::new(name).hash).collect();
             routes.sort_unstable();
             self.cached += DAY_ROUTES + routes.len();
-            Day { loaded: routes.len(), routes, not_found: 0, is_full: false, table: 0 }
+            Day { loaded: routes.len(), routes, not_found: 0, taken_min: 0, table: 0 }
         });
         found.table = self.table;
         found
+    }
+}
+
+/// Returns how many places of a companion may be taken for a new target to get one.
+///
+/// A crawler calls any number of public hosts, and the host names of pods change. Both must leave room for databases, queues and services.
+fn places_for(target: &str) -> usize {
+    let host = target.split(':').next().unwrap_or_default();
+    let is_internal = || [".local", ".internal", ".svc"].iter().any(|suffix| host.ends_with(suffix));
+    // Hosts are in lower case.
+    if target.contains(|letter: char| letter == ' ' || letter.is_ascii_uppercase()) || !target.contains(['.', ':', '-'])
+    {
+        ROUTES_MAX
+    } else if host.contains('.') && !is_internal() {
+        ROUTES_MAX / 2
+    } else {
+        ROUTES_MAX * 3 / 4
     }
 }
 

@@ -17,12 +17,13 @@ use super::series::Admission;
 use super::watermark::Watermark;
 use hourmark_model::domain::{
     Acceptance, AppId, EventTime, Hour, MS_PER_HOUR, Minute, Outcome, ResponseTime, Rollup, SketchConfig, Window,
+    is_companion,
 };
 use hourmark_model::format;
 use hourmark_model::format::{Batch, Detail, EventsEntry, LabelSet, Quarantined, Tally};
 use hourmark_scan::{
-    AppHours, AppSelection, ExemplarSelection, FilledHours, OpenExemplars, PageSelection, ScanSelection, Scanned,
-    SeriesPage, SeriesSelection,
+    AppFilter, AppHours, AppSelection, FilledHours, OpenExemplars, PageSelection, ScanSelection, Scanned, SeriesPage,
+    SeriesSelection,
 };
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
@@ -35,6 +36,8 @@ pub struct WindowTable {
     quarantined: Vec<Quarantined>,
     entries: u64,
     late: u64,
+    /// How many of the counted events are outgoing calls.
+    calls: u64,
     /// Events of one app that are buffered before they are recorded in their windows.
     pending_max: usize,
     /// Whether events are recorded in the quarters of their hours too.
@@ -75,6 +78,7 @@ impl Default for WindowTable {
             quarantined: Vec::new(),
             entries: 0,
             late: 0,
+            calls: 0,
             pending_max: PENDING_MAX,
             window: Window::Hour,
             minutes_from: None,
@@ -217,6 +221,11 @@ impl WindowTable {
         self.tally
     }
 
+    /// Returns how many of the counted events are requests.
+    pub(crate) fn requests(&self) -> u64 {
+        self.tally.counted - self.calls
+    }
+
     /// Entries set aside, oldest first.
     pub fn quarantined(&self) -> &[Quarantined] {
         &self.quarantined
@@ -280,8 +289,8 @@ impl WindowTable {
     /// The selected apps in the order of their names, each with its first and last hour in the table.
     pub fn apps(&self, selection: &AppSelection) -> Vec<AppHours> {
         let AppSelection { prefix, after, apps_max } = selection;
-        let apps =
-            self.apps.first(after.as_deref().map_or(Bound::Unbounded, Bound::Excluded), prefix, *apps_max).into_iter();
+        let from = after.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
+        let apps = self.apps.first_where(from, prefix, *apps_max, |name| !is_companion(name)).into_iter();
         apps.filter_map(|app| app.span().map(|(first, last)| AppHours { app: app.id.clone(), first, last })).collect()
     }
 
@@ -300,17 +309,14 @@ impl WindowTable {
         scan::page(&self.apps, selection, config)
     }
 
-    /// Adds the chunks that a read of exemplars needs.
-    pub(crate) fn add_exemplars(&self, selection: &ExemplarSelection, found: &mut OpenExemplars) {
-        let Some(OpenApp { id, by_route, candidates: Some(candidates), .. }) = self.apps.find(selection.app.as_str())
-        else {
-            return;
-        };
-        candidates.select(id, &by_route.series, |hour, key, chunk| {
-            if selection.route.is_none() || key.route() == selection.route {
-                found.entry(hour).or_default().push(key, chunk, 0);
-            }
-        });
+    /// Adds the chunks with the exemplars and links of these apps.
+    pub(crate) fn add_exemplars(&self, apps: &AppFilter, found: &mut OpenExemplars) {
+        for app in self.apps.first_where(Bound::Unbounded, &apps.text, usize::MAX, |name| apps.has(name)) {
+            let Some(candidates) = &app.candidates else { continue };
+            candidates.select(&app.id, &app.by_route.series, |hour, key, chunk| {
+                found.entry(hour).or_default().push(key, chunk, 0)
+            });
+        }
     }
 
     /// Aggregates one app's events: buffers them, and records them in their cells whenever the buffer is full.
@@ -333,8 +339,12 @@ impl WindowTable {
         let (oldest, newest) =
             events.iter().fold((u64::MAX, 0), |(oldest, newest), (time, _)| (oldest.min(time.0), newest.max(time.0)));
         pass.newest_ms = pass.newest_ms.max(newest);
-        // The newest event moves the watermark furthest, unless it is ahead of the clock and may not count.
-        if newest <= stamp_ms {
+        // The newest event moves the watermark furthest, unless it is ahead of the clock and may not count. Calls do not move it,
+        // because they must not make a request late.
+        let are_calls = is_companion(app_id);
+        if are_calls {
+            self.calls += events.len() as u64;
+        } else if newest <= stamp_ms {
             pass.watermark.observe(EventTime(newest), stamp_ms);
         } else {
             events.iter().for_each(|(time, _)| pass.watermark.observe(*time, stamp_ms));
@@ -395,7 +405,7 @@ impl WindowTable {
             self.bytes += app.by_route.record_if_full(self.pending_max, config);
         }
         self.bytes += app.pending_bytes() + pass.add_candidates(app, events, details, labels, history.thresholds);
-        self.late += late;
+        self.late += if are_calls { 0 } else { late };
     }
 }
 

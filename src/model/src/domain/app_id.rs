@@ -1,6 +1,7 @@
 //! An app's name, and the slot that it belongs to.
 
-use serde::{Deserialize, Serialize};
+use super::companion::{COMPANION_SUFFIX, owner_of};
+use serde::{Deserialize, Deserializer, Serialize};
 use std::borrow::Borrow;
 use std::fmt;
 use std::sync::Arc;
@@ -13,8 +14,8 @@ pub const APP_ID_BYTES_MAX: usize = 256;
 pub const SLOTS: u16 = 1024;
 
 /// An app's name: 1 to [`APP_ID_BYTES_MAX`] bytes of UTF-8 without control characters, compared byte for byte.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
+#[serde(into = "String")]
 pub struct AppId(Arc<str>);
 
 /// Why a text is no app id.
@@ -48,6 +49,25 @@ impl AppId {
         }
     }
 
+    /// Like [`AppId::new`], but also accepts the name of a companion. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn stored(text: &str) -> Result<AppId, AppIdError> {
+        AppId::check(owner_of(text))?;
+        Ok(AppId(text.into()))
+    }
+
+    /// Returns the app that has its outgoing calls. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn companion(&self) -> AppId {
+        AppId(format!("{}{COMPANION_SUFFIX}", owner_of(&self.0)).into())
+    }
+
+    /// Returns the app whose companion it is, or else itself. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn owner(&self) -> AppId {
+        self.0.strip_suffix(COMPANION_SUFFIX).map_or_else(|| self.clone(), |name| AppId(name.into()))
+    }
+
     /// The name.
     pub fn as_str(&self) -> &str {
         &self.0
@@ -72,7 +92,7 @@ fn has_control_character(text: &[u8]) -> bool {
 /// The slot of a name, 0 to [`SLOTS`] - 1: XXH3 (64 bits, seed 0) of its bytes, modulo. The same on every platform and in
 /// every version.
 pub fn slot_of(name: &str) -> u16 {
-    u16::try_from(xxh3_64(name.as_bytes()) % u64::from(SLOTS)).expect("a slot is below SLOTS")
+    u16::try_from(xxh3_64(owner_of(name).as_bytes()) % u64::from(SLOTS)).expect("a slot is below SLOTS")
 }
 
 impl fmt::Display for AppId {
@@ -84,6 +104,14 @@ impl fmt::Display for AppId {
 impl Borrow<str> for AppId {
     fn borrow(&self) -> &str {
         &self.0
+    }
+}
+
+impl<'de> Deserialize<'de> for AppId {
+    /// Only the binary layouts of nodes can name a companion.
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<AppId, D::Error> {
+        let parse = if deserializer.is_human_readable() { AppId::new } else { AppId::stored };
+        parse(&String::deserialize(deserializer)?).map_err(serde::de::Error::custom)
     }
 }
 

@@ -1,11 +1,11 @@
 //! Which hours and series of which apps are erased, and how much that was.
 
-use super::{AppId, Expiry, Hour, Label, LabelName, LabelValue, Route};
+use super::{AppId, Expiry, Hour, Label, LabelName, LabelValue, Route, owner_of};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::{AddAssign, Range};
 
-/// Hours of apps.
+/// Hours of apps, with their outgoing calls.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Selection {
     /// Apps by name, each with ranges that are ascending by their start.
@@ -19,6 +19,7 @@ pub enum Selection {
 impl Selection {
     /// The next selected hours of an app, none of them before `from`.
     pub fn next_hours(&self, app: &str, from: Hour) -> Option<Range<Hour>> {
+        let app = owner_of(app);
         let rest = |hours: &Range<Hour>| Some(hours.start.max(from)..hours.end).filter(|rest| !rest.is_empty());
         match self {
             Selection::Named(apps) => apps.get(app)?.iter().find_map(rest),

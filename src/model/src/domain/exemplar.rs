@@ -7,7 +7,7 @@ use super::{EventTime, MS_PER_MINUTE, Outcome, OutcomeKind, ResponseTime, TraceI
 use serde::{Deserialize, Serialize};
 use std::num::NonZeroU32;
 
-const WINDOW_MS: u64 = 5 * MS_PER_MINUTE;
+pub(super) const WINDOW_MS: u64 = 5 * MS_PER_MINUTE;
 
 /// Further labels are left out. This keeps the exemplars of a route and an hour below 48 KiB.
 const LABELS_BYTES_MAX: usize = 512;

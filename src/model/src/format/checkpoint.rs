@@ -287,7 +287,7 @@ impl<B: AsRef<[u8]>> CheckpointReader<B> {
         let mut reader = reader_at(&self.bytes, self.unread);
         if self.hours_left == 0 {
             let Some(apps_left) = self.apps_left.checked_sub(1) else { return Ok(None) };
-            let app = AppId::new(reader.text()?).map_err(|_| reader.invalid("app id"))?;
+            let app = AppId::stored(reader.text()?).map_err(|_| reader.invalid("app id"))?;
             if self.app.as_ref().is_some_and(|before| *before >= app) {
                 return Err(reader.invalid("order of apps"));
             }

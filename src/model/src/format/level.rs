@@ -48,6 +48,9 @@ pub const LEVEL_BODY_HOMES: u16 = 13;
 /// Batches with trace IDs and error messages, exemplars, their settings, and receivers that quote them.
 pub const LEVEL_EXEMPLARS: u16 = 14;
 
+/// Outgoing calls: companions of apps, and links in batches and among exemplars.
+pub const LEVEL_CALLS: u16 = 15;
+
 const _: () = assert!(cluster_base::PROTECTION_LEVEL <= FEATURE_LEVEL);
 
 /// The highest level that this build understands.

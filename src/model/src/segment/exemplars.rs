@@ -7,10 +7,13 @@
 //! | trace ID | | see [`TraceId`] |
 //! | message, labels | each | 0 if it repeats that of the exemplar before; otherwise 1 more than its length (varint), and its bytes |
 //!
+//! A chunk with [links](Link) begins with the byte 129, their number (varint), and for each, ascending, the distance of its window from the
+//! one before (varint) and its hash (8 bytes, little endian).
+//!
 //! Unlike cells, exemplars do not add up, so they are in no digest. The checksums of their pages protect them.
 
 use super::chunk::Chunk;
-use crate::domain::{EventTime, Exemplar, ExemplarKind, Hour, Outcome, ResponseTime, TraceId};
+use crate::domain::{EventTime, Exemplar, ExemplarKind, Hour, LINKS_KEPT, Link, Outcome, ResponseTime, TraceId};
 use crate::format::Error;
 use crate::format::codec::{Reader, put_varint};
 
@@ -18,6 +21,7 @@ const LAYOUT: &str = "chunk of exemplars";
 
 /// No chunk of cells has this flag.
 const EXEMPLARS: u8 = 128;
+const WITH_LINKS: u8 = 129;
 
 const FIRST: Exemplar<'static> = Exemplar {
     time: EventTime(0),
@@ -31,12 +35,33 @@ const FIRST: Exemplar<'static> = Exemplar {
 impl<'a> Chunk<'a> {
     /// Returns whether it has exemplars instead of cells.
     pub fn has_exemplars(self) -> bool {
-        self.0.first() == Some(&EXEMPLARS)
+        matches!(self.0, [EXEMPLARS | WITH_LINKS, ..])
+    }
+
+    /// Calls `each` with its links.
+    pub fn links(self, each: impl FnMut(Link)) -> Result<(), Error> {
+        self.after_links(each).map(drop)
+    }
+
+    fn after_links(self, mut each: impl FnMut(Link)) -> Result<Reader<'a>, Error> {
+        let mut reader = Reader::new(LAYOUT, self.0);
+        let count = match reader.byte()? {
+            EXEMPLARS => 0,
+            WITH_LINKS => reader.length()?,
+            _ => return Err(reader.invalid("flags")),
+        };
+        let mut window = 0_u64;
+        for _ in 0..count {
+            window = window.saturating_add(reader.varint()?);
+            let hash = reader.take(size_of::<u64>())?.try_into().expect("it has this length");
+            each(Link { window, hash: u64::from_le_bytes(hash) });
+        }
+        Ok(reader)
     }
 
     /// Calls `each` with its exemplars.
     pub fn exemplars(self, mut each: impl FnMut(Exemplar<'a>)) -> Result<(), Error> {
-        let mut reader = Reader::new(LAYOUT, self.0.strip_prefix(&[EXEMPLARS]).ok_or(Error::Invalid(LAYOUT, "flags"))?);
+        let mut reader = self.after_links(|_| {})?;
         let mut last = FIRST;
         while reader.remaining() > 0 {
             let time =
@@ -56,15 +81,21 @@ impl<'a> Chunk<'a> {
 
     pub(super) fn has_exemplars_of(self, hour: Hour) -> bool {
         let mut is_within = true;
-        self.exemplars(|exemplar| is_within &= exemplar.time.hour() == hour).is_ok() && is_within
+        self.exemplars(|exemplar| is_within &= exemplar.time.hour() == hour).is_ok()
+            && self.links(|link| is_within &= (hour.start()..hour.end()).contains(&link.time())).is_ok()
+            && is_within
     }
 
-    /// Selects the exemplars among the events of one route and hour, and encodes them in `out`. Leaves `events` empty.
-    pub fn select_exemplars(events: &mut Vec<Exemplar<'_>>, out: &'a mut Vec<u8>) -> Chunk<'a> {
+    /// Selects among the events and the links of one route and hour, and encodes the result in `out`. Leaves both lists empty.
+    pub fn select_exemplars(events: &mut Vec<Exemplar<'_>>, links: &mut Vec<Link>, out: &'a mut Vec<u8>) -> Chunk<'a> {
         events.sort();
         events.dedup();
         out.clear();
-        out.push(EXEMPLARS);
+        if links.is_empty() {
+            out.push(EXEMPLARS)
+        } else {
+            put_lowest(links, out)
+        }
         let mut last = &FIRST;
         for window in events.chunk_by(|one, next| one.window() == next.window()) {
             let selected = (window.len() > 2).then(|| ExemplarKind::ALL.map(|kind| kind.select(window)));
@@ -83,6 +114,21 @@ impl<'a> Chunk<'a> {
         events.clear();
         Chunk(out)
     }
+}
+
+fn put_lowest(links: &mut Vec<Link>, out: &mut Vec<u8>) {
+    links.sort_unstable();
+    links.dedup();
+    let lowest = links.chunk_by(|one, next| one.window == next.window).flat_map(|all| all.iter().take(LINKS_KEPT));
+    out.push(WITH_LINKS);
+    put_varint(out, lowest.clone().count() as u128);
+    let mut last = 0;
+    for link in lowest {
+        put_varint(out, (link.window - last).into());
+        out.extend(link.hash.to_le_bytes());
+        last = link.window;
+    }
+    links.clear();
 }
 
 #[inline]
@@ -107,6 +153,19 @@ mod tests {
     use crate::format::golden;
     use proptest::prelude::*;
 
+    #[test]
+    fn the_lowest_distinct_links_of_each_window_are_kept_beside_the_exemplars() {
+        let link = |(window, hash)| Link { window, hash };
+        let mut links = [(1, 9), (0, 5), (0, 1), (0, 4), (0, 1), (0, 3), (0, 2)].map(link).to_vec();
+        let (mut bytes, mut exemplars) = (Vec::new(), Vec::new());
+        let chunk = Chunk::select_exemplars(&mut vec![event((1, 2, 3))], &mut links, &mut bytes);
+        golden::check("exemplars-with-links-v1", chunk.0);
+        chunk.links(|link| links.push(link)).unwrap();
+        chunk.exemplars(|exemplar| exemplars.push(exemplar)).unwrap();
+        assert_eq!(links, [(0, 1), (0, 2), (0, 3), (0, 4), (1, 9)].map(link));
+        assert_eq!(exemplars, [event((1, 2, 3))]);
+    }
+
     fn event((minute, ns, message): (u64, u64, usize)) -> Exemplar<'static> {
         Exemplar {
             time: EventTime(60_000 * minute),
@@ -119,7 +178,7 @@ mod tests {
     }
 
     fn encode(events: &[Exemplar<'_>]) -> Vec<u8> {
-        Chunk::select_exemplars(&mut events.to_vec(), &mut Vec::new()).0.to_vec()
+        Chunk::select_exemplars(&mut events.to_vec(), &mut Vec::new(), &mut Vec::new()).0.to_vec()
     }
 
     fn decode(bytes: &[u8]) -> Vec<Exemplar<'_>> {

@@ -158,13 +158,14 @@ impl Merger {
 
     fn merge_exemplars(&mut self, all: &Entries, entries: &[Entry], out: &mut Output<'_>) -> Result<(), Error> {
         let unerased: Vec<&Entry> = entries.iter().filter(|entry| entry.windows == ALL_WINDOWS).collect();
-        let mut events = Vec::new();
+        let (mut events, mut links) = (Vec::new(), Vec::new());
         for route in unerased.chunk_by(|one, next| all.key(one) == all.key(next)) {
             if route.len() == 1 || cluster_base::planted::has("merge-keeps-first") {
                 out(all.key(route[0]), all.chunk(route[0]));
             } else {
                 route.iter().try_for_each(|entry| all.chunk(entry).exemplars(|exemplar| events.push(exemplar)))?;
-                out(all.key(route[0]), Chunk::select_exemplars(&mut events, &mut self.chunk));
+                route.iter().try_for_each(|entry| all.chunk(entry).links(|link| links.push(link)))?;
+                out(all.key(route[0]), Chunk::select_exemplars(&mut events, &mut links, &mut self.chunk));
             }
         }
         Ok(())

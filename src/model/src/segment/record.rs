@@ -24,7 +24,7 @@ pub fn chunk_record(bucket: Bucket, key: SeriesKey<'_>, chunk: Chunk<'_>) -> Rol
     let mut body = vec![HAS_CHUNK];
     put_bytes(&mut body, key.labels().1);
     body.extend_from_slice(chunk.0);
-    let app = AppId::new(key.app_name()).expect("a valid key has a valid app");
+    let app = AppId::stored(key.app_name()).expect("a valid key has a valid app");
     RollupsRecord { period, app, route: key.route(), body: body.into() }
 }
 

@@ -10,8 +10,8 @@ use hourmark_limits::Workers;
 use hourmark_model::domain::{AppId, Hour, Rollup, SketchConfig};
 use hourmark_model::format::StoredRollup;
 use hourmark_scan::{
-    AppHours, AppSelection, ExemplarList, ExemplarSelection, HourSelection, OpenExemplars, OpenSelection, OpenWindows,
-    PageSelection, SeriesPage, StoredAt, StoredHours,
+    AppFilter, AppHours, AppSelection, ExemplarList, ExemplarSelection, HourSelection, OpenExemplars, OpenSelection,
+    OpenWindows, PageSelection, SeriesPage, StoredAt, StoredHours,
 };
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -96,7 +96,7 @@ impl PartitionReader {
         deadline: Instant,
     ) -> Result<(ExemplarList, StoredAt), ReadError> {
         let open = match &self.open {
-            Some(open) => open.open_exemplars(partition, selection.clone(), deadline).await?,
+            Some(open) => open.open_exemplars(partition, AppFilter::named(&selection.app), deadline).await?,
             None => OpenExemplars::new(),
         };
         self.stored.exemplars(partition, selection.clone(), open).await

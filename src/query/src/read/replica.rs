@@ -13,8 +13,8 @@ use hourmark_detect::Forgotten;
 use hourmark_model::domain::{AppId, Hour};
 use hourmark_model::format::RESTORING_MESSAGE;
 use hourmark_scan::{
-    AppHours, AppSelection, ExemplarList, ExemplarSelection, HourSelection, OpenExemplars, OpenSelection, OpenSeries,
-    OpenWindows, PageSelection, StoredApps, StoredAt, StoredHours, StoredSeries, StoredSummary,
+    AppFilter, AppHours, AppSelection, ExemplarList, ExemplarSelection, HourSelection, OpenExemplars, OpenSelection,
+    OpenSeries, OpenWindows, PageSelection, StoredApps, StoredAt, StoredHours, StoredSeries, StoredSummary,
 };
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -94,7 +94,7 @@ pub trait LeaderReads: Send + Sync + 'static {
     async fn open_exemplars(
         &self,
         _partition: PartitionId,
-        _selection: ExemplarSelection,
+        _selection: AppFilter,
         _deadline: Instant,
     ) -> Result<OpenExemplars, ReadError> {
         Ok(OpenExemplars::new())

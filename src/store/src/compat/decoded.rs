@@ -31,7 +31,7 @@ impl Decoded {
         if matches!(key.labels(), (None, [_, ..])) {
             return Ok(());
         }
-        let app = AppId::new(key.app_name()).expect("a valid key has a valid app");
+        let app = AppId::stored(key.app_name()).expect("a valid key has a valid app");
         let series = self.apps.entry((bucket, app)).or_default();
         for route in [key.route()].into_iter().chain(chunk.counts_in_app().then_some(None)) {
             let windows = series.entry(route).or_default();

@@ -18,7 +18,7 @@ use crate::state::recent_row::rollup_hash;
 use crate::state::{Inner, quarantine};
 use cluster_base::Offset;
 use cluster_base::environment::has_too_many_files;
-use hourmark_model::domain::{AppId, Erased, ErasedSeries, Expiry, Hour, Selection};
+use hourmark_model::domain::{AppId, Erased, ErasedSeries, Expiry, Hour, Selection, is_companion};
 use hourmark_model::format::{Command, Quarantined};
 use hourmark_model::segment::{Bucket, Checksum, Checksummer, Entries, SeriesKey};
 use std::collections::{BTreeMap, BTreeSet};
@@ -51,7 +51,7 @@ pub struct Erasing {
     erases: bool,
     /// `None` once all is read.
     walk: Option<Walk>,
-    /// The last app that was counted in `found`.
+    /// The last app that was counted in `reported`.
     last_app: Option<AppId>,
     bucket_app: Option<AppId>,
     /// The buckets in which `bucket_app` has breakdowns left to read.
@@ -68,7 +68,10 @@ pub struct Erasing {
     copies: BTreeMap<Bucket, Entries>,
     /// The same once all is read, as one run for each bucket.
     moved: NewRuns,
+    /// All that was found, without the number of apps.
     found: Erased,
+    /// The outcome. It has the calls of an app only if the app has no requests, because there would otherwise seem to be nothing to erase.
+    reported: Erased,
     /// Above the revisions of all that was found.
     revision_floor: u64,
     /// The change of the digest, to XOR with it.
@@ -103,6 +106,7 @@ impl Erasing {
             erased_buckets: BTreeSet::new(),
             breakdowns: BreakdownTotals::default(),
             found,
+            reported: Erased::default(),
             revision_floor,
             digest,
             quarantined,
@@ -125,7 +129,7 @@ impl Erasing {
             }
             let Some(walk) = &mut self.walk else { return self.make_run(reader) };
             let next = walk.next(self.scoped.command.selection(), |prefix, after| {
-                Ok(reader.apps(prefix, after, 1)?.apps.pop().map(|found| found.app))
+                Ok(reader.apps_where(prefix, after, 1, |_| true)?.apps.pop().map(|found| found.app))
             });
             let Some((app, hours)) = next? else {
                 self.walk = None;
@@ -155,8 +159,12 @@ impl Erasing {
 
     fn count(&mut self, app: &AppId, found: Erased) {
         self.found += found;
+        if is_companion(app.as_str()) && self.last_app == Some(app.owner()) {
+            return;
+        }
+        self.reported += found;
         if found.hours > 0 && self.last_app.as_ref() != Some(app) {
-            self.found.apps += 1;
+            self.reported.apps += 1;
             self.last_app = Some(app.clone());
         }
     }
@@ -265,7 +273,7 @@ impl Erasing {
         }
         erasures
             .outcomes
-            .insert(self.offset, Erased { events: self.found.events + self.quarantined_events, ..self.found });
+            .insert(self.offset, Erased { events: self.reported.events + self.quarantined_events, ..self.reported });
         if let Some(expiry) = self.expiry() {
             erasures.expiry = expiry.clone();
         }

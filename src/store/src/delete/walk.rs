@@ -1,7 +1,7 @@
 //! Goes through the hours of a selection, app by app, in steps between which the rows may change.
 
 use crate::error::Error;
-use hourmark_model::domain::{AppId, Hour, Selection};
+use hourmark_model::domain::{AppId, Hour, Selection, is_companion};
 use std::ops::{Bound, Range};
 
 /// How far it has come.
@@ -28,6 +28,9 @@ impl Walk {
         }
         let after = self.app.as_ref().map(AppId::as_str);
         let next = match selection {
+            Selection::Named(_) if after.is_some_and(|app| !is_companion(app)) => {
+                self.app.as_ref().map(AppId::companion)
+            }
             Selection::Named(apps) => {
                 let later = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
                 apps.range::<str, _>(later).next().map(|(app, _)| app.clone())

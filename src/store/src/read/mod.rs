@@ -24,7 +24,7 @@ use crate::state::quarantine;
 use crate::state::recent::Recent;
 use crate::state::recent_row::RecentRow;
 use cluster_base::Offset;
-use hourmark_model::domain::{AppId, Hour, Rollup};
+use hourmark_model::domain::{AppId, Hour, Rollup, is_companion};
 use hourmark_model::format::{Block, Quarantined, StoredRollup};
 use hourmark_scan::{AppHours, FilledHours, StoredApps, StoredAt, StoredHours, StoredSummary};
 use std::collections::{BTreeMap, BTreeSet};
@@ -126,6 +126,17 @@ impl Reader {
 
     /// Apps whose names begin with `prefix` and come after `after`, at most `limit`.
     pub fn apps(&self, prefix: &str, after: Option<&str>, limit: usize) -> Result<StoredApps, Error> {
+        self.apps_where(prefix, after, limit, |name| !is_companion(name))
+    }
+
+    /// Like [`Reader::apps`], but `is_listed` chooses among all apps and companions.
+    pub(crate) fn apps_where(
+        &self,
+        prefix: &str,
+        after: Option<&str>,
+        limit: usize,
+        is_listed: fn(&str) -> bool,
+    ) -> Result<StoredApps, Error> {
         let (from, first_name) = match after {
             Some(after) if after >= prefix => (keys::app_end(after), Bound::Excluded(after)),
             _ => (keys::app_from(prefix), Bound::Included(prefix)),
@@ -137,10 +148,11 @@ impl Reader {
                 recent
                     .apps(first_name)
                     .take_while(|found| found.app.as_str().starts_with(prefix))
+                    .filter(|found| is_listed(found.app.as_str()))
                     .take(wanted)
                     .collect()
             },
-            |generation, recent| self.merged_apps(generation, &from, &to, wanted, recent),
+            |generation, recent| self.merged_apps(generation, &from, &to, wanted, is_listed, recent),
         )?;
         let has_more = apps.len() > limit;
         apps.truncate(limit);
@@ -285,6 +297,7 @@ impl Reader {
         from: &[u8],
         to: &[u8],
         wanted: usize,
+        is_listed: fn(&str) -> bool,
         recent: Vec<AppHours>,
     ) -> Result<Vec<AppHours>, Error> {
         let mut apps: BTreeMap<AppId, AppHours> = recent.into_iter().map(|hours| (hours.app.clone(), hours)).collect();
@@ -293,8 +306,11 @@ impl Reader {
         while found < wanted
             && let Some((app, block)) = blocks.first_in(&from, to)?
         {
-            let (mut first, mut last) = (block.first(), blocks.before(&app, None)?.unwrap_or(block).last());
             from = app.end();
+            if !is_listed(app.app_name()) {
+                continue;
+            }
+            let (mut first, mut last) = (block.first(), blocks.before(&app, None)?.unwrap_or(block).last());
             if tombstones.cover(&app, first) {
                 let Some(kept) = self.first_stored(generation, &app)? else { continue };
                 first = kept;

@@ -2,7 +2,7 @@
 
 use super::Reader;
 use crate::error::Error;
-use hourmark_model::domain::{AppId, Hour};
+use hourmark_model::domain::{AppId, Hour, owner_of};
 use hourmark_model::segment::Bucket;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -27,7 +27,7 @@ pub fn largest_in_minutes(reader: &Reader) -> Result<Vec<(AppId, f64)>, Error> {
             let hours: Vec<Bucket> = cursors.buckets().filter(|bucket| matches!(bucket, Bucket::Minutes(_))).collect();
             for bucket in hours.into_iter().rev() {
                 cursors.visit_prefix((bucket, bucket.windows()), &[], &mut |key, chunk, _| {
-                    *by_app.entry(key.app_name().to_owned()).or_default() += key.0.len() + chunk.0.len();
+                    *by_app.entry(owner_of(key.app_name()).to_owned()).or_default() += key.0.len() + chunk.0.len();
                     Ok(())
                 })?;
                 if by_app.values().sum::<usize>() >= SAMPLE_BYTES {

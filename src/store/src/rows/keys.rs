@@ -28,7 +28,7 @@
 //! A *suffix* is a key without partition and generation. Suffixes are the same on every replica.
 
 use cluster_base::PartitionId;
-use hourmark_model::domain::{AppId, Hour};
+use hourmark_model::domain::{AppId, Hour, owner_of};
 use hourmark_model::segment::Bucket;
 use std::ops::Bound;
 
@@ -148,7 +148,7 @@ pub fn split_rollup(suffix: &[u8]) -> Option<(&str, Hour)> {
     let rest = suffix.strip_prefix(&[RowKind::Rollup as u8])?;
     let (app, hour) = rest.split_last_chunk::<4>().map(|(app, hour)| (app, Hour(u32::from_be_bytes(*hour))))?;
     let app = std::str::from_utf8(app.strip_suffix(&[0])?).ok()?;
-    AppId::check(app).ok()?;
+    AppId::check(owner_of(app)).ok()?;
     Some((app, hour))
 }
 

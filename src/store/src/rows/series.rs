@@ -50,7 +50,7 @@ impl Series {
 
     /// Returns its app.
     pub fn app(&self) -> AppId {
-        AppId::new(self.app_name()).expect("a series has a valid app")
+        AppId::stored(self.app_name()).expect("a series has a valid app")
     }
 }
 

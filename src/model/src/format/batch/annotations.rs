@@ -2,10 +2,12 @@
 //!
 //! | field | size | meaning |
 //! |---|---|---|
-//! | columns | 1 | a bit for each column that follows; this one has the bit 1 |
+//! | columns | 1 | 1, or 3 if annotations can have links (from feature level 15 on) |
 //! | messages | varint | how many follow, each with its length |
 //! | annotations | varint | how many follow |
 //! | annotation | each | twice the number of events skipped before it, plus 1 if it has a message (varint); its [`TraceId`]; the index of its message, if any (varint) |
+//!
+//! With links, the first number of each annotation is doubled. If it is then odd, the annotation ends with a hash (8 bytes, little endian).
 
 use super::details::Detail;
 use super::names::Names;
@@ -14,12 +16,15 @@ use crate::format::codec::{Error, Reader, put_bytes, put_varint};
 use std::borrow::Cow;
 
 const ANNOTATIONS: u8 = 1;
+const WITH_LINKS: u8 = 3;
 
 /// Where the annotation of an event is in an [`AnnotationTable`]. Each number is 1 more than the position, or 0.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct AnnotationRef {
     trace_id: u32,
     message: u32,
+    /// Links are stored among the trace IDs.
+    link: u32,
 }
 
 /// What the references of a batch stand for.
@@ -27,6 +32,7 @@ pub(super) struct AnnotationRef {
 pub(super) struct AnnotationTable<'a> {
     trace_ids: &'a [u8],
     pub messages: Vec<Cow<'a, str>>,
+    pub has_links: bool,
 }
 
 /// The annotations that a builder has collected.
@@ -35,6 +41,7 @@ pub(super) struct Annotations {
     trace_ids: Vec<u8>,
     /// As their senders wrote them, so that each is redacted only once.
     messages: Names,
+    has_links: bool,
 }
 
 impl Annotations {
@@ -44,12 +51,20 @@ impl Annotations {
         AnnotationRef {
             trace_id: if TraceId::write(trace_id, &mut self.trace_ids).is_none() { 0 } else { start + 1 },
             message: if message.is_empty() { 0 } else { self.messages.number(message.as_bytes()) + 1 },
+            link: 0,
         }
+    }
+
+    #[inline]
+    pub fn add_link(&mut self, reference: &mut AnnotationRef, hash: u64) {
+        reference.link = self.trace_ids.len() as u32 + 1;
+        self.trace_ids.extend(hash.to_le_bytes());
+        self.has_links = true;
     }
 
     pub fn redacted(&self) -> AnnotationTable<'_> {
         let messages = self.messages.iter().map(|message| redact(&String::from_utf8_lossy(message)).into());
-        AnnotationTable { trace_ids: &self.trace_ids, messages: messages.collect() }
+        AnnotationTable { trace_ids: &self.trace_ids, messages: messages.collect(), has_links: self.has_links }
     }
 
     pub fn memory_bytes(&self) -> usize {
@@ -59,16 +74,22 @@ impl Annotations {
     pub fn clear(&mut self) {
         self.trace_ids.clear();
         self.messages.clear();
+        self.has_links = false;
     }
 }
 
 impl AnnotationTable<'_> {
     #[inline]
-    pub fn get(&self, AnnotationRef { trace_id, message }: AnnotationRef) -> (TraceId<'_>, &str) {
+    pub fn get(&self, AnnotationRef { trace_id, message, .. }: AnnotationRef) -> (TraceId<'_>, &str) {
         (
             trace_id.checked_sub(1).map_or(TraceId::NONE, |start| TraceId::at(&self.trace_ids[start as usize..])),
             message.checked_sub(1).and_then(|index| self.messages.get(index as usize)).map_or("", |text| text),
         )
+    }
+
+    #[inline]
+    pub fn link(&self, reference: AnnotationRef) -> Option<u64> {
+        self.trace_ids[reference.link.checked_sub(1)? as usize..].first_chunk().copied().map(u64::from_le_bytes)
     }
 
     /// Appends the column if any event has an annotation, and returns whether it did. Only failures keep their messages.
@@ -76,7 +97,7 @@ impl AnnotationTable<'_> {
     /// Annotations must not get a request rejected, so those that would make `out` longer than `bytes_max` are left out.
     pub fn put(&self, out: &mut Vec<u8>, column: &[AnnotationRef], details: &[Detail], bytes_max: usize) -> bool {
         /// More than the start of the column and the numbers of one annotation.
-        const OVERHEAD_BYTES: usize = 32;
+        const OVERHEAD_BYTES: usize = 40;
         let room = bytes_max.saturating_sub(out.len() + OVERHEAD_BYTES);
         let mut messages = Names::default();
         let mut entries = Vec::new();
@@ -88,18 +109,23 @@ impl AnnotationTable<'_> {
                 || details.get(index).is_some_and(|detail| detail.outcome.kind() == Some(OutcomeKind::Error));
             let used = entries.len() + messages.total_bytes() + 2 * messages.len() + trace_id.bytes().len();
             let has_message = !message.is_empty() && has_failed() && used + message.len() <= room;
-            if has_message || (!trace_id.is_none() && used <= room) {
-                put_varint(&mut entries, 2 * (index - next) as u128 + u128::from(has_message));
+            let link = self.link(*reference);
+            if has_message || ((!trace_id.is_none() || link.is_some()) && used <= room) {
+                let head = 2 * (index - next) + usize::from(has_message);
+                put_varint(&mut entries, ((head << u8::from(self.has_links)) + usize::from(link.is_some())) as u128);
                 entries.extend_from_slice(trace_id.bytes());
                 if has_message {
                     put_varint(&mut entries, messages.number(message.as_bytes()).into());
+                }
+                if let Some(hash) = link {
+                    entries.extend(hash.to_le_bytes());
                 }
                 count += 1;
                 next = index + 1;
             }
         }
         if count > 0 {
-            out.push(ANNOTATIONS);
+            out.push(if self.has_links { WITH_LINKS } else { ANNOTATIONS });
             put_varint(out, messages.len() as u128);
             messages.iter().for_each(|message| put_bytes(out, message));
             put_varint(out, count);
@@ -114,9 +140,11 @@ pub(super) fn take<'a>(
     reader: &mut Reader<'a>,
     count: usize,
 ) -> Result<(AnnotationTable<'a>, Vec<AnnotationRef>), Error> {
-    if reader.byte()? != ANNOTATIONS {
-        return Err(reader.invalid("columns"));
-    }
+    let has_links = match reader.byte()? {
+        ANNOTATIONS => false,
+        WITH_LINKS => true,
+        _ => return Err(reader.invalid("columns")),
+    };
     let message_count =
         Some(reader.length()?).filter(|messages| *messages <= count).ok_or(reader.invalid("messages"))?;
     let messages: Vec<_> = (0..message_count).map(|_| reader.text().map(Cow::from)).collect::<Result<_, _>>()?;
@@ -125,6 +153,7 @@ pub(super) fn take<'a>(
     let mut rest = column.iter_mut();
     for _ in 0..reader.length()? {
         let head = reader.length()?;
+        let (head, has_link) = if has_links { (head / 2, head % 2 == 1) } else { (head, false) };
         let reference = rest.nth(head / 2).ok_or_else(|| reader.invalid("event of an annotation"))?;
         reference.trace_id = (trace_ids.len() - reader.remaining() + 1) as u32;
         TraceId::take(reader)?;
@@ -132,8 +161,12 @@ pub(super) fn take<'a>(
             let index = Some(reader.length()?).filter(|index| *index < messages.len());
             reference.message = index.ok_or_else(|| reader.invalid("index of a message"))? as u32 + 1;
         }
+        if has_link {
+            reference.link = (trace_ids.len() - reader.remaining() + 1) as u32;
+            reader.take(size_of::<u64>())?;
+        }
     }
-    Ok((AnnotationTable { trace_ids, messages }, column))
+    Ok((AnnotationTable { trace_ids, messages, has_links }, column))
 }
 
 #[cfg(test)]

@@ -150,6 +150,14 @@ impl BatchBuilder {
         set_last(&mut self.annotation_refs, self.events.len(), self.annotations.add(annotation));
     }
 
+    /// Sets the link of the event that was added last, after its annotation. There must be one (asserted). Not part of the stable interface.
+    #[doc(hidden)]
+    #[inline]
+    pub fn link_last(&mut self, hash: u64) {
+        self.annotation_refs.resize(self.events.len(), AnnotationRef::default());
+        self.annotations.add_link(self.annotation_refs.last_mut().expect("an event was added"), hash);
+    }
+
     /// Forgets the optional fields of the events so far, for a cluster that cannot store them yet.
     pub fn drop_details(&mut self) {
         self.details.clear();

@@ -30,7 +30,7 @@ pub use details::Detail;
 pub use label_sets::{LabelSet, LabelSets, LabelTable};
 
 use super::codec::{self, Error, Reader, unzigzag};
-use crate::domain::{AnnotationPolicy, AppId, EventTime, ResponseTime, TraceId, redact};
+use crate::domain::{AnnotationPolicy, AppId, EventTime, ResponseTime, TraceId, is_companion, owner_of, redact};
 use annotations::{AnnotationRef, AnnotationTable};
 
 const LAYOUT: &str = "batch";
@@ -64,6 +64,7 @@ pub struct Batch<'a> {
     plain_end: usize,
     /// Whether `bytes` are outdated.
     is_changed: bool,
+    has_companions: bool,
     /// Each app with the number of its events.
     apps: Vec<(&'a str, usize)>,
     events: Vec<(EventTime, ResponseTime)>,
@@ -92,9 +93,13 @@ impl<'a> Batch<'a> {
         let app_count = reader.length()?;
         let mut apps = Vec::with_capacity(app_count.min(reader.remaining() / APP_BYTES_MIN));
         let mut count = 0u64;
+        let mut has_companions = false;
         for _ in 0..app_count {
             let app_id = reader.text()?;
-            AppId::check(app_id).map_err(|_| reader.invalid("app id"))?;
+            if AppId::check(app_id).is_err() {
+                AppId::check(owner_of(app_id)).map_err(|_| reader.invalid("app id"))?;
+                has_companions = true;
+            }
             let events = reader.varint()?;
             count = count.checked_add(events).ok_or(reader.invalid("count"))?;
             if events == 0 || count > reader.remaining() as u64 {
@@ -126,6 +131,7 @@ impl<'a> Batch<'a> {
             values_start,
             plain_end,
             is_changed: false,
+            has_companions,
             apps,
             events,
             details,
@@ -153,6 +159,19 @@ impl<'a> Batch<'a> {
     #[inline]
     pub fn annotation(&self, event: usize) -> (TraceId<'_>, &str) {
         self.annotation_table.get(self.annotations.get(event).copied().unwrap_or_default())
+    }
+
+    /// Returns the hash of an event's [link](crate::domain::Link). Not part of the stable interface.
+    #[doc(hidden)]
+    #[inline]
+    pub fn link(&self, event: usize) -> Option<u64> {
+        self.annotation_table.link(*self.annotations.get(event)?)
+    }
+
+    /// Returns whether it has outgoing calls or links, which only nodes may write. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn has_calls_or_links(&self) -> bool {
+        self.has_companions || self.annotation_table.has_links
     }
 
     /// Drops what the policy does not keep, and redacts the remaining messages. Not part of the stable interface.
@@ -216,13 +235,19 @@ impl<'a> Batch<'a> {
 
     /// The apps of a batch that this process has just made, without checking or decoding the rest. No bytes have no apps.
     pub fn apps_of_own(bytes: &'a [u8]) -> impl Iterator<Item = &'a str> {
+        Batch::directory_of_own(bytes).map(|(app_id, _)| app_id)
+    }
+
+    /// Returns how many events of such a batch are outgoing calls. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn calls_of_own(bytes: &[u8]) -> u32 {
+        Batch::directory_of_own(bytes).filter(|(app_id, _)| is_companion(app_id)).map(|(_, events)| events as u32).sum()
+    }
+
+    fn directory_of_own(bytes: &'a [u8]) -> impl Iterator<Item = (&'a str, u64)> {
         const OWN: &str = "this process has made the batch";
         let mut directory = Reader::new(LAYOUT, bytes.get(SCALE_AT + 1..).unwrap_or(&[0]));
-        (0..directory.length().expect(OWN)).map(move |_| {
-            let app_id = directory.text().expect(OWN);
-            directory.varint().expect(OWN);
-            app_id
-        })
+        (0..directory.length().expect(OWN)).map(move |_| (directory.text().expect(OWN), directory.varint().expect(OWN)))
     }
 
     /// How many events it holds.
