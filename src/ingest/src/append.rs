@@ -63,6 +63,12 @@ pub trait Append: Send + Sync + 'static {
         AnnotationPolicy::Nothing
     }
 
+    /// Whether the cluster stores outgoing calls. Not part of the stable interface.
+    #[doc(hidden)]
+    fn stores_calls(&self) -> bool {
+        false
+    }
+
     /// Whether new requests name their apps `ENVIRONMENT/APP`. Not part of the stable interface.
     #[doc(hidden)]
     fn splits_environments(&self) -> bool {

@@ -2,16 +2,21 @@
 
 use super::request::Request;
 use hourmark_auth::{Denied, KnownApps, RequestQuota};
+use hourmark_model::domain::{is_companion, owner_of};
 use hourmark_model::format::Batch;
 use hourmark_readers::Rejections;
 
 /// Counts the request if it may be stored. It is refused as a whole, so that a retry with another key has the same events.
-pub async fn check(request: &Request, allowance: &RequestQuota, known: Option<&KnownApps>) -> Result<(), Denied> {
+pub async fn check(
+    request: &Request,
+    events: u64,
+    allowance: &RequestQuota,
+    known: Option<&KnownApps>,
+) -> Result<(), Denied> {
     check_scope(request, allowance)?;
-    let events = request.event_count();
     allowance.count_events(events)?;
     let Some(known) = known else { return Ok(()) };
-    let unknown = known.unknown(apps(request));
+    let unknown = known.unknown(apps(request).filter(|app| !is_companion(app)));
     if unknown.is_empty() {
         return Ok(());
     }
@@ -21,7 +26,7 @@ pub async fn check(request: &Request, allowance: &RequestQuota, known: Option<&K
 
 /// Checks only that the key is for all of its apps.
 pub fn check_scope(request: &Request, allowance: &RequestQuota) -> Result<(), Denied> {
-    allowance.scope().map_or(Ok(()), |_| apps(request).try_for_each(|app| allowance.check_app(app)))
+    allowance.scope().map_or(Ok(()), |_| apps(request).try_for_each(|app| allowance.check_app(owner_of(app))))
 }
 
 /// Counts refused lines of apps outside the scope without their names: a key must not blame others in the metrics.

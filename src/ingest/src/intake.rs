@@ -11,13 +11,14 @@
 //! `intake/delivery.rs` describes the protocol and its invariants.
 
 mod body_identity;
+mod calls;
 mod delivery;
 mod naming;
 mod source;
 mod translate;
 
 pub use body_identity::first_app_id;
-pub use source::{BodyHash, Source, catching_panics};
+pub use source::{BodyHash, Content, Source, catching_panics};
 pub use translate::{Declared, Sent, Translation};
 
 use super::admission::{Admission, Overloaded, Permit};
@@ -29,6 +30,7 @@ use super::buffers::{BufferPool, BuilderPool};
 use super::lane::Lane;
 use super::pace::Pace;
 use super::request::{BatchTooLarge, Request, partition_of};
+use calls::{Callers, TOO_MANY_CALLERS};
 use cluster_base::PartitionId;
 use cluster_base::environment::{Environment, lock};
 pub use delivery::Checked;
@@ -41,6 +43,7 @@ use hourmark_model::format::Token;
 use hourmark_readers::{Encoding, Expired, Rejections, Sink};
 use naming::Naming;
 use source::{Hashing, Native};
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
@@ -176,6 +179,7 @@ struct Shared {
     edge: u128,
     /// Whether the shared home of bodies has said that it needs no more lookups.
     is_handed_over: AtomicBool,
+    callers: Mutex<Callers>,
     pace: Mutex<Pace>,
     batchers: Mutex<BTreeMap<(PartitionId, Lane), Batcher>>,
 }
@@ -215,6 +219,7 @@ impl Intake {
             edge,
             is_handed_over: AtomicBool::new(false),
             pace: Mutex::default(),
+            callers: Mutex::default(),
             batchers: Mutex::default(),
         };
         Intake { shared: Arc::new(shared) }
@@ -268,6 +273,7 @@ impl Intake {
         let deadline = Instant::now() + self.shared.settings.deadline;
         let delivery = Delivery {
             intake: self,
+            content: source.content(),
             is_strict,
             deadline,
             events: 0,
@@ -382,14 +388,28 @@ impl Shared {
     ) -> Result<(Request, u64, Naming), Error> {
         let expiry = self.append.expiry();
         let partition_of = partition_of(slots);
+        let content = source.content();
+        let lacks_room = Cell::new(false);
+        let admits_caller = |app: &str| {
+            // A body with only calls is later rejected for such an app.
+            if permit.allowance().scope().is_some_and(|scope| !scope.has(app)) {
+                return content == Content::Calls;
+            }
+            let has_room = self.has_room_for_caller(app);
+            lacks_room.set(lacks_room.get() || !has_room);
+            has_room
+        };
         // Returns `None` if weights were dropped, which would make the counts wrong.
-        let attempt = |keeps_details: bool| {
+        let attempt = |keeps_details: bool, keeps_calls: bool| {
             self.builders.with(|builder| -> Result<Option<(Request, u64, Naming)>, Error> {
                 let mut hash = BodyHash::new(hashing);
                 let mut sink = Sink::new(builder, naming::times(limits), Expired::by(expiry.as_deref()), &partition_of);
                 sink.use_templates(self.append.route_templates());
                 if !keeps_details {
                     sink.drop_details();
+                }
+                if keeps_calls {
+                    sink.keep_calls(&admits_caller);
                 }
                 sink.restrict_annotations(self.append.annotation_policy());
                 if !self.append.stores_labels() {
@@ -407,15 +427,29 @@ impl Shared {
             })
         };
         let stores_details = self.append.stores_details();
-        let (request, hash, naming) = match attempt(stores_details) {
+        let keeps_calls = content != Content::Requests && self.append.stores_calls();
+        let mut read = attempt(stores_details, keeps_calls);
+        let mut warning = lacks_room.get().then_some(TOO_MANY_CALLERS);
+        match content {
+            Content::Calls if lacks_room.get() => return Err(Error::Unread(TOO_MANY_CALLERS.to_owned())),
+            Content::RequestsAndCalls if keeps_calls && matches!(read, Err(Error::BatchTooLarge(_))) => {
+                read = attempt(stores_details, false);
+                warning = Some(
+                    "the calls in this request are not stored, because it is too large: send fewer spans at a time",
+                );
+            }
+            _ => {}
+        }
+        let (mut request, hash, naming) = match read {
             // Versions that ignored routes and outcomes accepted such a request, so its sender must keep working.
-            Err(Error::BatchTooLarge(too_large)) if stores_details => {
-                let (mut request, hash, naming) = attempt(false)?.ok_or(too_large)?;
+            Err(Error::BatchTooLarge(too_large)) if stores_details && content != Content::Calls => {
+                let (mut request, hash, naming) = attempt(false, false)?.ok_or(too_large)?;
                 request.rejections.warnings.push(DETAILS_DROPPED.to_owned());
                 (request, hash, naming)
             }
             read => read?.ok_or_else(|| Error::Unsupported(WEIGHTS_UNSUPPORTED.to_owned()))?,
         };
+        request.rejections.warnings.extend(warning.map(str::to_owned));
         // Counted here, because the client may hang up or be rejected before it gets a receipt.
         permit.allowance().count_rejected_lines(request.rejections.count);
         Ok((request, hash, naming))

@@ -29,7 +29,8 @@ pub struct Request {
 
 impl Request {
     /// The number of events in all parts.
-    pub(crate) fn event_count(&self) -> u64 {
+    #[cfg(test)]
+    fn event_count(&self) -> u64 {
         self.partitions.iter().map(|part| u64::from(part.events)).sum()
     }
 

@@ -11,7 +11,7 @@ use crate::rules::Rules;
 use crate::traces::{Remarks, read_with_remarks};
 use crate::{json, protobuf};
 use bytes::Bytes;
-use hourmark_ingest::intake::{Declared, Sent, catching_panics};
+use hourmark_ingest::intake::{Content, Declared, Sent, catching_panics};
 use hourmark_ingest::{BodyHash, Error, Intake, Permit, Source, Submission};
 use hourmark_readers::{Encoding as Compression, Sink};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -82,6 +82,10 @@ impl Traces {
 impl Source for Traces {
     fn bytes(&self) -> usize {
         self.message.len()
+    }
+
+    fn content(&self) -> Content {
+        Content::RequestsAndCalls
     }
 
     fn may_wait(&self) -> bool {

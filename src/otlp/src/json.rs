@@ -57,8 +57,9 @@ fn visit_span(
     let [start_ns, end_ns] = found.times.map(|time| scalar(time).parse::<u64>().unwrap_or(0));
     // The span borrows the texts that had escapes.
     let mut pairs = Vec::new();
+    let kind = Kind::number_of(&found.kind).unwrap_or_default();
     let mut span = Span {
-        kind: Kind::from_name(&found.kind),
+        kind: Kind::from_number(kind),
         trace_id,
         span_id,
         parent_id,
@@ -70,13 +71,14 @@ fn visit_span(
         attributes: Attributes::default(),
         labels: SelectedLabels::default(),
         failure: found.failure(),
+        peer: detail.has_peer(kind).then(Box::default),
     };
-    if detail == Detail::Requests && span.is_request() {
+    if (detail != Detail::Ids && span.is_request()) || span.peer.is_some() {
         for_each_attribute(found.attributes, &mut |key, value| {
             if SelectedLabels::needs(labels, key.as_bytes()) {
                 span.labels.set(labels, key.as_bytes(), value.text());
             }
-            if Attributes::may_read(key.as_bytes()) {
+            if span.may_read(key.as_bytes()) {
                 pairs.push((key, value));
             }
         });
@@ -86,8 +88,8 @@ fn visit_span(
     }
     for (key, value) in &pairs {
         match value {
-            Scalar::Text(text) => span.attributes.set_text(key, text),
-            Scalar::Integer(number @ 0..) => span.attributes.set_number(key, number.cast_unsigned()),
+            Scalar::Text(text) => span.set_text(key, text),
+            Scalar::Integer(number @ 0..) => span.set_number(key, number.cast_unsigned()),
             Scalar::Integer(_) => {}
         }
     }

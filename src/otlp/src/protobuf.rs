@@ -81,7 +81,7 @@ fn read_resource<'a>(resource_spans: &'a [u8], rules: &Rules, detail: Detail) ->
             let (key, value) = key_and_value(attribute)?;
             let found = if builder.names_app(key) {
                 text_of(value)?
-            } else if detail == Detail::Requests && builder.is_label(key) {
+            } else if detail != Detail::Ids && builder.is_label(key) {
                 // A malformed label rejects no span.
                 text_of(value).unwrap_or_default()
             } else {
@@ -109,28 +109,37 @@ fn span<'a>(message: &'a [u8], detail: Detail, labels: &[LabelField]) -> Result<
         attributes: Attributes::default(),
         labels: SelectedLabels::default(),
         failure: String::new(),
+        peer: None,
     };
     let mut may_explain = false;
+    let mut kind = 0;
     let mut fields = Fields(message);
     while let Some(field) = fields.read()? {
         match field {
             (SPAN_TRACE_ID, Value::Bytes(id)) => span.trace_id = id,
             (SPAN_ID, Value::Bytes(id)) => span.span_id = id,
             (SPAN_PARENT_ID, Value::Bytes(id)) => span.parent_id = id,
-            (SPAN_KIND, Value::Varint(kind)) => span.kind = Kind::from_number(kind),
+            (SPAN_KIND, Value::Varint(number)) => kind = number,
             // A status that has only its code is shorter.
             (SPAN_EVENTS | SPAN_STATUS, Value::Bytes([_, _, _, ..])) => may_explain = true,
             _ => {}
         }
     }
+    span.kind = Kind::from_number(kind);
     if may_explain {
         // A malformed event rejects no span.
         span.failure = read_failure(message).unwrap_or_default();
     }
-    if detail == Detail::Requests && span.is_request() {
+    if detail != Detail::Ids && span.is_request() {
         read_request(message, &mut span)?;
         if !labels.is_empty() {
             span.labels = read_labels(message, labels)?;
+        }
+    } else if detail.has_peer(kind) {
+        span.peer = Some(Box::default());
+        // Only requests are reported as rejected.
+        if read_request(message, &mut span).is_err() {
+            span.peer = None;
         }
     }
     Ok(span)
@@ -142,7 +151,7 @@ fn read_request<'a>(message: &'a [u8], span: &mut Span<'a>) -> Result<(), Malfor
     let mut fields = Fields(message);
     while let Some(field) = fields.read()? {
         match field {
-            (SPAN_ATTRIBUTES, Value::Bytes(attribute)) => read_attribute(attribute, &mut span.attributes)?,
+            (SPAN_ATTRIBUTES, Value::Bytes(attribute)) => read_attribute(attribute, span)?,
             (SPAN_TRACE_STATE, Value::Bytes(text)) => span.trace_state = str::from_utf8(text).unwrap_or_default(),
             (SPAN_NAME, Value::Bytes(text)) => span.name = str::from_utf8(text).unwrap_or_default(),
             (SPAN_START, Value::Fixed64(time)) => span.start_ns = time,
@@ -203,15 +212,15 @@ fn read_status(status: &[u8], attributes: &mut Attributes<'_>) -> Result<(), Mal
 }
 
 #[inline]
-fn read_attribute<'a>(attribute: &'a [u8], attributes: &mut Attributes<'a>) -> Result<(), Malformed> {
+fn read_attribute<'a>(attribute: &'a [u8], span: &mut Span<'a>) -> Result<(), Malformed> {
     let (key, value) = key_and_value(attribute)?;
-    if !Attributes::may_read(key) {
+    if !span.may_read(key) {
         return Ok(());
     }
     let key = str::from_utf8(key).unwrap_or_default();
     match scalar(value)? {
-        Scalar::Text(text) => attributes.set_text(key, str::from_utf8(text).unwrap_or_default()),
-        Scalar::Integer(number @ 0..) => attributes.set_number(key, number.cast_unsigned()),
+        Scalar::Text(text) => span.set_text(key, str::from_utf8(text).unwrap_or_default()),
+        Scalar::Integer(number @ 0..) => span.set_number(key, number.cast_unsigned()),
         Scalar::Integer(_) | Scalar::Other => {}
     }
     Ok(())

@@ -1,7 +1,12 @@
 //! What the decoders of both encodings report about a span.
 
+use crate::protocol::Encoding;
 use crate::resource::{Resource, SelectedLabels};
+use crate::rules::Rules;
+use hourmark_model::domain::{EventTime, Link, NS_PER_MS, ResponseTime, Weight};
+use hourmark_readers::calls::Peer;
 use hourmark_readers::spans::{Attributes, Kind};
+use hourmark_readers::{Field, Reason, sampling};
 
 /// The fields of a span that matter. Absent ones are empty or 0.
 #[derive(Debug)]
@@ -21,9 +26,72 @@ pub struct Span<'a> {
     pub labels: SelectedLabels<'a>,
     /// What its status or its first exception says.
     pub failure: String,
+    /// Present for a readable client or producer span, with [`Detail::Calls`].
+    pub peer: Option<Box<Peer<'a>>>,
 }
 
-impl Span<'_> {
+impl<'a> Span<'a> {
+    /// Returns false for the key of an attribute that the setters ignore.
+    #[inline]
+    pub fn may_read(&self, key: &[u8]) -> bool {
+        Attributes::may_read(key) || (self.peer.is_some() && Peer::may_read(key))
+    }
+
+    #[inline]
+    pub fn set_text(&mut self, key: &str, value: &'a str) {
+        self.attributes.set_text(key, value);
+        if let Some(peer) = &mut self.peer {
+            peer.set_text(key, value);
+        }
+    }
+
+    #[inline]
+    pub fn set_number(&mut self, key: &str, value: u64) {
+        self.attributes.set_number(key, value);
+        if let Some(peer) = &mut self.peer {
+            peer.set_number(key, value);
+        }
+    }
+
+    /// Returns the hash that links the span with this ID in its trace to a request that it has caused. It is the same in both encodings.
+    #[inline]
+    pub fn link(&self, id: &[u8], encoding: Encoding) -> Option<u64> {
+        let (trace, span) = match encoding {
+            Encoding::Protobuf => {
+                (u128::from_be_bytes(*self.trace_id.as_array()?), u64::from_be_bytes(*id.as_array()?))
+            }
+            Encoding::Json => (
+                u128::from_str_radix(str::from_utf8(self.trace_id).ok()?, 16).ok()?,
+                u64::from_str_radix(str::from_utf8(id).ok()?, 16).ok()?,
+            ),
+        };
+        Link::hash_of(trace, span)
+    }
+
+    pub fn duration(&self) -> Result<ResponseTime, Reason> {
+        match (self.start_ns, self.end_ns) {
+            (0, _) => Err(Reason::MissingField(Field::Timestamp)),
+            (_, 0) => Err(Reason::MissingField(Field::ResponseTime)),
+            (start, end) => end.checked_sub(start).map(ResponseTime).ok_or(Reason::Negative),
+        }
+    }
+
+    pub fn time(&self) -> EventTime {
+        EventTime(self.start_ns / NS_PER_MS)
+    }
+
+    /// Returns for how many spans it stands; `None` if it was sampled, and nobody has decided whether that counts.
+    #[inline]
+    pub fn weight(&self, resource: &Resource<'_>, rules: &Rules, duration: ResponseTime) -> Option<Weight> {
+        let sampled = sampling::weight(self.trace_state, self.span_number, self.time(), duration);
+        let declared = resource
+            .sampling_rate(rules)
+            .filter(|_| rules.weights != Some(true) || !sampling::has_threshold(self.trace_state))
+            .map(|rate| Weight::rounded(1.0 / rate.fraction(), self.span_number, self.time(), duration));
+        let is_undecided = sampled.is_some() && declared.is_none() && rules.weights.is_none();
+        (!is_undecided).then(|| sampled.filter(|_| rules.weights == Some(true)).or(declared).unwrap_or_default())
+    }
+
     /// Unlike in trace files, having no parent is not enough: SDKs export background work, such as a DNS lookup, as root spans.
     pub fn is_request(&self) -> bool {
         matches!(self.kind, Kind::Server | Kind::Consumer)
@@ -37,6 +105,17 @@ pub enum Detail {
     Ids,
     /// Also the other fields, if the span is a request.
     Requests,
+    /// Also the other fields of client and producer spans.
+    Calls,
+}
+
+impl Detail {
+    /// Returns whether a span of the kind with this number gets a [`Span::peer`].
+    pub fn has_peer(self, kind: u64) -> bool {
+        const CLIENT: u64 = 3;
+        const PRODUCER: u64 = 4;
+        self == Detail::Calls && matches!(kind, CLIENT | PRODUCER)
+    }
 }
 
 /// Receives the resource and the fields of each span in order, or `None` for a span that cannot be decoded.

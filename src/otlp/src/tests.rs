@@ -138,6 +138,7 @@ impl Decoded {
 fn decode(body: &[u8], encoding: Encoding, rules: &Rules) -> Result<Decoded, Malformed> {
     let mut builder = BatchBuilder::default();
     let mut sink = Sink::unlimited(&mut builder);
+    sink.keep_calls(&|app| app == "caller");
     let ignored = read_traces(body, encoding, rules, &mut sink)?;
     let (batches, rejections) = sink.finish();
     Ok(Decoded { batches, rejections, ignored })
@@ -382,4 +383,35 @@ proptest! {
         let _ = decode(&body, Encoding::Protobuf, &Rules::default());
         let _ = decode(&body[..at], Encoding::Protobuf, &Rules::default());
     }
+}
+
+#[test]
+fn nested_client_spans_are_one_call_with_the_link_of_the_request_that_it_causes() {
+    let child = |kind: u64, parent: u64| json!({"kind": kind, "parentSpanId": format!("{parent:016x}")});
+    let mut later = child(3, 1);
+    later["startTimeUnixNano"] = (START_NS + 5_000_000).to_string().into();
+    let calls = [
+        span(2, &json!({"http.url": "http://10.0.0.1/add"}), &child(3, 1)),
+        span(1, &json!({"rpc.service": "Cart"}), &child(3, 9)),
+        span(3, &json!({"server.address": "bank", "server.port": 81, "http.status_code": 503}), &later),
+        span(4, &json!({"messaging.system": "kafka"}), &child(4, 5)),
+        span(5, &json!({}), &child(3, 9)),
+        span(6, &json!({"db.system": "redis"}), &json!({"kind": 3, "endTimeUnixNano": "1"})),
+    ];
+    let resources = [resource(&json!({"service.name": "caller"}), &calls), shop(&[span(7, &json!({}), &child(2, 2))])];
+    let decoded = read(&resources, &Rules::default());
+    assert_eq!(
+        decoded.names(),
+        ["caller\x1f|Cart|0|ok", "caller\x1f|bank:81|503|error", "caller\x1f|kafka|0|ok", "shop|work|0|ok"]
+    );
+    assert_eq!((decoded.ignored, decoded.rejections.count), (6, 0));
+    let bytes = &decoded.batches[0].2;
+    hourmark_model::format::golden::check("batch-v3-with-calls", bytes);
+    let batch = Batch::decode(bytes).unwrap();
+    assert_eq!(batch.link(0).unwrap(), batch.link(1).unwrap());
+
+    let mut builder = BatchBuilder::default();
+    let mut of_client = Sink::unlimited(&mut builder);
+    of_client.push_batch(bytes);
+    assert_eq!(of_client.finish().1.listed, [(1, Reason::InvalidBatch)]);
 }

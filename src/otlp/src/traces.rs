@@ -1,5 +1,6 @@
 //! Turns the spans of an export request into events. Pure: the same body and rules give the same events on every node.
 
+use crate::calls::Calls;
 use crate::causes::{Causes, Family};
 use crate::namespaces::{SERVICES_MAX, Service};
 use crate::protocol::{Encoding, Malformed};
@@ -8,11 +9,9 @@ use crate::response::UNWEIGHTED;
 use crate::rules::Rules;
 use crate::span::{Detail, Span};
 use crate::{json, protobuf};
-use hourmark_model::domain::{
-    Annotation, Details, Event, EventTime, NS_PER_MS, Outcome, OutcomeKind, ResponseTime, RouteTemplates, Weight,
-};
+use hourmark_model::domain::{Annotation, Details, Event, Outcome, OutcomeKind, RouteTemplates, Weight};
 use hourmark_readers::spans::{Nesting, SWITCHING_PROTOCOLS, is_excluded_as, is_excluded_by, is_queue_poll};
-use hourmark_readers::{Field, Reason, Sink, sampling};
+use hourmark_readers::{Reason, Sink};
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
@@ -21,7 +20,7 @@ use std::collections::BTreeSet;
 pub struct Remarks {
     /// The number of all spans.
     pub spans: u64,
-    /// The number of valid spans that did not become events.
+    /// The number of valid spans that did not become requests.
     pub ignored: u64,
     /// The resources that have events and a namespace.
     pub services: BTreeSet<Service>,
@@ -77,8 +76,15 @@ pub fn read_with_remarks(
     };
     let mut record = 0;
     let mut remarks = Remarks::default();
-    for_each_span(body, rules, Detail::Requests, &mut |resource, span| {
+    let mut calls = Calls::new(rules, encoding);
+    let detail = if sink.keeps_calls() { Detail::Calls } else { Detail::Requests };
+    for_each_span(body, rules, detail, &mut |resource, span| {
         record += 1;
+        if let Some(span) = span
+            && let Some(peer) = &span.peer
+        {
+            calls.add(resource, span, peer, sink);
+        }
         match span.ok_or(Reason::InvalidRow).and_then(|span| mapper.push(record, resource, span, sink)) {
             Ok(Mapped::Pushed) => {
                 if let Some(service) = resource.take_service()
@@ -91,6 +97,7 @@ pub fn read_with_remarks(
             Err(reason) => sink.reject(record, reason, &resource.app),
         }
     })?;
+    calls.push_to(sink);
     Ok(Remarks { spans: record, ..remarks })
 }
 
@@ -141,17 +148,13 @@ impl Mapper<'_> {
         {
             return Ok(Mapped::Ignored);
         }
-        let response_time = duration(span)?;
-        let time = EventTime(span.start_ns / NS_PER_MS);
-        let sampled = sampling::weight(span.trace_state, span.span_number, time, response_time);
-        let declared = resource
-            .sampling_rate(self.rules)
-            .filter(|_| self.rules.weights != Some(true) || !sampling::has_threshold(span.trace_state))
-            .map(|rate| Weight::rounded(1.0 / rate.fraction(), span.span_number, time, response_time));
-        if sampled.is_some() && declared.is_none() && self.rules.weights.is_none() {
-            sink.warn(UNWEIGHTED, "if your own sampler sets the rate in tracestate, send the header Hourmark-Weights: true, and otherwise false");
-        }
-        let weight = sampled.filter(|_| self.rules.weights == Some(true)).or(declared).unwrap_or_default();
+        let (time, response_time) = (span.time(), span.duration()?);
+        let weight = span.weight(resource, self.rules, response_time).unwrap_or_else(|| {
+            let advice = "if your own sampler sets the rate in tracestate, send the header Hourmark-Weights: true, and \
+                          otherwise false";
+            sink.warn(UNWEIGHTED, advice);
+            Weight::ONE
+        });
         let outcome =
             self.rules.error_statuses.apply(request.status, Outcome::new(request.status, Some(request.has_failed)));
         let details = Details { method: request.method, route, outcome, weight };
@@ -163,11 +166,12 @@ impl Mapper<'_> {
             _ => "",
         };
         write_hex(span.trace_id, self.encoding, &mut self.trace_id);
-        sink.push_annotated(
+        sink.push_linked(
             record,
             &Event { app_id: app, time, response_time, details },
             labels,
             Annotation { trace_id: &self.trace_id, message },
+            span.link(span.parent_id, self.encoding),
         );
         Ok(Mapped::Pushed)
     }
@@ -192,12 +196,4 @@ fn write_hex(id: &[u8], encoding: Encoding, text: &mut Vec<u8>) {
 
 fn nesting(app: &str, span: &Span<'_>) -> Option<Nesting> {
     Nesting::of(span.kind, app, [span.trace_id, span.span_id, span.parent_id], &span.attributes)
-}
-
-fn duration(span: &Span<'_>) -> Result<ResponseTime, Reason> {
-    match (span.start_ns, span.end_ns) {
-        (0, _) => Err(Reason::MissingField(Field::Timestamp)),
-        (_, 0) => Err(Reason::MissingField(Field::ResponseTime)),
-        (start, end) => end.checked_sub(start).map(ResponseTime).ok_or(Reason::Negative),
-    }
 }

@@ -20,6 +20,7 @@
 
 mod annotation;
 mod app_names;
+pub mod calls;
 mod cells;
 mod detect;
 mod doubts;

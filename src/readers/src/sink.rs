@@ -9,8 +9,8 @@ use crate::reason::Reason;
 use crate::rejections::Rejections;
 use bytes::Bytes;
 use hourmark_model::domain::{
-    Annotation, AnnotationPolicy, AppId, Details, Event, EventTime, LABEL_NAME_BYTES_MAX, Outcome, ResponseTime,
-    RouteKind, RouteTemplates, TimeLimits, Weight, app_in_environment,
+    Annotation, AnnotationPolicy, AppId, COMPANION_SUFFIX, Details, Event, EventTime, LABEL_NAME_BYTES_MAX, Outcome,
+    ResponseTime, RouteKind, RouteTemplates, TimeLimits, Weight, app_in_environment,
 };
 use hourmark_model::format::{Batch, BatchBuilder, Detail, LabelSet, LabelSets};
 use std::collections::BTreeMap;
@@ -27,6 +27,8 @@ pub struct Sink<'s> {
     keeps_details: bool,
     keeps_labels: bool,
     annotations: AnnotationPolicy,
+    /// Says whose calls are kept; `None` if nobody's are.
+    admits_caller: Option<&'s dyn Fn(&str) -> bool>,
     splits_environments: bool,
     has_renamed_apps: bool,
     /// Scratch memory for the name of an app with its environment.
@@ -58,6 +60,7 @@ impl<'s> Sink<'s> {
             keeps_details: true,
             keeps_labels: true,
             annotations: AnnotationPolicy::All,
+            admits_caller: None,
             splits_environments: false,
             has_renamed_apps: false,
             app_name: String::new(),
@@ -189,6 +192,75 @@ impl<'s> Sink<'s> {
         }
     }
 
+    /// Keeps the outgoing calls of the apps that `admits` accepts. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn keep_calls(&mut self, admits: &'s dyn Fn(&str) -> bool) {
+        self.admits_caller = Some(admits);
+    }
+
+    /// Returns whether it keeps any calls. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn keeps_calls(&self) -> bool {
+        self.admits_caller.is_some()
+    }
+
+    /// Accepts an outgoing call, whose route is the final name of its target. Of the labels, only the environment matters. Not part of the
+    /// stable interface.
+    #[doc(hidden)]
+    pub fn push_call(&mut self, call: &Event<'_>, labels: LabelSet, link: Option<u64>) -> Result<(), Reason> {
+        let Event { app_id, time, response_time, details } = *call;
+        if response_time > ResponseTime::MAX {
+            return Err(Reason::ResponseTimeOutOfRange);
+        }
+        let is_split = self.splits_environments && labels != LabelSet::EMPTY;
+        if is_split
+            && app_in_environment(app_id, self.builder.label_sets().environment(labels), &mut self.app_name).is_some()
+        {
+            self.has_renamed_apps = true;
+        } else {
+            app_id.clone_into(&mut self.app_name);
+        }
+        self.check(self.app_name.as_bytes(), time)?;
+        let caller = ..self.app_name.len();
+        self.app_name.push(COMPANION_SUFFIX);
+        if !self.builder.add_known(self.app_name.as_bytes(), time, response_time) {
+            AppId::check(&self.app_name[caller]).map_err(|_| Reason::BadAppId)?;
+            if !self.admits_caller.is_some_and(|admits| admits(&self.app_name[caller])) {
+                return Ok(());
+            }
+            self.builder.add(&self.app_name, time, response_time);
+        }
+        self.builder.describe_last(&Details { method: "", route: "", ..details });
+        self.builder.name_last(details.route);
+        self.link_last(link);
+        Ok(())
+    }
+
+    /// Like [`Sink::push_annotated`] for a request that a call may have caused. It must precede all calls, because its name could otherwise
+    /// pass as that of a known companion. Not part of the stable interface.
+    #[doc(hidden)]
+    #[inline]
+    pub fn push_linked(
+        &mut self,
+        record: u64,
+        event: &Event<'_>,
+        labels: LabelSet,
+        annotation: Annotation<'_>,
+        link: Option<u64>,
+    ) {
+        let events_before = self.builder.len();
+        self.push_annotated(record, event, labels, annotation);
+        self.link_last(link.filter(|_| self.builder.len() > events_before));
+    }
+
+    /// Links are stored with the exemplars, so they are turned off with them.
+    #[inline]
+    fn link_last(&mut self, link: Option<u64>) {
+        if let Some(hash) = link.filter(|_| self.keeps_calls() && self.annotations != AnnotationPolicy::Nothing) {
+            self.builder.link_last(hash);
+        }
+    }
+
     /// Rejects a record that is not an event. `app` is empty if it is unknown.
     #[cold]
     pub fn reject(&mut self, record: u64, reason: Reason, app: &str) {
@@ -230,6 +302,9 @@ impl<'s> Sink<'s> {
     /// Like [`Sink::push_batch`] for a decoded batch. Not part of the stable interface.
     #[doc(hidden)]
     pub fn push_decoded(&mut self, mut batch: Batch<'_>) {
+        if batch.has_calls_or_links() {
+            return self.reject(1, Reason::InvalidBatch, "");
+        }
         batch.restrict_annotations(self.annotations);
         if self.splits_environments && batch.labels().has_environments() {
             return self.push_each(&batch);

@@ -68,10 +68,16 @@ impl Kind {
 
     /// Like [`Kind::from_name`], but `None` for a text that is no kind.
     pub(crate) fn parse(text: &str) -> Option<Kind> {
+        Kind::number_of(text).map(Kind::from_number)
+    }
+
+    /// Returns the number in OTLP of the kind with this name or number. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn number_of(text: &str) -> Option<u64> {
         let name = text.trim_start_matches("SPAN_KIND_").trim_start_matches("SpanKind.");
         let number = name.parse().ok().filter(|number| *number < KIND_NAMES.len());
         let number = number.or_else(|| KIND_NAMES.iter().position(|known| name.eq_ignore_ascii_case(known)))?;
-        Some(Kind::from_number(number as u64))
+        Some(number as u64)
     }
 
     /// Returns whether such a span in a file is a request. All other spans are parts of requests, and would count them several times.

@@ -19,6 +19,7 @@
 //! - An attempt sends each partition at most one part under the same identity.
 //! - The receipt reports each event exactly once, as accepted or as a duplicate.
 
+use super::Content;
 use super::naming::{Naming, times};
 use super::source::{Hashing, Source};
 use super::{Error, Intake, Receipt};
@@ -46,6 +47,7 @@ pub(super) struct Delivery<'a> {
     pub(super) intake: &'a Intake,
     /// See [`Submission::is_strict`](super::Submission::is_strict).
     pub(super) is_strict: bool,
+    pub(super) content: Content,
     /// When the request fails if a part is not durable yet.
     pub(super) deadline: Instant,
     /// The number of events in the request, which selects the [`Lane`] of its parts. Set by [`Delivery::check`].
@@ -104,11 +106,13 @@ impl Checked<'_> {
             // Boxed, because it is large and many requests have no identity.
             Some(identified) => Box::pin(delivery.deliver_identified(request, identified)).await?,
         };
-        let metrics = &delivery.intake.shared.metrics;
-        metrics.accepted.inc_by(receipt.accepted);
-        metrics.duplicate.inc_by(receipt.duplicate);
         authorization::unname_others(&mut receipt.rejections, delivery.permit.allowance());
-        delivery.intake.count(&receipt.rejections);
+        if delivery.content != Content::Calls {
+            let metrics = &delivery.intake.shared.metrics;
+            metrics.accepted.inc_by(receipt.accepted);
+            metrics.duplicate.inc_by(receipt.duplicate);
+            delivery.intake.count(&receipt.rejections);
+        }
         Ok(receipt)
     }
 }
@@ -130,7 +134,7 @@ impl<'a> Delivery<'a> {
             producer = None;
         }
         self.authorize(&request).await?;
-        self.events = request.event_count();
+        self.events = self.content.count(&request.partitions);
         self.is_paced = AtomicBool::new(source.may_wait() && self.intake.should_wait());
         let identified = producer.map(|(producer, sequence)| Identified {
             source,
@@ -140,7 +144,7 @@ impl<'a> Delivery<'a> {
     }
 
     async fn deliver_anonymous(&self, request: Request) -> Result<Receipt, Error> {
-        let events_total = request.event_count();
+        let events_total = self.content.count(&request.partitions);
         let receipt = self.send_parts(request, None, Receipt::default()).await?;
         receipt.assert_accounts_for(events_total);
         Ok(receipt)
@@ -180,9 +184,9 @@ impl<'a> Delivery<'a> {
 
         let stored_limits = Naming::of(limits).mark(limits_to_store(&request, times(limits), expiry.as_deref()));
         identity.limits = stored_limits;
-        let mut events_total = request.event_count();
+        let mut events_total = self.content.count(&request.partitions);
         let home_part = request.take(home);
-        let mut home_events = home_part.events;
+        let mut home_events = self.content.count_in(&home_part);
         let outcome = self.send(home_part, Some(identity.clone())).await?;
 
         if let Some((coverage, first_limits)) = restored_attempt(outcome) {
@@ -204,8 +208,8 @@ impl<'a> Delivery<'a> {
             authorization::check_scope(&reparsed, self.permit.allowance())?;
             request = reparsed;
             identity.limits = first_limits;
-            events_total = request.event_count();
-            home_events = request.take(home).events;
+            events_total = self.content.count(&request.partitions);
+            home_events = self.content.count_in(&request.take(home));
         }
 
         let mut receipt = Receipt::default();
@@ -269,14 +273,15 @@ impl<'a> Delivery<'a> {
                 self.intake.read(source.clone(), Hashing::Skipped, retry_limits, table, &self.permit).await?;
             // Other limits may let in events of other apps. The quota was charged already.
             authorization::check_scope(&request, self.permit.allowance())?;
-            let events_total = request.event_count();
+            let events_total = self.content.count(&request.partitions);
             request.partitions.retain(|part| part.partition.0 < SLOTS);
-            let mut receipt = Receipt { duplicate: events_total - request.event_count(), ..Receipt::default() };
+            let mut receipt =
+                Receipt { duplicate: events_total - self.content.count(&request.partitions), ..Receipt::default() };
             if !request.partitions.is_empty() {
                 identity = identity.of_remainder();
                 let home = slots[usize::from(identity.producer.slot())];
                 let home_part = request.take(home);
-                let home_events = home_part.events;
+                let home_events = self.content.count_in(&home_part);
                 let outcome = self.send(home_part, Some(identity.clone())).await?;
                 if let Some((next, _)) = restored_attempt(outcome) {
                     coverage = next;
@@ -305,7 +310,7 @@ impl<'a> Delivery<'a> {
         );
         receipt.rejections = request.rejections;
         let sends = request.partitions.into_iter().map(|part| {
-            let PartitionEvents { partition, events, .. } = part;
+            let (partition, events) = (part.partition, self.content.count_in(&part));
             self.send(part, identity.clone()).map_ok(move |outcome| (partition, events, outcome))
         });
         for (partition, events, outcome) in try_join_all(sends).await? {
@@ -320,7 +325,13 @@ impl<'a> Delivery<'a> {
 
     /// Checks the request against its key's scope and quotas and the cluster's limit of apps, and charges the quotas.
     async fn authorize(&self, request: &Request) -> Result<(), Denied> {
-        authorization::check(request, self.permit.allowance(), self.intake.shared.append.known_apps()).await
+        authorization::check(
+            request,
+            self.content.count(&request.partitions),
+            self.permit.allowance(),
+            self.intake.shared.append.known_apps(),
+        )
+        .await
     }
 
     /// Removes all events of a strict request if one of its lines is invalid, and returns whether that was the case.

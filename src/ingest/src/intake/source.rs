@@ -1,6 +1,7 @@
 //! The events of a request, as [`Intake::submit`](super::Intake::submit) reads them, and the sources for the bodies of HTTP requests.
 
 use super::Error;
+use crate::request::PartitionEvents;
 use crate::request::read_body;
 use bytes::Bytes;
 use hourmark_model::domain::RouteKind;
@@ -27,10 +28,38 @@ pub trait Source: Send + Sync + 'static {
         false
     }
 
+    /// Returns what kinds of events it can have. Not part of the stable interface.
+    #[doc(hidden)]
+    fn content(&self) -> Content {
+        Content::Requests
+    }
+
     /// Whether the same events with other labels have the same hash. Not part of the stable interface.
     #[doc(hidden)]
     fn hash_omits_labels(&self) -> bool {
         false
+    }
+}
+
+/// The kinds of events in a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Content {
+    /// Only requests.
+    Requests,
+    /// The calls are in no receipt and no quota, and never get the requests rejected.
+    RequestsAndCalls,
+    /// Only calls, which the receipt and the quotas then count.
+    Calls,
+}
+
+impl Content {
+    /// Returns how many events of these parts the receipt and the quotas count.
+    pub(super) fn count(self, parts: &[PartitionEvents]) -> u64 {
+        parts.iter().map(|part| u64::from(self.count_in(part))).sum()
+    }
+
+    pub(super) fn count_in(self, part: &PartitionEvents) -> u32 {
+        part.events - if self == Content::RequestsAndCalls { Batch::calls_of_own(&part.batch) } else { 0 }
     }
 }
 

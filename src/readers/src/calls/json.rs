@@ -1,0 +1,48 @@
+//! Calls as JSON: native events with a `target`, in an array or one on each line.
+
+use super::peer::Peer;
+use crate::json::scalar;
+use crate::json_members::elements;
+use crate::ndjson::exact_record;
+use crate::sink::Sink;
+use crate::spans::json::fields;
+use serde::de::IgnoredAny;
+
+/// Gives `sink` each call. An error rejects the whole body, which may have been meant as requests.
+pub fn read_json(body: &[u8], sink: &mut Sink<'_>) -> Result<(), String> {
+    let text = str::from_utf8(body).map_err(|_| "the body is not UTF-8")?.trim_start_matches('\u{feff}');
+    let mut number = 0;
+    let mut result = Ok(());
+    let mut each = |record: &str| {
+        number += 1;
+        if result.is_ok() {
+            result = read_call(number, record, sink);
+        }
+    };
+    match (text.trim_start().starts_with('['), serde_json::from_str::<IgnoredAny>(text)) {
+        (true, Ok(_)) => elements(text.trim(), &mut each),
+        (true, Err(error)) => return Err(format!("the array of calls is not valid JSON: {error}")),
+        (false, Ok(_)) => each(text),
+        (false, Err(_)) => text.lines().for_each(each),
+    }
+    result
+}
+
+fn read_call(number: u64, text: &str, sink: &mut Sink<'_>) -> Result<(), String> {
+    let read =
+        exact_record(text.as_bytes(), &sink.limits(), None).inspect_err(|reason| sink.reject(number, *reason, ""));
+    let Ok(Some(record)) = read else { return Ok(()) };
+    let [target] = fields(text.trim(), ["target"]);
+    if !target.starts_with('"') || target == r#""""# {
+        return Err(format!("call {number} needs the string `target`; to send requests, use /v1/events"));
+    }
+    let mut name = String::new();
+    Peer::named(&scalar(target)).write_target(&mut name);
+    let labels = sink.label_set(&record.optional.labels);
+    let mut call = record.event(number);
+    call.details.route = &name;
+    if let Err(reason) = sink.push_call(&call, labels, None) {
+        sink.reject(number, reason, call.app_id);
+    }
+    Ok(())
+}
