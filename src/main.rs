@@ -4,7 +4,7 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use hourmark_auth::KEY_PREFIX;
 use hourmark_cli::commands::{
-    apps, audit, backup, bad_records, certs, compare, completions, dev, erase, exemplars, export, incidents,
+    apps, audit, backup, bad_records, calls, certs, compare, completions, dev, erase, exemplars, export, incidents,
     join_token, key, labels, link, man, nodes, notify, otlp, query, restore, settings, slo, source, start, status,
     template, top, verify,
 };
@@ -71,6 +71,7 @@ enum Command {
     Apps(apps::Arguments),
     Labels(labels::Arguments),
     Exemplars(exemplars::Arguments),
+    Calls(calls::Arguments),
     Export(export::Arguments),
     Incidents(incidents::Arguments),
     Notify(notify::Arguments),
@@ -137,6 +138,7 @@ fn main() -> ExitCode {
         Command::Apps(arguments) => apps::run(&arguments),
         Command::Labels(arguments) => labels::run(&arguments),
         Command::Exemplars(arguments) => exemplars::run(&arguments),
+        Command::Calls(arguments) => calls::run(&arguments),
         Command::Export(arguments) => export::run(&arguments),
         Command::Incidents(arguments) => incidents::run(&arguments),
         Command::Notify(arguments) => notify::run(&arguments),

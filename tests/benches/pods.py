@@ -16,9 +16,10 @@ import statistics
 import tempfile
 import time
 
-import otlp
 import side_by_side
 from side_by_side import Results, harness
+
+import otlp
 
 INTERVAL_SECONDS = 5
 WARM_UP_SECONDS = 20

@@ -6,12 +6,6 @@ use serde_json::{Value, json};
 use std::path::Path;
 use std::process::Command;
 
-fn run(node: &Node, code: i32, line: &str) -> String {
-    let output = hourmark(&line.split(' ').chain(["--server", &node.http]).collect::<Vec<_>>());
-    assert_eq!(output.status.code(), Some(code), "{line}: {output:?}");
-    String::from_utf8(output.stdout).unwrap()
-}
-
 /// Returns events with these response times, which are also their trace IDs. Those with a message have failed.
 fn events(app: &str, hours_ago: i64, requests: &[(u64, &str)]) -> String {
     let time = Timestamp::now().as_millisecond() - hours_ago * 3_600_000;
@@ -48,21 +42,21 @@ fn exemplars_are_read_at_any_node_within_scopes_and_leave_every_disk_with_their_
         });
     }
     assert_eq!(list(&nodes[0], "app_id=shop&kind=slowest&route=/pay&label=version:0", "trace_id"), json!(["8"]));
-    assert!(run(&nodes[1], 0, "exemplars shop -o csv").contains(",/pay,1,'=private text"));
-    run(&nodes[1], 3, "exemplars shop --route /pa");
+    assert!(nodes[1].run(0, "exemplars shop -o csv").contains(",/pay,1,'=private text"));
+    nodes[1].run(3, "exemplars shop --route /pa");
     let backups = tempfile::tempdir().unwrap();
-    run(&nodes[0], 0, &format!("backup {}", backups.path().display()));
-    run(&nodes[0], 0, "verify");
+    nodes[0].run(0, &format!("backup {}", backups.path().display()));
+    nodes[0].run(0, "verify");
     let data = cluster.directory.path();
     assert!(is_in(data, "private text") && !is_in(data, "a@example.com"));
 
-    run(&nodes[0], 0, "erase shop --yes");
-    run(&nodes[2], 3, "exemplars shop");
+    nodes[0].run(0, "erase shop --yes");
+    nodes[2].run(3, "exemplars shop");
     eventually("no file has the message", || (!is_in(data, "private text")).then_some(()));
-    let key = run(&nodes[0], 0, "key create mail --can read --apps mail");
-    run(&nodes[0], 0, "key create operator --can admin");
-    assert!(run(&nodes[0], 0, &format!("exemplars mail -o table --key {}", key.trim())).contains("\n    bounced\n"));
-    run(&nodes[0], 2, &format!("exemplars shop --key {}", key.trim()));
+    let key = nodes[0].run(0, "key create mail --can read --apps mail");
+    nodes[0].run(0, "key create operator --can admin");
+    assert!(nodes[0].run(0, &format!("exemplars mail -o table --key {}", key.trim())).contains("\n    bounced\n"));
+    nodes[0].run(2, &format!("exemplars shop --key {}", key.trim()));
 }
 
 #[test]
@@ -75,7 +69,7 @@ fn settings_limit_what_is_kept() {
         .concat();
     node.post_surely("test", 1, &body);
     assert_eq!(list(node, "app_id=shop&limit=2", "error_message"), json!(["common", "rare"]));
-    run(node, 0, "settings --error-messages off");
+    node.run(0, "settings --error-messages off");
     node.post_surely("test", 2, &events("shop", 1, &[(1, "private")]));
     assert_eq!(list(node, "app_id=shop&last=2h", "error_message"), json!([null]));
     for (setting, left) in [
@@ -84,7 +78,7 @@ fn settings_limit_what_is_kept() {
         ("--exemplar-disk-max 3B", json!(["1"])),
         ("--exemplar-disk-max off", json!([])),
     ] {
-        run(node, 0, &format!("settings {setting} --yes"));
+        node.run(0, &format!("settings {setting} --yes"));
         eventually(setting, || (list(node, "app_id=shop", "trace_id") == left).then_some(()));
     }
     assert_eq!(node.query("/v1/summary?app_id=shop")["count"], 4);

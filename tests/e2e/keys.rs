@@ -79,7 +79,10 @@ fn no_operation_passes_without_a_key_that_is_meant_for_it() {
         };
         all.iter().filter(is_let_in).map(String::as_str).collect::<Vec<_>>()
     };
-    assert_eq!(passing(&writer), ["POST /v1/events", "POST /v1/logs", "POST /v1/metrics", "POST /v1/traces"]);
+    assert_eq!(
+        passing(&writer),
+        ["POST /v1/calls", "POST /v1/events", "POST /v1/logs", "POST /v1/metrics", "POST /v1/traces"]
+    );
     assert!(passing(&reader).iter().all(|line| line.starts_with("GET")
         && !["keys", "audit", "quarantine", "receivers"].iter().any(|word| line.contains(word))));
     // Those that name the app 9 are refused. These name none, or fail for their parameters.
@@ -87,6 +90,8 @@ fn no_operation_passes_without_a_key_that_is_meant_for_it() {
         "DELETE /v1/apps",
         "GET /v1/apps",
         "GET /v1/attention",
+        "GET /v1/calls",
+        "POST /v1/calls",
         "GET /v1/compare",
         "GET /v1/deploys",
         "POST /v1/erase",
@@ -194,7 +199,7 @@ fn a_key_over_its_quota_is_refused_and_others_are_not() {
 fn keys_hold_on_every_node_at_once_and_after_a_restart() {
     let mut cluster = three();
     let nodes = &mut cluster.nodes;
-    eventually("the feature level", || (nodes[0].get("/v1/cluster")?.body["feature_level"] == 14).then_some(()));
+    eventually("the feature level", || (nodes[0].get("/v1/cluster")?.body["feature_level"] == 15).then_some(()));
     let admin = create(&nodes[0], "", "ops --can admin");
     let brief = create(&nodes[1], &admin, "brief --can read --expires 1s");
     let writer = create(&nodes[2], &admin, "writer --can write");

@@ -5,6 +5,7 @@ mod backup;
 mod bad_records;
 mod breakdowns;
 mod buckets;
+mod calls;
 mod cli;
 mod clients;
 mod cluster;

@@ -57,6 +57,11 @@ pub struct AllSettings {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false, example = "1GiB")]
     pub exemplar_disk_max: Option<String>,
+    /// Whether outgoing calls are stored. The default is true in a new cluster, and false in an upgraded one. If a request omits this
+    /// field, the value stays unchanged.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub calls: Option<bool>,
     /// The number of times that the settings have changed. A request with an outdated revision is rejected.
     pub revision: Option<u64>,
 }

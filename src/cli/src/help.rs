@@ -8,7 +8,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ("Run", &["dev", "start"]),
     (
         "Send and query",
-        &["report", "send", "source", "top", "query", "compare", "exemplars", "apps", "labels", "export"],
+        &["report", "send", "source", "top", "query", "compare", "exemplars", "calls", "apps", "labels", "export"],
     ),
     ("Incidents", &["incidents", "notify", "slo", "link"]),
     ("Manage data", &["erase", "settings", "template", "otlp", "bad-records", "backup", "restore"]),

@@ -81,6 +81,10 @@ impl Append for ClusterAppend {
         }
     }
 
+    fn stores_calls(&self) -> bool {
+        self.settings.events().is_some_and(|events| events.calls == Some(true))
+    }
+
     fn stores_labels(&self) -> bool {
         self.cluster.feature_level() >= LEVEL_LABELS
     }

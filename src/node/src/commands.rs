@@ -11,7 +11,7 @@ use hourmark_model::domain::{
     MinuteRetention, ProducerId, Retention, SLOTS, Selection, Sequence, TimeLimits, Window,
 };
 use hourmark_model::format::{
-    Command, CommandEntry, Envelope, LEVEL_BREAKDOWNS, LEVEL_COMMANDS, LEVEL_EXEMPLARS, LEVEL_LABELS,
+    Command, CommandEntry, Envelope, LEVEL_BREAKDOWNS, LEVEL_CALLS, LEVEL_COMMANDS, LEVEL_EXEMPLARS, LEVEL_LABELS,
     LEVEL_ROUTE_ERASURES, LEVEL_SCANS, RESTORING_MESSAGE, RESTORING_RESPONSE, encode_command,
 };
 use hourmark_query::Conditions as _;
@@ -303,6 +303,7 @@ impl Eraser for Commands {
         base: Option<u64>,
     ) -> Result<(u64, Window, MinuteRetention, LabelSettings), CommandError> {
         let level = match window {
+            _ if events.calls.is_some() => LEVEL_CALLS,
             _ if !events.is_empty() => LEVEL_EXEMPLARS,
             _ if !labels.is_empty() => LEVEL_LABELS,
             _ if !minutes.is_empty() => LEVEL_BREAKDOWNS,

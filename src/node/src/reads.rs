@@ -10,8 +10,9 @@ use hourmark_limits::Workers;
 use hourmark_model::domain::{AppId, Hour};
 use hourmark_query::{CallError, LeaderReads, Partitions, Progress, ReadError, StoredReads};
 use hourmark_scan::{
-    AppFilter, AppSelection, ExemplarList, ExemplarSelection, HourSelection, OpenExemplars, OpenSelection, OpenSeries,
-    OpenWindows, PageSelection, StoredApps, StoredAt, StoredHours, StoredSeries, StoredSummary,
+    AppFilter, AppSelection, ExemplarList, ExemplarSelection, HourSelection, LinkPage, LinkSelection, OpenExemplars,
+    OpenSelection, OpenSeries, OpenWindows, PageSelection, StoredApps, StoredAt, StoredHours, StoredSeries,
+    StoredSummary,
 };
 use hourmark_store::{PartitionState, Reader, Store};
 use std::ops::Range;
@@ -198,6 +199,16 @@ impl StoredReads for StoreReads {
             self.scanners.run(None, move || hourmark_store::exemplars(&reader, &selection, open))
         })
         .await
+    }
+
+    async fn links(
+        &self,
+        partition: PartitionId,
+        selection: LinkSelection,
+        open: OpenExemplars,
+    ) -> Result<LinkPage, ReadError> {
+        self.read(partition, |reader| self.scanners.run(None, move || hourmark_store::links(&reader, &selection, open)))
+            .await
     }
 
     async fn forgotten(&self, partition: PartitionId, hour: Hour) -> Result<Option<Forgotten>, ReadError> {

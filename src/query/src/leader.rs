@@ -65,6 +65,7 @@ pub(crate) fn mismatch(response: &LeaderResponse) -> Error {
         LeaderResponse::Apps(_) => "apps",
         LeaderResponse::Progress(_) => "progress",
         LeaderResponse::Exemplars(_) => "exemplars",
+        LeaderResponse::Links(_) => "links",
         LeaderResponse::Forgotten(_) => "expired minutes",
         LeaderResponse::Scan(_) | LeaderResponse::Series(_) => "a scan",
     };

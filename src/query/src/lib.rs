@@ -40,6 +40,7 @@
 mod apps;
 pub mod attention;
 pub mod cache;
+pub mod calls;
 pub mod changes;
 pub mod deploys;
 pub mod error;

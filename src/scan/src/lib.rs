@@ -6,6 +6,7 @@
 mod compat;
 mod exemplars;
 mod labels;
+mod links;
 mod reads;
 mod series;
 mod stored_at;
@@ -13,6 +14,7 @@ mod stored_at;
 pub use compat::{AppRollups, Periods, ScanSelection, Scanned, StoredScan};
 pub use exemplars::{ExemplarList, ExemplarSelection, FoundExemplar, OpenExemplars};
 pub use labels::{LabelFilter, PageSelection, group_name};
+pub use links::{LinkPage, LinkSelection};
 pub use reads::{
     AppHours, AppSelection, FilledHours, HourSelection, OpenSelection, OpenTable, OpenWindows, StoredApps, StoredHours,
     StoredSummary,

@@ -13,7 +13,7 @@ use hourmark_model::domain::{
     Window,
 };
 use hourmark_model::format;
-use hourmark_model::format::{LEVEL_BREAKDOWNS, LEVEL_EXEMPLARS, LEVEL_LABELS, LEVEL_SCANS, codec};
+use hourmark_model::format::{LEVEL_BREAKDOWNS, LEVEL_CALLS, LEVEL_EXEMPLARS, LEVEL_LABELS, LEVEL_SCANS, codec};
 use hourmark_model::segment::LEVEL_SEGMENTS;
 use hourmark_query::Conditions;
 use std::sync::{Arc, Mutex};
@@ -87,12 +87,14 @@ impl CurrentSettings {
         self.has_labels().then(|| self.get().map(|current| current.settings.labels).unwrap_or_default())
     }
 
-    /// Returns what is kept of single events, with this cluster's defaults; `None` until all nodes can keep anything.
+    /// Returns what is kept of single events, with this cluster's defaults; `None` until all nodes can keep anything. Likewise,
+    /// `calls` is `None` until all nodes can store calls.
     pub fn events(&self) -> Option<EventSettings> {
         let mut events = self.get().map(|current| current.settings.events).unwrap_or_default();
-        events
-            .error_messages
-            .get_or_insert_with(|| ClusterSettings::founding_level(&self.cluster.settings()) >= Some(LEVEL_EXEMPLARS));
+        let founded_at = ClusterSettings::founding_level(&self.cluster.settings());
+        events.error_messages.get_or_insert(founded_at >= Some(LEVEL_EXEMPLARS));
+        let calls = events.calls.unwrap_or(founded_at >= Some(LEVEL_CALLS));
+        events.calls = (self.cluster.feature_level() >= LEVEL_CALLS).then_some(calls);
         (self.cluster.feature_level() >= LEVEL_EXEMPLARS).then_some(events)
     }
 
@@ -256,7 +258,11 @@ mod tests {
             (
                 "changeable-settings-v7",
                 Settings {
-                    events: EventSettings { error_messages: Some(false), exemplar_bytes_max: 1 << 20 },
+                    events: EventSettings {
+                        error_messages: Some(false),
+                        exemplar_bytes_max: 1 << 20,
+                        calls: Some(true),
+                    },
                     is_handed_over: true,
                     ..hours
                 },

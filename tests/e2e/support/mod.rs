@@ -111,6 +111,13 @@ pub struct Node {
 }
 
 impl Node {
+    /// Runs a command against this node, checks its exit code, and returns its output.
+    pub fn run(&self, code: i32, line: &str) -> String {
+        let output = hourmark(&line.split(' ').chain(["--server", &self.http]).collect::<Vec<_>>());
+        assert_eq!(output.status.code(), Some(code), "{line}: {output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    }
+
     /// Creates a node without starting it.
     pub fn new(directory: &Path, name: &str, join: Option<&str>, extra: &[&str]) -> Node {
         let (http, cluster) = (reserve_address(), reserve_address());
@@ -246,7 +253,7 @@ impl Node {
     /// Waits until the node stores errors, routes and minutes.
     pub fn wait_for_breakdowns(&self) {
         eventually("the highest feature level", || {
-            self.get("/v1/cluster").filter(|response| response.body["feature_level"] == 14)
+            self.get("/v1/cluster").filter(|response| response.body["feature_level"] == 15)
         });
     }
 

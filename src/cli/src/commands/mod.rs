@@ -6,6 +6,7 @@ pub mod apps;
 pub mod audit;
 pub mod backup;
 pub mod bad_records;
+pub mod calls;
 pub mod certs;
 pub mod compare;
 pub mod completions;

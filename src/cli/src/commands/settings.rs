@@ -82,6 +82,9 @@ pub struct Arguments {
     /// Disk space that exemplars may use on each node, such as 1GiB, or off to delete them all. The newest hour may exceed it
     #[arg(long, value_name = "SIZE", conflicts_with = "change")]
     exemplar_disk_max: Option<String>,
+    /// Store the outgoing calls of apps. This is on in a new cluster, and off in an upgraded one
+    #[arg(long, value_name = "on|off", value_parser = environments::on_or_off, conflicts_with = "change")]
+    calls: Option<bool>,
     #[command(flatten)]
     confirmation: Confirmation,
     #[command(flatten)]
@@ -161,12 +164,19 @@ impl Arguments {
         if has_labels && settings.instance_retention.is_none() {
             return Err(too_old_for("labels"));
         }
+        if self.calls.is_some() && settings.calls.is_none() {
+            return Err(too_old_for("calls"));
+        }
         let has_exemplars = self.error_messages.is_some() || self.exemplar_disk_max.is_some();
         if has_exemplars && settings.exemplar_disk_max.is_none() {
             return Err(too_old_for("exemplars"));
         }
         match (self.retention.clone(), self.prefix.clone()) {
-            (None, None) if self.window.is_none() && !has_minutes && !has_labels && !has_exemplars => return Ok(None),
+            (None, None)
+                if self.window.is_none() && self.calls.is_none() && !has_minutes && !has_labels && !has_exemplars =>
+            {
+                return Ok(None);
+            }
             (None, None) => {
                 let window =
                     self.window.as_deref().map(|name| if name == "1h" { Window::Hour } else { Window::Quarter });
@@ -175,6 +185,7 @@ impl Arguments {
                 settings.minute_disk_max = self.minute_disk_max.clone().or(settings.minute_disk_max);
                 settings.instance_retention = self.instance_retention.clone().or(settings.instance_retention);
                 settings.split_environments = self.split_environments.or(settings.split_environments);
+                settings.calls = self.calls.or(settings.calls);
                 settings.error_messages = self.error_messages.or(settings.error_messages);
                 settings.exemplar_disk_max = self.exemplar_disk_max.clone().or(settings.exemplar_disk_max);
             }
@@ -237,6 +248,7 @@ fn show(settings: &AllSettings, format: Format) -> Outcome {
         .instance_retention
         .as_ref()
         .map_or(String::new(), |kept| format!("instance retention: {kept}\nsplit environments: {split}\n"));
+    let calls = settings.calls.map_or("", |is_on| if is_on { "calls: on\n" } else { "calls: off\n" });
     let messages = if settings.error_messages == Some(true) { "on" } else { "off" };
     let exemplars = settings
         .exemplar_disk_max
@@ -245,7 +257,7 @@ fn show(settings: &AllSettings, format: Format) -> Outcome {
     output::print(&match format {
         Format::Table => {
             format!(
-                "{}\nwindow: {}\n{minutes}{labels}{exemplars}",
+                "{}\nwindow: {}\n{minutes}{labels}{exemplars}{calls}",
                 table.to_text(),
                 settings.window.unwrap_or_default()
             )

@@ -9,6 +9,8 @@ pub struct EventSettings {
     pub error_messages: Option<bool>,
     /// The disk space for exemplars on each node. With 0, there are none.
     pub exemplar_bytes_max: u64,
+    /// Whether outgoing calls are stored. `None` means the same as for error messages.
+    pub calls: Option<bool>,
 }
 
 impl EventSettings {
@@ -20,6 +22,6 @@ impl EventSettings {
 
 impl Default for EventSettings {
     fn default() -> EventSettings {
-        EventSettings { error_messages: None, exemplar_bytes_max: 1 << 30 }
+        EventSettings { error_messages: None, exemplar_bytes_max: 1 << 30, calls: None }
     }
 }

@@ -54,4 +54,4 @@ pub const LEVEL_CALLS: u16 = 15;
 const _: () = assert!(cluster_base::PROTECTION_LEVEL <= FEATURE_LEVEL);
 
 /// The highest level that this build understands.
-pub const FEATURE_LEVEL: u16 = LEVEL_EXEMPLARS;
+pub const FEATURE_LEVEL: u16 = LEVEL_CALLS;

@@ -5,7 +5,7 @@
 
 use crate::scan::filters;
 use hourmark_auth::Scope;
-use hourmark_model::domain::{APP_ID_BYTES_MAX, AppId};
+use hourmark_model::domain::{APP_ID_BYTES_MAX, AppId, owner_of};
 use hourmark_scan::AppFilter;
 use promql_parser::label::{MatchOp, Matcher};
 use regex_syntax::hir::literal::{Extractor, Literal};
@@ -40,7 +40,7 @@ struct Pattern {
 impl Apps {
     /// Returns whether this app matches.
     pub fn has(&self, app: &str) -> bool {
-        self.0.iter().all(|matcher| matcher.is_match(app))
+        self.0.iter().all(|matcher| matcher.is_match(owner_of(app)))
     }
 
     /// Returns the apps to read for a key with this scope.

@@ -10,8 +10,8 @@ use super::remainder::subtract;
 use super::series::{APP, EventName, Labels, NAME, NameTable, Names, OUTCOME, ROUTE, STATUS};
 use crate::scan::Scan;
 use crate::scan::accumulator::Reduction;
-use hourmark_model::domain::{LabelName, LabelValue, OutcomeKind, Rollup, Route};
-use hourmark_scan::{AppFilter, RouteFilter, SeriesRollups, Spans};
+use hourmark_model::domain::{LabelName, LabelValue, OutcomeKind, Rollup, Route, owner_of};
+use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, SeriesRollups, Spans};
 use promql_parser::label::{MatchOp, Matcher};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -21,6 +21,9 @@ pub const REQUESTS: &str = "hourmark_requests_total";
 
 /// The histogram of an app's response times.
 pub const DURATION: &str = "hourmark_request_duration_seconds";
+
+/// The label of calls. It is treated as a label of events, because requests can have one with this name.
+const TARGET: &str = "target";
 
 /// A request metric.
 #[derive(Debug)]
@@ -34,7 +37,7 @@ pub struct RequestMetric {
 }
 
 /// All request metrics. Of those with a given label, the first has all its values and is the cheapest to read.
-pub static REQUEST_METRICS: [RequestMetric; 4] = [
+pub static REQUEST_METRICS: [RequestMetric; 6] = [
     RequestMetric {
         name: REQUESTS,
         help: "Requests by outcome and status, for rate and increase.",
@@ -50,6 +53,16 @@ pub static REQUEST_METRICS: [RequestMetric; 4] = [
         name: "hourmark_route_request_duration_seconds",
         help: "Response times by route, for histogram_quantile of rate.",
         labels: &[ROUTE],
+    },
+    RequestMetric {
+        name: "hourmark_calls_total",
+        help: "Outgoing calls by target, outcome and status, for rate and increase.",
+        labels: &[OUTCOME, STATUS],
+    },
+    RequestMetric {
+        name: "hourmark_call_duration_seconds",
+        help: "Durations of outgoing calls by target, for histogram_quantile of rate.",
+        labels: &[],
     },
 ];
 
@@ -85,6 +98,11 @@ impl RequestMetric {
     /// Returns whether it is a counter rather than a histogram.
     pub fn is_counter(&self) -> bool {
         self.labels.contains(&STATUS)
+    }
+
+    /// Returns whether it has outgoing calls instead of requests.
+    pub fn has_calls(&self) -> bool {
+        self.name.starts_with("hourmark_call")
     }
 
     /// Returns its Prometheus type.
@@ -124,20 +142,29 @@ impl Requests {
             .all(|matcher| stored_name(&matcher.name).is_some() || matcher.is_match(named.get(&matcher.name)));
         let mut breakdown = Breakdown::default();
         others.iter().for_each(|matcher| breakdown.add_matcher(matcher));
+        if metric.has_calls() {
+            breakdown.add_matcher(&Matcher::new(MatchOp::NotEqual, TARGET, ""));
+        }
         Requests { metric, routes: routes.filter(|_| can_match), outcome, fixed, matchers, breakdown }
+            .with_possible_labels()
+    }
+
+    /// Calls have no label but their target.
+    fn with_possible_labels(self) -> Requests {
+        if self.metric.has_calls() { self.among(&BTreeSet::from_iter(LabelValue::new(TARGET))) } else { self }
     }
 
     /// Divides its series by those of these labels that events can have.
     pub(super) fn grouped_by(mut self, names: Names, table: &mut NameTable) -> Requests {
         self.breakdown.group_by(names, table);
-        self
+        self.with_possible_labels()
     }
 
     /// Returns its series for each value of a label of events, for a list.
     pub fn with_label(&self, name: &str) -> Requests {
         let mut requests = self.clone();
         requests.breakdown.add_matcher(&Matcher::new(MatchOp::NotEqual, name, ""));
-        requests
+        requests.with_possible_labels()
     }
 
     /// Returns whether it matches or groups by a label of events.
@@ -212,13 +239,13 @@ impl Requests {
 
     /// Returns the scan that finds its series; `None` if there are none.
     pub fn scan(&self, apps: Vec<AppFilter>, periods: Spans, reduction: Reduction) -> Option<Scan> {
-        let labels = self.breakdown.filter.clone();
-        Some(Scan {
-            routes: self.routes.clone()?,
-            labels,
-            outcome: self.outcome,
-            ..Scan::new(apps, periods, reduction)
-        })
+        let scan = Scan { routes: self.routes.clone()?, outcome: self.outcome, ..Scan::new(apps, periods, reduction) };
+        let routes = match self.breakdown.filter.clone() {
+            labels if !self.metric.has_calls() => return Some(Scan { labels, ..scan }),
+            LabelFilter::One(target) => RouteFilter::One(target.value),
+            _ => RouteFilter::Each,
+        };
+        Some(Scan { apps: scan.apps.into_iter().map(AppFilter::calls).collect(), routes, ..scan })
     }
 
     /// Returns labels with the metric's name and each of its label names. The other values mean nothing.
@@ -253,7 +280,7 @@ impl Requests {
     }
 
     fn built_in_labels(&self, found: &SeriesRollups) -> Option<Labels> {
-        let labels = self.fixed.clone().with(APP, found.app.as_str());
+        let labels = self.fixed.clone().with(APP, owner_of(found.app.as_str()));
         if !self.reads_each_route() {
             return Some(labels);
         }

@@ -72,9 +72,14 @@ impl Selector {
         Requests::new(metric, &self.others)
     }
 
-    /// Returns the series that it has of each request metric that it can match.
+    /// Returns the series that it has of each request metric that it can match. Calls are listed only by name.
     pub fn requests(&self) -> Vec<Requests> {
-        REQUEST_METRICS.iter().map(|metric| self.requests_of(metric)).filter(Requests::can_match).collect()
+        REQUEST_METRICS
+            .iter()
+            .filter(|metric| !metric.has_calls() || self.name().is_some())
+            .map(|metric| self.requests_of(metric))
+            .filter(Requests::can_match)
+            .collect()
     }
 
     /// Returns a warning for each matcher of a label that its metric lacks. As in Prometheus, such a matcher keeps all series or none.

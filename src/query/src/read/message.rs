@@ -16,7 +16,10 @@ use crate::state::Version;
 use bytes::Bytes;
 use hourmark_detect::Forgotten;
 use hourmark_model::domain::{AppId, Hour};
-use hourmark_scan::{AppSelection, ExemplarList, ExemplarSelection, HourSelection, PageSelection, SeriesSelection};
+use hourmark_scan::{
+    AppSelection, ExemplarList, ExemplarSelection, HourSelection, LinkPage, LinkSelection, PageSelection,
+    SeriesSelection,
+};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -69,6 +72,8 @@ pub enum LeaderRequest {
     Forgotten(Hour),
     /// The exemplars of an app. From feature level 14 on.
     Exemplars(ExemplarSelection),
+    /// A page of links. From feature level 15 on.
+    Links(LinkSelection),
 }
 
 /// A request for hours of an app.
@@ -115,6 +120,8 @@ pub enum LeaderResponse {
     Forgotten(Option<Forgotten>),
     /// To [`LeaderRequest::Exemplars`].
     Exemplars(ExemplarList),
+    /// To [`LeaderRequest::Links`].
+    Links(LinkPage),
 }
 
 /// An hour in a response.

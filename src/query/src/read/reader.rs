@@ -10,8 +10,8 @@ use hourmark_limits::Workers;
 use hourmark_model::domain::{AppId, Hour, Rollup, SketchConfig};
 use hourmark_model::format::StoredRollup;
 use hourmark_scan::{
-    AppFilter, AppHours, AppSelection, ExemplarList, ExemplarSelection, HourSelection, OpenExemplars, OpenSelection,
-    OpenWindows, PageSelection, SeriesPage, StoredAt, StoredHours,
+    AppFilter, AppHours, AppSelection, ExemplarList, ExemplarSelection, HourSelection, LinkPage, LinkSelection,
+    OpenExemplars, OpenSelection, OpenWindows, PageSelection, SeriesPage, StoredAt, StoredHours,
 };
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -100,6 +100,20 @@ impl PartitionReader {
             None => OpenExemplars::new(),
         };
         self.stored.exemplars(partition, selection.clone(), open).await
+    }
+
+    /// Returns a page of links. The first one has all that are not stored yet.
+    pub(crate) async fn links(
+        &self,
+        partition: PartitionId,
+        selection: &LinkSelection,
+        deadline: Instant,
+    ) -> Result<LinkPage, ReadError> {
+        let open = match self.open.as_ref().filter(|_| selection.after.is_none()) {
+            Some(open) => open.open_exemplars(partition, selection.apps.clone(), deadline).await?,
+            None => OpenExemplars::new(),
+        };
+        self.stored.links(partition, selection.clone(), open).await
     }
 
     /// Returns a page of a scan, with at least what `reduction` needs of it.

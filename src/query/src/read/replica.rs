@@ -13,8 +13,9 @@ use hourmark_detect::Forgotten;
 use hourmark_model::domain::{AppId, Hour};
 use hourmark_model::format::RESTORING_MESSAGE;
 use hourmark_scan::{
-    AppFilter, AppHours, AppSelection, ExemplarList, ExemplarSelection, HourSelection, OpenExemplars, OpenSelection,
-    OpenSeries, OpenWindows, PageSelection, StoredApps, StoredAt, StoredHours, StoredSeries, StoredSummary,
+    AppFilter, AppHours, AppSelection, ExemplarList, ExemplarSelection, HourSelection, LinkPage, LinkSelection,
+    OpenExemplars, OpenSelection, OpenSeries, OpenWindows, PageSelection, StoredApps, StoredAt, StoredHours,
+    StoredSeries, StoredSummary,
 };
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -60,6 +61,16 @@ pub trait StoredReads: Send + Sync + 'static {
         _open: OpenExemplars,
     ) -> Result<(ExemplarList, StoredAt), ReadError> {
         Err(ReadError::Failed("it keeps no exemplars".to_owned()))
+    }
+
+    /// Like [`StoredReads::exemplars`], for a page of links.
+    async fn links(
+        &self,
+        _partition: PartitionId,
+        _selection: LinkSelection,
+        _open: OpenExemplars,
+    ) -> Result<LinkPage, ReadError> {
+        Err(ReadError::Failed("it keeps no links".to_owned()))
     }
 
     /// Waits until the stored rows include everything up to `offset`. Returns `false` if they do not by the deadline.

@@ -69,6 +69,9 @@ impl PartitionReader {
             LeaderRequest::Exemplars(selection) => {
                 self.exemplars(partition, &selection, deadline).await.map(|(list, _)| LeaderResponse::Exemplars(list))
             }
+            LeaderRequest::Links(selection) => {
+                self.links(partition, &selection, deadline).await.map(LeaderResponse::Links)
+            }
             LeaderRequest::Scan(request) => {
                 let (selection, reduction) = request.into_series();
                 Ok(LeaderResponse::Scan(

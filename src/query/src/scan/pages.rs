@@ -14,7 +14,7 @@ use cluster_base::PartitionId;
 use futures::future::{BoxFuture, try_join_all};
 use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
 use hourmark_model::domain::{Hour, Minute, slot_of};
-use hourmark_scan::{Cursor, LabelFilter, PageSelection, RouteFilter, SeriesSelection, Spans};
+use hourmark_scan::{AppFilter, Cursor, LabelFilter, PageSelection, RouteFilter, SeriesSelection, Spans};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
@@ -178,6 +178,11 @@ impl Query {
         Ok(rounds.boxed())
     }
 
+    /// Returns the partitions that can have these apps.
+    pub(crate) fn partitions_with(&self, apps: &AppFilter) -> Vec<PartitionId> {
+        if apps.is_prefix { self.all_partitions() } else { vec![self.partition_of(slot_of(&apps.text))] }
+    }
+
     /// Totals use every core, because dividing them by time makes their pages smaller.
     fn pages_at_once(&self, reduction: &Reduction) -> usize {
         if *reduction == Reduction::Totals { PAGES_AT_ONCE.max(self.cores()) } else { PAGES_AT_ONCE }
@@ -194,11 +199,9 @@ impl Query {
         if !is_local && !self.conditions().can_scan() {
             return Err(old_nodes());
         }
-        let parts = apps.into_iter().flat_map(|apps| {
-            let partitions =
-                if apps.is_prefix { self.all_partitions() } else { vec![self.partition_of(slot_of(&apps.text))] };
-            partitions.into_iter().map(move |partition| (partition, apps.clone()))
-        });
+        let parts = apps
+            .into_iter()
+            .flat_map(|apps| self.partitions_with(&apps).into_iter().map(move |partition| (partition, apps.clone())));
         let parts: Vec<_> = parts.collect();
         if let Consistency::Local(token) = consistency {
             try_join_all(parts.iter().map(|(id, _)| self.wait_consumed(*id, token.offset(*id)))).await?;

@@ -6,7 +6,7 @@ use hourmark_auth::key::{Key, Right};
 use hourmark_backup::protocol;
 
 /// The roots of the query routes.
-const QUERIES: [&str; 15] = [
+const QUERIES: [&str; 16] = [
     "/v1/apps",
     "/v1/hours",
     "/v1/summary",
@@ -17,6 +17,7 @@ const QUERIES: [&str; 15] = [
     "/v1/labels",
     "/v1/deploys",
     "/v1/exemplars",
+    "/v1/calls",
     "/v1/compare",
     "/v1/incidents",
     "/v1/objectives",

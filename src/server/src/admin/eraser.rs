@@ -129,6 +129,8 @@ pub struct EventChange {
     pub error_messages: Option<bool>,
     /// See [`EventSettings::exemplar_bytes_max`].
     pub exemplar_bytes_max: Option<u64>,
+    /// See [`EventSettings::calls`].
+    pub calls: Option<bool>,
 }
 
 impl EventChange {
@@ -142,6 +144,7 @@ impl EventChange {
         EventSettings {
             error_messages: self.error_messages.or(current.error_messages),
             exemplar_bytes_max: self.exemplar_bytes_max.unwrap_or(current.exemplar_bytes_max),
+            calls: self.calls.or(current.calls),
         }
     }
 }

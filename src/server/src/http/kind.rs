@@ -7,7 +7,7 @@ use hourmark_otlp::Signal;
 
 /// Whether a `POST` to this path sends events or other telemetry.
 pub fn is_ingest(path: &str) -> bool {
-    path == EVENTS_PATH || Signal::of_path(path).is_some()
+    path == EVENTS_PATH || path == "/v1/calls" || Signal::of_path(path).is_some()
 }
 
 /// Whether a request queries data or sends events, as opposed to changing the cluster or erasing data.

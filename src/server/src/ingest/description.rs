@@ -9,6 +9,28 @@ use utoipa::ToSchema;
 use utoipa::openapi::RefOr;
 use utoipa::openapi::schema::{KnownFormat, ObjectBuilder, OneOfBuilder, Schema, SchemaFormat, Type};
 
+/// An outgoing call. Unknown fields are ignored.
+#[derive(ToSchema)]
+pub struct Call {
+    /// The calling app.
+    #[schema(min_length = 1, max_length = 256, example = "payments")]
+    app_id: String,
+    /// What it has called: the name of an app, any other name, or a URL, of which only the host and the port are kept.
+    #[schema(min_length = 1, example = "postgresql")]
+    target: String,
+    #[schema(schema_with = timestamp)]
+    timestamp: String,
+    /// How long the caller has waited, in milliseconds.
+    #[schema(minimum = 0, maximum = 100_000_000_000_u64, example = 12.75)]
+    response_time_ms: f64,
+    /// The status of the response. Without `error`, a status of 500 or more is a failure.
+    #[schema(nullable = false, example = 200)]
+    status: Option<u16>,
+    /// Whether the call has failed.
+    #[schema(nullable = false)]
+    error: Option<bool>,
+}
+
 /// An event: the response time of one request. Unknown fields are ignored.
 #[derive(ToSchema)]
 pub struct Event {

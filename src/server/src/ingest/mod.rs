@@ -1,5 +1,6 @@
-//! `POST /v1/events`, and the routes of [`otlp`].
+//! `POST /v1/events`, and the routes of [`calls`] and [`otlp`].
 
+mod calls;
 mod description;
 mod errors;
 mod headers;
@@ -31,7 +32,10 @@ use utoipa::OpenApi;
 
 /// The routes of this module.
 pub fn endpoints(intake: Intake) -> Endpoints {
-    let routes = Router::new().route(EVENTS_PATH, post(post_events)).with_state(intake.clone());
+    let routes = Router::new()
+        .route(EVENTS_PATH, post(post_events))
+        .route("/v1/calls", post(calls::post_calls))
+        .with_state(intake.clone());
     Endpoints { routes, openapi: Api::openapi(), shortcut: Some(Arc::new(EventsShortcut(intake))) }
 }
 
@@ -48,7 +52,7 @@ impl Shortcut for EventsShortcut {
 
 #[derive(OpenApi)]
 #[openapi(
-    paths(post_events),
+    paths(post_events, calls::post_calls),
     components(schemas(ReceiptResponse, LineError, Event)),
     tags((name = "ingest", description = "Sending events"))
 )]

@@ -1,11 +1,12 @@
 //! The routes below `/v1/apps`, `/v1/hours`, `/v1/summary`, `/v1/top`, `/v1/attention`, `/v1/series`, `/v1/export`, `/v1/labels`,
-//! `/v1/deploys`, `/v1/exemplars` and `/v1/compare`.
+//! `/v1/deploys`, `/v1/exemplars`, `/v1/calls` and `/v1/compare`.
 //!
 //! Every response but an export has an `ETag`, and a client that sends it back in `If-None-Match` gets `304` while it is the same. The
 //! tag is a hash of the response, so it changes exactly when a number does. A local result says in `as_of` how old it is, which changes
 //! all the time: its tag covers everything else, and is therefore weak.
 
 mod attention;
+mod calls;
 mod compare;
 mod deploys;
 mod exemplars;
@@ -75,6 +76,7 @@ pub fn endpoints(query: Query) -> Endpoints {
         .route("/v1/labels/values", get(labels::label_values))
         .route("/v1/deploys", get(deploys::deploys))
         .route("/v1/exemplars", get(exemplars::exemplars))
+        .route("/v1/calls", get(calls::calls))
         .route("/v1/compare", get(compare::compare))
         .with_state(query.clone())
         .merge(export::routes(query.clone()))
@@ -184,7 +186,7 @@ fn app_path(path: PathOf<AppPath>) -> Result<Option<String>, Problem> {
 #[openapi(
     paths(
         apps, hours, hour, summary, top::top, series::series, attention::attention, labels::labels, labels::label_values,
-        deploys::deploys, compare::compare, exemplars::exemplars
+        deploys::deploys, compare::compare, exemplars::exemplars, calls::calls
     ),
     components(schemas(HourResponse, HoursResponse, SummaryResponse, AppsResponse, request::ConsistencyName)),
     tags((name = "query", description = "Querying response time statistics"))

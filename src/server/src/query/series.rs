@@ -9,7 +9,7 @@ use crate::http::Problem;
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use futures::future::join_all;
-use hourmark_model::domain::{Resolution, Rollup};
+use hourmark_model::domain::{Resolution, Rollup, Route};
 use hourmark_query::Query;
 use hourmark_query::cache::responses::SerializedResponse;
 use hourmark_query::error::InvalidParameter;
@@ -63,6 +63,8 @@ pub struct SeriesParameters {
     /// up to 1500 steps.
     #[param(value_type = Option<bool>)]
     pub histogram: Option<String>,
+    /// Return the outgoing calls to this target instead of the requests. `/v1/calls` lists the targets.
+    pub target: Option<String>,
 }
 
 /// Returns a time series of one app, or of several apps merged.
@@ -93,9 +95,17 @@ pub async fn series(Limited(query): Limited, caller: Caller, uri: Uri, headers: 
         if measures.has_histogram {
             check_step_count(&query, &range, step, "histogram", HISTOGRAMS_MAX)?;
         }
-        let filter = shared.filter.parse()?;
+        let mut filter = shared.filter.parse()?;
         let consistency = consistency(&query, given.consistency.as_deref(), given.after.as_deref())?;
-        let apps = apps(&caller, given.app_id, given.prefix, given.contains)?;
+        let mut apps = apps(&caller, given.app_id, given.prefix, given.contains)?;
+        if let Some(target) = &given.target {
+            if filter.has_series() {
+                return Err(Problem::bad_parameter("target", "cannot be combined with `route` or `label`"));
+            }
+            let invalid = || Problem::bad_parameter("target", "must be a target that /v1/calls lists");
+            filter.route = Some(Route::new(target).ok_or_else(invalid)?);
+            apps = apps.into_iter().map(AppFilter::calls).collect();
+        }
         let read_steps = async |covered: TimeRange, window: Resolution| {
             let (periods, cut) = covered.steps(step, window)?;
             let scan = Scan::new(apps.clone(), periods.clone(), Reduction::Totals).filtered(&filter);

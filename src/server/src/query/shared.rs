@@ -113,7 +113,7 @@ const SERIES: Route = Route {
 
 const LABELS: Route = Route { path: "/v1/labels", before: "consistency", measures_before: None, ..SERIES };
 
-const ROUTES: [Route; 10] = [
+const ROUTES: [Route; 11] = [
     HOURS,
     Route {
         path: "/v1/apps/{app_id}/summary",
@@ -137,6 +137,7 @@ const ROUTES: [Route; 10] = [
     Route { path: "/v1/deploys", ..LABELS },
     Route { path: "/v1/compare", ..LABELS },
     Route { path: "/v1/exemplars", unit: "Minutes", ..LABELS },
+    Route { path: "/v1/calls", from_default: "an hour before `to`", ..LABELS },
 ];
 
 /// Adds the shared parameters to each route of `openapi` that takes them.
@@ -148,7 +149,9 @@ pub fn describe(openapi: &mut OpenApi) {
         if let Some(next) = route.measures_before {
             let index = position(parameters, next);
             parameters.splice(index..index, MeasureParameters::into_params(|| None).into_iter().map(RefOr::T));
-            parameters.extend(FilterParameters::into_params(|| None).into_iter().map(RefOr::T));
+            // `target` was added after the filter.
+            let index = if route.path == SERIES.path { position(parameters, "target") } else { parameters.len() };
+            parameters.splice(index..index, FilterParameters::into_params(|| None).into_iter().map(RefOr::T));
         }
         let index = position(parameters, route.before);
         let range = RangeParameters::into_params(|| None).into_iter().map(|mut parameter| {
@@ -280,7 +283,10 @@ mod tests {
                 "/v1/summary",
                 "tz below apdex slo compare q consistency after If-None-Match histogram route outcome label",
             ),
-            ("/v1/series", "step q below apdex slo consistency after If-None-Match histogram route outcome label"),
+            (
+                "/v1/series",
+                "step q below apdex slo consistency after If-None-Match histogram route outcome label target",
+            ),
             (
                 "/v1/top",
                 "q below apdex slo compare curve consistency after If-None-Match app_id group_by curve_step histogram \

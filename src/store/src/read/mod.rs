@@ -10,6 +10,7 @@
 
 pub mod exemplars;
 mod key_ranges;
+pub mod links;
 mod page;
 pub mod scan;
 mod slices;

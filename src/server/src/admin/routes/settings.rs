@@ -31,13 +31,13 @@ struct Parameters {
 /// Returns the retention and time resolution settings.
 ///
 /// `minute_retention` and `minute_disk_max` are included only with `minutes=true`, `instance_retention` and `split_environments`
-/// only with `labels=true`, and `error_messages` and `exemplar_disk_max` only with `exemplars=true`,
+/// only with `labels=true`, and `error_messages`, `exemplar_disk_max` and `calls` only with `exemplars=true`,
 /// because older clients reject unknown fields.
 #[utoipa::path(get, path = "/v1/settings", tag = "erase",
     params(
         ("minutes" = Option<bool>, Query, description = "Include the settings for minutes. They are still omitted until all nodes are upgraded"),
         ("labels" = Option<bool>, Query, description = "Include the settings for labels. They are still omitted until all nodes are upgraded"),
-        ("exemplars" = Option<bool>, Query, description = "Include the settings for exemplars. They are still omitted until all nodes are upgraded")
+        ("exemplars" = Option<bool>, Query, description = "Include the settings for exemplars and calls. They are still omitted until all nodes are upgraded")
     ),
     responses(
         (status = 200, description = "The settings that this node knows", body = AllSettings),
@@ -112,6 +112,7 @@ pub(super) async fn change_settings(
     if let Some(events) = events {
         what += &format!(", exemplars {}", exemplar_disk_max(events));
         what += if events.error_messages == Some(true) { " with messages" } else { " without messages" };
+        what += if events.calls == Some(true) { ", calls on" } else { ", calls off" };
     }
     audit.begin(&what, dry_run).await?;
     if !dry_run {
@@ -155,7 +156,11 @@ fn event_change(settings: &AllSettings) -> Result<EventChange, Problem> {
         .exemplar_disk_max
         .as_deref()
         .map(|text| if text == OFF { Ok(0) } else { size("exemplar_disk_max", text) });
-    Ok(EventChange { error_messages: settings.error_messages, exemplar_bytes_max: bytes.transpose()? })
+    Ok(EventChange {
+        error_messages: settings.error_messages,
+        exemplar_bytes_max: bytes.transpose()?,
+        calls: settings.calls,
+    })
 }
 
 fn minute_hours(text: &str) -> Result<u32, Problem> {
@@ -199,6 +204,7 @@ fn written(
         split_environments: labels.map(|labels| labels.split_environments),
         error_messages: events.and_then(|events| events.error_messages),
         exemplar_disk_max: events.map(exemplar_disk_max),
+        calls: events.and_then(|events| events.calls),
         revision: Some(expiry.revision),
     }
 }

@@ -261,7 +261,9 @@ async fn lists_have_the_apps_that_reach_into_the_range() {
     }
     let cut = list("label/app_id/values?limit=2").await;
     assert_eq!((&cut["data"], cut["warnings"].is_array()), (&json!(["a", "b"]), true));
-    let described: Vec<_> = list("metadata").await["data"].as_object().unwrap().keys().cloned().collect();
+    let mut described: Vec<_> = list("metadata").await["data"].as_object().unwrap().keys().cloned().collect();
+    // Calls are listed only by name.
+    described.retain(|name| !name.starts_with("hourmark_call"));
     assert_eq!(list("label/__name__/values").await["data"], json!(described));
 }
 

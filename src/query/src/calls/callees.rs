@@ -1,0 +1,168 @@
+//! Finds the apps behind targets, by joining the [links](hourmark_model::domain::Link) of calls with those of requests.
+//!
+//! Reading the links of all requests is the expensive side. So hours are joined from the newest to the oldest, and only while they have a
+//! target that is still worth it.
+
+use crate::error::Error;
+use crate::execute::Query;
+use crate::leader::mismatch;
+use crate::read::message::{LeaderRequest, LeaderResponse};
+use crate::read::replica::ReadError;
+use crate::request::Consistency;
+use crate::scan::filters;
+use cluster_base::PartitionId;
+use hourmark_model::domain::{AppId, Hour, Route};
+use hourmark_scan::{AppFilter, LinkPage, LinkSelection};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use tokio::time::Instant;
+
+/// A rare caller may have no match within a short time range.
+const HOURS_BEFORE: u32 = 3;
+
+/// In how many hours a target is looked up, if it has a match and if it has none. The newest hour may have only just begun.
+const ATTEMPTS_IF_FOUND: usize = 2;
+const ATTEMPTS_MAX: usize = 4;
+
+/// No earlier hour is read after so many hours, or so many links. 10,000 routes have half a million links in an hour.
+const HOURS_MAX: usize = 48;
+const LINKS_MAX: usize = 2_000_000;
+
+/// The memory for one link of a call, with its share of the target.
+const LINK_BYTES: usize = 48;
+
+/// The apps behind each companion's target.
+#[derive(Default)]
+pub struct Callees {
+    numbers: BTreeMap<(AppId, Option<Route>), usize>,
+    targets: Vec<Target>,
+    links_read: usize,
+}
+
+#[derive(Default)]
+struct Target {
+    apps: BTreeSet<AppId>,
+    /// The hours so far in which it has links.
+    hours: BTreeSet<Hour>,
+}
+
+impl Callees {
+    /// Returns the apps that a target has been proven to lead to.
+    pub fn of(&self, companion: &AppId, target: &Route) -> Vec<AppId> {
+        let number = self.numbers.get(&(companion.clone(), Some(target.clone())));
+        number.into_iter().flat_map(|number| &self.targets[*number].apps).cloned().collect()
+    }
+
+    /// Adds the links of the targets that are worth another attempt to `wanted`, each with the number of its target.
+    fn add_calls(&mut self, hour: Hour, page: LinkPage, wanted: &mut Vec<(u64, usize)>) {
+        for (companion, name, hashes) in page.series {
+            let number = *self.numbers.entry((companion, name)).or_insert(self.targets.len());
+            self.targets.resize_with(self.numbers.len(), Target::default);
+            self.links_read += hashes.len();
+            let target = &mut self.targets[number];
+            target.hours.insert(hour);
+            if target.hours.len() <= if target.apps.is_empty() { ATTEMPTS_MAX } else { ATTEMPTS_IF_FOUND } {
+                wanted.extend(hashes.into_iter().map(|hash| (hash, number)));
+            }
+        }
+    }
+
+    fn add_requests(&mut self, page: LinkPage, wanted: &[(u64, usize)]) {
+        for (app, _, hashes) in page.series {
+            self.links_read += hashes.len();
+            for found in hashes.iter().filter_map(|hash| wanted.binary_search_by_key(hash, |(hash, _)| *hash).ok()) {
+                self.targets[wanted[found].1].apps.insert(app.clone());
+            }
+        }
+    }
+}
+
+impl Query {
+    /// Looks up the targets of these companions. The result can name any app, whatever the scope of the key.
+    pub(super) async fn callees(
+        &self,
+        companions: &[AppFilter],
+        hours: Range<Hour>,
+        consistency: &Consistency,
+    ) -> Result<Callees, Error> {
+        let first = Hour(hours.start.0.saturating_sub(HOURS_BEFORE));
+        let mut next = hours.end.0.checked_sub(1).map(Hour);
+        let mut callees = Callees::default();
+        for _ in 0..HOURS_MAX {
+            let Some(hour) = next.filter(|hour| *hour >= first && callees.links_read < LINKS_MAX) else { break };
+            let mut wanted = Vec::new();
+            let add_calls = |page| {
+                callees.add_calls(hour, page, &mut wanted);
+                self.reserve(wanted.len() * LINK_BYTES)
+            };
+            next = self.read_links(companions, hour, consistency, add_calls).await?;
+            if !wanted.is_empty() {
+                let wanted = self.compute(|| unambiguous(wanted)).await;
+                let add_requests = |page| {
+                    callees.add_requests(page, &wanted);
+                    Ok(())
+                };
+                self.read_links(&filters(None, "", ""), hour, consistency, add_requests).await?;
+            }
+        }
+        Ok(callees)
+    }
+
+    /// Passes each page of an hour to `each`. Returns the next earlier hour that may have links.
+    async fn read_links(
+        &self,
+        filters: &[AppFilter],
+        hour: Hour,
+        consistency: &Consistency,
+        mut each: impl FnMut(LinkPage) -> Result<(), Error>,
+    ) -> Result<Option<Hour>, Error> {
+        let mut earlier = None;
+        for apps in filters {
+            for partition in self.partitions_with(apps) {
+                let mut next = Some(LinkSelection { apps: apps.clone(), hour, after: None });
+                while let Some(selection) = next {
+                    let page = self.link_page(partition, &selection, consistency).await?;
+                    earlier = earlier.max(page.earlier);
+                    next = page.through.clone().map(|app| LinkSelection { after: Some(app), ..selection });
+                    each(page)?;
+                }
+            }
+        }
+        Ok(earlier)
+    }
+
+    async fn link_page(
+        &self,
+        partition: PartitionId,
+        selection: &LinkSelection,
+        consistency: &Consistency,
+    ) -> Result<LinkPage, Error> {
+        let deadline = Instant::now() + self.settings().read_timeout;
+        match consistency {
+            Consistency::Local(_) => match self.inner.local.links(partition, selection, deadline).await {
+                Err(ReadError::NoReplica) => Ok(LinkPage::default()),
+                page => Ok(page?),
+            },
+            Consistency::Linearizable => {
+                match self.call_leader(partition, LeaderRequest::Links(selection.clone()), deadline).await? {
+                    LeaderResponse::Links(page) => Ok(page),
+                    other => Err(mismatch(&other)),
+                }
+            }
+        }
+    }
+}
+
+/// Sorts links, and drops those of several targets. They come from senders that repeat their IDs, and prove nothing.
+fn unambiguous(mut links: Vec<(u64, usize)>) -> Vec<(u64, usize)> {
+    links.sort_unstable();
+    links.dedup();
+    links.chunk_by(|one, next| one.0 == next.0).filter(|equal| equal.len() == 1).flatten().copied().collect()
+}
+
+/// Returns the app that a target spells out: `cart`, `cart:8080` or `cart.shop.svc`. A public host such as `api.example.com` names none.
+pub fn spelled_app(target: &str) -> &str {
+    let host = target.split(':').next().unwrap_or_default();
+    let mut labels = host.split('.');
+    labels.next().filter(|_| labels.nth(1) == Some("svc")).unwrap_or(host)
+}

@@ -1,0 +1,92 @@
+//! `GET /v1/calls`: lists the outgoing calls of an app, its callers, or the whole graph.
+
+use super::limited::Limited;
+use super::respond::{Exchange, to_problem};
+use super::series::apps;
+use super::shared::With;
+use super::{app, consistency};
+use crate::access::Caller;
+use crate::http::{Problem, read_parameters};
+use axum::http::{HeaderMap, Uri};
+use axum::response::Response;
+use hourmark_auth::Scope;
+use hourmark_model::domain::AppId;
+use hourmark_query::calls::{CallSelection, CallsResponse};
+use hourmark_query::request::measures::{MeasureParameters, Measures};
+use hourmark_query::request::time_range::{RangeParameters, TimeRange};
+use hourmark_query::request::{self, Consistency, ConsistencyName};
+use serde::Deserialize;
+use std::time::Duration;
+use utoipa::IntoParams;
+
+// The description of `limit` names these numbers. The longest list takes about 6 MB.
+const LIMIT_DEFAULT: usize = 1000;
+const LIMIT_MAX: usize = 10_000;
+
+/// The parameters of the list, apart from the time range.
+#[derive(Debug, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct CallsParameters {
+    /// The calling app. If omitted, the calls of all apps that match `prefix` are listed.
+    #[param(example = "checkout")]
+    pub app_id: Option<String>,
+    /// Filter the calling apps by name prefix.
+    pub prefix: Option<String>,
+    /// List only the targets that lead to this app, which gives its callers.
+    pub callee: Option<String>,
+    /// Up to 32 quantiles from 0 to 1, separated by commas. Default: `0.5,0.9,0.95,0.99`.
+    #[param(example = "0.5,0.99")]
+    pub q: Option<String>,
+    /// The maximum number of entries to return.
+    #[param(value_type = Option<u32>, minimum = 1, maximum = 10_000, default = 1000)]
+    pub limit: Option<String>,
+    /// The read consistency: `linearizable` (default) or `local`.
+    #[param(value_type = Option<ConsistencyName>)]
+    pub consistency: Option<String>,
+    /// The `token` from the response to a write. With `consistency=local`, the query waits until the result includes
+    /// that write.
+    pub after: Option<String>,
+}
+
+/// Lists the outgoing calls of apps by their target.
+///
+/// For the calls to one target over time, use `target` of `/v1/series`.
+#[utoipa::path(
+    get,
+    path = "/v1/calls",
+    tag = "query",
+    params(CallsParameters),
+    responses(
+        (status = 200, description = "The calls, which may be none", body = CallsResponse),
+        (status = 304, description = "The result has not changed since the `ETag` in `If-None-Match`"),
+        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
+        (status = 503, description = "`unavailable`: there is no majority, the query timed out, or some nodes need an upgrade", body = Problem, content_type = "application/problem+json")
+    )
+)]
+pub async fn calls(Limited(query): Limited, caller: Caller, uri: Uri, headers: HeaderMap) -> Response {
+    let exchange = Exchange::begin(&query, &headers);
+    let response = async {
+        let With::<RangeParameters, CallsParameters> { shared, others: given } = read_parameters(&uri)?;
+        given
+            .callee
+            .as_deref()
+            .map(AppId::check)
+            .transpose()
+            .map_err(|error| Problem::bad_parameter("callee", error))?;
+        let selection = CallSelection {
+            callers: apps(&caller, given.app_id, given.prefix, None)?,
+            callee: given.callee.map(|name| app(&caller, None, Some(name))).transpose()?,
+            scope: caller.0.scope().cloned().unwrap_or_else(Scope::all),
+            range: TimeRange::parse(&shared, query.conditions().now())?.or_last(Duration::from_hours(1)).or_until_now(),
+            measures: Measures::parse(given.q.as_deref(), &MeasureParameters::default(), &query.settings().sketch)?,
+            limit: request::parse_limit(given.limit.as_deref(), LIMIT_DEFAULT, LIMIT_MAX)?,
+        };
+        let consistency = consistency(&query, given.consistency.as_deref(), given.after.as_deref())?;
+        let (list, as_of) = query.calls(&selection, &consistency).await.map_err(|error| to_problem(&error))?;
+        let encoding = exchange.encoding;
+        let body = query.compute(move || encoding.write(&list)).await;
+        exchange.respond(body, matches!(consistency, Consistency::Local(_)).then_some(&as_of))
+    };
+    exchange.finish(response.await)
+}

@@ -1,0 +1,177 @@
+//! Outgoing calls: their counts, the apps behind their targets, and their separation from requests.
+
+use crate::support::{Answer, Node, eventually, request, single, three};
+use jiff::Timestamp;
+use serde_json::{Value, json};
+
+fn post(node: &Node, path: &str, key: &str, body: &Value) -> Answer {
+    let bearer = format!("Bearer {}", key.trim());
+    let headers = [("content-type", "application/json"), ("authorization", bearer.as_str())];
+    let attempt =
+        || request(&node.http, "POST", path, &headers[..2 - usize::from(key.is_empty())], body.to_string().as_bytes());
+    eventually(path, || attempt().filter(|answer| answer.status != 503))
+}
+
+/// Returns 20 traces of an app. Each span has an ID, a parent, and the URL that it calls unless it is a request.
+fn resource(app: &str, spans: &[(u64, u64, &str)]) -> Value {
+    let start = (Timestamp::now().as_second() - 300) * 1_000_000_000;
+    let text = |key: &str, value: &str| json!([{"key": key, "value": {"stringValue": value}}]);
+    let span = |trace: u64, (id, parent, url): &(u64, u64, &str)| {
+        json!({
+            "traceId": format!("{trace:032x}"), "spanId": format!("{id:016x}"), "parentSpanId": format!("{parent:016x}"),
+            "kind": if url.is_empty() { 2 } else { 3 }, "attributes": text("http.url", url), "name": format!("op{id}"),
+            "startTimeUnixNano": start.to_string(), "endTimeUnixNano": (start + 2_000_000).to_string(),
+            "status": {"code": if trace == 1 { 2 } else { 0 }},
+        })
+    };
+    let spans: Vec<_> = (1..=20).flat_map(|trace| spans.iter().map(move |one| span(trace, one))).collect();
+    json!({"resource": {"attributes": text("service.name", app)}, "scopeSpans": [{"spans": spans}]})
+}
+
+fn system() -> Value {
+    json!({"resourceSpans": [
+        resource("cron", &[(1, 0, "http://10.0.0.1/")]),
+        resource("shop", &[(2, 1, ""), (3, 2, "http://lb-7.example/"), (4, 2, "https://me:secret@api.bank.example/pay")]),
+        resource("api", &[(5, 3, "")]),
+    ]})
+}
+
+fn edges(list: &Value) -> Value {
+    list["calls"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|one| json!([one["caller"], one["target"], one["app_id"], one["count"]]))
+        .collect()
+}
+
+fn call(app: &str, target: &str) -> Value {
+    let time = Timestamp::now().as_second() / 60 * 60_000 - 300_000;
+    json!({"app_id": app, "target": target, "timestamp": time, "response_time_ms": 1, "labels": {"environment": "prod"}})
+}
+
+#[test]
+fn calls_are_exact_and_apart_from_requests_after_a_crash_a_retry_a_restore_and_an_erasure() {
+    let mut cluster = three();
+    cluster.nodes.iter().for_each(Node::wait_for_breakdowns);
+    let body = system();
+    assert_eq!(post(&cluster.nodes[0], "/v1/traces", "", &body).status, 200);
+    let all = json!([
+        ["cron", "{ip}", "shop", 20],
+        ["shop", "api.bank.example", null, 20],
+        ["shop", "lb-7.example", "api", 20]
+    ]);
+    assert_eq!(edges(&cluster.nodes[1].query("/v1/calls")), all);
+    cluster.nodes[0].signal("KILL");
+    cluster.nodes[0].start();
+    let node = &cluster.nodes[1];
+    assert_eq!(post(node, "/v1/traces", "", &body).status, 200);
+    eventually("it is stored", || (edges(&node.query("/v1/calls?consistency=local")) == all).then_some(()));
+    assert_eq!(edges(&node.query("/v1/calls?callee=api")), json!([all[2]]));
+    let first = &node.query("/v1/calls?app_id=shop")["calls"][0];
+    assert_eq!(
+        json!([first["error_count"], first["calls_per_request"], first["ms_per_request"]]),
+        json!([1, 1.0, 2.0])
+    );
+    assert_eq!(node.query("/v1/series?app_id=shop&target=lb-7.example&step=1m&last=1h")["points"][0]["count"], 20);
+    assert_eq!(node.query("/v1/top")["total"]["count"], 40);
+    assert_eq!(node.query("/v1/apps")["apps"].as_array().unwrap().len(), 2);
+    assert!(node.run(0, "calls shop -o table").contains("shop > api (lb-7.example)"));
+    node.run(0, "verify");
+
+    let backups = tempfile::tempdir().unwrap();
+    node.run(0, &format!("backup {}", backups.path().display()));
+    let restored = single(&[]);
+    let copy = &restored.nodes[0];
+    copy.wait_for_breakdowns();
+    copy.run(0, &format!("restore {}", backups.path().display()));
+    assert_eq!(post(copy, "/v1/traces", "", &body).status, 200);
+    assert_eq!(edges(&copy.query("/v1/calls?app_id=cron")), json!([["cron", "{ip}", null, 20]]));
+
+    assert_eq!(request(&node.http, "DELETE", "/v1/apps/shop", &[], b"").unwrap().body["events"], 20);
+    assert_eq!(edges(&node.query("/v1/calls")), json!([["cron", "{ip}", null, 20]]));
+    node.run(0, "erase --prefix cr --yes");
+    node.run(3, "calls");
+    node.run(0, "verify");
+}
+
+#[test]
+fn promql_has_calls_by_target() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    post(node, "/v1/traces", "", &system());
+    for (query, expected) in [
+        ("sum(increase(hourmark_calls_total[1h]))", json!([[{}, "60"]])),
+        ("sum(increase(hourmark_requests_total[1h]))", json!([[{}, "40"]])),
+        (
+            "sum+by(target,version)(increase(hourmark_calls_total{app_id='cron'}[1h]))",
+            json!([[{"target": "{ip}"}, "20"]]),
+        ),
+        (
+            "sum+by(app_id)(increase(hourmark_calls_total{target='{ip}',outcome='error'}[1h]))",
+            json!([[{"app_id": "cron"}, "1"]]),
+        ),
+        ("histogram_quantile(1,sum(rate(hourmark_call_duration_seconds{target=~'lb.*'}[1h])))", json!([[{}, "0.002"]])),
+    ] {
+        let result = &node.query(&format!("/api/v1/query?query={query}"))["data"]["result"];
+        let found: Value =
+            result.as_array().unwrap().iter().map(|one| json!([one["metric"], one["value"][1]])).collect();
+        assert_eq!(found, expected, "{query}");
+    }
+    let targets = node.query("/api/v1/label/target/values?match[]=hourmark_calls_total");
+    assert_eq!(targets["data"], json!(["api.bank.example", "lb-7.example", "{ip}"]));
+}
+
+#[test]
+fn the_setting_and_the_scope_of_a_key_limit_calls_without_rejecting_requests() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    node.run(0, "settings --calls off");
+    post(node, "/v1/traces", "", &json!({"resourceSpans": [resource("early", &[(9, 0, "http://a")])]}));
+    assert_eq!(post(node, "/v1/calls", "", &call("shop", "a")).status, 415);
+    node.run(0, "settings --calls on");
+    let writer = node.run(0, "key create writer --can write --apps shop,api");
+    let reader = node.run(0, "key create reader --can read --apps shop,cron,early");
+    node.run(0, "key create operator --can admin");
+    assert_eq!(post(node, "/v1/traces", &writer, &system()).status, 200);
+    assert_eq!(post(node, "/v1/calls", &writer, &call("cron", "a")).status, 403);
+    let text = node.run(0, &format!("calls -o json --key {}", reader.trim()));
+    assert!(!text.contains("\"api\""), "{text}");
+    let expected = json!([["shop", "api.bank.example", null, 20], ["shop", "lb-7.example", null, 20]]);
+    assert_eq!(edges(&serde_json::from_str(&text).unwrap()), expected);
+    node.run(2, &format!("calls api --callers --key {}", reader.trim()));
+}
+
+#[test]
+fn json_calls_stay_in_their_environment_and_many_hosts_leave_room_for_other_targets() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    node.run(0, "settings --split-environments on --yes");
+    post(node, "/v1/events", "", &call("cart", "a request"));
+    assert_eq!(post(node, "/v1/calls", "", &json!([call("shop", "a"), call("shop", "")])).status, 400);
+    let public = (0..1500).map(|number| format!("https://site{number}.example/a"));
+    let pods = (0..1500).map(|number| format!("worker-{number}:81"));
+    let template = call("shop", "");
+    let to = |target: String| {
+        let mut one = template.clone();
+        one["target"] = target.into();
+        one
+    };
+    let body =
+        public.chain(["cart.shop.svc:81".to_owned()]).chain(pods).chain(["postgresql".to_owned()]).map(to).collect();
+    for field in ["accepted", "duplicate"] {
+        assert_eq!(post(node, "/v1/calls?deduplicate=true", "", &body).body[field], 3002);
+    }
+    let found = edges(&node.query("/v1/calls"));
+    assert_eq!(
+        json!([found[0], found[1], found[2]]),
+        json!([
+            ["prod/shop", "(other)", null, 2251],
+            ["prod/shop", "cart.shop.svc:81", "prod/cart", 1],
+            ["prod/shop", "postgresql", null, 1]
+        ])
+    );
+}
