@@ -73,6 +73,7 @@ const BUGS: &[(&str, &str, &str)] = &[
     ("ignores-coverage", "backup-and-restore", "counted-once"),
     ("merge-keeps-first", "exemplars", "exemplars-exact"),
     ("threshold-survives-erasure", "exemplars", "exemplars-exact"),
+    ("lists-companions", "calls", "calls-apart"),
     ("home-by-partition", "upgrade-and-restore", "counted-once"),
     ("acknowledges-before-sending", "evaluator-lost", "notified"),
     ("one-partition-stops-detection", "pager", "failure-announced"),

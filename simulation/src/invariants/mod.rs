@@ -2,6 +2,7 @@
 //! replicated log ([`Watch`]), some at every answer, some when all faults are over.
 
 mod bounded;
+mod calls_apart;
 mod conserved;
 mod counted_once;
 mod erased;
@@ -33,6 +34,7 @@ mod watch;
 mod writes_go_on;
 
 pub use bounded::{bounded, settled_bounds};
+pub use calls_apart::{Traced, calls_apart, host_of};
 pub use conserved::conserved;
 pub use counted_once::counted_once;
 pub use erased::{check_erased, check_left};
@@ -67,6 +69,7 @@ pub const INVARIANTS: &[(&str, &str)] = &[
     ("outcomes-add-up", "docs/internals/decisions/0023-errors-routes-and-minutes.md"),
     ("labels-add-up", "docs/guides/labels.md"),
     ("exemplars-exact", "docs/guides/exemplars.md"),
+    ("calls-apart", "docs/guides/calls.md"),
     ("fresh-reads", "docs/reference/guarantees.md, Reads; Herlihy and Wing, Linearizability, TOPLAS 1990"),
     ("monotone", "docs/reference/guarantees.md, Reads; docs/internals/architecture.md, The one invariant"),
     ("receipts-stable", "docs/reference/guarantees.md, Exactly once"),

@@ -26,6 +26,9 @@ pub const COPY_PREFIX: &str = "copy-";
 /// The apps of the annotator begin with this. They are not in the ledger.
 pub const ANNOTATED_PREFIX: &str = "annotated-";
 
+/// The apps of the tracer begin with this. They are not in the ledger.
+pub const TRACED_PREFIX: &str = "traced-";
+
 /// The apps of the on-call client begin with this. They are not in the ledger.
 pub const OUTAGE_PREFIX: &str = "outage-";
 

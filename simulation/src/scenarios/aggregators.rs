@@ -28,9 +28,17 @@ pub(super) fn aggregators_hang(seed: u64) -> Plan {
 }
 
 pub(super) fn exemplars(seed: u64) -> Plan {
+    with_failing_leaders("exemplars", seed, Load { annotates: true, ..Load::default() })
+}
+
+pub(super) fn calls(seed: u64) -> Plan {
+    with_failing_leaders("calls", seed, Load { traces: true, ..Load::default() })
+}
+
+fn with_failing_leaders(name: &'static str, seed: u64, load: Load) -> Plan {
     let mut random = random(seed);
-    let mut plan = Plan::new("exemplars", seed, 36_000);
-    plan.load = Load { annotates: true, producers: 1, careless: 0, readers: 0, pause_ms: 400, ..Load::default() };
+    let mut plan = Plan::new(name, seed, 36_000);
+    plan.load = Load { producers: 1, careless: 0, readers: 0, pause_ms: 400, ..load };
     // Frequent flushes lead to compactions. An erasure purges the log, so the node that is down for long needs snapshots.
     plan.world.write_out_ms = 1000;
     plan.at(random.random_range(3000..6000), Fault::Kill { who: leader(&mut random), down_ms: 16_000 })

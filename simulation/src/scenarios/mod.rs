@@ -317,6 +317,11 @@ pub const SCENARIOS: &[Scenario] = &[
         about: "the slowest and failed requests are selected and erased while leaders fail",
         plan: aggregators::exemplars,
     },
+    Scenario {
+        name: "calls",
+        about: "outgoing calls are retried, resolved and erased while leaders fail",
+        plan: aggregators::calls,
+    },
     Scenario { name: "lone-node", about: "a single-node cluster repeatedly loses power", plan: processes::lone_node },
 ];
 

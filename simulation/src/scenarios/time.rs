@@ -46,6 +46,8 @@ pub(super) fn minutes_expire(seed: u64) -> Plan {
     let mut plan = Plan::new("minutes-expire", seed, 18_000);
     plan.began_ms = BEGAN_MS + 3_600_000 - 12_000;
     plan.load = Load { audits: true, producers: 2, careless: 0, apps: 4, ..Load::default() };
+    // A compaction needs four flushes.
+    plan.world.write_out_ms = 1000;
     match seed % 2 {
         0 => plan.load.minute_disk_kib = Some(4),
         _ => plan.load.minute_retention_hours = Some(1),

@@ -123,6 +123,9 @@ pub struct Load {
     /// Whether one more client sends events with trace IDs and messages, erases them, and checks their exemplars.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub annotates: bool,
+    /// Whether one more client exports calls and their requests, erases them, and checks their counts.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub traces: bool,
     /// Clients that send each request once, without identity.
     pub careless: u64,
     /// Clients that read while others send.
@@ -390,6 +393,7 @@ impl Default for Load {
             on_call: false,
             live_apps: false,
             annotates: false,
+            traces: false,
             careless: 1,
             readers: 1,
             rude: 0,

@@ -24,6 +24,7 @@ mod rude;
 mod shared;
 mod source_admin;
 mod topic_writer;
+mod tracer;
 mod values;
 mod webhook;
 
@@ -91,6 +92,9 @@ pub fn clients(shared: &Rc<Shared>) -> LocalBoxFuture<'static, turmoil::Result> 
     }
     if let Some(liveness) = shared.plan.liveness.clone() {
         running.push(Box::pin(prober::run(actor("prober"), liveness)));
+    }
+    if load.traces {
+        running.push(Box::pin(tracer::run(actor("tracer"))));
     }
     if load.annotates {
         running.push(Box::pin(annotator::run(actor("annotator"))));

@@ -1,0 +1,101 @@
+//! A client that exports the spans of its own apps, which call each other, and erases them. It waits for each response, so it always knows
+//! their counts.
+
+use super::actor::Actor;
+use crate::invariants::{Traced, Violation, calls_apart, host_of};
+use crate::oracle::{TRACED_PREFIX, hour_of};
+use rand::RngExt;
+use serde_json::{Value, json};
+
+/// Nobody calls the first app.
+const APPS: u64 = 4;
+
+const SERVER: u64 = 2;
+const CLIENT: u64 = 3;
+
+struct Tracer {
+    actor: Actor,
+    expected: Traced,
+    traces: u64,
+    has_erased: bool,
+}
+
+/// Runs until the load ends and the last request is answered.
+pub(super) async fn run(actor: Actor) {
+    let shared = actor.shared.clone();
+    shared.begun().await;
+    shared.report(Tracer { actor, expected: Traced::default(), traces: 0, has_erased: false }.work().await);
+}
+
+impl Tracer {
+    async fn work(&mut self) -> Result<(), Violation> {
+        // A node drops calls until it has learned the feature level, which this query needs too.
+        for host in self.actor.shared.hosts() {
+            self.actor.client.settled(&host, "/v1/calls").await.map_err(|why| Violation::new("serves-again", why))?;
+        }
+        while !self.actor.shared.has_ended.get() {
+            self.send().await?;
+            if self.actor.random.random_bool(0.06) {
+                self.erase().await?;
+            }
+            let top = self.list("top?last=24h&").await?;
+            let apps = self.list("apps?").await?;
+            let calls = self.list("calls?last=24h&").await?;
+            calls_apart(&self.expected, self.has_erased, [&top, &apps, &calls])?;
+            self.actor.pause().await;
+        }
+        Ok(())
+    }
+
+    async fn list(&mut self, start: &str) -> Result<Value, Violation> {
+        self.actor.request("GET", &format!("/v1/{start}prefix={TRACED_PREFIX}"), &[], "").await
+    }
+
+    fn any_app(&mut self, first: u64) -> String {
+        format!("{TRACED_PREFIX}{}", self.actor.random.random_range(first..APPS))
+    }
+
+    /// Exports some calls and their requests, sometimes twice. Each caller has its own route, so both sides keep the same links.
+    async fn send(&mut self) -> Result<(), Violation> {
+        let mut resources = Vec::new();
+        for _ in 0..self.actor.random.random_range(1..12) {
+            let (caller, callee) = (self.any_app(0), self.any_app(1));
+            let minute =
+                60 * (hour_of(self.actor.shared.plan.began_ms) - 2) - 5 + self.actor.random.random_range(0..10);
+            self.traces += 1;
+            resources.push(self.resource(&caller, CLIENT, minute, &attribute("server.address", &host_of(&callee))));
+            resources.push(self.resource(&callee, SERVER, minute, &attribute("http.route", &caller)));
+            *self.expected.calls.entry((caller, host_of(&callee))).or_default() += 1;
+            *self.expected.requests.entry(callee).or_default() += 1;
+        }
+        let body = json!({"resourceSpans": resources}).to_string();
+        for _ in 0..self.actor.random.random_range(1..=2) {
+            self.actor.request("POST", "/v1/traces", &[("content-type", "application/json")], &body).await?;
+        }
+        Ok(())
+    }
+
+    /// The kind is also the ID of the span, so the client span is the parent of the server span.
+    fn resource(&self, app: &str, kind: u64, minute: u64, attributes: &Value) -> Value {
+        let start_ns = minute * 60_000_000_000;
+        let span = json!({
+            "traceId": format!("{:032x}", self.traces), "kind": kind, "attributes": attributes,
+            "spanId": format!("{kind:016x}"), "parentSpanId": format!("{:016x}", kind + 1),
+            "startTimeUnixNano": start_ns.to_string(), "endTimeUnixNano": (start_ns + 5_000_000).to_string(),
+        });
+        json!({"resource": {"attributes": attribute("service.name", app)}, "scopeSpans": [{"spans": [span]}]})
+    }
+
+    async fn erase(&mut self) -> Result<(), Violation> {
+        let app = self.any_app(0);
+        self.has_erased = true;
+        self.expected.requests.remove(&app);
+        self.expected.calls.retain(|(caller, _), _| *caller != app);
+        let key = format!("tracer-{}", self.traces);
+        self.actor.request("DELETE", &format!("/v1/apps/{app}"), &[("idempotency-key", &key)], "").await.map(drop)
+    }
+}
+
+fn attribute(key: &str, value: &str) -> Value {
+    json!([{"key": key, "value": {"stringValue": value}}])
+}
