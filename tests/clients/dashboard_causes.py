@@ -55,6 +55,27 @@ def an_app_has_its_objectives_and_links(page, url):
     assert "slo" not in link_state(page)
 
 
+def the_map_leads_to_the_calls_of_an_app_and_shows_a_neighborhood_of_a_large_graph(page, url):
+    shared = {"timestamp": END - MINUTE, "response_time_ms": 4}
+
+    def send_calls(pairs):
+        assert page.request.post(f"{url}/v1/calls", data=[{**shared, "app_id": app, "target": target} for app, target in pairs]).ok
+        page.goto(f"{url}/#view=map&{RANGE}")
+        page.reload()
+
+    assert page.request.post(f"{url}/v1/events", data=[{**shared, "app_id": "ledger"}]).ok
+    send_calls([("nightly", "ledger:8080"), ("ledger", "<b>db"), ("ledger", "<b>db")])
+    expect(page.locator(".graph path")).to_have_count(2)
+    expect(page.get_by_label("ledger calls <b>db")).to_be_attached()
+    page.locator(".graph").get_by_role("link", name="ledger").click()
+    expect(table(page, "Calls").locator("tbody tr > *").last).to_contain_text("8")
+    expect(table(page, "Callers").get_by_role("link")).to_have_text(["nightly"])
+    send_calls((f"job-{number}", "ledger") for number in range(1000))
+    expect(page.get_by_text("Showing 30 of 1,002 dependencies")).to_be_visible()
+    page.get_by_label("Center the map on").select_option("job-999")
+    expect(page.locator(".graph bdi")).to_have_text(["job-999", "ledger", "<b>db"])
+
+
 def failures_show_their_messages_as_text_and_link_their_traces(page, url):
     shared = {"app_id": "signing", "timestamp": END - MINUTE, "status": 500}
     messages = ["<b>key</b> 1 has expired", "<b>key</b> 22 has expired", "no stock"]
@@ -128,6 +149,7 @@ TESTS = [
     an_app_has_its_objectives_and_links,
     the_search_finds_routes,
     failures_show_their_messages_as_text_and_link_their_traces,
+    the_map_leads_to_the_calls_of_an_app_and_shows_a_neighborhood_of_a_large_graph,
     failing_receivers_are_listed,
     services_that_send_only_metrics_are_named,
     unchecked_apps_are_named,

@@ -16,6 +16,7 @@ const STYLES: &[&str] = &[
     include_str!("page/styles/charts.css"),
     include_str!("page/styles/panels.css"),
     include_str!("page/styles/labels.css"),
+    include_str!("page/styles/map.css"),
     include_str!("page/styles/screens.css"),
 ];
 
@@ -41,6 +42,8 @@ const COMPONENTS: &[&str] = &[
 ];
 
 const MODULES: &[&str] = &[
+    include_str!("page/vendor/dagre.min.js"),
+    include_str!("page/components/graph.js"),
     include_str!("page/components/split.js"),
     include_str!("page/state.js"),
     include_str!("page/api.js"),
@@ -58,11 +61,13 @@ const MODULES: &[&str] = &[
     include_str!("page/objectives.js"),
     include_str!("page/links.js"),
     include_str!("page/exemplars.js"),
+    include_str!("page/calls.js"),
     include_str!("page/route-search.js"),
     include_str!("page/views/empty.js"),
     include_str!("page/views/overview.js"),
     include_str!("page/views/detail.js"),
     include_str!("page/views/cluster.js"),
+    include_str!("page/views/map.js"),
     include_str!("page/views/login.js"),
     include_str!("page/header.js"),
     include_str!("page/main.js"),

@@ -89,7 +89,7 @@ function tools(state) {
 export function renderHeader(state, cluster) {
   Object.assign(document.documentElement.dataset, { theme: state.theme, wall: state.wall });
   const subject = [state.label, state.route, state.app].filter(Boolean).map(visibleName).join(" · ");
-  document.title = `${subject || (state.view ? "Cluster" : "Apps")} · Hourmark`;
+  document.title = `${subject || ({ cluster: "Cluster", map: "Map" }[state.view] ?? "Apps")} · Hourmark`;
   const health = cluster && healthOf(cluster);
   const clusterHref = link({ view: "cluster", app: "", route: "" });
   fill(byId("bar"), [
@@ -97,7 +97,8 @@ export function renderHeader(state, cluster) {
       "nav",
       { "aria-label": "Views" },
       h("a", { href: subjectLink(), "aria-current": !state.view && "page" }, "Apps"),
-      h("a", { href: clusterHref, "aria-current": Boolean(state.view) && "page" }, "Cluster"),
+      h("a", { href: subjectLink("", "", { view: "map", search: "" }), "aria-current": state.view === "map" && "page" }, "Map"),
+      h("a", { href: clusterHref, "aria-current": state.view === "cluster" && "page" }, "Cluster"),
     ),
     h("p.label", { hidden: !cluster?.notice }, cluster?.notice),
     h("div.health", {}, health && h("a", { href: clusterHref }, statusText(health.tone, health.text))),

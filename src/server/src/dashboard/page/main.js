@@ -11,6 +11,7 @@ import { handleDrag } from "./upload.js";
 import { clusterView, fetchCluster, healthOf } from "./views/cluster.js";
 import { detailView } from "./views/detail.js";
 import { loginForm } from "./views/login.js";
+import { mapView } from "./views/map.js";
 import { overviewView } from "./views/overview.js";
 
 const REFRESH_MS = 5000;
@@ -40,6 +41,7 @@ let knownCluster;
 /** @param {State} state @returns {View<any>} */
 function viewOf(state) {
   if (state.app) return detailView;
+  if (state.view === "map") return mapView;
   return state.view ? clusterView : overviewView;
 }
 

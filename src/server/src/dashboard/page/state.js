@@ -28,7 +28,8 @@ const NO_LABELS = { label: "", split: "", version: "", baseline: "" };
 
 /** Links get truncated and edited, so an invalid value falls back to the default. @type {Record<keyof State, (text: string) => boolean>} */
 const VALIDATORS = {
-  view: text => text === "cluster",
+  view: text => ["cluster", "map"].includes(text),
+  around: () => true,
   app: () => true,
   route: () => true,
   label: text => /^(?!route:)[^:]+:./s.test(text),
@@ -142,7 +143,7 @@ export function link(changes) {
  */
 export function subjectLink(app = "", route = "", changes = {}) {
   const reset = app === currentState().app ? {} : { by: "", order: "", rows: "", min: "", slo: "", below: "", ...NO_LABELS };
-  return link({ ...reset, view: "", app, route, ...changes });
+  return link({ ...reset, view: "", around: "", app, route, ...changes });
 }
 
 /** @param {Partial<State>} changes */

@@ -139,6 +139,19 @@ interface ExemplarList {
   exemplars: Exemplar[];
   error_messages: boolean;
 }
+interface Calls extends Statistics {
+  caller: string;
+  target: string;
+  app_id: string | null;
+  app_ids: string[];
+  calls_per_request: number | null;
+  ms_per_request: number | null;
+}
+interface CallList extends RangeResponse {
+  calls: Calls[];
+  truncated: boolean;
+  enabled: boolean;
+}
 interface LinkList {
   links: { name: string; url: string }[];
 }
@@ -285,6 +298,7 @@ interface ChartSpec extends ChartOptions {
 /** Everything that a link stores. An empty string stands for the default. */
 type State = Record<
   | "view"
+  | "around"
   | "app"
   | "route"
   | "label"
@@ -394,6 +408,24 @@ interface DetailData {
   links?: LinkList;
   failed?: ExemplarList;
   slowest?: ExemplarList;
+  calls?: CallList;
+  callers?: CallList;
+}
+/** An app, or a target that leads to none. */
+interface MapNode {
+  id: string;
+  name: string;
+  isApp: boolean;
+}
+interface MapEdge {
+  from: MapNode;
+  to: MapNode;
+  calls: Calls[];
+}
+interface MapData {
+  graph: CallList;
+  attention: AttentionResponse;
+  apps: TopResponse;
 }
 interface OverviewData {
   attention: AttentionResponse;

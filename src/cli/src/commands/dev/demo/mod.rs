@@ -1,5 +1,6 @@
 //! `hourmark dev --demo`: sends a week of generated history to a new cluster, and then live traffic.
 
+mod calls;
 mod shop;
 mod traffic;
 
@@ -24,6 +25,12 @@ const NOTICE: &str = "Demo: all data is generated";
 
 /// A little more than a week, so that the last hours can be compared with the week before.
 const HISTORY: u64 = 7 * DAY + 4 * HOUR;
+
+/// Calls have a shorter history, because they would triple the time to load it.
+const CALL_HISTORY: u64 = 3 * HOUR;
+
+/// The calls of this many seconds take about 2 MB.
+const CALLS_STEP: u64 = 15 * MINUTE;
 
 /// Checkout meets this objective, except during the staged incident.
 const OBJECTIVE: &str = r#"{"app_id": "checkout", "objective": 99, "below_ms": 1000}"#;
@@ -104,8 +111,21 @@ impl Feed {
             tell(format_args!("warning: the nodes reject some generated events: {}", error.message));
             self.has_warned = true;
         }
+        self.send_calls(end).await;
         self.next = end;
         Ok(())
+    }
+
+    /// A failure only leaves a gap in the calls. The user may have turned them off.
+    async fn send_calls(&self, end: u64) {
+        for start in (self.next.max(now() - CALL_HISTORY)..end).step_by(CALLS_STEP as usize) {
+            let requests = (start..end.min(start + CALLS_STEP)).flat_map(|second| self.traffic.events(second));
+            let body: String = requests.filter_map(|(request, _)| calls::lines(&request)).collect();
+            let _ = self
+                .client
+                .post_bytes("/v1/calls?deduplicate=true", "application/x-ndjson", body.into(), TIMEOUT)
+                .await;
+        }
     }
 }
 

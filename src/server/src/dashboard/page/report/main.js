@@ -166,13 +166,17 @@ function statusCard(row, points = []) {
   return points.length ? statusCards(row, runTimeline(points), {}) : card("Status codes", null, statusCodes(row));
 }
 
+/** @param {Exemplar} request */
+function lineOf(request) {
+  return requestLine(request, nameText(nameOf(request.app_id, request.route)));
+}
+
 function exampleCards() {
-  const line = (/** @type {Exemplar} */ request) => requestLine(request, nameText(nameOf(request.app_id, request.route)));
-  const errors = REPORT.errors.map(error => [errorText(error.error_message, h("b", {}, counted(error.count, "time"))), line(error)]);
+  const errors = REPORT.errors.map(error => [errorText(error.error_message, h("b", {}, counted(error.count, "time"))), lineOf(error)]);
   const rest = REPORT.errors_uncounted > 0 && h("span.unit", {}, `Too many kinds to count ${whole(REPORT.errors_uncounted)} more`);
   return [
     errors.length > 0 && card("Most frequent errors", rest, requestList("Most frequent errors", errors)),
-    card("Slowest requests", null, requestList("Slowest requests", REPORT.slowest.map(line))),
+    card("Slowest requests", null, requestList("Slowest requests", REPORT.slowest.map(lineOf))),
   ];
 }
 

@@ -1,5 +1,6 @@
 // The view of one app, or of one of its routes.
 
+import { callCards, callsSource } from "../calls.js";
 import { attentionSection, findingList, findingsBy, uncheckedNote } from "../components/attention.js";
 import { percentileLegend, redCharts } from "../components/charts.js";
 import { heatmap, histogram } from "../components/distribution.js";
@@ -68,6 +69,9 @@ export const detailView = {
     links: linksSource(),
     failed: exemplarsSource(state, "failed"),
     slowest: exemplarsSource(state, "slowest"),
+    ...(state.route || state.label
+      ? {}
+      : { calls: callsSource(state, { app_id: state.app }), callers: callsSource(state, { callee: state.app }) }),
   }),
 
   heading: (state, { totals, series, labels, links }) => [
@@ -87,7 +91,7 @@ export const detailView = {
     const scope = (state.route || state.label) && h("footer", {}, "These numbers cover the last minutes. The tiles cover the time range.");
     const list = attention && findings.length > 0 && [findingList(findings, attention.at, subjectLink), scope];
     const problem = attentionSection(uncheckedNote(attention), list);
-    if (totals?.latest) return [problem, emptyRange(state, totals.latest), pastIncidentsCard(state, incidents)];
+    if (totals?.latest) return [problem, emptyRange(state, totals.latest), pastIncidentsCard(state, incidents), callCards(state, others)];
     const summary = totals?.summary;
     const timeline = series?.timeline;
     const bands = incidentBands(state, attention, incidents);
@@ -116,6 +120,7 @@ export const detailView = {
         ),
       ),
       showsRoutes(state) && rankingCard(state, routes, findingsBy("route", findings), routesCsv),
+      h("div.stack", {}, callCards(state, others)),
       statusCards(summary, timeline, options),
       h("div.stack", {}, labelCards(state, labels)),
       h("div.halves", {}, objectiveCards(state, objectives, summary)),

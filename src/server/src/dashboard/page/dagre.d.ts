@@ -1,0 +1,15 @@
+// The parts of dagre that the service map uses. A node's position is its center.
+
+declare namespace dagre {
+  type Size = Record<"width" | "height", number>;
+  type Position = Record<"x" | "y", number>;
+  class Graph {
+    setGraph(options: Record<string, string | number>): Graph;
+    setNode(name: string, size: Size): Graph;
+    setEdge(from: string, to: string, options: object): Graph;
+    graph(): Size;
+    node(name: string): Size & Position;
+    edge(from: string, to: string): { points: Position[] };
+  }
+  function layout(graph: Graph): void;
+}
