@@ -76,7 +76,7 @@ fn calls_are_exact_and_apart_from_requests_after_a_crash_a_retry_a_restore_and_a
     assert_eq!(node.query("/v1/series?app_id=shop&target=lb-7.example&step=1m&last=1h")["points"][0]["count"], 20);
     assert_eq!(node.query("/v1/top")["total"]["count"], 40);
     assert_eq!(node.query("/v1/apps")["apps"].as_array().unwrap().len(), 2);
-    assert!(node.run(0, "calls shop -o table").contains("shop > api (lb-7.example)"));
+    assert!(node.run(0, "calls shop -o table").contains("shop > api "));
     node.run(0, "verify");
 
     let backups = tempfile::tempdir().unwrap();
@@ -88,9 +88,10 @@ fn calls_are_exact_and_apart_from_requests_after_a_crash_a_retry_a_restore_and_a
     assert_eq!(post(copy, "/v1/traces", "", &body).status, 200);
     assert_eq!(edges(&copy.query("/v1/calls?app_id=cron")), json!([["cron", "{ip}", null, 20]]));
 
-    assert_eq!(request(&node.http, "DELETE", "/v1/apps/shop", &[], b"").unwrap().body["events"], 20);
+    node.run(3, "erase --prefix cr --dry-run");
+    assert_eq!(request(&node.http, "DELETE", "/v1/apps?prefix=sh", &[], b"").unwrap().body["events"], 20);
     assert_eq!(edges(&node.query("/v1/calls")), json!([["cron", "{ip}", null, 20]]));
-    node.run(0, "erase --prefix cr --yes");
+    node.run(0, "erase cron --yes");
     node.run(3, "calls");
     node.run(0, "verify");
 }

@@ -39,7 +39,8 @@ struct Call {
     link: Option<u64>,
     parent_link: Option<u64>,
     is_database: bool,
-    is_nested: bool,
+    /// Whether it is nested, or is a queue poll. A poll is listed only so that its own HTTP request is nested.
+    is_left_out: bool,
     /// The index of a call that is nested in it.
     inner: Option<usize>,
 }
@@ -53,7 +54,9 @@ impl Calls<'_> {
     pub fn add(&mut self, resource: &Resource<'_>, span: &Span<'_>, peer: &Peer<'_>, sink: &mut Sink<'_>) {
         let Ok(response_time) = span.duration() else { return };
         let request = span.attributes.request(span.name);
-        if request.status == Some(SWITCHING_PROTOCOLS) || !peer.is_call(span.name, request.has_failed) {
+        if request.status == Some(SWITCHING_PROTOCOLS)
+            || !(peer.is_poll() || peer.is_call(span.name, request.has_failed))
+        {
             return;
         }
         peer.write_target(&mut self.target);
@@ -72,15 +75,15 @@ impl Calls<'_> {
             link: span.link(span.span_id, self.encoding),
             parent_link: span.link(span.parent_id, self.encoding),
             is_database: peer.is_database(),
-            is_nested: false,
+            is_left_out: peer.is_poll(),
             inner: None,
         });
     }
 
-    /// Gives `sink` the calls that are not nested.
+    /// Gives `sink` the calls that count.
     pub fn push_to(mut self, sink: &mut Sink<'_>) {
         self.find_nested();
-        for call in self.calls.iter().filter(|call| !call.is_nested) {
+        for call in self.calls.iter().filter(|call| !call.is_left_out) {
             let nested = std::iter::successors(Some(call), |outer| self.calls.get(outer.inner?));
             let link = nested.take(DEPTH_MAX).last().and_then(|innermost| innermost.link).filter(|_| !call.is_database);
             let details = Details { route: &self.targets[call.target.clone()], ..call.event.details };
@@ -104,7 +107,7 @@ impl Calls<'_> {
             // A callback makes the next call a child of the last one. Clocks are coarse, so the middle of the child decides.
             let is_within = self.calls[parent].times_ns.contains(&call.times_ns.start.midpoint(call.times_ns.end));
             if is_within && parent != index && self.calls[parent].app == call.app {
-                self.calls[index].is_nested = true;
+                self.calls[index].is_left_out = true;
                 self.calls[parent].inner = Some(index);
             }
         }

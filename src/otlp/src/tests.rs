@@ -396,6 +396,8 @@ fn nested_client_spans_are_one_call_with_the_link_of_the_request_that_it_causes(
         span(3, &json!({"server.address": "bank", "server.port": 81, "http.status_code": 503}), &later),
         span(4, &json!({"messaging.system": "kafka"}), &child(4, 5)),
         span(5, &json!({}), &child(3, 9)),
+        span(10, &json!({"messaging.operation": "receive"}), &child(3, 9)),
+        span(11, &json!({"http.url": "http://queue"}), &child(3, 10)),
         span(6, &json!({"db.system": "redis"}), &json!({"kind": 3, "endTimeUnixNano": "1"})),
     ];
     let resources = [resource(&json!({"service.name": "caller"}), &calls), shop(&[span(7, &json!({}), &child(2, 2))])];
@@ -404,7 +406,7 @@ fn nested_client_spans_are_one_call_with_the_link_of_the_request_that_it_causes(
         decoded.names(),
         ["caller\x1f|Cart|0|ok", "caller\x1f|bank:81|503|error", "caller\x1f|kafka|0|ok", "shop|work|0|ok"]
     );
-    assert_eq!((decoded.ignored, decoded.rejections.count), (6, 0));
+    assert_eq!((decoded.ignored, decoded.rejections.count), (8, 0));
     let bytes = &decoded.batches[0].2;
     hourmark_model::format::golden::check("batch-v3-with-calls", bytes);
     let batch = Batch::decode(bytes).unwrap();

@@ -88,11 +88,11 @@ async fn execute(arguments: &Arguments) -> Outcome {
 }
 
 fn table(calls: &[Calls], screen: &Screen) -> String {
-    let name = |one: &Calls| match one.dependency.app_ids.join(", ") {
-        apps if apps.is_empty() || apps == one.dependency.target => {
-            format!("{} > {}", one.dependency.caller, one.dependency.target)
-        }
-        apps => format!("{} > {apps} ({})", one.dependency.caller, one.dependency.target),
+    let name = |Calls { dependency, .. }: &Calls| {
+        format!("{} > {}", dependency.caller, dependency.app_id.as_ref().unwrap_or(&dependency.target))
+    };
+    let via = |Calls { dependency, .. }: &Calls| {
+        dependency.app_id.as_ref().map_or(String::new(), |_| dependency.target.clone())
     };
     let column = |title: &str, rank: u8, decimals: usize, value: fn(&Calls) -> Option<f64>| {
         Column::right(
@@ -108,6 +108,7 @@ fn table(calls: &[Calls], screen: &Screen) -> String {
         column("p99 ms", 2, 1, |one| Some(one.measured.numbers.quantiles.last()?.value_ms.as_f64())),
         column("calls/request", 3, 2, |one| one.dependency.calls_per_request),
         column("ms/request", 3, 1, |one| one.dependency.ms_per_request),
+        Column::left("via", 4, calls.iter().map(via)),
     ];
     table::text(&Column::left("caller > target", NEEDED, calls.iter().map(name)), &columns, screen)
 }

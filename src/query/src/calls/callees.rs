@@ -160,9 +160,24 @@ fn unambiguous(mut links: Vec<(u64, usize)>) -> Vec<(u64, usize)> {
     links.chunk_by(|one, next| one.0 == next.0).filter(|equal| equal.len() == 1).flatten().copied().collect()
 }
 
-/// Returns the app that a target spells out: `cart`, `cart:8080` or `cart.shop.svc`. A public host such as `api.example.com` names none.
-pub fn spelled_app(target: &str) -> &str {
+/// Returns the app and the namespace that a target spells out: `cart`, `cart:8080` or `cart.shop.svc`. A public host is taken as a whole.
+pub fn spelled_app(target: &str) -> (&str, Option<&str>) {
     let host = target.split(':').next().unwrap_or_default();
-    let mut labels = host.split('.');
-    labels.next().filter(|_| labels.nth(1) == Some("svc")).unwrap_or(host)
+    let service = host.trim_end_matches(".cluster.local").strip_suffix(".svc").and_then(|name| name.split_once('.'));
+    service
+        .filter(|(_, namespace)| !namespace.contains('.'))
+        .map_or((host, None), |(app, namespace)| (app, Some(namespace)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_name_of_a_service_is_shortened() {
+        assert_eq!(spelled_app("cart.shop.svc.cluster.local:81"), ("cart", Some("shop")));
+        for host in ["api.example.com", "api.eu.svc.vendor.example", "pod.cart.shop.svc", "mysql orders"] {
+            assert_eq!(spelled_app(host), (host, None));
+        }
+    }
 }

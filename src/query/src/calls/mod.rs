@@ -160,10 +160,15 @@ impl Listing {
         Some(Calls { dependency, measured: self.selection.measures.of(rollup) })
     }
 
-    /// Returns the app in the caller's environment that has requests and exactly the target's name.
+    /// Returns the app in the caller's environment that has requests and exactly the target's name, unless its namespace has another.
     fn app_by_name(&self, caller: &AppId, target: &str) -> Option<AppId> {
         let slash = caller.as_str().find('/').filter(|_| self.splits_environments);
-        let name = [slash.map_or("", |slash| &caller.as_str()[..=slash]), spelled_app(target)].concat();
+        let (app, namespace) = spelled_app(target);
+        let name = [slash.map_or("", |slash| &caller.as_str()[..=slash]), app].concat();
+        let in_namespace = namespace.map(|namespace| format!("{namespace}/{app}"));
+        if in_namespace.is_some_and(|other| other != name && self.requests.contains_key(other.as_str())) {
+            return None;
+        }
         self.requests.get_key_value(name.as_str()).map(|(app, _)| app.clone())
     }
 }

@@ -19,6 +19,9 @@ impl<'a> Address<'a> {
         let text = text.split(['?', '#']).next()?.trim_ascii();
         let rest = text.split_once('/').filter(|(scheme, rest)| scheme.ends_with(':') && rest.starts_with('/'));
         let authority = rest.map_or(text, |(_, rest)| rest.trim_start_matches('/')).split('/').next()?;
+        if rest.is_none() && text.split_once('@').is_some_and(|(start, _)| start.contains(['=', '/'])) {
+            return None;
+        }
         let authority = authority.rsplit('@').next()?.split([',', ';']).next()?;
         let (host, port) = match authority.rsplit_once(':') {
             Some((host, port)) if host.ends_with(']') || !host.contains(':') => (host, Some(port.parse().ok()?)),

@@ -1,7 +1,7 @@
 //! Names the target of a client or producer span. The old and the stable semantic conventions give the same name.
 
 use super::address::Address;
-use hourmark_model::domain::{ROUTE_BYTES_MAX, Route};
+use hourmark_model::domain::{ROUTE_BYTES_MAX, Route, redact};
 
 /// The target of a call whose span has no usable address.
 const UNKNOWN: &str = "(unknown)";
@@ -63,10 +63,12 @@ impl<'a> Peer<'a> {
             "rpc.service" => self.rpc_service = value,
             "rpc.method" => self.rpc_method = value,
             "server.address" | "net.peer.name" | "http.host" => self.addresses[0] = value,
-            "url.full" | "http.url" => self.addresses[1] = value,
+            "url.full" | "http.url" if value.contains("://") && !value.starts_with("file:") => {
+                self.addresses[1] = value
+            }
             "network.peer.address" | "net.sock.peer.addr" | "net.peer.ip" => self.addresses[2] = value,
             "server.port" | "net.peer.port" => self.port = value.parse().ok(),
-            "http.request.method" | "http.method" => self.is_http = true,
+            "url.full" | "http.url" | "http.request.method" | "http.method" => self.is_http = true,
             _ => {}
         }
     }
@@ -81,6 +83,11 @@ impl<'a> Peer<'a> {
     /// Returns whether it is a database, which reports no requests of its own.
     pub fn is_database(&self) -> bool {
         !self.database.is_empty()
+    }
+
+    /// Returns whether the span waits for messages.
+    pub fn is_poll(&self) -> bool {
+        self.is_poll
     }
 
     /// Returns whether the span with this name is a call, as opposed to the preparation of one, or to waiting for messages.
@@ -109,13 +116,15 @@ impl<'a> Peer<'a> {
         let rpc_service =
             self.rpc_method.rsplit_once('/').map_or(self.rpc_service, |(service, _)| service.trim_start_matches('/'));
         let destination = self.destinations.into_iter().find(|text| !text.is_empty());
-        if !self.service.is_empty() {
-            push_service(self.service, name);
-        } else if self.is_database() {
+        if self.is_database() {
             self.push_database(name);
+        } else if !self.service.is_empty() {
+            push_service(self.service, name);
         } else if !self.broker.is_empty() || destination.is_some() {
             name.push_str(if self.broker.is_empty() { "queue" } else { self.broker });
-            if let Some(destination) = destination.filter(|text| !self.is_temporary && !text.starts_with("amq.gen-")) {
+            if let Some(destination) = destination
+                .filter(|text| !self.is_temporary && !text.starts_with("amq.gen-") && !text.starts_with("_INBOX."))
+            {
                 name.extend([" ", &without_ids(destination)]);
             }
         } else if !rpc_service.is_empty() {
@@ -134,7 +143,9 @@ impl<'a> Peer<'a> {
     fn push_database(&self, name: &mut String) {
         let renamed = RENAMED_DATABASES.iter().find(|(stable, _)| *stable == self.database).map(|(_, old)| *old);
         name.extend(renamed.or_else(|| self.database.rsplit('.').next()));
-        if let Some(mut address) = self.address().filter(|address| address.is_named()) {
+        if let Some(mut address) =
+            Address::parse(self.service).or_else(|| self.address()).filter(|address| address.is_named())
+        {
             address.port = None;
             name.push(' ');
             address.push_to(name);
@@ -164,7 +175,8 @@ fn push_service(text: &str, name: &mut String) {
 fn without_ids(destination: &str) -> String {
     let mut name = String::new();
     Route::write_name("", destination, &mut name);
-    name
+    // The rules for messages also find an ID within a word.
+    if name.contains(|letter: char| letter.is_ascii_digit()) { redact(&name) } else { name }
 }
 
 #[cfg(test)]
@@ -208,6 +220,11 @@ mod tests {
             ("rpc.method=shop.Cart/Add", "shop.Cart"),
             ("peer.service=Cart server.address=proxy", "Cart"),
             ("peer.service=redis://:secret@cache:6379/0", "cache:6379"),
+            ("db.system=mysql peer.service=orders", "mysql orders"),
+            ("db.system=mssql server.address=Server=db;Password=p@ssword", "mssql"),
+            ("db.system=oracle server.address=scott/tiger@db:1521/x", "oracle"),
+            ("http.url=users/42", "(unknown)"),
+            ("messaging.system=jms messaging.destination=reply-550e8400-e29b-41d4-a716-446655440000", "jms {id}"),
             ("peer.service=a\nb", "(unknown)"),
         ] {
             peer(attributes).write_target(&mut name);

@@ -70,7 +70,7 @@ pub struct Erasing {
     moved: NewRuns,
     /// All that was found, without the number of apps.
     found: Erased,
-    /// The outcome. It has the calls of an app only if the app has no requests, because there would otherwise seem to be nothing to erase.
+    /// The outcome. It has calls only for a named app without selected requests, which would otherwise seem to have nothing to erase.
     reported: Erased,
     /// Above the revisions of all that was found.
     revision_floor: u64,
@@ -159,7 +159,8 @@ impl Erasing {
 
     fn count(&mut self, app: &AppId, found: Erased) {
         self.found += found;
-        if is_companion(app.as_str()) && self.last_app == Some(app.owner()) {
+        let is_named = matches!(self.scoped.command.selection(), Selection::Named(_)) && self.scoped.series.is_none();
+        if is_companion(app.as_str()) && (!is_named || self.last_app == Some(app.owner())) {
             return;
         }
         self.reported += found;
