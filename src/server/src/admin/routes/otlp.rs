@@ -10,6 +10,7 @@ use axum::routing::get;
 use axum::{Json, Router};
 use hourmark_api::{MetricsOnlyResponse, OtlpChange, OtlpResponse};
 use hourmark_auth::RequestQuota;
+use serde_json::Value;
 use std::sync::Arc;
 use utoipa::OpenApi;
 
@@ -62,7 +63,13 @@ async fn change_otlp_settings(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Json<OtlpResponse>, Problem> {
-    let change: OtlpChange = read_json(&headers, body).await?;
+    // Serde would also read a struct from an array, which no field is.
+    let fields: serde_json::Map<String, Value> = read_json(&headers, body).await?;
+    if let Some((name, _)) = fields.iter().find(|(_, value)| value.is_array()) {
+        return Err(Problem::bad_parameter("body", format!("{name:?} must be an object")));
+    }
+    let change: OtlpChange =
+        serde_json::from_value(fields.into()).map_err(|error| Problem::bad_parameter("body", error))?;
     let [added, removed] = [&change.exclude, &change.include].map(|spans| spans.routes.len() + spans.user_agents.len());
     let rates = change.sampling_rates.len();
     audit
