@@ -234,6 +234,12 @@ impl Layout {
         self.pool.with_builder(|builder| self.encode_into(text, Sink::unlimited(builder), inspect))
     }
 
+    /// Like [`Layout::encode_counting`], with this builder. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn encode_with(&self, builder: &mut BatchBuilder, text: &[u8]) -> (Encoded, BTreeMap<LeftOut, u64>) {
+        self.encode_into(text, Sink::unlimited(builder), &mut |_| {})
+    }
+
     /// Like [`Layout::encode`], without routes, outcomes, weights and labels.
     pub fn encode_without_details(&self, text: &[u8]) -> Encoded {
         let mut builder = BatchBuilder::default();

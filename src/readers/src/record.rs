@@ -36,14 +36,15 @@ impl Record<'_> {
     pub fn push_to(&self, sink: &mut Sink<'_>) {
         if let Ok(event) = &self.event {
             sink.set_route_kind(self.optional.route_kind);
-            let labels = sink.label_set(&self.optional.labels);
-            let raw = &self.optional.annotation;
-            sink.push_annotated(
-                self.number,
-                event,
-                labels,
-                Annotation { trace_id: &raw.trace_id, message: &text(raw.message()) },
-            );
+            push_event(sink, self.number, event, self.optional);
         }
     }
+}
+
+/// Gives the sink an event with its labels and its annotation.
+#[inline]
+pub fn push_event(sink: &mut Sink<'_>, number: u64, event: &Event<'_>, optional: &Optional<'_>) {
+    let labels = sink.label_set(&optional.labels);
+    let raw = &optional.annotation;
+    sink.push_annotated(number, event, labels, Annotation { trace_id: &raw.trace_id, message: &text(raw.message()) });
 }

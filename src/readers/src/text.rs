@@ -9,6 +9,7 @@ use super::reference::Syntax;
 use super::sink::Sink;
 use super::syntax::BYTE_ORDER_MARK;
 use crate::Reason;
+use crate::record::push_event;
 use serde::de::{Deserializer, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 use std::fmt;
@@ -62,8 +63,7 @@ impl<'r, 's> TextReader<'r, 's> {
     fn read_object(&mut self, number: u64, object: &[u8], what: &str, text: &[u8]) {
         match &exact_record(object, &self.sink.limits(), self.weight_field.as_deref()) {
             Ok(Some(record)) => {
-                let labels = self.sink.label_set(&record.optional.labels);
-                self.sink.push_labeled(number, &record.event(number), labels);
+                push_event(self.sink, number, &record.event(number), &record.optional);
             }
             Ok(None) => {}
             Err(reason) => self.sink.rejections.add_text(number, *reason, what, text),

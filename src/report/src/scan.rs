@@ -14,7 +14,7 @@ use super::window::Window;
 use cluster_base::environment::lock;
 use hourmark_console::failure::{Failure, Outcome};
 use hourmark_model::domain::{Annotation, EventTime, SketchConfig};
-use hourmark_model::format::Batch;
+use hourmark_model::format::{Batch, BatchBuilder};
 use hourmark_readers::{Layout, LeftOut, Reason, Rejections, Scanner};
 use hourmark_send::{Chunker, Piece};
 use std::collections::BTreeMap;
@@ -242,7 +242,7 @@ impl Worker<'_> {
 
     /// Only a batch has labels, so this encodes one. Offsets count from the earliest event, whatever its labels are.
     fn parse_with_labels(&mut self, lines: &[u8], range: &Range<EventTime>, mut parsed: Parsed) -> io::Result<Parsed> {
-        let (encoded, left_out) = self.layout.encode_counting(lines);
+        let (encoded, left_out) = self.layout.encode_with(&mut BatchBuilder::keeping_all_annotations(), lines);
         parsed.remarks.events = encoded.events;
         parsed.remarks.rejections = encoded.rejections;
         parsed.remarks.left_out = left_out;

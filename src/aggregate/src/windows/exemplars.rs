@@ -6,7 +6,7 @@
 use super::series::SeriesNumbers;
 use hashbrown::HashTable;
 use hourmark_model::domain::{
-    AppId, Best, EventTime, Exemplar, ExemplarKind, Hour, LINKS_KEPT, Link, Outcome, ResponseTime, TraceId,
+    AppId, Best, EventTime, Exemplar, Hour, LINKS_KEPT, Link, Outcome, ResponseTime, TraceId,
 };
 use hourmark_model::segment::{Chunk, SeriesKey};
 
@@ -54,12 +54,7 @@ impl Thresholds {
     /// Returns whether an event is a candidate. `route` is a hash of its app and route.
     #[inline]
     pub fn admit(&mut self, route: u64, event: &Exemplar<'_>) -> bool {
-        let best = threshold(&mut self.ranks, route, event.window(), Default::default());
-        let mut is_kept = false;
-        for (kind, best) in ExemplarKind::ALL.into_iter().zip(best) {
-            is_kept |= event.rank(kind).is_some_and(|rank| best.offer(rank, ()));
-        }
-        is_kept
+        event.compete(threshold(&mut self.ranks, route, event.window(), Default::default()), ())
     }
 
     /// Like [`Thresholds::admit`] for a link.

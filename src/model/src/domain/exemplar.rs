@@ -62,7 +62,7 @@ impl ExemplarKind {
                 best.offer(rank, index);
             }
         }
-        best.0.map(|kept| kept.map(|(_, index)| index))
+        best.items()
     }
 }
 
@@ -89,6 +89,16 @@ impl<'a> Exemplar<'a> {
         }
     }
 
+    /// [Offers](Best::offer) it as each kind, and returns whether it is kept as either.
+    #[inline]
+    pub fn compete<T: Copy + Ord>(&self, best: &mut [Best<T>; 2], item: T) -> bool {
+        let mut is_kept = false;
+        for (kind, best) in ExemplarKind::ALL.into_iter().zip(best) {
+            is_kept |= self.rank(kind).is_some_and(|rank| best.offer(rank, item));
+        }
+        is_kept
+    }
+
     /// Returns the names and values of its labels.
     pub fn each_label(&self) -> impl Iterator<Item = (&'a str, &'a str)> + use<'a> {
         self.labels.split('\n').filter_map(|line| line.split_once(':'))
@@ -107,10 +117,19 @@ impl<'a> Exemplar<'a> {
 }
 
 impl<T: Copy + Ord> Best<T> {
+    /// Returns the candidates that it keeps.
+    pub fn items(&self) -> [Option<T>; 2] {
+        self.0.map(|kept| kept.map(|(_, item)| item))
+    }
+
     /// Considers a candidate, and returns whether it or an equal one is kept for now. One that is not kept is never needed again.
     #[inline]
     pub fn offer(&mut self, rank: Rank, item: T) -> bool {
         let new = (rank, item);
+        // Most events of a busy route end here.
+        if self.0[1].is_some_and(|second| second.0.order < rank.order && second.0.pattern == rank.pattern) {
+            return false;
+        }
         let first = *self.0[0].get_or_insert(new);
         if first != new {
             let best = first.min(new);

@@ -1,12 +1,14 @@
 //! Trace IDs and error messages in each kind of format.
 
-use crate::{Options, Sink};
+use crate::{Options, Sink, TextReader};
 use hourmark_model::format::{Batch, BatchBuilder};
 use std::io::Read as _;
 
 /// Returns the annotations of some lines, after checking that repetitions of them, which the executor reads, have the same ones.
 fn read(header: &str, lines: &[String], options: &Options) -> Vec<String> {
-    let input = header.to_owned() + &(lines.join("\n") + "\n").repeat(40);
+    let repeats = 400 / lines.len();
+    let count = repeats * lines.len();
+    let input = header.to_owned() + &(lines.join("\n") + "\n").repeat(repeats);
     let plan = options.recognise(input.as_bytes(), true).unwrap();
     let mut text = Vec::new();
     plan.lines(std::io::Cursor::new(input)).read_to_end(&mut text).unwrap();
@@ -14,8 +16,8 @@ fn read(header: &str, lines: &[String], options: &Options) -> Vec<String> {
     assert!(plan.layout.read_counting_hits(&text, &mut Sink::unlimited(&mut builder)) > 20);
     let bytes = builder.finish();
     let batch = Batch::decode(&bytes).unwrap();
-    assert_eq!(batch.events() as usize, 40 * lines.len());
-    assert!((0..40 * lines.len()).all(|event| batch.annotation(event) == batch.annotation(event % lines.len())));
+    assert_eq!(batch.events() as usize, count);
+    assert!((0..count).all(|event| batch.annotation(event) == batch.annotation(event % lines.len())));
     (0..lines.len()).map(|event| batch.annotation(event)).map(|(id, message)| format!("{id}|{message}")).collect()
 }
 
@@ -36,6 +38,20 @@ fn no_value_rejects_a_native_event_and_only_failures_have_messages() {
     let lines =
         cases.map(|(fields, _)| format!(r#"{{"app_id":"a","timestamp":1800000000000,"response_time_ms":5,{fields}}}"#));
     assert_eq!(read("", &lines, &Options::default()), cases.map(|(_, expected)| expected));
+    for (line, (_, expected)) in lines.iter().zip(cases) {
+        for (body, is_json) in [(line.clone(), false), (line.clone(), true), (format!("[{line}]"), true)] {
+            let mut builder = BatchBuilder::default();
+            let mut sink = Sink::unlimited(&mut builder);
+            match is_json {
+                true => TextReader::new(&mut sink, None, &mut |_| {}).read_json(body.as_bytes()),
+                false => TextReader::new(&mut sink, None, &mut |_| {}).read_lines(body.as_bytes()),
+            }
+            let bytes = builder.finish();
+            let batch = Batch::decode(&bytes).unwrap();
+            let (id, message) = batch.annotation(0);
+            assert_eq!(format!("{id}|{message}"), expected, "{body}");
+        }
+    }
 }
 
 #[test]
@@ -52,6 +68,8 @@ fn fields_are_found_by_their_usual_names_or_by_options() {
         r#"{"time":"2027-01-01T00:00:00Z","service":"a","duration_ms":5,"status":500,"rid":"r-1","why":"no stock"}"#,
     ] {
         assert_eq!(read("", &[line.to_owned()], &options), ["r-1|no stock"]);
+        let success = line.replace("rid", "a").replace("why", "b");
+        assert_eq!(read("", &[vec![success; 150], vec![line.to_owned()]].concat(), &options)[150], "r-1|no stock");
     }
 }
 

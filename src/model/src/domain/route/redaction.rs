@@ -47,22 +47,42 @@ const QUOTES: [char; 3] = ['"', '\'', '`'];
 
 /// Returns a message as one line of at most 256 bytes, with `{id}` or `{secret}` in place of what must not be stored.
 pub fn redact(message: &str) -> String {
-    let line = one_line(message);
+    let line = one_line(without_traceback(message));
     let mut redacted = String::with_capacity(line.len());
     let mut rest = line.as_str();
     let mut is_sql = false;
     while !rest.is_empty() && redacted.len() < MESSAGE_BYTES_MAX {
         is_sql |= begins_sql(rest);
-        let length = if is_sql && rest.starts_with('\'') {
-            redacted.push('?');
-            quoted_length(rest)
-        } else {
-            push_next(rest, &mut redacted)
-        };
+        let length =
+            if is_sql && (rest.starts_with('\'') || (rest.starts_with('"') && redacted.trim_end().ends_with('='))) {
+                redacted.push('?');
+                quoted_length(rest)
+            } else {
+                push_next(rest, &mut redacted)
+            };
         rest = &rest[length..];
     }
     redacted.truncate(redacted[..redacted.floor_char_boundary(MESSAGE_BYTES_MAX)].trim_end().len());
     redacted
+}
+
+/// Python writes the exception after its frames, where the limit would cut it off.
+fn without_traceback(message: &str) -> &str {
+    let Some(frames) = message.strip_prefix("Traceback (most recent call last):") else { return message };
+    let last_frame = frames.rsplit("\n  File ").next().unwrap_or_default();
+    last_frame.lines().skip(1).find(|line| line.starts_with(char::is_alphabetic)).unwrap_or(message)
+}
+
+/// Removes the color codes of terminals, which would hide the names of secrets.
+fn without_colors(text: &str) -> String {
+    let mut parts = text.split("\u{1b}[");
+    let first = parts.next();
+    let rest = parts.map(|part| {
+        part.trim_start_matches(|letter: char| letter.is_ascii_digit() || letter == ';')
+            .strip_prefix('m')
+            .unwrap_or(part)
+    });
+    first.into_iter().chain(rest).collect()
 }
 
 /// Drops the word that the limit cuts, because a part of a secret may not look like one.
@@ -74,6 +94,7 @@ fn one_line(message: &str) -> String {
         let whole = start.trim_end_matches(|letter: char| letter.is_ascii_graphic() && letter != ',');
         start = if whole.is_empty() { start } else { whole };
     }
+    let start = without_colors(start).replace("\\u0040", "@");
     let words = start.split(|letter: char| letter.is_whitespace() || letter.is_control() || is_invisible(letter));
     words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ")
 }
@@ -87,11 +108,17 @@ fn push_next(text: &str, out: &mut String) -> usize {
         out.push_str(SECRET);
         return text.len();
     }
-    if link.starts_with('?') && link.contains('=') {
+    if link.starts_with(['?', '&']) && link.contains('=') {
         return link.len();
     }
     if link.starts_with('/') || (!word.is_empty() && text[word.len()..].starts_with("://")) {
-        let url = Url::parse(link);
+        // A password can have any character, so everything before the last `@` goes.
+        let after_password =
+            link[word.len()..].strip_prefix("://").and_then(|rest| rest.split('?').next()?.rsplit_once('@'));
+        let after_password =
+            after_password.filter(|(start, _)| start.split('/').next().is_some_and(|user| user.contains('@')));
+        let shortened = after_password.map(|(_, rest)| format!("{word}://{rest}"));
+        let url = Url::parse(shortened.as_deref().unwrap_or(link));
         url.push_origin(out);
         url.push_path_without_ids(out);
         return link.len();
@@ -114,6 +141,12 @@ fn id_length(text: &str, word: &str) -> Option<usize> {
     // Chinese and Japanese have no spaces around an address.
     let address =
         run(text, |letter| letter.len_utf8() < 3 && !" \"'`<>()[]{},;=/".contains(letter)).trim_end_matches(['.', ':']);
+    // A name such as O'Brien has an apostrophe.
+    let rest = text[address.len()..]
+        .strip_prefix('\'')
+        .filter(|_| address.ends_with(char::is_alphabetic) && !address.contains(['@', '%']));
+    let address = &text[..address.len()
+        + rest.map_or(0, |rest| 1 + run(rest, |letter| letter.is_alphanumeric() || "@.-".contains(letter)).len())];
     if address.contains(['@', '%']) && is_address(&decoded(address)) {
         return Some(address.len());
     }
@@ -150,14 +183,15 @@ fn is_token(part: &str) -> bool {
 /// Returns where a secret starts and ends in the text after a word, if that word announces one.
 fn secret_after(word: &str, rest: &str) -> Option<(usize, usize)> {
     let name = word.to_ascii_lowercase();
-    let is_password = PASSWORD_NAMES.iter().any(|end| name.ends_with(end));
+    let stem = name.trim_end_matches("_confirmation").trim_end_matches(char::is_numeric);
+    let is_password = PASSWORD_NAMES.iter().any(|end| stem.ends_with(end)) || name == "-u";
     let is_cookie = name.ends_with("cookie");
     if !(is_password || is_cookie || is_scheme(&name) || TOKEN_NAMES.iter().any(|end| name.ends_with(end))) {
         return None;
     }
     let value = rest.trim_start_matches(['\\', '"', '\'']).trim_start_matches([' ', ':', '=', '>']);
     let separator = &rest[..rest.len() - value.len()];
-    let is_assigned = separator.contains([':', '=']);
+    let is_assigned = separator.contains([':', '=']) || separator == ">" || (name.starts_with('-') && separator == " ");
     let bare =
         run(value, |letter| letter != ' ' && (is_password || !",;&".contains(letter))).trim_end_matches([',', ';']);
     let is_prose = separator.ends_with(' ') && is_plain(bare.trim_end_matches(['.', ':', ')']));
@@ -165,7 +199,10 @@ fn secret_after(word: &str, rest: &str) -> Option<(usize, usize)> {
         value.len()
     } else if value.trim_start_matches('\\').starts_with(QUOTES) && (is_assigned || is_password) {
         quoted_length(value)
-    } else if is_scheme(&bare.to_ascii_lowercase()) && is_assigned {
+    } else if is_assigned
+        && (is_scheme(&bare.to_ascii_lowercase())
+            || (name.ends_with("authorization") && bare.starts_with(char::is_uppercase)))
+    {
         bare.len()
             + value[bare.len()..].strip_prefix(' ').map_or(0, |token| 1 + run(token, |letter| letter != ' ').len())
     } else if value.starts_with(SECRET) {
@@ -258,6 +295,16 @@ mod tests {
             ("x7Kp2Qw9Lm4Zt8Rb or qJ8lrXUt/K7MzQNG/bPxRfiCY0w", "{id} or {id}"),
             ("order 550e8400-e29b-41d4-a716-446655440000 of 203.0.113.9", "order {id} of {id}"),
             ("card 4111 1111 1111 1111 declined, call +49 30 1234567", "card {id} declined, call {id}"),
+            ("postgres://app:Summer@home/24@db/shop", "postgres://db/shop"),
+            ("Authorization: ApiKey hunter2 failed", "Authorization: {secret} failed"),
+            ("password_confirmation=a password1=b", "password_confirmation={secret} password1={secret}"),
+            ("mysql --password hunter2; curl -u ann:abc", "mysql --password {secret}; curl -u {secret}"),
+            ("<password>hunter2</password>", "<password>{secret}"),
+            ("\u{1b}[1mpassword\u{1b}[0;31m=hunter2", "password={secret}"),
+            ("sean.o'brien@example.com, 'ann\\u0040example.com'", "{id}, '{id}'"),
+            ("/s?q=a b&code=abc", "/s b"),
+            ("SELECT \"a\" FROM b WHERE c=\"Paris\"", "SELECT \"a\" FROM b WHERE c=?"),
+            ("Traceback (most recent call last):\n  File \"a.py\"\n    sign()\nKeyError: 'a'\n", "KeyError: 'a'"),
             ("in search?q=private", "in search"),
             ("SELECT * FROM users WHERE name = 'Ann' failed", "SELECT * FROM users WHERE name = ? failed"),
             ("bad key -----BEGIN PRIVATE KEY-----\nabc", "bad key {secret}"),

@@ -10,10 +10,12 @@
 //! With links, the first number of each annotation is doubled. If it is then odd, the annotation ends with a hash (8 bytes, little endian).
 
 use super::details::Detail;
+use super::label_sets::LabelSet;
 use super::names::Names;
-use crate::domain::{Annotation, OutcomeKind, TraceId, redact};
+use crate::domain::{Annotation, Best, EventTime, Exemplar, OutcomeKind, ResponseTime, TraceId, redact};
 use crate::format::codec::{Error, Reader, put_bytes, put_varint};
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 const ANNOTATIONS: u8 = 1;
 const WITH_LINKS: u8 = 3;
@@ -90,6 +92,30 @@ impl AnnotationTable<'_> {
     #[inline]
     pub fn link(&self, reference: AnnotationRef) -> Option<u64> {
         self.trace_ids[reference.link.checked_sub(1)? as usize..].first_chunk().copied().map(u64::from_le_bytes)
+    }
+
+    /// Removes the trace IDs and messages of an app's events that cannot become exemplars. Events with different `labels` do not compete.
+    pub fn keep_candidates(
+        &self,
+        column: &mut [AnnotationRef],
+        events: &[(EventTime, ResponseTime)],
+        details: &[Detail],
+        labels: &[LabelSet],
+    ) {
+        let mut windows: BTreeMap<_, [Best<_>; 2]> = BTreeMap::new();
+        for (index, (reference, &(time, response_time))) in column.iter_mut().zip(events).enumerate() {
+            let (trace_id, message) = self.get(*reference);
+            let Detail { route, outcome, .. } = details.get(index).copied().unwrap_or_default();
+            let item = (index as u32, std::mem::take(&mut reference.trace_id), std::mem::take(&mut reference.message));
+            if !trace_id.is_none() || (!message.is_empty() && outcome.kind() == Some(OutcomeKind::Error)) {
+                let event = Exemplar { time, response_time, outcome, trace_id, message, labels: "" };
+                let key = (event.window() << 32 | u64::from(route), labels.get(index).map(|set| set.0));
+                event.compete(windows.entry(key).or_default(), item);
+            }
+        }
+        for (index, trace_id, message) in windows.values().flatten().flat_map(Best::items).flatten() {
+            column[index as usize] = AnnotationRef { trace_id, message, ..column[index as usize] };
+        }
     }
 
     /// Appends the column if any event has an annotation, and returns whether it did. Only failures keep their messages.
@@ -172,7 +198,7 @@ pub(super) fn take<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::domain::{AnnotationPolicy, Details, EventTime, Outcome, ResponseTime};
+    use crate::domain::{AnnotationPolicy, Details, Outcome};
     use crate::format::{Batch, BatchBuilder, codec, golden};
     use bytes::Bytes;
 
@@ -231,8 +257,18 @@ mod tests {
     }
 
     #[test]
+    fn a_large_batch_keeps_the_exemplars_of_every_app() {
+        let id = "x".repeat(64);
+        let events = [vec![("a", 500, &*id, "failed"); 70_000], vec![("a", 500, "", "rare"), ("b", 200, "7", "")]];
+        let mut texts = texts(&encode(&events.concat()));
+        texts.retain(|text| text != "|");
+        assert_eq!(texts[2..], ["|rare", "7|"]);
+    }
+
+    #[test]
     fn a_full_batch_loses_annotations_and_no_event() {
-        let texts = texts(&encode(&vec![("a", 500, &*"x".repeat(64), "failed"); 70_000]));
+        let (id, apps) = ("x".repeat(64), Vec::from_iter((0..70_000).map(|app| app.to_string())));
+        let texts = texts(&encode(&Vec::from_iter(apps.iter().map(|app| (&**app, 500, &*id, "failed")))));
         assert_eq!((texts.len(), texts[0].len(), &*texts[69_999]), (70_000, 71, "|"));
     }
 }

@@ -12,6 +12,9 @@ use crate::domain::{self, Annotation, Details, EventTime, ResponseTime, RouteKin
 use crate::format::codec::{self, VARINT_BYTES_MAX, put_bytes, put_varint, zigzag};
 use bytes::Bytes;
 
+/// With more events, a batch may have no room for all their annotations, so it gets only those that can become exemplars.
+const ALL_ANNOTATIONS_MAX: usize = 2048;
+
 /// Collects events and encodes them, as one batch or as one for each share of the apps (a partition's, for example).
 #[derive(Default)]
 pub struct BatchBuilder {
@@ -29,6 +32,7 @@ pub struct BatchBuilder {
     /// The annotations of the events, up to the last one that has any.
     annotation_refs: Vec<AnnotationRef>,
     annotations: Annotations,
+    keeps_all_annotations: bool,
     /// Scratch memory: the events, grouped by app. Like the following fields it is kept only to save allocations.
     grouped: Vec<Grouped>,
     /// Scratch memory: their details, if any event has some.
@@ -66,6 +70,12 @@ pub(super) struct Optional<'a> {
 }
 
 impl BatchBuilder {
+    /// Returns a builder that also encodes the annotations that cannot become exemplars. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn keeping_all_annotations() -> BatchBuilder {
+        BatchBuilder { keeps_all_annotations: true, ..BatchBuilder::default() }
+    }
+
     /// Adds an event. `app_id` must be valid ([`crate::domain::AppId::check`]).
     pub fn add(&mut self, app_id: &str, time: EventTime, value: ResponseTime) {
         let app = self.names.number(app_id.as_bytes());
@@ -239,6 +249,19 @@ impl BatchBuilder {
         let routes = self.routes.names();
         let label_table = self.label_sets.table();
         let annotation_table = self.annotations.redacted();
+        if self.grouped_annotations.len() > ALL_ANNOTATIONS_MAX && !self.keeps_all_annotations {
+            // A node may still divide an app by its environments.
+            let labels = if label_table.has_environments() { &self.grouped_labels[..] } else { &[] };
+            for (end, count) in self.places.iter().zip(&self.counts) {
+                let of_app = (end - count) as usize..*end as usize;
+                annotation_table.keep_candidates(
+                    &mut self.grouped_annotations[of_app.clone()],
+                    &self.grouped[of_app.clone()],
+                    self.grouped_details.get(of_app.clone()).unwrap_or_default(),
+                    labels.get(of_app).unwrap_or_default(),
+                );
+            }
+        }
         let (mut batches, mut start) = (Vec::new(), 0);
         for apps in self.order.chunk_by(|one, other| one.0 == other.0) {
             let directory = apps.iter().map(|(_, app)| (self.names.name(*app), self.counts[*app as usize]));

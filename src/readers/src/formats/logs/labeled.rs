@@ -70,6 +70,12 @@ fn build(
         candidates.add(SECTION, Part::Section, "/", None);
     }
     let completed = candidates.complete(options, defaults(syntax, &writer, &candidates));
+    // Often only failures have these fields, so the first records may lack them.
+    for name in options.trace_id.iter().chain(&options.error_message) {
+        if candidates.find(name).is_none() {
+            candidates.columns.push(Column::new(name.clone(), String::new()));
+        }
+    }
     let mut choice = choose(&candidates.columns, tool_of(&candidates.columns), &completed)?;
     candidates.explain_section(&mut choice);
     choice.add_unseen(&mut candidates.columns);

@@ -71,7 +71,7 @@ impl Candidates {
 
     /// `--app section` selects the first path segment, but that name does not explain it.
     pub fn explain_section(&self, choice: &mut Choice) {
-        if choice.columns[APP].is_some_and(|column| self.parts[column] == Part::Section) {
+        if choice.columns[APP].is_some_and(|column| self.parts.get(column) == Some(&Part::Section)) {
             choice.names[APP] = "first path segment".to_owned();
         }
     }
