@@ -144,7 +144,10 @@ function storeResult(key, value) {
   results.set(key, { value, at: Date.now() });
   if (results.size > RESULTS_MAX) results.delete([...results.keys()][0]);
   // An error stays until a whole round succeeds. Otherwise each retry would flash the parts that work.
-  if (shownSubject !== "error") render();
+  if (shownSubject === "error") return;
+  // A placeholder would take the focus from a table that is being sorted.
+  const isIncomplete = sourcesOf(currentState()).some(source => !source.isOptional && !results.has(source.key));
+  render(isIncomplete && byId("content").classList.contains("stale") ? "heading" : "all");
 }
 
 /** @param {number} reuseMs results that are younger are not loaded again */
