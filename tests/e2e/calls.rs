@@ -176,3 +176,24 @@ fn json_calls_stay_in_their_environment_and_many_hosts_leave_room_for_other_targ
         ])
     );
 }
+
+#[test]
+fn routes_with_links_with_only_exemplars_and_with_neither_are_stored_together() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    let mut shop = resource("shop", &[(2, 1, ""), (3, 0, ""), (4, 0, "")]);
+    for (index, span) in shop["scopeSpans"][0]["spans"].as_array_mut().unwrap().iter_mut().enumerate() {
+        span["attributes"] = json!([{"key": "http.route", "value": {"stringValue": (["/a", "/b", "/c"][index % 3])}}]);
+        for name in &["parentSpanId", "traceId"][..index % 3] {
+            span.as_object_mut().unwrap().remove(*name);
+        }
+    }
+    assert_eq!(post(node, "/v1/traces", "", &json!({"resourceSpans": [shop]})).status, 200);
+    let is_stored = |partition: &Value| partition["lag_events"] == 0;
+    eventually("a checkpoint", || {
+        node.query("/v1/cluster")["partitions"].as_array()?.iter().all(is_stored).then_some(())
+    });
+    node.run(0, "verify");
+    assert_eq!(node.query("/v1/top?app_id=shop&group_by=route")["total"]["count"], 60);
+}

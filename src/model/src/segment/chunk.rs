@@ -97,7 +97,8 @@ impl<'a> Chunk<'a> {
     /// Listing the events of a quiet app again by minute would double its size and save a query nothing. So the minutes of its routes count
     /// in the app instead. Within one run or segment, this holds for all routes of an app or for none.
     pub fn counts_in_app(self) -> bool {
-        self.0.first().is_some_and(|flags| flags & COUNTS_IN_APP != 0)
+        // A chunk of exemplars uses this bit for its links.
+        self.0.first().is_some_and(|flags| flags & COUNTS_IN_APP != 0) && !self.has_exemplars()
     }
 
     /// Returns the windows that have a cell.
