@@ -199,7 +199,9 @@ fn a_key_over_its_quota_is_refused_and_others_are_not() {
 fn keys_hold_on_every_node_at_once_and_after_a_restart() {
     let mut cluster = three();
     let nodes = &mut cluster.nodes;
-    eventually("the feature level", || (nodes[0].get("/v1/cluster")?.body["feature_level"] == 15).then_some(()));
+    eventually("the feature level", || {
+        (nodes[0].get("/v1/cluster")?.body["feature_level"] == hourmark::format::FEATURE_LEVEL).then_some(())
+    });
     let admin = create(&nodes[0], "", "ops --can admin");
     let brief = create(&nodes[1], &admin, "brief --can read --expires 1s");
     let writer = create(&nodes[2], &admin, "writer --can write");

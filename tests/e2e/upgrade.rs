@@ -218,6 +218,19 @@ fn check_responses(node: &Node, directory: &Path) {
             // Each cluster counts its own changes of the settings.
             response.as_object_mut().unwrap().remove("revision");
         }
+        for list in ["incidents", "apps"] {
+            // These fields are newer than the fixtures.
+            for entry in response
+                .get_mut(list)
+                .and_then(Value::as_array_mut)
+                .into_iter()
+                .flatten()
+                .filter_map(Value::as_object_mut)
+            {
+                assert!(entry.remove("origin").is_none_or(|origin| origin.is_null()));
+                assert!(entry.remove("page").is_none_or(|page| page == entry["id"]));
+            }
+        }
         assert_eq!(response, *expected, "{path}");
     }
     assert_eq!(node.post_surely("golden", 0, &read("request-0.ndjson")).body["accepted"], 0);

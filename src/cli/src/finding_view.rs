@@ -43,8 +43,21 @@ pub fn csv_row(finding: &FindingView, id: Option<&str>) -> Vec<String> {
     row
 }
 
-/// Names the affected part of the app, such as `version 1.5.0 on POST /orders`. Empty if that is unknown.
+/// Names the origin of a problem, or else the affected part of its app.
 pub fn cause(finding: &FindingView) -> String {
+    let origin = finding.origin.as_ref();
+    let other_app = origin.map(|origin| &origin.app_id).filter(|app| **app != finding.app_id);
+    let target = origin.and_then(|origin| origin.target.as_ref());
+    let parts = match (&finding.target, other_app) {
+        (Some(own), _) => [Some(format!("only calls to {own}")), other_app.map(|app| format!("origin {app}"))],
+        (None, Some(app)) => [Some(format!("origin {app}")), target.map(|target| format!("calls to {target}"))],
+        (None, None) => [target.map(|target| format!("calls to {target}")), Some(part(finding))],
+    };
+    parts.into_iter().flatten().filter(|text| !text.is_empty()).collect::<Vec<_>>().join(", ")
+}
+
+/// Names the affected part of the app, such as `version 1.5.0 on POST /orders`. Empty if that is unknown.
+fn part(finding: &FindingView) -> String {
     match (&finding.cause, &finding.route) {
         (Some(cause), _) if cause.label == "route" => cause.value.clone(),
         (Some(cause), Some(route)) => format!("{} {} on {route}", cause.label, cause.value),

@@ -11,7 +11,7 @@ use crate::statistics::{Tally, highest, suffixes};
 use crate::symptom::weight;
 use crate::tuning::{FAST_END_PART, HISTORY_MINUTES, HITS_MIN, MISSED_PART_MAX, SLOW_END_RATE};
 use futures::StreamExt as _;
-use hourmark_model::domain::{AppId, MINUTES, Minute, Rollup, Route, SketchConfig};
+use hourmark_model::domain::{AppId, MINUTES, Minute, OutcomeKind, Rollup, Route, SketchConfig};
 use hourmark_scan::{AppFilter, RouteFilter, SeriesRollups};
 use std::collections::BTreeMap;
 
@@ -79,11 +79,7 @@ impl Reader<'_> {
     /// Updates the rate of an open incident, and returns why it has ended, if it has.
     pub fn follow_burn(&self, finding: &mut Finding, burn: Option<&Burn>) -> Option<Ending> {
         let Some(burn) = burn else {
-            let all = &self.known.objectives;
-            let is_own = |objective: &Objective| {
-                objective.key() == finding.objective_key() && objective.applies_to(finding.app.as_str(), all)
-            };
-            return Some(if all.iter().any(is_own) { Ending::Recovered } else { Ending::Expired });
+            return Some(if self.objective_of(finding).is_some() { Ending::Recovered } else { Ending::Expired });
         };
         if finding.is_slow_burn && burn.is_fast() {
             return Some(Ending::Superseded);
@@ -95,6 +91,26 @@ impl Reader<'_> {
         finding.show(reading);
         finding.keep_peak(reading);
         None
+    }
+
+    /// Returns whether some requests by themselves have the rate of a fast burn.
+    pub fn burns_fast_in(&self, finding: &Finding, requests: &Rollup) -> bool {
+        self.objective_of(finding).is_some_and(|objective| {
+            let mut burn = Burn { objective: objective.clone(), route: None, parts: Default::default() };
+            burn.parts[WINDOW_MINUTES.len() - 1] = tally(objective, requests, self.sketch());
+            burn.is_fast()
+        })
+    }
+
+    /// Returns whether most of the bad ones among some requests have failed, instead of being slow.
+    pub fn burns_by_failures(&self, finding: &Finding, requests: &Rollup) -> bool {
+        let failures = requests.count_of(OutcomeKind::Error);
+        self.objective_of(finding).is_none_or(|objective| 2 * failures >= objective.bad_count(requests, self.sketch()))
+    }
+
+    fn objective_of(&self, finding: &Finding) -> Option<&Objective> {
+        let all = &self.known.objectives;
+        all.iter().find(|one| one.key() == finding.objective_key() && one.applies_to(finding.app.as_str(), all))
     }
 
     /// Returns whether a budget has been burning for days. Only a suspicious burn costs a read.

@@ -24,4 +24,13 @@ impl Change {
         | Change::Closed(incident)) = self;
         incident
     }
+
+    /// Returns the new record.
+    pub fn incident_mut(&mut self) -> &mut Incident {
+        let (Change::Opened(incident)
+        | Change::Escalated(incident)
+        | Change::Updated(incident)
+        | Change::Closed(incident)) = self;
+        incident
+    }
 }

@@ -28,12 +28,15 @@ const ROUTES_MAX: usize = 3;
 /// The work that each step may take with [`Effort::Bounded`]: about 25,000 routes, or 100 new findings.
 const STEP_WORK_MAX: usize = 200_000;
 
+/// The work that a round may spend on origins, which is enough for [`FINDINGS_MAX`] findings.
+const TRACE_WORK_MAX: usize = 2_000_000;
+
 /// How much a check reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Effort {
     /// It only looks for apps that fail most requests or have just stopped, and leaves open incidents as they are.
     Outages,
-    /// Someone waits for it. All apps are screened as a whole, and the other steps end early in a large cluster.
+    /// Someone waits for its list, which also has bad calls. All apps are screened as a whole, and the other steps end early in a large cluster.
     Bounded,
     /// It reads everything.
     Full,
@@ -101,6 +104,15 @@ pub async fn check(
     let mut findings = check.examine_all(screened.suspects, &followed).await;
     if effort != Effort::Outages {
         findings.extend(check.follow_budgets(&mut followed).await);
+    }
+    match effort {
+        Effort::Bounded => {
+            findings.extend(reader.check_calls(apps, &check.screen, STEP_WORK_MAX).await);
+            reader.trace(&mut findings, &mut [], STEP_WORK_MAX).await;
+        }
+        _ if known.lacks_origins => {}
+        Effort::Outages => reader.trace(&mut findings, &mut [], TRACE_WORK_MAX).await,
+        Effort::Full => reader.trace(&mut findings, &mut followed, TRACE_WORK_MAX).await,
     }
     if effort != Effort::Bounded && !known.is_upgrading {
         reader.notice_common_silence(apps, &mut findings).await;

@@ -6,6 +6,7 @@ use crate::forgotten;
 use crate::incident::{Closure, Ending, Finding, Group, Incident};
 use crate::known::Known;
 use crate::notice::{Notice, Unchecked};
+use crate::pages;
 use crate::source::{Error, Source};
 use crate::telemetry;
 use crate::tuning::{LASTING_MINUTES, SEPARATE_MINUTES};
@@ -76,6 +77,9 @@ impl Evaluator {
         }
         round.changes.extend(changes(report, known, at));
         telemetry::group(&mut round.changes, known, at);
+        if !known.lacks_origins {
+            pages::assign(&mut round.changes, known, at);
+        }
         Ok(round)
     }
 }
@@ -138,7 +142,7 @@ fn changes(report: Report, known: &Known, at: EventTime) -> Vec<Change> {
 
 /// Returns a record with what a check has learned by following it.
 fn refreshed(recorded: &Incident, followed: &Incident, known: &Known) -> Incident {
-    let mut finding = recorded.finding.clone();
+    let mut finding = Finding { origin: followed.finding.origin.clone(), ..recorded.finding.clone() };
     // Without a stored peak, the numbers of the recovery would replace those of the problem.
     if !known.is_upgrading && (followed.closure.is_some() || followed.finding.has_news_for(&finding)) {
         finding.copy_readings(&followed.finding);
@@ -161,6 +165,8 @@ fn revise(incident: Incident, mut finding: Finding, at: EventTime) -> Vec<Change
     if let Some(peak) = incident.finding.peak.filter(|_| incident.finding.measured() == finding.measured()) {
         finding.keep_peak(peak);
     }
+    // A much worse problem may be another fault.
+    finding.origin = finding.origin.filter(|_| is_exceeded).or_else(|| incident.finding.origin.clone());
     // The erased events are in `(other)`, where no new ones will follow.
     let is_rediscovered = incident.scope_erased.is_some() && !finding.scope.as_ref().is_some_and(Group::is_other);
     if is_rediscovered && !is_exceeded {

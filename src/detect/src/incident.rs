@@ -1,9 +1,10 @@
 //! Findings and incidents. They are stored with postcard, so fields and variants keep their order.
 //!
-//! The fields that serde skips were added in version 2 of the records, which stores them after the others.
+//! The fields that serde skips were added in later versions of the records, which store them after the others.
 
 use crate::notice::{NOTICE_APP, Notice};
 use crate::objective::fingerprint;
+use crate::origin::Origin;
 use crate::symptom::{Symptom, quantile_ms};
 use crate::tuning::ESCALATION_FACTOR;
 use hourmark_model::domain::{AppId, EventTime, Label, LabelValue, Minute, Rollup, Route, SketchConfig};
@@ -40,6 +41,9 @@ pub struct Incident {
     /// How many escalations were announced.
     #[serde(skip)]
     pub escalations: u32,
+    /// The ID of its page, unless that is its own.
+    #[serde(skip)]
+    pub page: Option<IncidentId>,
 }
 
 /// What a finding is about. A new finding revises the open incident with the same subject.
@@ -138,6 +142,12 @@ pub struct Finding {
     /// Makes it a notice about Hourmark itself. Of its other fields, only `start` has a meaning then.
     #[serde(skip)]
     pub notice: Option<Notice>,
+    /// Where the calls show that it comes from.
+    #[serde(skip)]
+    pub origin: Option<Origin>,
+    /// Makes it a problem of the app's calls to this target, and not of its requests. Such a finding is never stored.
+    #[serde(skip)]
+    pub target: Option<Route>,
 }
 
 /// What is wrong with an app, the most severe first. Later releases may add values.
@@ -265,7 +275,13 @@ impl Incident {
             part_of: None,
             scope_erased: None,
             escalations: 0,
+            page: None,
         }
+    }
+
+    /// Returns the ID that it shares with the other incidents of its fault.
+    pub fn page_id(&self) -> IncidentId {
+        self.page.unwrap_or(self.id)
     }
 
     /// Returns whether it has just lost its scope. Its whole app may look healthy although the problem goes on, so it must not close yet.
@@ -312,6 +328,8 @@ impl Finding {
             objective: None,
             is_slow_burn: false,
             notice: None,
+            origin: None,
+            target: None,
         }
     }
 
@@ -359,6 +377,40 @@ impl Finding {
     /// Returns the part of the app that the numbers describe.
     pub(crate) fn measured(&self) -> Option<Group> {
         self.route.clone().filter(|_| self.of_route).map(Group::Route)
+    }
+
+    /// Returns the app of its origin, or else its own.
+    pub fn source(&self) -> &AppId {
+        self.origin.as_ref().map_or(&self.app, |origin| &origin.app)
+    }
+
+    /// Returns whether no other app is known to cause it.
+    pub fn is_at_source(&self) -> bool {
+        *self.source() == self.app
+    }
+
+    /// Returns how many calls lie between its app and its source.
+    pub(crate) fn distance(&self) -> usize {
+        self.origin.as_ref().filter(|_| !self.is_at_source()).map_or(0, |origin| origin.via.len() + 1)
+    }
+
+    /// Returns whether another origin is its source, or lies behind it.
+    pub(crate) fn is_deepened_by(&self, origin: &Origin) -> bool {
+        self.is_at_source() || origin.involves(self.source())
+    }
+
+    /// Removes other apps from its origin, for a reader who may not know of them.
+    pub fn conceal(&mut self, is_hidden: impl Fn(&AppId) -> bool) {
+        self.origin = self.origin.take().and_then(|origin| origin.without(is_hidden));
+    }
+
+    /// Orders the findings of one page: those at the source first, then by their problems, and then the nearest first.
+    pub fn by_precedence(&self, other: &Finding) -> Ordering {
+        let key = |finding: &Finding| {
+            let is_starved = !finding.is_at_source() && matches!(finding.criterion, Criterion::Traffic { .. });
+            (!finding.is_at_source(), is_starved, !finding.is_dead(), finding.problem, finding.distance())
+        };
+        key(self).cmp(&key(other)).then_with(|| self.by_severity(other))
     }
 
     /// Orders by the problem, and then by the affected requests, the most severe first.

@@ -7,12 +7,14 @@
 //! 3. It *examines* the minutes of each suspect, today and on earlier days (`rise` for bad requests, `traffic` for missing ones).
 //!    How large and how long a change must be depends on the series' past (`usual`, `burstiness`).
 //! 4. It *explains* each finding by a route or a label, if the evidence allows (`cause`).
+//! 5. It *traces* each finding along the calls to its origin (`trace`). Incidents with one origin share a page (`pages`).
 //!
 //! The [`Evaluator`] turns checks into changes of [`Incident`] records. What it cannot know becomes a [`Notice`]: apps that were
 //! skipped (`survey`), outages of the cluster (`watch`), and the silence of most apps (`telemetry`).
 
 mod burn;
 mod burstiness;
+mod calls;
 mod cause;
 mod change;
 mod check;
@@ -27,6 +29,9 @@ mod known;
 mod mix;
 mod notice;
 mod objective;
+mod origin;
+mod pages;
+mod ranking;
 mod reader;
 mod reading;
 mod recovery;
@@ -37,6 +42,7 @@ mod statistics;
 mod survey;
 mod symptom;
 mod telemetry;
+mod trace;
 mod traffic;
 mod tuning;
 mod usual;
@@ -53,9 +59,12 @@ pub use incident::{
 pub use known::Known;
 pub use notice::{NOTICE_APP, Notice, Unchecked};
 pub use objective::{Objective, ObjectiveTarget, fingerprint};
-pub use source::{Error, Forgotten, Page, Pages, Selection, Source};
+pub use origin::{Origin, Sign};
+pub use ranking::rank;
+pub use source::{Edge, Error, Forgotten, Page, Pages, Selection, Source};
 pub use statistics::{counts_differ, log_likelihood_ratio};
 pub use symptom::Symptom;
 pub use tuning::{RECENT_MINUTES, STANDARD_ERRORS};
-pub use view::{FindingView, IncidentCause, IncidentDeploy, IncidentView};
+pub use view::{FindingView, IncidentCause, IncidentDeploy, IncidentOrigin, IncidentView};
 pub use watch::{Lapse, Outages, ROUND_INTERVAL, Watch};
+pub use wording::page_summary;

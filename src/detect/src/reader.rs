@@ -4,10 +4,11 @@ use crate::history::{DAY_MINUTES, DAYS_AGO, Now, Timeline};
 use crate::incident::Group;
 use crate::known::Known;
 use crate::notice::Unchecked;
-use crate::source::{Error, Page, Pages, Selection, Source};
+use crate::source::{Edge, Error, Page, Pages, Selection, Source};
+use crate::tuning::HISTORY_MINUTES;
 use futures::channel::oneshot;
 use futures::{StreamExt as _, TryStreamExt as _};
-use hourmark_model::domain::{AppId, LabelName, Minute, Rollup, SketchConfig};
+use hourmark_model::domain::{AppId, LabelName, Minute, Rollup, SketchConfig, is_companion};
 use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, SeriesRollups, Spans};
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -16,6 +17,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 /// Work is counted in rollups, so that it does not depend on the machine. Starting a scan costs about as much as this many.
 const SCAN_WORK: usize = 200;
+/// An edge needs the rollups and the links of a few hours.
+const EDGE_WORK: usize = 8;
 
 pub struct Reader<'a> {
     source: &'a dyn Source,
@@ -25,9 +28,10 @@ pub struct Reader<'a> {
     unchecked: Arc<Mutex<Unchecked>>,
 }
 
-/// Selects an app, or a part of it as if there were no other.
+/// Selects an app or a companion, or a part of it as if there were no other.
 pub fn select(app: &AppId, scope: Option<&Group>, periods: &[Range<u32>]) -> Selection {
-    let whole = Selection::new(vec![AppFilter::named(app)], spans(periods));
+    let owner = AppFilter::named(&app.owner());
+    let whole = Selection::new(vec![if is_companion(app.as_str()) { owner.calls() } else { owner }], spans(periods));
     match scope {
         None => whole,
         Some(Group::Route(route)) => Selection { routes: RouteFilter::One(route.clone()), ..whole },
@@ -78,6 +82,21 @@ impl<'a> Reader<'a> {
             return self.source.partitions().into_iter().collect();
         }
         apps.iter().map(|app| self.source.partition_of(&app.text)).collect()
+    }
+
+    pub fn has_calls(&self) -> bool {
+        self.source.has_calls()
+    }
+
+    /// Returns who has called whom since the earliest start of a new problem.
+    pub async fn edges(&self) -> Result<Vec<Edge>, Error> {
+        if !self.has_calls() {
+            return Ok(Vec::new());
+        }
+        let hours = Minute(self.now.ago(HISTORY_MINUTES)).hour()..Minute(self.now.end()).next_hour();
+        let edges = self.source.edges(hours).await?;
+        self.work.fetch_add(edges.len() * EDGE_WORK, Ordering::Relaxed);
+        Ok(edges)
     }
 
     pub fn sketch(&self) -> &SketchConfig {

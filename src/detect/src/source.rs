@@ -2,9 +2,10 @@
 
 use async_trait::async_trait;
 use futures::stream::BoxStream;
-use hourmark_model::domain::{AppId, Hour, SketchConfig};
+use hourmark_model::domain::{AppId, Hour, Route, SketchConfig};
 use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, SeriesRollups, Spans};
 use serde::{Deserialize, Serialize};
+use std::ops::Range;
 
 /// Runs scans and computations.
 #[async_trait]
@@ -18,6 +19,12 @@ pub trait Source: Send + Sync {
     /// Returns the series of a partition that have events.
     async fn scan(&self, partition: u16, selection: Selection) -> Result<Pages, Error>;
 
+    /// Returns whether the cluster stores calls.
+    fn has_calls(&self) -> bool;
+
+    /// Returns the targets that any app has called in these hours, the busiest first.
+    async fn edges(&self, hours: Range<Hour>) -> Result<Vec<Edge>, Error>;
+
     /// Returns the first hour that the retention of minutes covers.
     fn retained_from(&self) -> Hour;
 
@@ -29,6 +36,17 @@ pub trait Source: Send + Sync {
 
     /// Returns the configuration of all sketches.
     fn sketch(&self) -> &SketchConfig;
+}
+
+/// A caller and one of its targets.
+#[derive(Debug, Clone)]
+pub struct Edge {
+    /// The calling app.
+    pub caller: AppId,
+    /// The name under which it has the calls.
+    pub target: Route,
+    /// The apps behind that name, if any.
+    pub apps: Vec<AppId>,
 }
 
 /// The result of a scan.

@@ -16,13 +16,25 @@ use crate::tuning::{
 use futures::StreamExt as _;
 use hourmark_model::domain::{EventTime, Minute};
 use hourmark_scan::AppFilter;
+use std::collections::BTreeMap;
 
 impl Reader<'_> {
     /// Adds a notice before the findings if most apps have stopped together. While that is not certain, removes their findings instead.
     pub async fn notice_common_silence(&self, apps: &[AppFilter], findings: &mut Vec<Finding>) {
-        let new = findings
-            .iter()
-            .filter(|finding| finding.is_dead() && notice_of(&self.known.incidents, finding, self.now.0).is_none());
+        // Apps that have gone quiet behind a failing or slow one have not lost their telemetry.
+        let open = self.known.incidents.iter().filter(|incident| incident.closure.is_none());
+        let all = open.map(|incident| &incident.finding).chain(findings.iter());
+        let rises =
+            all.filter(|finding| matches!(finding.criterion, Criterion::Share { .. }) && finding.origin.is_some());
+        let faults: BTreeMap<_, _> = rises.map(|rise| (rise.source(), rise.start)).collect();
+        let is_explained = |finding: &Finding| {
+            faults.get(finding.source()).is_some_and(|start| start.0.abs_diff(finding.start.0) <= LATER_MINUTES)
+        };
+        let new = findings.iter().filter(|finding| {
+            finding.is_dead()
+                && !is_explained(finding)
+                && notice_of(&self.known.incidents, finding, self.now.0).is_none()
+        });
         let mut starts: Vec<Minute> = new.map(|finding| finding.start).collect();
         starts.sort_unstable();
         let Some(&start) = starts.get(starts.len() / 2) else { return };

@@ -250,6 +250,19 @@ pub const MENTIONED_MINUTES: u32 = 30;
 /// A version that has replaced all others can only be blamed by its time: the problem must begin within so many minutes.
 pub const BLAMED_MINUTES: u32 = 5;
 
+// Origins.
+
+/// The partly healthy first minute of a problem is left out once so many minutes have followed it.
+pub const TRACED_MINUTES_MIN: f64 = 0.25;
+/// For so long after an incident has opened, its origin can move further along the calls. A later change there is another fault.
+pub const DEEPENING_MS: u64 = 2 * MS_PER_MINUTE;
+/// In the ranking of origins, a slowdown counts as at least this factor. A slow tail hardly moves the median.
+pub const RANKED_SLOWDOWN_MIN: f64 = 1.1;
+/// In that ranking, an outage counts as this share of errors, which weighs as much as a tenfold slowdown.
+pub const RANKED_SHARE_MAX: f64 = 0.9;
+/// In that ranking, missing traffic and a burning budget count as this share of errors. They mostly follow from other problems.
+pub const CONSEQUENCE_WEIGHT: f64 = 0.01;
+
 // Deploys.
 
 /// A majority or an absence is judged by this many received events, which give a share within about 10 percentage points.

@@ -63,7 +63,12 @@ impl Level {
 impl SlowStep {
     /// Returns the symptom for a series that hardly varies. `usual` must not be empty.
     pub fn symptom(&self, usual: &Rollup, sketch: &SketchConfig) -> Symptom {
-        slower_than(self.base_ms(usual, sketch), SLOWDOWN)
+        Symptom::SlowerThan(self.limit(usual, sketch))
+    }
+
+    /// Returns the response time of that symptom.
+    pub fn limit(&self, usual: &Rollup, sketch: &SketchConfig) -> ResponseTime {
+        slow_limit(self.base_ms(usual, sketch), SLOWDOWN)
     }
 
     fn base_ms(&self, usual: &Rollup, sketch: &SketchConfig) -> f64 {
@@ -90,7 +95,7 @@ fn slow_levels(references: &[Reference<'_>], sketch: &SketchConfig) -> Vec<Level
     let slowdown = SLOWDOWN.max((DEVIATIONS * deviation).exp());
     let of_step = |step: &SlowStep| {
         let base_ms = median(references.iter().map(|reference| step.base_ms(reference.whole, sketch)))?;
-        let level = level(slower_than(base_ms, slowdown), 0.0, references, sketch)?;
+        let level = level(Symptom::SlowerThan(slow_limit(base_ms, slowdown)), 0.0, references, sketch)?;
         Some(Level { tolerated: level.tolerated.max(step.share), ..level })
     };
     SLOW_STEPS.iter().filter_map(of_step).collect()
@@ -121,9 +126,9 @@ fn error_swing(usual: f64, deviation: f64, blocks_per_trial: f64) -> f64 {
         .min(usual + SWING_MAX * usual.sqrt())
 }
 
-fn slower_than(base_ms: f64, slowdown: f64) -> Symptom {
+fn slow_limit(base_ms: f64, slowdown: f64) -> ResponseTime {
     let limit_ms = (base_ms * slowdown).max(base_ms + SLOWDOWN_MS);
-    Symptom::SlowerThan(ResponseTime((limit_ms * NS_PER_MS as f64) as u64))
+    ResponseTime((limit_ms * NS_PER_MS as f64) as u64)
 }
 
 fn share_deviation(symptom: Symptom, reference: &Reference<'_>, sketch: &SketchConfig) -> f64 {

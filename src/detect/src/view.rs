@@ -1,7 +1,7 @@
 //! Findings and incidents as JSON. The HTTP API and the notifications share them.
 
 use crate::incident::{Deploy, Ending, Finding, Group, Incident, Numbers, Problem};
-use crate::wording::{detail, remark, summary};
+use crate::wording::{detail, origin_detail, remark, summary};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -33,6 +33,9 @@ pub struct IncidentView {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub part_of: Option<String>,
+    /// The incidents of one fault have the same value, which is also PagerDuty's `dedup_key`. It is usually the ID of the first one.
+    #[serde(default)]
+    pub page: String,
 }
 
 /// A problem of an app.
@@ -71,6 +74,19 @@ pub struct FindingView {
     pub on_all_routes: bool,
     /// A deploy at most 30 minutes before the problem. It need not be the cause.
     pub deploy: Option<IncidentDeploy>,
+    /// Where the problem comes from, according to the calls. Null without evidence, or if the API key may not read that app.
+    pub origin: Option<IncidentOrigin>,
+    /// The apps between this one and the origin. Present only if there are any.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub via: Vec<String>,
+    /// What the calls to the origin show, in English. Present only if they show anything. The wording may change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false, example = "calls to postgresql take 1 s, usually 20 ms")]
+    pub origin_detail: Option<String>,
+    /// Present if only the app's calls to this target have the problem. The numbers then describe these calls, and no incident opens.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub target: Option<String>,
     /// The measurement that shows the problem, in English. The wording may change.
     #[serde(default)]
     #[schema(example = "20% errors, usually 0.1%")]
@@ -78,6 +94,17 @@ pub struct FindingView {
     /// All of the above as a sentence. The wording may change.
     #[serde(default)]
     pub summary: String,
+}
+
+/// The app or the dependency that has the fault.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct IncidentOrigin {
+    /// The faulty app, or the app that calls `target`.
+    #[schema(example = "payments")]
+    pub app_id: String,
+    /// A database, an outside API, or a service that only this app has trouble with. Null if the fault is in the app itself.
+    #[schema(required = true, example = "postgresql")]
+    pub target: Option<String>,
 }
 
 /// A route, or a value of a label.
@@ -124,6 +151,7 @@ impl From<&Incident> for IncidentView {
             ending: incident.closure.map(|closure| closure.ending),
             notice: incident.finding.notice.as_ref().map(|notice| notice.kind().to_owned()),
             part_of: incident.part_of.map(|id| id.to_string()),
+            page: incident.page_id().to_string(),
             recovered_after: incident.remedy.as_ref().map(IncidentDeploy::from),
         }
     }
@@ -144,6 +172,13 @@ impl From<&Finding> for FindingView {
             cause: finding.cause.as_ref().map(IncidentCause::from),
             on_all_routes: finding.on_all_routes,
             deploy: finding.deploy.as_ref().map(IncidentDeploy::from),
+            origin: finding.origin.as_ref().map(|origin| IncidentOrigin {
+                app_id: origin.app.to_string(),
+                target: origin.target.as_ref().map(ToString::to_string),
+            }),
+            via: finding.origin.iter().flat_map(|origin| &origin.via).map(ToString::to_string).collect(),
+            origin_detail: finding.origin.as_ref().and_then(origin_detail),
+            target: finding.target.as_ref().map(ToString::to_string),
             detail: detail(finding, None),
             summary: summary(finding, None),
         }

@@ -2,11 +2,15 @@
 
 use crate::incident::{Closure, Criterion, Deploy, Ending, Finding, Group, Incident, Numbers, Problem, Reading};
 use crate::notice::Notice;
+use crate::origin::{Origin, Sign};
 use crate::symptom::Symptom;
-use hourmark_model::domain::{MINUTES, Minute};
+use hourmark_model::domain::{AppId, MINUTES, Minute, Route};
 
 /// A percentile describes a slowdown if it has grown by this factor.
 const GROWN_FACTOR: f64 = 1.5;
+
+/// More names would fill a message.
+const AFFECTED_NAMES_MAX: usize = 8;
 
 /// The statistic that shows a problem, in words.
 struct Gauge {
@@ -17,8 +21,58 @@ struct Gauge {
     usual: Option<String>,
 }
 
-/// Returns one or two sentences: the problem, its time, its place and its numbers, and the deploy before it.
+/// Describes a problem, and then its origin.
 pub fn summary(finding: &Finding, closure: Option<Closure>) -> String {
+    let sentences = [Some(problem_summary(finding, closure)), origin_summary(finding, closure)];
+    sentences.into_iter().flatten().collect::<Vec<_>>().join(" ")
+}
+
+/// Describes a fault by its foremost incident and the `others` of its apps. The origin comes first, because a preview is short.
+pub fn page_summary(incident: &Incident, others: &[AppId]) -> String {
+    let Incident { finding, closure, .. } = incident;
+    let mut text = match origin_summary(finding, *closure).filter(|_| !finding.is_at_source()) {
+        Some(origin) => format!("{origin} {}", problem_summary(finding, *closure)),
+        None => summary(finding, *closure),
+    };
+    text += &remark(incident);
+    let names: Vec<&str> = others.iter().take(AFFECTED_NAMES_MAX).map(AppId::as_str).collect();
+    match others.len() - names.len() {
+        _ if names.is_empty() => text,
+        0 => format!("{text} Also affected: {}.", names.join(", ")),
+        more => format!("{text} Also affected: {} and {more} more.", names.join(", ")),
+    }
+}
+
+/// Returns what the calls to an origin show.
+pub fn origin_detail(origin: &Origin) -> Option<String> {
+    let (what, usual) = match origin.sign? {
+        Sign::Failing { share, usual } => (format!("have {} errors", percent(share)), usual.map(percent)),
+        Sign::Slow { ms, usual } => (format!("take {}", duration(ms)), usual.map(duration)),
+        Sign::Hanging => ("no longer finish".to_owned(), None),
+    };
+    let name = origin.target.as_ref().map_or(origin.app.as_str(), Route::as_str);
+    Some(format!("calls to {name} {what}{}", usual.map(|usual| format!(", usually {usual}")).unwrap_or_default()))
+}
+
+/// Returns nothing if the origin adds nothing to the problem.
+fn origin_summary(finding: &Finding, closure: Option<Closure>) -> Option<String> {
+    let origin = finding
+        .origin
+        .as_ref()
+        .filter(|origin| !finding.is_at_source() || (origin.target.is_some() && finding.target.is_none()))?;
+    let app = &origin.app;
+    let verb = if closure.is_some() { "was" } else { "is" };
+    Some(match (origin_detail(origin).filter(|_| closure.is_none()), &origin.target) {
+        (Some(detail), _) if finding.is_at_source() => format!("Its {detail}."),
+        (Some(detail), Some(_)) => format!("{app} is the origin: its {detail}."),
+        (Some(detail), None) => format!("{app} is the origin: {detail}."),
+        (None, Some(target)) => format!("The origin {verb} {target}, which {app} calls."),
+        (None, None) => format!("{app} {verb} the origin."),
+    })
+}
+
+/// Returns one or two sentences: the problem, its time, its place and its numbers, and the deploy before it.
+fn problem_summary(finding: &Finding, closure: Option<Closure>) -> String {
     if let Some(notice) = &finding.notice {
         return notice_summary(notice, finding.start, closure);
     }
@@ -33,7 +87,10 @@ pub fn summary(finding: &Finding, closure: Option<Closure>) -> String {
     let start = format!("{}{}", if finding.began_earlier { "before " } else { "" }, time_of_day(finding.start));
     let mut text = match closure {
         Some(Closure { end, .. }) => format!("{app} was {state} from {start} to {} UTC", time_of_day(end)),
-        None => format!("{app} has been {state} since {start} UTC"),
+        None => match &finding.target {
+            Some(target) => format!("The calls of {app} to {target} have been {state} since {start} UTC"),
+            None => format!("{app} has been {state} since {start} UTC"),
+        },
     };
     let mut deploy = finding.deploy.as_ref();
     match (&finding.cause, &finding.route) {

@@ -153,8 +153,12 @@ impl Delivery {
         end: u64,
     ) -> Result<(), SendError> {
         let mut batch = batch.to_vec();
+        let state = self.incidents.state();
+        for notification in batch.iter_mut().filter(|_| receiver.is_paged()) {
+            notification.page = Some(state.page_of(notification, receiver));
+        }
         if receiver.recipient.wants_exemplars {
-            let links: Vec<String> = self.incidents.state().links.values().cloned().collect();
+            let links: Vec<String> = state.links.values().cloned().collect();
             examples::add(&mut batch, &self.incidents.exemplars, &links, self.incidents.now()).await;
         }
         let outcome = self.incidents.sender.send(destination, self.incidents.dashboard_url(receiver), &batch).await;

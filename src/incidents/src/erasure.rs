@@ -1,12 +1,15 @@
 //! Removes erased apps, routes and label values from the records. No I/O.
 //!
 //! - An open incident that loses a route or a label stays open without it. Otherwise its problem would be found again, and page again.
+//! - An incident whose origin has an erased name only loses that name.
 //! - Any other incident with an erased name is removed. Its notifications are still sent without the name, or a receiver would keep it open.
 //! - A round that overlaps an erasure may have read the erased names. Each erasure leaves a [`Trace`], which removes them from that round.
 
 use crate::state::{State, Trace, Tracked};
-use hourmark_detect::{Change, Closure, Criterion, Deploy, Ending, Group, Incident, Notice, Watch, fingerprint};
-use hourmark_model::domain::{AppId, ErasedSeries, EventTime, Hour, Label, LabelName, Minute, Selection};
+use hourmark_detect::{
+    Change, Closure, Criterion, Deploy, Ending, Finding, Group, Incident, Notice, Watch, fingerprint,
+};
+use hourmark_model::domain::{AppId, ErasedSeries, EventTime, Hour, Label, LabelName, Minute, Route, Selection};
 use std::collections::BTreeSet;
 
 /// The name of the counter of erasures.
@@ -44,7 +47,14 @@ impl State {
             let Some(rest) = without_erased(incident, selection, series, now).filter(|_| !self.is_commit_full()) else {
                 continue;
             };
-            if rest.finding.notice.is_some() || (series.is_some() && rest.closure.is_none() && can_be_followed(&rest)) {
+            let is_only_origin = Incident {
+                finding: Finding { origin: incident.finding.origin.clone(), ..rest.finding.clone() },
+                ..rest.clone()
+            } == *incident;
+            if is_only_origin
+                || rest.finding.notice.is_some()
+                || (series.is_some() && rest.closure.is_none() && can_be_followed(&rest))
+            {
                 self.incidents.update(key, |tracked| tracked.incident = rest);
             } else {
                 let closure = Some(Closure { end: Minute::at(now), closed: now, ending: Ending::Expired });
@@ -117,10 +127,11 @@ impl Trace {
     /// Removes its names from a change. Returns false if the change has to be left to the next round.
     fn redact(&self, change: &mut Change, now: EventTime) -> bool {
         let is_opening = matches!(change, Change::Opened(_));
-        let (Change::Opened(incident)
-        | Change::Escalated(incident)
-        | Change::Updated(incident)
-        | Change::Closed(incident)) = change;
+        let incident = change.incident_mut();
+        if incident.finding.start.hour() < self.end {
+            let is_target = self.series.map(|series| move |target: &Route| fingerprint(target.as_str()) == series);
+            remove_from_origin(&mut incident.finding, |app| self.has_app(app), is_target);
+        }
         if let Some(notice) = &mut incident.finding.notice {
             remove_apps(notice, |app| self.series.is_none() && self.has_app(app));
             return true;
@@ -159,12 +170,13 @@ fn without_erased(
     let first = incident.finding.start.hour();
     let end = incident.closure.map_or(Hour(now.hour().0 + 1), |closure| closure.end.next_hour());
     let is_selected = |app: &AppId| selection.overlaps(app.as_str(), &(first..end.max(Hour(first.0 + 1))));
-    if incident.finding.notice.is_none() && !is_selected(&incident.finding.app) {
-        return None;
-    }
     let mut rest = incident.clone();
+    let is_target = series.map(|series| |target: &Route| series.has_route(target.as_str().as_bytes()));
+    remove_from_origin(&mut rest.finding, is_selected, is_target);
     if let Some(notice) = &mut rest.finding.notice {
         remove_apps(notice, |app| series.is_none() && is_selected(app));
+    } else if !is_selected(&incident.finding.app) {
+        // Only its origin can have an erased name.
     } else if let Some(series) = series {
         let is_erased = |group: &Group| match group {
             Group::Route(route) => series.has_route(route.as_str().as_bytes()),
@@ -173,6 +185,7 @@ fn without_erased(
         remove_groups(&mut rest, is_erased, now);
     } else {
         remove_groups(&mut rest, |_| true, now);
+        rest.finding.origin = None;
         rest.finding.app = AppId::new("(erased)").expect("the name is valid");
     }
     (rest != *incident).then_some(rest)
@@ -197,6 +210,22 @@ fn remove_groups(incident: &mut Incident, is_erased: impl Fn(&Group) -> bool, no
     };
     finding.deploy.take_if(has_version);
     incident.remedy.take_if(has_version);
+}
+
+/// Removes the selected apps from an origin or, with `is_target`, only their erased targets.
+fn remove_from_origin(
+    finding: &mut Finding,
+    is_selected: impl Fn(&AppId) -> bool,
+    is_target: Option<impl Fn(&Route) -> bool>,
+) {
+    let Some(is_target) = is_target else { return finding.conceal(is_selected) };
+    if let Some(origin) = &mut finding.origin
+        && is_selected(&origin.app)
+        && origin.target.as_ref().is_some_and(is_target)
+    {
+        origin.target = None;
+        origin.sign = None;
+    }
 }
 
 fn remove_apps(notice: &mut Notice, is_erased: impl Fn(&AppId) -> bool) {

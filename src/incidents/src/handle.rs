@@ -11,7 +11,7 @@ use futures::{StreamExt as _, stream};
 use hourmark_api::{Link, ReceiverStatus, ReceiverTest};
 use hourmark_detect::{IncidentId, Known, Objective, ObjectiveTarget};
 use hourmark_model::domain::{ErasedSeries, EventTime, Selection};
-use hourmark_model::format::{LEVEL_EXEMPLARS, LEVEL_INCIDENTS, LEVEL_NOTICES};
+use hourmark_model::format::{LEVEL_EXEMPLARS, LEVEL_INCIDENTS};
 use hourmark_notify::{Destination, Sender};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
@@ -116,15 +116,16 @@ impl Incidents {
         let Some(destination @ Destination::PagerDuty { .. }) = &receiver.recipient.destination else { return Ok(0) };
         // Only this key can resolve these alerts. That must be over before a successor triggers them again, so it is not left to the outbox.
         let closings = before.farewells(receiver);
-        let ids: Vec<IncidentId> = closings.iter().map(|closing| closing.incident.id).collect();
+        let count = closings.len();
+        let pages = closings.iter().map(|closing| closing.incident.page_id()).collect();
         let resolve = |closing| async move { self.sender.send(destination, "", &[closing]).await.is_ok() };
         let outcomes = stream::iter(closings)
             .map(resolve)
             .buffer_unordered(RESOLUTIONS_AT_ONCE)
             .take_until(sleep(RESOLUTION_TIMEOUT));
         let resolved = outcomes.collect::<Vec<bool>>().await.into_iter().filter(|is_resolved| *is_resolved).count();
-        self.change(|state| state.page_again(&ids)).await?;
-        Ok(ids.len() - resolved)
+        self.change(|state| state.page_again(&pages)).await?;
+        Ok(count - resolved)
     }
 
     /// Sends a test message from this node, regardless of mutes.
@@ -242,10 +243,10 @@ impl Incidents {
     fn decoded(&self) -> Arc<Decoded> {
         let mut cache = lock(&self.cache);
         let (revision, records) = self.cluster.records();
-        let is_upgrading = self.cluster.feature_level() < LEVEL_NOTICES;
+        let level = self.cluster.feature_level();
         if let Some(decoded) = &*cache
             && decoded.revision == revision
-            && decoded.state.is_upgrading() == is_upgrading
+            && decoded.state.level == level
         {
             return decoded.clone();
         }
@@ -253,9 +254,7 @@ impl Incidents {
             self.environment.tasks.fail(error.to_string());
             State::empty()
         });
-        if is_upgrading {
-            state.begin_upgrade();
-        }
+        state.set_level(level);
         cache.insert(Arc::new(Decoded { revision, state, known: OnceLock::new() })).clone()
     }
 }

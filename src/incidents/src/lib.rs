@@ -7,6 +7,7 @@
 //! Every change is a pure function of the `State`, which [`Incidents`] commits with compare-and-set. The leader of the metadata
 //! group evaluates and delivers. If two nodes believe that they lead, a notification may be sent twice, but none is lost.
 
+mod announcements;
 mod backup;
 mod delivery;
 mod erasure;

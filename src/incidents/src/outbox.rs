@@ -55,11 +55,15 @@ impl State {
         self.told(receiver).filter(|incident| Some(incident.id) > after).filter_map(repeat).take(count_max).collect()
     }
 
-    /// Returns a closing for each incident that a receiver may have as open.
+    /// Returns a closing for each page that a receiver may have as open.
     pub(crate) fn farewells(&self, receiver: &Receiver) -> Vec<Notification> {
         let mut closings = self.batch(receiver, usize::MAX);
         closings.retain(|notification| notification.event == Event::Closed);
-        closings.extend(self.told(receiver).map(|incident| self.notification(receiver, Event::Closed, incident)));
+        closings.extend(
+            self.open_pages(receiver)
+                .into_values()
+                .map(|incident| self.notification(receiver, Event::Closed, incident)),
+        );
         closings
     }
 
@@ -68,17 +72,22 @@ impl State {
     pub(crate) fn next_for_pager(&self, receiver: &Receiver, sent: &BTreeSet<u64>) -> Option<PagerStep> {
         let notification = |sequence: u64| &self.outbox[&receiver.outbox_key(sequence)];
         let is_page = |sequence: &u64| notification(*sequence).event != Event::Closed;
-        let is_open = |sequence: u64| {
-            self.incident(notification(sequence).incident.id).is_some_and(|incident| incident.closure.is_none())
-        };
+        let open: BTreeSet<IncidentId> = self.told(receiver).map(Incident::page_id).collect();
+        let is_open = |sequence: u64| open.contains(&notification(sequence).incident.page_id());
         let is_urgent = |sequence: &u64| is_page(sequence) && is_open(*sequence) && !sent.contains(sequence);
         let queue = || receiver.queue.clone();
+        // A page can open again, as when a mute ends. Its earlier closing must not come after that.
+        let closing_before = |urgent: u64| {
+            let page = notification(urgent).incident.page_id();
+            (receiver.queue.start..urgent)
+                .any(|earlier| !is_page(&earlier) && notification(earlier).incident.page_id() == page)
+        };
         if let Some(last) =
             queue().take(DISCARDED_MAX).take_while(|sequence| is_page(sequence) && !is_urgent(sequence)).last()
         {
             return Some(PagerStep::DiscardBefore(last + 1));
         }
-        queue().find(is_urgent).or(queue().next()).map(PagerStep::Send)
+        queue().filter(is_urgent).find(|urgent| !closing_before(*urgent)).or(queue().next()).map(PagerStep::Send)
     }
 
     /// Removes the pending notifications before the sequence number `end`, and returns how many there were.
@@ -99,10 +108,10 @@ impl State {
             names.sort();
         }
         incident.finding.notice = incident.finding.notice.map(|notice| notice.for_prefix(&receiver.recipient.prefix));
-        Notification { event, incident, example: None }
+        Notification::new(event, incident)
     }
 
-    fn told(&self, receiver: &Receiver) -> impl Iterator<Item = &Incident> {
+    pub(crate) fn told(&self, receiver: &Receiver) -> impl Iterator<Item = &Incident> {
         self.incidents.values().filter(|tracked| tracked.told.contains(&receiver.id)).map(|tracked| &tracked.incident)
     }
 

@@ -1,10 +1,11 @@
 //! The bytes of a row: a version, a checksum, and postcard.
 //!
 //! Version 1 is the row. Version 2 is the row followed by the [`Extension`] of its incident, and needs feature level 11. Version 3 is a
-//! receiver followed by its options, and needs level 14. A row with nothing to add keeps version 1.
+//! receiver followed by its options, and needs level 14. Version 4 is version 2 followed by [`Paging`], and needs level 16. A row has the
+//! lowest version that can store it.
 
 use bytes::Bytes;
-use hourmark_detect::{Deploy, Incident, IncidentId, Notice, Reading};
+use hourmark_detect::{Deploy, Incident, IncidentId, Notice, Origin, Reading};
 use hourmark_model::domain::EventTime;
 use hourmark_model::format::codec;
 use serde::de::DeserializeOwned;
@@ -15,6 +16,7 @@ const LAYOUT: &str = "incident record";
 const PLAIN: u8 = 1;
 const EXTENDED: u8 = 2;
 const WITH_OPTIONS: u8 = 3;
+const WITH_PAGING: u8 = 4;
 
 /// What a table stores.
 pub trait Row: Clone + PartialEq + Serialize + DeserializeOwned {
@@ -24,13 +26,23 @@ pub trait Row: Clone + PartialEq + Serialize + DeserializeOwned {
     }
 
     fn encode(&self) -> Bytes {
-        match Extension::default().exchange(&mut self.clone()) {
+        let mut row = self.clone();
+        let paging = Paging::default().exchange(&mut row);
+        match Extension::default().exchange(&mut row) {
+            extension if paging != Paging::default() => codec::seal_value(WITH_PAGING, &(self, extension, paging)),
             extension if extension == Extension::default() => codec::seal_value(PLAIN, self),
             extension => codec::seal_value(EXTENDED, &(self, extension)),
         }
     }
 
     fn decode(bytes: &[u8]) -> Result<Self, codec::Error> {
+        if bytes.first() == Some(&WITH_PAGING) {
+            let (mut row, extension, paging): (Self, Extension, Paging) =
+                codec::open(LAYOUT, WITH_PAGING, bytes)?.last_value()?;
+            extension.exchange(&mut row);
+            paging.exchange(&mut row);
+            return Ok(row);
+        }
         if bytes.first() != Some(&EXTENDED) {
             return codec::open(LAYOUT, PLAIN, bytes)?.last_value();
         }
@@ -63,7 +75,24 @@ pub fn decode_with_options<R: DeserializeOwned, O: Default + DeserializeOwned>(
     Ok((codec::open(LAYOUT, PLAIN, bytes)?.last_value()?, O::default()))
 }
 
-/// The fields of an incident that serde skips.
+/// The fields of an incident that version 4 has added.
+#[derive(Default, PartialEq, Serialize, Deserialize)]
+struct Paging {
+    origin: Option<Origin>,
+    page: Option<IncidentId>,
+}
+
+impl Paging {
+    /// Works like [`Extension::exchange`].
+    fn exchange(mut self, row: &mut impl Row) -> Paging {
+        let Some(incident) = row.incident_mut() else { return self };
+        swap(&mut self.origin, &mut incident.finding.origin);
+        swap(&mut self.page, &mut incident.page);
+        self
+    }
+}
+
+/// The fields of an incident that version 2 has added.
 #[derive(Default, PartialEq, Serialize, Deserialize)]
 struct Extension {
     usual_median_ms: Option<f64>,

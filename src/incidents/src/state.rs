@@ -6,7 +6,7 @@ use bytes::Bytes;
 use hourmark_api::ReceiverKind;
 use hourmark_detect::{Incident, Objective, Watch};
 use hourmark_model::domain::{EventTime, Hour};
-use hourmark_model::format::codec;
+use hourmark_model::format::{FEATURE_LEVEL, LEVEL_NOTICES, codec};
 use hourmark_notify::{Destination, Notification};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -41,6 +41,8 @@ pub struct State {
     pub(crate) traces: Table<Trace>,
     /// The size of the writes at which a commit is full.
     pub(crate) writes_bytes_max: usize,
+    /// The cluster's feature level.
+    pub(crate) level: u16,
 }
 
 /// An incident, and who knows of it.
@@ -133,6 +135,7 @@ impl State {
             watch: Table::decode("watch/", records)?,
             traces: Table::decode("trace/", records)?,
             writes_bytes_max: WRITES_BYTES_MAX,
+            level: FEATURE_LEVEL,
         })
     }
 
@@ -140,10 +143,11 @@ impl State {
         State::decode(&Records::new()).expect("there is nothing to decode")
     }
 
-    /// Makes it write only what nodes at feature level 10 can read.
-    pub(crate) fn begin_upgrade(&mut self) {
-        self.incidents.is_plain = true;
-        self.outbox.is_plain = true;
+    /// Makes it write only what the nodes of a feature level can read.
+    pub(crate) fn set_level(&mut self, level: u16) {
+        self.level = level;
+        self.incidents.is_plain = level < LEVEL_NOTICES;
+        self.outbox.is_plain = level < LEVEL_NOTICES;
     }
 
     pub(crate) fn is_upgrading(&self) -> bool {
@@ -184,6 +188,11 @@ impl Receiver {
     /// Returns whether it gets any incidents.
     pub fn is_notified(&self) -> bool {
         self.recipient.kind != ReceiverKind::Heartbeat && self.recipient.destination.is_some()
+    }
+
+    /// Returns whether it gets one notification for each page. Programs get one for each incident instead.
+    pub fn is_paged(&self) -> bool {
+        !matches!(self.recipient.kind, ReceiverKind::Webhook | ReceiverKind::Alertmanager)
     }
 
     pub fn pending(&self) -> u64 {

@@ -1,18 +1,13 @@
-//! Opens, changes, closes and expires incidents, and decides who is notified. No I/O.
+//! Opens, changes, closes and expires incidents. No I/O.
 //!
-//! - Each subject has at most one open incident, and a closed incident never changes.
-//! - A receiver gets the closing of an incident exactly if it got the opening.
+//! Each subject has at most one open incident, and a closed incident never changes.
 
 use crate::state::{Receiver, State, Tracked};
 use hourmark_api::ReceiverKind;
-use hourmark_detect::{Change, Closure, Ending, Incident, IncidentId, Notice};
-use hourmark_model::domain::{AppId, EventTime, MS_PER_HOUR, Minute};
-use hourmark_notify::Event;
+use hourmark_detect::{Change, Closure, Ending, Finding, Incident, IncidentId};
+use hourmark_model::domain::{EventTime, MS_PER_HOUR, Minute};
 use std::collections::BTreeSet;
 
-/// The pending notifications of a receiver at which openings wait and escalations are dropped. Closings are still added, at most
-/// one for each open incident.
-pub const PENDING_MAX: u64 = 1000;
 /// Every node has all closed incidents in memory.
 pub const CLOSED_MAX: usize = 5000;
 pub const CLOSED_RETENTION_MS: u64 = 90 * 24 * MS_PER_HOUR;
@@ -27,7 +22,7 @@ impl State {
             match change {
                 Change::Opened(incident) => self.open(incident, now),
                 Change::Escalated(incident) => self.escalate(incident, now),
-                Change::Updated(incident) => self.revise(incident),
+                Change::Updated(incident) => self.revise(incident, now),
                 Change::Closed(incident) => self.close(incident, now),
             }
         }
@@ -60,42 +55,10 @@ impl State {
         }
     }
 
-    /// Announces the open incidents that a receiver has missed because it was new, muted or too far behind.
-    pub(crate) fn announce_open(&mut self, now: EventTime) {
-        for tracked in self.incidents.rows().values() {
-            if tracked.incident.closure.is_none() && !self.is_commit_full() {
-                self.announce(tracked, now);
-            }
-        }
-    }
-
-    /// Triggers open incidents again at all pagers that have them. A removed receiver may have resolved them in the same service.
-    pub(crate) fn page_again(&mut self, ids: &[IncidentId]) {
-        let receivers = self.receivers.rows();
-        for (name, pager) in receivers.iter().filter(|(_, receiver)| receiver.recipient.kind == ReceiverKind::PagerDuty)
-        {
-            let pending: BTreeSet<IncidentId> =
-                self.batch(pager, usize::MAX).iter().map(|pending| pending.incident.id).collect();
-            for id in ids.iter().filter(|id| !pending.contains(id)) {
-                if let Some(tracked) =
-                    self.find_open(*id).filter(|tracked| tracked.told.contains(&pager.id) && !self.is_commit_full())
-                {
-                    self.enqueue(name, Event::Opened, &tracked.incident);
-                }
-            }
-        }
-    }
-
     /// Stores a closed incident in place of the open one.
     pub(crate) fn close(&mut self, incident: &Incident, now: EventTime) {
         let Some(stored) = self.find_open(incident.id) else { return };
-        for (name, receiver) in self.receivers.rows().iter() {
-            if stored.told.contains(&receiver.id) {
-                self.enqueue(name, Event::Closed, incident);
-            } else if receiver.pending() >= PENDING_MAX && self.concerns(receiver, incident, now) {
-                self.receivers.update(name, |receiver| receiver.dropped += 1);
-            }
-        }
+        self.announce_closing(incident, &stored.told, now);
         let mut told = stored.told;
         let is_alertmanager =
             |(_, receiver): (&String, &Receiver)| receiver.recipient.kind == ReceiverKind::Alertmanager;
@@ -117,39 +80,10 @@ impl State {
         }
         let tracked = Tracked { incident: incident.clone(), told: BTreeSet::new() };
         self.incidents.put(&key, tracked.clone());
-        self.announce(&tracked, now);
-    }
-
-    fn announce(&mut self, tracked: &Tracked, now: EventTime) {
-        let Tracked { incident, told } = tracked;
-        for (name, receiver) in self.receivers.rows().iter() {
-            if told.contains(&receiver.id)
-                || receiver.pending() >= PENDING_MAX
-                || !self.concerns(receiver, incident, now)
-            {
-                continue;
-            }
-            self.enqueue(name, Event::Opened, incident);
-            let receivers = &self.receivers;
-            self.incidents.update(&incident.id.to_string(), |stored| {
-                stored.told.retain(|id| receivers.values().any(|other| other.id == *id));
-                stored.told.insert(receiver.id);
-            });
+        // The incidents of one fault are announced together, after the last change of the round.
+        if incident.finding.origin.is_none() && incident.page.is_none() {
+            self.announce(&[&tracked], now);
         }
-    }
-
-    /// Returns whether a receiver should learn of an incident now. A notice concerns the receivers of the apps that it affects.
-    fn concerns(&self, receiver: &Receiver, incident: &Incident, now: EventTime) -> bool {
-        let has_app =
-            |app: &AppId| app.as_str().starts_with(&receiver.recipient.prefix) && !self.is_muted(app.as_str(), now);
-        receiver.is_notified()
-            && match &incident.finding.notice {
-                None => incident.part_of.is_none() && has_app(&incident.finding.app),
-                Some(Notice::NoTelemetry { .. }) => self.open_parts(incident.id).any(|part| has_app(&part.finding.app)),
-                Some(Notice::Apps { names, count }) if names.len() == *count => names.iter().any(has_app),
-                // It is not known which apps are affected.
-                Some(_) => !self.is_muted(incident.finding.app.as_str(), now),
-            }
     }
 
     pub(crate) fn open_parts(&self, id: IncidentId) -> impl Iterator<Item = &Incident> {
@@ -161,27 +95,39 @@ impl State {
         let is_repeat = stored.incident.announced_excess == incident.announced_excess
             && stored.incident.finding.scope == incident.finding.scope;
         let is_announced = !is_repeat && !stored.told.is_empty() && !self.is_muted(incident.finding.app.as_str(), now);
-        let incident =
-            &Incident { escalations: stored.incident.escalations + u32::from(is_announced), ..incident.clone() };
-        self.incidents.update(&incident.id.to_string(), |tracked| tracked.incident = incident.clone());
-        if !is_announced {
-            return;
-        }
-        for (name, receiver) in self.receivers.rows().iter().filter(|(_, receiver)| stored.told.contains(&receiver.id))
-        {
-            match receiver.pending() < PENDING_MAX {
-                true => self.enqueue(name, Event::Escalated, incident),
-                false => self.receivers.update(name, |receiver| receiver.dropped += 1),
-            }
+        let escalations = stored.incident.escalations + u32::from(is_announced);
+        let tracked = self.replace(stored, Incident { escalations, ..incident.clone() }, now);
+        if is_announced {
+            self.announce_escalation(&tracked);
         }
     }
 
-    fn revise(&mut self, incident: &Incident) {
-        self.incidents.update(&incident.id.to_string(), |stored| {
-            if stored.incident.closure.is_none() && stored.incident.announced_excess <= incident.announced_excess {
-                stored.incident = incident.clone();
-            }
-        });
+    fn revise(&mut self, incident: &Incident, now: EventTime) {
+        let stored = self.find_open(incident.id);
+        let Some(stored) = stored.filter(|stored| stored.incident.announced_excess <= incident.announced_excess) else {
+            return;
+        };
+        let place =
+            |finding: &Finding| (finding.source().clone(), finding.origin.clone().and_then(|origin| origin.target));
+        let has_new_origin = place(&stored.incident.finding) != place(&incident.finding);
+        let tracked = self.replace(stored, incident.clone(), now);
+        if has_new_origin {
+            self.announce_origin(&tracked, now);
+        }
+    }
+
+    /// Stores the next state of an open incident. If that has another page, people will hear of it as of a new incident.
+    fn replace(&mut self, stored: Tracked, incident: Incident, now: EventTime) -> Tracked {
+        let mut told = stored.told;
+        if incident.page_id() != stored.incident.page_id() {
+            let is_paged = |id: &u64| self.receiver_by_id(*id).is_some_and(|(_, receiver)| receiver.is_paged());
+            let paged: BTreeSet<u64> = told.extract_if(.., is_paged).collect();
+            let closure = Some(Closure { end: Minute::at(now), closed: now, ending: Ending::Superseded });
+            self.announce_closing(&Incident { closure, ..stored.incident }, &paged, now);
+        }
+        let tracked = Tracked { incident, told };
+        self.incidents.put(&tracked.incident.id.to_string(), tracked.clone());
+        tracked
     }
 
     fn expire_closed(&mut self, now: EventTime) {
@@ -196,7 +142,7 @@ impl State {
         }
     }
 
-    fn find_open(&self, id: IncidentId) -> Option<Tracked> {
+    pub(crate) fn find_open(&self, id: IncidentId) -> Option<Tracked> {
         self.incidents.get(&id.to_string()).filter(|tracked| tracked.incident.closure.is_none()).cloned()
     }
 }

@@ -5,6 +5,7 @@ use crate::state::{Receiver, State};
 use hourmark_api::{FailingReceiver, Link, LinkList, Mute, NotificationHealth, ReceiverList, ReceiverStatus};
 use hourmark_detect::{Incident, IncidentId, Known, Objective};
 use hourmark_model::domain::EventTime;
+use hourmark_model::format::LEVEL_ORIGINS;
 
 /// The error of a receiver that comes from a backup.
 pub const NO_DESTINATION: &str = "backups have no URLs and secrets: repeat `hourmark notify add` for this receiver";
@@ -70,6 +71,7 @@ impl State {
             incidents: self.incidents().cloned().collect(),
             objectives: self.objectives(),
             is_upgrading: self.is_upgrading(),
+            lacks_origins: self.level < LEVEL_ORIGINS,
             watch: self.watch(),
             has_receivers: self.receivers.values().any(Receiver::is_notified),
             is_restored: self.is_restored(now),

@@ -41,6 +41,12 @@ fn alert(entry: &Entry, now: EventTime) -> Value {
         annotations["cause_label"] = json!(cause.label);
         annotations["cause_value"] = json!(cause.value);
     }
+    if let Some(origin) = &finding.origin {
+        annotations["origin_app_id"] = json!(origin.app_id);
+        if let Some(target) = &origin.target {
+            annotations["origin_target"] = json!(target);
+        }
+    }
     if let Value::Object(example) = json!(entry.example) {
         example.into_iter().filter(|(_, text)| !text.is_null()).for_each(|(name, text)| annotations[name] = text);
     }

@@ -19,7 +19,7 @@ mod webhook;
 pub use alertmanager::ALERT_LIFETIME_MS;
 pub use destination::Destination;
 pub use example::Example;
-pub use notification::{Event, Notification};
+pub use notification::{Event, Notification, Page};
 pub use pagerduty::PAGERDUTY_URL;
 pub use sender::{SendError, Sender};
 pub use webhook::new_secret;

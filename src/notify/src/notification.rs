@@ -1,7 +1,7 @@
 //! Notifications, and the text and the link that all receivers get.
 
 use crate::example::Example;
-use hourmark_detect::{Criterion, Finding, Incident, IncidentView, Notice, Problem, Symptom};
+use hourmark_detect::{Criterion, Finding, Incident, IncidentView, Notice, Problem, Symptom, page_summary};
 use hourmark_model::domain::{AppId, EventTime, Minute};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -22,6 +22,18 @@ pub struct Notification {
     /// Added just before the delivery, for receivers that ask for it.
     #[serde(skip)]
     pub example: Option<Example>,
+    /// Added just before the delivery, if the incident stands for its whole page.
+    #[serde(skip)]
+    pub page: Option<Page>,
+}
+
+/// What the other incidents of a fault add to a notification.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Page {
+    /// Their apps, the nearest to the origin first.
+    pub others: Vec<AppId>,
+    /// Whether any incident of the page should wake someone.
+    pub is_critical: bool,
 }
 
 /// What has happened to an incident. It is stored with postcard, so variants keep their order.
@@ -36,6 +48,8 @@ pub enum Event {
     Closed,
     /// It was made up to test a receiver.
     Test,
+    /// Its page has more apps, or another origin. Programs never get this.
+    Updated,
 }
 
 /// A notification as receivers see it. Its JSON is an element of a webhook's `incidents`.
@@ -53,20 +67,27 @@ pub struct Entry {
     pub example: Option<Example>,
     #[serde(skip)]
     pub incident: Incident,
+    #[serde(skip)]
+    page: Option<Page>,
 }
 
 impl Notification {
+    /// Returns a notification as it is stored.
+    pub fn new(event: Event, incident: Incident) -> Notification {
+        Notification { event, incident, example: None, page: None }
+    }
+
     pub(crate) fn test(now: EventTime) -> Notification {
         let app = AppId::new("hourmark-test").expect("the name is valid");
         let criterion = Criterion::Share { symptom: Symptom::Failed, usual: 0.0, tolerated: 0.0, found: 0.0 };
         let finding = Finding::new(app, Problem::Failing, Minute::at(now), criterion);
-        Notification { event: Event::Test, incident: Incident::open(finding, now), example: None }
+        Notification::new(Event::Test, Incident::open(finding, now))
     }
 }
 
 impl Entry {
     pub fn new(notification: &Notification, dashboard_url: &str, now: EventTime) -> Entry {
-        let Notification { event, incident, example } = notification.clone();
+        let Notification { event, incident, example, page } = notification.clone();
         let mut view = IncidentView::from(&incident);
         let mut url = format!("{}/", dashboard_url.trim_end_matches('/'));
         if event == Event::Test {
@@ -76,14 +97,14 @@ impl Entry {
             url += &format!("#{}{}", if is_of_cluster { "view=cluster&" } else { "" }, time_range(&incident, now));
         } else {
             let app: String = byte_serialize(view.finding.app_id.as_bytes()).collect();
-            url += &format!("#app={app}&{}", time_range(&incident, now));
+            url += &format!("#app={app}&{}&incident={}", time_range(&incident, now), incident.id);
         }
         let severity = match event {
             Event::Test => "info",
-            _ if incident.finding.is_critical() => "critical",
+            _ if page.as_ref().map_or(incident.finding.is_critical(), |page| page.is_critical) => "critical",
             _ => "warning",
         };
-        Entry { event, view, url, severity, escalations: incident.escalations, example, incident }
+        Entry { event, view, url, severity, escalations: incident.escalations, example, incident, page }
     }
 
     /// Returns the summary, marked with the event.
@@ -92,17 +113,24 @@ impl Entry {
             Event::Opened | Event::Test => "",
             Event::Escalated => "Worse: ",
             Event::Closed => "Closed: ",
+            Event::Updated => "Update: ",
         };
-        format!("{mark}{}", self.view.finding.summary)
+        match &self.page {
+            Some(page) => format!("{mark}{}", page_summary(&self.incident, &page.others)),
+            None => format!("{mark}{}", self.view.finding.summary),
+        }
     }
 }
 
-/// Returns the newest entry of each incident: open incidents before closed ones, and then the most severe first.
+/// Returns the newest entry of each incident or page: open ones before closed ones, and then the most severe first.
 pub fn worst_first(entries: &[Entry]) -> Vec<&Entry> {
-    let newest: BTreeMap<_, _> = entries.iter().map(|entry| (entry.incident.id, entry)).collect();
+    let key = |entry: &Entry| if entry.page.is_some() { entry.incident.page_id() } else { entry.incident.id };
+    let newest: BTreeMap<_, _> = entries.iter().map(|entry| (key(entry), entry)).collect();
     let mut sorted: Vec<&Entry> = newest.into_values().collect();
     sorted.sort_by(|left, right| left.incident.finding.by_severity(&right.incident.finding));
-    sorted.sort_by_key(|entry| (entry.event == Event::Closed, !entry.incident.finding.is_critical()));
+    sorted.sort_by_key(|entry| {
+        (entry.event == Event::Closed, entry.severity != "critical", !entry.incident.finding.is_at_source())
+    });
     sorted
 }
 
@@ -118,7 +146,12 @@ pub fn headline(entries: &[Entry]) -> String {
 /// Returns a sentence such as `2 incidents opened, 1 incident closed.`
 pub fn counts(entries: &[&Entry]) -> String {
     let mut parts = Vec::new();
-    for (event, verb) in [(Event::Opened, "opened"), (Event::Escalated, "got worse"), (Event::Closed, "closed")] {
+    for (event, verb) in [
+        (Event::Opened, "opened"),
+        (Event::Escalated, "got worse"),
+        (Event::Updated, "changed"),
+        (Event::Closed, "closed"),
+    ] {
         match entries.iter().filter(|entry| entry.event == event).count() {
             0 => {}
             1 => parts.push(format!("1 incident {verb}")),

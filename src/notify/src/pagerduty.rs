@@ -21,7 +21,7 @@ pub fn check_key(routing_key: &str) -> Result<(), String> {
 /// Returns the events to send, in order.
 pub fn events(routing_key: &str, entry: &Entry) -> Vec<Value> {
     let finding = &entry.view.finding;
-    let dedup_key = if entry.event == Event::Test { TEST_KEY } else { entry.view.id.as_str() };
+    let dedup_key = if entry.event == Event::Test { TEST_KEY } else { entry.view.page.as_str() };
     let resolve = json!({"routing_key": routing_key, "dedup_key": dedup_key, "event_action": "resolve"});
     let mut trigger = json!({
         "routing_key": routing_key,
@@ -43,7 +43,7 @@ pub fn events(routing_key: &str, entry: &Entry) -> Vec<Value> {
         trigger["links"] = example.trace_url.iter().map(|url| json!({"href": url, "text": "Trace"})).collect();
     }
     match entry.event {
-        Event::Opened => vec![trigger],
+        Event::Opened | Event::Updated => vec![trigger],
         // PagerDuty only logs a second trigger of an open alert.
         Event::Escalated => vec![resolve, trigger],
         Event::Closed => vec![resolve],

@@ -101,14 +101,14 @@ fn opened(app: &str) -> Notification {
     let mut finding = Notification::test(NOW).incident.finding;
     finding.app = AppId::new(app).unwrap();
     finding.start = Minute(580);
-    Notification { example: None, event: Event::Opened, incident: Incident::open(finding, NOW) }
+    Notification { example: None, page: None, event: Event::Opened, incident: Incident::open(finding, NOW) }
 }
 
 fn closed(app: &str) -> Notification {
     let mut incident = opened(app).incident;
     incident.finding.cause = Route::new("GET /cart").map(Group::Route);
     incident.closure = Some(Closure { end: Minute(595), closed: NOW, ending: Ending::Recovered });
-    Notification { example: None, event: Event::Closed, incident }
+    Notification { example: None, page: None, event: Event::Closed, incident }
 }
 
 #[tokio::test]
@@ -127,9 +127,18 @@ async fn a_webhook_gets_one_message_with_links_and_a_stable_id() {
     assert_eq!(incidents[0]["event"], "opened");
     assert_eq!(
         incidents[0]["url"],
-        format!("{DASHBOARD}/#app=a%26b+%231&from=1970-01-01T09:10:00Z&to=1970-01-01T10:30:00Z")
+        format!(
+            "{DASHBOARD}/#app=a%26b+%231&from=1970-01-01T09:10:00Z&to=1970-01-01T10:30:00Z&incident={}",
+            notifications[0].incident.id
+        )
     );
-    assert_eq!(incidents[1]["url"], format!("{DASHBOARD}/#app=shop&from=1970-01-01T09:10:00Z&to=1970-01-01T10:01:00Z"));
+    assert_eq!(
+        incidents[1]["url"],
+        format!(
+            "{DASHBOARD}/#app=shop&from=1970-01-01T09:10:00Z&to=1970-01-01T10:01:00Z&incident={}",
+            notifications[1].incident.id
+        )
+    );
 
     let (retry, _) = deliver(&webhook(), &notifications).await;
     let (other, _) = deliver(&webhook(), &[opened("a&b #1"), opened("shop")]).await;
@@ -241,6 +250,7 @@ async fn a_heartbeat_fails_if_the_monitor_says_so_in_the_body() {
 async fn each_escalation_is_news_to_every_receiver() {
     let second = [Notification {
         example: None,
+        page: None,
         event: Event::Escalated,
         incident: Incident { escalations: 2, ..opened("shop").incident },
     }];
@@ -267,8 +277,11 @@ async fn a_notice_has_the_fields_and_the_values_of_an_incident() {
         ..Known::default()
     };
     let incident = Round::of_notices(Vec::new(), NOW, &known).changes[0].incident().clone();
-    let (_, body) =
-        deliver(&webhook(), &[opened("shop"), Notification { example: None, event: Event::Opened, incident }]).await;
+    let (_, body) = deliver(
+        &webhook(),
+        &[opened("shop"), Notification { example: None, page: None, event: Event::Opened, incident }],
+    )
+    .await;
     let notice = &body["incidents"][1];
     for (name, value) in body["incidents"][0].as_object().unwrap() {
         assert_eq!(notice.get(name).map(std::mem::discriminant), Some(std::mem::discriminant(value)), "{name}");

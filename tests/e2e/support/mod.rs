@@ -253,7 +253,7 @@ impl Node {
     /// Waits until the node stores errors, routes and minutes.
     pub fn wait_for_breakdowns(&self) {
         eventually("the highest feature level", || {
-            self.get("/v1/cluster").filter(|response| response.body["feature_level"] == 15)
+            self.get("/v1/cluster").filter(|response| response.body["feature_level"] == hourmark::format::FEATURE_LEVEL)
         });
     }
 

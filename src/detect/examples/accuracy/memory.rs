@@ -2,8 +2,10 @@
 
 use async_trait::async_trait;
 use futures::{StreamExt, stream};
-use hourmark_detect::{Error, Forgotten, Group, Page, Pages, Selection, Source};
-use hourmark_model::domain::{AppId, Hour, Label, Minute, Outcome, ResponseTime, Rollup, Route, SketchConfig};
+use hourmark_detect::{Edge, Error, Forgotten, Group, Page, Pages, Selection, Source};
+use hourmark_model::domain::{
+    AppId, Hour, Label, Minute, Outcome, ResponseTime, Rollup, Route, SketchConfig, is_companion,
+};
 use hourmark_scan::{LabelFilter, RouteFilter, SeriesRollups, Spans, group_name};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -112,6 +114,23 @@ impl Source for Memory {
         }
         page.retain(|series| !series.rollups.is_empty());
         Ok(stream::iter([Ok(Page { series: page, undivided: None })]).boxed())
+    }
+
+    fn has_calls(&self) -> bool {
+        self.apps.keys().any(|app| is_companion(app.as_str()))
+    }
+
+    /// A target leads to the app of the same name.
+    async fn edges(&self, _: Range<Hour>) -> Result<Vec<Edge>, Error> {
+        let mut edges = Vec::new();
+        for (companion, calls) in self.apps.iter().filter(|(app, _)| is_companion(app.as_str())) {
+            for group in calls.groups.keys() {
+                let Group::Route(target) = group else { continue };
+                let apps = self.apps.keys().filter(|app| app.as_str() == target.as_str()).cloned().collect();
+                edges.push(Edge { caller: companion.owner(), target: target.clone(), apps });
+            }
+        }
+        Ok(edges)
     }
 
     fn retained_from(&self) -> Hour {

@@ -50,8 +50,10 @@ pub const LEVEL_EXEMPLARS: u16 = 14;
 
 /// Outgoing calls: companions of apps, and links in batches and among exemplars.
 pub const LEVEL_CALLS: u16 = 15;
+/// Version 4 of incident records, which has origins and pages.
+pub const LEVEL_ORIGINS: u16 = 16;
 
 const _: () = assert!(cluster_base::PROTECTION_LEVEL <= FEATURE_LEVEL);
 
 /// The highest level that this build understands.
-pub const FEATURE_LEVEL: u16 = LEVEL_CALLS;
+pub const FEATURE_LEVEL: u16 = LEVEL_ORIGINS;

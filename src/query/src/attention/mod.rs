@@ -14,21 +14,24 @@ use crate::execute::Query;
 use crate::request::Consistency;
 use crate::response::AsOf;
 use crate::scan::SCAN_TIME_MAX;
-use hourmark_detect::{Effort, Finding, IncidentId, Problem, RECENT_MINUTES, Report, check};
+use hourmark_auth::Scope;
+use hourmark_detect::{Effort, Finding, IncidentId, Problem, RECENT_MINUTES, Report, check, rank};
 use hourmark_model::domain::{EventTime, Minute};
 use hourmark_scan::AppFilter;
 use jiff::Timestamp;
 use source::Scans;
-use std::collections::BTreeSet;
 
 /// The most apps in a response.
 pub const APPS_MAX: usize = 1000;
 
 impl Query {
     /// Returns at most `limit` of these apps that need attention at a time, and how current the replicas were if they were read.
+    ///
+    /// An origin can be any app in `scope`.
     pub async fn attention(
         &self,
         apps: Vec<AppFilter>,
+        scope: Option<&Scope>,
         at: EventTime,
         limit: usize,
         consistency: &Consistency,
@@ -57,7 +60,7 @@ impl Query {
                 let unchecked = UncheckedApps::of(&report.unchecked);
                 Ok((AttentionResponse { unchecked, ..unavailable(no_minutes).0 }, Vec::new()))
             }
-            Ok(Ok(report)) => Ok((list(report, at, limit), scans.as_of())),
+            Ok(Ok(report)) => Ok((list(report, scope, at, limit), scans.as_of())),
             Ok(Err(hourmark_detect::Error::NoMinutes(_))) => Ok(unavailable(no_minutes)),
             Ok(Err(hourmark_detect::Error::Unavailable(reason))) => Err(Error::Unavailable(reason)),
             Ok(Err(hourmark_detect::Error::Failed(reason))) => Err(Error::Failed(reason)),
@@ -82,16 +85,15 @@ fn unless_failed(report: Report, consistency: &Consistency) -> Result<Report, ho
 }
 
 /// Keeps the worst problem of each app. A recorded problem is shown as it was announced, until the evaluator revises it.
-fn list(report: Report, at: EventTime, limit: usize) -> AttentionResponse {
+fn list(report: Report, scope: Option<&Scope>, at: EventTime, limit: usize) -> AttentionResponse {
     let open = report.followed.into_iter().filter(|incident| incident.closure.is_none());
     let mut problems: Vec<(Finding, Option<IncidentId>)> =
         open.map(|incident| (incident.finding, Some(incident.id))).collect();
     problems.extend(report.findings.into_iter().map(|finding| (finding, None)));
-    // The other problems of an app that has died are out of date.
-    problems.sort_by_key(|(finding, _)| (!finding.is_dead(), finding.problem, finding.is_slow_burn));
-    let mut listed = BTreeSet::new();
-    problems.retain(|(finding, _)| listed.insert(finding.app.clone()));
-    problems.sort_by(|one, other| one.0.by_severity(&other.0));
+    for (finding, _) in &mut problems {
+        finding.conceal(|app| scope.is_some_and(|scope| !scope.has(app.as_str())));
+    }
+    let problems = rank(problems);
     let silent_count = problems.iter().filter(|(finding, _)| finding.problem == Problem::Silent).count();
     let entry = |(finding, id): &(Finding, Option<IncidentId>)| AttentionApp {
         finding: finding.into(),

@@ -20,7 +20,7 @@ pub struct AttentionResponse {
     /// Whether several apps are silent and no selected app has recent events. The cause is then usually a shared sender
     /// or the network.
     pub all_silent: bool,
-    /// One entry for each app, the most severe first.
+    /// One entry for each app, the most severe first. Entries with one origin follow each other, beginning with that app.
     pub apps: Vec<AttentionApp>,
     /// The apps that could not be checked. Present only if there are any.
     #[serde(skip_serializing_if = "Option::is_none")]

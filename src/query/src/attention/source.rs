@@ -12,9 +12,10 @@ use async_trait::async_trait;
 use cluster_base::PartitionId;
 use cluster_base::environment::lock;
 use futures::{StreamExt as _, TryStreamExt as _};
-use hourmark_detect::{Forgotten, Page, Pages, Selection, Source};
+use hourmark_detect::{Edge, Forgotten, Page, Pages, Selection, Source};
 use hourmark_model::domain::{Hour, SketchConfig, slot_of};
 use hourmark_scan::LabelFilter;
+use std::ops::Range;
 use std::sync::{Arc, Mutex};
 use tokio::time::Instant;
 
@@ -72,6 +73,14 @@ impl Source for Scans {
             Page { series: page.series, undivided }
         };
         Ok(pages.map_ok(series).map_err(convert).boxed())
+    }
+
+    fn has_calls(&self) -> bool {
+        self.query.conditions().event_settings().and_then(|events| events.calls) == Some(true)
+    }
+
+    async fn edges(&self, hours: Range<Hour>) -> Result<Vec<Edge>, hourmark_detect::Error> {
+        self.query.edges(hours, &self.consistency).await.map_err(convert)
     }
 
     fn retained_from(&self) -> Hour {

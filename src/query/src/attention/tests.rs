@@ -76,7 +76,7 @@ fn send_history(fake: &Fake, app_id: &str, minutes: Range<u32>) {
 
 async fn check(fake: &Fake, minute: u32) -> AttentionResponse {
     let all = crate::scan::filters(None, "", "");
-    fake.query().attention(all, Minute(minute).start(), 20, &Consistency::Linearizable).await.unwrap().0
+    fake.query().attention(all, None, Minute(minute).start(), 20, &Consistency::Linearizable).await.unwrap().0
 }
 
 fn names(response: &AttentionResponse) -> Vec<(&str, &str)> {
@@ -199,7 +199,7 @@ async fn a_partition_without_a_leader_is_named_and_the_others_are_checked() {
     assert_eq!(response.unchecked.unwrap().partitions, [lost.0]);
 
     let all = crate::scan::filters(None, "", "");
-    let earlier = fake.query().attention(all, Minute(EVENING).start(), 20, &Consistency::Linearizable).await;
+    let earlier = fake.query().attention(all, None, Minute(EVENING).start(), 20, &Consistency::Linearizable).await;
     assert!(matches!(earlier, Err(Error::Unavailable(_))), "an empty list would be an all-clear: {earlier:?}");
 }
 

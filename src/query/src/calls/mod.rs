@@ -1,6 +1,7 @@
 //! Lists the outgoing calls of apps, with the apps behind their targets.
 
 mod callees;
+mod resolver;
 mod response;
 
 pub use response::{Calls, CallsResponse, Dependency};
@@ -12,18 +13,16 @@ use crate::request::measures::Measures;
 use crate::request::time_range::TimeRange;
 use crate::response::AsOf;
 use crate::scan::accumulator::Reduction;
-use crate::scan::{SCAN_TIME_MAX, Scan, filters};
-use callees::{Callees, spelled_app};
+use crate::scan::{SCAN_TIME_MAX, Scan};
 use futures::TryStreamExt as _;
 use hourmark_auth::Scope;
 use hourmark_model::domain::{AppId, Resolution, ms_from_ns};
 use hourmark_scan::{AppFilter, RouteFilter, SeriesRollups, Spans};
 use hourmark_table::Times;
-use std::collections::BTreeMap;
+use resolver::Resolver;
 
-/// The memory for an entry of the result, and for the count of an app.
+/// The memory for an entry of the result.
 const ENTRY_BYTES: usize = 1024;
-const APP_BYTES: usize = 96;
 
 /// Which calls are listed.
 #[derive(Clone)]
@@ -45,10 +44,7 @@ pub struct CallSelection {
 /// A result that is being collected.
 struct Listing {
     selection: CallSelection,
-    splits_environments: bool,
-    callees: Callees,
-    /// The number of requests of each app in the scope.
-    requests: BTreeMap<AppId, u64>,
+    resolver: Resolver,
     /// At most one more than the limit.
     calls: Vec<Calls>,
 }
@@ -84,46 +80,24 @@ impl Query {
         let mut calls = Vec::new();
         // The rest reads all apps, which the pages of a cluster without calls should not pay for.
         if totals.total(0).is_some() {
-            let mut listing = Listing {
-                selection: selection.clone(),
-                splits_environments: self.conditions().splits_environments(),
-                callees: self.callees(&companions, periods.hours(), consistency).await?,
-                requests: BTreeMap::new(),
-                calls,
-            };
-            let of_requests = Scan::new(filters(Some(&selection.scope), "", ""), periods, Reduction::Apps);
-            listing = self.fill(listing, of_requests, consistency, Listing::add_requests).await?;
+            let resolver = self.resolver(&companions, &selection.scope, periods, consistency).await?;
+            let mut listing = Listing { selection: selection.clone(), resolver, calls };
             let of_targets = Scan { routes: RouteFilter::Each, reduction: Reduction::Apps, ..of_apps };
-            calls = self.fill(listing, of_targets, consistency, Listing::add_calls).await?.calls;
+            let mut pages = self.pages(of_targets, consistency).await?;
+            while let Some((page, _)) = pages.try_next().await? {
+                listing = self.compute(move || listing.add_calls(&page.series)).await;
+                self.reserve(listing.resolver.bytes() + listing.calls.len() * ENTRY_BYTES)?;
+            }
+            calls = listing.calls;
         }
         let truncated = calls.len() > selection.limit;
         calls.truncate(selection.limit);
         let (times, cut) = (Times::from(&period), selection.range.cut(window));
         Ok((CallsResponse { times, calls, truncated, enabled, cut, as_of: None }, as_of))
     }
-
-    async fn fill(
-        &self,
-        mut listing: Listing,
-        scan: Scan,
-        consistency: &Consistency,
-        add: fn(Listing, &[SeriesRollups]) -> Listing,
-    ) -> Result<Listing, Error> {
-        let mut pages = self.pages(scan, consistency).await?;
-        while let Some((page, _)) = pages.try_next().await? {
-            listing = self.compute(move || add(listing, &page.series)).await;
-            self.reserve(listing.requests.len() * APP_BYTES + listing.calls.len() * ENTRY_BYTES)?;
-        }
-        Ok(listing)
-    }
 }
 
 impl Listing {
-    fn add_requests(mut self, page: &[SeriesRollups]) -> Listing {
-        self.requests.extend(page.iter().filter_map(|series| Some((series.app.clone(), series.of(0)?.count()))));
-        self
-    }
-
     fn add_calls(mut self, page: &[SeriesRollups]) -> Listing {
         let entries: Vec<_> = page.iter().filter_map(|series| self.entry(series)).collect();
         self.calls.extend(entries);
@@ -141,13 +115,10 @@ impl Listing {
     fn entry(&self, series: &SeriesRollups) -> Option<Calls> {
         let (target, rollup) = series.route.as_ref().zip(series.of(0))?;
         let caller = series.app.owner();
-        let mut apps = self.callees.of(&series.app, target);
-        if apps.is_empty() {
-            apps.extend(self.app_by_name(&caller, target.as_str()));
-        }
+        let mut apps = self.resolver.apps(&series.app, target);
         let is_one_app = apps.len() == 1;
         apps.retain(|app| self.selection.scope.has(app.as_str()));
-        let requests = self.requests.get(&caller).map(|count| *count as f64);
+        let requests = self.resolver.requests.get(&caller).map(|count| *count as f64);
         let dependency =
             self.selection.callee.as_ref().is_none_or(|callee| apps.contains(callee)).then(|| Dependency {
                 caller: caller.to_string(),
@@ -158,17 +129,5 @@ impl Listing {
                 ms_per_request: requests.map(|requests| ms_from_ns(rollup.sum_ns()) / requests),
             })?;
         Some(Calls { dependency, measured: self.selection.measures.of(rollup) })
-    }
-
-    /// Returns the app in the caller's environment that has requests and exactly the target's name, unless its namespace has another.
-    fn app_by_name(&self, caller: &AppId, target: &str) -> Option<AppId> {
-        let slash = caller.as_str().find('/').filter(|_| self.splits_environments);
-        let (app, namespace) = spelled_app(target);
-        let name = [slash.map_or("", |slash| &caller.as_str()[..=slash]), app].concat();
-        let in_namespace = namespace.map(|namespace| format!("{namespace}/{app}"));
-        if in_namespace.is_some_and(|other| other != name && self.requests.contains_key(other.as_str())) {
-            return None;
-        }
-        self.requests.get_key_value(name.as_str()).map(|(app, _)| app.clone())
     }
 }

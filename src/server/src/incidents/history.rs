@@ -44,6 +44,8 @@ struct Parameters {
     last: Option<String>,
     /// The time zone for dates and for times without an offset. Default: `UTC`.
     tz: Option<String>,
+    /// List only the incidents with this `page`.
+    page: Option<String>,
     /// List only open incidents.
     #[param(value_type = Option<bool>)]
     open: Option<String>,
@@ -64,10 +66,11 @@ pub async fn list_incidents(
     caller: Caller,
     uri: Uri,
 ) -> Result<Json<IncidentList>, Problem> {
-    let Parameters { app_id, prefix, contains, from, to, last, tz, open, limit } = read_parameters(&uri)?;
+    let Parameters { app_id, prefix, contains, from, to, last, tz, page, open, limit } = read_parameters(&uri)?;
     let filters = apps(&caller, app_id, prefix, contains)?;
     let range = TimeRange::parse(&RangeParameters { from, to, last, tz }, incidents.now())?;
     let period = range.or_last(RANGE_DEFAULT).or_until_now().period(Resolution::Minute);
+    let page = page.map(|page| checked_id("page", &page)).transpose()?;
     let is_only_open = flag("open", open.as_deref())?;
     let limit = parse_limit(limit.as_deref(), INCIDENTS_DEFAULT, INCIDENTS_MAX)?;
     let is_selected = |incident: &&Incident| {
@@ -75,6 +78,7 @@ pub async fn list_incidents(
             && incident.closure.is_none_or(|closure| {
                 !is_only_open && closure.ending != Ending::Withdrawn && closure.end > period.start
             })
+            && page.is_none_or(|page| incident.page_id() == page)
             && is_visible(incident, &caller)
             && filters.iter().any(|filter| filter.has(incident.finding.app.as_str()))
     };
@@ -82,7 +86,10 @@ pub async fn list_incidents(
     let mut found: Vec<&Incident> = state.incidents().filter(is_selected).collect();
     found.sort_by_key(|incident| Reverse((incident.finding.start, incident.opened)));
     let truncated = found.len() > limit;
-    Ok(Json(IncidentList { incidents: found.into_iter().take(limit).map(IncidentView::from).collect(), truncated }))
+    Ok(Json(IncidentList {
+        incidents: found.into_iter().take(limit).map(|incident| view(incident, &caller)).collect(),
+        truncated,
+    }))
 }
 
 /// Returns an incident.
@@ -129,7 +136,11 @@ pub async fn close_incident(
 
 fn parse_id(path: Id) -> Result<IncidentId, Problem> {
     let Path(text) = path.map_err(|_| Problem::unreadable_path("id"))?;
-    IncidentId::parse(&text).ok_or_else(|| Problem::bad_parameter("id", "must be 16 lowercase hexadecimal digits"))
+    checked_id("id", &text)
+}
+
+fn checked_id(parameter: &str, text: &str) -> Result<IncidentId, Problem> {
+    IncidentId::parse(text).ok_or_else(|| Problem::bad_parameter(parameter, "must be 16 lowercase hexadecimal digits"))
 }
 
 /// An incident outside the key's scope is not found, because `app_not_allowed` would name its app.
@@ -137,7 +148,13 @@ fn find(incidents: &Incidents, caller: &Caller, id: IncidentId) -> Result<Json<I
     let state = incidents.state();
     let found = state.incident(id).filter(|incident| is_visible(incident, caller));
     let incident = found.ok_or_else(|| Error::NotFound(format!("incident {id}")))?;
-    Ok(Json(IncidentView::from(incident)))
+    Ok(Json(view(incident, caller)))
+}
+
+fn view(incident: &Incident, caller: &Caller) -> IncidentView {
+    let mut shown = incident.clone();
+    shown.finding.conceal(|app| caller.0.scope().is_some_and(|scope| !scope.has(app.as_str())));
+    IncidentView::from(&shown)
 }
 
 /// A notice can name any app, so it needs a key for all apps.

@@ -71,7 +71,10 @@ pub async fn attention(Limited(query): Limited, caller: Caller, uri: Uri, header
         let limit = request::parse_limit(given.limit.as_deref(), APPS_DEFAULT, APPS_MAX)?;
         let consistency = consistency(&query, given.consistency.as_deref(), given.after.as_deref())?;
         let apps = apps(&caller, given.app_id, given.prefix, given.contains)?;
-        let (list, as_of) = query.attention(apps, at, limit, &consistency).await.map_err(|error| to_problem(&error))?;
+        let (list, as_of) = query
+            .attention(apps, caller.0.scope(), at, limit, &consistency)
+            .await
+            .map_err(|error| to_problem(&error))?;
         let as_of = matches!(consistency, Consistency::Local(_)).then_some(as_of);
         exchange.respond(exchange.encoding.write(&list), as_of.as_ref())
     };

@@ -29,7 +29,7 @@ fn fake() -> Fake {
 #[tokio::test]
 async fn the_most_severe_app_comes_first_in_json_and_csv() {
     let router = fake().router();
-    let cart = json!({"app_id": "=cart", "problem": "failing", "since": "2026-11-22T20:28:00Z", "began_earlier": false,
+    let cart = json!({"app_id": "=cart", "problem": "failing", "since": "2026-11-22T20:28:00Z", "began_earlier": false, "origin": null,
         "route": "/pay", "of_route": false, "usual": null, "id": null, "cause": null, "on_all_routes": false, "deploy": null,
         "current": {"count": 30, "error_rate": 1.0, "p95_ms": 2.0, "p99_ms": 2.0, "rejection_rate": 0.0}, "detail": "100% errors",
         "summary": "=cart has been failing since 20:28 UTC, on /pay: 100% errors."});

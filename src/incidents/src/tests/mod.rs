@@ -1,11 +1,14 @@
 //! Runs the transitions through the stored bytes.
 
+mod pages;
+
+use crate::announcements::PENDING_MAX;
 use crate::erasure::TRACES_MAX;
 use crate::outbox::PagerStep;
 use crate::settings::{LINKS_MAX, MUTES_MAX, OBJECTIVES_MAX, RECEIVERS_MAX};
 use crate::state::Receiver;
 use crate::table::Records;
-use crate::transitions::{CLOSED_MAX, CLOSED_RETENTION_MS, PENDING_MAX};
+use crate::transitions::{CLOSED_MAX, CLOSED_RETENTION_MS};
 use crate::{Apps, Error, Recipient, State, for_backup, for_restore};
 use hourmark_api::ReceiverKind;
 use hourmark_detect::{
@@ -501,7 +504,7 @@ fn version_2_is_stable_and_is_not_written_during_an_upgrade() {
 
     let mut upgrading = Stored::new();
     upgrading.change(|state| {
-        state.begin_upgrade();
+        state.set_level(10);
         record(state);
     });
     assert!(upgrading.0.values().all(|value| value[0] == 1));

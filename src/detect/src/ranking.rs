@@ -1,0 +1,86 @@
+//! Orders the problems of many apps for a list. Pure.
+
+use crate::incident::{Finding, IncidentId, Problem};
+use crate::tuning::{CONSEQUENCE_WEIGHT, RANKED_SHARE_MAX, RANKED_SLOWDOWN_MIN, SLOWDOWN_MS};
+use hourmark_model::domain::AppId;
+use std::cmp::Ordering;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// What all problems with one source add up to.
+struct Impact {
+    /// The most severe one. Calls alone are never worse than a slowdown.
+    problem: Problem,
+    /// The sum of the weights of those that have an origin.
+    weight: f64,
+    /// The position of the first one, by severity.
+    position: usize,
+    /// Whether more than calls are affected.
+    has_requests: bool,
+}
+
+/// Keeps the worst problem of each app. Those with one origin are next to each other, beginning with the origin's own.
+///
+/// Of equal problems, the first one stays.
+pub fn rank(mut problems: Vec<(Finding, Option<IncidentId>)>) -> Vec<(Finding, Option<IncidentId>)> {
+    let mut impacts: BTreeMap<AppId, Impact> = BTreeMap::new();
+    for (finding, _) in &problems {
+        let nothing = Impact { problem: Problem::Burning, weight: 0.0, position: usize::MAX, has_requests: false };
+        impacts.entry(finding.source().clone()).or_insert(nothing).weight += weight(finding);
+    }
+    // The other problems of an app that has died are out of date.
+    let kind =
+        |finding: &Finding| (finding.target.is_some(), !finding.is_dead(), finding.problem, finding.is_slow_burn);
+    let call_weight = |finding: &Finding| finding.target.as_ref().map_or(0.0, |_| impacts[finding.source()].weight);
+    problems.sort_by(|(one, _), (other, _)| {
+        kind(one).cmp(&kind(other)).then(call_weight(other).total_cmp(&call_weight(one)))
+    });
+    let mut listed = BTreeSet::new();
+    problems.retain(|(finding, _)| listed.insert(finding.app.clone()));
+
+    problems.sort_by(|one, other| one.0.by_severity(&other.0));
+    for (position, (finding, _)) in problems.iter().enumerate() {
+        let impact = impacts.get_mut(finding.source()).expect("each source has been added");
+        impact.problem = impact.problem.min(if finding.target.is_some() { Problem::Slower } else { finding.problem });
+        impact.has_requests |= finding.target.is_none();
+        impact.position = impact.position.min(position);
+    }
+    // A slowdown of many apps comes before a few errors of one.
+    let mut traced: Vec<&mut Impact> =
+        impacts.values_mut().filter(|impact| impact.weight > 0.0 && impact.has_requests).collect();
+    traced.sort_by(|one, other| one.weight.total_cmp(&other.weight));
+    for index in 1..traced.len() {
+        traced[index].problem = traced[index].problem.min(traced[index - 1].problem);
+    }
+    problems.sort_by(|(one, _), (other, _)| {
+        impacts[one.source()].compare(&impacts[other.source()]).then(one.distance().cmp(&other.distance()))
+    });
+    problems
+}
+
+impl Impact {
+    fn compare(&self, other: &Impact) -> Ordering {
+        self.problem
+            .cmp(&other.problem)
+            .then(other.weight.total_cmp(&self.weight))
+            .then(self.position.cmp(&other.position))
+    }
+}
+
+/// Returns the logarithm of the factor by which requests are slower, or good ones are fewer.
+fn weight(finding: &Finding) -> f64 {
+    let reading = finding.reading();
+    let loss = |share: f64| -(1.0 - share.min(RANKED_SHARE_MAX)).ln();
+    match finding.problem {
+        _ if finding.origin.is_none() => 0.0,
+        Problem::Failing | Problem::Rejecting => loss(reading.degree),
+        Problem::Silent if finding.is_dead() && finding.is_at_source() => loss(1.0),
+        Problem::Slower => {
+            let medians = reading.median_ms.zip(finding.usual_median_ms);
+            medians
+                .map_or(1.0, |(now, usual)| (now + SLOWDOWN_MS) / (usual + SLOWDOWN_MS))
+                .max(RANKED_SLOWDOWN_MIN)
+                .ln()
+        }
+        Problem::Silent | Problem::Quieter | Problem::Burning => CONSEQUENCE_WEIGHT,
+    }
+}

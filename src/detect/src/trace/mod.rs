@@ -1,0 +1,141 @@
+//! Finds the [`Origin`] of problems in the rollups of calls. No span is joined with another.
+//!
+//! An open incident keeps its origin while that has an incident too. Otherwise noise could move it from page to page.
+
+mod graph;
+mod shift;
+mod walk;
+
+use crate::history::{DAY_MINUTES, hour_of};
+use crate::incident::{Criterion, Finding, Incident, Problem};
+use crate::origin::Origin;
+use crate::reader::Reader;
+use crate::source::Error;
+use crate::symptom::Symptom;
+use crate::traffic::before;
+use crate::tuning::{CLEAR, CURRENT_MINUTES, DEEPENING_MS, LASTING_MINUTES, TOLERATED_FRACTION, TRACED_MINUTES_MIN};
+use graph::{Graph, Periods};
+use hourmark_model::domain::AppId;
+use shift::{Harm, Shift};
+use std::collections::BTreeSet;
+use walk::Walk;
+
+/// Why an origin is looked for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Occasion {
+    New,
+    /// The incident has just opened, so more events may lead further.
+    Young,
+    /// Its origin has no open incident, and may have recovered.
+    Orphaned,
+}
+
+impl Reader<'_> {
+    /// Gives findings their origins, and revises those of open incidents. What cannot be read within `work_max` stays as it is.
+    pub async fn trace(&self, findings: &mut [Finding], followed: &mut [Incident], work_max: usize) {
+        let open = followed.iter().filter(|incident| incident.closure.is_none()).map(|incident| &incident.finding);
+        // A budget goes on burning for a while after the repair.
+        let troubled: BTreeSet<AppId> =
+            open.filter(|finding| finding.problem != Problem::Burning).map(|finding| finding.app.clone()).collect();
+        let mut due: Vec<_> = findings.iter_mut().map(|finding| (finding, Occasion::New)).collect();
+        for Incident { finding, opened, .. } in followed.iter_mut().filter(|incident| incident.closure.is_none()) {
+            if self.now.0.0 < opened.0 + DEEPENING_MS {
+                due.push((finding, Occasion::Young));
+            } else if !finding.is_at_source() && !troubled.contains(finding.source()) {
+                due.push((finding, Occasion::Orphaned));
+            }
+        }
+        due.retain(|(finding, _)| !finding.is_slow_burn);
+        // The graph needs all partitions, and a page must not wait for one that is down.
+        if due.is_empty() || !self.unchecked().partitions.is_empty() {
+            return;
+        }
+        let Ok(edges) = self.edges().await else { return };
+        let mut graph = Graph::new(self, &edges);
+        let work_end = self.work() + work_max;
+        for (finding, occasion) in due {
+            match self.origin(&mut graph, finding, occasion).await {
+                Ok(Some(origin)) if is_revision(finding, &origin, occasion) => finding.origin = Some(origin),
+                Ok(_) | Err(Error::NoMinutes(_)) => {}
+                Err(_) => return,
+            }
+            if self.work() >= work_end {
+                return;
+            }
+        }
+    }
+
+    async fn origin(
+        &self,
+        graph: &mut Graph<'_>,
+        finding: &Finding,
+        occasion: Occasion,
+    ) -> Result<Option<Origin>, Error> {
+        if !graph.has(&finding.app) {
+            return Ok(None);
+        }
+        let periods = self.periods(finding);
+        let seen = graph.requests(&finding.app, finding.scope.as_ref(), periods).await?;
+        if occasion != Occasion::New && !self.goes_on(finding, &seen) {
+            return Ok(None);
+        }
+        let mut walk = Walk::begin(graph, &finding.app, periods).await?;
+        match (self.harm(finding, &seen), &finding.target) {
+            (Some(harm), Some(target)) => {
+                if let Some(calls) = walk.follow(target, harm).await? {
+                    walk.descend(harm, calls).await?;
+                }
+            }
+            (Some(harm), None) if seen.added(harm, self.sketch()) > 0.0 => walk.descend(harm, seen).await?,
+            (None, _) if seen.missing() > 0.0 => walk.ascend(&seen).await?,
+            _ => return Ok(None),
+        }
+        Ok(Some(walk.finish()))
+    }
+
+    fn periods(&self, finding: &Finding) -> Periods {
+        let Finding { start, began_earlier, .. } = *finding;
+        // The problem may have begun within the minute before its start, or late in its first minute.
+        let mut usual = if began_earlier { hour_of(start.0 - DAY_MINUTES) } else { before(start.0 - 1) };
+        let recovery = self.known.last_recovery(&finding.app);
+        if recovery + LASTING_MINUTES <= usual.end {
+            usual.start = usual.start.max(recovery);
+        }
+        let is_of_traffic = matches!(finding.criterion, Criterion::Traffic { .. });
+        let skips_first = !is_of_traffic && self.now.since(start.0 + 1) >= TRACED_MINUTES_MIN;
+        let first = (start.0 + u32::from(skips_first)).max(self.now.ago(CURRENT_MINUTES));
+        let end = if is_of_traffic { self.now.settled() } else { self.now.end() };
+        Periods { before: (usual.start, usual.end), during: (first, end.max(first + 1)) }
+    }
+
+    /// Returns what a problem adds to the requests; `None` if it is a lack of them.
+    fn harm(&self, finding: &Finding, seen: &Shift) -> Option<Harm> {
+        Some(match finding.criterion {
+            Criterion::Traffic { .. } => return None,
+            Criterion::Share { symptom: Symptom::Failed, .. } => Harm::Failures,
+            Criterion::Share { symptom: Symptom::Rejected, .. } if !finding.reading().is_given_up => Harm::Rejections,
+            Criterion::Budget { .. } if self.burns_by_failures(finding, &seen.during) => Harm::Failures,
+            Criterion::Share { .. } | Criterion::Budget { .. } => Harm::Time,
+        })
+    }
+
+    /// Returns whether the last minutes still have the problem. An incident stays open for longer.
+    fn goes_on(&self, finding: &Finding, seen: &Shift) -> bool {
+        match finding.criterion {
+            Criterion::Share { symptom, usual, tolerated, .. } => {
+                let tally = symptom.tally(&seen.during, self.sketch());
+                tally.share() > tolerated && tally.evidence_for(tally.share(), usual) >= CLEAR
+            }
+            Criterion::Traffic { .. } => seen.has_fallen_to(TOLERATED_FRACTION),
+            Criterion::Budget { .. } => self.burns_fast_in(finding, &seen.during),
+        }
+    }
+}
+
+fn is_revision(finding: &Finding, found: &Origin, occasion: Occasion) -> bool {
+    let Some(recorded) = &finding.origin else { return true };
+    if found.app == recorded.app {
+        return recorded.target.is_none() && found.target.is_some();
+    }
+    occasion == Occasion::Orphaned || finding.is_deepened_by(found)
+}

@@ -1,0 +1,132 @@
+//! Compares a series of requests or calls during a problem with the time before. Pure.
+
+use crate::origin::Sign;
+use crate::statistics::{Tally, evidence_below};
+use crate::symptom::{Symptom, weight};
+use crate::tuning::{CLEAR, LIKELY, ROUTE_FRACTION, SLOW_STEPS, SLOWDOWN, SLOWDOWN_MS};
+use crate::usual::grown;
+use hourmark_model::domain::{OutcomeKind, Rollup, SketchConfig, ms_from_ns};
+
+/// What a problem adds to a series. Unlike quantiles, these add up along calls.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Harm {
+    Failures,
+    /// Failures count too, because OpenTelemetry marks a call with a 4xx status as failed.
+    Rejections,
+    Time,
+}
+
+/// A series before and during a problem. Any rollup can be empty.
+#[derive(Debug, Clone, Default)]
+pub struct Shift {
+    pub before: Rollup,
+    /// The last minutes of `before`.
+    pub shortly_before: Rollup,
+    pub during: Rollup,
+    /// The length of the second period, divided by that of the first.
+    pub scale: f64,
+}
+
+impl Harm {
+    /// Returns the share of bad events, or their average duration in ms.
+    fn mean(self, rollup: &Rollup, sketch: &SketchConfig) -> Option<f64> {
+        (rollup.count() > 0).then(|| match self {
+            Harm::Time => ms_from_ns(rollup.sum_ns()) / rollup.count() as f64,
+            Harm::Failures | Harm::Rejections => self.errors(rollup, sketch).share(),
+        })
+    }
+
+    fn errors(self, rollup: &Rollup, sketch: &SketchConfig) -> Tally {
+        let mut tally = Symptom::Failed.tally(rollup, sketch);
+        if self == Harm::Rejections {
+            tally.hits += Symptom::Rejected.tally(rollup, sketch).share() * (tally.trials - tally.hits);
+        }
+        tally
+    }
+}
+
+impl Shift {
+    /// Returns the errors or the time that as many events as now would have had before.
+    pub fn usual(&self, harm: Harm, sketch: &SketchConfig) -> f64 {
+        harm.mean(&self.before, sketch).unwrap_or(0.0) * self.during.count() as f64
+    }
+
+    /// Returns the errors or the time beyond the usual ones.
+    pub fn added(&self, harm: Harm, sketch: &SketchConfig) -> f64 {
+        harm.mean(&self.during, sketch).unwrap_or(0.0) * self.during.count() as f64 - self.usual(harm, sketch)
+    }
+
+    /// Returns whether it has more bad events than chance would give, however few.
+    pub fn has_risen(&self, harm: Harm, sketch: &SketchConfig) -> bool {
+        if self.before.count() == 0 || self.during.count() == 0 {
+            return false;
+        }
+        if harm != Harm::Time {
+            return harm.errors(&self.during, sketch).evidence_above(harm.errors(&self.before, sketch)) >= LIKELY;
+        }
+        SLOW_STEPS.iter().any(|step| {
+            let limit = step.limit(&self.before, sketch);
+            // Unlike the symptom of a slowdown, this includes timeouts.
+            let slow = |rollup: &Rollup| Tally {
+                hits: (rollup.count() - rollup.below(limit, sketch).high) as f64 / weight(rollup),
+                trials: rollup.events() as f64,
+            };
+            slow(&self.during).evidence_above(slow(&self.before)) >= LIKELY
+        })
+    }
+
+    /// Returns whether it has also risen by as much as an incident needs.
+    pub fn is_bad(&self, harm: Harm, sketch: &SketchConfig) -> bool {
+        let tolerated = |usual: f64| match harm {
+            Harm::Time => (usual * SLOWDOWN).max(usual + SLOWDOWN_MS),
+            Harm::Failures | Harm::Rejections => grown(usual),
+        };
+        self.has_risen(harm, sketch)
+            && harm.mean(&self.during, sketch) >= harm.mean(&self.before, sketch).map(tolerated)
+    }
+
+    /// Returns whether its errors take much longer than its events did just before. An earlier slowdown has not caused them.
+    pub fn has_slow_errors(&self, harm: Harm, sketch: &SketchConfig) -> bool {
+        let failures = self.during.part(OutcomeKind::Error).filter(|_| harm == Harm::Failures);
+        let during = failures.unwrap_or(&self.during).clone();
+        Shift { before: self.shortly_before.clone(), during, ..Shift::default() }.is_bad(Harm::Time, sketch)
+    }
+
+    /// Returns which part of the harm to some calls these requests of the callee show too.
+    pub fn confirms(&self, calls: &Shift, harm: Harm, sketch: &SketchConfig) -> f64 {
+        let part = |own: Harm, theirs: Harm| self.added(own, sketch) / calls.added(theirs, sketch).max(1.0);
+        match harm {
+            _ if self.has_fallen_to(ROUTE_FRACTION) => 1.0,
+            Harm::Time => part(harm, harm),
+            // The callee does not know that its caller has stopped waiting.
+            _ if calls.has_slow_errors(harm, sketch) => part(Harm::Rejections, harm).max(part(Harm::Time, Harm::Time)),
+            _ => part(Harm::Rejections, harm),
+        }
+    }
+
+    /// Returns how many events it lacks.
+    pub fn missing(&self) -> f64 {
+        self.before.count() as f64 * self.scale - self.during.count() as f64
+    }
+
+    /// Returns its rate as a fraction of the usual one; 1 if that is unknown.
+    pub fn left(&self) -> f64 {
+        if self.before.count() == 0 {
+            1.0
+        } else {
+            self.during.count() as f64 / (self.before.count() as f64 * self.scale)
+        }
+    }
+
+    /// Returns whether its rate has clearly fallen to this fraction or less.
+    pub fn has_fallen_to(&self, fraction: f64) -> bool {
+        let expected = self.before.events() as f64 * self.scale;
+        self.left() <= fraction && evidence_below(self.left() * expected, expected) >= CLEAR
+    }
+
+    pub fn sign(&self, harm: Harm, sketch: &SketchConfig) -> Option<Sign> {
+        let now = harm.mean(&self.during, sketch)?;
+        let usual = harm.mean(&self.before, sketch);
+        Some(if harm == Harm::Time { Sign::Slow { ms: now, usual } } else { Sign::Failing { share: now, usual } })
+    }
+}

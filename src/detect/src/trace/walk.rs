@@ -1,0 +1,237 @@
+//! Follows one problem through the graph: errors and time down to the callees, and missing requests up to the callers.
+
+use super::graph::{Graph, Node, Periods};
+use super::shift::{Harm, Shift};
+use crate::origin::{Origin, Sign};
+use crate::source::Error;
+use crate::statistics::highest;
+use crate::tuning::{MOST, NOTICEABLE_PART, ROUTE_FRACTION};
+use hourmark_model::domain::{AppId, Route, SketchConfig};
+use std::sync::Arc;
+
+/// Real chains of calls are far shorter.
+const STEPS_MAX: usize = 32;
+/// How many callers of an app, or apps behind a target, are read.
+const NEIGHBORS_MAX: usize = 16;
+
+/// A position in the graph, and the way there.
+pub struct Walk<'g, 'a> {
+    graph: &'g mut Graph<'a>,
+    sketch: &'a SketchConfig,
+    periods: Periods,
+    /// The apps that it has left, each once.
+    path: Vec<Arc<Node>>,
+    here: Arc<Node>,
+    /// The calls that it has followed. It follows none twice, so it leaves every cycle.
+    followed: Vec<(AppId, Route)>,
+    target: Option<Route>,
+    sign: Option<Sign>,
+}
+
+impl<'g, 'a> Walk<'g, 'a> {
+    pub async fn begin(graph: &'g mut Graph<'a>, app: &AppId, periods: Periods) -> Result<Walk<'g, 'a>, Error> {
+        let here = graph.node(app, periods).await?;
+        let sketch = graph.reader.sketch();
+        Ok(Walk { graph, sketch, periods, path: Vec::new(), here, followed: Vec::new(), target: None, sign: None })
+    }
+
+    pub fn finish(self) -> Origin {
+        let via = self.path.iter().skip(1).map(|node| node.app.clone()).collect();
+        Origin { app: self.here.app.clone(), target: self.target, via, sign: self.sign }
+    }
+
+    /// Follows the calls that explain the harm to `seen`, which are requests of the current app or calls to it.
+    pub async fn descend(&mut self, mut harm: Harm, mut seen: Shift) -> Result<(), Error> {
+        while self.followed.len() < STEPS_MAX {
+            let is_slow = seen.is_bad(Harm::Time, self.sketch);
+            let mut target = self.explaining_target(harm, &seen);
+            // Slow errors without failed calls may be timeouts.
+            if target.is_none() && harm != Harm::Time && seen.has_slow_errors(harm, self.sketch) {
+                harm = Harm::Time;
+                target = self.explaining_target(harm, &seen);
+            }
+            let Some(target) = target else {
+                return if is_slow { self.enter_hanging().await } else { Ok(()) };
+            };
+            let Some(calls) = self.follow(&target, harm).await? else { break };
+            seen = calls;
+        }
+        Ok(())
+    }
+
+    /// Moves to the app behind a target, if that is to blame, and returns the calls to it. Otherwise the walk is over.
+    pub async fn follow(&mut self, target: &Route, harm: Harm) -> Result<Option<Shift>, Error> {
+        let caller = self.here.clone();
+        let Some(calls) = caller.calls.get(target) else { return Ok(None) };
+        self.followed.push((caller.app.clone(), target.clone()));
+        let stands_out = self.stands_out(target, harm).await?;
+        let Some(callee) = self.blamed_callee(target, calls, harm, stands_out).await? else {
+            if stands_out {
+                self.target = Some(target.clone());
+                self.sign = calls.sign(harm, self.sketch);
+            }
+            return Ok(None);
+        };
+        self.sign = calls.sign(harm, self.sketch);
+        if self.followed.iter().any(|(app, _)| *app == callee.app) {
+            self.leave_cycle(&callee.app, harm);
+            return Ok(Some(self.here.requests.clone()));
+        }
+        self.enter(callee);
+        Ok(Some(calls.clone()))
+    }
+
+    /// Follows the missing events of `seen` to the caller that no longer sends them, and then any problem of that caller.
+    pub async fn ascend(&mut self, seen: &Shift) -> Result<(), Error> {
+        let mut missing = seen.missing();
+        while self.path.len() < STEPS_MAX {
+            let requests = self.here.requests.clone();
+            let harms = [Harm::Failures, Harm::Time];
+            if let Some(harm) = harms.into_iter().find(|harm| requests.is_bad(*harm, self.sketch)) {
+                return self.descend(harm, requests).await;
+            }
+            let Some(caller) = self.absent_caller(missing).await? else { break };
+            missing = if caller.requests.has_fallen_to(1.0) { caller.requests.missing() } else { f64::INFINITY };
+            self.enter(caller);
+        }
+        Ok(())
+    }
+
+    fn enter(&mut self, next: Arc<Node>) {
+        self.path.push(self.here.clone());
+        self.path.truncate(self.path.iter().position(|node| node.app == next.app).unwrap_or(usize::MAX));
+        self.here = next;
+    }
+
+    /// Each app of a cycle can blame the next one, so the walk goes on from the app that adds the most to what it gets.
+    fn leave_cycle(&mut self, first: &AppId, harm: Harm) {
+        let own = |node: &&Arc<Node>| {
+            let followed = self.followed.iter().filter(|(app, _)| *app == node.app);
+            let passed_on: f64 = followed.map(|(_, target)| node.calls[target].added(harm, self.sketch)).sum();
+            node.requests.added(harm, self.sketch) - passed_on
+        };
+        let cycle = self.path.iter().skip_while(|node| node.app != *first).chain([&self.here]);
+        let worst = highest(cycle, own).unwrap_or(&self.here).clone();
+        self.sign = None;
+        self.enter(worst);
+    }
+
+    /// Returns the target whose calls have added the most harm, if that is a noticeable part of what has to be explained.
+    fn explaining_target(&self, harm: Harm, seen: &Shift) -> Option<Route> {
+        let Node { app, requests, calls } = &*self.here;
+        let added = |calls: &Shift| match calls.before.count() {
+            // Calls without a history cannot have taken more than the whole requests did.
+            0 => calls.added(harm, self.sketch) - requests.usual(harm, self.sketch),
+            _ if calls.has_risen(harm, self.sketch) => calls.added(harm, self.sketch),
+            _ => 0.0,
+        };
+        let is_new = |target: &Route| !self.followed.iter().any(|old| (&old.0, &old.1) == (app, target));
+        let candidates =
+            calls.iter().filter(|(target, _)| is_new(target)).map(|(target, calls)| (target, added(calls)));
+        let (target, added) = highest(candidates, |(_, added)| *added)?;
+        let needed = NOTICEABLE_PART * seen.added(harm, self.sketch).max(requests.added(harm, self.sketch));
+        (needed > 0.0 && added >= needed).then(|| target.clone())
+    }
+
+    /// Returns whether most other calls of the app are fine, or bad for a reason of their own. An app that lacks CPU measures all its
+    /// calls as slow.
+    async fn stands_out(&mut self, target: &Route, harm: Harm) -> Result<bool, Error> {
+        let caller = self.here.clone();
+        let mut others = Vec::new();
+        for (other, calls) in &caller.calls {
+            if other != target
+                && !(calls.is_bad(harm, self.sketch) && self.confirming_callee(other, calls, harm).await?.is_some())
+            {
+                others.push(calls);
+            }
+        }
+        Ok(self.bad_share(others.into_iter(), harm).is_none_or(|share| share <= MOST))
+    }
+
+    /// Returns the app behind a target whose own requests show the harm to the calls.
+    async fn confirming_callee(
+        &mut self,
+        target: &Route,
+        calls: &Shift,
+        harm: Harm,
+    ) -> Result<Option<Arc<Node>>, Error> {
+        let callees = self.callees(target).await?;
+        let confirmed = |callee: &Arc<Node>| callee.requests.confirms(calls, harm, self.sketch);
+        Ok(highest(callees, confirmed).filter(|callee| confirmed(callee) >= NOTICEABLE_PART))
+    }
+
+    /// Bad calls may be the fault of the caller. So the callee's own requests or its other callers must agree, if there are any.
+    async fn blamed_callee(
+        &mut self,
+        target: &Route,
+        calls: &Shift,
+        harm: Harm,
+        stands_out: bool,
+    ) -> Result<Option<Arc<Node>>, Error> {
+        if let Some(callee) = self.confirming_callee(target, calls, harm).await? {
+            return Ok(Some(callee));
+        }
+        let callees = self.callees(target).await?;
+        let [callee] = callees.as_slice() else { return Ok(None) };
+        let mut witnesses = self.callers(&callee.app).await?;
+        witnesses.retain(|(caller, _)| caller.app != self.here.app);
+        let agreeing = self.bad_share(witnesses.iter().map(|(_, calls)| calls), harm);
+        Ok(agreeing.map_or(stands_out, |share| share >= MOST).then(|| callee.clone()))
+    }
+
+    /// A call that never finishes is never reported. So a slow app is waiting for a callee if that one alone has stopped.
+    async fn enter_hanging(&mut self) -> Result<(), Error> {
+        let caller = self.here.clone();
+        let left_max = ROUTE_FRACTION.min(MOST * caller.requests.left());
+        let mut stopped = Vec::new();
+        for (target, calls) in &caller.calls {
+            if left_max > 0.0 && calls.has_fallen_to(left_max) {
+                stopped.extend(self.callees(target).await?);
+            }
+        }
+        stopped.retain(|callee| callee.requests.has_fallen_to(ROUTE_FRACTION));
+        if let Some(first) = stopped.first().filter(|first| stopped.iter().all(|other| other.app == first.app)) {
+            self.sign = Some(Sign::Hanging);
+            self.enter(first.clone());
+        }
+        Ok(())
+    }
+
+    /// Returns the caller that lacks the most calls, if all callers together lack most of the `missing` requests.
+    async fn absent_caller(&mut self, missing: f64) -> Result<Option<Arc<Node>>, Error> {
+        let app = self.here.app.clone();
+        let mut callers = self.callers(&app).await?;
+        // The callers of a dead app may also try less often.
+        if callers.iter().any(|(_, calls)| calls.is_bad(Harm::Failures, self.sketch)) {
+            return Ok(None);
+        }
+        callers.retain(|(caller, _)| caller.app != app && self.path.iter().all(|node| node.app != caller.app));
+        let lacking: f64 = callers.iter().map(|(_, calls)| calls.missing()).sum();
+        let worst = highest(callers, |(_, calls)| calls.missing());
+        Ok(worst.filter(|_| missing > 0.0 && lacking >= MOST * missing).map(|(caller, _)| caller))
+    }
+
+    /// Returns the share of bad series among those that can be compared; `None` if there are none.
+    fn bad_share<'s>(&self, all: impl Iterator<Item = &'s Shift>, harm: Harm) -> Option<f64> {
+        let known: Vec<&Shift> = all.filter(|calls| calls.before.count() > 0 && calls.during.count() > 0).collect();
+        let bad = known.iter().filter(|calls| calls.is_bad(harm, self.sketch)).count();
+        (!known.is_empty()).then(|| bad as f64 / known.len() as f64)
+    }
+
+    async fn callees(&mut self, target: &Route) -> Result<Vec<Arc<Node>>, Error> {
+        let mut nodes = Vec::new();
+        for app in self.graph.callees(&self.here.app, target).iter().take(NEIGHBORS_MAX) {
+            nodes.push(self.graph.node(app, self.periods).await?);
+        }
+        Ok(nodes)
+    }
+
+    async fn callers(&mut self, app: &AppId) -> Result<Vec<(Arc<Node>, Shift)>, Error> {
+        let mut callers = Vec::new();
+        for edge in self.graph.callers(app, NEIGHBORS_MAX) {
+            let node = self.graph.node(&edge.caller, self.periods).await?;
+            callers.extend(node.calls.get(&edge.target).map(|calls| (node.clone(), calls.clone())));
+        }
+        Ok(callers)
+    }
+}

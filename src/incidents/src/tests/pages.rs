@@ -1,0 +1,131 @@
+//! The incidents of one fault. `ops` is paged.
+
+use super::{LATER, NOW, Stored, all_of, closed, incident, receiver};
+use crate::Apps;
+use crate::outbox::PagerStep;
+use hourmark_api::ReceiverKind;
+use hourmark_detect::{Change, Incident, IncidentId, Origin, Problem, Sign, Watch, page_summary};
+use hourmark_model::domain::{AppId, ErasedSeries, Route};
+use hourmark_model::format::{codec, golden};
+use std::collections::BTreeSet;
+
+/// Returns an incident that comes from the database of payments.
+pub fn member(app: &str) -> Incident {
+    let mut member = Incident { page: Some(IncidentId(7)), ..incident(app) };
+    member.finding.origin = Some(Origin {
+        app: AppId::new("payments").unwrap(),
+        target: Route::new("postgresql"),
+        via: Vec::from_iter((app == "gateway").then(|| AppId::new("checkout").unwrap())),
+        sign: Some(Sign::Slow { ms: 1000.0, usual: Some(20.0) }),
+    });
+    member
+}
+
+pub fn open_all(stored: &mut Stored, apps: &[&str]) {
+    stored.round(&Vec::from_iter(apps.iter().map(|app| Change::Opened(member(app)))), NOW);
+}
+
+fn close(stored: &mut Stored, app: &str) {
+    stored.round(&[Change::Closed(Incident { closure: closed(app).incident().closure, ..member(app) })], LATER);
+}
+
+fn first_text(stored: &Stored, name: &str) -> String {
+    let state = stored.state();
+    let receiver = state.receiver(name).unwrap();
+    let first = &state.batch(receiver, 1)[0];
+    page_summary(&first.incident, &state.page_of(first, receiver).others)
+}
+
+#[test]
+fn people_get_one_page_that_later_incidents_update_and_programs_get_each_incident() {
+    let mut stored = Stored::new();
+    stored.add("hook", 2, ReceiverKind::Webhook);
+    stored.add("manager", 3, ReceiverKind::Alertmanager);
+    open_all(&mut stored, &["checkout", "payments"]);
+    open_all(&mut stored, &["gateway"]);
+    assert!(first_text(&stored, "ops").ends_with("take 1 s, usually 20 ms. Also affected: checkout, gateway."));
+    close(&mut stored, "payments");
+    close(&mut stored, "checkout");
+    assert_eq!(stored.pending("ops"), ["Opened payments", "Updated payments"]);
+    let state = stored.state();
+    assert_eq!(state.next_for_pager(&state.receivers["ops"], &BTreeSet::new()), Some(PagerStep::Send(0)));
+    close(&mut stored, "gateway");
+    assert_eq!(stored.pending("ops")[2..], ["Closed payments"]);
+    let each =
+        ["Opened", "Closed"].map(|event| ["payments", "checkout", "gateway"].map(|app| format!("{event} {app}")));
+    assert_eq!([stored.pending("hook"), stored.pending("manager")], [each.concat(), each.concat()]);
+}
+
+#[test]
+fn a_receiver_for_a_prefix_hears_of_its_own_apps() {
+    let mut stored = Stored::new();
+    stored.change(|state| state.add_receiver("team", &receiver(2, "check"), NOW).unwrap());
+    open_all(&mut stored, &["checkout", "payments", "gateway"]);
+    let text = first_text(&stored, "team");
+    assert!(text.starts_with("payments is the origin") && !text.contains("gateway"), "{text}");
+    close(&mut stored, "checkout");
+    assert_eq!(stored.pending("team"), ["Opened checkout", "Closed checkout"]);
+}
+
+#[test]
+fn a_muted_origin_does_not_mute_its_callers() {
+    let mut stored = Stored::new();
+    stored.change(|state| state.mute(&Apps { text: "payments".to_owned(), is_prefix: false }, None, NOW).unwrap());
+    open_all(&mut stored, &["payments", "checkout", "gateway"]);
+    assert_eq!(stored.pending("ops"), ["Opened checkout"]);
+}
+
+#[test]
+fn an_incident_that_leaves_its_page_closes_that_and_pages_again() {
+    let mut stored = Stored::new();
+    stored.add("hook", 2, ReceiverKind::Webhook);
+    open_all(&mut stored, &["payments", "checkout"]);
+    close(&mut stored, "payments");
+    let moved = [Change::Updated(incident("checkout"))];
+    stored.round(&moved, LATER);
+    assert_eq!(stored.round(&moved, LATER), 0);
+    assert_eq!(stored.pending("ops"), ["Opened payments", "Closed payments", "Opened checkout"]);
+    assert_eq!(stored.pending("hook"), ["Opened payments", "Opened checkout", "Closed payments"]);
+}
+
+#[test]
+fn a_page_wakes_someone_again_when_it_turns_critical_and_once_when_its_incidents_get_worse() {
+    let mut stored = Stored::new();
+    let mut slow = member("payments");
+    slow.finding.problem = Problem::Slower;
+    stored.round(&[Change::Opened(slow)], NOW);
+    open_all(&mut stored, &["checkout", "gateway"]);
+    stored.round(
+        &["checkout", "gateway"].map(|app| Change::Escalated(Incident { announced_excess: 9.0, ..member(app) })),
+        NOW,
+    );
+    assert_eq!(stored.pending("ops"), ["Opened payments", "Escalated payments", "Escalated checkout"]);
+}
+
+#[test]
+fn an_erased_name_leaves_the_origins_of_other_apps_and_their_incidents_stay() {
+    let target = ErasedSeries::Route(Route::new("postgresql").unwrap());
+    for (app, series, name) in
+        [("payments", None, "payments"), ("checkout", None, "checkout"), ("payments", Some(&target), "postgresql")]
+    {
+        let mut stored = Stored::new();
+        open_all(&mut stored, &["gateway"]);
+        stored.change(|state| state.erase(&all_of(app), series, NOW));
+        stored.change(|state| state.record_round(&[Change::Updated(member("gateway"))], &Watch::default(), 0, NOW));
+        assert!(!stored.has_text(name), "{name}");
+        assert_eq!((stored.pending("ops"), stored.state().incidents().count()), (vec!["Opened gateway".to_owned()], 1));
+    }
+}
+
+#[test]
+fn version_4_is_stable() {
+    let mut stored = Stored::new();
+    let signs = [Sign::Failing { share: 0.5, usual: None }, Sign::Slow { ms: 9.0, usual: Some(1.0) }, Sign::Hanging];
+    for (app, sign) in ["payments", "checkout", "gateway"].into_iter().zip(signs) {
+        let mut incident = member(app);
+        incident.finding.origin.as_mut().unwrap().sign = Some(sign);
+        stored.round(&[Change::Opened(incident.clone())], NOW);
+        assert_eq!(stored.state().incident(incident.id), Some(&incident));
+    }
+    golden::check("incident-records-v4", &codec::seal_value(1, &stored.0));
+}
