@@ -8,6 +8,7 @@ mod memory;
 mod messages;
 mod notices;
 mod objectives;
+mod origins;
 
 use futures::FutureExt as _;
 use hourmark_detect::{Closure, Ending, Evaluator, Incident, IncidentView, Known, Objective, ObjectiveTarget, Problem};
