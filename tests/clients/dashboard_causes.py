@@ -31,6 +31,26 @@ def a_past_incident_leads_to_its_cause(page, url):
     assert link_state(page)["from"] == iso(DEPLOY - 30 * MINUTE)
 
 
+def a_fault_is_one_row_and_has_its_own_view(page, url):
+    origin = {"app_id": "orders", "target": "<b>db"}
+    shared = {"problem": "failing", "since": iso(DEPLOY), "until": None, "route": None, "origin": origin, "page": "a" * 16}
+    first = {**shared, "id": "a" * 16, "app_id": "orders", "deploy": {"version": "1.10", "first_seen": iso(DEPLOY)}}
+    incidents = [first, {**shared, "id": "b" * 16, "app_id": "web", "via": ["cart"]}]
+    attention = {"at": iso(END), "app_count": 3, "flagged_count": 2, "apps": incidents}
+    page.route(re.compile("/v1/attention"), lambda route: route.fulfill(json=attention))
+    page.route(re.compile(r"/v1/incidents\?"), lambda route: route.fulfill(json={"incidents": incidents, "truncated": False}))
+    page.route(re.compile("/v1/incidents/a"), lambda route: route.fulfill(json=first))
+    page.goto(f"{url}/#{RANGE}")
+    page.reload()
+    expect(page.locator(".findings li")).to_have_text([re.compile("orders.*Also affected: web")])
+    click(page, "Details")
+    expect(page.locator(".chain bdi")).to_have_text(["web", "cart", "orders", "<b>db"])
+    expect(page.locator(".history bdi")).to_have_text(["orders: version 1.10 deployed", "orders: failing", "web: failing"])
+    expect(chart(page, "Errors")).to_be_visible()
+    page.get_by_role("link", name="Details").last.click()
+    expect(page.get_by_role("heading", name="Incident not found")).to_be_visible()
+
+
 def a_flood_of_401s_is_no_improvement(page, url):
     usual = [Event("login", END - MINUTE - DAY, 100, 200)] * 1000
     send(url, usual + [Event("login", END - MINUTE, 2, 401)] * 270 + [Event("login", END - MINUTE, 100, 200)] * 30)
@@ -145,6 +165,7 @@ def pages_work_without_the_routes_for_incidents(page, url):
 
 TESTS = [
     a_past_incident_leads_to_its_cause,
+    a_fault_is_one_row_and_has_its_own_view,
     a_flood_of_401s_is_no_improvement,
     an_app_has_its_objectives_and_links,
     the_search_finds_routes,

@@ -3,8 +3,8 @@
 
     ~/.cache/hourmark/clients/python/bin/python tests/clients/dashboard_pictures.py DIRECTORY
 
-Needs `tests/clients/run install`, the binary that HOURMARK_BINARY names, and a free port 3600. overview.png and app.png are the sources of
-docs/dashboard-overview.png and docs/dashboard-app.png.
+Needs `tests/clients/run install`, the binary that HOURMARK_BINARY names, and a free port 3600. overview.png, incident.png and app.png are
+the sources of docs/dashboard-*.png.
 """
 
 import argparse
@@ -36,14 +36,16 @@ def main() -> None:
         with demo() as url:
             with tab(browser) as page:
                 page.goto(url)
-                page.locator(".findings li:has(.route)").nth(1).wait_for()
-            findings = {finding["problem"]: finding for finding in harness.get(f"{url}/v1/attention")[1]["apps"]}
+                page.get_by_role("link", name="Details").nth(1).wait_for(timeout=120_000)
+            findings = {finding["problem"]: finding for finding in reversed(harness.get(f"{url}/v1/attention")[1]["apps"])}
             slower, failing = findings["slower"], findings["failing"]
             views: dict[str, tuple[dict[str, str], dict[str, Any]]] = {
                 "overview": ({}, {"height": 968}),
                 "app": ({"app": slower["app_id"]}, {"height": 924}),
                 "route": ({"app": slower["app_id"], "route": slower["route"] or "", "scale": "log"}, {"height": 1040}),
-                "incident": ({"app": failing["app_id"], "range": "30m", "slo": "99.9", "below": "500"}, {"height": 1300}),
+                "incident": ({"incident": failing["id"]}, {"height": 1100}),
+                "phone-incident": ({"incident": failing["id"]}, {**PHONE, "width": 360, "height": 1400}),
+                "objective": ({"app": failing["app_id"], "range": "30m", "slo": "99.9", "below": "500"}, {"height": 1300}),
                 "deploy": ({"app": slower["app_id"], "split": "version"}, {"height": 1900}),
                 "deploys": ({"app": slower["app_id"], "range": "7d"}, {"height": 1900, "color_scheme": "dark"}),
                 "instances": ({"app": failing["app_id"], "split": "instance"}, {"height": 1600}),

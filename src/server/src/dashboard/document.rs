@@ -17,6 +17,7 @@ const STYLES: &[&str] = &[
     include_str!("page/styles/panels.css"),
     include_str!("page/styles/labels.css"),
     include_str!("page/styles/map.css"),
+    include_str!("page/styles/incident.css"),
     include_str!("page/styles/screens.css"),
 ];
 
@@ -68,6 +69,7 @@ const MODULES: &[&str] = &[
     include_str!("page/views/detail.js"),
     include_str!("page/views/cluster.js"),
     include_str!("page/views/map.js"),
+    include_str!("page/views/incident.js"),
     include_str!("page/views/login.js"),
     include_str!("page/header.js"),
     include_str!("page/main.js"),

@@ -16,7 +16,7 @@ let typingTimer = 0;
 function applySearch(text) {
   typingTimer = 0;
   const { app, view, search } = currentState();
-  const address = link({ search: text, app: "", route: "", view: "" });
+  const address = link({ search: text, incident: "", app: "", route: "", view: "" });
   // One step back leaves the search, not its last letter.
   if (search && !app && !view) location.replace(address);
   else location.assign(address);
@@ -91,7 +91,7 @@ export function renderHeader(state, cluster) {
   const subject = [state.label, state.route, state.app].filter(Boolean).map(visibleName).join(" · ");
   document.title = `${subject || ({ cluster: "Cluster", map: "Map" }[state.view] ?? "Apps")} · Hourmark`;
   const health = cluster && healthOf(cluster);
-  const clusterHref = link({ view: "cluster", app: "", route: "" });
+  const clusterHref = link({ view: "cluster", incident: "", app: "", route: "" });
   fill(byId("bar"), [
     h(
       "nav",

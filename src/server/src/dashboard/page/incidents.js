@@ -10,7 +10,7 @@ import { absoluteRange, link, prefixOf, subjectLink } from "./state.js";
 const INCIDENTS_MAX = 100;
 const INCIDENT_ROWS = 5;
 /** A link to an incident also shows this much time before and after it. */
-const INCIDENT_MARGIN_MS = 30 * MINUTE;
+export const INCIDENT_MARGIN_MS = 30 * MINUTE;
 
 /** @param {State} state @returns {Source<IncidentList | undefined>} */
 export function incidentsSource(state) {
@@ -25,7 +25,7 @@ export function findingsInView(state, findings = []) {
 }
 
 /** @param {Finding & {until?: string | null}} finding @returns {Span} */
-function incidentSpan({ since, until }) {
+export function incidentSpan({ since, until }) {
   return { from: Date.parse(since), to: until ? Date.parse(until) : Infinity };
 }
 
@@ -50,7 +50,7 @@ function pastIncidentRow(incident) {
   const span = incidentSpan(incident);
   const range = absoluteRange({ from: span.from - INCIDENT_MARGIN_MS, to: Math.min(span.to + INCIDENT_MARGIN_MS, serverNow()) });
   const when = [spanText(span), incident.ending !== "recovered" && ` · ${incident.ending}`];
-  return findingRow(incident, when, (app, route, changes) => subjectLink(app, route, { ...changes, ...range }));
+  return findingRow(incident, when, (app, route, changes) => subjectLink(app, route, { ...range, ...changes }));
 }
 
 /** Open incidents are in the attention list. @param {State} state @param {IncidentList | undefined} list */

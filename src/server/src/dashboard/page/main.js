@@ -10,6 +10,7 @@ import { LOCAL_ZONE, currentState, go, link } from "./state.js";
 import { handleDrag } from "./upload.js";
 import { clusterView, fetchCluster, healthOf } from "./views/cluster.js";
 import { detailView } from "./views/detail.js";
+import { incidentView } from "./views/incident.js";
 import { loginForm } from "./views/login.js";
 import { mapView } from "./views/map.js";
 import { overviewView } from "./views/overview.js";
@@ -40,6 +41,7 @@ let knownCluster;
 
 /** @param {State} state @returns {View<any>} */
 function viewOf(state) {
+  if (state.incident) return incidentView;
   if (state.app) return detailView;
   if (state.view === "map") return mapView;
   return state.view ? clusterView : overviewView;
@@ -72,7 +74,7 @@ function render(extent = "all") {
   const sources = sourcesOf(state);
   const data = Object.fromEntries(sources.map(({ name, key }) => [name, results.get(key)?.value]));
   const isLoading = sources.some(({ key }) => !results.has(key));
-  const subject = JSON.stringify([state.view, state.app, state.route, state.label]);
+  const subject = JSON.stringify([state.view, state.incident, state.app, state.route, state.label]);
   const keepsContent = extent === "heading" && isLoading && subject === shownSubject;
   if (keepsContent) fill(byId("heading"), view.heading(state, data));
   else show(view.heading(state, data), view.content(state, data), subject);
@@ -123,7 +125,7 @@ function showError(error) {
   const title = error.code === "not_ready" ? "The node is starting" : error.isTransient ? "Data unavailable" : "Cannot show this view";
   const advice = error.isTransient
     ? h("p", {}, "The dashboard will retry automatically.")
-    : h("a.button", { href: link({ app: "", route: "", search: "", env: "", from: "", to: "" }) }, "Show all apps");
+    : h("a.button", { href: link({ incident: "", app: "", route: "", search: "", env: "", from: "", to: "" }) }, "Show all apps");
   const unfilter = currentState().label && h("a.button", { href: link({ label: "" }) }, "Remove the filter");
   showInstead(message("alert", title, h("p", {}, sentence(error.message)), advice, unfilter), "error");
 }

@@ -29,6 +29,7 @@ const NO_LABELS = { label: "", split: "", version: "", baseline: "" };
 /** Links get truncated and edited, so an invalid value falls back to the default. @type {Record<keyof State, (text: string) => boolean>} */
 const VALIDATORS = {
   view: text => ["cluster", "map"].includes(text),
+  incident: text => /^[0-9a-f]{16}$/.test(text),
   around: () => true,
   app: () => true,
   route: () => true,
@@ -143,7 +144,7 @@ export function link(changes) {
  */
 export function subjectLink(app = "", route = "", changes = {}) {
   const reset = app === currentState().app ? {} : { by: "", order: "", rows: "", min: "", slo: "", below: "", ...NO_LABELS };
-  return link({ ...reset, view: "", around: "", app, route, ...changes });
+  return link({ ...reset, view: "", incident: "", around: "", app, route, ...changes });
 }
 
 /** @param {Partial<State>} changes */

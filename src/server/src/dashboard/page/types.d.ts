@@ -107,8 +107,15 @@ interface Finding {
   deploy?: { version: string; first_seen: string; rollback?: boolean } | null;
   detail?: string;
   notice?: string;
+  id?: string | null;
+  origin?: { app_id: string; target: string | null } | null;
+  origin_detail?: string;
+  via?: string[];
+  target?: string;
 }
 interface Incident extends Finding {
+  page?: string;
+  recovered_after?: Finding["deploy"];
   until: string | null;
   ending: string | null;
 }
@@ -299,6 +306,7 @@ interface ChartSpec extends ChartOptions {
 type State = Record<
   | "view"
   | "around"
+  | "incident"
   | "app"
   | "route"
   | "label"
@@ -410,6 +418,19 @@ interface DetailData {
   slowest?: ExemplarList;
   calls?: CallList;
   callers?: CallList;
+}
+/** An incident, which is absent if it was not found, with all incidents of its page and the data of its origin. */
+interface Fault {
+  incident?: Incident;
+  members: Incident[];
+  series?: (SeriesResult | undefined)[];
+  versions?: VersionsResult;
+  failed?: ExemplarList;
+  slowest?: ExemplarList;
+}
+interface IncidentData {
+  fault: Fault;
+  links?: LinkList;
 }
 /** An app, or a target that leads to none. */
 interface MapNode {

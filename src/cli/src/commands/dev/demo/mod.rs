@@ -175,9 +175,9 @@ fn banner(plans: &[Plan], program: &str) -> String {
     format!(
         "\nThe demo is ready. All data is generated: a week of a small shop, and live traffic.\n\n\
          {addresses}\n\
-         An incident began {age} minutes ago: a deploy made POST /orders of checkout six times\n\
-         slower, and POST /charges fails on one instance of payments. The incident lasts\n\
-         {length} minutes, and returns every {period} hours.\n\n\
+         Two faults began {age} minutes ago. One instance of payments fails, and with it checkout\n\
+         and storefront. A deploy has made GET /search of search six times slower. The faults\n\
+         last {length} minutes, and return every {period} hours.\n\n\
          Show what needs attention:\n  {program} top --attention --server {url}\n\
          List the incidents, and show the error budget of checkout:\n  {program} incidents --server {url}\n  \
          {program} slo list checkout --server {url}\n\

@@ -33,7 +33,7 @@ pub struct Instance {
     index: u64,
     /// How many regular deploys it has had. All of them are good.
     minor: u64,
-    /// Only checkout has patches. An odd one starts the staged incident, and the next one fixes it.
+    /// Only search has patches. An odd one starts the staged incident, and the next one fixes it.
     patch: u64,
 }
 
@@ -62,6 +62,8 @@ enum Fault {
     Slow(f64),
     /// This share of the requests fails quickly.
     Failing(f64),
+    /// This share fails because a call does.
+    Dependent(f64),
 }
 
 impl Traffic {
@@ -91,7 +93,7 @@ impl Traffic {
         let second = second - index * ROLLOUT_STEP;
         // The services deploy about once a day, each at its own times.
         let minor = (second + 30 * DAY).saturating_sub(self.onset) / ((21 + 2 * number) * HOUR);
-        let age = second.checked_sub(self.onset).filter(|_| service.name == "checkout");
+        let age = second.checked_sub(self.onset).filter(|_| service.name == "search");
         let patch =
             age.map_or(0, |age| 2 * (age / INCIDENT_PERIOD) + 1 + u64::from(age % INCIDENT_PERIOD >= INCIDENT_LENGTH));
         Instance { service: service.name, index, minor, patch }
@@ -127,9 +129,10 @@ impl Traffic {
         let is_staged = second.checked_sub(self.onset).is_some_and(|age| age % INCIDENT_PERIOD < INCIDENT_LENGTH);
         let is_past = |ago: u64, length: u64| (self.onset - ago..self.onset - ago + length).contains(&second);
         match (instance.service, route.path) {
-            ("checkout", "/orders") if instance.patch % 2 == 1 => Some(Fault::Slow(6.0)),
+            ("checkout", "/orders") | ("storefront", "/buy") if is_staged => Some(Fault::Dependent(0.45)),
+            ("search", "/search") if instance.patch % 2 == 1 => Some(Fault::Slow(6.0)),
             ("payments", "/charges") if is_staged && instance.index == 1 => Some(Fault::Failing(0.95)),
-            ("search", "/search") if is_past(15 * HOUR, 50 * MINUTE) => Some(Fault::Slow(4.0)),
+            ("shipping", "/rates") if is_past(15 * HOUR, 50 * MINUTE) => Some(Fault::Slow(4.0)),
             ("inventory", _) if is_past(3 * DAY + 7 * HOUR, 25 * MINUTE) => Some(Fault::Failing(0.4)),
             _ => None,
         }
@@ -141,6 +144,8 @@ pub fn annotation(event: &Event<'_>) -> Option<(String, String)> {
     let id = || xxh3_128_with_seed(&event.time.0.to_le_bytes(), event.response_time.0);
     let message = match (event.app_id, event.details.outcome.status()?) {
         ("payments", 503) => "RuntimeError: signing key has expired".to_owned(),
+        ("checkout", 502) => "HTTPError: payments responded with 503".to_owned(),
+        (_, 502) => "Error: checkout responded with 502".to_owned(),
         (_, 503) => "PoolError: no database connection is available".to_owned(),
         (_, 500) => format!("ConnectionResetError: connection to 10.0.3.{}:5432 was reset", 10 + id() % 3),
         _ if event.response_time < TRACED_MIN => return None,
@@ -155,6 +160,7 @@ fn response(route: &Route, fault: Option<Fault>, random: &mut Random) -> (u16, f
         Some(Fault::Failing(share)) if random.uniform() < share => {
             return (if random.uniform() < 0.8 { 503 } else { 500 }, 4.0);
         }
+        Some(Fault::Dependent(share)) if random.uniform() < share => return (502, route.median_ms / 4.0),
         Some(Fault::Slow(factor)) => route.median_ms * factor,
         _ => route.median_ms,
     };
@@ -273,7 +279,15 @@ mod tests {
     fn the_incident_has_begun_at_the_start_and_ends_and_returns() {
         let onset = NIGHT - INCIDENT_AGE;
         for start in [onset, onset + INCIDENT_LENGTH - 10 * MINUTE, onset + INCIDENT_PERIOD] {
-            assert_eq!(troubled(start), ["checkout /orders slow", "payments /charges failing"]);
+            assert_eq!(
+                troubled(start),
+                [
+                    "storefront /buy failing",
+                    "search /search slow",
+                    "checkout /orders failing",
+                    "payments /charges failing"
+                ]
+            );
         }
         for start in [onset - 10 * MINUTE, onset + INCIDENT_LENGTH, onset - INCIDENT_PERIOD, onset - 7 * DAY] {
             assert_eq!(troubled(start), [""; 0]);
@@ -281,22 +295,22 @@ mod tests {
     }
 
     #[test]
-    fn the_incident_begins_and_ends_with_a_deploy_of_checkout() {
+    fn the_incident_begins_and_ends_with_a_deploy_of_search() {
         let traffic = Traffic::starting_at(NIGHT);
         let running = |start: u64| {
             let all = (start..start + MINUTE).flat_map(|second| traffic.events(second)).map(|(_, instance)| instance);
-            let own: BTreeSet<_> = all.filter(|instance| instance.service == "checkout").collect();
+            let own: BTreeSet<_> = all.filter(|instance| instance.service == "search").collect();
             own.iter().map(|instance| format!("{} {}", instance.name(), instance.version())).collect::<Vec<_>>()
         };
-        assert_eq!(running(NIGHT - 2 * DAY), ["checkout-1 1.23.0", "checkout-2 1.23.0"]);
-        assert_eq!(running(NIGHT - INCIDENT_AGE), ["checkout-1 1.24.1", "checkout-2 1.24.0"]);
-        assert_eq!(running(NIGHT), ["checkout-1 1.24.1", "checkout-2 1.24.1"]);
-        assert_eq!(running(NIGHT + HOUR), ["checkout-1 1.24.2", "checkout-2 1.24.2"]);
+        assert_eq!(running(NIGHT - 2 * DAY), ["search-1 1.29.0", "search-2 1.29.0"]);
+        assert_eq!(running(NIGHT - INCIDENT_AGE), ["search-1 1.31.1", "search-2 1.31.0"]);
+        assert_eq!(running(NIGHT), ["search-1 1.31.1", "search-2 1.31.1"]);
+        assert_eq!(running(NIGHT + HOUR), ["search-1 1.31.2", "search-2 1.31.2"]);
     }
 
     #[test]
     fn the_history_has_two_other_incidents() {
-        assert_eq!(troubled(NIGHT - 15 * HOUR), ["search /search slow"]);
+        assert_eq!(troubled(NIGHT - 15 * HOUR), ["shipping /rates slow"]);
         let failing = ["inventory /stock/{id} failing", "inventory /reservations failing"];
         assert_eq!(troubled(NIGHT - 3 * DAY - 7 * HOUR), failing);
     }

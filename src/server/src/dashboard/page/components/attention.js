@@ -4,6 +4,8 @@ import { h } from "./dom.js";
 import { DAY, MINUTE, counted, elapsed, moment, sentence, shortName, timeOfDay, visibleName, whole } from "./format.js";
 import { icon, nameText } from "./widgets.js";
 
+const AFFECTED_SHOWN = 8;
+
 /** @type {Record<string, {label: string, tone: Tone, sign: Parameters<typeof icon>[0]}>} */
 const PROBLEMS = {
   failing: { label: "Failing", tone: "bad", sign: "alert" },
@@ -51,8 +53,34 @@ function explanation({ app_id: app, route, cause, deploy, on_all_routes: isOnAll
   ];
 }
 
-/** @param {Finding} finding @param {Child} when @param {SubjectHref} href */
-export function findingRow(finding, when, href) {
+/** Names the origin, and the other apps that suffer from it. @param {Finding} finding @param {Finding[]} others @param {SubjectHref} href */
+function spread({ app_id: app, origin, origin_detail: detail, target }, others, href) {
+  const anchor = (/** @type {string} */ name) => h("a", { href: href(name, "", { label: "" }) }, nameText(name));
+  const isElsewhere = origin && origin.app_id !== app;
+  const names = others.slice(0, AFFECTED_SHOWN).map((other, index) => [index > 0 && ", ", anchor(other.app_id)]);
+  const parts = [
+    target && ["Only its calls to ", nameText(target), ". "],
+    isElsewhere && ["Origin: ", anchor(origin.app_id), ". "],
+    detail && !target && (isElsewhere || origin?.target) && `${sentence(visibleName(detail))} `,
+    names.length > 0 && ["Also affected: ", names, others.length > names.length && ` and ${whole(others.length - names.length)} more`],
+  ];
+  return parts.some(Boolean) && h("span.spread", {}, parts);
+}
+
+/** Groups the findings that have one origin. The server has put the origin's own first. @param {Finding[]} findings */
+function byOrigin(findings) {
+  /** @type {Map<unknown, Finding[]>} */
+  const groups = new Map();
+  for (const finding of findings) {
+    const key = finding.origin?.app_id ?? finding;
+    groups.set(key, [...(groups.get(key) ?? []), finding]);
+  }
+  return [...groups.values()];
+}
+
+/** @param {Finding} finding @param {Child} when @param {SubjectHref} href @param {Finding[]} others with the same origin */
+export function findingRow(finding, when, href, others = []) {
+  const recorded = [finding, ...others].find(one => one.id);
   const { app_id: app, detail = "" } = finding;
   // The page of the cause shows a higher rate. If the cause is a label, the detail already says "overall".
   const isDiluted = finding.cause?.label === "route" && !finding.of_route && ["failing", "rejecting"].includes(finding.problem);
@@ -61,8 +89,15 @@ export function findingRow(finding, when, href) {
     {},
     problemChip(finding),
     h("a.app", { href: href(finding.notice ? "" : app, "", { label: "" }) }, nameText(app)),
-    h("p.evidence", {}, h("b", {}, visibleName(detail)), isDiluted && h("span", {}, " (whole app)"), explanation(finding, href)),
-    h("p.since", {}, when),
+    h(
+      "p.evidence",
+      {},
+      h("b", {}, visibleName(detail)),
+      isDiluted && h("span", {}, " (whole app)"),
+      explanation(finding, href),
+      spread(finding, others, href),
+    ),
+    h("p.since", {}, when, recorded?.id && h("a", { href: href("", "", { incident: recorded.id, from: "", to: "" }) }, "Details")),
   );
 }
 
@@ -79,7 +114,7 @@ export function findingList(findings, at, href) {
   return h(
     "ul.findings",
     {},
-    findings.map(finding => findingRow(finding, sinceText(finding, Date.parse(at)), href)),
+    byOrigin(findings).map(([first, ...others]) => findingRow(first, sinceText(first, Date.parse(at)), href, others)),
   );
 }
 
@@ -110,7 +145,7 @@ export function attentionCard(attention, { href, rows, moreHref, isLive }) {
       h("p.calm.good", {}, icon("check"), h("span", {}, h("b", {}, `Nothing needs attention ${when}. `), h("span.wide", {}, detail))),
     );
   }
-  const shown = attention.apps.slice(0, rows);
+  const shown = byOrigin(attention.apps).slice(0, rows).flat();
   // An app may have several problems.
   const hidden = Math.max(attention.flagged_count, attention.apps.length) - shown.length;
   return attentionSection(
