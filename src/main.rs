@@ -4,9 +4,9 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use hourmark_auth::KEY_PREFIX;
 use hourmark_cli::commands::{
-    apps, audit, backup, bad_records, calls, certs, compare, completions, dev, erase, exemplars, export, incidents,
-    join_token, key, labels, link, man, nodes, notify, otlp, query, restore, settings, slo, source, start, status,
-    template, top, verify,
+    apply, apps, audit, backup, bad_records, calls, certs, compare, completions, dev, erase, exemplars, export,
+    incidents, join_token, key, labels, link, man, nodes, notify, otlp, query, restore, settings, slo, source, start,
+    status, template, top, verify,
 };
 use hourmark_cli::help::group_commands;
 use hourmark_server::dashboard::report_page;
@@ -77,6 +77,7 @@ enum Command {
     Notify(notify::Arguments),
     Slo(slo::Arguments),
     Link(link::Arguments),
+    Apply(apply::Arguments),
     Erase(erase::Arguments),
     Settings(settings::Arguments),
     Template(template::Arguments),
@@ -144,6 +145,7 @@ fn main() -> ExitCode {
         Command::Notify(arguments) => notify::run(&arguments),
         Command::Slo(arguments) => slo::run(&arguments),
         Command::Link(arguments) => link::run(&arguments),
+        Command::Apply(arguments) => apply::run(&arguments),
         Command::Bench(arguments) => bench::run(&arguments),
         Command::Erase(arguments) => erase::run(&arguments),
         Command::Settings(arguments) => settings::run(&arguments),

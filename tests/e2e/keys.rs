@@ -85,6 +85,19 @@ fn no_operation_passes_without_a_key_that_is_meant_for_it() {
     );
     assert!(passing(&reader).iter().all(|line| line.starts_with("GET")
         && !["keys", "audit", "quarantine", "receivers"].iter().any(|word| line.contains(word))));
+    let readable = passing(&reader);
+    let mut actions = passing(&create(node, &admin, "responder --can respond"));
+    actions.retain(|line| !readable.contains(line));
+    assert_eq!(
+        actions,
+        [
+            "POST /v1/incidents/9/acknowledge",
+            "POST /v1/incidents/9/close",
+            "DELETE /v1/mutes",
+            "PUT /v1/mutes",
+            "PUT /v1/objectives"
+        ]
+    );
     // Those that name the app 9 are refused. These name none, or fail for their parameters.
     let unnamed = [
         "DELETE /v1/apps",
@@ -102,12 +115,18 @@ fn no_operation_passes_without_a_key_that_is_meant_for_it() {
         "GET /v1/hours/2026-01-01T12",
         "GET /v1/incidents",
         "GET /v1/incidents/9",
+        "POST /v1/incidents/9/acknowledge",
+        "POST /v1/incidents/9/close",
         "GET /v1/labels",
         "GET /v1/labels/values",
         "GET /v1/links",
         "POST /v1/logs",
         "POST /v1/metrics",
+        "DELETE /v1/mutes",
+        "GET /v1/mutes",
+        "PUT /v1/mutes",
         "GET /v1/objectives",
+        "PUT /v1/objectives",
         "GET /v1/otlp/metrics-only",
         "GET /v1/series",
         "GET /v1/summary",

@@ -12,6 +12,7 @@ pub struct KeyRequest {
     #[schema(example = "checkout-servers")]
     pub name: String,
     /// The key's permissions. At least one is required.
+    #[schema(value_type = Vec<Permission>)]
     pub can: Vec<Right>,
     /// The apps that the key can access: app names, or prefixes that end with `*`. The default is all apps.
     #[schema(example = json!(["checkout*"]))]
@@ -65,6 +66,33 @@ pub struct KeyResponse {
 pub struct KeysResponse {
     /// The keys, sorted by name.
     pub keys: Vec<KeyResponse>,
+}
+
+/// All API keys.
+// The released type cannot get another field.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = KeysAnswer)]
+pub struct KeyList {
+    /// The keys, sorted by name.
+    pub keys: Vec<KeyResponse>,
+    /// The names of those that were created with `respond`. Their `can` has `read` in its place. Present only if there are any.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub responders: Vec<String>,
+}
+
+/// A permission of a new API key: `write`, `read`, `admin`, or `respond`, which adds the actions on incidents to `read`.
+// The released `Right` cannot get another variant.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Permission {
+    /// [`Right::Write`].
+    Write,
+    /// [`Right::Read`].
+    Read,
+    /// Read, and also acknowledge and close incidents, mute apps and set objectives.
+    Respond,
+    /// [`Right::Admin`].
+    Admin,
 }
 
 /// The result of creating or removing an API key.

@@ -16,8 +16,8 @@ mod sources;
 mod templates;
 
 pub use access::{
-    AuditEntry, AuditResponse, JoinTokenRequest, JoinTokenResponse, KeyChange, KeyRequest, KeyResponse, KeysResponse,
-    TokensRevoked,
+    AuditEntry, AuditResponse, JoinTokenRequest, JoinTokenResponse, KeyChange, KeyList, KeyRequest, KeyResponse,
+    KeysResponse, Permission, TokensRevoked,
 };
 pub use admin::{
     CheckedDigests, ClusterResponse, Digest, DigestResponse, FileCheck, NodeChange, NodeResponse, NodeState,
@@ -27,9 +27,9 @@ pub use bad_records::{BadRecordResponse, BadRecordsResponse};
 pub use command_error::CommandError;
 pub use erasures::{AppRange, EraseRequest, EraseResponse, Erasure, FOREVER, RANGES_MAX, parse_retention};
 pub use incidents::{
-    CreatedReceiver, DetectionWarning, ErrorBudget, FailingReceiver, IncidentList, Link, LinkList, Mute, MuteList,
-    NewMute, NewReceiver, NotificationHealth, ObjectiveDefinition, ObjectiveList, ObjectiveStatus, ReceiverKind,
-    ReceiverList, ReceiverStatus, ReceiverTest,
+    AlertingRequest, AlertingResponse, CreatedReceiver, DetectionWarning, Difference, ErrorBudget, FailingReceiver,
+    IncidentList, Link, LinkList, Mute, MuteList, NewMute, NewReceiver, NotificationHealth, ObjectiveDefinition,
+    ObjectiveList, ObjectiveStatus, ReceiverKind, ReceiverList, ReceiverStatus, ReceiverTest, Severity,
 };
 pub use otlp::{MetricsOnlyResponse, OtlpChange, OtlpResponse, SpanPatterns};
 pub use records::{ProducerRecords, SourcePreview, SourceRecords};

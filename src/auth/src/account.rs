@@ -16,6 +16,9 @@ pub struct Account {
     pub name: String,
     /// The key's rights, scope and quotas.
     pub key: Key,
+    /// Whether the key is one of the responders. Not part of the stable interface.
+    #[doc(hidden)]
+    pub is_responder: bool,
     events: Option<Mutex<Bucket>>,
     new_apps: Option<Mutex<Bucket>>,
     bytes: AtomicU64,
@@ -97,7 +100,15 @@ impl Account {
         let bucket = |size: Option<u64>, period| size.map(|size| Mutex::new(Bucket::new(size, period)));
         let events = bucket(key.quota.events_per_second, Duration::from_secs(1));
         let new_apps = bucket(key.quota.new_apps_per_hour, Duration::from_hours(1));
-        Account { name: name.to_owned(), key, events, new_apps, bytes: AtomicU64::new(0), requests: AtomicU64::new(0) }
+        Account {
+            name: name.to_owned(),
+            is_responder: false,
+            key,
+            events,
+            new_apps,
+            bytes: AtomicU64::new(0),
+            requests: AtomicU64::new(0),
+        }
     }
 
     /// Counts a request, unless the key already has `requests_max` in progress.

@@ -1,4 +1,5 @@
 //! A key, and how all keys are stored in the cluster's metadata: a sealed layout (version 1, CRC32C) of a map by name in postcard.
+//! Version 2 adds the [`Responders`], and is written only if there are any.
 
 use super::quota::Quota;
 use super::scope::Scope;
@@ -10,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 const VERSION: u8 = 1;
+const WITH_RESPONDERS: u8 = 2;
 
 /// What the secret of a key begins with.
 pub const KEY_PREFIX: &str = "hm_";
@@ -59,6 +61,9 @@ pub struct Key {
 /// Keys by name.
 pub type Keys = BTreeMap<String, Key>;
 
+/// The keys that may also act on incidents. [`Right`] and [`Key`] are released, so neither can hold this.
+pub type Responders = BTreeSet<SecretHash>;
+
 impl Key {
     /// Whether the key has this right. An admin key has all rights.
     pub fn can(&self, right: Right) -> bool {
@@ -97,7 +102,22 @@ pub fn encode(keys: &Keys) -> Bytes {
 
 /// No bytes are no keys.
 pub fn decode(bytes: &[u8]) -> Result<Keys, codec::Error> {
-    if bytes.is_empty() { Ok(Keys::new()) } else { codec::open("keys", VERSION, bytes)?.last_value() }
+    decode_all(bytes).map(|(keys, _)| keys)
+}
+
+/// Like [`encode`], with those of the responders that are among the keys.
+pub fn encode_all(keys: &Keys, responders: &Responders) -> Bytes {
+    let kept: Responders = keys.values().map(|key| key.hash).filter(|hash| responders.contains(hash)).collect();
+    if kept.is_empty() { encode(keys) } else { codec::seal_value(WITH_RESPONDERS, &(keys, kept)) }
+}
+
+/// Like [`decode`], with the responders.
+pub fn decode_all(bytes: &[u8]) -> Result<(Keys, Responders), codec::Error> {
+    match bytes.first() {
+        None => Ok(Default::default()),
+        Some(&WITH_RESPONDERS) => codec::open("keys", WITH_RESPONDERS, bytes)?.last_value(),
+        Some(_) => Ok((codec::open("keys", VERSION, bytes)?.last_value()?, Responders::new())),
+    }
 }
 
 #[cfg(test)]

@@ -56,7 +56,8 @@ impl Keyring {
         }
         let mut last = write_lock(&self.last);
         let (revision, bytes) = source.keys();
-        let stored = key::decode(&bytes).inspect_err(|error| self.tasks.fail(error.to_string())).ok()?;
+        let (stored, responders) =
+            key::decode_all(&bytes).inspect_err(|error| self.tasks.fail(error.to_string())).ok()?;
         let before = last.take().unwrap_or_default();
         let own = self.own.map(|hash| {
             let (rights, quota) = ([Right::Admin].into(), Quota::default());
@@ -65,7 +66,12 @@ impl Keyring {
         // A key that has not changed keeps what it has used of its quotas.
         let account = |(name, key): (String, Key)| {
             let kept = before.accounts.get(&key.hash).filter(|account| account.name == name && account.key == key);
-            (key.hash, kept.cloned().unwrap_or_else(|| Arc::new(Account::new(&name, key))))
+            let mut new = Account::new(&name, key);
+            new.is_responder = responders.contains(&new.key.hash);
+            (
+                new.key.hash,
+                kept.filter(|kept| kept.is_responder == new.is_responder).cloned().unwrap_or_else(|| Arc::new(new)),
+            )
         };
         let mut accounts: BTreeMap<_, _> = stored.clone().into_iter().chain(own).map(account).collect();
         if cluster_base::planted::has("keeps-removed-keys") {

@@ -44,6 +44,23 @@ pub struct Incident {
     /// The ID of its page, unless that is its own.
     #[serde(skip)]
     pub page: Option<IncidentId>,
+    /// Who has taken it.
+    #[serde(skip)]
+    pub acknowledged: Option<Acknowledgement>,
+    /// In a reminder, its number.
+    #[serde(skip)]
+    pub reminder: Option<u64>,
+}
+
+/// Says that someone is working on an incident.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Acknowledgement {
+    /// The user or the API key, as in the audit log.
+    #[schema(example = "key on-call")]
+    pub by: String,
+    /// When, in UTC.
+    #[schema(format = DateTime)]
+    pub at: String,
 }
 
 /// What a finding is about. A new finding revises the open incident with the same subject.
@@ -276,6 +293,8 @@ impl Incident {
             scope_erased: None,
             escalations: 0,
             page: None,
+            acknowledged: None,
+            reminder: None,
         }
     }
 

@@ -54,7 +54,8 @@ pub use change::Change;
 pub use check::{Effort, Report, check};
 pub use evaluator::{Evaluator, Round};
 pub use incident::{
-    Closure, Criterion, Deploy, Ending, Finding, Group, Incident, IncidentId, Numbers, Problem, Reading, Subject,
+    Acknowledgement, Closure, Criterion, Deploy, Ending, Finding, Group, Incident, IncidentId, Numbers, Problem,
+    Reading, Subject,
 };
 pub use known::Known;
 pub use notice::{NOTICE_APP, Notice, Unchecked};

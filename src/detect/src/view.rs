@@ -1,6 +1,6 @@
 //! Findings and incidents as JSON. The HTTP API and the notifications share them.
 
-use crate::incident::{Deploy, Ending, Finding, Group, Incident, Numbers, Problem};
+use crate::incident::{Acknowledgement, Deploy, Ending, Finding, Group, Incident, Numbers, Problem};
 use crate::wording::{detail, origin_detail, remark, summary};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -36,6 +36,10 @@ pub struct IncidentView {
     /// The incidents of one fault have the same value, which is also PagerDuty's `dedup_key`. It is usually the ID of the first one.
     #[serde(default)]
     pub page: String,
+    /// Present if someone has taken the incident.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub acknowledged: Option<Acknowledgement>,
 }
 
 /// A problem of an app.
@@ -151,6 +155,7 @@ impl From<&Incident> for IncidentView {
             ending: incident.closure.map(|closure| closure.ending),
             notice: incident.finding.notice.as_ref().map(|notice| notice.kind().to_owned()),
             part_of: incident.part_of.map(|id| id.to_string()),
+            acknowledged: incident.acknowledged.clone(),
             page: incident.page_id().to_string(),
             recovered_after: incident.remedy.as_ref().map(IncidentDeploy::from),
         }

@@ -6,7 +6,7 @@
 //! A receiver gets the closing of an incident or a page exactly if it got the opening.
 
 use crate::state::{Receiver, State, Tracked};
-use hourmark_api::ReceiverKind;
+use hourmark_api::{ReceiverKind, Severity};
 use hourmark_detect::{Incident, IncidentId, Notice, Sign};
 use hourmark_model::domain::{AppId, EventTime};
 use hourmark_notify::{Event, Notification, Page};
@@ -137,10 +137,11 @@ impl State {
     }
 
     /// Returns whether a receiver should learn of an incident now. A notice concerns the receivers of the apps that it affects.
-    fn concerns(&self, receiver: &Receiver, incident: &Incident, now: EventTime) -> bool {
+    pub(crate) fn concerns(&self, receiver: &Receiver, incident: &Incident, now: EventTime) -> bool {
         let has_app =
             |app: &AppId| app.as_str().starts_with(&receiver.recipient.prefix) && !self.is_muted(app.as_str(), now);
         receiver.is_notified()
+            && (receiver.recipient.policy.severity_min == Severity::Warning || incident.finding.is_critical())
             && match &incident.finding.notice {
                 None => incident.part_of.is_none() && has_app(&incident.finding.app),
                 Some(Notice::NoTelemetry { .. }) => self.open_parts(incident.id).any(|part| has_app(&part.finding.app)),

@@ -77,10 +77,14 @@ impl State {
         let trace = |number| self.traces.get(&trace_key(number)).cloned().unwrap_or_else(Trace::of_everything);
         let traces: Vec<Trace> = (erasures + 1..=self.erasures()).map(trace).collect();
         let is_erased = |app: &AppId| traces.iter().any(|trace| trace.series.is_none() && trace.has_app(app));
+        let rounds = self.watch().checked.zip(watch.checked);
         self.set_watch(without_apps(watch.clone(), is_erased));
         let mut changes = changes.to_vec();
         changes.retain_mut(|change| traces.iter().all(|trace| trace.redact(change, now)));
         self.apply(&changes, now);
+        if let Some((previous, this)) = rounds {
+            self.remind(&(previous..this));
+        }
         for (key, _) in self.traces.rows().range(..=trace_key(erasures)) {
             if !self.is_commit_full() {
                 self.traces.delete(key);

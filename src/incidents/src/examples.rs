@@ -24,8 +24,12 @@ pub type ReadExemplars = Arc<dyn Fn(ExemplarSelection) -> BoxFuture<'static, Vec
 
 /// Gives the notifications of open incidents an example, if one is found in time.
 pub async fn add(batch: &mut [Notification], read: &ReadExemplars, links: &[String], now: EventTime) {
-    let mut open: Vec<_> =
-        batch.iter_mut().filter(|one| one.event != Event::Closed && one.incident.finding.notice.is_none()).collect();
+    let mut open: Vec<_> = batch
+        .iter_mut()
+        .filter(|one| {
+            !matches!(one.event, Event::Closed | Event::Acknowledged) && one.incident.finding.notice.is_none()
+        })
+        .collect();
     open.sort_by(|one, other| one.incident.finding.by_severity(&other.incident.finding));
     open.truncate(EXAMPLES_MAX);
     let mut reads = Vec::new();

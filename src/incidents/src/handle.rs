@@ -1,17 +1,19 @@
 //! Reads this node's copy of the records, and commits transitions with compare-and-set.
 
+use crate::declaration::Declaration;
 use crate::error::Error;
 use crate::examples::ReadExemplars;
 use crate::settings::objective_key;
 use crate::state::{Apps, Receiver, Recipient, State, WRITES_BYTES_MAX};
-use crate::views::{NO_DESTINATION, status};
+use crate::views::{NO_DESTINATION, in_seconds, status};
 use cluster::environment::{Backoff, Environment, lock};
 use cluster::{AppendError, Cluster};
+use futures::future::join_all;
 use futures::{StreamExt as _, stream};
 use hourmark_api::{Link, ReceiverStatus, ReceiverTest};
-use hourmark_detect::{IncidentId, Known, Objective, ObjectiveTarget};
+use hourmark_detect::{Acknowledgement, IncidentId, Known, Objective, ObjectiveTarget};
 use hourmark_model::domain::{ErasedSeries, EventTime, Selection};
-use hourmark_model::format::{LEVEL_EXEMPLARS, LEVEL_INCIDENTS};
+use hourmark_model::format::{LEVEL_INCIDENTS, LEVEL_RESPONDING};
 use hourmark_notify::{Destination, Sender};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
@@ -86,6 +88,13 @@ impl Incidents {
         self.change(|state| state.dismiss(id, self.now())).await
     }
 
+    /// Records who has taken some incidents of one page. The first one to do so stays.
+    pub async fn acknowledge(&self, ids: &[IncidentId], by: String) -> Result<(), Error> {
+        self.require(LEVEL_RESPONDING)?;
+        let acknowledgement = Acknowledgement { by, at: in_seconds(self.now()) };
+        self.change(|state| state.acknowledge(ids, &acknowledgement)).await
+    }
+
     /// Removes the incidents that overlap the selected hours and, with `series`, name one of those.
     pub async fn erase(&self, selection: &Selection, series: Option<&ErasedSeries>) -> Result<(), Error> {
         if !self.is_enabled() {
@@ -96,9 +105,7 @@ impl Incidents {
 
     /// Adds a receiver, and announces the open incidents to it.
     pub async fn add_receiver(&self, name: &str, recipient: Recipient) -> Result<ReceiverStatus, Error> {
-        if recipient.wants_exemplars && self.cluster.feature_level() < LEVEL_EXEMPLARS {
-            return Err(Error::FeatureLevel(LEVEL_EXEMPLARS));
-        }
+        self.require(recipient.level())?;
         let receiver = Receiver::new(self.environment.entropy.next_u64(), recipient);
         let add = |state: &mut State| {
             state.begin_watch(self.now());
@@ -113,6 +120,22 @@ impl Incidents {
         let before = self.state();
         let receiver = before.receiver(name)?;
         self.change(|state| state.remove_receiver(name)).await?;
+        self.resolve_alerts(&before, receiver).await
+    }
+
+    /// Applies a declaration. Returns how many alerts of removed PagerDuty receivers could not be resolved.
+    pub async fn declare(&self, wanted: &Declaration) -> Result<usize, Error> {
+        let before = self.state();
+        let first_id = self.environment.entropy.next_u64();
+        self.try_change(&|state| state.declare(wanted, first_id, self.now())).await?;
+        let after = self.state();
+        let removed = before.receivers.values().filter(|receiver| after.receiver_by_id(receiver.id).is_none());
+        let resolutions: Vec<_> = removed.map(|receiver| self.resolve_alerts(&before, receiver)).collect();
+        join_all(resolutions).await.into_iter().sum()
+    }
+
+    /// Resolves the alerts of a receiver that was removed from `before`, and returns how many are left.
+    async fn resolve_alerts(&self, before: &State, receiver: &Receiver) -> Result<usize, Error> {
         let Some(destination @ Destination::PagerDuty { .. }) = &receiver.recipient.destination else { return Ok(0) };
         // Only this key can resolve these alerts. That must be over before a successor triggers them again, so it is not left to the outbox.
         let closings = before.farewells(receiver);
@@ -211,9 +234,7 @@ impl Incidents {
         &self,
         transition: &(dyn Fn(&mut State) -> Result<(), Error> + Sync),
     ) -> Result<(), Error> {
-        if !self.is_enabled() {
-            return Err(Error::FeatureLevel(LEVEL_INCIDENTS));
-        }
+        self.require(LEVEL_INCIDENTS)?;
         let mut pauses = Backoff::new(CONFLICT_PAUSE_MIN, CONFLICT_PAUSE_MAX);
         let mut deadline = Instant::now() + DECISION_TIMEOUT;
         let mut writes_bytes_max = WRITES_BYTES_MAX;
@@ -238,6 +259,10 @@ impl Incidents {
             }
         }
         Err(Error::Unavailable("this node does not have the newest incidents yet".to_owned()))
+    }
+
+    fn require(&self, level: u16) -> Result<(), Error> {
+        if self.cluster.feature_level() < level { Err(Error::FeatureLevel(level)) } else { Ok(()) }
     }
 
     fn decoded(&self) -> Arc<Decoded> {

@@ -9,6 +9,7 @@
 
 mod announcements;
 mod backup;
+mod declaration;
 mod delivery;
 mod erasure;
 mod error;
@@ -16,6 +17,7 @@ mod examples;
 mod handle;
 mod leader;
 mod outbox;
+mod reminders;
 mod row;
 mod settings;
 mod state;
@@ -27,8 +29,9 @@ mod views;
 mod watch;
 
 pub use backup::{for_backup, for_restore};
+pub use declaration::Declaration;
 pub use error::Error;
 pub use examples::ReadExemplars;
 pub use handle::Incidents;
 pub use leader::{OpenSource, start};
-pub use state::{Apps, Recipient, State};
+pub use state::{Apps, Policy, Recipient, State};

@@ -1,11 +1,17 @@
 //! The bytes of a row: a version, a checksum, and postcard.
 //!
-//! Version 1 is the row. Version 2 is the row followed by the [`Extension`] of its incident, and needs feature level 11. Version 3 is a
-//! receiver followed by its options, and needs level 14. Version 4 is version 2 followed by [`Paging`], and needs level 16. A row has the
-//! lowest version that can store it.
+//! A row has the lowest version that can store it:
+//!
+//! | version | feature level | content |
+//! |---|---|---|
+//! | 1 | 10 | the row |
+//! | 2 | 11 | version 1, and the [`Extension`] of its incident |
+//! | 3 | 14 | a receiver, and whether it wants exemplars |
+//! | 4 | 16 | version 2, and [`Paging`] |
+//! | 5 | 17 | version 3, and the receiver's policy |
 
 use bytes::Bytes;
-use hourmark_detect::{Deploy, Incident, IncidentId, Notice, Origin, Reading};
+use hourmark_detect::{Acknowledgement, Deploy, Incident, IncidentId, Notice, Origin, Reading};
 use hourmark_model::domain::EventTime;
 use hourmark_model::format::codec;
 use serde::de::DeserializeOwned;
@@ -15,8 +21,9 @@ use std::mem::swap;
 const LAYOUT: &str = "incident record";
 const PLAIN: u8 = 1;
 const EXTENDED: u8 = 2;
-const WITH_OPTIONS: u8 = 3;
+const WITH_EXEMPLARS: u8 = 3;
 const WITH_PAGING: u8 = 4;
+const WITH_POLICY: u8 = 5;
 
 /// What a table stores.
 pub trait Row: Clone + PartialEq + Serialize + DeserializeOwned {
@@ -57,22 +64,30 @@ pub trait Row: Clone + PartialEq + Serialize + DeserializeOwned {
     }
 }
 
-/// Encodes a row with options that serde skips in it.
-pub fn encode_with_options<O: Default + PartialEq + Serialize>(row: &impl Serialize, options: &O) -> Bytes {
-    if *options == O::default() {
-        codec::seal_value(PLAIN, row)
+/// Encodes a receiver with the options that serde skips in it.
+pub fn encode_receiver<P: Default + PartialEq + Serialize>(
+    row: &impl Serialize,
+    wants_exemplars: bool,
+    policy: &P,
+) -> Bytes {
+    if *policy != P::default() {
+        codec::seal_value(WITH_POLICY, &(row, wants_exemplars, policy))
+    } else if wants_exemplars {
+        codec::seal_value(WITH_EXEMPLARS, &(row, wants_exemplars))
     } else {
-        codec::seal_value(WITH_OPTIONS, &(row, options))
+        codec::seal_value(PLAIN, row)
     }
 }
 
-pub fn decode_with_options<R: DeserializeOwned, O: Default + DeserializeOwned>(
+pub fn decode_receiver<R: DeserializeOwned, P: Default + DeserializeOwned>(
     bytes: &[u8],
-) -> Result<(R, O), codec::Error> {
-    if bytes.first() == Some(&WITH_OPTIONS) {
-        return codec::open(LAYOUT, WITH_OPTIONS, bytes)?.last_value();
-    }
-    Ok((codec::open(LAYOUT, PLAIN, bytes)?.last_value()?, O::default()))
+) -> Result<(R, bool, P), codec::Error> {
+    let (row, wants_exemplars) = match bytes.first() {
+        Some(&WITH_POLICY) => return codec::open(LAYOUT, WITH_POLICY, bytes)?.last_value(),
+        Some(&WITH_EXEMPLARS) => codec::open(LAYOUT, WITH_EXEMPLARS, bytes)?.last_value()?,
+        _ => (codec::open(LAYOUT, PLAIN, bytes)?.last_value()?, false),
+    };
+    Ok((row, wants_exemplars, P::default()))
 }
 
 /// The fields of an incident that version 4 has added.
@@ -80,6 +95,8 @@ pub fn decode_with_options<R: DeserializeOwned, O: Default + DeserializeOwned>(
 struct Paging {
     origin: Option<Origin>,
     page: Option<IncidentId>,
+    acknowledged: Option<Acknowledgement>,
+    reminder: Option<u64>,
 }
 
 impl Paging {
@@ -88,6 +105,8 @@ impl Paging {
         let Some(incident) = row.incident_mut() else { return self };
         swap(&mut self.origin, &mut incident.finding.origin);
         swap(&mut self.page, &mut incident.page);
+        swap(&mut self.acknowledged, &mut incident.acknowledged);
+        swap(&mut self.reminder, &mut incident.reminder);
         self
     }
 }

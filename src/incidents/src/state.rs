@@ -3,10 +3,10 @@
 use crate::row::{self, Row};
 use crate::table::{Records, Table, Writes};
 use bytes::Bytes;
-use hourmark_api::ReceiverKind;
+use hourmark_api::{ReceiverKind, Severity};
 use hourmark_detect::{Incident, Objective, Watch};
 use hourmark_model::domain::{EventTime, Hour};
-use hourmark_model::format::{FEATURE_LEVEL, LEVEL_NOTICES, codec};
+use hourmark_model::format::{FEATURE_LEVEL, LEVEL_EXEMPLARS, LEVEL_INCIDENTS, LEVEL_NOTICES, LEVEL_RESPONDING, codec};
 use hourmark_notify::{Destination, Notification};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -69,6 +69,18 @@ pub struct Recipient {
     /// Whether its notifications quote an error and link a trace.
     #[serde(skip)]
     pub wants_exemplars: bool,
+    /// What it is told, and how often.
+    #[serde(skip)]
+    pub policy: Policy,
+}
+
+/// Which incidents a receiver gets, and how often.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+pub struct Policy {
+    /// It gets no incidents below this.
+    pub severity_min: Severity,
+    /// The time between the reminders of an incident that nobody has acknowledged; not 0.
+    pub reminder_ms: Option<u64>,
 }
 
 /// A receiver and the progress of its deliveries.
@@ -180,6 +192,20 @@ impl State {
     }
 }
 
+impl Recipient {
+    /// Returns the feature level at which all nodes can read it.
+    pub(crate) fn level(&self) -> u16 {
+        match self.kind {
+            ReceiverKind::Email | ReceiverKind::Teams | ReceiverKind::Discord | ReceiverKind::GoogleChat => {
+                LEVEL_RESPONDING
+            }
+            _ if self.policy != Policy::default() => LEVEL_RESPONDING,
+            _ if self.wants_exemplars => LEVEL_EXEMPLARS,
+            _ => LEVEL_INCIDENTS,
+        }
+    }
+}
+
 impl Receiver {
     pub fn new(id: u64, recipient: Recipient) -> Receiver {
         Receiver { id, recipient, queue: 0..0, dropped: 0, last_delivery: None, failure: None }
@@ -248,11 +274,12 @@ impl Row for Notification {
 
 impl Row for Receiver {
     fn encode(&self) -> Bytes {
-        row::encode_with_options(self, &self.recipient.wants_exemplars)
+        row::encode_receiver(self, self.recipient.wants_exemplars, &self.recipient.policy)
     }
 
     fn decode(bytes: &[u8]) -> Result<Receiver, codec::Error> {
-        let (mut receiver, wants_exemplars): (Receiver, bool) = row::decode_with_options(bytes)?;
+        let (mut receiver, wants_exemplars, policy): (Receiver, _, _) = row::decode_receiver(bytes)?;
+        receiver.recipient.policy = policy;
         receiver.recipient.wants_exemplars = wants_exemplars;
         Ok(receiver)
     }

@@ -72,6 +72,11 @@ impl<T: Row> Table<T> {
         }
     }
 
+    /// Removes the rows whose keys are not wanted.
+    pub fn retain(&mut self, is_wanted: impl Fn(&str) -> bool) {
+        self.rows().keys().filter(|key| !is_wanted(key)).for_each(|key| self.delete(key));
+    }
+
     fn write(&mut self, key: &str, value: Option<Bytes>) {
         let key = format!("{}{key}", self.prefix);
         let size = |value: &Option<Bytes>| key.len() + value.as_ref().map_or(0, Bytes::len);

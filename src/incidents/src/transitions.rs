@@ -58,6 +58,7 @@ impl State {
     /// Stores a closed incident in place of the open one.
     pub(crate) fn close(&mut self, incident: &Incident, now: EventTime) {
         let Some(stored) = self.find_open(incident.id) else { return };
+        let incident = &Incident { acknowledged: stored.incident.acknowledged, ..incident.clone() };
         self.announce_closing(incident, &stored.told, now);
         let mut told = stored.told;
         let is_alertmanager =
@@ -117,9 +118,13 @@ impl State {
     }
 
     /// Stores the next state of an open incident. If that has another page, people will hear of it as of a new incident.
-    fn replace(&mut self, stored: Tracked, incident: Incident, now: EventTime) -> Tracked {
+    fn replace(&mut self, stored: Tracked, mut incident: Incident, now: EventTime) -> Tracked {
         let mut told = stored.told;
-        if incident.page_id() != stored.incident.page_id() {
+        if incident.page_id() == stored.incident.page_id() {
+            // It may have been acknowledged during the round.
+            incident.acknowledged = stored.incident.acknowledged;
+        } else {
+            incident.acknowledged = None;
             let is_paged = |id: &u64| self.receiver_by_id(*id).is_some_and(|(_, receiver)| receiver.is_paged());
             let paged: BTreeSet<u64> = told.extract_if(.., is_paged).collect();
             let closure = Some(Closure { end: Minute::at(now), closed: now, ending: Ending::Superseded });

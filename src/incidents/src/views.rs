@@ -4,8 +4,10 @@ use crate::error::Error;
 use crate::state::{Receiver, State};
 use hourmark_api::{FailingReceiver, Link, LinkList, Mute, NotificationHealth, ReceiverList, ReceiverStatus};
 use hourmark_detect::{Incident, IncidentId, Known, Objective};
-use hourmark_model::domain::EventTime;
+use hourmark_model::domain::{EventTime, format_duration};
 use hourmark_model::format::LEVEL_ORIGINS;
+use hourmark_notify::Destination;
+use std::time::Duration;
 
 /// The error of a receiver that comes from a backup.
 pub const NO_DESTINATION: &str = "backups have no URLs and secrets: repeat `hourmark notify add` for this receiver";
@@ -85,12 +87,18 @@ pub fn status(name: &str, receiver: &Receiver) -> ReceiverStatus {
         Some(_) => failure.as_ref().map(|failure| failure.message.clone()),
         None => Some(NO_DESTINATION.to_owned()),
     };
+    let mail = if let Some(Destination::Email(mail)) = &recipient.destination { Some(mail) } else { None };
     ReceiverStatus {
         name: name.to_owned(),
         kind: recipient.kind,
         host: recipient.host.clone(),
         prefix: recipient.prefix.clone(),
         exemplars: recipient.wants_exemplars,
+        dashboard_url: recipient.dashboard_url.clone(),
+        min_severity: recipient.policy.severity_min,
+        remind_every: recipient.policy.reminder_ms.map(|ms| format_duration(Duration::from_millis(ms))),
+        from: mail.map(|mail| mail.from.clone()),
+        to: mail.map(|mail| mail.to.clone()).unwrap_or_default(),
         pending: receiver.pending(),
         dropped: receiver.dropped,
         last_delivery: receiver.last_delivery.map(in_seconds),

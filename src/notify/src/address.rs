@@ -15,14 +15,20 @@ const CLOUD_METADATA: [IpAddr; 3] = [
 
 /// Parses a receiver's URL. If its host is an IP address in any notation, also checks that address.
 pub fn parse(text: &str) -> Result<Url, String> {
-    if text.len() > URL_BYTES_MAX {
-        return Err(format!("the URL is longer than {URL_BYTES_MAX} bytes"));
-    }
     if !text.starts_with("http://") && !text.starts_with("https://") {
         return Err("the URL must start with http:// or https://".to_owned());
     }
+    parse_any(text)
+}
+
+/// Like [`parse`], for any scheme.
+pub fn parse_any(text: &str) -> Result<Url, String> {
+    if text.len() > URL_BYTES_MAX {
+        return Err(format!("the URL is longer than {URL_BYTES_MAX} bytes"));
+    }
     let url = Url::parse(text).map_err(|error| format!("the URL is invalid: {error}"))?;
-    match url.host() {
+    // Only the schemes of the web have their IPv4 addresses parsed.
+    match url.host_str().and_then(|host| Host::parse(host).ok()) {
         Some(Host::Ipv4(ip)) => check(ip.into())?,
         Some(Host::Ipv6(ip)) => check(ip.into())?,
         _ => {}

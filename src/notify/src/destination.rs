@@ -1,12 +1,13 @@
 //! Where notifications go, and how many and how often.
 
+use crate::email::Mail;
 use crate::{address, pagerduty, webhook};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::time::Duration;
-use url::Position;
+use url::{Position, Url};
 
-/// A receiver's protocol and address. All fields are secrets. It is stored with postcard, so fields and variants keep their order.
+/// A receiver's protocol and address. URLs, keys and passwords are secrets. It is stored with postcard, so fields and variants keep their order.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Destination {
     /// Gets signed JSON.
@@ -38,11 +39,31 @@ pub enum Destination {
         /// What to request.
         url: String,
     },
+    /// Some mailboxes.
+    Email(Mail),
+    /// A channel of Microsoft Teams.
+    Teams {
+        /// The webhook of its workflow.
+        url: String,
+    },
+    /// A Discord channel.
+    Discord {
+        /// Its webhook.
+        url: String,
+    },
+    /// A space of Google Chat.
+    GoogleChat {
+        /// Its incoming webhook.
+        url: String,
+    },
 }
 
 impl Destination {
     /// Checks the URL and the secret, without using the network. The error contains neither.
     pub fn validate(&self) -> Result<(), String> {
+        if let Destination::Email(mail) = self {
+            return mail.validate();
+        }
         address::parse(self.url())?;
         match self {
             Destination::Webhook { secret, .. } => webhook::signing_key(secret).map(drop),
@@ -53,9 +74,7 @@ impl Destination {
 
     /// Returns the part of the URL that may be shown: the host, and the port unless it is the default.
     pub fn host(&self) -> String {
-        address::parse(self.url())
-            .map(|url| url[Position::BeforeHost..Position::AfterPort].to_owned())
-            .unwrap_or_default()
+        Url::parse(self.url()).map(|url| url[Position::BeforeHost..Position::AfterPort].to_owned()).unwrap_or_default()
     }
 
     /// Returns how many notifications fit into one request; at least 1.
@@ -63,8 +82,12 @@ impl Destination {
         match self {
             // About 80 kB. Some web frameworks accept only 100 kB by default.
             Destination::Webhook { .. } => 75,
-            Destination::Slack { .. } | Destination::Alertmanager { .. } => 500,
-            Destination::PagerDuty { .. } | Destination::Heartbeat { .. } => 1,
+            Destination::Teams { .. }
+            | Destination::Discord { .. }
+            | Destination::GoogleChat { .. }
+            | Destination::Slack { .. }
+            | Destination::Alertmanager { .. } => 500,
+            Destination::Email(_) | Destination::PagerDuty { .. } | Destination::Heartbeat { .. } => 1,
         }
     }
 
@@ -78,6 +101,10 @@ impl Destination {
         match self {
             Destination::Webhook { url, .. }
             | Destination::Slack { url }
+            | Destination::Teams { url }
+            | Destination::Discord { url }
+            | Destination::GoogleChat { url }
+            | Destination::Email(Mail { url, .. })
             | Destination::PagerDuty { url, .. }
             | Destination::Alertmanager { url }
             | Destination::Heartbeat { url } => url,

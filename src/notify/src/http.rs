@@ -25,7 +25,7 @@ use url::{Position, Url};
 const BODY_BYTES_MAX: usize = 256;
 const BODY_TIMEOUT: Duration = Duration::from_secs(1);
 /// For each address of a host, so that an unreachable one leaves time for the next. Allows two lost SYN packets.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
+pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// A POST if it has `json`, and otherwise a GET.
 #[derive(Default)]

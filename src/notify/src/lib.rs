@@ -1,25 +1,33 @@
-//! Sends incidents to webhooks, Slack, PagerDuty and Alertmanager.
+//! Sends incidents to webhooks, chats, email, PagerDuty and Alertmanager.
 //!
 //! A [`Sender`] makes one attempt. Its caller keeps the outbox, retries, and repeats. Each kind of receiver has a module of pure
 //! functions that build its messages.
 
 mod address;
 mod alertmanager;
+mod chat;
 mod destination;
+mod discord;
+mod email;
+mod error;
 mod example;
+mod google_chat;
 mod http;
 mod notification;
 mod pagerduty;
 mod sender;
 mod slack;
+mod teams;
 #[cfg(test)]
 mod tests;
 mod webhook;
 
 pub use alertmanager::ALERT_LIFETIME_MS;
 pub use destination::Destination;
+pub use email::Mail;
+pub use error::SendError;
 pub use example::Example;
 pub use notification::{Event, Notification, Page};
 pub use pagerduty::PAGERDUTY_URL;
-pub use sender::{SendError, Sender};
+pub use sender::Sender;
 pub use webhook::new_secret;

@@ -50,6 +50,10 @@ pub enum Event {
     Test,
     /// Its page has more apps, or another origin. Programs never get this.
     Updated,
+    /// Someone has taken it. Programs never get this.
+    Acknowledged,
+    /// Nobody has taken it yet.
+    Reminder,
 }
 
 /// A notification as receivers see it. Its JSON is an element of a webhook's `incidents`.
@@ -63,6 +67,9 @@ pub struct Entry {
     pub severity: &'static str,
     /// Tells a second escalation from a repetition of the first.
     pub escalations: u32,
+    /// Does the same for reminders.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reminder: Option<u64>,
     #[serde(rename = "exemplar", skip_serializing_if = "Option::is_none")]
     pub example: Option<Example>,
     #[serde(skip)]
@@ -104,7 +111,17 @@ impl Entry {
             _ if page.as_ref().map_or(incident.finding.is_critical(), |page| page.is_critical) => "critical",
             _ => "warning",
         };
-        Entry { event, view, url, severity, escalations: incident.escalations, example, incident, page }
+        Entry {
+            event,
+            view,
+            url,
+            severity,
+            escalations: incident.escalations,
+            reminder: incident.reminder,
+            example,
+            incident,
+            page,
+        }
     }
 
     /// Returns the summary, marked with the event.
@@ -114,6 +131,11 @@ impl Entry {
             Event::Escalated => "Worse: ",
             Event::Closed => "Closed: ",
             Event::Updated => "Update: ",
+            Event::Reminder => "Reminder: ",
+            Event::Acknowledged => &format!(
+                "Acknowledged by {}: ",
+                self.incident.acknowledged.as_ref().map_or("someone", |taken| &taken.by)
+            ),
         };
         match &self.page {
             Some(page) => format!("{mark}{}", page_summary(&self.incident, &page.others)),
@@ -150,6 +172,8 @@ pub fn counts(entries: &[&Entry]) -> String {
         (Event::Opened, "opened"),
         (Event::Escalated, "got worse"),
         (Event::Updated, "changed"),
+        (Event::Reminder, "still open"),
+        (Event::Acknowledged, "acknowledged"),
         (Event::Closed, "closed"),
     ] {
         match entries.iter().filter(|entry| entry.event == event).count() {

@@ -22,7 +22,8 @@ pub fn check_key(routing_key: &str) -> Result<(), String> {
 pub fn events(routing_key: &str, entry: &Entry) -> Vec<Value> {
     let finding = &entry.view.finding;
     let dedup_key = if entry.event == Event::Test { TEST_KEY } else { entry.view.page.as_str() };
-    let resolve = json!({"routing_key": routing_key, "dedup_key": dedup_key, "event_action": "resolve"});
+    let action = |name: &str| json!({"routing_key": routing_key, "dedup_key": dedup_key, "event_action": name});
+    let resolve = action("resolve");
     let mut trigger = json!({
         "routing_key": routing_key,
         "dedup_key": dedup_key,
@@ -43,7 +44,8 @@ pub fn events(routing_key: &str, entry: &Entry) -> Vec<Value> {
         trigger["links"] = example.trace_url.iter().map(|url| json!({"href": url, "text": "Trace"})).collect();
     }
     match entry.event {
-        Event::Opened | Event::Updated => vec![trigger],
+        Event::Opened | Event::Updated | Event::Reminder => vec![trigger],
+        Event::Acknowledged => vec![action("acknowledge")],
         // PagerDuty only logs a second trigger of an open alert.
         Event::Escalated => vec![resolve, trigger],
         Event::Closed => vec![resolve],

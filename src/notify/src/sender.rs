@@ -1,10 +1,11 @@
 //! Sends notifications in the protocol of their destination, and classifies the response.
 
 use crate::destination::Destination;
+use crate::error::SendError;
 use crate::http::{Client, Request};
 use crate::notification::{Entry, Notification};
-use crate::{address, alertmanager, pagerduty, slack, webhook};
-use cluster_base::environment::{Environment, WallClock};
+use crate::{address, alertmanager, discord, google_chat, pagerduty, slack, teams, webhook};
+use cluster_base::environment::Environment;
 use hourmark_model::domain::EventTime;
 use hyper::body::Bytes;
 use hyper::{Response, StatusCode, header};
@@ -21,24 +22,13 @@ const TEST_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Clone)]
 pub struct Sender {
     client: Client,
-    clock: WallClock,
-}
-
-/// Why a delivery failed. The receiver may still have got the message.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SendError {
-    /// For an operator. Contains no secret and no response body.
-    pub message: String,
-    /// How long the receiver has asked to wait. The caller must limit it.
-    pub retry_after: Option<Duration>,
-    /// Whether the receiver will never accept this message, so that a retry is useless.
-    pub is_rejected: bool,
+    environment: Environment,
 }
 
 impl Sender {
     /// Creates a sender, without any I/O.
     pub fn new(environment: &Environment) -> Sender {
-        Sender { client: Client::new(environment), clock: environment.clock.clone() }
+        Sender { client: Client::new(environment), environment: environment.clone() }
     }
 
     /// Makes one attempt to deliver up to [`Destination::batch_max`] notifications, oldest first.
@@ -65,7 +55,11 @@ impl Sender {
         dashboard_url: &str,
         notifications: &[Notification],
     ) -> Result<(), SendError> {
-        let (url, requests) = requests(destination, dashboard_url, notifications, self.now())?;
+        let entries: Vec<Entry> = notifications.iter().map(|one| Entry::new(one, dashboard_url, self.now())).collect();
+        if let Destination::Email(mail) = destination {
+            return mail.send(&self.environment, &entries, limit).await;
+        }
+        let (url, requests) = requests(destination, dashboard_url, &entries, self.now())?;
         for request in requests {
             let response = self.client.send(&url, request, limit).await?;
             check_response(destination, &response, self.now())?;
@@ -74,28 +68,21 @@ impl Sender {
     }
 
     fn now(&self) -> EventTime {
-        EventTime(self.clock.now_ms())
-    }
-}
-
-impl From<String> for SendError {
-    fn from(message: String) -> SendError {
-        SendError { message, retry_after: None, is_rejected: false }
+        EventTime(self.environment.clock.now_ms())
     }
 }
 
 fn requests(
     destination: &Destination,
     dashboard_url: &str,
-    notifications: &[Notification],
+    entries: &[Entry],
     now: EventTime,
 ) -> Result<(Url, Vec<Request>), String> {
     let mut url = address::parse(destination.url())?;
-    let entries: Vec<Entry> =
-        notifications.iter().map(|notification| Entry::new(notification, dashboard_url, now)).collect();
+
     let requests = match destination {
-        Destination::Webhook { secret, .. } => vec![webhook::request(&webhook::signing_key(secret)?, &entries, now)],
-        Destination::Slack { .. } => vec![Request::post(slack::message(&entries, dashboard_url))],
+        Destination::Webhook { secret, .. } => vec![webhook::request(&webhook::signing_key(secret)?, entries, now)],
+        Destination::Slack { .. } => vec![Request::post(slack::message(entries, dashboard_url))],
         Destination::PagerDuty { routing_key, .. } => {
             entries.iter().flat_map(|entry| pagerduty::events(routing_key, entry)).map(Request::post).collect()
         }
@@ -103,6 +90,13 @@ fn requests(
             alertmanager::complete(&mut url);
             vec![Request::post(entries.iter().flat_map(|entry| alertmanager::alerts(entry, now)).collect())]
         }
+        Destination::Teams { .. } => vec![Request::post(teams::message(entries, dashboard_url))],
+        Destination::GoogleChat { .. } => vec![Request::post(google_chat::message(entries, dashboard_url))],
+        Destination::Discord { .. } => {
+            discord::complete(&mut url);
+            vec![Request::post(discord::message(entries, dashboard_url))]
+        }
+        Destination::Email(_) => unreachable!("email is not sent over HTTP"),
         Destination::Heartbeat { .. } => vec![Request::default()],
     };
     Ok((url, requests))

@@ -2,6 +2,7 @@
 //!
 //! Names go into `plain_text` objects, because `mrkdwn` has no escape for `*`, `_` and `~`.
 
+use crate::chat::escape_html;
 use crate::example::Example;
 use crate::notification::{Entry, counts, truncate, worst_first};
 use serde_json::{Value, json};
@@ -32,30 +33,25 @@ pub fn message(entries: &[Entry], dashboard_url: &str) -> Value {
         blocks.push(paragraph(&counts(&sorted)));
     }
     // Push notifications and Mattermost show `text` instead of the blocks. Mattermost would read `@channel` in a name as a mention.
-    let text = escape(&lines.join("\n")).replace('@', "@\u{200b}");
+    let text = escape_html(&lines.join("\n")).replace('@', "@\u{200b}");
     json!({"text": text, "mrkdwn": false, "parse": "none", "unfurl_links": false, "blocks": blocks})
 }
 
 /// Anybody who can make a request fail may choose its message. So it stays out of `text`, which some chats read as Markdown.
 fn example_blocks(example: &Example) -> impl Iterator<Item = Value> {
     let quote = example.error_message.as_ref().map(|message| paragraph(&format!("For example: {message}")));
-    let url = example.trace_url.as_ref().filter(|url| escape(url).len() <= URL_BYTES_MAX);
+    let url = example.trace_url.as_ref().filter(|url| escape_html(url).len() <= URL_BYTES_MAX);
     let trace =
         url.map(|url| link(url, "Trace")).or_else(|| Some(paragraph(&format!("Trace {}", example.trace_id.as_ref()?))));
     quote.into_iter().chain(trace)
 }
 
 fn paragraph(text: &str) -> Value {
-    let text = escape(&truncate(text, TEXT_BYTES_MAX));
+    let text = escape_html(&truncate(text, TEXT_BYTES_MAX));
     json!({"type": "section", "text": {"type": "plain_text", "text": text, "emoji": false}})
 }
 
 fn link(url: &str, title: &str) -> Value {
-    let text = format!("<{}|{title}>", escape(url).replace('|', "%7C"));
+    let text = format!("<{}|{title}>", escape_html(url).replace('|', "%7C"));
     json!({"type": "context", "elements": [{"type": "mrkdwn", "text": text, "verbatim": true}]})
-}
-
-/// Keeps Slack from reading `<!channel>` as a mention, or `<url|title>` as a link.
-fn escape(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }

@@ -325,3 +325,77 @@ fn every_format_has_the_example_as_text() {
         "{slack}"
     );
 }
+
+fn chats() -> [Destination; 3] {
+    let url = || URL.to_owned();
+    [Destination::Teams { url: url() }, Destination::Discord { url: url() }, Destination::GoogleChat { url: url() }]
+}
+
+#[tokio::test]
+async fn chats_get_names_as_text_with_a_link() {
+    let expected = [
+        ("/attachments/0/content/body/0/items/0/inlines/0/text", "<\u{200b}users/all> @everyone [a](b) has"),
+        ("/embeds/0/description", r"\<users/all\> \@everyone \[a\](b) has"),
+        ("/cardsV2/0/card/sections/0/widgets/0/textParagraph/text", "&lt;users/all&gt; @everyone [a](b) has"),
+    ];
+    for (destination, (pointer, text)) in chats().iter().zip(expected) {
+        let (head, body) = deliver(destination, &[opened("<users/all> @everyone [a](b)")]).await;
+        assert!(body.pointer(pointer).unwrap().as_str().unwrap().starts_with(text), "{body}");
+        assert!(body.to_string().contains("&incident=") && !body.to_string().contains("<users/all>"), "{body}");
+        if matches!(destination, Destination::Discord { .. }) {
+            assert!(
+                head.starts_with("POST /token?wait=true ")
+                    && body["allowed_mentions"]["parse"] == serde_json::json!([])
+            );
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_storm_with_the_longest_texts_fits_into_one_message_of_each_chat() {
+    let text = "<".repeat(190);
+    let example = crate::Example {
+        error_message: Some(text.repeat(3)),
+        trace_id: None,
+        trace_url: Some(format!("{DASHBOARD}/{}", "a".repeat(1400))),
+    };
+    let page = crate::Page { others: vec![AppId::new(&text).unwrap(); 9], is_critical: true };
+    let one = |number| Notification {
+        example: Some(example.clone()),
+        page: Some(page.clone()),
+        ..opened(&format!("{text}{number}"))
+    };
+    for destination in chats() {
+        let (_, body) = deliver(&destination, &Vec::from_iter((0..500).map(one))).await;
+        assert!(body.to_string().len() < 28_000 && body.to_string().contains("500 incidents opened"));
+        if let Some(embeds) = body["embeds"].as_array() {
+            let texts =
+                embeds.iter().flat_map(|embed| [&embed["title"], &embed["description"]]).filter_map(Value::as_str);
+            assert!(embeds.len() <= 10 && texts.map(str::len).sum::<usize>() <= 6000);
+        }
+    }
+}
+
+#[test]
+fn email_needs_tls_for_a_login_and_no_text_can_add_a_header() {
+    let mail = |url: &str, to: &str| crate::Mail {
+        url: url.to_owned(),
+        password: None,
+        from: "a@example.com".to_owned(),
+        to: vec![to.to_owned()],
+    };
+    for url in [
+        "smtp+insecure://me:canary@host",
+        "smtp://me:1/canary@host",
+        "smtp://me@host",
+        "http://host",
+        "smtp://",
+        "smtp://0.0.0.0",
+    ] {
+        assert!(!mail(url, "b@example.com").validate().unwrap_err().contains("canary"), "{url}");
+    }
+    assert!(mail("smtp://host", "b@example.com\r\nBcc: c@example.com").validate().is_err());
+    let entry = crate::notification::Entry::new(&opened("=?utf-8?q?=0D=0ABcc:?=\u{2028}Bcc: c"), DASHBOARD, NOW);
+    let headers = mail("smtp://host", "Team <b@example.com>").message(&entry, 0).unwrap().headers().to_string();
+    assert!(headers.is_ascii() && !headers.contains("\nBcc") && !headers.contains("=?utf-8?q?=0D"), "{headers}");
+}

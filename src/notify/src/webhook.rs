@@ -35,7 +35,10 @@ pub fn request(key: &hmac::Key, entries: &[Entry], now: EventTime) -> Request {
 
 /// A retry must have the same ID. A hash of the body would not, because links depend on the time and on the sending node.
 fn message_id(entries: &[Entry]) -> String {
-    let identity = |entry: &Entry| json!([entry.event, entry.view.id, entry.incident.announced_excess]).to_string();
+    let identity = |entry: &Entry| {
+        json!([entry.event, entry.view.id, entry.incident.announced_excess]).to_string()
+            + &entry.reminder.map(|number| number.to_string()).unwrap_or_default()
+    };
     let identities: String = entries.iter().map(identity).collect();
     format!("msg_{:032x}", xxhash_rust::xxh3::xxh3_128(identities.as_bytes()))
 }

@@ -59,9 +59,11 @@ impl Changes {
         }
 
         let (revision, current) = cluster.access().keys();
-        let current = key::decode(&current).map_err(unreadable)?;
-        let merged = merge_keys(current.clone(), key::decode(&restored.keys).map_err(unreadable)?)?;
-        let keys = (merged != current).then(|| (revision, key::encode(&merged)));
+        let (current, mut responders) = key::decode_all(&current).map_err(unreadable)?;
+        let (added, added_responders) = key::decode_all(&restored.keys).map_err(unreadable)?;
+        responders.extend(added_responders.into_iter().filter(|hash| current.values().all(|key| key.hash != *hash)));
+        let merged = merge_keys(current.clone(), added)?;
+        let keys = (merged != current).then(|| (revision, key::encode_all(&merged, &responders)));
 
         let (revision, current) = cluster.sources();
         let current = SourceDefinitions::decode(&current).map_err(unreadable)?;

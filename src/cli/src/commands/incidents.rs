@@ -1,4 +1,4 @@
-//! `hourmark incidents`: lists the open and past incidents, and closes them.
+//! `hourmark incidents`: lists the open and past incidents, and acknowledges or closes them.
 
 use crate::finding_view;
 use crate::queries::client::{failure, with_query};
@@ -59,21 +59,29 @@ pub struct Arguments {
 
 #[derive(Debug, clap::Subcommand)]
 enum Action {
-    /// Close an incident although the app has not recovered. Needs an admin key
-    Close {
-        /// ID of the incident
-        #[arg(value_parser = incident_id)]
-        id: IncidentId,
-        #[command(flatten)]
-        connection: Connection,
-    },
+    /// Say that you are working on an incident, and stop its reminders. Needs a key that can respond
+    #[command(visible_alias = "ack")]
+    Acknowledge(Target),
+    /// Close an incident although the app has not recovered. Needs a key that can respond
+    Close(Target),
+}
+
+#[derive(Debug, clap::Args)]
+struct Target {
+    /// ID of the incident
+    #[arg(value_parser = incident_id)]
+    id: IncidentId,
+
+    #[command(flatten)]
+    connection: Connection,
 }
 
 /// Lists the incidents, or runs the subcommand.
 pub fn run(arguments: &Arguments) -> Outcome {
     match &arguments.action {
         None => block_on(list(arguments)),
-        Some(Action::Close { id, connection }) => block_on(close(*id, connection)),
+        Some(Action::Acknowledge(target)) => block_on(act(target, "acknowledge")),
+        Some(Action::Close(target)) => block_on(act(target, "close")),
     }
 }
 
@@ -97,10 +105,12 @@ async fn list(arguments: &Arguments) -> Outcome {
     Ok(())
 }
 
-async fn close(id: IncidentId, connection: &Connection) -> Outcome {
-    let path = format!("/v1/incidents/{id}/close");
+async fn act(Target { id, connection }: &Target, action: &str) -> Outcome {
+    let path = format!("/v1/incidents/{id}/{action}");
     let incident: IncidentView = connection.client()?.change(Method::Post, &path, DEFAULT_TIMEOUT).await?;
-    tell(format_args!("incident {id} is closed: {}", incident.finding.summary));
+    let taken = incident.acknowledged.filter(|_| incident.until.is_none());
+    let state = taken.map_or("closed".to_owned(), |taken| format!("acknowledged by {}", taken.by));
+    tell(format_args!("incident {id} is {state}: {}", incident.finding.summary));
     Ok(())
 }
 
@@ -116,7 +126,10 @@ fn text(incidents: &[IncidentView], clock: &Clock, screen: &Screen) -> String {
     let until = incidents.iter().map(|incident| match (&incident.until, incident.ending) {
         (Some(until), Some(Ending::Recovered)) => Cell::from(clock.minute(until)),
         (Some(until), Some(ending)) => Cell::from(format!("{} ({})", clock.minute(until), ending_name(ending))),
-        _ => Cell { text: "open".to_owned(), tone: Color::Bad },
+        _ => {
+            let taken = incident.acknowledged.as_ref().map(|taken| format!(", taken by {}", taken.by));
+            Cell { text: format!("open{}", taken.unwrap_or_default()), tone: Color::Bad }
+        }
     });
     let columns = [
         Column::left("app", NEEDED, findings().map(|finding| finding.app_id.clone())),

@@ -4,7 +4,7 @@ use crate::cluster_view::{self, NodeNames};
 use crate::confirm::new_key;
 use cluster::Secret;
 use cluster::environment::SystemEntropy;
-use hourmark_api::{KeyChange, KeyRequest, KeysResponse};
+use hourmark_api::{KeyChange, KeyList, KeyRequest, Permission};
 use hourmark_auth::{KEY_PREFIX, Right, check_name};
 use hourmark_client::{Client, Credentials, Error, Method};
 use hourmark_console::connection::{Connection, timeout};
@@ -72,10 +72,11 @@ struct ConnectionFlags {
 struct Create {
     /// Name of the key, as shown in key lists, errors and the audit log
     name: String,
-    /// Comma-separated permissions: write (send events), read (run queries) or admin (write, read, erase data, and
+    /// Comma-separated permissions: write (send events), read (run queries), respond (read, acknowledge and close incidents,
+    /// mute apps, and set objectives) or admin (all of these, erase data, and
     /// manage the cluster and its keys)
-    #[arg(long, value_name = "PERMISSIONS", required = true, value_delimiter = ',', value_parser = right)]
-    can: Vec<Right>,
+    #[arg(long, value_name = "PERMISSIONS", required = true, value_delimiter = ',', value_parser = permission)]
+    can: Vec<Permission>,
     /// Restrict the key to these app names or prefixes, such as 'checkout*'. Separate them with commas or repeat the
     /// flag [default: all apps]
     #[arg(long, value_name = "APPS", value_delimiter = ',')]
@@ -117,9 +118,8 @@ struct Remove {
     cluster: ConnectionFlags,
 }
 
-fn right(text: &str) -> Result<Right, &'static str> {
-    let all = [Right::Write, Right::Read, Right::Admin];
-    all.into_iter().find(|right| right.to_string() == text.trim()).ok_or("expected write, read or admin")
+fn permission(text: &str) -> Result<Permission, &'static str> {
+    serde_json::from_value(text.trim().into()).map_err(|_| "expected write, read, respond or admin")
 }
 
 fn size(text: &str) -> Result<u64, &'static str> {
@@ -155,7 +155,7 @@ impl Create {
         tell_state(&change);
         print()?;
         // The first admin key is created without a key, but every later request needs one.
-        if credentials.key.is_none() && self.can.contains(&Right::Admin) {
+        if credentials.key.is_none() && self.can.contains(&Permission::Admin) {
             credentials.key = Some(secret.clone());
         }
         let client = Client::with(self.cluster.connection.servers(), &credentials)?;
@@ -167,23 +167,26 @@ impl Create {
     }
 
     async fn send(&self, secret: &Secret, mut credentials: Credentials) -> Result<KeyChange, Error> {
-        let request = json(&KeyRequest {
+        let request = KeyRequest {
             name: self.name.clone(),
-            can: self.can.clone(),
+            can: Vec::new(),
             apps: self.apps.clone(),
             expires: self.expires.clone(),
             events_per_second: self.events_per_second,
             new_apps_per_hour: self.new_apps_per_hour,
             bytes_in_flight: self.bytes_in_flight,
             secret_sha256: Some(secret.hash().to_string()),
-        });
+        };
+        let mut request = serde_json::json!(request);
+        request["can"] = serde_json::json!(self.can);
+        let request = json(&request);
         let post = async |client: Client| {
             client.change_once(Method::Post, "/v1/keys", &request, &new_key(), self.cluster.timeout).await
         };
         let servers = self.cluster.connection.servers();
         match post(Client::with(servers, &credentials)?.notifying(|line| tell(line))).await {
             // An attempt whose response was lost may have created this key, and so enabled authentication.
-            Err(Error::Refused(response)) if response.status == 401 && self.can.contains(&Right::Admin) => {
+            Err(Error::Refused(response)) if response.status == 401 && self.can.contains(&Permission::Admin) => {
                 credentials.key = Some(secret.clone());
                 post(Client::with(servers, &credentials)?).await.map_err(|_| Error::Refused(response))
             }
@@ -194,12 +197,13 @@ impl Create {
 
 impl List {
     async fn run(&self) -> Outcome {
-        let all: KeysResponse = self.cluster.connection.client()?.ask("/v1/keys", self.cluster.timeout).await?;
+        let all: KeyList = self.cluster.connection.client()?.ask("/v1/keys", self.cluster.timeout).await?;
         let header =
             ["name", "can", "apps", "created", "expires", "events_per_second", "new_apps_per_hour", "bytes_in_flight"];
         let mut table = Table::new(header);
         table.rows.extend(all.keys.iter().map(|key| {
-            let can: Vec<String> = key.can.iter().map(Right::to_string).collect();
+            let respond = all.responders.contains(&key.name).then(|| "respond".to_owned());
+            let can: Vec<String> = key.can.iter().map(Right::to_string).chain(respond).collect();
             let number = |number: Option<u64>| number.map(|number| number.to_string()).unwrap_or_default();
             let bytes = key.bytes_in_flight.and_then(|bytes| usize::try_from(bytes).ok()).map(format_bytes);
             vec![

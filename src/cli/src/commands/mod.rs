@@ -2,6 +2,7 @@
 //!
 //! These functions are not `async`: a future is compiled in the crate that polls it, and the binary crate builds last, on one core.
 
+pub mod apply;
 pub mod apps;
 pub mod audit;
 pub mod backup;

@@ -103,7 +103,8 @@ async fn remove(selection: &Selection) -> Outcome {
     change(&client, TemplatesChange { remove, ..TemplatesChange::default() }).await
 }
 
-async fn change(client: &Client, change: TemplatesChange) -> Outcome {
+/// Changes the templates, and warns of what that disconnects.
+pub(crate) async fn change(client: &Client, change: TemplatesChange) -> Outcome {
     let before: TemplatesResponse = client.ask(PATH, DEFAULT_TIMEOUT).await?;
     let response: TemplatesResponse =
         client.change_once(Method::Post, PATH, &json(&change), &new_key(), DEFAULT_TIMEOUT).await?;

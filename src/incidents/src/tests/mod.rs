@@ -1,6 +1,7 @@
 //! Runs the transitions through the stored bytes.
 
 mod pages;
+mod reminders;
 
 use crate::announcements::PENDING_MAX;
 use crate::erasure::TRACES_MAX;
@@ -82,6 +83,7 @@ impl Stored {
 fn receiver(id: u64, prefix: &str) -> Receiver {
     let recipient = Recipient {
         wants_exemplars: false,
+        policy: crate::Policy::default(),
         kind: ReceiverKind::Slack,
         host: "127.0.0.1".to_owned(),
         destination: Some(Destination::Slack { url: "http://127.0.0.1/token".to_owned() }),

@@ -52,8 +52,10 @@ pub const LEVEL_EXEMPLARS: u16 = 14;
 pub const LEVEL_CALLS: u16 = 15;
 /// Version 4 of incident records, which has origins and pages.
 pub const LEVEL_ORIGINS: u16 = 16;
+/// Acknowledgements, keys that can respond, and more kinds and options of receivers.
+pub const LEVEL_RESPONDING: u16 = 17;
 
 const _: () = assert!(cluster_base::PROTECTION_LEVEL <= FEATURE_LEVEL);
 
 /// The highest level that this build understands.
-pub const FEATURE_LEVEL: u16 = LEVEL_ORIGINS;
+pub const FEATURE_LEVEL: u16 = LEVEL_RESPONDING;

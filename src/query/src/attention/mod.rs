@@ -20,6 +20,7 @@ use hourmark_model::domain::{EventTime, Minute};
 use hourmark_scan::AppFilter;
 use jiff::Timestamp;
 use source::Scans;
+use std::collections::BTreeMap;
 
 /// The most apps in a response.
 pub const APPS_MAX: usize = 1000;
@@ -86,6 +87,8 @@ fn unless_failed(report: Report, consistency: &Consistency) -> Result<Report, ho
 
 /// Keeps the worst problem of each app. A recorded problem is shown as it was announced, until the evaluator revises it.
 fn list(report: Report, scope: Option<&Scope>, at: EventTime, limit: usize) -> AttentionResponse {
+    let acknowledgements: BTreeMap<_, _> =
+        report.followed.iter().filter_map(|incident| Some((incident.id, incident.acknowledged.clone()?))).collect();
     let open = report.followed.into_iter().filter(|incident| incident.closure.is_none());
     let mut problems: Vec<(Finding, Option<IncidentId>)> =
         open.map(|incident| (incident.finding, Some(incident.id))).collect();
@@ -97,6 +100,7 @@ fn list(report: Report, scope: Option<&Scope>, at: EventTime, limit: usize) -> A
     let silent_count = problems.iter().filter(|(finding, _)| finding.problem == Problem::Silent).count();
     let entry = |(finding, id): &(Finding, Option<IncidentId>)| AttentionApp {
         finding: finding.into(),
+        acknowledged: id.and_then(|id| acknowledgements.get(&id).cloned()),
         id: id.map(|id| id.to_string()),
     };
     AttentionResponse {

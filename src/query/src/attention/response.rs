@@ -2,7 +2,7 @@
 
 use crate::response::AsOf;
 use crate::response::body::{Csv, Tabular};
-use hourmark_detect::{FindingView, Notice, Numbers, Unchecked};
+use hourmark_detect::{Acknowledgement, FindingView, Notice, Numbers, Unchecked};
 use hourmark_table::{Cell, Milliseconds, Row, Value, with_reference};
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -44,6 +44,10 @@ pub struct AttentionApp {
     pub finding: FindingView,
     /// The ID of its incident. Null if the cluster had not recorded one at that time.
     pub id: Option<String>,
+    /// Present if someone has taken the incident.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub acknowledged: Option<Acknowledgement>,
 }
 
 /// The apps that could not be checked. Their open incidents are listed with their last known numbers.

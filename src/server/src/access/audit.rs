@@ -6,7 +6,7 @@ use crate::http::{Peer, Problem, read_parameters};
 use axum::Json;
 use axum::extract::{FromRequestParts, Request, State};
 use axum::http::request::Parts;
-use axum::http::{StatusCode, Uri};
+use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::Response;
 use cluster::environment::lock;
 use cluster::{AUDIT_RECORDS_MAX, AppendError, AuditRecord, LOST_MAJORITY_ADVICE, SecretHash};
@@ -24,6 +24,8 @@ const OUTCOME_TIMEOUT: Duration = Duration::from_secs(2);
 /// Characters of a description that are kept.
 const WHAT_MAX: usize = 400;
 
+/// Characters of a user's name that are kept.
+const USER_MAX: usize = 64;
 const RECORDS_DEFAULT: usize = 100;
 
 /// The place of a request in the audit. A handler that changes something calls [`Audit::begin`] first. If it does not and succeeds,
@@ -61,7 +63,7 @@ impl Audit {
         let record = AuditRecord {
             id: gate.environment().entropy.next_u128(),
             at_ms: gate.environment().clock.now_ms(),
-            who: account.map_or("anybody".to_owned(), |account| format!("key {}", account.name)),
+            who: who(request.headers(), account.map(|account| account.name.as_str())),
             from: peer.address.clone(),
             node: cluster.node_id(),
             what: bounded(&format!("{} {}", request.method(), request.uri().path())),
@@ -144,6 +146,19 @@ impl<S: Sync> FromRequestParts<S> for Audit {
 /// Returns how a record refers to a name that can be erased. The audit log outlives erasures, so it must not have the name itself.
 pub(crate) fn hashed_name(name: &str) -> String {
     format!("sha256:{}", SecretHash::of(name.as_bytes()).short())
+}
+
+/// Names the sender of a request. Anybody can claim to be any user, so the key is named too.
+pub(crate) fn who(headers: &HeaderMap, key_name: Option<&str>) -> String {
+    let claimed = headers.get("hourmark-user").map(|user| String::from_utf8_lossy(user.as_bytes())).unwrap_or_default();
+    let is_shown = |letter: &char| !letter.is_control() && !"()".contains(*letter);
+    let user: String = claimed.chars().filter(is_shown).take(USER_MAX).collect();
+    match (user.trim(), key_name) {
+        ("", None) => "anybody".to_owned(),
+        ("", Some(key)) => format!("key {key}"),
+        (user, None) => format!("{user} (no key)"),
+        (user, Some(key)) => format!("{user} (key {key})"),
+    }
 }
 
 fn bounded(what: &str) -> String {

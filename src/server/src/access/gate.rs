@@ -141,7 +141,7 @@ impl KeyGate {
         if let Some(end) = key.expires_ms.filter(|_| key.has_expired(self.0.environment.clock.now_ms())) {
             return unknown("key_expired", &format!("API key {name} expired at {}", written(end)));
         }
-        match need.lacking(key) {
+        match need.lacking(account) {
             Some(right) => {
                 let detail = format!("API key {name} lacks the required permission: {right}");
                 Err(Problem::new(StatusCode::FORBIDDEN, "not_allowed", detail))

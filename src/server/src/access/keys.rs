@@ -9,13 +9,16 @@ use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode, Uri};
 use cluster::{Secret, SecretHash};
-use hourmark_api::{KeyChange, KeyRequest, KeyResponse, KeysResponse};
+use hourmark_api::{KeyChange, KeyList, KeyRequest, KeyResponse, Permission};
 use hourmark_auth::key;
-use hourmark_auth::key::{KEY_PREFIX, KEYS_MAX, Key, Keys, Right, check_name};
+use hourmark_auth::key::{KEY_PREFIX, KEYS_MAX, Key, Keys, Responders, Right, check_name};
+use hourmark_auth::keyring::Table;
 use hourmark_auth::quota::Quota;
 use hourmark_auth::scope::Scope;
 use hourmark_model::domain::parse_duration;
+use hourmark_model::format::LEVEL_RESPONDING;
 use serde::Deserialize;
+use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -28,9 +31,9 @@ const CONFLICT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Lists the API keys, without their secrets.
 #[utoipa::path(get, path = "/v1/keys", tag = "access", responses(
-    (status = 200, description = "The keys that this node knows", body = KeysResponse)
+    (status = 200, description = "The keys that this node knows", body = KeyList)
 ))]
-pub(super) async fn list_keys(State(gate): State<KeyGate>) -> Result<Json<KeysResponse>, Problem> {
+pub(super) async fn list_keys(State(gate): State<KeyGate>) -> Result<Json<KeyList>, Problem> {
     let table = gate.table()?;
     let keys = table.stored.iter().map(|(name, key)| KeyResponse {
         name: name.clone(),
@@ -42,7 +45,9 @@ pub(super) async fn list_keys(State(gate): State<KeyGate>) -> Result<Json<KeysRe
         new_apps_per_hour: key.quota.new_apps_per_hour,
         bytes_in_flight: key.quota.bytes_in_flight,
     });
-    Ok(Json(KeysResponse { keys: keys.collect() }))
+    let hashes = responders(&table);
+    let responders = table.stored.iter().filter(|(_, key)| hashes.contains(&key.hash)).map(|(name, _)| name.clone());
+    Ok(Json(KeyList { keys: keys.collect(), responders: responders.collect() }))
 }
 
 /// Creates an API key.
@@ -60,7 +65,7 @@ pub(super) async fn create_key(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Json<KeyChange>, Problem> {
-    let request: KeyRequest = read_json(&headers, body).await?;
+    let (request, can_respond) = read_request(read_json(&headers, body).await?)?;
     let (hash, secret) = match &request.secret_sha256 {
         Some(text) => {
             let refusal = || Problem::bad_parameter("secret_sha256", "must be 64 hexadecimal digits");
@@ -73,9 +78,12 @@ pub(super) async fn create_key(
     };
     let name = &request.name;
     let key = new_key(&request, hash, gate.environment().clock.now_ms())?;
-    gate.updated_cluster()?;
-    audit.begin(&format!("create key {name}: {}", described(&key)), false).await?;
-    let changed = change(&gate, |keys| add(keys, name, &key)).await?;
+    if gate.updated_cluster()?.feature_level() < LEVEL_RESPONDING && can_respond {
+        return Err(hourmark_incidents::Error::FeatureLevel(LEVEL_RESPONDING).into());
+    }
+    let respond = if can_respond { "respond," } else { "" };
+    audit.begin(&format!("create key {name}: {respond}{}", described(&key)), false).await?;
+    let changed = change(&gate, can_respond.then_some(hash), |keys| add(keys, name, &key)).await?;
     Ok(Json(KeyChange { secret, ..changed }))
 }
 
@@ -111,14 +119,30 @@ pub(super) async fn remove_key(
     gate.updated_cluster()?;
     audit.begin(&format!("remove key {name}"), false).await?;
     let now_ms = gate.environment().clock.now_ms();
-    change(&gate, |keys| remove(keys, &name, opens, now_ms)).await.map(Json)
+    change(&gate, None, |keys| remove(keys, &name, opens, now_ms)).await.map(Json)
+}
+
+/// Returns a request with `read` in place of `respond`, and whether it had that.
+fn read_request(mut body: Value) -> Result<(KeyRequest, bool), Problem> {
+    let mut can_respond = false;
+    for permission in body.get_mut("can").and_then(Value::as_array_mut).into_iter().flatten() {
+        if *permission == json!(Permission::Respond) {
+            *permission = json!(Right::Read);
+            can_respond = true;
+        }
+    }
+    Ok((serde_json::from_value(body).map_err(|error| Problem::bad_parameter("body", error))?, can_respond))
+}
+
+fn responders(table: &Table) -> Responders {
+    table.accounts.values().filter(|account| account.is_responder).map(|account| account.key.hash).collect()
 }
 
 fn new_key(request: &KeyRequest, hash: SecretHash, now_ms: u64) -> Result<Key, Problem> {
     check_name(&request.name).map_err(|why| Problem::bad_parameter("name", why))?;
     let rights: BTreeSet<Right> = request.can.iter().copied().collect();
     if rights.is_empty() {
-        return Err(Problem::bad_parameter("can", "must include at least one of write, read and admin"));
+        return Err(Problem::bad_parameter("can", "must include at least one of write, read, respond and admin"));
     }
     let apps = request.apps.as_deref().map_or_else(|| Ok(Scope::all()), Scope::parse);
     let limit = |name, limit: Option<u64>| match limit {
@@ -210,13 +234,18 @@ fn remove(keys: &mut Keys, name: &str, opens: bool, now_ms: u64) -> Result<(), P
 }
 
 /// Edits the newest keys, and waits a little for all nodes to have them.
-async fn change(gate: &KeyGate, edit: impl Fn(&mut Keys) -> Result<(), Problem>) -> Result<KeyChange, Problem> {
+async fn change(
+    gate: &KeyGate,
+    new_responder: Option<SecretHash>,
+    edit: impl Fn(&mut Keys) -> Result<(), Problem>,
+) -> Result<KeyChange, Problem> {
     let (access, deadline) = (gate.updated_cluster()?.access(), Instant::now() + DECISION_TIMEOUT);
     loop {
         let table = gate.table()?;
         let mut keys = table.stored.clone();
         edit(&mut keys)?;
-        let changed = access.change_keys(table.revision, key::encode(&keys), deadline).await;
+        let responders = responders(&table).into_iter().chain(new_responder).collect();
+        let changed = access.change_keys(table.revision, key::encode_all(&keys, &responders), deadline).await;
         let unknown =
             |error| Problem::unavailable(format!("{error}; the change may or may not have been applied"), RETRY_AFTER);
         if let Some(revision) = changed.map_err(unknown)? {

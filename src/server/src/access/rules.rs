@@ -2,11 +2,11 @@
 
 use crate::http::is_ingest;
 use axum::http::Method;
-use hourmark_auth::key::{Key, Right};
+use hourmark_auth::{Account, Right};
 use hourmark_backup::protocol;
 
 /// The roots of the query routes.
-const QUERIES: [&str; 16] = [
+const QUERIES: [&str; 17] = [
     "/v1/apps",
     "/v1/hours",
     "/v1/summary",
@@ -22,6 +22,7 @@ const QUERIES: [&str; 16] = [
     "/v1/incidents",
     "/v1/objectives",
     "/v1/links",
+    "/v1/mutes",
     "/v1/otlp/metrics-only",
 ];
 
@@ -33,6 +34,8 @@ pub enum Requirement {
     /// The right for some apps. The handler has to check them with its [`Caller`](super::Caller).
     ForItsApps(Right),
     ForAllApps(Right),
+    /// The permission to act on incidents. The handler has to check the apps.
+    Responding,
 }
 
 impl Requirement {
@@ -66,13 +69,17 @@ impl Requirement {
             ) => Requirement::ForAllApps(Right::Read),
             (&Method::DELETE, _) if is_below("/v1/apps") => Requirement::ForItsApps(Right::Admin),
             (&Method::POST, "/v1/erase") => Requirement::ForItsApps(Right::Admin),
+            (&Method::POST, _) if is_below("/v1/incidents") => Requirement::Responding,
+            (&Method::PUT | &Method::DELETE, "/v1/mutes") | (&Method::PUT, "/v1/objectives") => Requirement::Responding,
             _ => Requirement::ForAllApps(Right::Admin),
         }
     }
 
     /// What a key lacks, in words that continue "this needs a key that can".
-    pub fn lacking(self, key: &Key) -> Option<String> {
+    pub fn lacking(self, account: &Account) -> Option<String> {
+        let key = &account.key;
         match self {
+            Requirement::Responding if !account.is_responder && !key.can(Right::Admin) => Some("respond".to_owned()),
             Requirement::ForItsApps(right) if !key.can(right) => Some(right.to_string()),
             Requirement::ForAllApps(right) if !key.can(right) || !key.apps.is_all() => {
                 Some(format!("{right} for all apps"))

@@ -36,10 +36,17 @@ impl Origins {
     pub fn intercept(&self, head: &Parts) -> Option<Response> {
         let origin = String::from_utf8_lossy(head.headers.get(header::ORIGIN)?.as_bytes());
         // The browser shows the answer only to a page that `mark` has named.
-        if matches!(head.method, Method::GET | Method::HEAD) || is_own_page(head, &origin) {
+        if matches!(head.method, Method::GET | Method::HEAD) || is_own_page(head, &origin, &self.0) {
             return None;
         }
         let why = match (self.allowed(head), &head.method) {
+            _ if head
+                .headers
+                .get(header::HOST)
+                .is_some_and(|host| origin.strip_prefix("http://").is_some_and(|name| host == name)) =>
+            {
+                "a host name cannot be verified without TLS; use HTTPS or an IP address, or add this origin to --cors-origins on the nodes"
+            }
             (None, _) => "to let this origin query and send events, add it to --cors-origins on the nodes",
             (Some(_), &Method::OPTIONS) => return Some(preflight()),
             (Some(_), &Method::POST) if is_query_or_write(head) => return None,
@@ -75,7 +82,7 @@ fn preflight() -> Response {
 }
 
 /// Whether the page came from this node, or from the proxy in front of it.
-fn is_own_page(head: &Parts, origin: &str) -> bool {
+fn is_own_page(head: &Parts, origin: &str, named: &[String]) -> bool {
     // Browsers send this over TLS and to loopback only.
     if let Some(site) = head.headers.get("sec-fetch-site") {
         return site == "same-origin" || site == "none";
@@ -84,7 +91,7 @@ fn is_own_page(head: &Parts, origin: &str) -> bool {
     let host = head.headers.get(header::HOST).and_then(|host| Authority::try_from(host.as_bytes()).ok());
     host.is_some_and(|host| {
         let is_address = host.host().trim_matches(['[', ']']).parse::<IpAddr>().is_ok() || host.host() == "localhost";
-        is_address && origin.strip_prefix("http://") == Some(host.as_str())
+        (is_address || named.iter().any(|one| one == origin)) && origin.strip_prefix("http://") == Some(host.as_str())
     })
 }
 

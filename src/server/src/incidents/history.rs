@@ -1,12 +1,12 @@
-//! `/v1/incidents`: lists open and past incidents, and closes one.
+//! `/v1/incidents`: lists open and past incidents, and acknowledges or closes one.
 
-use crate::access::{Audit, Caller};
+use crate::access::{Audit, Caller, who};
 use crate::http::{Problem, flag, read_parameters};
 use crate::query::series::apps;
 use axum::Json;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
-use axum::http::Uri;
+use axum::http::{HeaderMap, Uri};
 use hourmark_api::IncidentList;
 use hourmark_detect::{Ending, Incident, IncidentId, IncidentView};
 use hourmark_incidents::{Error, Incidents};
@@ -130,7 +130,39 @@ pub async fn close_incident(
 ) -> Result<Json<IncidentView>, Problem> {
     let id = parse_id(path)?;
     audit.begin(&format!("close incident {id}"), false).await?;
+    visible(&incidents.state(), &caller, id)?;
     incidents.dismiss(id).await?;
+    find(&incidents, &caller, id)
+}
+
+/// Acknowledges an incident, and the other open incidents of its page that the key may read.
+///
+/// They stay open, and their reminders stop. An earlier acknowledgement stays as it is. The header `Hourmark-User` can name the person.
+#[utoipa::path(post, path = "/v1/incidents/{id}/acknowledge", tag = "incidents",
+    params(("id" = String, Path, description = "The incident's ID")),
+    responses(
+        (status = 200, description = "The incident", body = IncidentView),
+        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
+        (status = 404, description = "`no_such_item`", body = Problem, content_type = "application/problem+json"),
+        (status = 409, description = "`feature_level`", body = Problem, content_type = "application/problem+json"),
+        (status = 503, description = "`unavailable`: the change may or may not have been applied",
+            body = Problem, content_type = "application/problem+json")
+    )
+)]
+pub async fn acknowledge_incident(
+    State(incidents): State<Incidents>,
+    caller: Caller,
+    audit: Audit,
+    headers: HeaderMap,
+    path: Id,
+) -> Result<Json<IncidentView>, Problem> {
+    let id = parse_id(path)?;
+    audit.begin(&format!("acknowledge incident {id}"), false).await?;
+    let state = incidents.state();
+    let page = visible(&state, &caller, id)?.page_id();
+    let members = state.incidents().filter(|incident| incident.page_id() == page && is_visible(incident, &caller));
+    let ids: Vec<IncidentId> = members.map(|incident| incident.id).collect();
+    incidents.acknowledge(&ids, who(&headers, caller.0.key_name())).await?;
     find(&incidents, &caller, id)
 }
 
@@ -143,12 +175,16 @@ fn checked_id(parameter: &str, text: &str) -> Result<IncidentId, Problem> {
     IncidentId::parse(text).ok_or_else(|| Problem::bad_parameter(parameter, "must be 16 lowercase hexadecimal digits"))
 }
 
-/// An incident outside the key's scope is not found, because `app_not_allowed` would name its app.
 fn find(incidents: &Incidents, caller: &Caller, id: IncidentId) -> Result<Json<IncidentView>, Problem> {
-    let state = incidents.state();
-    let found = state.incident(id).filter(|incident| is_visible(incident, caller));
-    let incident = found.ok_or_else(|| Error::NotFound(format!("incident {id}")))?;
-    Ok(Json(view(incident, caller)))
+    Ok(Json(view(visible(&incidents.state(), caller, id)?, caller)))
+}
+
+/// An incident outside the key's scope is not found, because `app_not_allowed` would name its app.
+fn visible<'a>(state: &'a hourmark_incidents::State, caller: &Caller, id: IncidentId) -> Result<&'a Incident, Error> {
+    state
+        .incident(id)
+        .filter(|incident| is_visible(incident, caller))
+        .ok_or_else(|| Error::NotFound(format!("incident {id}")))
 }
 
 fn view(incident: &Incident, caller: &Caller) -> IncidentView {

@@ -1,6 +1,6 @@
 //! Checks the values that several of these routes accept.
 
-use crate::access::hashed_name;
+use crate::access::{Caller, hashed_name};
 use crate::http::Problem;
 use axum::http::uri::Authority;
 use hourmark_incidents::Apps;
@@ -20,6 +20,15 @@ pub fn apps(app_id: Option<String>, prefix: Option<String>) -> Result<Apps, Prob
         (None, Some(text)) => Ok(Apps { text: checked_prefix(text)?, is_prefix: true }),
         _ => Err(Problem::bad_parameter("app_id", "exactly one of `app_id` and `prefix` is required")),
     }
+}
+
+/// Fails unless the key covers all of some apps.
+pub fn check_scope(caller: &Caller, apps: &Apps) -> Result<(), Problem> {
+    match apps.is_prefix {
+        true => caller.0.check_prefix(&apps.text)?,
+        false => caller.0.check_app(&apps.text)?,
+    }
+    Ok(())
 }
 
 /// Describes apps for the audit log.

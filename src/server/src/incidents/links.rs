@@ -44,8 +44,7 @@ pub async fn set_link(
     body: Body,
 ) -> Result<Json<LinkList>, Problem> {
     let link: Link = read_json(&headers, body).await?;
-    check_name(&link.name)?;
-    check_page_url("url", &link.url)?;
+    check(&link)?;
     audit.begin(&format!("set link {:?}", link.name), false).await?;
     incidents.set_link(&link).await?;
     Ok(Json(incidents.state().links()))
@@ -71,6 +70,12 @@ pub async fn remove_link(
     audit.begin(&format!("remove link {name:?}"), false).await?;
     incidents.remove_link(&name).await?;
     Ok(Json(incidents.state().links()))
+}
+
+/// Checks a new link.
+pub fn check(link: &Link) -> Result<(), Problem> {
+    check_name(&link.name)?;
+    check_page_url("url", &link.url)
 }
 
 fn check_name(name: &str) -> Result<(), Problem> {

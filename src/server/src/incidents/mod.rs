@@ -1,5 +1,6 @@
 //! The routes for incidents, objectives, receivers, mutes and links. Reads use this node's copy of the cluster's metadata.
 
+mod declaration;
 mod history;
 mod input;
 mod links;
@@ -11,7 +12,7 @@ use crate::http::{Endpoints, Problem};
 use axum::Router;
 use axum::extract::FromRef;
 use axum::http::StatusCode;
-use axum::routing::{delete, get, post, put};
+use axum::routing::{delete, get, post};
 use hourmark_incidents::{Error, Incidents};
 use hourmark_query::Query;
 use std::time::Duration;
@@ -31,7 +32,9 @@ pub fn endpoints(incidents: Incidents, query: Query) -> Endpoints {
         .route("/v1/receivers/{name}", delete(receivers::remove_receiver))
         .route("/v1/receivers/{name}/test", post(receivers::test_receiver))
         .route("/v1/notifications", get(receivers::notification_health))
-        .route("/v1/mutes", put(mutes::set_mute).delete(mutes::remove_mute))
+        .route("/v1/incidents/{id}/acknowledge", post(history::acknowledge_incident))
+        .route("/v1/alerting", post(declaration::apply_alerting))
+        .route("/v1/mutes", get(mutes::list_mutes).put(mutes::set_mute).delete(mutes::remove_mute))
         .route("/v1/links", get(links::list_links).put(links::set_link).delete(links::remove_link))
         .with_state(Shared { incidents, query });
     Endpoints { routes, openapi: Api::openapi(), shortcut: None }
@@ -42,7 +45,8 @@ pub fn endpoints(incidents: Incidents, query: Query) -> Endpoints {
     paths(history::list_incidents, history::get_incident, history::close_incident, objectives::list_objectives,
         objectives::set_objective, objectives::remove_objective, receivers::list_receivers, receivers::add_receiver,
         receivers::remove_receiver, receivers::test_receiver, receivers::notification_health, mutes::set_mute,
-        mutes::remove_mute, links::list_links, links::set_link, links::remove_link),
+        mutes::remove_mute, links::list_links, links::set_link, links::remove_link,
+        history::acknowledge_incident, mutes::list_mutes, declaration::apply_alerting),
     tags((name = "incidents", description = "Incidents, objectives, notifications and links to other tools"))
 )]
 struct Api;

@@ -1,7 +1,7 @@
 //! `/v1/mutes`: suspends the notifications about some apps.
 
-use super::input::{apps, audited, keep_empty};
-use crate::access::Audit;
+use super::input::{apps, audited, check_scope, keep_empty};
+use crate::access::{Audit, Caller};
 use crate::http::{Problem, read_json, read_parameters};
 use axum::Json;
 use axum::body::Body;
@@ -24,6 +24,21 @@ struct Removal {
     prefix: Option<String>,
 }
 
+/// Lists the active mutes that cover any app of the key.
+#[utoipa::path(get, path = "/v1/mutes", tag = "incidents", responses(
+    (status = 200, description = "The mutes", body = MuteList)
+))]
+pub async fn list_mutes(State(incidents): State<Incidents>, caller: Caller) -> Json<MuteList> {
+    let mut mutes = incidents.state().mutes(incidents.now());
+    if let Some(scope) = caller.0.scope() {
+        mutes.retain(|mute| match &mute.prefix {
+            Some(prefix) => !scope.within(prefix).is_empty(),
+            None => mute.app_id.as_ref().is_some_and(|app| scope.has(app)),
+        });
+    }
+    Json(MuteList { mutes })
+}
+
 /// Mutes apps.
 ///
 /// Their incidents are still recorded. A receiver that was notified of an incident is still notified of its end.
@@ -35,17 +50,19 @@ struct Removal {
 ))]
 pub async fn set_mute(
     State(incidents): State<Incidents>,
+    caller: Caller,
     audit: Audit,
     headers: HeaderMap,
     body: Body,
 ) -> Result<Json<MuteList>, Problem> {
     let given: NewMute = read_json(&headers, body).await?;
     let apps = apps(given.app_id, given.prefix)?;
+    check_scope(&caller, &apps)?;
     let until = given.duration.map(|duration| end(&duration, incidents.now())).transpose()?;
     let limit = until.map(|until| format!(" until {until}")).unwrap_or_default();
     audit.begin(&format!("mute {}{limit}", audited(&apps)), false).await?;
     incidents.mute(&apps, until).await?;
-    Ok(Json(MuteList { mutes: incidents.state().mutes(incidents.now()) }))
+    Ok(list_mutes(State(incidents), caller).await)
 }
 
 /// Removes a mute.
@@ -59,14 +76,16 @@ pub async fn set_mute(
 ))]
 pub async fn remove_mute(
     State(incidents): State<Incidents>,
+    caller: Caller,
     audit: Audit,
     uri: Uri,
 ) -> Result<Json<MuteList>, Problem> {
     let given: Removal = read_parameters(&uri)?;
     let apps = apps(given.app_id, given.prefix)?;
+    check_scope(&caller, &apps)?;
     audit.begin(&format!("unmute {}", audited(&apps)), false).await?;
     incidents.unmute(&apps).await?;
-    Ok(Json(MuteList { mutes: incidents.state().mutes(incidents.now()) }))
+    Ok(list_mutes(State(incidents), caller).await)
 }
 
 fn end(duration: &str, now: EventTime) -> Result<EventTime, Problem> {

@@ -1,6 +1,6 @@
 //! `/v1/objectives`: stores service level objectives, and reports their error budgets.
 
-use super::input::{apps, audited, keep_empty};
+use super::input::{apps, audited, check_scope, keep_empty};
 use crate::access::{Audit, Caller};
 use crate::http::{Problem, read_json, read_parameters};
 use crate::query::limited::Limited;
@@ -95,16 +95,9 @@ pub async fn set_objective(
     body: Body,
 ) -> Result<Json<ObjectiveList>, Problem> {
     let Strict { given } = read_json(&headers, body).await?;
-    let apps = apps(given.app_id, given.prefix)?;
-    let percent = given.objective;
-    if percent <= 0.0 || percent >= 100.0 {
-        return Err(Problem::bad_parameter("objective", "must be a percentage above 0 and below 100, such as 99.9"));
-    }
-    let below = given.below_ms.map(|ms| ResponseTime((ms * NS_PER_MS as f64).round() as u64));
-    if below.is_some_and(|below| below.0 == 0 || below > ResponseTime::MAX) {
-        return Err(Problem::bad_parameter("below_ms", "must be a response time above 0"));
-    }
-    let objective = Objective { target: target(&apps, given.route.as_deref())?, percent, below };
+    let (apps, objective) = checked(given)?;
+    check_scope(&caller, &apps)?;
+    let percent = objective.percent;
     audit.begin(&format!("set an objective of {} to {percent}%", audited(&apps)), false).await?;
     incidents.set_objective(&objective).await?;
     Ok(list(&incidents, &caller))
@@ -129,6 +122,21 @@ pub async fn remove_objective(
     audit.begin(&format!("remove an objective of {}", audited(&apps)), false).await?;
     incidents.remove_objective(&target).await?;
     Ok(list(&incidents, &caller))
+}
+
+/// Checks a definition.
+pub fn checked(given: ObjectiveDefinition) -> Result<(Apps, Objective), Problem> {
+    let apps = apps(given.app_id, given.prefix)?;
+    let percent = given.objective;
+    if percent <= 0.0 || percent >= 100.0 {
+        return Err(Problem::bad_parameter("objective", "must be a percentage above 0 and below 100, such as 99.9"));
+    }
+    let below = given.below_ms.map(|ms| ResponseTime((ms * NS_PER_MS as f64).round() as u64));
+    if below.is_some_and(|below| below.0 == 0 || below > ResponseTime::MAX) {
+        return Err(Problem::bad_parameter("below_ms", "must be a response time above 0"));
+    }
+    let objective = Objective { target: target(&apps, given.route.as_deref())?, percent, below };
+    Ok((apps, objective))
 }
 
 fn target(apps: &Apps, route: Option<&str>) -> Result<ObjectiveTarget, Problem> {

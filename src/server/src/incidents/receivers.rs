@@ -10,8 +10,14 @@ use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode};
 use hourmark_api::{CreatedReceiver, NewReceiver, NotificationHealth, ReceiverKind, ReceiverList, ReceiverTest};
 use hourmark_auth::check_name;
-use hourmark_incidents::{Incidents, Recipient};
-use hourmark_notify::{Destination, PAGERDUTY_URL};
+use hourmark_incidents::{Incidents, Policy, Recipient};
+use hourmark_model::domain::parse_duration;
+use hourmark_notify::{Destination, Mail, PAGERDUTY_URL};
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+/// Reminders are added by the rounds, which are 20 seconds apart.
+const REMINDER_INTERVALS: RangeInclusive<Duration> = Duration::from_mins(1)..=Duration::from_hours(7 * 24);
 
 type Name = Result<Path<String>, PathRejection>;
 
@@ -48,19 +54,12 @@ pub async fn add_receiver(
     headers: HeaderMap,
     body: Body,
 ) -> Result<(StatusCode, Json<CreatedReceiver>), Problem> {
-    let NewReceiver { name, kind, url, secret, prefix, dashboard_url, exemplars } = read_json(&headers, body).await?;
-    check_name(&name).map_err(|why| Problem::bad_parameter("name", why))?;
-    let prefix = checked_prefix(prefix.unwrap_or_default())?;
-    if let Some(url) = &dashboard_url {
-        check_page_url("dashboard_url", url)?;
-    }
-    let generated = (kind == ReceiverKind::Webhook && secret.is_none()).then(|| incidents.new_secret());
-    let destination = destination(kind, url, secret.or(generated.clone()))?;
-    let host = destination.host();
-    let quoting = if exemplars { ", with error messages" } else { "" };
-    audit.begin(&format!("add receiver {name}: {kind} at {host}{quoting}"), false).await?;
-    let recipient =
-        Recipient { kind, host, destination: Some(destination), prefix, dashboard_url, wants_exemplars: exemplars };
+    let mut given: NewReceiver = read_json(&headers, body).await?;
+    let generated = (given.kind == ReceiverKind::Webhook && given.secret.is_none()).then(|| incidents.new_secret());
+    given.secret = given.secret.or(generated.clone());
+    let (name, recipient) = checked(given)?;
+    let quoting = if recipient.wants_exemplars { ", with error messages" } else { "" };
+    audit.begin(&format!("add receiver {name}: {} at {}{quoting}", recipient.kind, recipient.host), false).await?;
     let receiver = incidents.add_receiver(&name, recipient).await?;
     Ok((StatusCode::CREATED, Json(CreatedReceiver { receiver, secret: generated })))
 }
@@ -114,7 +113,55 @@ fn checked_name(path: Name) -> Result<String, Problem> {
     Ok(name)
 }
 
-fn destination(kind: ReceiverKind, url: Option<String>, secret: Option<String>) -> Result<Destination, Problem> {
+/// Checks a new receiver, and returns it with its name.
+pub fn checked(given: NewReceiver) -> Result<(String, Recipient), Problem> {
+    let NewReceiver { name, kind, prefix, dashboard_url, exemplars, min_severity, remind_every, .. } = given.clone();
+    check_name(&name).map_err(|why| Problem::bad_parameter("name", why))?;
+    let prefix = checked_prefix(prefix.unwrap_or_default())?;
+    if let Some(url) = &dashboard_url {
+        check_page_url("dashboard_url", url)?;
+    }
+    let reminder_ms = remind_every.map(|text| reminder_ms(kind, &text)).transpose()?;
+    let policy = Policy { severity_min: min_severity, reminder_ms };
+    let destination = destination(given)?;
+    let host = destination.host();
+    Ok((
+        name,
+        Recipient {
+            kind,
+            host,
+            destination: Some(destination),
+            prefix,
+            dashboard_url,
+            wants_exemplars: exemplars,
+            policy,
+        },
+    ))
+}
+
+fn reminder_ms(kind: ReceiverKind, text: &str) -> Result<u64, Problem> {
+    if matches!(kind, ReceiverKind::PagerDuty | ReceiverKind::Alertmanager | ReceiverKind::Heartbeat) {
+        return Err(Problem::bad_parameter(
+            "remind_every",
+            format!("is not used by the kind {kind}; set up reminders in that service"),
+        ));
+    }
+    let interval = parse_duration(text).filter(|interval| REMINDER_INTERVALS.contains(interval));
+    interval
+        .map(|interval| interval.as_millis() as u64)
+        .ok_or_else(|| Problem::bad_parameter("remind_every", "must be a duration from 1m to 7d"))
+}
+
+fn destination(given: NewReceiver) -> Result<Destination, Problem> {
+    let NewReceiver { kind, url, secret, from, to, .. } = given;
+    for (parameter, is_given) in [("from", from.is_some()), ("to", !to.is_empty())] {
+        if is_given != (kind == ReceiverKind::Email) {
+            return Err(Problem::bad_parameter(
+                parameter,
+                "is required for the kind email, and not used by the others",
+            ));
+        }
+    }
     let url = url.or_else(|| (kind == ReceiverKind::PagerDuty).then(|| PAGERDUTY_URL.to_owned()));
     let url = url.ok_or_else(|| Problem::bad_parameter("url", format!("is required for the kind {kind}")))?;
     let destination = match (kind, secret) {
@@ -123,6 +170,12 @@ fn destination(kind: ReceiverKind, url: Option<String>, secret: Option<String>) 
         (ReceiverKind::Slack, None) => Destination::Slack { url },
         (ReceiverKind::Alertmanager, None) => Destination::Alertmanager { url },
         (ReceiverKind::Heartbeat, None) => Destination::Heartbeat { url },
+        (ReceiverKind::Teams, None) => Destination::Teams { url },
+        (ReceiverKind::Discord, None) => Destination::Discord { url },
+        (ReceiverKind::GoogleChat, None) => Destination::GoogleChat { url },
+        (ReceiverKind::Email, password) => {
+            Destination::Email(Mail { url, password, from: from.unwrap_or_default(), to })
+        }
         (_, Some(_)) => return Err(Problem::bad_parameter("secret", format!("is not used by the kind {kind}"))),
         (_, None) => return Err(Problem::bad_parameter("secret", format!("is required for the kind {kind}"))),
     };

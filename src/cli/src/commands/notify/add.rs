@@ -4,7 +4,7 @@ use crate::alert_targets::{Target, warn_of_unmatched};
 use crate::confirm::new_key;
 use cluster::Secret;
 use cluster::environment::{Entropy as _, SystemEntropy};
-use hourmark_api::{CreatedReceiver, NewReceiver, ReceiverKind};
+use hourmark_api::{CreatedReceiver, NewReceiver, ReceiverKind, Severity};
 use hourmark_client::Method;
 use hourmark_console::connection::{Connection, DEFAULT_TIMEOUT, secret};
 use hourmark_console::failure::{Exit, Failure, Outcome};
@@ -16,17 +16,34 @@ use hourmark_console::process::tell;
 /// Other users of this machine can see flags. To read a receiver's URL, key or secret from a file, pass @FILE or @/dev/stdin as the
 /// value. All nodes must be able to reach the receiver.
 #[derive(Debug, clap::Args)]
+#[command(group = clap::ArgGroup::new("plain").args(["slack", "teams", "discord", "google_chat", "alertmanager", "heartbeat"]))]
 pub struct Arguments {
     /// Name of the receiver, as shown in lists and the audit log
     name: String,
     #[command(flatten)]
     destination: Destination,
-    /// With --webhook: the signing secret, which starts with whsec_ [default: generate one, and print it]
-    #[arg(long, value_name = "SECRET", value_parser = secret, conflicts_with_all = ["slack", "pagerduty", "alertmanager", "heartbeat"])]
+    /// With --webhook: the signing secret, which starts with whsec_ [default: generate one, and print it]. With --email: the password
+    #[arg(long, value_name = "SECRET", value_parser = secret, conflicts_with_all = ["plain", "pagerduty"])]
     secret: Option<Secret>,
     /// With --pagerduty: the URL of the Events API, if your account is not in the US region
-    #[arg(long, value_name = "URL", value_parser = secret, conflicts_with_all = ["webhook", "slack", "alertmanager", "heartbeat"])]
+    #[arg(long, value_name = "URL", value_parser = secret, conflicts_with_all = ["plain", "webhook", "email"])]
     pagerduty_url: Option<Secret>,
+    /// With --email: the sender's address
+    #[arg(long, value_name = "ADDRESS")]
+    from: Option<String>,
+
+    /// With --email: a recipient's address. Can be repeated
+    #[arg(long, value_name = "ADDRESS")]
+    to: Vec<String>,
+
+    /// Lowest severity to notify about: warning or critical
+    #[arg(long, value_name = "SEVERITY", default_value_t, value_parser = severity, conflicts_with = "heartbeat")]
+    min_severity: Severity,
+
+    /// Repeat a notification this often until its incident is acknowledged: 30m, 4h [default: never]
+    #[arg(long, value_name = "DURATION")]
+    remind_every: Option<String>,
+
     /// Notify only about the apps whose name starts with this
     #[arg(long, value_name = "TEXT")]
     prefix: Option<String>,
@@ -49,6 +66,22 @@ struct Destination {
     /// Post messages to this incoming webhook of Slack
     #[arg(long, value_name = "URL", value_parser = secret)]
     slack: Option<Secret>,
+    /// Post cards to the webhook of this workflow of Microsoft Teams
+    #[arg(long, value_name = "URL", value_parser = secret)]
+    teams: Option<Secret>,
+
+    /// Post messages to this webhook of Discord
+    #[arg(long, value_name = "URL", value_parser = secret)]
+    discord: Option<Secret>,
+
+    /// Post cards to this incoming webhook of Google Chat
+    #[arg(long, value_name = "URL", value_parser = secret)]
+    google_chat: Option<Secret>,
+
+    /// Send email through this server: smtp://USER@HOST for STARTTLS, or smtps://USER@HOST
+    #[arg(long, value_name = "URL", value_parser = secret, requires_all = ["from", "to"])]
+    email: Option<Secret>,
+
     /// Trigger and resolve PagerDuty alerts with this routing key
     #[arg(long, value_name = "KEY", value_parser = secret)]
     pagerduty: Option<Secret>,
@@ -97,6 +130,10 @@ impl Arguments {
             prefix: self.prefix.clone(),
             dashboard_url: self.dashboard_url.clone(),
             exemplars: self.exemplars,
+            min_severity: self.min_severity,
+            remind_every: self.remind_every.clone(),
+            from: self.from.clone(),
+            to: self.to.clone(),
         })
     }
 }
@@ -106,12 +143,20 @@ impl Destination {
         let flags = [
             (ReceiverKind::Webhook, &self.webhook),
             (ReceiverKind::Slack, &self.slack),
+            (ReceiverKind::Teams, &self.teams),
+            (ReceiverKind::Discord, &self.discord),
+            (ReceiverKind::GoogleChat, &self.google_chat),
+            (ReceiverKind::Email, &self.email),
             (ReceiverKind::PagerDuty, &self.pagerduty),
             (ReceiverKind::Alertmanager, &self.alertmanager),
             (ReceiverKind::Heartbeat, &self.heartbeat),
         ];
         flags.into_iter().find_map(|(kind, value)| Some((kind, value.as_ref()?))).expect("clap requires one of them")
     }
+}
+
+fn severity(text: &str) -> Result<Severity, &'static str> {
+    serde_json::from_value(text.into()).map_err(|_| "expected warning or critical")
 }
 
 /// Generates a signing secret with 256 random bits. Its 64 hexadecimal digits are also valid Base64, which the format requires.

@@ -16,10 +16,10 @@ use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
 use hourmark_table::csv::escape_formula;
 
-/// Send incidents to Slack, PagerDuty, Alertmanager or a webhook
+/// Send incidents to a chat, email, a pager or a webhook
 ///
 /// The cluster notifies its receivers when an incident opens, gets much worse, or closes, and retries failed deliveries. These
-/// commands need an admin key.
+/// commands need an admin key. A key that can respond may mute its own apps.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -111,7 +111,17 @@ async fn list(client: &Client, format: Format) -> Outcome {
 
 /// Returns a row for each receiver. `text` formats the fields that can have any text.
 fn table(receivers: &[ReceiverStatus], text: fn(&str) -> String) -> Table {
-    let mut table = Table::new(["name", "kind", "host", "prefix", "pending", "dropped", "last_delivery"]);
+    let mut table = Table::new([
+        "name",
+        "kind",
+        "host",
+        "prefix",
+        "pending",
+        "dropped",
+        "last_delivery",
+        "min_severity",
+        "remind_every",
+    ]);
     table.rows.extend(receivers.iter().map(|receiver| {
         vec![
             receiver.name.clone(),
@@ -121,6 +131,8 @@ fn table(receivers: &[ReceiverStatus], text: fn(&str) -> String) -> Table {
             receiver.pending.to_string(),
             receiver.dropped.to_string(),
             receiver.last_delivery.clone().unwrap_or_default(),
+            receiver.min_severity.to_string(),
+            receiver.remind_every.clone().unwrap_or_default(),
         ]
     }));
     table

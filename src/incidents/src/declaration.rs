@@ -1,0 +1,127 @@
+//! Sets many receivers, objectives and links at once. No I/O.
+
+use crate::error::Error;
+use crate::settings::objective_key;
+use crate::state::{Apps, Receiver, Recipient, State};
+use hourmark_api::{Difference, ReceiverKind};
+use hourmark_detect::Objective;
+use hourmark_model::domain::{EventTime, format_duration};
+use hourmark_notify::Destination;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// What the cluster should have.
+#[derive(Debug, Default)]
+pub struct Declaration {
+    /// By name.
+    pub receivers: BTreeMap<String, Recipient>,
+    /// Each has another target.
+    pub objectives: Vec<Objective>,
+    /// URLs by name.
+    pub links: BTreeMap<String, String>,
+    /// Whether everything else is removed.
+    pub prunes: bool,
+}
+
+impl State {
+    /// Returns how a declaration differs, including what it leaves out. Fails if it could not be applied.
+    pub fn differences(&self, wanted: &Declaration, now: EventTime) -> Result<Vec<Difference>, Error> {
+        State { writes_bytes_max: usize::MAX, ..self.clone() }.declare(wanted, 0, now)?;
+        let by_title = |all: &[Objective]| all.iter().map(|one| (title(one), one.clone())).collect();
+        let recipients = self.receivers.iter().map(|(name, one)| (name.clone(), one.recipient.clone())).collect();
+        let mut receivers = compare("receiver", &recipients, &wanted.receivers, describe_recipient);
+        for Difference { before, after, .. } in &mut receivers {
+            if before == after
+                && let Some(after) = after
+            {
+                after.push_str(", with another URL or secret");
+            }
+        }
+        let objectives =
+            compare("objective of", &by_title(&self.objectives()), &by_title(&wanted.objectives), describe_objective);
+        Ok([receivers, objectives, compare("link", &self.links, &wanted.links, String::clone)].concat())
+    }
+
+    /// Applies a declaration. New receivers get the IDs from `first_id` on.
+    pub(crate) fn declare(&mut self, wanted: &Declaration, first_id: u64, now: EventTime) -> Result<(), Error> {
+        if let Some(level) = wanted.receivers.values().map(Recipient::level).find(|level| *level > self.level) {
+            return Err(Error::FeatureLevel(level));
+        }
+        for (name, stored) in self.receivers.rows().iter() {
+            if wanted.receivers.get(name).map_or(wanted.prunes, |next| !can_become(&stored.recipient, next)) {
+                self.remove_receiver(name);
+            }
+        }
+        if self.is_commit_full() {
+            return Ok(());
+        }
+        if wanted.prunes {
+            let keys: BTreeSet<String> = wanted.objectives.iter().map(|one| objective_key(&one.target)).collect();
+            self.objectives.retain(|key| keys.contains(key));
+            self.links.retain(|name| wanted.links.contains_key(name));
+        }
+        wanted.links.iter().try_for_each(|(name, url)| self.set_link(name, url))?;
+        for objective in &wanted.objectives {
+            if !self.is_commit_full() {
+                self.set_objective(objective)?;
+            }
+        }
+        for (name, recipient) in &wanted.receivers {
+            self.receivers.update(name, |stored| stored.recipient = recipient.clone());
+        }
+        for (number, (name, recipient)) in (0..).zip(&wanted.receivers) {
+            self.begin_watch(now);
+            self.add_receiver(name, &Receiver::new(first_id.wrapping_add(number), recipient.clone()), now)?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns whether a receiver can keep its pending notifications. Only the key that has triggered an alert can resolve it.
+fn can_become(stored: &Recipient, next: &Recipient) -> bool {
+    stored.kind == next.kind
+        && stored.destination.is_some()
+        && (stored.kind != ReceiverKind::PagerDuty || stored.destination == next.destination)
+}
+
+fn compare<T: PartialEq>(
+    noun: &str,
+    stored: &BTreeMap<String, T>,
+    wanted: &BTreeMap<String, T>,
+    describe: fn(&T) -> String,
+) -> Vec<Difference> {
+    let names: BTreeSet<&String> = stored.keys().chain(wanted.keys()).collect();
+    let differing = names.into_iter().filter(|name| stored.get(*name) != wanted.get(*name));
+    differing
+        .map(|name| Difference {
+            item: format!("{noun} {name}"),
+            before: stored.get(name).map(describe),
+            after: wanted.get(name).map(describe),
+        })
+        .collect()
+}
+
+fn title(Objective { target, .. }: &Objective) -> String {
+    let route = target.route.as_ref().map(|route| format!(" on {route}")).unwrap_or_default();
+    format!("{}{route}", Apps { text: target.app.clone(), is_prefix: target.is_prefix })
+}
+
+fn describe_objective(objective: &Objective) -> String {
+    let below = objective.below.map(|below| format!(" below {} ms", below.as_ms())).unwrap_or_default();
+    format!("{}%{below}", objective.percent)
+}
+
+fn describe_recipient(recipient: &Recipient) -> String {
+    let Recipient { kind, host, destination, prefix, dashboard_url, wants_exemplars, policy } = recipient;
+    let mut parts = vec![format!("{kind} at {host}")];
+    if let Some(Destination::Email(mail)) = destination {
+        parts.push(format!("from {} to {}", mail.from, mail.to.join(" and ")));
+    }
+    parts.extend((!prefix.is_empty()).then(|| format!("prefix {prefix:?}")));
+    parts.extend((!policy.severity_min.is_lowest()).then(|| format!("only {}", policy.severity_min)));
+    parts
+        .extend(policy.reminder_ms.map(|ms| format!("reminders every {}", format_duration(Duration::from_millis(ms)))));
+    parts.extend(wants_exemplars.then(|| "exemplars".to_owned()));
+    parts.extend(dashboard_url.as_ref().map(|url| format!("links to {url}")));
+    parts.join(", ")
+}

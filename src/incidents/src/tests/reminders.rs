@@ -1,0 +1,60 @@
+//! Severities, reminders and acknowledgements.
+
+use super::pages::{member, open_all};
+use super::{NOW, Stored, incident, receiver};
+use crate::{Apps, Policy};
+use hourmark_api::Severity;
+use hourmark_detect::{Acknowledgement, Change, Problem, Watch};
+use hourmark_model::domain::EventTime;
+use hourmark_model::format::{codec, golden};
+
+/// Adds `team`, which gets only critical incidents, and a reminder every ten minutes.
+fn with_policy() -> Stored {
+    let mut stored = Stored::new();
+    let mut team = receiver(2, "");
+    team.recipient.policy = Policy { severity_min: Severity::Critical, reminder_ms: Some(600_000) };
+    stored.change(|state| state.add_receiver("team", &team, NOW).unwrap());
+    stored
+}
+
+fn rounds(stored: &mut Stored, minutes: &[u64], changes: &[Change]) {
+    for at in minutes.iter().map(|minute| EventTime(NOW.0 + minute * 60_000)) {
+        stored.change(|state| state.record_round(changes, &Watch { checked: Some(at), ..Watch::default() }, 0, at));
+    }
+}
+
+#[test]
+fn a_warning_does_not_reach_a_receiver_of_critical_incidents() {
+    let mut stored = with_policy();
+    let mut slow = incident("cart");
+    slow.finding.problem = Problem::Slower;
+    rounds(&mut stored, &[0, 11], &[Change::Opened(slow)]);
+    assert_eq!((stored.pending("ops").len(), stored.pending("team").len()), (1, 0));
+}
+
+#[test]
+fn a_page_is_repeated_until_it_is_acknowledged_and_a_round_keeps_the_acknowledgement() {
+    let mut stored = with_policy();
+    open_all(&mut stored, &["checkout", "payments"]);
+    rounds(&mut stored, &[0, 9, 10, 10, 11, 45], &[]);
+    let id = member("payments").id;
+    for by in ["first", "second"] {
+        stored.change(|state| state.acknowledge(&[id], &Acknowledgement { by: by.to_owned(), at: NOW.to_string() }));
+    }
+    rounds(&mut stored, &[50, 60], &[Change::Updated(member("payments"))]);
+    assert_eq!(
+        stored.pending("team"),
+        ["Opened", "Reminder", "Reminder", "Acknowledged"].map(|event| format!("{event} payments"))
+    );
+    assert_eq!(stored.state().incident(id).unwrap().acknowledged.as_ref().unwrap().by, "first");
+    golden::check("incident-records-v5", &codec::seal_value(1, &stored.0));
+}
+
+#[test]
+fn a_mute_stops_reminders() {
+    let mut stored = with_policy();
+    open_all(&mut stored, &["payments"]);
+    stored.change(|state| state.mute(&Apps::all(), None, NOW).unwrap());
+    rounds(&mut stored, &[0, 11], &[]);
+    assert_eq!(stored.pending("team"), ["Opened payments"]);
+}
