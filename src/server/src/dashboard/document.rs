@@ -52,6 +52,7 @@ const MODULES: &[&str] = &[
     include_str!("page/sources.js"),
     include_str!("page/label-sources.js"),
     include_str!("page/notices.js"),
+    include_str!("page/actions.js"),
     include_str!("page/download.js"),
     include_str!("page/upload.js"),
     include_str!("page/controls.js"),

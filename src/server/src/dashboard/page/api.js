@@ -21,7 +21,7 @@ export class ApiError extends Error {
 }
 
 /** A browser may forbid storage. The key then lasts as long as the page. @template T @param {() => T} use */
-function withStorage(use) {
+export function withStorage(use) {
   try {
     return use();
   } catch {

@@ -24,7 +24,7 @@ const PAUSE_MS_MAX = 120_000;
 const RESULTS_MAX = 80;
 
 const main = byId("main");
-/** By the key of the source, oldest first. @type {Map<string, {value: unknown, at: number}>} */
+/** By the key of the source, oldest first. @type {Map<string, {value: unknown, at: number, isOutdated?: boolean}>} */
 const results = new Map();
 /** Where the user left each URL. @type {Map<string, {top: number, href: string | null | undefined}>} */
 const positions = new Map();
@@ -160,7 +160,7 @@ async function refresh(reuseMs = 0) {
   const { signal } = round;
   const began = performance.now();
   const due = sourcesOf(currentState()).filter(
-    ({ key, keepMs = reuseMs }) => !keepMs || Date.now() - (results.get(key)?.at ?? 0) >= keepMs,
+    ({ key, keepMs = reuseMs }) => !keepMs || results.get(key)?.isOutdated || Date.now() - (results.get(key)?.at ?? 0) >= keepMs,
   );
   const outcomes = await Promise.allSettled(
     due.map(async ({ key, load }) => {
@@ -250,6 +250,11 @@ function handleShortcut(event) {
 
 history.scrollRestoration = "manual";
 addEventListener("hashchange", navigate);
+addEventListener("changed", () => {
+  closeMenu();
+  for (const result of results.values()) result.isOutdated = true;
+  refresh();
+});
 addEventListener("keydown", handleShortcut);
 addEventListener("pointerdown", ({ target }) => (target instanceof Element && target.closest("details")) || closeMenu());
 for (const type of /** @type {const} */ (["dragover", "dragleave", "drop"])) addEventListener(type, handleDrag);

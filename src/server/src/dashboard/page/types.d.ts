@@ -110,6 +110,7 @@ interface Finding {
   id?: string | null;
   origin?: { app_id: string; target: string | null } | null;
   origin_detail?: string;
+  acknowledged?: { by: string; at: string };
   via?: string[];
   target?: string;
 }
@@ -118,6 +119,14 @@ interface Incident extends Finding {
   recovered_after?: Finding["deploy"];
   until: string | null;
   ending: string | null;
+}
+interface Mute {
+  app_id: string | null;
+  prefix: string | null;
+  until: string | null;
+}
+interface MuteList {
+  mutes: Mute[];
 }
 interface IncidentList {
   incidents: Incident[];
@@ -403,6 +412,7 @@ interface Split {
   valueCount: number;
 }
 interface DetailData {
+  mutes?: MuteList;
   attention: AttentionResponse;
   totals: SummaryResult;
   series: SeriesResult;
@@ -429,6 +439,7 @@ interface Fault {
   slowest?: ExemplarList;
 }
 interface IncidentData {
+  mutes?: MuteList;
   fault: Fault;
   links?: LinkList;
 }
@@ -449,6 +460,7 @@ interface MapData {
   apps: TopResponse;
 }
 interface OverviewData {
+  mutes?: MuteList;
   attention: AttentionResponse;
   ranking: RankingResult;
   series: SeriesResult;

@@ -54,11 +54,12 @@ function explanation({ app_id: app, route, cause, deploy, on_all_routes: isOnAll
 }
 
 /** Names the origin, and the other apps that suffer from it. @param {Finding} finding @param {Finding[]} others @param {SubjectHref} href */
-function spread({ app_id: app, origin, origin_detail: detail, target }, others, href) {
+function spread({ app_id: app, origin, origin_detail: detail, target, acknowledged }, others, href) {
   const anchor = (/** @type {string} */ name) => h("a", { href: href(name, "", { label: "" }) }, nameText(name));
   const isElsewhere = origin && origin.app_id !== app;
   const names = others.slice(0, AFFECTED_SHOWN).map((other, index) => [index > 0 && ", ", anchor(other.app_id)]);
   const parts = [
+    acknowledged && ["Acknowledged by ", nameText(acknowledged.by), ". "],
     target && ["Only its calls to ", nameText(target), ". "],
     isElsewhere && ["Origin: ", anchor(origin.app_id), ". "],
     detail && !target && (isElsewhere || origin?.target) && `${sentence(visibleName(detail))} `,

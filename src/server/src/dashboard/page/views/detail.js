@@ -1,5 +1,6 @@
 // The view of one app, or of one of its routes.
 
+import { muteMenu, muteNotices, mutesSource } from "../actions.js";
 import { callCards, callsSource } from "../calls.js";
 import { attentionSection, findingList, findingsBy, uncheckedNote } from "../components/attention.js";
 import { percentileLegend, redCharts } from "../components/charts.js";
@@ -67,6 +68,7 @@ export const detailView = {
     incidents: incidentsSource(state),
     objectives: objectivesSource(state),
     links: linksSource(),
+    mutes: mutesSource(),
     failed: exemplarsSource(state, "failed"),
     slowest: exemplarsSource(state, "slowest"),
     ...(state.route || state.label
@@ -74,14 +76,16 @@ export const detailView = {
       : { calls: callsSource(state, { app_id: state.app }), callers: callsSource(state, { callee: state.app }) }),
   }),
 
-  heading: (state, { totals, series, labels, links }) => [
+  heading: (state, { totals, series, labels, links, mutes }) => [
     pageHeading(
       breadcrumbs(state),
       coverage(state, totals?.summary, series),
+      !state.wall && !state.route && !state.label && muteMenu([state.app]),
       timeControls(state),
       csvButton("Download CSV", downloadName(state), series && (() => fetchCsv("v1/series", series.params))),
     ),
     filterBar(state, labels),
+    muteNotices(mutes, [state.app]),
     mixedEnvironmentsNotice(state, labels),
     linkBar(state, links),
   ],

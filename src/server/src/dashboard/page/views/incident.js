@@ -1,5 +1,6 @@
 // The view of one incident, with the others of its fault: the chain of services, charts, example requests and a timeline.
 
+import { incidentActions, muteNotices, mutesSource } from "../actions.js";
 import { get, ifAvailable, serverNow, unless } from "../api.js";
 import { findingRow, problemChip, problemOf } from "../components/attention.js";
 import { redCharts } from "../components/charts.js";
@@ -95,6 +96,7 @@ function timelineCard(members) {
       if (one) events.set(`${app}: version ${one.version} ${one.rollback ? "returned in a rollback" : "deployed"}`, one.first_seen);
     }
     events.set(`${app}: ${problem}`, member.since);
+    if (member.acknowledged) events.set(`Acknowledged by ${member.acknowledged.by}`, member.acknowledged.at);
     if (member.until) events.set(`${app}: ${member.ending} (${problem})`, member.until);
   }
   const rows = [...events]
@@ -112,16 +114,18 @@ function incidentStatus(incident) {
 
 /** @type {View<IncidentData>} */
 export const incidentView = {
-  sources: state => ({ fault: faultSource(state), links: linksSource() }),
+  sources: state => ({ fault: faultSource(state), links: linksSource(), mutes: mutesSource() }),
 
-  heading(state, { fault, links }) {
+  heading(state, { fault, links, mutes }) {
     const incident = fault?.incident;
     const title = incident ? [nameText(incident.app_id), ` · ${problemOf(incident).label}`] : "Incident";
     return [
       pageHeading(
         [h("a.back", { href: subjectLink("", "", { from: "", to: "" }) }, "Apps"), " ", title],
         incident && `Incident ${incident.id} · ${incidentStatus(incident)}`,
+        incidentActions(fault?.members ?? []),
       ),
+      muteNotices(mutes, fault?.members.map(member => member.app_id) ?? []),
       incident && linkBar(stateAround(state, incident), links),
     ];
   },

@@ -1,5 +1,6 @@
 // The view of all apps: what needs attention, their combined charts, and a row for each.
 
+import { muteNotices, mutesSource } from "../actions.js";
 import { getOptional } from "../api.js";
 import { attentionCard, findingsBy } from "../components/attention.js";
 import { redCharts } from "../components/charts.js";
@@ -44,12 +45,13 @@ export const overviewView = {
     series: seriesSource(state),
     environments: environmentsSource(state),
     usual: usualSource(state),
+    mutes: mutesSource(),
     incidents: incidentsSource(state),
     metricsOnly: { key: ["metrics-only"], isOptional: true, load: signal => getOptional("v1/otlp/metrics-only", {}, signal) },
     ...(state.search && !state.wall ? { matches: routeMatchesSource(state) } : {}),
   }),
 
-  heading: (state, { ranking, series, environments, metricsOnly }) => [
+  heading: (state, { ranking, series, environments, metricsOnly, mutes }) => [
     pageHeading(
       [state.search ? `Apps matching “${visibleName(state.search)}”` : "All apps", state.env && ` in ${visibleName(state.env)}`],
       coverage(state, ranking?.top, series),
@@ -57,6 +59,7 @@ export const overviewView = {
       csvButton("Download CSV", "apps", ranking?.top.total && (() => rankingCsv(ranking))),
     ),
     environmentBar(state, environments),
+    muteNotices(mutes),
     !state.wall && metricsOnlyNotice(metricsOnly?.apps ?? []),
   ],
 

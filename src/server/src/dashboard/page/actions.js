@@ -1,0 +1,117 @@
+// What the person on call can change: acknowledgements, mutes, closings and objectives.
+
+import { ApiError, getOptional, request, withStorage } from "./api.js";
+import { h } from "./components/dom.js";
+import { counted, moment, sentence, visibleName } from "./components/format.js";
+import { icon, nameText } from "./components/widgets.js";
+import { setNotice } from "./notices.js";
+
+const USER_ITEM = "hourmark-user";
+const MUTE_DURATIONS = { "1h": "1 hour", "4h": "4 hours", "1d": "1 day", "7d": "7 days" };
+const MUTES_SHOWN = 5;
+
+let userName = withStorage(() => localStorage.getItem(USER_ITEM)) ?? "";
+
+/** @param {string} method @param {string} path @param {object} [body] */
+export function change(method, path, body) {
+  // A header carries bytes, which the node reads as UTF-8.
+  const headers = { "Content-Type": "application/json", "Hourmark-User": String.fromCodePoint(...new TextEncoder().encode(userName)) };
+  return request(path, {}, { method, headers, body: body && JSON.stringify(body) });
+}
+
+/** Reports the outcome of a change, and reloads the view. @param {Promise<unknown>} changed @param {string} success */
+export async function perform(changed, success) {
+  setNotice("action", "Saving…");
+  try {
+    await changed;
+    setNotice("action", success, "good");
+  } catch (error) {
+    if (!(error instanceof ApiError)) throw error;
+    const advice = error.code === "not_allowed" ? " Sign in with a key from “hourmark key create NAME --can respond”." : "";
+    setNotice("action", sentence(error.message) + advice, "bad");
+    scrollTo(0, 0);
+  }
+  dispatchEvent(new Event("changed"));
+}
+
+/** @returns {Source<MuteList | undefined>} */
+export function mutesSource() {
+  return { key: "mutes", isOptional: true, load: signal => getOptional("v1/mutes", {}, signal) };
+}
+
+/** @param {Mute} mute */
+function muteNotice({ app_id: app, prefix, until }) {
+  const subject = app ? nameText(app) : prefix ? ["apps that start with ", nameText(prefix)] : "all apps";
+  const query = new URLSearchParams(app ? { app_id: app } : { prefix: prefix ?? "" });
+  return h(
+    "p.notice.warn.muted",
+    {},
+    icon("silent"),
+    h("span", {}, "Notifications for ", subject, " are muted", until && ` until ${moment(Date.parse(until))}`, "."),
+    h("button.control", { onclick: () => perform(change("DELETE", `v1/mutes?${query}`), "The mute was removed.") }, "Unmute"),
+  );
+}
+
+/** Shows the mutes that cover any of some apps, or all mutes. @param {MuteList | undefined} list @param {string[]} [apps] */
+export function muteNotices(list, apps) {
+  const covers = (/** @type {Mute} */ mute) =>
+    !apps || apps.some(app => (mute.prefix === null ? app === mute.app_id : app.startsWith(mute.prefix)));
+  const mutes = list?.mutes.filter(covers) ?? [];
+  const rest =
+    mutes.length > MUTES_SHOWN &&
+    h("details", {}, h("summary", {}, counted(mutes.length - MUTES_SHOWN, "more mute")), mutes.slice(MUTES_SHOWN).map(muteNotice));
+  return [mutes.slice(0, MUTES_SHOWN).map(muteNotice), rest];
+}
+
+/** @param {string[]} apps */
+export function muteMenu(apps) {
+  const subject = apps.length === 1 ? visibleName(apps[0]) : counted(apps.length, "app");
+  const mute = async (/** @type {string} */ duration) => {
+    for (const app of apps) await change("PUT", "v1/mutes", { app_id: app, duration });
+  };
+  const choices = Object.entries(MUTE_DURATIONS).map(([duration, words]) =>
+    h("button.control", { onclick: () => perform(mute(duration), `Muted ${subject} for ${words}.`) }, words),
+  );
+  return h(
+    "details.mute",
+    {},
+    h("summary.control", {}, apps.length === 1 ? "Mute" : `Mute ${subject}`, icon("down")),
+    h("div", {}, choices),
+  );
+}
+
+/** @param {Incident[]} open */
+function closeIncidents(open) {
+  const subject = counted(open.length, "incident");
+  if (!confirm(`Close ${subject}? This accepts the change as intended, and you will not be notified of it again.`)) return;
+  const close = async () => {
+    for (const { id } of open) await change("POST", `v1/incidents/${id}/close`);
+  };
+  perform(close(), `Closed ${subject}.`);
+}
+
+/** The controls for all open incidents of a page. @param {Incident[]} members */
+export function incidentActions(members) {
+  const open = members.filter(member => !member.until);
+  const free = open.find(member => !member.acknowledged);
+  if (!open.length) return null;
+  const name = h("input.control", {
+    "aria-label": "Your name",
+    placeholder: "Your name (optional)",
+    maxlength: 64,
+    value: userName,
+    oninput: ({ target }) => {
+      userName = target.value;
+      withStorage(() => localStorage.setItem(USER_ITEM, userName));
+    },
+  });
+  const acknowledge = () =>
+    perform(change("POST", `v1/incidents/${free?.id}/acknowledge`), "The incident is acknowledged, and stays open.");
+  return h(
+    "div.actions",
+    {},
+    free && [name, h("button.button", { onclick: acknowledge }, "Acknowledge")],
+    muteMenu([...new Set(open.map(member => member.app_id))]),
+    h("button.control", { onclick: () => closeIncidents(open) }, "Close"),
+  );
+}
