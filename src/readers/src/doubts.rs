@@ -2,13 +2,13 @@
 
 use crate::Rejections;
 use crate::cells::record::{Cells, KIND, KindField, shown};
-use crate::detect::columns::Choice;
+use crate::charset::text;
+use crate::columns::Choice;
 use crate::mapping::OptionStyle;
 use crate::optional::Optional;
 use crate::options::Options;
 use crate::outcome::{HTTP_STATUSES, NO_RESPONSE, Status, Statuses};
 use crate::spans::Kind;
-use crate::stages::encoding::text;
 
 const MIXED: &str = "the counted records are of different kinds";
 

@@ -7,6 +7,9 @@
 
 use std::borrow::Cow;
 
+/// How deep fields are looked for.
+pub const DEPTH_MAX: usize = 6;
+
 const ONES: u64 = u64::from_le_bytes([0x01; 8]);
 const HIGHS: u64 = u64::from_le_bytes([0x80; 8]);
 

@@ -1,8 +1,8 @@
 //! The labels of one record. They stay text until the sink numbers them, so each distinct set is parsed only once in a request.
 
+use crate::charset::text;
 use crate::json::scalar;
 use crate::json_members::entries;
-use crate::stages::encoding::text;
 use hourmark_model::domain::{LABEL_NAME_BYTES_MAX, LabelName};
 use hourmark_model::format::{LabelSet, LabelSets};
 use std::borrow::Cow;

@@ -2,9 +2,11 @@
 
 use crate::Rejections;
 use crate::cells::number::Marks;
-use crate::detect::columns::{Choice, likely_labels};
+use crate::columns::{Choice, likely_labels};
 use crate::executor::Pool;
 use crate::formats::objects;
+use crate::formats::quoted_lines::BREAK;
+use crate::formats::rows::Rows;
 use crate::formats::table::Table;
 use crate::formats::wrappers::Wrapper;
 use crate::left_out::LeftOut;
@@ -13,8 +15,6 @@ use crate::mapping::{DateOrder, DecimalMark};
 use crate::options::{LabelField, Options};
 use crate::reference::{self, Syntax};
 use crate::sink::Sink;
-use crate::stages::quoted_lines::BREAK;
-use crate::stages::rows::Rows;
 use bytes::Bytes;
 use hourmark_model::domain::{Event, EventTime, ResponseTime, RouteKind, RouteTemplates};
 use hourmark_model::format::BatchBuilder;

@@ -2,9 +2,9 @@
 
 use crate::app_names::AppNames;
 use crate::cells::record::{APP, Cells, KIND, KindField, VALUE, shown};
-use crate::cells::rules::{Detail, RowError, Rules, app_fault};
 use crate::cells::time::LastDay;
-use crate::detect::columns::{Choice, unknown_unit};
+use crate::charset::text;
+use crate::columns::{Choice, unknown_unit};
 use crate::doubts::{Doubts, Seen};
 use crate::formats::gatling;
 use crate::formats::jmeter_labels::{self, Labels};
@@ -19,8 +19,8 @@ use crate::options::{LabelField, Options};
 use crate::outcome::{ErrorStatuses, HTTP_STATUSES, Statuses};
 use crate::record::{Each, Record, Skip};
 use crate::requests::Requests;
+use crate::rules::{Detail, RowError, Rules, app_fault};
 use crate::sink::Sink;
-use crate::stages::encoding::text;
 use crate::syntax::BYTE_ORDER_MARK;
 use crate::{Field, REJECTIONS_LISTED_MAX, Reason, Rejections};
 use hourmark_model::domain::{AppId, Details, Event, NS_PER_MS, Outcome, ResponseTime, Weight};
@@ -42,7 +42,7 @@ pub struct Mapped {
     pub shape: Shape,
     pub rules: Rules,
     pub wrapper: Option<Wrapper>,
-    /// See [`Tool::omits_failures`](crate::detect::tools::Tool::omits_failures).
+    /// See [`Tool::omits_failures`](crate::columns::tools::Tool::omits_failures).
     pub omits_failures: bool,
     /// See [`Choice::likely_labels`].
     pub likely_labels: Vec<LabelField>,

@@ -3,11 +3,11 @@
 //! A reader gives each value that it finds to [`Optional`], which turns them into [`Details`].
 
 use crate::annotation::{Contribution, MESSAGE_FIELD, RawAnnotation, TRACE_ID_FIELD};
+use crate::charset::text;
 use crate::json::has_escapes;
 use crate::labels::{LABELS_FIELD, RawLabels};
 use crate::left_out::LeftOut;
 use crate::outcome::{self, Evidence, Status, Statuses, has_error};
-use crate::stages::encoding::text;
 use hourmark_model::domain::{Details, EventTime, Outcome, ResponseTime, RouteKind, Weight};
 use std::borrow::Cow;
 

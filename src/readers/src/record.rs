@@ -1,10 +1,10 @@
 //! What the reference reader makes of a valid line, in any format.
 
+use crate::charset::text;
 use crate::doubts::Profile;
 use crate::left_out::LeftOut;
 use crate::optional::Optional;
 use crate::sink::Sink;
-use crate::stages::encoding::text;
 use hourmark_model::domain::{Annotation, Event};
 
 /// A line that is not rejected.

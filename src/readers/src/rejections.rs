@@ -1,9 +1,9 @@
 //! Collects the rejected lines of one request, with their messages, and warnings about the accepted lines.
 
-use crate::cells::rules::explain_time;
 use crate::mapping::OptionStyle;
 use crate::ndjson::{AMBIGUOUS_MIN, app_and_time, explain_app};
 use crate::reason::{Field, Reason};
+use crate::rules::explain_time;
 use crate::syntax;
 use hourmark_model::domain::{AppId, ResponseTime};
 use std::collections::BTreeMap;

@@ -13,14 +13,14 @@
 //! | [`LeftOut::Excluded`] | its route matches one of the user's patterns |
 
 use crate::cells::record::{APP, Cells, FILTER, KIND, KindField, VALUE};
-use crate::detect::columns::Choice;
+use crate::charset::text;
+use crate::columns::Choice;
 use crate::formats::jmeter_labels::Labels;
 use crate::left_out::LeftOut;
 use crate::optional::Optional;
 use crate::options::{FieldFilter, Options, RoutePattern};
 use crate::outcome::{NO_RESPONSE, Statuses, is_missing};
 use crate::spans::{Kind, SWITCHING_PROTOCOLS, is_excluded_as};
-use crate::stages::encoding::text;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 

@@ -1,9 +1,9 @@
 //! Reads lines for a caller that aggregates the events itself.
 
+use crate::charset::text;
 use crate::executor::{Entries, Executor, Hit, Output, Series};
 use crate::layout::Layout;
 use crate::record::Record;
-use crate::stages::encoding::text;
 use crate::{LeftOut, Rejections, Sink};
 use hourmark_model::domain::{Annotation, EventTime, ResponseTime};
 use hourmark_model::format::BatchBuilder;

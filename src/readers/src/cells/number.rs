@@ -1,9 +1,9 @@
 //! Reads numbers as people write them: with a decimal point or comma, with grouped thousands, with a unit, or as the durations of
 //! Go and .NET.
 
+use super::decimal::{POWERS, digits, nanoseconds};
 use crate::Reason;
 use crate::mapping::{DecimalMark, Unit};
-use crate::ndjson::{POWERS, digits, nanoseconds};
 use hourmark_model::domain::ResponseTime;
 
 /// What is known of the marks in an input's numbers. It decides only those that could be either: 1,234 and 1.234.
@@ -35,7 +35,7 @@ const GROUPING: [char; 6] = [' ', '\u{a0}', '\u{202f}', '\u{2009}', '\'', '\u{20
 pub fn response_time(text: &[u8], unit: Option<Unit>, marks: Marks) -> Result<ResponseTime, NumberError> {
     match quick(text, unit, marks) {
         Some(value) => Ok(ResponseTime(value)),
-        None => spelled(&crate::stages::encoding::text(text), unit, marks).map(ResponseTime),
+        None => spelled(&crate::charset::text(text), unit, marks).map(ResponseTime),
     }
 }
 

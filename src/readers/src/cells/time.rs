@@ -2,9 +2,9 @@
 
 use super::date::{self, Date, DateTimeParts};
 use super::number::{self, Marks, Plain};
+use super::timestamp::epoch_ms;
 use crate::Reason;
 use crate::mapping::DateOrder;
-use crate::ndjson::epoch_ms;
 use hourmark_model::domain::{EventTime, fraction_ms, parse_rfc3339};
 use hourmark_model::zone::{Zone, offset_seconds};
 use jiff::Timestamp;
@@ -77,7 +77,7 @@ impl Times {
         if let Some((seconds, ms)) = parse_rfc3339(text) {
             return Ok(seconds * 1000 + ms.cast_signed());
         }
-        let text = crate::stages::encoding::text(text);
+        let text = crate::charset::text(text);
         // Windows PowerShell's ConvertTo-Json writes times so.
         let text = text.strip_prefix("/Date(").and_then(|rest| rest.strip_suffix(")/")).unwrap_or(&text);
         if let Ok(number) = number::plain(text.trim(), Marks::PointAssumed) {

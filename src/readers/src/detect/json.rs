@@ -1,8 +1,9 @@
 //! Detects how a JSON input holds its objects, and which of their fields make an event.
 
-use super::columns::{Column, choose};
 use super::plan::{Plan, Step};
 use super::{DetectError, HEAD_BYTES, Head, Origin, SAMPLED, SAMPLED_MAX, has_own_names};
+use crate::charset::text;
+use crate::columns::{Column, choose};
 use crate::formats::objects::{self, Objects};
 use crate::json_members::entries;
 use crate::labels::LABELS_FIELD;
@@ -11,7 +12,6 @@ use crate::ndjson::LINE_BYTES_MAX;
 use crate::optional::OptionalField;
 use crate::outcome::Statuses;
 use crate::stages::HELD_BYTES_MAX;
-use crate::stages::encoding::text;
 use serde::de::IgnoredAny;
 use std::borrow::Cow;
 use std::io::{BufRead, BufReader, Read};

@@ -1,10 +1,8 @@
 //! Finds out from the head of an input what it is, and whether it can be read.
 
-pub mod columns;
 mod json;
 mod plain_text;
 mod plan;
-pub mod tools;
 mod trial;
 pub mod unsupported;
 
@@ -14,6 +12,7 @@ use super::mapped::{Shape, lines};
 use super::mapping::Mapping;
 use super::options::Options;
 use crate::Reason;
+use crate::columns::{AmbiguousColumns, tool_of};
 use crate::formats::documents::{self, Document};
 use crate::formats::table::CSV_NAME;
 use crate::formats::wrappers::Wrapper;
@@ -22,7 +21,6 @@ use crate::ndjson::exact_line;
 use crate::stages::encoding::{CarriageReturns, Utf16};
 use crate::stages::output_start;
 use crate::syntax::BYTE_ORDER_MARK;
-use columns::{AmbiguousColumns, tool_of};
 use hourmark_model::domain::TimeLimits;
 use plan::Step;
 use std::borrow::Cow;

@@ -1,13 +1,13 @@
 //! Detects the plain text formats: Gatling's text log, other logs, and tables.
 
-use super::columns::{Choice, choose, tool_of};
 use super::plan::Plan;
 use super::{DetectError, Head};
 use crate::cells::record::shown;
+use crate::charset::text;
+use crate::columns::{Choice, choose, tool_of};
 use crate::formats::table::HEADER_LINES_MAX;
 use crate::formats::{gatling, logs, table};
 use crate::mapped::Shape;
-use crate::stages::encoding::text;
 
 impl Head<'_> {
     /// The plan for a text log; `None` if the lines are not one.

@@ -1,9 +1,9 @@
 //! Builds the plan for a detected format, and tries it on the head of the input to see whether it finds an event.
 
-use super::columns::Choice;
 use super::plan::Plan;
 use super::{DetectError, Head, SAMPLED};
 use crate::cells::record::VALUE;
+use crate::columns::Choice;
 use crate::layout::{Encoded, Layout};
 use crate::left_out::LeftOut;
 use crate::mapped::Shape;

@@ -3,11 +3,11 @@
 use super::plan::{Cell, Ids, Plan, SLOTS, Split};
 use super::words;
 use crate::cells::record::{CLOCK, TIME, VALUE};
-use crate::cells::rules::Detail;
 use crate::formats::logs::{Fields, Log, Part, Request};
 use crate::formats::target::Target;
 use crate::mapped::trimmed;
 use crate::optional::OptionalField;
+use crate::rules::Detail;
 use crate::vector::line_end;
 use fearless_simd::Simd;
 use std::borrow::Cow;

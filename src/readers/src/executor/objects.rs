@@ -7,9 +7,9 @@
 use super::plan::{Cell, Plan, SLOTS, Split, UNUSED};
 use crate::Field;
 use crate::cells::record::{APP, TIME, VALUE};
-use crate::formats::objects::DEPTH_MAX;
 use crate::formats::target::Target;
 use crate::json;
+use crate::json::DEPTH_MAX;
 use crate::optional::OptionalField;
 use crate::vector::{find, first, load_32};
 use fearless_simd::Simd;

@@ -1,12 +1,14 @@
 //! Parses times and response times. The most common forms take no loop, and all others go to the rules of the format.
 
 use super::plan::{Cell, Split};
+use crate::cells::decimal::fast_short;
 use crate::cells::number::{self, Marks};
 use crate::cells::record::{CLOCK, Cells, TIME, VALUE};
-use crate::cells::rules::{Detail, Rules};
 use crate::cells::time::LastDay;
+use crate::cells::timestamp::{Day, ISO_BYTES, thirteen_digits};
 use crate::mapping::{DecimalMark, Unit};
-use crate::ndjson::{self, Day, ISO_BYTES, fast_short, thirteen_digits};
+use crate::ndjson;
+use crate::rules::{Detail, Rules};
 use crate::vector::find;
 use hourmark_model::domain::{EventTime, ResponseTime};
 

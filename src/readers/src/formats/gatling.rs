@@ -2,11 +2,11 @@
 
 use crate::Reason;
 use crate::cells::record::{CELLS, Cell, Cells};
-use crate::cells::rules::{Detail, RowError};
-use crate::detect::columns::{Choice, Column};
+use crate::charset::text;
+use crate::columns::{Choice, Column};
 use crate::ndjson::LINE_BYTES_MAX;
 use crate::optional::{Optional, OptionalField};
-use crate::stages::encoding::text;
+use crate::rules::{Detail, RowError};
 use crate::stages::{HELD_BYTES_MAX, Stage, invalid, put_json_string};
 use hourmark_model::domain::{APP_ID_BYTES_MAX, LabelName};
 use std::borrow::Cow;

@@ -2,8 +2,8 @@
 //!
 //! Only tags and URLs are looked at: the text between them holds responses, which may be large and need not be valid.
 
+use crate::charset::text;
 use crate::ndjson::LINE_BYTES_MAX;
-use crate::stages::encoding::text;
 use crate::stages::{Stage, invalid, put_json_string};
 use memchr::memmem;
 use quick_xml::XmlVersion;

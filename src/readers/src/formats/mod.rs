@@ -6,6 +6,8 @@ pub mod jmeter_labels;
 pub mod jmeter_xml;
 pub mod logs;
 pub mod objects;
+pub mod quoted_lines;
+pub mod rows;
 pub mod table;
 pub mod target;
 pub mod wrappers;

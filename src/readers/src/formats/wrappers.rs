@@ -1,6 +1,6 @@
 //! Removes what container runtimes and their tools put around each line of a program's output.
 
-use crate::stages::encoding::text;
+use crate::charset::text;
 use hourmark_model::domain::parse_rfc3339;
 use memchr::{memchr, memchr2, memmem};
 use serde::de::IgnoredAny;

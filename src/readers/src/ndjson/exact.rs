@@ -4,12 +4,11 @@
 //! any depth without recursion, and a string that no Unicode text can hold (a lone surrogate) makes only its own field invalid.
 
 use super::event::{Event, Record, check_time};
-use super::{decimal, timestamp};
-use crate::cells::rules::app_fault;
-use crate::formats::objects::read_optional;
-use crate::json::has_escapes;
-use crate::json_members::members;
-use crate::optional::Optional;
+use crate::cells::{decimal, timestamp};
+use crate::json::{DEPTH_MAX, has_escapes};
+use crate::json_members::{entries, members};
+use crate::optional::{Optional, OptionalField};
+use crate::rules::app_fault;
 use crate::{Field, Reason};
 use hourmark_model::domain::{AppId, ResponseTime, TimeLimits};
 use serde::de::IgnoredAny;
@@ -123,5 +122,28 @@ impl<'a> Fields<'a> {
         if place.replace(value).is_some() {
             self.duplicate.get_or_insert(field);
         }
+    }
+}
+
+/// Reads a top-level field of an object, if it is an optional field or contains the weight.
+fn read_optional<'a>(name: &str, value: &'a str, weight_field: Option<&str>, optional: &mut Optional<'a>) {
+    let field = OptionalField::native(weight_field).find_map(|(known, field)| (known == name).then_some(field));
+    match (field, weight_field) {
+        (Some(OptionalField::Labels), Some(path)) => {
+            optional.set_json(OptionalField::Labels, value);
+            read_nested_weight(name, value, path, 1, optional);
+        }
+        (Some(field), _) => optional.set_json(field, value),
+        (None, Some(path)) => read_nested_weight(name, value, path, 1, optional),
+        (None, None) => {}
+    }
+}
+
+fn read_nested_weight<'a>(name: &str, value: &'a str, path: &str, depth: usize, optional: &mut Optional<'a>) {
+    let Some(rest) = path.strip_prefix(name) else { return };
+    if rest.is_empty() {
+        optional.set_json(OptionalField::Weight, value);
+    } else if let Some(within) = rest.strip_prefix('.').filter(|_| depth < DEPTH_MAX) {
+        entries(value, &mut |name, value| read_nested_weight(name, value, within, depth + 1, optional));
     }
 }

@@ -1,17 +1,13 @@
 //! The rules of the native format: reads a line into an event, or says why it is rejected.
 
-mod decimal;
 mod event;
 mod exact;
 #[cfg(test)]
 mod tests;
-mod timestamp;
 
-pub use decimal::AMBIGUOUS_MIN;
-pub(crate) use decimal::{POWERS, digits, fast_short, nanoseconds};
+pub use crate::cells::decimal::AMBIGUOUS_MIN;
 pub use event::{Event, Record, check_time};
 pub(crate) use exact::{app_and_time, explain_app, response_time, time_ms};
-pub(crate) use timestamp::{Day, ISO_BYTES, epoch_ms, thirteen_digits};
 
 use super::syntax::BYTE_ORDER_MARK;
 use crate::Reason;

@@ -2,8 +2,6 @@
 
 pub mod encoding;
 pub mod json_values;
-pub mod quoted_lines;
-pub mod rows;
 
 use std::io::{self, Read};
 

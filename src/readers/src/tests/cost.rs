@@ -1,8 +1,8 @@
 //! Inputs whose cost must stay linear in their size.
 
 use super::*;
-use crate::cells::rules::Detail;
-use crate::stages::quoted_lines::QuotedLines;
+use crate::formats::quoted_lines::QuotedLines;
+use crate::rules::Detail;
 use crate::stages::{Stage, output_start};
 
 fn encoded(input: &str, options: &str) -> Encoded {

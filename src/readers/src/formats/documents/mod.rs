@@ -9,7 +9,7 @@ mod span;
 mod traces;
 
 use super::objects::{self, Objects};
-use crate::detect::columns::{Choice, Column, choose};
+use crate::columns::{Choice, Column, choose};
 use crate::mapping::Unit;
 use crate::optional::OptionalField;
 use crate::options::{FieldFilter, Options};

@@ -5,9 +5,9 @@ use super::fields::{Part, Request, bare, is_seconds};
 use super::pairs::{LINE_TIME, Pairs, Syntax};
 use super::select::{Candidates, Recognised, SECTION, unclear};
 use crate::Options;
-use crate::detect::columns::{COLUMNS_MAX, Column, choose, tool_of};
+use crate::charset::text;
+use crate::columns::{COLUMNS_MAX, Column, choose, tool_of};
 use crate::mapping::Unit;
-use crate::stages::encoding::text;
 use std::collections::BTreeMap;
 
 /// The conventional labels of LTSV for the response time, in order of preference.

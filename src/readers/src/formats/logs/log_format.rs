@@ -6,10 +6,10 @@ use super::select::{Candidates, PERCENT_D, Recognised, SECTION, readings, unclea
 use super::template::{Slot, Template};
 use crate::Options;
 use crate::cells::record::{VALUE, shown};
-use crate::detect::columns::Choice;
+use crate::charset::text;
+use crate::columns::Choice;
 use crate::mapping::Unit;
 use crate::optional::OptionalField;
-use crate::stages::encoding::text;
 
 const NAME: &str = "a log in the given format";
 const GIN: &str = "a Gin log";

@@ -25,8 +25,8 @@ pub use select::Recognised;
 pub use words::Words;
 
 use crate::Options;
-use crate::detect::columns::is_usual_name;
-use crate::stages::encoding::text;
+use crate::charset::text;
+use crate::columns::is_usual_name;
 use pairs::Syntax;
 
 /// Detects a text log from its first lines. Returns `None` for other input, and the message for the user if the log is ambiguous.

@@ -5,7 +5,7 @@ use super::fields::{Part, Request};
 use crate::Options;
 use crate::cells::number::{Marks, response_time};
 use crate::cells::record::{APP, CELLS};
-use crate::detect::columns::{Choice, Column, choose};
+use crate::columns::{Choice, Column, choose};
 use crate::mapping::{Mapping, Unit};
 use crate::optional::OptionalField;
 use crate::outcome::Statuses;

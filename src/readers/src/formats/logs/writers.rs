@@ -9,9 +9,9 @@ use super::words::Words;
 use crate::Options;
 use crate::cells::record::{VALUE, shown};
 use crate::cells::time::looks_like_time;
+use crate::charset::text;
 use crate::mapping::{Mapping, Unit};
 use crate::optional::OptionalField;
-use crate::stages::encoding::text;
 use std::collections::{BTreeMap, BTreeSet};
 
 const ANY: &str = "an access log";

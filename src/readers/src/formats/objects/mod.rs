@@ -2,17 +2,15 @@
 
 mod paths;
 
-pub use paths::DEPTH_MAX;
-
 use super::target::Target;
 use crate::cells::record::{APP, CELLS, CLOCK, Cells, FILTER, KIND, TIME, VALUE};
-use crate::cells::rules::{Detail, RowError};
-use crate::detect::columns::{COLUMNS_MAX, Choice, Column, tool_of};
-use crate::detect::tools::Tool;
-use crate::json::scalar;
+use crate::columns::tools::Tool;
+use crate::columns::{COLUMNS_MAX, Choice, Column, tool_of};
+use crate::json::{DEPTH_MAX, scalar};
 use crate::json_members::entries;
 use crate::labels::LABELS_FIELD;
 use crate::optional::{Optional, OptionalField};
+use crate::rules::{Detail, RowError};
 use crate::{Field, LabelField, LeftOut, Options, Reason, syntax};
 use hourmark_model::domain::{LabelName, ResponseTime};
 use paths::Paths;
@@ -156,29 +154,6 @@ fn not_an_object(line: &[u8], detail: Detail) -> RowError {
         Some(why) => format!("the line is not valid JSON: {why}"),
         None => reason.to_string(),
     })
-}
-
-/// Reads a top-level field of an object, if it is an optional field or contains the weight.
-pub fn read_optional<'a>(name: &str, value: &'a str, weight_field: Option<&str>, optional: &mut Optional<'a>) {
-    let field = OptionalField::native(weight_field).find_map(|(known, field)| (known == name).then_some(field));
-    match (field, weight_field) {
-        (Some(OptionalField::Labels), Some(path)) => {
-            optional.set_json(OptionalField::Labels, value);
-            read_nested_weight(name, value, path, 1, optional);
-        }
-        (Some(field), _) => optional.set_json(field, value),
-        (None, Some(path)) => read_nested_weight(name, value, path, 1, optional),
-        (None, None) => {}
-    }
-}
-
-fn read_nested_weight<'a>(name: &str, value: &'a str, path: &str, depth: usize, optional: &mut Optional<'a>) {
-    let Some(rest) = path.strip_prefix(name) else { return };
-    if rest.is_empty() {
-        optional.set_json(OptionalField::Weight, value);
-    } else if let Some(within) = rest.strip_prefix('.').filter(|_| depth < DEPTH_MAX) {
-        entries(value, &mut |name, value| read_nested_weight(name, value, within, depth + 1, optional));
-    }
 }
 
 /// The fields that these lines have, in the order in which they first occur; `None` if no line is an object.

@@ -2,10 +2,7 @@
 //!
 //! The path `a.b` is the field `b` within `a`, or a field named `a.b`.
 
-use crate::json::{self, scalar};
-
-/// How deep fields are looked for.
-pub const DEPTH_MAX: usize = 6;
+use crate::json::{self, DEPTH_MAX, scalar};
 
 /// A set of paths, with one bit for each.
 type Set = u64;

@@ -3,7 +3,7 @@
 use super::{Choice, Chosen, Fields, fit_name};
 use crate::annotation::{MESSAGE_FIELD, TRACE_ID_FIELD};
 use crate::cells::record::{KindField, VALUE};
-use crate::detect::tools::{
+use crate::columns::tools::{
     GRPC_NAMES, LEVEL_NAMES, LOGGER_NAMES, MESSAGE_NAMES, METHOD_NAMES, ROUTE_NAMES, STATUS_NAMES, Tool, WEIGHT_NAMES,
 };
 use crate::optional::OptionalField::{

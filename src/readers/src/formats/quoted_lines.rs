@@ -1,8 +1,8 @@
 //! Puts a row of CSV whose quoted cells have line breaks on one line. Blank lines follow it, so that all rows keep their numbers.
 
-use super::Stage;
 use crate::formats::table::{Unclosed, split};
 use crate::ndjson::LINE_BYTES_MAX;
+use crate::stages::Stage;
 use memchr::{memchr, memchr_iter, memrchr};
 use std::io;
 

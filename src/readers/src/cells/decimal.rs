@@ -11,7 +11,7 @@ const NANOSECONDS_MAX: u64 = ResponseTime::MAX.0;
 const DIGITS_MAX: i64 = 18;
 /// A millisecond has 10^6 nanoseconds.
 const EXPONENT_NANOSECONDS: i64 = 6;
-pub(crate) const POWERS: [u64; 20] = {
+pub const POWERS: [u64; 20] = {
     let mut powers = [1; 20];
     let mut i = 1;
     while i < powers.len() {
@@ -28,7 +28,7 @@ const _: () =
 ///
 /// `None` for a number with a sign, an exponent or more than 19 digits, for one of [`AMBIGUOUS_MIN`] or more, and for invalid JSON.
 #[inline]
-pub(super) fn fast(text: &[u8]) -> Option<(u64, &[u8])> {
+pub fn fast(text: &[u8]) -> Option<(u64, &[u8])> {
     let (whole, rest) = digits(text, 0);
     let whole_digits = text.len() - rest.len();
     if whole_digits == 0 || (text[0] == b'0' && whole_digits > 1) {
@@ -58,7 +58,7 @@ pub(super) fn fast(text: &[u8]) -> Option<(u64, &[u8])> {
 ///
 /// Such a number has no digits below a nanosecond.
 #[inline(always)]
-pub(crate) fn fast_short(text: &[u8; 8], length: usize) -> Option<u64> {
+pub fn fast_short(text: &[u8; 8], length: usize) -> Option<u64> {
     const POINT: u8 = b'.' ^ b'0';
     if !matches!((length, text), (1..8, [b'1'..=b'9', ..] | [b'0', b'.', ..]) | (1, [b'0', ..])) {
         return None;
@@ -80,20 +80,20 @@ pub(crate) fn fast_short(text: &[u8; 8], length: usize) -> Option<u64> {
 
 /// Returns the highest bit of each byte that is above its limit, which must be below 0x80. A byte that is not ASCII may mark the next too.
 #[inline(always)]
-pub(super) fn above(word: u64, limits: [u8; 8]) -> u64 {
+pub fn above(word: u64, limits: [u8; 8]) -> u64 {
     const HIGHS: u64 = u64::from_le_bytes([0x80; 8]);
     (word.wrapping_add(!HIGHS - u64::from_le_bytes(limits)) | word) & HIGHS
 }
 
 /// Replaces each digit by the value of the two digits that end with it.
 #[inline(always)]
-pub(super) fn pairs(digits: u64) -> u64 {
+pub fn pairs(digits: u64) -> u64 {
     digits.wrapping_mul(10 << 8 | 1)
 }
 
 /// The value of eight digits, the first in the lowest byte; each byte is 0 to 9.
 #[inline]
-pub(super) fn eight_digits(digits: u64) -> u64 {
+pub fn eight_digits(digits: u64) -> u64 {
     let twos = (pairs(digits) >> 8) & 0x00ff_00ff_00ff_00ff;
     let fours = (twos.wrapping_mul(100 << 16 | 1) >> 16) & 0x0000_ffff_0000_ffff;
     fours.wrapping_mul(10_000 << 32 | 1) >> 32
@@ -101,7 +101,7 @@ pub(super) fn eight_digits(digits: u64) -> u64 {
 
 /// Appends the leading digits of `text` to `mantissa`, and returns the text after them. Wraps: the caller limits their number.
 #[inline]
-pub(crate) fn digits(text: &[u8], mut mantissa: u64) -> (u64, &[u8]) {
+pub fn digits(text: &[u8], mut mantissa: u64) -> (u64, &[u8]) {
     let mut rest = text;
     while let [digit @ b'0'..=b'9', after @ ..] = rest {
         mantissa = mantissa.wrapping_mul(10).wrapping_add(u64::from(digit - b'0'));
@@ -127,7 +127,7 @@ fn round_half_even(whole: u64, to_half: std::cmp::Ordering, is_exact: bool) -> O
 ///
 /// `number` must be valid JSON. Errors: `response_time_out_of_range`, otherwise `negative`. Both are decided on the exact value, before
 /// rounding; `-0` is 0.
-pub(crate) fn nanoseconds(number: &str) -> Result<u64, Reason> {
+pub fn nanoseconds(number: &str) -> Result<u64, Reason> {
     let (is_negative, unsigned) = match number.strip_prefix('-') {
         Some(unsigned) => (true, unsigned),
         None => (false, number),

@@ -1,9 +1,9 @@
 //! Makes one row a line of a table, and ends it where another header begins: the rows below that would be read by the wrong columns.
 
-use super::Stage;
 use super::quoted_lines::{QuotedLines, count_quotes, ends_within_cell};
 use crate::formats::table::Table;
 use crate::ndjson::LINE_BYTES_MAX;
+use crate::stages::Stage;
 use crate::vector::line_end;
 use fearless_simd::{Level, Simd, dispatch};
 use memchr::{memchr, memchr_iter, memrchr};

@@ -1,15 +1,15 @@
 //! Makes an event's time and response time of the cells that a layout has found, or says why they are none.
 
-use super::date;
-use super::number::NumberError;
-use super::number::{self, Marks};
-use super::record::{APP, CELLS, CLOCK, Cells, KIND, KindField, TIME, VALUE, shown};
-use super::time::TimeError;
-use super::time::{LastDay, Times};
-use crate::detect::columns::Choice;
+use crate::cells::date;
+use crate::cells::number::NumberError;
+use crate::cells::number::{self, Marks};
+use crate::cells::record::{APP, CELLS, CLOCK, Cells, KIND, KindField, TIME, VALUE, shown};
+use crate::cells::time::TimeError;
+use crate::cells::time::{LastDay, Times};
+use crate::charset::text;
+use crate::columns::Choice;
 use crate::mapping::{DecimalMark, OptionStyle, Unit};
 use crate::options::Options;
-use crate::stages::encoding::text;
 use crate::{Field, Reason};
 use hourmark_model::domain::{APP_ID_BYTES_MAX, AppIdError, EventTime, NS_PER_MS, ResponseTime};
 use std::borrow::Cow;

@@ -5,14 +5,14 @@ use crate::Reason;
 use hourmark_model::domain::{EventTime, fraction_ms, parse_rfc3339};
 
 /// The length of `2026-11-22T20:15:03.123Z`.
-pub(crate) const ISO_BYTES: usize = 24;
+pub const ISO_BYTES: usize = 24;
 
 /// The length of `2026-11-22T`.
 const DATE_BYTES: usize = 11;
 
 /// Remembers the minute of the last timestamp. The next one is mostly of the same minute, and needs no calendar then.
 #[derive(Debug, Default)]
-pub(super) struct Minute {
+pub struct Minute {
     /// `YYYY-MM-DDThh:mm` of a valid UTC time.
     prefix: Option<[u8; 16]>,
     start_ms: u64,
@@ -21,7 +21,7 @@ pub(super) struct Minute {
 impl Minute {
     /// [`rfc3339`], faster for UTC times of the remembered minute.
     #[inline]
-    pub(super) fn rfc3339(&mut self, text: &[u8]) -> Result<u64, Reason> {
+    pub fn rfc3339(&mut self, text: &[u8]) -> Result<u64, Reason> {
         if let Some((prefix, within)) = text.split_first_chunk::<16>()
             && let Some(within_ms) = utc_within_minute(within)
         {
@@ -38,7 +38,7 @@ impl Minute {
 /// Remembers the day of the last `YYYY-MM-DDThh:mm:ss.mmmZ`, the form that most programs write. The time of day is then read from fixed
 /// positions.
 #[derive(Debug)]
-pub(crate) struct Day {
+pub struct Day {
     /// The start of the day, in that form.
     midnight: [u8; ISO_BYTES],
     start_ms: u64,
@@ -54,12 +54,12 @@ impl Default for Day {
 impl Day {
     /// Reads a time of the remembered day and form.
     #[inline(always)]
-    pub(crate) fn remembered(&self, time: &[u8; ISO_BYTES]) -> Option<u64> {
+    pub fn remembered(&self, time: &[u8; ISO_BYTES]) -> Option<u64> {
         Some(self.start_ms + since(&self.midnight, time)?)
     }
 
     /// Reads a time like [`rfc3339`], and remembers its day.
-    pub(crate) fn rfc3339(&mut self, text: &[u8]) -> Option<u64> {
+    pub fn rfc3339(&mut self, text: &[u8]) -> Option<u64> {
         let time_ms = self.minute.rfc3339(text).ok()?;
         if let Some(time) = text.as_array::<ISO_BYTES>() {
             let mut midnight = self.midnight;
@@ -101,7 +101,7 @@ fn utc_within_minute(text: &[u8]) -> Option<u64> {
 /// Milliseconds since the Unix epoch of what [`parse_rfc3339`] reads.
 ///
 /// Errors: `bad_timestamp` for text that is not a timestamp, otherwise `timestamp_out_of_range`.
-pub(super) fn rfc3339(text: &[u8]) -> Result<u64, Reason> {
+pub fn rfc3339(text: &[u8]) -> Result<u64, Reason> {
     let (seconds, fraction_ms) = parse_rfc3339(text).ok_or(Reason::BadTimestamp)?;
     let seconds = u64::try_from(seconds).map_err(|_| Reason::TimestampOutOfRange)?;
     in_range(seconds * 1000 + fraction_ms).ok_or(Reason::TimestampOutOfRange)
@@ -112,7 +112,7 @@ fn in_range(time_ms: u64) -> Option<u64> {
 }
 
 /// [`rfc3339`], also with the offsets of ISO 8601 that have no colon: `+0100` and `+01`.
-pub(super) fn with_any_offset(text: &[u8]) -> Result<u64, Reason> {
+pub fn with_any_offset(text: &[u8]) -> Result<u64, Reason> {
     match text {
         [.., b'+' | b'-', _, _, m0, m1] if text.len() >= 24 && text[text.len() - 3] != b':' => {
             rfc3339(&[&text[..text.len() - 2], &[b':', *m0, *m1]].concat())
@@ -126,7 +126,7 @@ pub(super) fn with_any_offset(text: &[u8]) -> Result<u64, Reason> {
 /// overlap, so its size tells the unit. Fractions of a millisecond are cut off.
 ///
 /// Errors: `ambiguous_timestamp` below 1e8, which is before 1974 in every unit, except for 0; otherwise `timestamp_out_of_range`.
-pub(crate) fn epoch_ms(number: &str) -> Result<u64, Reason> {
+pub fn epoch_ms(number: &str) -> Result<u64, Reason> {
     let (decimal, exponent) = number.split_once(['e', 'E']).unwrap_or((number, "0"));
     let unsigned = decimal.trim_start_matches('-');
     let (whole, fraction) = unsigned.split_once('.').unwrap_or((unsigned, ""));
@@ -153,7 +153,7 @@ pub(crate) fn epoch_ms(number: &str) -> Result<u64, Reason> {
 
 /// Reads milliseconds since the epoch of the years 2001 to 2255, without a loop. `None` for any other text.
 #[inline(always)]
-pub(crate) fn thirteen_digits(text: &[u8]) -> Option<u64> {
+pub fn thirteen_digits(text: &[u8]) -> Option<u64> {
     let text @ [b'1'..=b'8', ..]: &[u8; 13] = text.as_array()? else { return None };
     let values = |eight: &[u8; 8]| u64::from_le_bytes(*eight) ^ u64::from_le_bytes([b'0'; 8]);
     let high = values(text.first_chunk()?) << 24;

@@ -2,8 +2,8 @@
 
 mod labels;
 mod optional;
+pub mod tools;
 
-use super::tools::{APP_NAMES, Numbers, TIME_NAMES, TOOLS, Tool, VALUE_NAMES, VALUE_WORDS, WRAPPERS};
 use crate::cells::number::{Marks, has_unit, response_time};
 use crate::cells::record::{APP, CELLS, CLOCK, FILTER, KIND, KindField, TIME, VALUE, shown};
 use crate::cells::time::looks_like_time;
@@ -12,6 +12,7 @@ use crate::optional::OptionalField;
 use crate::options::{LabelField, Options};
 use crate::outcome::Statuses;
 use hourmark_model::domain::LabelName;
+use tools::{APP_NAMES, Numbers, TIME_NAMES, TOOLS, Tool, VALUE_NAMES, VALUE_WORDS, WRAPPERS};
 
 /// Fields of a record that are looked at.
 pub const COLUMNS_MAX: usize = 2048;
