@@ -48,7 +48,7 @@ impl Reader<'_> {
         let described = self.describe(Finding { route: target.clone(), of_route: true, ..finding }).await?;
         let finding = Finding { app: caller.clone(), target, scope: None, route: None, of_route: false, ..described };
         // An operator who has closed the caller's incident has accepted its calls too.
-        Ok(self.known.admit(finding, self.now))
+        Ok(self.known.admit(finding, self.now).filter(|finding| !finding.reading().is_stale))
     }
 }
 

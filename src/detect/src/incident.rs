@@ -418,6 +418,16 @@ impl Finding {
         self.is_at_source() || origin.involves(self.source())
     }
 
+    /// Returns whether another origin is a different fault: in an app that is not behind its source, or in another target.
+    pub(crate) fn is_displaced_by(&self, origin: &Origin) -> bool {
+        let targets = self
+            .origin
+            .as_ref()
+            .filter(|own| own.app == origin.app)
+            .and_then(|own| own.target.as_ref().zip(origin.target.as_ref()));
+        !self.is_deepened_by(origin) || targets.is_some_and(|(own, other)| own != other)
+    }
+
     /// Removes other apps from its origin, for a reader who may not know of them.
     pub fn conceal(&mut self, is_hidden: impl Fn(&AppId) -> bool) {
         self.origin = self.origin.take().and_then(|origin| origin.without(is_hidden));

@@ -1,5 +1,6 @@
 //! Where a problem comes from. It is stored with postcard, so fields and variants keep their order.
 
+use crate::tuning::NOTICEABLE_PART;
 use hourmark_model::domain::{AppId, Route};
 use serde::{Deserialize, Serialize};
 
@@ -41,6 +42,17 @@ impl Origin {
     /// Returns whether the chain leads to an app or through it.
     pub fn involves(&self, app: &AppId) -> bool {
         self.app == *app || self.via.contains(app)
+    }
+
+    /// Returns whether its sign differs enough from a recorded one to be written.
+    pub(crate) fn has_news_for(&self, recorded: &Origin) -> bool {
+        match (self.sign, recorded.sign) {
+            (Some(Sign::Failing { share: new, .. }), Some(Sign::Failing { share: old, .. }))
+            | (Some(Sign::Slow { ms: new, .. }), Some(Sign::Slow { ms: old, .. })) => {
+                (new - old).abs() >= NOTICEABLE_PART * new.max(old)
+            }
+            (new, old) => new != old,
+        }
     }
 
     /// Returns it without some apps; `None` if it is one of them.

@@ -49,7 +49,7 @@ fn can_share(incident: &Incident) -> bool {
 }
 
 fn has_moved(recorded: &Finding, current: &Finding) -> bool {
-    current.origin.as_ref().is_some_and(|origin| !recorded.is_deepened_by(origin))
+    current.origin.as_ref().is_some_and(|origin| recorded.is_displaced_by(origin))
 }
 
 /// Returns the page of the same fault. Of several, it takes the one with the nearest start.

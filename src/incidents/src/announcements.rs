@@ -177,7 +177,8 @@ fn news<'a>(known: &[&'a Incident], new: &[&'a Incident]) -> Option<(Event, &'a 
     let Some(&first_known) = known.first() else { return Some((Event::Opened, first_new)) };
     let head = foremost([first_known, first_new].into_iter())?;
     if is_critical(new) && !is_critical(known) {
-        return Some((Event::Escalated, head));
+        // The head may not have changed, so the message is about what has.
+        return Some((Event::Escalated, foremost(new.iter().copied().filter(|new| is_critical(&[new])))?));
     }
     let apps: BTreeSet<&AppId> = known.iter().map(|incident| &incident.finding.app).collect();
     let has_new_app = new.iter().any(|incident| !apps.contains(&incident.finding.app));

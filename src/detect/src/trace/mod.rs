@@ -1,6 +1,7 @@
 //! Finds the [`Origin`] of problems in the rollups of calls. No span is joined with another.
 //!
-//! An open incident keeps its origin while that has an incident too. Otherwise noise could move it from page to page.
+//! An open incident keeps its origin until that has recovered, or a second fault has added to it. Otherwise noise could move it from page
+//! to page.
 
 mod graph;
 mod shift;
@@ -28,6 +29,8 @@ enum Occasion {
     Young,
     /// Its origin has no open incident, and may have recovered.
     Orphaned,
+    /// Any other incident with an origin.
+    Lasting,
 }
 
 impl Reader<'_> {
@@ -43,9 +46,12 @@ impl Reader<'_> {
                 due.push((finding, Occasion::Young));
             } else if !finding.is_at_source() && !troubled.contains(finding.source()) {
                 due.push((finding, Occasion::Orphaned));
+            } else if finding.origin.is_some() {
+                due.push((finding, Occasion::Lasting));
             }
         }
         due.retain(|(finding, _)| !finding.is_slow_burn);
+        due.sort_by_key(|(_, occasion)| *occasion == Occasion::Lasting);
         // The graph needs all partitions, and a page must not wait for one that is down.
         if due.is_empty() || !self.unchecked().partitions.is_empty() {
             return;
@@ -54,15 +60,79 @@ impl Reader<'_> {
         let mut graph = Graph::new(self, &edges);
         let work_end = self.work() + work_max;
         for (finding, occasion) in due {
-            match self.origin(&mut graph, finding, occasion).await {
-                Ok(Some(origin)) if is_revision(finding, &origin, occasion) => finding.origin = Some(origin),
-                Ok(_) | Err(Error::NoMinutes(_)) => {}
+            match self.revised_origin(&mut graph, finding, occasion).await {
+                Ok(Some(origin)) => finding.origin = Some(origin),
+                Ok(None) | Err(Error::NoMinutes(_)) => {}
                 Err(_) => return,
             }
             if self.work() >= work_end {
                 return;
             }
         }
+    }
+
+    /// Returns `None` if the recorded origin stays as it is.
+    async fn revised_origin(
+        &self,
+        graph: &mut Graph<'_>,
+        finding: &Finding,
+        occasion: Occasion,
+    ) -> Result<Option<Origin>, Error> {
+        let found = self.origin(graph, finding, occasion).await?;
+        let Some(recorded) = &finding.origin else { return Ok(found) };
+        let is_young = matches!(occasion, Occasion::New | Occasion::Young);
+        let Some(found) = found else { return Ok((!is_young).then(|| Origin { sign: None, ..recorded.clone() })) };
+        let is_deeper = match found.app == recorded.app {
+            true => recorded.target.is_none() && found.target.is_some(),
+            false => finding.is_deepened_by(&found),
+        };
+        if is_young {
+            return Ok(is_deeper.then_some(found));
+        }
+        if let Some(second) = self.second_fault(graph, finding).await? {
+            return Ok(finding.is_displaced_by(&second).then_some(second));
+        }
+        if (&found.app, &found.target) == (&recorded.app, &recorded.target) {
+            return Ok(found.has_news_for(recorded).then_some(found));
+        }
+        let is_replaced = match occasion {
+            Occasion::Orphaned => is_deeper || !self.has_bad_calls(graph, finding, recorded).await?,
+            _ => {
+                found.app == recorded.app
+                    && finding.is_displaced_by(&found)
+                    && !self.has_bad_calls(graph, finding, recorded).await?
+            }
+        };
+        Ok(is_replaced.then_some(found))
+    }
+
+    /// Returns the origin of what the last minutes have added to a problem, if that is much.
+    async fn second_fault(&self, graph: &mut Graph<'_>, finding: &Finding) -> Result<Option<Origin>, Error> {
+        let recent = self.now.ago(LASTING_MINUTES);
+        let earlier = (finding.start.0 + 1).max(recent - CURRENT_MINUTES);
+        if earlier >= recent || !matches!(finding.criterion, Criterion::Share { .. }) {
+            return Ok(None);
+        }
+        let periods = Periods { before: (earlier, recent), during: (recent, self.now.end()) };
+        let seen = graph.requests(&finding.app, None, periods).await?;
+        let Some(harm) = self.harm(finding, &seen).filter(|harm| seen.has_grown(*harm, self.sketch())) else {
+            return Ok(None);
+        };
+        let mut walk = Walk::begin(graph, &finding.app, periods).await?;
+        walk.descend(harm, seen).await?;
+        // Requests that queue up behind slow calls add time of their own.
+        Ok(Some(walk.finish()).filter(|origin| harm != Harm::Time || origin.sign.is_some()))
+    }
+
+    /// Returns whether the last calls on the way to an origin are still failing or slow.
+    async fn has_bad_calls(&self, graph: &mut Graph<'_>, finding: &Finding, origin: &Origin) -> Result<bool, Error> {
+        let caller = if origin.target.is_some() { &origin.app } else { origin.via.last().unwrap_or(&finding.app) };
+        let node = graph.node(caller, self.periods(finding)).await?;
+        let leads_there = |target| {
+            origin.target.as_ref().map_or(graph.callees(caller, target).contains(&origin.app), |own| own == target)
+        };
+        let mut calls = node.calls.iter().filter(|(target, _)| leads_there(target));
+        Ok(calls.any(|(_, calls)| [Harm::Failures, Harm::Time].iter().any(|harm| calls.is_bad(*harm, self.sketch()))))
     }
 
     async fn origin(
@@ -130,12 +200,4 @@ impl Reader<'_> {
             Criterion::Budget { .. } => self.burns_fast_in(finding, &seen.during),
         }
     }
-}
-
-fn is_revision(finding: &Finding, found: &Origin, occasion: Occasion) -> bool {
-    let Some(recorded) = &finding.origin else { return true };
-    if found.app == recorded.app {
-        return recorded.target.is_none() && found.target.is_some();
-    }
-    occasion == Occasion::Orphaned || finding.is_deepened_by(found)
 }

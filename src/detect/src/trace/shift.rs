@@ -3,7 +3,7 @@
 use crate::origin::Sign;
 use crate::statistics::{Tally, evidence_below};
 use crate::symptom::{Symptom, weight};
-use crate::tuning::{CLEAR, LIKELY, ROUTE_FRACTION, SLOW_STEPS, SLOWDOWN, SLOWDOWN_MS};
+use crate::tuning::{CLEAR, LIKELY, MOST, ROUTE_FRACTION, SLOW_STEPS, SLOWDOWN, SLOWDOWN_MS};
 use crate::usual::grown;
 use hourmark_model::domain::{OutcomeKind, Rollup, SketchConfig, ms_from_ns};
 
@@ -83,6 +83,15 @@ impl Shift {
         };
         self.has_risen(harm, sketch)
             && harm.mean(&self.during, sketch) >= harm.mean(&self.before, sketch).map(tolerated)
+    }
+
+    /// Returns whether a series that was already bad has clearly become worse.
+    pub fn has_grown(&self, harm: Harm, sketch: &SketchConfig) -> bool {
+        let is_clear = match harm {
+            Harm::Time => self.has_risen(harm, sketch),
+            _ => harm.errors(&self.during, sketch).evidence_above(harm.errors(&self.before, sketch)) >= CLEAR,
+        };
+        is_clear && self.before.count() > 0 && self.added(harm, sketch) >= MOST * self.usual(harm, sketch)
     }
 
     /// Returns whether its errors take much longer than its events did just before. An earlier slowdown has not caused them.

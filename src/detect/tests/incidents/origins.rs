@@ -27,6 +27,8 @@ enum Fault {
     Throws,
     /// It fails after its calls.
     Fails,
+    /// A call fails a third of the time.
+    Flaky,
     Dead,
     Hangs,
     /// It lacks CPU, so that its calls seem slow to it.
@@ -36,7 +38,7 @@ enum Fault {
     /// It fails if a call takes over 300 ms.
     Impatient,
 }
-use Fault::{Dead, Fails, Hangs, Impatient, Slow, Starved, Throws, Tolerant};
+use Fault::{Dead, Fails, Flaky, Hangs, Impatient, Slow, Starved, Throws, Tolerant};
 
 /// Each fault is at a handler, or at a call such as `payments>bank`.
 type Faults<'a> = &'a [(&'a str, Fault)];
@@ -90,6 +92,7 @@ impl System {
             let call = format!("{handler}>{callee}");
             took += delay(has(&call, Slow) || has(handler, Starved));
             is_error |= has(&call, Fails) || (has(handler, Impatient) && took > 300.0);
+            is_error |= has(&call, Flaky) && self.shop.log_normal(1.0) > 1.54;
             self.record(&app.companion(), callee.split('/').next(), took, is_error);
             ms += took;
             has_failed = is_error && !has(handler, Tolerant);
@@ -201,6 +204,29 @@ fn independent_faults_are_separate_pages() {
 fn apps_that_outlast_their_origin_get_a_page_of_their_own() {
     let system = System::new(CHAIN).live(4, &[("payments", Fails)]).live(7, &[("frontend", Fails)]);
     assert_eq!(system.pages(), ["frontend: frontend gateway", "payments: checkout payments"]);
+}
+
+#[test]
+fn a_second_fault_of_the_same_kind_opens_exactly_one_more_page() {
+    let first = ("payments>postgresql", Flaky);
+    let cases: [(Faults<'_>, &str, usize); 6] = [
+        (&[first], "payments>postgresql", 1),
+        (&[("payments>postgresql", Fails)], "payments>postgresql", 1),
+        (&[first, ("payments>bank", Fails)], "payments>bank", 2),
+        (&[("payments>bank", Flaky)], "payments>bank", 2),
+        (&[first, ("frontend", Fails)], "frontend", 2),
+        (&[first, ("frontend>postgresql", Flaky)], "frontend>postgresql", 2),
+    ];
+    for (faults, origin, count) in cases {
+        let mut system = System::new(CHAIN).live(10, &[first]);
+        let mut pages = BTreeSet::new();
+        for _ in 0..12 {
+            pages.extend(system.shop.known.incidents.iter().map(|incident| incident.page_id()));
+            system = system.live(1, faults);
+        }
+        let has_origin = system.pages().iter().any(|page| page.starts_with(&format!("{origin}:")));
+        assert_eq!((has_origin, pages.len()), (true, count), "{origin}: {:?}", system.pages());
+    }
 }
 
 #[test]
