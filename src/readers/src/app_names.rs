@@ -1,5 +1,6 @@
 //! App names that are URLs, as load tests and some logs have them. They lose what routes lose, but keep their scheme and host.
 
+use crate::formats::logs::Request;
 use crate::optional::request_parts;
 use hourmark_model::domain::Url;
 use std::collections::BTreeSet;
@@ -18,6 +19,8 @@ pub enum AppNames {
     WithoutSensitiveIds,
     /// All IDs.
     WithoutIds,
+    /// All but the first segment of the path.
+    Section,
 }
 
 impl AppNames {
@@ -36,6 +39,11 @@ impl AppNames {
             return app;
         }
         let Ok(text) = str::from_utf8(app) else { return app };
+        if self == AppNames::Section {
+            let path = Request::of_target(request_parts(text).map_or(text, |(_, target)| target).as_bytes()).path;
+            let end = path.iter().skip(1).position(|byte| *byte == b'/').map_or(path.len(), |end| end + 1);
+            return AppNames::WithoutIds.apply(&path[..end], buffer);
+        }
         // Other names with a slash, such as `team/service-10230`, are not URLs.
         let is_url = text.contains("://") || request_parts(text).is_some();
         // A label such as `Login ann@example.com`, unlike the unit `getty@tty1.service`.

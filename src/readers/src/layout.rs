@@ -2,17 +2,18 @@
 
 use crate::Rejections;
 use crate::cells::number::Marks;
-use crate::columns::{Choice, likely_labels};
+use crate::columns::likely_labels;
 use crate::executor::Pool;
 use crate::formats::objects;
 use crate::formats::quoted_lines::BREAK;
 use crate::formats::rows::Rows;
 use crate::formats::table::Table;
-use crate::formats::wrappers::Wrapper;
+use crate::kinds::Census;
 use crate::left_out::LeftOut;
 use crate::mapped::{Mapped, Shape, lines};
 use crate::mapping::{DateOrder, DecimalMark};
-use crate::options::{LabelField, Options};
+use crate::options::LabelField;
+use crate::reader::Reader;
 use crate::reference::{self, Syntax};
 use crate::sink::Sink;
 use bytes::Bytes;
@@ -25,7 +26,7 @@ use std::sync::Arc;
 #[derive(Debug, Clone, Default)]
 pub struct Layout {
     /// `None` for the native format.
-    mapped: Option<Box<Mapped>>,
+    reader: Option<Box<Reader>>,
     weight_field: Option<String>,
     templates: RouteTemplates,
     /// Clones share it. The executors of the native format are in a pool of their own.
@@ -44,17 +45,8 @@ pub struct Encoded {
 }
 
 impl Layout {
-    /// A layout that has learned from `head` what the options leave open. The error says what it could not learn.
-    pub(crate) fn new(shape: Shape, choice: &Choice, options: &Options, head: &[u8]) -> Result<Layout, String> {
-        let mapped = Some(Box::new(Mapped::new(shape, choice, options, head)?));
-        Ok(Layout { mapped, weight_field: choice.weight_name.clone(), ..Layout::default() })
-    }
-
-    /// Takes each line out of this wrapper before it is read. The layout must not be the native one.
-    pub(crate) fn wrap(&mut self, wrapper: &Wrapper) {
-        if let Some(mapped) = self.mapped_mut() {
-            mapped.wrapper = Some(*wrapper);
-        }
+    pub(crate) fn new(reader: Reader, weight_field: Option<String>) -> Layout {
+        Layout { reader: Some(Box::new(reader)), weight_field, ..Layout::default() }
     }
 
     /// Also reads the weight of each event from this field or column, if one is given. Where it is missing, the weight is 1.
@@ -64,6 +56,9 @@ impl Layout {
             Some(Shape::Table(table)) => table.use_weights(field),
             Some(Shape::Objects(objects)) => objects.use_weights(field),
             Some(Shape::Log(_) | Shape::Gatling(_)) | None => {}
+        }
+        if let Some(kinds) = self.reader.as_mut().and_then(|reader| reader.kinds.as_mut()) {
+            kinds.weight_field = Some(field.to_owned());
         }
         Layout { weight_field: Some(field.to_owned()), ..self }
     }
@@ -93,14 +88,14 @@ impl Layout {
     /// Returns whether the format has no records of some failed requests. Not part of the stable interface.
     #[doc(hidden)]
     pub fn omits_failures(&self) -> bool {
-        self.mapped.as_ref().is_some_and(|mapped| mapped.omits_failures)
+        self.mapped().is_some_and(|mapped| mapped.omits_failures)
     }
 
     /// Returns the fields that look like labels. `head`: the first lines. Not part of the stable interface.
     #[doc(hidden)]
     pub fn likely_labels(&self, head: &[u8]) -> Vec<LabelField> {
         const LINES_MAX: usize = 100;
-        if let Some(mapped) = &self.mapped {
+        if let Some(mapped) = self.mapped() {
             return mapped.likely_labels.clone();
         }
         let columns = objects::columns(lines(head).take(LINES_MAX).map(|(_, line)| line));
@@ -114,17 +109,17 @@ impl Layout {
 
     /// Whether these are the lines that nodes read as they are.
     pub fn is_usual(&self) -> bool {
-        self.mapped.is_none()
+        self.reader.is_none()
     }
 
     /// Where the parts of events come from, in words; `None` for the usual lines.
     pub(crate) fn describe(&self) -> Option<String> {
-        self.mapped.as_ref().map(|mapped| mapped.describe())
+        self.mapped().map(|mapped| mapped.describe())
     }
 
     /// The order in dates and the decimal mark, as far as they were given or learned. A part of the input may not show them.
     pub fn spelling(&self) -> (Option<DateOrder>, Option<DecimalMark>) {
-        let Some(Mapped { rules, .. }) = self.mapped.as_deref() else { return (None, None) };
+        let Some(Mapped { rules, .. }) = self.mapped() else { return (None, None) };
         (rules.times.order, if let Marks::Known(mark) = rules.marks { Some(mark) } else { None })
     }
 
@@ -147,26 +142,50 @@ impl Layout {
     /// Whether its lines were made from spans, and have their annotations between two tabs. Not part of the stable interface.
     #[doc(hidden)]
     pub fn has_tabbed_annotations(&self) -> bool {
-        matches!(self.mapped.as_deref(), Some(Mapped { shape: Shape::Objects(objects), .. }) if objects.are_spans)
+        matches!(self.mapped(), Some(Mapped { shape: Shape::Objects(objects), .. }) if objects.are_spans)
     }
 
     pub(crate) fn syntax(&self) -> Syntax<'_> {
-        self.mapped.as_deref().map_or(Syntax::Native { weight_field: self.weight_field.as_deref() }, Syntax::Mapped)
+        self.reader.as_deref().map_or(Syntax::Native { weight_field: self.weight_field.as_deref() }, Syntax::Mapped)
     }
 
     pub(crate) fn templates(&self) -> &RouteTemplates {
         &self.templates
     }
 
+    /// Returns whether both layouts leave out the same kinds of lines as repetitions. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn has_same_repetitions(&self, other: &Layout) -> bool {
+        self.census().map(|census| &census.repeating) == other.census().map(|census| &census.repeating)
+    }
+
+    /// Returns whether the lines so far suggest that another kind of line would be a better basis.
+    pub(crate) fn is_doubtful(&self) -> bool {
+        self.reader.as_ref().is_some_and(|reader| reader.kinds.as_ref().is_some_and(|kinds| kinds.doubts(&reader.main)))
+    }
+
+    /// Returns the main layout of a log, which may have other kinds of lines too.
+    pub(crate) fn log(&self) -> Option<&Mapped> {
+        Some(&self.reader.as_ref().filter(|reader| reader.kinds.is_some())?.main)
+    }
+
+    fn census(&self) -> Option<&Census> {
+        Some(self.reader.as_ref()?.kinds.as_ref()?.census(self.mapped()?))
+    }
+
+    fn mapped(&self) -> Option<&Mapped> {
+        Some(&self.reader.as_ref()?.main)
+    }
+
     /// Also forgets the executors, which a change would outdate.
     fn mapped_mut(&mut self) -> Option<&mut Mapped> {
         self.pool = Arc::default();
-        self.mapped.as_deref_mut()
+        Some(&mut self.reader.as_mut()?.main)
     }
 
     /// The table whose rows the lines are. Within a wrapper, each line is read on its own instead.
     fn table(&self) -> Option<&Table> {
-        self.mapped.as_ref().filter(|mapped| mapped.wrapper.is_none())?.table()
+        self.reader.as_ref().filter(|reader| reader.wrapper.is_none())?.main.table()
     }
 
     /// The stage that the rows of a table need.

@@ -1,5 +1,10 @@
 //! The kinds of valid records that do not become events.
 
+use std::collections::BTreeMap;
+
+/// Precedes the example in a warning.
+pub(crate) const EXAMPLE: &str = ". Example: ";
+
 /// Why a valid record is not counted as a request.
 #[non_exhaustive]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -28,6 +33,10 @@ pub enum LeftOut {
     QueuePoll,
     /// It does not meet the condition of [`Options::filter`](crate::Options::filter).
     Filtered,
+    /// Its duration is the lifetime of a stream of server-sent events.
+    EventStream,
+    /// Another program has logged the same request.
+    Repeated,
 }
 
 impl LeftOut {
@@ -42,10 +51,17 @@ impl LeftOut {
         matches!(self, LeftOut::Excluded | LeftOut::Filtered)
     }
 
+    /// The start of the warning about such records.
+    pub(crate) fn warning(self) -> String {
+        format!("{}s are left out", self.words().0)
+    }
+
     /// The name of such a record, and the reason for leaving it out.
     pub(crate) fn words(self) -> (&'static str, &'static str) {
         match self {
             LeftOut::WebSocket => ("WebSocket connection", "the duration is the lifetime of the connection"),
+            LeftOut::EventStream => ("event stream", "the duration is the lifetime of the connection"),
+            LeftOut::Repeated => ("repeated request", "another program has logged the same requests"),
             LeftOut::Transaction => ("transaction", "the requests within a transaction are counted instead"),
             LeftOut::NestedSpan => ("nested server span", "the outer span of the same service is the request"),
             LeftOut::OutboundSidecar => {
@@ -60,5 +76,36 @@ impl LeftOut {
             LeftOut::Filtered => ("filtered record", "the field does not match the where condition"),
             LeftOut::Message => ("log message", "a line without a response time is not a request"),
         }
+    }
+}
+
+/// How many records of each kind an input has lost, with the first example of each. Not part of the stable interface.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct LeftOutSummary(BTreeMap<LeftOut, (u64, Option<String>)>);
+
+impl LeftOutSummary {
+    /// Returns the summary of one text, from its counts and its warnings.
+    pub fn new(counts: BTreeMap<LeftOut, u64>, warnings: &[String]) -> LeftOutSummary {
+        let example = |kind: LeftOut| {
+            let warning = warnings.iter().find(|warning| warning.starts_with(&kind.warning()))?;
+            Some(warning[warning.find(EXAMPLE)?..].to_owned())
+        };
+        LeftOutSummary(counts.into_iter().map(|(kind, count)| (kind, (count, example(kind)))).collect())
+    }
+
+    /// Adds the summary of a later text.
+    pub fn add(&mut self, later: LeftOutSummary) {
+        for (kind, (count, example)) in later.0 {
+            self.0.entry(kind).or_insert((0, example)).0 += count;
+        }
+    }
+
+    /// Returns a message for each kind. `input` stands after the level.
+    pub fn messages(&self, input: &str) -> impl Iterator<Item = String> {
+        self.0.iter().map(move |(kind, (count, example))| {
+            let level = if kind.is_requested() { "" } else { "warning: " };
+            format!("{level}{input}{}{}", kind.describe(*count), example.as_deref().unwrap_or_default())
+        })
     }
 }

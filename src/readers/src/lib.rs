@@ -8,8 +8,8 @@
 //! |---|---|---|
 //! | [`recognise`] inspects the first [`HEAD_BYTES`] | `detect` | a [`Plan`]: stages and a [`Layout`] |
 //! | stages rewrite the stream (UTF-16, line ends, JSON arrays, XML) | `stages`, `formats` | one record per line |
-//! | the layout unwraps and splits each line (table, JSON object, log) | `layout`, `mapped`, `formats` | cells |
-//! | rules parse the cells as the user's [`Options`] say | `cells` | events, [`Rejections`] and counts of what is [`LeftOut`] |
+//! | the layout unwraps and splits each line (table, JSON object, log) | `layout`, `reader`, `kinds`, `mapped`, `formats` | cells |
+//! | rules parse the cells as the user's [`Options`] say | `rules`, `cells` | events, [`Rejections`] and counts of what is [`LeftOut`] |
 //!
 //! The last two steps, and [`ndjson`], are the `reference` reader. Most lines skip it, because the `executor` remembers its results.
 //!
@@ -31,6 +31,7 @@ mod expired;
 mod formats;
 mod json;
 mod json_members;
+mod kinds;
 mod labels;
 mod layout;
 mod left_out;
@@ -41,6 +42,7 @@ pub mod ndjson;
 mod optional;
 mod options;
 mod outcome;
+mod reader;
 mod reason;
 mod record;
 mod reference;
@@ -57,6 +59,7 @@ mod syntax;
 mod tests;
 mod text;
 mod vector;
+mod watch;
 
 pub use detect::unsupported::{PARQUET_MAGIC, compression_of};
 pub use detect::{
@@ -66,7 +69,7 @@ pub use executor::Series;
 pub use expired::Expired;
 pub use formats::rows::ColumnsChange;
 pub use layout::{Encoded, Layout};
-pub use left_out::LeftOut;
+pub use left_out::{LeftOut, LeftOutSummary};
 pub use mapping::{DateOrder, DecimalMark, Mapping, OptionStyle, Unit};
 pub use media::{Encoding, Format, look_up};
 pub use options::{FieldFilter, LABEL_FIELDS_MAX, LabelField, Options, RoutePattern};
@@ -78,3 +81,4 @@ pub use sink::{Batches, Sink, without_annotations, without_details, without_labe
 pub use stages::HELD_BYTES_MAX;
 pub use syntax::BYTE_ORDER_MARK;
 pub use text::TextReader;
+pub use watch::Watch;

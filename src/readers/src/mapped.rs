@@ -1,22 +1,22 @@
-//! The reference reader for the lines of every format but the native one.
+//! Reads the lines of one layout, in any format but the native one.
 
 use crate::app_names::AppNames;
-use crate::cells::record::{APP, Cells, KIND, KindField, VALUE, shown};
+use crate::cells::record::{APP, Cells, KIND, KindField, TIME, VALUE, shown};
 use crate::cells::time::LastDay;
 use crate::charset::text;
 use crate::columns::{Choice, unknown_unit};
 use crate::doubts::{Doubts, Seen};
 use crate::formats::gatling;
 use crate::formats::jmeter_labels::{self, Labels};
-use crate::formats::logs::Log;
+use crate::formats::logs::{Family, Log, Spelling};
 use crate::formats::objects::Objects;
 use crate::formats::table::Table;
-use crate::formats::wrappers::Wrapper;
+use crate::formats::wrappers::OuterFields;
 use crate::left_out::LeftOut;
 use crate::ndjson::LINE_BYTES_MAX;
 use crate::optional::Optional;
 use crate::options::{LabelField, Options};
-use crate::outcome::{ErrorStatuses, HTTP_STATUSES, Statuses};
+use crate::outcome::{ErrorStatuses, HTTP_STATUSES, Status, Statuses, is_missing};
 use crate::record::{Each, Record, Skip};
 use crate::requests::Requests;
 use crate::rules::{Detail, RowError, Rules, app_fault};
@@ -36,12 +36,20 @@ const LEARNED_OTHERS: usize = 50;
 /// Requests of other inputs that are looked at if their apps are URLs, or if some are transactions or outbound.
 const LEARNED_OTHERS_MAX: usize = 2000;
 
-/// How the lines of one input are read.
+/// The app of a request whose detected app field is empty. Text logs have the same name for a request without a path.
+const NO_APP: &str = "-";
+
+/// How the lines of one layout are read.
 #[derive(Debug, Clone)]
 pub struct Mapped {
     pub shape: Shape,
     pub rules: Rules,
-    pub wrapper: Option<Wrapper>,
+    /// The names of the fields with the route and with the status.
+    pub request_fields: [Option<String>; 2],
+    /// Whether a failed request counts without a response time.
+    may_lack_duration: bool,
+    /// Whether a request counts without an app.
+    may_lack_app: bool,
     /// See [`Tool::omits_failures`](crate::columns::tools::Tool::omits_failures).
     pub omits_failures: bool,
     /// See [`Choice::likely_labels`].
@@ -72,8 +80,38 @@ pub struct TextState<'t> {
     seen: Seen,
     labels: OnceCell<Labels>,
     /// Scratch memory.
-    unwrapped: Vec<u8>,
     name: String,
+}
+
+/// A line without its wrapper and its end.
+#[derive(Clone, Copy)]
+pub struct Line<'a> {
+    pub number: u64,
+    pub text: &'a [u8],
+    pub outer: &'a OuterFields,
+}
+
+/// Whether other layouts are tried on the same line.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Attempt {
+    Only,
+    /// A line that lacks a field is left to them.
+    First,
+    /// The layout was chosen by the whole line, so its used fields alone do not decide what it means.
+    Second,
+}
+
+/// Why a layout has not read a line.
+pub enum Unread {
+    /// It has a response time, but lacks the app, the route or the status.
+    Incomplete,
+    /// It has no response time, in a log with messages.
+    Message,
+    Invalid {
+        error: RowError,
+        app: String,
+        resembles_request: bool,
+    },
 }
 
 /// A record of the head.
@@ -101,6 +139,15 @@ pub fn trimmed(mut line: &[u8]) -> Option<&[u8]> {
 }
 
 impl Shape {
+    /// Returns the syntax of its lines. Those of a table count as words, because they do not name their fields.
+    pub fn family(&self) -> Family {
+        match self {
+            Shape::Objects(_) => Family::Json,
+            Shape::Log(log) => log.family(),
+            Shape::Table(_) | Shape::Gatling(_) => Family::Words,
+        }
+    }
+
     /// The cells of a line; `None` for one that is not meant to be an event. Sets the `optional` fields that the format has.
     #[inline]
     fn cells<'a>(
@@ -115,7 +162,7 @@ impl Shape {
         match self {
             Shape::Table(table) => table.cells(line, detail, optional),
             Shape::Objects(objects) => objects.cells(line, detail, optional).map(Some),
-            Shape::Log(log) => log.cells(line, detail, optional),
+            Shape::Log(log) => log.cells(line, detail, optional).map(Some),
             Shape::Gatling(gatling) => gatling.cells(line, detail, optional),
         }
     }
@@ -124,10 +171,13 @@ impl Shape {
 impl Mapped {
     /// Learns from `head` what the options leave open. The error says why the unit is unknown.
     pub fn new(shape: Shape, choice: &Choice, options: &Options, head: &[u8]) -> Result<Mapped, String> {
+        let is_log = choice.is_log();
         let mut mapped = Mapped {
             shape,
             rules: Rules::new(choice, options),
-            wrapper: None,
+            request_fields: [choice.route_name.clone(), choice.status_name.clone()],
+            may_lack_duration: is_log && !choice.is_value_end,
+            may_lack_app: is_log && options.mapping.app.is_none() && choice.names[APP] != Field::AppId.name(),
             omits_failures: choice.omits_failures,
             likely_labels: choice.likely_labels.clone(),
             requests: Requests::new(choice, options),
@@ -166,11 +216,15 @@ impl Mapped {
         mapped.notes.extend(choice.caveat.map(|caveat| format!("; {caveat}")));
         mapped.app_names = match options.mapping.app {
             _ if choice.names[APP] == Field::AppId.name() => AppNames::Verbatim,
+            _ if choice.is_app_section => AppNames::Section,
             Some(_) => AppNames::WithoutQuery,
             None => AppNames::learn(&requests.iter().map(|(cells, _)| &cells[APP][..]).collect()),
         };
         if mapped.app_names == AppNames::WithoutIds {
             mapped.notes.push_str("; IDs in app names become {id}");
+        }
+        if choice.is_app_section {
+            mapped.notes.push_str("; host has the addresses of clients, so the app is the first path segment");
         }
         let has_group = |optional: &Optional<'_>| optional.route().contains(gatling::GROUP_SEPARATOR);
         if choice.tool == Some(gatling::NAME) && options.mapping.app.is_none() && optionals.iter().any(has_group) {
@@ -235,48 +289,84 @@ impl Mapped {
         self.rules.describe() + &self.notes
     }
 
-    /// Calls `each` with the record of a line without its line feed, and tells `sink` if it is rejected or left out.
-    pub fn read_line(
+    /// Names apps by the rules of another layout of the same input.
+    pub fn naming_apps_like(self, main: &Mapped) -> Mapped {
+        Mapped { app_names: main.app_names, may_lack_app: main.may_lack_app, ..self }
+    }
+
+    pub fn has_messages(&self) -> bool {
+        self.requests.has_messages
+    }
+
+    /// Returns whether a line has a number in the place of the response time.
+    pub fn finds_response_time(&self, line: &[u8]) -> bool {
+        self.sample(line).is_some_and(|(cells, _)| cells[VALUE].first().is_some_and(u8::is_ascii_digit))
+    }
+
+    /// Returns whether a line has the key of the response time, whatever else it has.
+    pub fn names_response_time(&self, line: &[u8]) -> bool {
+        memchr::memmem::find(line, self.shape.family().key(&self.rules.names[VALUE]).as_bytes()).is_some()
+    }
+
+    /// Calls `each` with the record of a line, and tells `sink` if it is left out.
+    pub fn read(
         &self,
-        number: u64,
-        line: &[u8],
+        line: Line<'_>,
+        attempt: Attempt,
         state: &mut TextState<'_>,
         sink: &mut Sink<'_>,
         each: &mut Each<'_>,
-    ) {
-        let TextState { text, last_day, seen, labels, unwrapped, name } = state;
+    ) -> Result<(), Unread> {
+        let Line { number, text: line, outer } = line;
+        let TextState { text, last_day, seen, labels, name } = state;
         let is_listed = sink.rejections.listed.len() < REJECTIONS_LISTED_MAX;
         let detail = if is_listed { Detail::Message } else { Detail::ReasonOnly };
-        let Some(line) = trimmed(line) else { return };
-        let line = match self.wrapper.map_or(Ok(Some(line)), |wrapper| wrapper.unwrap(line, unwrapped).map(trimmed)) {
-            Ok(Some(inner)) => inner,
-            Ok(None) => return,
-            Err(why) => {
-                return self.reject(sink, number, line, b"", detail.error(Reason::InvalidRow, || why.to_owned()));
-            }
-        };
         let mut optional = Optional::default();
         // Matched by reference, because moving the cells would copy 120 bytes for each line.
-        let found = self.shape.cells(line, detail, &mut optional);
-        let is_repeatable = optional.has_whole_weight() && optional.samples <= 1;
+        let mut found = self.shape.cells(line, detail, &mut optional);
+        let cells = match &mut found {
+            Ok(Some(cells)) => cells,
+            Ok(None) => return Ok(()),
+            Err(error) => {
+                let has_other_syntax = matches!(
+                    error.reason,
+                    Reason::InvalidRow | Reason::InvalidJson | Reason::InvalidUtf8 | Reason::NotAnObject
+                );
+                return self.invalid(line, b"", error.clone(), !has_other_syntax);
+            }
+        };
+        outer.cells.iter().for_each(|(place, value)| cells[*place] = value.as_bytes().into());
+        outer.labels.iter().for_each(|(name, value)| optional.labels.add_cell(name, value.as_bytes()));
+        optional.finish();
+        let is_untimed = !cells[VALUE].first().is_some_and(u8::is_ascii_digit)
+            && self.is_untimed_failure(line, &cells[VALUE], &optional);
+        if is_untimed {
+            cells[VALUE] = if self.rules.unit.is_some() { "0" } else { "0ms" }.as_bytes().into();
+        }
+        let cells = &*cells;
+        let is_repeatable = optional.has_whole_weight() && optional.samples <= 1 && attempt != Attempt::Second;
         let mut record =
             Record { number, event: Err(Skip::OtherMetric), optional: &optional, profile: None, is_repeatable };
-        let cells = match &found {
-            Ok(Some(cells)) if self.is_wanted_metric(cells) => cells,
-            Ok(Some(_)) => return each(sink, &record),
-            Ok(None) => return,
-            Err(row_error) => return self.reject(sink, number, line, b"", row_error.clone()),
-        };
+        if !self.is_wanted_metric(cells) {
+            each(sink, &record);
+            return Ok(());
+        }
         let nearby = || {
             record.is_repeatable = false;
             labels.get_or_init(|| self.labels(text))
         };
-        if let Some(kind) = self.requests.left_out(cells, &optional, nearby, name) {
-            if self.is_record(line) {
-                sink.leave_out(kind);
+        match self.requests.left_out(cells, &optional, nearby, name) {
+            Some(_) if !self.is_record(line) => return Ok(()),
+            Some(LeftOut::Message) if optional.left_out != Some(LeftOut::Message) => return Err(Unread::Message),
+            Some(kind) => {
+                sink.leave_out_line(kind, line);
                 each(sink, &Record { event: Err(Skip::LeftOut(kind)), ..record });
+                return Ok(());
             }
-            return;
+            None if attempt == Attempt::First && self.is_incomplete(cells, &optional) => {
+                return Err(Unread::Incomplete);
+            }
+            None => {}
         }
         let is_grpc_metric = !self.rules.kinds.is_empty() && cells[KIND].starts_with(b"grpc");
         let statuses = if is_grpc_metric { Statuses::GrpcClient } else { self.statuses };
@@ -285,6 +375,11 @@ impl Mapped {
             let profile = self.doubts.profile(cells, &optional, statuses);
             self.doubts.check(&profile, seen, &mut sink.rejections);
             let app_id = &self.checked_app(app, detail, &mut sink.rejections)?;
+            if is_untimed {
+                sink.rejections.warn("failures without a response time count with 0 ms", || {
+                    "that lowers the average and the quantiles.".to_owned()
+                });
+            }
             let outcome = self.error_statuses.apply(optional.status(), optional.evidence.outcome(statuses));
             let details = optional.details_with(outcome, number, time, response_time);
             let event = Event { app_id, time, response_time, details };
@@ -295,8 +390,38 @@ impl Mapped {
             }
             Ok(())
         });
-        if let Err(row_error) = added {
-            self.reject(sink, number, line, app, row_error);
+        added.or_else(|error| self.invalid(line, app, error, self.resembles_request(cells, &optional)))
+    }
+
+    /// Returns whether a proxy has left the response time of a failure empty, because no server answered.
+    #[cold]
+    fn is_untimed_failure(&self, line: &[u8], value: &[u8], optional: &Optional<'_>) -> bool {
+        // A line that lacks the field altogether may be cut short, or be a message about a request that has its own line.
+        let has_field = || !value.is_empty() || self.table().is_some() || self.names_response_time(line);
+        self.may_lack_duration
+            && (is_missing(value) || value == b"-1")
+            && matches!(optional.status(), Some(500..600))
+            && has_field()
+    }
+
+    #[inline]
+    fn is_incomplete(&self, cells: &Cells<'_>, optional: &Optional<'_>) -> bool {
+        let [route, status] = &self.request_fields;
+        !cells[VALUE].is_empty()
+            && !cells[TIME].is_empty()
+            && ((route.is_some() && optional.route().is_empty())
+                || (status.is_some() && optional.evidence.status == Status::Missing)
+                || (cells[APP].is_empty() && self.rules.fixed_app.is_none() && optional.other_app.is_none()))
+    }
+
+    /// Returns whether an invalid line has fields that only requests have.
+    fn resembles_request(&self, cells: &Cells<'_>, optional: &Optional<'_>) -> bool {
+        match self.shape.family() {
+            Family::Words => {
+                !optional.method().is_empty() || optional.status().is_some() || Spelling::of(&cells[VALUE]).is_some()
+            }
+            _ if !cells[VALUE].is_empty() || optional.has_request() => true,
+            _ => self.request_fields == [None, None] && !(cells[APP].is_empty() && cells[TIME].is_empty()),
         }
     }
 
@@ -314,7 +439,11 @@ impl Mapped {
     fn app_of<'a>(&'a self, cells: &'a Cells<'_>, optional: &'a Optional<'_>, name: &'a mut String) -> &'a [u8] {
         match &self.rules.fixed_app {
             Some(app) => app.as_bytes(),
-            None if cells[APP].is_empty() => optional.other_app.unwrap_or_default().as_bytes(),
+            None if cells[APP].is_empty() => optional
+                .other_app
+                .or((self.may_lack_app && optional.has_request()).then_some(NO_APP))
+                .unwrap_or_default()
+                .as_bytes(),
             None => self.app_names.apply(&cells[APP], name),
         }
     }
@@ -352,9 +481,11 @@ impl Mapped {
     }
 
     #[cold]
-    fn reject(&self, sink: &mut Sink<'_>, number: u64, line: &[u8], app: &[u8], row_error: RowError) {
+    fn invalid(&self, line: &[u8], app: &[u8], error: RowError, resembles_request: bool) -> Result<(), Unread> {
         if self.is_record(line) {
-            sink.rejections.add_explained(number, row_error.reason, &text(app), row_error.message);
+            Err(Unread::Invalid { error, app: text(app).into_owned(), resembles_request })
+        } else {
+            Ok(())
         }
     }
 }

@@ -58,6 +58,12 @@ pub enum OptionalField {
     Upgrade,
     /// JMeter's thread name.
     Thread,
+    /// The `Content-Type` header of the response.
+    ContentType,
+    /// Caddy's message, which is `NOP` if no handler has matched.
+    Handler,
+    /// Marks a record that repeats the duration of a request.
+    OtherTimer,
     /// The messaging operation of a span.
     Operation,
 }
@@ -118,6 +124,9 @@ pub struct Optional<'a> {
     pub has_parent: bool,
     /// Whether the client has asked for another protocol, such as WebSocket.
     pub is_upgrade: bool,
+    /// Whether the response is a stream of server-sent events.
+    pub is_event_stream: bool,
+    is_unhandled: bool,
     /// See [`OptionalField::Thread`]; `None` also if it has escapes.
     pub thread: Option<&'a [u8]>,
     /// Set for a record that is not a request.
@@ -176,6 +185,20 @@ impl<'a> Optional<'a> {
     #[inline]
     pub fn status(&self) -> Option<u64> {
         self.evidence.status.number()
+    }
+
+    /// Returns whether the record has a route or a status.
+    pub fn has_request(&self) -> bool {
+        !self.route.is_empty() || self.status().is_some()
+    }
+
+    /// Applies the rules that depend on several fields.
+    #[inline]
+    pub fn finish(&mut self) {
+        // Caddy sends an empty response, and logs no status.
+        if self.is_unhandled && self.status() == Some(outcome::NO_RESPONSE) {
+            self.evidence.status = Status::Number(200);
+        }
     }
 
     /// Sets a field to a string.
@@ -238,6 +261,9 @@ impl<'a> Optional<'a> {
             }
             OptionalField::Upgrade => self.is_upgrade = !outcome::is_missing(value),
             OptionalField::Sampled => self.is_sampled = true,
+            OptionalField::ContentType => self.is_event_stream = value.starts_with(b"text/event-stream"),
+            OptionalField::Handler => self.is_unhandled = value == b"NOP",
+            OptionalField::OtherTimer => self.left_out = Some(LeftOut::OtherTimer),
             OptionalField::Template => self.route_kind = RouteKind::Template,
             OptionalField::Samples => self.samples = count(),
             OptionalField::Failures => self.failures = count(),
@@ -296,6 +322,10 @@ impl<'a> Optional<'a> {
             },
             [b'"', .., b'"'] => self.set_text(field, Cow::Borrowed(&json[1..json.len() - 1])),
             number @ [b'-' | b'0'..=b'9', ..] => self.set_number(field, number),
+            // Caddy writes each header as an array.
+            [b'[', ..] if field == OptionalField::ContentType => {
+                self.set_bytes(field, json.trim_start_matches(['[', ' ', '"']).as_bytes())
+            }
             b"true" => self.set_boolean(field, true),
             b"false" => self.set_boolean(field, false),
             [b'{' | b'[', ..] if field != OptionalField::Success && outcome::has_content(json) => {

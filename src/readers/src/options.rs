@@ -1,5 +1,6 @@
 //! All that a user says about an input: the [`Mapping`], the format of a log, the records to leave out, and further failures.
 
+use crate::cells::record::CELLS;
 use crate::mapping::Mapping;
 use crate::outcome::{ErrorStatuses, is_missing};
 use hourmark_model::domain::{EventTime, LABEL_NAMES_MAX, LabelName, ROUTE_BYTES_MAX, Route};
@@ -38,6 +39,18 @@ pub struct Options {
     /// The field that has the message of a failure. Not part of the stable interface.
     #[doc(hidden)]
     pub error_message: Option<String>,
+    pub(crate) context: Context,
+}
+
+/// What detection knows about the lines that it looks at, apart from their text.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Context {
+    /// The names of the cells that come from the wrapper.
+    pub outer: [Option<String>; CELLS],
+    /// The fields of labels that only later lines may have.
+    pub later_fields: Vec<String>,
+    /// Whether the sender has declared that every line is JSON and meant to count.
+    pub is_strict: bool,
 }
 
 impl Options {

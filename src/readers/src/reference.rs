@@ -1,7 +1,7 @@
 //! The reference reader, which defines what a line means. It interprets each line from scratch, and only it rejects malformed lines.
 
-use crate::mapped::{Mapped, TextState};
 use crate::ndjson::exact_record;
+use crate::reader::{Reader, State};
 use crate::record::{Each, Record};
 use crate::sink::Sink;
 
@@ -9,13 +9,13 @@ use crate::sink::Sink;
 #[derive(Clone, Copy)]
 pub enum Syntax<'a> {
     Native { weight_field: Option<&'a str> },
-    Mapped(&'a Mapped),
+    Mapped(&'a Reader),
 }
 
 /// Reads the lines of one text, in order.
 pub struct Reference<'a> {
     syntax: Syntax<'a>,
-    state: TextState<'a>,
+    state: State<'a>,
 }
 
 /// Calls `each` with every record of a text, and tells `sink` of the lines that are rejected or left out.
@@ -37,14 +37,14 @@ pub fn first_line(text: &[u8]) -> &[u8] {
 
 impl<'a> Reference<'a> {
     pub fn new(syntax: Syntax<'a>, text: &'a [u8]) -> Reference<'a> {
-        Reference { syntax, state: TextState::new(text) }
+        Reference { syntax, state: State::new(text) }
     }
 
     /// Like [`read`] for one line, with or without its line feed.
     pub fn read_line(&mut self, number: u64, line: &[u8], sink: &mut Sink<'_>, each: &mut Each<'_>) {
         let content = line.strip_suffix(b"\n").unwrap_or(line);
         match self.syntax {
-            Syntax::Mapped(mapped) => mapped.read_line(number, content, &mut self.state, sink, each),
+            Syntax::Mapped(reader) => reader.read_line(number, content, &mut self.state, sink, each),
             Syntax::Native { weight_field } => match &mut exact_record(content, &sink.limits(), weight_field) {
                 Ok(Some(record)) => {
                     record.optional.route_kind = sink.route_kind();

@@ -10,6 +10,7 @@
 //! | [`LeftOut::Transaction`], [`LeftOut::SubResult`] | see [`jmeter_labels`](crate::formats::jmeter_labels) |
 //! | [`LeftOut::OutboundSidecar`] | the sidecar of the same app logs inbound requests |
 //! | [`LeftOut::WebSocket`] | status 101, or an upgrade without a status, unless a load test has measured the handshake |
+//! | [`LeftOut::EventStream`] | a `GET` has returned `text/event-stream` |
 //! | [`LeftOut::Excluded`] | its route matches one of the user's patterns |
 
 use crate::cells::record::{APP, Cells, FILTER, KIND, KindField, VALUE};
@@ -40,7 +41,7 @@ pub struct Requests {
     exclude: Vec<RoutePattern>,
     kind: Option<KindField>,
     is_load_test: bool,
-    has_messages: bool,
+    pub has_messages: bool,
     has_connections: bool,
     /// The apps whose own sidecar logs their requests. `None` if the format has checked that already.
     pub inbound_apps: Option<BTreeSet<Vec<u8>>>,
@@ -91,6 +92,10 @@ impl Requests {
             && (optional.status() == Some(SWITCHING_PROTOCOLS) || (optional.is_upgrade && has_no_response))
         {
             return Some(LeftOut::WebSocket);
+        }
+        // The stream that answers a `POST` ends with its answer.
+        if optional.is_event_stream && !self.is_load_test && optional.method() == "GET" {
+            return Some(LeftOut::EventStream);
         }
         (!self.exclude.is_empty() && self.is_excluded(&cells[APP], optional, name)).then_some(LeftOut::Excluded)
     }

@@ -1,8 +1,11 @@
 //! Where the events of every format and protocol go. The sink applies the time limits and the retention, collects the rejections, and
 //! encodes the accepted events as batches.
 
+use crate::cells::record::shown_line;
+use crate::charset::text;
 use crate::expired::Expired;
 use crate::labels::RawLabels;
+use crate::left_out::EXAMPLE;
 use crate::left_out::LeftOut;
 use crate::ndjson::check_time;
 use crate::reason::Reason;
@@ -280,11 +283,19 @@ impl<'s> Sink<'s> {
 
     /// Counts a record that does not become an event. The first one of each kind adds a warning.
     pub(crate) fn leave_out(&mut self, kind: LeftOut) {
+        self.leave_out_line(kind, b"");
+    }
+
+    /// Like [`Sink::leave_out`]. The warning quotes the line if the kind alone does not say what it is.
+    pub(crate) fn leave_out_line(&mut self, kind: LeftOut, line: &[u8]) {
         let count = self.left_out.entry(kind).or_default();
         *count += 1;
         if *count == 1 {
-            let (record, why) = kind.words();
-            self.rejections.warn(&format!("{record}s are left out"), || format!("{why}."));
+            let (_, why) = kind.words();
+            self.rejections.warn(&kind.warning(), || match kind {
+                LeftOut::Message | LeftOut::Repeated => format!("{why}{EXAMPLE}{}", shown_line(&text(line))),
+                _ => format!("{why}."),
+            });
         }
     }
 

@@ -4,10 +4,9 @@ use super::scan::Remarks;
 use hourmark_client::LineError;
 use hourmark_console::failure::Outcome;
 use hourmark_console::process::tell;
-use hourmark_readers::LeftOut;
+use hourmark_readers::LeftOutSummary;
 use hourmark_send::{SHOWN_MAX, Written, progress_bar};
 use indicatif::ProgressBar;
-use std::collections::BTreeMap;
 use std::io::IsTerminal as _;
 
 /// The messages about all inputs.
@@ -21,7 +20,7 @@ pub struct Messages {
     input: Option<String>,
     /// Of the current input.
     events: u64,
-    left_out: BTreeMap<LeftOut, u64>,
+    left_out: LeftOutSummary,
     /// The kinds of warnings that were printed for the current input.
     warned: Vec<String>,
     rejected: u64,
@@ -36,7 +35,7 @@ impl Messages {
             input_count,
             input: None,
             events: 0,
-            left_out: BTreeMap::new(),
+            left_out: LeftOutSummary::default(),
             warned: Vec::new(),
             rejected: 0,
         }
@@ -71,9 +70,7 @@ impl Messages {
                 self.warned.push(kind);
             }
         }
-        for (kind, count) in left_out {
-            *self.left_out.entry(kind).or_default() += count;
-        }
+        self.left_out.add(LeftOutSummary::new(left_out, &rejections.warnings));
         for &(place, reason) in &rejections.listed {
             self.rejected += 1;
             let line = lines_before + place;
@@ -90,10 +87,7 @@ impl Messages {
     /// Ends an input, and says what was left out of it.
     pub fn end(&mut self) {
         self.bar.finish_and_clear();
-        for (kind, count) in std::mem::take(&mut self.left_out) {
-            let level = if kind.is_requested() { "" } else { "warning: " };
-            tell(format_args!("{level}{}{}", self.prefix(), kind.describe(count)));
-        }
+        std::mem::take(&mut self.left_out).messages(&self.prefix()).for_each(tell);
     }
 
     /// Warns if the last input had no events. The other inputs would hide that, for example when a load generator has crashed.

@@ -7,8 +7,7 @@ use hourmark_client::Receipt;
 use hourmark_console::connection::Connection;
 use hourmark_model::domain::{EventTime, MS_PER_MINUTE, Outcome, OutcomeKind, Weight};
 use hourmark_model::format::BatchBuilder;
-use hourmark_readers::{Layout, LeftOut};
-use std::collections::BTreeMap;
+use hourmark_readers::{Layout, LeftOutSummary};
 use std::ops::Range;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -49,7 +48,7 @@ struct Counts {
     known: u64,
     failed: u64,
     has_environments: bool,
-    left_out: BTreeMap<LeftOut, u64>,
+    left_out: LeftOutSummary,
 }
 
 impl Contents {
@@ -64,7 +63,7 @@ impl Contents {
     }
 
     /// Sets how many records of each kind are not requests.
-    pub fn with_left_out(mut self, left_out: BTreeMap<LeftOut, u64>) -> Contents {
+    pub fn with_left_out(mut self, left_out: LeftOutSummary) -> Contents {
         self.counts.left_out = left_out;
         self
     }
@@ -109,9 +108,7 @@ impl RunContents {
 
     /// One message for each kind of record that was left out.
     pub fn left_out(&self) -> impl Iterator<Item = String> + '_ {
-        self.counts.left_out.iter().map(|(kind, count)| {
-            format!("{}{}", if kind.is_requested() { "" } else { "warning: " }, kind.describe(*count))
-        })
+        self.counts.left_out.messages("")
     }
 
     /// The messages that describe the events, and say where to see them.
@@ -185,7 +182,7 @@ impl Counts {
         self.known += other.known;
         self.failed += other.failed;
         self.has_environments |= other.has_environments;
-        other.left_out.into_iter().for_each(|(kind, count)| *self.left_out.entry(kind).or_default() += count);
+        self.left_out.add(other.left_out);
     }
 
     fn add_outcome(&mut self, outcome: Outcome, weight: Weight) {

@@ -7,7 +7,7 @@ use super::source::Source;
 use super::uncounted::Uncounted;
 use hourmark_console::failure::{Exit, Failure};
 use hourmark_console::process::{quoted, tell};
-use hourmark_readers::{ColumnsChange, DetectError, HEAD_BYTES, PARQUET_MAGIC, Plan};
+use hourmark_readers::{ColumnsChange, DetectError, HEAD_BYTES, HELD_BYTES_MAX, Options, PARQUET_MAGIC, Plan, Watch};
 use std::fs::File;
 use std::io::{self, Cursor, Read};
 use std::path::Path;
@@ -48,6 +48,26 @@ impl Read for UntilChange {
     }
 }
 
+/// Prints the warnings of a [`Watch`] while the lines are read.
+struct Watched {
+    lines: Box<dyn Read + Send>,
+    watch: Watch,
+    name: String,
+}
+
+impl Read for Watched {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let length = self.lines.read(buffer)?;
+        if !buffer.is_empty() {
+            self.watch
+                .see(&buffer[..length])
+                .iter()
+                .for_each(|warning| tell(format_args!("warning: {}: {warning}", self.name)));
+        }
+        Ok(length)
+    }
+}
+
 /// Returns the name of an input for messages.
 pub fn name_of(path: Option<&Path>) -> String {
     path.filter(|path| *path != Path::new("-")).map_or("stdin".into(), |path| path.display().to_string())
@@ -65,9 +85,9 @@ pub fn plan_or_failure(
         Err(unread) if fields.keep_going => Ok(unread.plan.map(|plan| *plan).unwrap_or_default()),
         Err(DetectError { message, plan }) => {
             let hint = match plan {
+                _ if !has_more => "",
                 Some(_) => "\nIf later lines are valid, add --keep-going.",
-                None if has_more => "; if NDJSON follows these first lines, add --keep-going",
-                None => "",
+                None => "; if NDJSON follows these first lines, add --keep-going",
             };
             Err(Failure::new(Exit::Failed, format!("cannot read {name}: {message}{hint}")))
         }
@@ -99,10 +119,13 @@ impl Input {
     ) -> Result<Input, Failure> {
         let input = Input::open_quietly(path, prefetched, fields, stop)?;
         input.plan.describe().into_iter().for_each(|what| tell(format_args!("reading {} as {what}", name_of(path))));
-        Ok(input)
+        Ok(Input {
+            lines: Box::new(Watched { lines: input.lines, watch: Watch::new(&input.plan), name: name_of(path) }),
+            ..input
+        })
     }
 
-    /// Like [`Input::open`], without the message.
+    /// Like [`Input::open`], without messages.
     pub fn open_quietly(
         path: Option<&Path>,
         prefetched: Option<Source>,
@@ -126,7 +149,7 @@ impl Input {
             let lines: Box<dyn Read + Send> = Box::new(rows.showing(position.clone(), length.unwrap_or(0)));
             (lines, plan_or_failure(recognised, &name, fields, false)?)
         } else {
-            let is_cut = head.len() == HEAD_BYTES
+            let is_cut = head.len() >= HEAD_BYTES
                 || (length.is_none() && memchr::memchr_iter(b'\n', &head).count() >= LINES_WITHOUT_EVENT_MAX);
             let plan = plan_or_failure(recognised, &name, fields, is_cut && !head.contains(&0))?;
             (plan.lines(Cursor::new(head).chain(reader)), plan)
@@ -154,8 +177,9 @@ impl Input {
 /// Reads the head of an input. The head of a live input ends with the first event whose fields are unambiguous.
 fn read_head(reader: &mut dyn Read, name: &str, fields: &Fields) -> io::Result<(Vec<u8>, Result<Plan, DetectError>)> {
     let (options, mut head, mut tried, mut has_told) = (fields.options(), Vec::new(), 0, false);
+    let mut wanted = HEAD_BYTES;
     loop {
-        let missing = HEAD_BYTES - head.len();
+        let missing = wanted - head.len();
         let (is_last, is_whole) = match reader.take(missing as u64).read_to_end(&mut head) {
             Ok(read) => (true, read < missing),
             Err(error) if is_stop(&error) => (true, false),
@@ -166,6 +190,14 @@ fn read_head(reader: &mut dyn Read, name: &str, fields: &Fields) -> io::Result<(
         tried = head.len();
         let (recognised, lines) = (options.recognise(&head, is_whole), memchr::memchr_iter(b'\n', &head).count());
         match &recognised {
+            Ok(Plan { has_event: false, .. }) | Err(_)
+                if head.len() == HEAD_BYTES
+                    && wanted == HEAD_BYTES
+                    && Options::needs_longer_head(&head[..memchr::memrchr(b'\n', &head).unwrap_or(0)]) =>
+            {
+                wanted = HELD_BYTES_MAX;
+                continue;
+            }
             _ if is_last => {}
             Ok(plan) if plan.has_event && (plan.vague.is_none() || lines >= LINES_WITHOUT_EVENT_MAX) => {}
             Err(_) if lines >= LINES_WITHOUT_EVENT_MAX => {}

@@ -31,8 +31,16 @@ pub enum KindField {
 
 /// A user's text for a message: in quotes, without control characters, and not too long.
 pub fn shown(text: &str) -> String {
-    const LETTERS_MAX: usize = 60;
+    shortened(text, 60)
+}
+
+/// Like [`shown`] for a line of a log, whose start has little more than the time.
+pub fn shown_line(line: &str) -> String {
+    shortened(line, 160)
+}
+
+fn shortened(text: &str, letters_max: usize) -> String {
     let start: String =
-        text.chars().take(LETTERS_MAX).map(|letter| if letter.is_control() { ' ' } else { letter }).collect();
-    format!("\"{start}{}\"", if text.chars().nth(LETTERS_MAX).is_some() { "…" } else { "" })
+        text.chars().take(letters_max).map(|letter| if letter.is_control() { ' ' } else { letter }).collect();
+    format!("\"{start}{}\"", if text.chars().nth(letters_max).is_some() { "…" } else { "" })
 }

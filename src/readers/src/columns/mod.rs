@@ -12,7 +12,11 @@ use crate::optional::OptionalField;
 use crate::options::{LabelField, Options};
 use crate::outcome::Statuses;
 use hourmark_model::domain::LabelName;
-use tools::{APP_NAMES, Numbers, TIME_NAMES, TOOLS, Tool, VALUE_NAMES, VALUE_WORDS, WRAPPERS};
+use std::net::IpAddr;
+use tools::{
+    APP_NAMES, CLIENT_NAMES, MESSAGE_NAMES, Numbers, ROUTE_NAMES, STATUS_NAMES, TIME_NAMES, TOOLS, Tool, VALUE_NAMES,
+    VALUE_WORDS, WRAPPERS,
+};
 
 /// Fields of a record that are looked at.
 pub const COLUMNS_MAX: usize = 2048;
@@ -47,6 +51,8 @@ pub struct Choice {
     pub unit: Option<Unit>,
     /// Whether the response time is the time from the timestamp until another one.
     pub is_value_end: bool,
+    /// Whether the app is only the first segment of the path in its cell.
+    pub is_app_section: bool,
     /// What the cell [`KIND`] has.
     pub kind: Option<KindField>,
     /// What the statuses are; `None` if the format is not known.
@@ -85,6 +91,11 @@ pub struct Choice {
 }
 
 impl Choice {
+    /// Returns whether a server has written the records for its own purposes, unlike a load test or a sender of native lines.
+    pub fn is_log(&self) -> bool {
+        !self.is_load_test && self.statuses != Some(Statuses::Native)
+    }
+
     /// Turns off the rules that guess from the names of fields, for a format that defines its records.
     pub fn defined_as(self, statuses: Statuses) -> Choice {
         Choice { statuses: Some(statuses), kind: None, has_messages: false, ..self }
@@ -127,8 +138,10 @@ pub fn choose(columns: &[Column], tool: Option<&Tool<'_>>, options: &Options) ->
     let of_tool = |name: &str| columns.iter().position(|column| column.name == name && !name.is_empty());
     let mut chosen = [None; CELLS];
     chosen[VALUE] = fields.named(&mapping.value, "value")?;
-    chosen[APP] = fields.named(&mapping.app, "app")?;
+    let outer = &options.context.outer;
+    chosen[APP] = fields.named(&mapping.app.clone().filter(|_| outer[APP].is_none()), "app")?;
     (chosen[TIME], chosen[CLOCK]) = match (&mapping.time, tool.and_then(|tool| of_tool(tool.time))) {
+        _ if outer[TIME].is_some() => (None, None),
         (Some(name), _) => fields.named_time(name)?,
         (None, Some(time)) => (Some(time), None),
         (None, None) => fields.time(&chosen),
@@ -136,11 +149,11 @@ pub fn choose(columns: &[Column], tool: Option<&Tool<'_>>, options: &Options) ->
     chosen[VALUE] = chosen[VALUE].or(tool.and_then(|tool| of_tool(tool.value))).or_else(|| fields.value(&chosen));
     let vague = fields.vague_value(&chosen).filter(|_| chosen[VALUE].is_none());
     chosen[VALUE] = chosen[VALUE].or(vague);
-    if mapping.fixed_app.is_none() {
+    if mapping.fixed_app.is_none() && outer[APP].is_none() {
         let of_tool = tool.and_then(|tool| tool.app.iter().find_map(|name| of_tool(name)));
         chosen[APP] = chosen[APP].or(of_tool).or_else(|| fields.app(&chosen));
     }
-    let value = fields.check(&chosen)?;
+    let value = fields.check(&chosen, outer)?;
     let unit_of_tool = tool.filter(|tool| tool.value == columns[value].name).and_then(|tool| tool.unit);
     let unit = mapping.unit.or(unit_of_tool).or(fields.keys[value].unit);
     let is_value_end = tool.is_some_and(|tool| {
@@ -166,10 +179,19 @@ pub fn choose(columns: &[Column], tool: Option<&Tool<'_>>, options: &Options) ->
         ..Choice::default()
     };
     fields.choose_optional(&mut choice, tool, options)?;
+    let route = choice.optional.iter().find(|(field, _)| *field == OptionalField::Request);
+    if let Some((_, route)) =
+        route.filter(|_| mapping.app.is_none() && chosen[APP].is_some_and(|app| fields.is_client(app)))
+    {
+        (choice.columns[APP], choice.is_app_section) = (Some(*route), true);
+    }
     choice.labels = fields.labels(&options.labels)?;
     choice.likely_labels = fields.likely_labels(&choice);
     // These two may also be any other field, so they are chosen last.
-    let filter = fields.named(&options.filter.as_ref().map(|filter| filter.field.clone()), "where")?;
+    let filter = fields.named(
+        &options.filter.as_ref().filter(|_| outer[FILTER].is_none()).map(|filter| filter.field.clone()),
+        "where",
+    )?;
     let kind = match tool.and_then(|tool| tool.kind) {
         Some((name, kind)) => of_tool(name).zip(Some(kind)),
         // The user's condition replaces the rules for its field.
@@ -177,7 +199,8 @@ pub fn choose(columns: &[Column], tool: Option<&Tool<'_>>, options: &Options) ->
     };
     choice.columns[FILTER] = filter;
     (choice.columns[KIND], choice.kind) = kind.unzip();
-    choice.names = choice.columns.map(|column| column.map_or(String::new(), |column| fit_name(&columns[column].name)));
+    let name_of = |place: usize| choice.columns[place].map(|column| &columns[column].name).or(outer[place].as_ref());
+    choice.names = std::array::from_fn(|place| name_of(place).map_or(String::new(), |name| fit_name(name)));
     Ok(choice)
 }
 
@@ -207,6 +230,43 @@ pub fn is_usual_name(name: &str) -> bool {
     let (whole, unit) = stem(without_wrapper(name));
     (unit.is_some() && !name.starts_with(|first: char| first.is_ascii_digit()))
         || [APP_NAMES, TIME_NAMES, VALUE_NAMES].iter().any(|names| names.contains(&whole.as_str()))
+}
+
+/// What the name of a field suggests that it has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Role {
+    Route,
+    Status,
+    Duration,
+    Message,
+}
+
+/// Returns the role of a field with this name or path.
+pub fn role_of(name: &str) -> Option<Role> {
+    let Key { whole, last, unit } = Key::of(name);
+    let is_any = |names: &[&str]| names.contains(&whole.as_str()) || names.contains(&last.as_str());
+    let is_duration = is_any(VALUE_NAMES) || (unit.is_some() && VALUE_WORDS.iter().any(|word| whole.contains(word)));
+    let is_status = is_any(STATUS_NAMES) || is_any(&["code", "downstreamstatus"]);
+    let roles = [
+        (Role::Route, is_any(ROUTE_NAMES)),
+        (Role::Status, is_status),
+        (Role::Duration, is_duration),
+        (Role::Message, is_any(MESSAGE_NAMES)),
+    ];
+    roles.into_iter().find_map(|(role, fits)| fits.then_some(role))
+}
+
+/// Adds the named fields that the first records need not have: those that only failures have, and those of labels that appear later.
+pub fn add_later_fields<'a>(
+    columns: &mut Vec<Column>,
+    of_failures: impl Iterator<Item = &'a String>,
+    options: &'a Options,
+) {
+    for name in of_failures.chain(&options.context.later_fields) {
+        if name.parse::<usize>().is_err() && !columns.iter().any(|column| column.name.eq_ignore_ascii_case(name)) {
+            columns.push(Column::new(name.clone(), String::new()));
+        }
+    }
 }
 
 fn fit_name(name: &str) -> String {
@@ -402,14 +462,51 @@ impl Fields<'_> {
         self.likeliest(APP_NAMES, chosen, |_| true).or_else(|| rest().filter(is_text))
     }
 
+    /// In the logs for alp and in Fluent Bit's records, `host` is the visitor.
+    fn is_client(&self, column: usize) -> bool {
+        self.keys[column].whole == "host"
+            && self.columns[column].sample.parse::<IpAddr>().is_ok()
+            && !self.keys.iter().any(|key| CLIENT_NAMES.contains(&key.last.as_str()))
+    }
+
+    /// Returns whether the user could select a field for the timestamp or the response time, as far as the samples show.
+    fn could_have(&self, place: usize, chosen: &Chosen) -> bool {
+        self.free(chosen).any(|column| {
+            let Column { name, sample, records } = &self.columns[column];
+            match place {
+                _ if sample.is_empty() => *records == 0,
+                // A field with a unit can have offsets from a start.
+                TIME => {
+                    looks_like_time(sample)
+                        || looks_like_time(&format!("{sample} 00:00:00"))
+                        || self.keys[column].unit.is_some()
+                }
+                _ => {
+                    role_of(name) != Some(Role::Status)
+                        && (has_unit(sample) || sample.replace(',', "").trim().parse::<f64>().is_ok())
+                }
+            }
+        })
+    }
+
     /// Returns the column of the response time, if all that an event needs is chosen and clear.
-    fn check(&self, chosen: &Chosen) -> Result<usize, String> {
+    fn check(&self, chosen: &Chosen, outer: &[Option<String>; CELLS]) -> Result<usize, String> {
+        let lacks = |place: usize| chosen[place].is_none() && outer[place].is_none();
+        if let Some((_, what)) = [(VALUE, "response time"), (TIME, "timestamp")]
+            .into_iter()
+            .find(|(place, _)| lacks(*place) && !self.could_have(*place, chosen))
+        {
+            return Err(format!(
+                "no field has a {what}, so the program that writes it must add one. Available fields: {}",
+                self.listed()
+            ));
+        }
         let option_style = self.mapping.voice;
         let app = format!("{} or {}", option_style.option("app", "FIELD"), option_style.option("fixed-app", "NAME"));
         let needs = [
-            (chosen[APP].is_none() && self.mapping.fixed_app.is_none(), "the app", app),
-            (chosen[TIME].is_none(), "the timestamp", option_style.option("time", "FIELD")),
-            (chosen[VALUE].is_none(), "the response time", option_style.option("value", "FIELD")),
+            (lacks(APP) && self.mapping.fixed_app.is_none(), "the app", app),
+            (lacks(TIME), "the timestamp", option_style.option("time", "FIELD")),
+            (lacks(VALUE), "the response time", option_style.option("value", "FIELD")),
         ];
         let (parts, options): (Vec<_>, Vec<_>) =
             needs.into_iter().filter(|(is_missing, ..)| *is_missing).map(|(_, part, option)| (part, option)).unzip();

@@ -7,8 +7,8 @@ use crate::columns::tools::{
     GRPC_NAMES, LEVEL_NAMES, LOGGER_NAMES, MESSAGE_NAMES, METHOD_NAMES, ROUTE_NAMES, STATUS_NAMES, Tool, WEIGHT_NAMES,
 };
 use crate::optional::OptionalField::{
-    self, Error, ErrorMessage, Exception, GrpcStatus, Method, Operation, OtherApp, OtherError, Parent, Request,
-    ResponseFlags, Route, Samples, SpanStatus, Status, Success, TraceId, Upgrade, Weight,
+    self, ContentType, Error, ErrorMessage, Exception, GrpcStatus, Method, Operation, OtherApp, OtherError, Parent,
+    Request, ResponseFlags, Route, Samples, SpanStatus, Status, Success, TraceId, Upgrade, Weight,
 };
 use crate::optional::request_parts;
 use crate::options::Options;
@@ -16,11 +16,12 @@ use crate::outcome::span_has_failed;
 use crate::spans::Kind;
 
 /// These fields are also read if only later records have them.
-const EXACT_NAMES: [(OptionalField, &str); 7] = [
+const EXACT_NAMES: [(OptionalField, &str); 8] = [
     (Route, "route"),
     (Method, "method"),
     (Status, "status"),
     (Error, "error"),
+    (Success, "success"),
     (OtherError, "err"),
     (OtherError, "exception"),
     (GrpcStatus, "grpc_status"),
@@ -31,6 +32,14 @@ const TRACE_ID_NAMES: &[&str] =
     &["traceid", "oteltraceid", "ddtraceid", "traceparent", "xb3traceid", "xamzntraceid", "logginggoogleapiscomtrace"];
 const ERROR_MESSAGE_NAMES: &[&str] =
     &["errormessage", "failuremessage", "exceptionmessage", "errormsg", "statusmessage"];
+
+const CONTENT_TYPE_NAMES: &[&str] = &[
+    "senthttpcontenttype",
+    "responsecontenttype",
+    "responseheaderscontenttype",
+    "downstreamcontenttype",
+    "contenttype",
+];
 
 /// A table of spans may have a prefix before the names of attributes.
 const OPERATION_NAMES: [&str; 2] = ["messaging.operation", "messaging.operation.type"];
@@ -160,10 +169,13 @@ impl Fields<'_> {
                 ),
             ),
             (Upgrade, any(&["httpupgrade"])),
+            (ContentType, any(CONTENT_TYPE_NAMES)),
             (Parent, self.span_kind(chosen).and(any(&["parentspanid", "parentid"]))),
         ]);
         found.extend(exact);
         found.push((Status, any(STATUS_NAMES)));
+        let code = self.common(chosen, &["code"], |text| matches!(text.parse::<u16>(), Ok(100..600)));
+        found.push((Status, any(METHOD_NAMES).and(code)));
         found
     }
 

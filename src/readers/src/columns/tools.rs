@@ -3,8 +3,8 @@
 use crate::cells::record::KindField;
 use crate::mapping::Unit;
 use crate::optional::OptionalField::{
-    self, Cluster, Error, Exception, Failures, GrpcStatus, Message, Method, OtherApp, Request, ResponseFlags, Route,
-    Samples, Status, Success, Thread, Upgrade, Weight,
+    self, Cluster, ContentType, Error, Exception, Failures, GrpcStatus, Handler, Message, Method, OtherApp, OtherTimer,
+    Request, ResponseFlags, Route, Samples, Status, Success, Thread, Upgrade, Weight,
 };
 
 /// What one program calls the parts of an event.
@@ -113,6 +113,18 @@ const fn traefik(signs: &'static [&'static str], time: &'static str) -> Tool<'st
     ])
 }
 
+const fn caddy(signs: &'static [&'static str], time: &'static str) -> Tool<'static> {
+    tool("a Caddy log", signs, &["request.host"], [time, "duration"], SECONDS)
+        .with(&[
+            (Upgrade, "request.headers.Upgrade"),
+            (ContentType, "resp_headers.Content-Type"),
+            (Handler, "msg"),
+            (OtherTimer, "err_id"),
+        ])
+        .among_messages()
+        .writing(Numbers::Fractions)
+}
+
 const fn cloudflare(value: &'static str, unit: Option<Unit>) -> Tool<'static> {
     tool("a Cloudflare log", &[], &["ClientRequestHost"], ["EdgeStartTimestamp", value], unit)
 }
@@ -170,18 +182,24 @@ pub const TOOLS: &[Tool<'static>] = &[
     traefik(&[], "StartUTC"),
     traefik(&[], "StartLocal"),
     traefik(&["DownstreamStatus"], ""),
-    tool("an Envoy log", &["response_flags"], &["authority", "upstream_cluster"], ["start_time", "duration"], MS).with(
-        &[
-            (Cluster, "upstream_cluster"),
-            (Request, "path"),
-            (ResponseFlags, "response_flags"),
-            (GrpcStatus, "grpc_status"),
-        ],
-    ),
-    tool("a Caddy log", &["request.host", "logger"], &["request.host"], ["ts", "duration"], SECONDS)
-        .with(&[(Upgrade, "request.headers.Upgrade")])
-        .among_messages()
-        .writing(Numbers::Fractions),
+    tool(
+        "an Envoy log",
+        &["response_flags"],
+        &["authority", "upstream_cluster", ":authority"],
+        ["start_time", "duration"],
+        MS,
+    )
+    .with(&[
+        (Cluster, "upstream_cluster"),
+        (Request, "path"),
+        (Request, "x-envoy-origin-path"),
+        (OtherApp, ":authority"),
+        (ResponseFlags, "response_flags"),
+        (GrpcStatus, "grpc_status"),
+    ]),
+    caddy(&["request.host", "logger"], "ts"),
+    // The console format has the time and the logger before the JSON.
+    caddy(&["request.host", "request.proto", "request.uri", "size"], ""),
     nginx(&["remote_addr"], ""),
     nginx(&["upstream_response_time"], ""),
     nginx(&["time_local"], "time_local"),
@@ -208,7 +226,9 @@ pub const TOOLS: &[Tool<'static>] = &[
     tool("Application Insights", &["ItemCount", "ResultCode"], &[], ["TimeGenerated", "DurationMs"], MS)
         .with(&[(Request, "Name"), (Weight, "ItemCount")]),
     tool("an ECS log", &["ecs.version"], &[], ["@timestamp", "event.duration"], NS).writing(Numbers::Whole).with(ECS),
-    tool("a pino-http log", &["req.method", "res.statusCode"], &[], ["", "responseTime"], MS).among_messages(),
+    tool("a pino-http log", &["req.method", "res.statusCode"], &[], ["", "responseTime"], MS)
+        .with(&[(ContentType, "res.headers.content-type")])
+        .among_messages(),
     tool(SERILOG, &["Properties.RequestPath", "Properties.StatusCode"], &[], ["Timestamp", "Properties.Elapsed"], MS)
         .among_messages(),
     tool(SERILOG, &["RequestPath", "StatusCode"], &[], ["@t", "Elapsed"], MS).among_messages(),
@@ -279,6 +299,10 @@ pub const STATUS_NAMES: &[&str] = &[
     "edgeresponsestatus",
     "httprequeststatus",
 ];
+
+/// The same for the address of the client.
+pub const CLIENT_NAMES: &[&str] =
+    &["remote", "remoteaddr", "remoteaddress", "remoteip", "client", "clientip", "clientaddr", "ip"];
 
 /// The same for a gRPC code.
 pub const GRPC_NAMES: &[&str] = &["grpcstatus", "grpccode", "grpcstatuscode", "grpcstatusnumber", "rpcgrpcstatuscode"];

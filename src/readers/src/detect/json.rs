@@ -1,9 +1,9 @@
 //! Detects how a JSON input holds its objects, and which of their fields make an event.
 
 use super::plan::{Plan, Step};
-use super::{DetectError, HEAD_BYTES, Head, Origin, SAMPLED, SAMPLED_MAX, has_own_names};
+use super::{DetectError, HEAD_BYTES, Head, SAMPLED, SAMPLED_MAX, has_own_names};
 use crate::charset::text;
-use crate::columns::{Column, choose};
+use crate::columns::{Column, add_later_fields, choose};
 use crate::formats::objects::{self, Objects};
 use crate::json_members::entries;
 use crate::labels::LABELS_FIELD;
@@ -35,14 +35,14 @@ impl<'a> Head<'a> {
         };
         let plain = match is_by_lines {
             true => self.objects(""),
-            false => self.after(Step::JsonValues { opens_envelopes: false })?.objects("JSON objects"),
+            false => self.after(Step::JsonValues { opens_envelopes: false })?.records("JSON objects"),
         };
         if plain.as_ref().is_ok_and(|plan| plan.has_event || !plan.layout.is_usual()) {
             return plain;
         }
         let opened = self.after(Step::JsonValues { opens_envelopes: true })?;
         let has_list = opened.bytes.len() > 1 && memchr::memmem::find(&self.bytes, b"[").is_some();
-        match opened.objects("a nested JSON array") {
+        match opened.records("a nested JSON array") {
             Ok(plan) if has_list && plan.has_event => Ok(plan),
             // One object that has many is an envelope, and the message is about those.
             Err(unread) if has_list && self.after(Step::JsonValues { opens_envelopes: false })?.is_envelope() => {
@@ -61,6 +61,11 @@ impl<'a> Head<'a> {
             _ => others += 1,
         });
         has_list && others < 3
+    }
+
+    /// Like [`Head::objects`] for objects that a step has put on lines of their own, and that may be the records of a shipper.
+    pub(super) fn records(&self, name: &'static str) -> Result<Plan, DetectError> {
+        self.with_any_wrapper(|head| head.objects(name))
     }
 
     /// An input with a JSON object a line. `name`: what it was before the steps; empty for NDJSON.
@@ -109,12 +114,7 @@ impl<'a> Head<'a> {
         let mut why = None;
         for count in [SAMPLED, SAMPLED_MAX] {
             let Some((mut columns, tool)) = objects::sample(self.lines().take(count), self.options) else { continue };
-            // Only failures have this field, and the first lines may have none.
-            if let Some(name) = &self.options.error_message
-                && !columns.iter().any(|column| column.name.eq_ignore_ascii_case(name))
-            {
-                columns.push(Column::new(name.clone(), String::new()));
-            }
+            add_later_fields(&mut columns, self.options.error_message.iter(), self.options);
             let are_own = columns
                 .iter()
                 .all(|column| ["app_id", "timestamp", "response_time_ms"].contains(&column.name.as_str()));
@@ -151,6 +151,6 @@ impl<'a> Head<'a> {
 
     /// Whether lines with the native names can be passed on as they are.
     fn may_be_native(&self) -> bool {
-        self.options.is_empty() && !matches!(self.origin, Origin::Unwrapped)
+        self.options.is_empty() && self.wrapped.is_none()
     }
 }

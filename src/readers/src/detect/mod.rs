@@ -1,10 +1,13 @@
 //! Finds out from the head of an input what it is, and whether it can be read.
 
+mod advice;
 mod json;
 mod plain_text;
 mod plan;
+mod search;
 mod trial;
 pub mod unsupported;
+mod wrapped;
 
 pub use plan::{Plan, Records};
 
@@ -70,6 +73,10 @@ struct Head<'a> {
     lines_skipped: u64,
     options: &'a Options,
     origin: Origin,
+    /// The lines of which `bytes` has only one kind.
+    all_kinds: Option<&'a [u8]>,
+    /// The wrapper that was removed, and the lines that had it.
+    wrapped: Option<(&'a Wrapper, &'a [u8])>,
 }
 
 /// Where the bytes of a [`Head`] come from.
@@ -79,8 +86,6 @@ enum Origin {
     Input,
     /// They are the rows of a Parquet file, printed as CSV.
     ParquetRows,
-    /// They are the lines within a [`Wrapper`].
-    Unwrapped,
 }
 
 impl Origin {
@@ -95,7 +100,7 @@ impl Origin {
 
 /// Recognises an input by its first [`HEAD_BYTES`], after decompression. `is_whole`: it has no more.
 ///
-/// Further bytes of `head` are searched only for JSON fields that the mapping names and the first lines do not have.
+/// Further bytes of `head` are searched only if the first lines have no request, or lack the JSON fields that the mapping names.
 pub fn recognise(head: &[u8], is_whole: bool, mapping: &Mapping) -> Result<Plan, DetectError> {
     Options::from(mapping.clone()).recognise(head, is_whole)
 }
@@ -114,7 +119,7 @@ pub fn recognise_lines(head: &[u8], is_whole: bool, mapping: &Mapping) -> Result
 impl Options {
     /// Like [`recognise`], with all options.
     pub fn recognise(&self, head: &[u8], is_whole: bool) -> Result<Plan, DetectError> {
-        Head::new(head, is_whole, self).recognise()
+        Head::new(head, is_whole, self).search().map_err(|error| advice::tried(error, head, is_whole, self))
     }
 
     /// Like [`recognise_parquet_rows`], with all options.
@@ -137,11 +142,14 @@ impl Options {
         if let Some(document) = documents::recognise(head.start()) {
             return head.document(document);
         }
-        if let Some(Ok(plan)) = head.wrapped()
+        if let Some(Ok(plan)) = head.container().map(|wrapper| head.within(&wrapper))
             && plan.has_event
         {
             return Ok(plan);
         }
+        let mut strict = self.clone();
+        strict.context.is_strict = true;
+        let head = Head { options: &strict, ..head };
         let is_of_tool =
             || objects::columns(head.lines().take(SAMPLED)).is_some_and(|columns| tool_of(&columns).is_some());
         if self.is_empty() && (head.lines().any(has_own_names) || !is_of_tool()) {
@@ -165,7 +173,17 @@ impl<'a> Head<'a> {
     fn new(input: &'a [u8], is_whole: bool, options: &'a Options) -> Head<'a> {
         let is_whole = is_whole && input.len() <= HEAD_BYTES;
         let bytes = Cow::Borrowed(&input[..input.len().min(HEAD_BYTES)]);
-        Head { bytes, is_whole, steps: Vec::new(), input, lines_skipped: 0, options, origin: Origin::Input }
+        Head {
+            bytes,
+            is_whole,
+            steps: Vec::new(),
+            input,
+            lines_skipped: 0,
+            options,
+            origin: Origin::Input,
+            all_kinds: None,
+            wrapped: None,
+        }
     }
 
     fn recognise(self) -> Result<Plan, DetectError> {
@@ -179,47 +197,10 @@ impl<'a> Head<'a> {
         if CarriageReturns::end_lines_of(&head.bytes) {
             head = head.after(Step::CarriageReturns)?;
         }
-        // A line that starts like a wrapper may be a whole record, as that of a load balancer which starts with its time.
-        let recognised = match head.wrapped() {
-            Some(Ok(plan)) if plan.has_event => Ok(plan),
-            Some(wrapped) => head.text().or(wrapped),
-            None => head.text(),
-        };
+        let recognised = head.with_any_wrapper(Head::among_other_lines);
         recognised.map_err(|error| match unsupported::by_words(&head.bytes) {
             Some(what) if error.plan.is_none() => DetectError::new(what),
             _ => error,
-        })
-    }
-
-    /// The plan for the lines within a container's log; `None` if the lines have no wrapper.
-    fn wrapped(&self) -> Option<Result<Plan, DetectError>> {
-        // The first word of a log's line is then the name of the container.
-        if matches!(self.origin, Origin::ParquetRows) || self.options.mapping.app.as_deref() == Some("first") {
-            return None;
-        }
-        let wrapper = Wrapper::detect(&self.lines().take(SAMPLED).collect::<Vec<_>>())?;
-        let (mut bytes, mut scratch, mut written) = (Vec::new(), Vec::new(), 1);
-        for (number, line) in lines(self.whole_lines()) {
-            // Lines keep their numbers, for messages.
-            bytes.extend((written..number).map(|_| b'\n'));
-            bytes.extend_from_slice(wrapper.unwrap(line, &mut scratch).unwrap_or_default());
-            written = number;
-        }
-        bytes.push(b'\n');
-        let steps = self.steps.clone();
-        let inner = Head { bytes: Cow::Owned(bytes), steps, input: &[], origin: Origin::Unwrapped, ..*self };
-        let wrap = |mut plan: Plan| {
-            let is_by_lines = plan.steps == self.steps && !plan.layout.is_usual();
-            plan.name = format!("{} in {}", if plan.name.is_empty() { "NDJSON" } else { &plan.name }, wrapper.name());
-            plan.layout.wrap(&wrapper);
-            is_by_lines.then_some(plan)
-        };
-        let no_requests = || DetectError::new(&format!("{}, but its first lines are not requests", wrapper.name()));
-        Some(match inner.text() {
-            Ok(plan) => wrap(plan).ok_or_else(no_requests),
-            Err(DetectError { message, plan }) => {
-                Err(DetectError { message, plan: plan.and_then(|plan| wrap(*plan)).map(Box::new) })
-            }
         })
     }
 
@@ -274,7 +255,7 @@ impl<'a> Head<'a> {
             [b'<', ..] if jmeter_xml::is_results(self.start()) => self.after(Step::Samples)?.objects("JMeter"),
             [b'{' | 0x1E, ..] => self.json(),
             [b'[', rest @ ..] if matches!(rest.trim_ascii_start(), [b'{' | b'[' | b']', ..] | []) => {
-                self.after(Step::JsonValues { opens_envelopes: false })?.objects("a JSON array")
+                self.after(Step::JsonValues { opens_envelopes: false })?.records("a JSON array")
             }
             _ if sample.is_empty() && unsupported::by_words(&self.bytes).is_none() => Ok(self.usual("")),
             _ => self.words(&sample),

@@ -12,6 +12,8 @@ use std::io::Read;
 #[derive(Debug, Clone, Default)]
 pub struct Plan {
     pub(super) steps: Vec<Step>,
+    /// The fields of labels that the first requests lack.
+    pub(crate) later_fields: Vec<String>,
     /// The form of the lines that [`Plan::lines`] gives.
     pub layout: Layout,
     /// What people call the input; empty for the usual lines.

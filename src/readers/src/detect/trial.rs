@@ -1,44 +1,67 @@
 //! Builds the plan for a detected format, and tries it on the head of the input to see whether it finds an event.
 
-use super::plan::Plan;
+use super::plan::{Plan, Step};
 use super::{DetectError, Head, SAMPLED};
 use crate::cells::record::VALUE;
 use crate::columns::Choice;
+use crate::kinds::Kinds;
 use crate::layout::{Encoded, Layout};
 use crate::left_out::LeftOut;
-use crate::mapped::Shape;
+use crate::mapped::{Mapped, Shape};
 use crate::ndjson::exact_line;
+use crate::reader::Reader;
 use hourmark_model::domain::TimeLimits;
 use std::collections::BTreeMap;
+
+/// Precedes the first rejection in the message about a failed trial.
+pub const NO_EVENT: &str = "its first lines contain no valid event";
 
 impl Head<'_> {
     pub(super) fn usual(&self, name: &str) -> Plan {
         let has_event = self.lines().any(|line| matches!(exact_line(line, &TimeLimits::NONE), Ok(Some(_))));
-        Plan { steps: self.steps.clone(), layout: Layout::default(), name: name.to_owned(), has_event, vague: None }
+        Plan { steps: self.steps.clone(), name: name.to_owned(), has_event, ..Plan::default() }
     }
 
     pub(super) fn mapped(&self, shape: Shape, choice: &Choice, name: &str) -> Result<Plan, DetectError> {
         let vague = (choice.is_vague && matches!(shape, Shape::Objects(_))).then(|| choice.names[VALUE].clone());
-        let layout = Layout::new(shape, choice, self.options, self.whole_lines())
+        let is_log = choice.is_log()
+            && match &shape {
+                Shape::Objects(_) => !self.steps.iter().any(|step| matches!(step, Step::Document(_))),
+                Shape::Log(log) => log.has_distinct_lines(),
+                Shape::Table(_) | Shape::Gatling(_) => false,
+            };
+        let is_fixed = self.options.context.is_strict && self.options.mapping.value.is_some();
+        let kinds =
+            (is_log && !is_fixed).then(|| Kinds::new(self.options, self.all_kinds.unwrap_or(self.whole_lines())));
+        let main = Mapped::new(shape, choice, self.options, self.whole_lines())
             .map_err(|why| DetectError::new(&format!("{}, but {why}", self.origin.name_in_errors(name))))?;
         self.tried(Plan {
             steps: self.steps.clone(),
-            layout,
+            layout: Layout::new(
+                Reader { wrapper: self.wrapped.map(|(wrapper, _)| wrapper.clone()), main, kinds },
+                choice.weight_name.clone(),
+            ),
+            later_fields: self.options.context.later_fields.clone(),
             name: choice.tool.unwrap_or(name).to_owned(),
             has_event: false,
             vague,
         })
     }
 
+    /// Returns the lines as the layout will get them.
+    pub(super) fn original_lines(&self) -> &[u8] {
+        self.wrapped.map(|(_, lines)| lines).or(self.all_kinds).unwrap_or(self.whole_lines())
+    }
+
     /// Returns the plan, unless the plan rejects lines of the head and finds no event there.
     pub(super) fn tried(&self, mut plan: Plan) -> Result<Plan, DetectError> {
         // As if it ended here: an open quote in the first row must not hide the events below it.
-        let records = plan.records(self.whole_lines(), true).lines;
+        let records = plan.records(self.original_lines(), true).lines;
         // Most inputs show an event in their first lines.
         let start = memchr::memchr_iter(b'\n', &records).nth(SAMPLED).map(|end| &records[..end]);
         // A record that is left out shows the format as well as an event does, unless it is only a message.
         let has_event = |(encoded, left_out): &(Encoded, BTreeMap<LeftOut, u64>)| {
-            encoded.events > 0 || left_out.keys().any(|kind| *kind != LeftOut::Message)
+            encoded.events > 0 || left_out.keys().any(|kind| !matches!(kind, LeftOut::Message | LeftOut::Repeated))
         };
         plan.has_event = start.is_some_and(|start| has_event(&plan.layout.encode_counting(start)));
         if plan.has_event {
@@ -57,8 +80,7 @@ impl Head<'_> {
         };
         let why = encoded.rejections.message(line, reason);
         let line = self.lines_skipped + line;
-        let message =
-            format!("the input looks like {what}, but its first lines contain no valid event. Line {line}: {why}");
+        let message = format!("the input looks like {what}, but {NO_EVENT}. Line {line}: {why}");
         Err(DetectError { message, plan: Some(Box::new(plan)) })
     }
 }

@@ -9,6 +9,7 @@ use super::output::Hit;
 use super::plan::{Cell, Ids, Plan, Split};
 use super::rows::Rows;
 use super::values::Values;
+use crate::formats::wrappers::Wrapper;
 use crate::mapped::Shape;
 use crate::ndjson::{AMBIGUOUS_MIN, check_time};
 use crate::record::{Record, Skip};
@@ -61,7 +62,7 @@ impl Program {
         if BTreeSet::from(templates.clone()).iter().any(|template: &String| tells_ids_apart(template)) {
             plan.ids = Ids::None;
         }
-        let rules = if let Syntax::Mapped(mapped) = syntax { Some(mapped.rules.clone()) } else { None };
+        let rules = if let Syntax::Mapped(reader) = syntax { Some(reader.main.rules.clone()) } else { None };
         plan.metrics = rules.as_ref().map_or(&[], |rules| rules.kinds);
         let values = Values::new(rules);
         Some(Program {
@@ -104,7 +105,9 @@ impl Splitter {
         let objects = |(plan, objects)| (plan, Splitter::Objects(Box::new(objects)));
         match syntax {
             Syntax::Native { weight_field } => Objects::native(weight_field).map(objects),
-            Syntax::Mapped(mapped) => match &mapped.shape {
+            // Keys have only the fields within the wrapper.
+            Syntax::Mapped(reader) if reader.wrapper.as_ref().is_some_and(Wrapper::has_used_fields) => None,
+            Syntax::Mapped(reader) => match &reader.main.shape {
                 Shape::Objects(shape) => Objects::compile(shape.targets()?).map(objects),
                 Shape::Table(table) => Rows::compile(table).map(|(plan, rows)| (plan, Splitter::Rows(Box::new(rows)))),
                 Shape::Log(log) => Logs::compile(log).map(|(plan, logs)| (plan, Splitter::Logs(Box::new(logs)))),

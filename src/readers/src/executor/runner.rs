@@ -60,7 +60,7 @@ impl Executor {
             reference::read(syntax, text, sink, &mut |sink, record| output.record(record, sink));
             return 0;
         };
-        let wrapper = if let Syntax::Mapped(mapped) = syntax { mapped.wrapper } else { None };
+        let wrapper = if let Syntax::Mapped(reader) = syntax { reader.wrapper.as_ref() } else { None };
         let mut reference = Reference::new(syntax, text);
         let mut unwrapped = Unwrapped::default();
         let mut at = 0;
@@ -109,7 +109,7 @@ impl Executor {
 }
 
 impl Unwrapped {
-    fn of(&mut self, wrapper: Wrapper, line: &[u8]) -> Option<&[u8]> {
+    fn of(&mut self, wrapper: &Wrapper, line: &[u8]) -> Option<&[u8]> {
         let outer = trimmed(line.strip_suffix(b"\n").filter(|line| line.len() < AHEAD_BYTES)?)?;
         let inner = trimmed(wrapper.unwrap(outer, &mut self.decoded).ok()?)?;
         self.padded.clear();

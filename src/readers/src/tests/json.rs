@@ -73,10 +73,10 @@ fn other_names_are_found_or_given_or_asked_for() {
     assert_events(&line.replace("took", "durationSeconds"), "", &expected);
     let outcome = read(format!("starting\n{}", line.replace("0.25", "250ms")), "");
     assert_eq!(outcome.events, expected);
-    assert_rejected(&outcome, &["1 invalid_json"]);
+    assert_rejected(&outcome, &[]);
     assert_eq!(events(line, "fixed=x value=n unit=us"), ["x 2026-12-22T20:15:03.000Z 0.001"]);
     assert_unread(line, "app=checkout", &["--app checkout", "service.name, event.took, n", "--fixed-app checkout"]);
-    assert_unread("{\"a\":1,\"b\":2}\n".repeat(500), "", &["NDJSON", "--app", "--time", "--value", "a, b"]);
+    assert_unread("{\"a\":1,\"b\":2}\n".repeat(500), "", &["NDJSON", "no field has a timestamp", "a, b"]);
 }
 
 #[test]
@@ -290,7 +290,7 @@ fn named_fields_are_found_after_any_number_of_other_lines() {
     let options = "app=service time=at value=http.took unit=ms";
     for (before, after, options, rejected) in [
         (long.clone(), "", options, 1200),
-        (many, "", "time=day+clock value=HTTP.took unit=ms", 6000),
+        (many, "", "time=day+clock value=HTTP.took unit=ms", 0),
         (format!("[{}", long.replace('\n', ",")), "]", options, 1200),
         (long.replace('{', "INFO "), "", options, 1200),
     ] {

@@ -49,7 +49,7 @@ fn a_line_of_another_form_is_refused_and_no_client_decides_the_form() {
     let expected =
         ["/cart 2026-12-22T20:15:03.000Z 1", "- 2026-12-22T20:15:03.000Z 2", "/cart 2026-12-22T20:15:03.000Z 3"];
     assert_eq!(outcome.events, expected);
-    assert_rejected(&outcome, &["3 invalid_row", "4 missing_response_time"]);
+    assert_rejected(&outcome, &["4 missing_response_time"]);
 }
 
 #[test]

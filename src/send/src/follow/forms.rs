@@ -90,7 +90,9 @@ impl Forms<'_> {
 
 /// A short start of `head` that leads to the same plan. The state is written twice for each request.
 fn showing(plan: &Plan, head: &[u8], options: &Options) -> Bytes {
-    let is_alike = |other: Plan| other.has_event && other.describe() == plan.describe();
+    let is_alike = |other: Plan| {
+        other.has_event && other.describe() == plan.describe() && other.layout.has_same_repetitions(&plan.layout)
+    };
     let mut starts =
         std::iter::successors(Some(SAMPLE_BYTES), |bytes| Some(2 * bytes)).map_while(|bytes| head.get(..bytes));
     Bytes::copy_from_slice(starts.find(|start| options.recognise(start, false).is_ok_and(is_alike)).unwrap_or(head))

@@ -1,7 +1,7 @@
 //! Extracts the cells and the optional fields from each line of a log whose layout is known.
 
 use super::fields::{Fields, Part, Request, is_whole};
-use super::pairs::Pairs;
+use super::pairs::{Family, Pairs};
 use super::template::Template;
 use super::words::Words;
 use crate::cells::number::{Marks, list_sum, response_time};
@@ -23,9 +23,6 @@ pub const PROCESSING_TIMES: usize = 4;
 
 /// The `request_creation_time` of an Application Load Balancer.
 const CREATION_TIME: usize = 20;
-
-/// What the lines of requests begin with in Gin's log.
-pub const GIN_START: &[u8] = b"[GIN] ";
 
 /// The layout of a text log.
 #[derive(Debug, Clone)]
@@ -94,7 +91,6 @@ pub enum Writer {
     Haproxy {
         has_requests: bool,
     },
-    Gin,
     Heroku,
     /// `authority` is the number of that word. `inbound` has the authorities whose own sidecars write to this log.
     Envoy {
@@ -112,16 +108,17 @@ pub struct ProxyFlags {
 }
 
 impl Log {
-    /// The cells of a line; `None` for a line that is not meant to be an event. Sets the `optional` fields that the line has.
+    /// The cells of a line. Sets the `optional` fields that the line has.
     #[inline]
     pub fn cells<'a>(
         &self,
         line: &'a [u8],
         detail: Detail,
         optional: &mut Optional<'a>,
-    ) -> Result<Option<Cells<'a>>, RowError> {
+    ) -> Result<Cells<'a>, RowError> {
         if self.is_of_other_program(line) {
-            return Ok(None);
+            optional.left_out = Some(LeftOut::Message);
+            return Ok(Cells::default());
         }
         let mut fields = Fields::new(line);
         if !self.split(&mut fields) {
@@ -130,12 +127,7 @@ impl Log {
                 Splitter::Template(_) => "the line does not match the log format",
                 Splitter::Pairs(_) => "the line has no key-value pairs",
             };
-            let is_notice = matches!(self.writer, Writer::Haproxy { .. }) && is_haproxy_notice(line);
-            if self.writer == Writer::Gin && !line.starts_with(GIN_START) {
-                optional.left_out = Some(LeftOut::Message);
-                return Ok(Some(Cells::default()));
-            }
-            return if is_notice { Ok(None) } else { Err(detail.error(Reason::InvalidRow, || mismatch.to_owned())) };
+            return Err(detail.error(Reason::InvalidRow, || mismatch.to_owned()));
         }
         let request = self.request.as_ref().map(|field| field.read(&fields)).unwrap_or_default();
         let mut cells = Cells::default();
@@ -159,7 +151,7 @@ impl Log {
         if let Some(flags) = self.proxy_flags(&fields) {
             self.writer.apply(flags, optional);
         }
-        Ok(Some(cells))
+        Ok(cells)
     }
 
     /// Returns the used parts and their uses.
@@ -176,10 +168,23 @@ impl Log {
         targets
     }
 
-    /// Heroku's log also has the output of the app.
+    pub fn family(&self) -> Family {
+        if let Splitter::Pairs(pairs) = &self.splitter { pairs.syntax.family() } else { Family::Words }
+    }
+
+    /// Returns whether a request can be told from another line by its request line or by the names of its fields.
+    pub fn has_distinct_lines(&self) -> bool {
+        // A load balancer writes nothing but requests.
+        let is_of_balancer = self.words().is_some_and(|words| words.is_time_bare);
+        (self.request.is_some() && !is_of_balancer) || self.family() != Family::Words
+    }
+
+    /// Heroku's router logs every request, so the output of the app adds none.
     #[inline(always)]
     pub fn is_of_other_program(&self, line: &[u8]) -> bool {
-        matches!(self.writer, Writer::Heroku) && memmem::find(line, b" dyno=").is_none()
+        matches!(self.writer, Writer::Heroku)
+            && memmem::find(line, b" dyno=").is_none()
+            && memmem::find(line, b"[router]").is_none()
     }
 
     /// Returns false if the line does not have the layout.
@@ -202,7 +207,7 @@ impl Log {
     #[inline(always)]
     pub fn proxy_flags(&self, fields: &Fields<'_>) -> Option<ProxyFlags> {
         match &self.writer {
-            Writer::Other | Writer::Heroku | Writer::Gin => None,
+            Writer::Other | Writer::Heroku => None,
             Writer::Haproxy { .. } => {
                 let is_other = is_haproxy_connection(fields);
                 Some(ProxyFlags { was_cut_off: !is_other && haproxy_was_cut_off(fields.raw(8)), is_other })
@@ -223,7 +228,7 @@ impl Log {
     pub fn finish_value<'a>(&self, fields: &Fields<'a>, cell: &mut Cell<'a>, detail: Detail) -> Result<(), RowError> {
         let Some(part) = &self.cells[VALUE] else { return Ok(()) };
         if self.value.is_processing_times {
-            *cell = Cow::Owned(format!("{}ns", balancer_time(fields, detail)?).into_bytes());
+            *cell = balancer_time(fields, detail)?.map_or("-1".to_owned(), |ns| format!("{ns}ns")).into_bytes().into();
             return Ok(());
         }
         if self.value.has_unit_word
@@ -316,34 +321,22 @@ pub fn is_haproxy_connection(fields: &Fields<'_>) -> bool {
     fields.raw(3).split(|byte| *byte == b'/').count() == 3
 }
 
-/// Whether a line without a request is a message of HAProxy itself, such as `Proxy web started.`
-fn is_haproxy_notice(line: &[u8]) -> bool {
-    let starts = ["[NOTICE]", "[WARNING]", "[ALERT]", "Proxy ", "Server ", "Stopping "];
-    starts.iter().any(|start| line.starts_with(start.as_bytes())) || memmem::find(line, b"haproxy[").is_some()
-}
-
 fn nanoseconds(number: &[u8], unit: Unit) -> Option<u64> {
     response_time(number, Some(unit), Marks::PointAssumed).ok().map(|time| time.0)
 }
 
-/// The response time of an AWS load balancer in nanoseconds.
-fn balancer_time(fields: &Fields<'_>, detail: Detail) -> Result<u64, RowError> {
+/// The response time of an AWS load balancer in nanoseconds. A Classic Load Balancer has none if no target has responded.
+fn balancer_time(fields: &Fields<'_>, detail: Detail) -> Result<Option<u64>, RowError> {
     let times = [0, 1, 2].map(|number| fields.raw(PROCESSING_TIMES + number));
     if !times.iter().any(|time| *time == b"-1") {
         let sum = times.iter().map(|time| nanoseconds(time, Unit::Seconds)).sum::<Option<u64>>();
         let message = || "a processing time is not a number".to_owned();
-        return sum.ok_or_else(|| detail.error(Reason::BadResponseTime, message));
+        return sum.map(Some).ok_or_else(|| detail.error(Reason::BadResponseTime, message));
     }
     // No target has responded. The timestamp is that of the balancer's own response.
     let [end, start] = [0, CREATION_TIME].map(|number| microseconds(fields.raw(number)));
     let elapsed = end.zip(start).and_then(|(end, start)| u64::try_from(end - start).ok());
-    elapsed.map(|us| us.saturating_mul(1000)).ok_or_else(|| {
-        detail.error(Reason::Negative, || {
-            "the processing time is -1 because no target responded, and the line has no request_creation_time; \
-             Classic Load Balancers do not log how long such requests took"
-                .to_owned()
-        })
-    })
+    Ok(elapsed.map(|us| us.saturating_mul(1000)))
 }
 
 /// A timestamp such as `2026-11-22T20:15:03.123456Z` as microseconds since 1970.

@@ -6,7 +6,7 @@ use super::pairs::{LINE_TIME, Pairs, Syntax};
 use super::select::{Candidates, Recognised, SECTION, unclear};
 use crate::Options;
 use crate::charset::text;
-use crate::columns::{COLUMNS_MAX, Column, choose, tool_of};
+use crate::columns::{COLUMNS_MAX, Column, add_later_fields, choose, tool_of};
 use crate::mapping::Unit;
 use std::collections::BTreeMap;
 
@@ -19,8 +19,7 @@ const NGINX_TIMES: [&str; 5] = ["reqtime", "request_time", "rt", "apptime", "ups
 /// Returns `None` if the lines do not have this syntax.
 pub fn recognise(syntax: Syntax, lines: &[&[u8]], options: &Options) -> Option<Result<Recognised, String>> {
     let mut records: Vec<&[u8]> = lines.iter().copied().filter(|line| is_record(syntax, line)).collect();
-    let is_router = |line: &&[u8]| [" dyno=", " connect=", " service="].iter().all(|key| text(line).contains(key));
-    let is_heroku = records.iter().any(is_router);
+    let is_heroku = records.iter().any(|line| !line.starts_with(b"{") && is_router(line));
     let objects = lines.iter().filter(|line| line.starts_with(b"{")).count();
     if is_heroku {
         records.retain(is_router);
@@ -36,8 +35,13 @@ pub fn recognise(syntax: Syntax, lines: &[&[u8]], options: &Options) -> Option<R
     Some(build(name, syntax, writer, &records, options).map_err(|why| unclear(name, &why)))
 }
 
+/// Whether Heroku's router has written a line.
+pub fn is_router(line: &&[u8]) -> bool {
+    [" dyno=", " connect=", " service="].iter().all(|key| memchr::memmem::find(line, key.as_bytes()).is_some())
+}
+
 /// Whether a line consists mostly of pairs. A row of a table can have pairs in one cell, but it has separators outside of them.
-fn is_record(syntax: Syntax, line: &[u8]) -> bool {
+pub fn is_record(syntax: Syntax, line: &[u8]) -> bool {
     let (mut pairs, mut others, mut separators) = (0, 0, 0);
     syntax.for_each(line, |key, value| {
         if !key.is_empty() {
@@ -70,12 +74,7 @@ fn build(
         candidates.add(SECTION, Part::Section, "/", None);
     }
     let completed = candidates.complete(options, defaults(syntax, &writer, &candidates));
-    // Often only failures have these fields, so the first records may lack them.
-    for name in options.trace_id.iter().chain(&options.error_message) {
-        if candidates.find(name).is_none() {
-            candidates.columns.push(Column::new(name.clone(), String::new()));
-        }
-    }
+    add_later_fields(&mut candidates.columns, options.trace_id.iter().chain(&options.error_message), options);
     let mut choice = choose(&candidates.columns, tool_of(&candidates.columns), &completed)?;
     candidates.explain_section(&mut choice);
     choice.add_unseen(&mut candidates.columns);

@@ -84,7 +84,7 @@ pub fn gin(lines: &[&[u8]], options: &Options) -> Option<Result<Recognised, Stri
     let built = build(&format, &format.example(lines).filter(|_| !lines.is_empty())?, false, options)
         .map_err(|why| unclear(GIN, &why));
     Some(built.map(|Recognised { log, choice, .. }| Recognised {
-        log: Log { writer: Writer::Gin, ..log },
+        log,
         choice: Choice { unit: None, ..choice },
         name: GIN.to_owned(),
     }))

@@ -19,8 +19,9 @@ mod template;
 mod words;
 mod writers;
 
-pub use extract::Log;
-pub use fields::{FIELDS_MAX, Fields, Part, Request};
+pub use extract::{Log, Spelling};
+pub use fields::{FIELDS_MAX, Fields, Part, Request, bare, is_seconds};
+pub use pairs::Family;
 pub use select::Recognised;
 pub use words::Words;
 
@@ -37,14 +38,33 @@ pub fn recognise(lines: &[&[u8]], options: &Options) -> Option<Result<Recognised
     if lines.iter().any(|line| line.starts_with(b"#Fields:")) || lines.first().is_some_and(|line| is_header(line)) {
         return None;
     }
-    labeled::recognise(Syntax::Ltsv, lines, options)
+    labeled::recognise(if lines.iter().any(labeled::is_router) { Syntax::Logfmt } else { Syntax::Ltsv }, lines, options)
         .or_else(|| log_format::gin(lines, options))
         .or_else(|| writers::recognise(lines, options))
         .or_else(|| labeled::recognise(Syntax::Logfmt, lines, options))
 }
 
+/// Calls `each` with the fields of any line of text, and returns its syntax. The words of an access log have no names.
+pub fn for_each_field(line: &[u8], mut each: impl FnMut(&[u8], &[u8])) -> Family {
+    let mut fields = Fields::new(line);
+    let is_entry = Words { is_time_bare: false, joins_lists: true }.split(&mut fields)
+        && (1..4).any(|word| fields.raw(word).starts_with(b"\""));
+    if let Some(syntax) =
+        [Syntax::Ltsv, Syntax::Logfmt].into_iter().find(|syntax| !is_entry && labeled::is_record(*syntax, line))
+    {
+        syntax.for_each(line, |key, value| {
+            if !key.is_empty() {
+                each(key, bare(&line[value]));
+            }
+        });
+        return syntax.family();
+    }
+    (0..fields.count).for_each(|word| each(b"", fields.raw(word)));
+    Family::Words
+}
+
 /// Whether a line is the header of a table, whose rows may contain log messages.
-fn is_header(line: &[u8]) -> bool {
+pub fn is_header(line: &[u8]) -> bool {
     let is_name = |cell: &&[u8]| {
         cell.len() < 40
             && !cell.iter().any(|byte| matches!(byte, b':' | b'=' | b'0'..=b'9'))

@@ -14,6 +14,27 @@ pub enum Syntax {
     Ltsv,
 }
 
+/// How a line of a log holds its fields.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Family {
+    Json,
+    Logfmt,
+    Ltsv,
+    /// By their positions, or not at all.
+    Words,
+}
+
+impl Family {
+    /// Returns a text that every line with this field contains.
+    pub fn key(self, field: &str) -> String {
+        match self {
+            Family::Json => format!("{}\"", field.rsplit('.').next().unwrap_or(field)),
+            Family::Ltsv => format!("{field}:"),
+            Family::Logfmt | Family::Words => format!("{field}="),
+        }
+    }
+}
+
 /// Finds the values of some keys.
 #[derive(Debug, Clone)]
 pub struct Pairs {
@@ -30,7 +51,11 @@ impl Pairs {
         let mut has_pair = false;
         self.syntax.for_each(line, |key, value| {
             has_pair |= !key.is_empty();
-            if let Some(number) = self.keys.iter().position(|known| known.first() == key.first() && known[..] == *key) {
+            if let Some(number) = self
+                .keys
+                .iter()
+                .position(|known| known.len() == key.len() && known.first() == key.first() && known[..] == *key)
+            {
                 fields.set(number, value.start, value.end);
             }
         });
@@ -39,6 +64,10 @@ impl Pairs {
 }
 
 impl Syntax {
+    pub fn family(self) -> Family {
+        if self == Syntax::Ltsv { Family::Ltsv } else { Family::Logfmt }
+    }
+
     /// Calls `each` with every key and the position of its value. Text that is not a pair has an empty key.
     #[inline]
     pub fn for_each<'a>(self, line: &'a [u8], mut each: impl FnMut(&'a [u8], Range<usize>)) {

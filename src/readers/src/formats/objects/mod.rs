@@ -192,12 +192,16 @@ pub fn sample<'a>(
 
 /// Whether a line is an object that has all of these fields, each under one of its two names, in any case.
 pub fn has_fields(line: &[u8], fields: &[[&str; 2]]) -> bool {
-    let Ok(object) = std::str::from_utf8(line) else { return false };
     let mut missing = fields.to_vec();
-    let is_object = leaves(object, "", 1, &mut |path, _| {
+    let is_object = for_each_field(line, &mut |path, _| {
         missing.retain(|names| !names.iter().any(|name| path.eq_ignore_ascii_case(name)));
     });
     is_object && missing.is_empty()
+}
+
+/// Calls `each` with the path and the JSON of every scalar in a line. Returns whether the line is an object.
+pub fn for_each_field(line: &[u8], each: &mut dyn FnMut(&str, &str)) -> bool {
+    str::from_utf8(line).is_ok_and(|object| leaves(object, "", 1, each))
 }
 
 fn leaves(object: &str, prefix: &str, depth: usize, add: &mut dyn FnMut(&str, &str)) -> bool {

@@ -1,0 +1,157 @@
+//! Detects the wrapper around the lines, and which parts of an event it supplies.
+
+use super::plan::Plan;
+use super::{DetectError, Head, Origin, SAMPLED, SAMPLED_MAX};
+use crate::cells::record::{APP, FILTER, TIME};
+use crate::formats::logs::is_header;
+use crate::formats::wrappers::Wrapper;
+use crate::kinds::Outline;
+use crate::mapped::lines;
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+
+/// The fields of a wrapper that are used if the line has no timestamp or no app, the likeliest first.
+const TIME_FIELDS: &[&str] = &["time", "timestamp", "@timestamp", "date", "__REALTIME_TIMESTAMP"];
+const APP_FIELDS: &[&str] =
+    &["service", "container", "container_name", "kubernetes.container_name", "kubernetes.container.name"];
+
+impl Head<'_> {
+    /// Returns the first plan that finds an event: within a container's log, by `plain`, or within any other wrapper.
+    pub(super) fn with_any_wrapper(
+        &self,
+        plain: impl FnOnce(&Self) -> Result<Plan, DetectError>,
+    ) -> Result<Plan, DetectError> {
+        let container = self.container();
+        let in_container = match container.as_ref().map(|wrapper| self.within(wrapper)) {
+            Some(Ok(plan)) if plan.has_event => return Ok(plan),
+            other => other,
+        };
+        // A line that starts like a wrapper may be a whole record, as that of a load balancer which starts with its time.
+        let mut best = plain(self).or_else(|error| in_container.unwrap_or(Err(error)));
+        if best.as_ref().is_ok_and(|plan| plan.has_event)
+            || !self.may_be_wrapped()
+            || self.lines().next().is_none_or(is_header)
+        {
+            return best;
+        }
+        let mut most = requests_in(&self.unwrapped(&container.unwrap_or_default()));
+        for wrapper in Wrapper::guesses(&Vec::from_iter(self.lines().take(SAMPLED_MAX))) {
+            let requests = requests_in(&self.unwrapped(&wrapper));
+            match self.within(&wrapper) {
+                Ok(plan) if plan.has_event => return Ok(plan),
+                // The error about the layer with the requests is the one that helps.
+                Err(error) if requests > most => (best, most) = (Err(error), requests),
+                _ => {}
+            }
+        }
+        best
+    }
+
+    pub(super) fn container(&self) -> Option<Wrapper> {
+        self.may_be_wrapped().then(|| Wrapper::of_container(&Vec::from_iter(self.lines().take(SAMPLED))))?
+    }
+
+    /// Returns the plan for the lines within a wrapper. Their own fields take precedence over the wrapper's.
+    pub(super) fn within(&self, wrapper: &Wrapper) -> Result<Plan, DetectError> {
+        let inner = self.unwrapped(wrapper);
+        let mut result = self.inner_plan(wrapper, &inner);
+        if result.as_ref().is_ok_and(|plan| plan.has_event && plan.later_fields.is_empty()) {
+            return result;
+        }
+        let fields = self.fields_of(wrapper);
+        for lender in self.lenders(wrapper, &fields) {
+            let has_plan = result.as_ref().map_or_else(|error| error.plan.is_some(), |_| true);
+            match self.inner_plan(&lender, &inner) {
+                Ok(plan) if plan.has_event => return Ok(plan),
+                _ if has_plan => {}
+                other => result = other,
+            }
+        }
+        result.map_err(|mut error| {
+            if !self.options.labels.is_empty() {
+                error.message +=
+                    &format!(". Fields around the lines: {}", Vec::from_iter(fields.into_iter().take(30)).join(", "));
+            }
+            error
+        })
+    }
+
+    fn may_be_wrapped(&self) -> bool {
+        // With `first`, the name of the container is the app.
+        self.wrapped.is_none()
+            && matches!(self.origin, Origin::Input)
+            && self.options.mapping.app.as_deref() != Some("first")
+    }
+
+    fn unwrapped(&self, wrapper: &Wrapper) -> Vec<u8> {
+        let (mut bytes, mut scratch) = (Vec::new(), Vec::new());
+        for line in self.lines() {
+            bytes.extend_from_slice(wrapper.unwrap(line, &mut scratch).unwrap_or_default());
+            bytes.push(b'\n');
+        }
+        bytes
+    }
+
+    fn fields_of(&self, wrapper: &Wrapper) -> BTreeSet<String> {
+        let mut fields = BTreeSet::new();
+        for line in self.lines().take(SAMPLED_MAX) {
+            wrapper.for_each_field(line, &mut |name, _| fields.extend([name.to_owned()]));
+        }
+        fields
+    }
+
+    /// Returns the wrapper with the fields that the user has named, then also with its time, with its app, and with both.
+    fn lenders(&self, wrapper: &Wrapper, fields: &BTreeSet<String>) -> Vec<Wrapper> {
+        let (options, mapping) = (self.options, &self.options.mapping);
+        let mut named = wrapper.clone();
+        let filter = options.filter.as_ref().map(|filter| filter.field.clone());
+        for (place, name) in [(APP, &mapping.app), (TIME, &mapping.time), (FILTER, &filter)] {
+            named.cells[place] = name.clone().filter(|name| fields.contains(name));
+        }
+        named.labels.extend(options.labels.iter().filter(|label| fields.contains(&label.field)).cloned());
+        let mut lenders = vec![named];
+        let has_app = mapping.app.is_some() || mapping.fixed_app.is_some();
+        for (place, names, is_given) in [(TIME, TIME_FIELDS, mapping.time.is_some()), (APP, APP_FIELDS, has_app)] {
+            let Some(name) = names.iter().find_map(|name| fields.get(*name)).filter(|_| !is_given) else { continue };
+            for mut lender in lenders.clone() {
+                lender.cells[place] = Some(name.clone());
+                lenders.push(lender);
+            }
+        }
+        lenders.retain(Wrapper::has_used_fields);
+        lenders
+    }
+
+    fn inner_plan(&self, wrapper: &Wrapper, inner: &[u8]) -> Result<Plan, DetectError> {
+        let mut options = self.options.clone();
+        options.context.outer = wrapper.cells.clone();
+        options.labels.retain(|label| !wrapper.labels.contains(label));
+        options.context.later_fields.retain(|field| options.labels.iter().any(|label| label.field == *field));
+        let wrapped = Some((wrapper, self.whole_lines()));
+        let head = Head {
+            bytes: Cow::Borrowed(inner),
+            steps: self.steps.clone(),
+            input: &[],
+            options: &options,
+            wrapped,
+            ..*self
+        };
+        let named = |plan: Plan| {
+            let name = format!("{} in {}", plan.name, wrapper.name());
+            (plan.steps == self.steps && !plan.layout.is_usual()).then_some(Plan { name, ..plan })
+        };
+        let no_requests = || DetectError::new(&format!("{}, but its first lines are not requests", wrapper.name()));
+        match head.among_other_lines() {
+            Ok(plan) => named(plan).ok_or_else(no_requests),
+            Err(DetectError { message, plan }) => {
+                Err(DetectError { message, plan: plan.and_then(|plan| named(*plan)).map(Box::new) })
+            }
+        }
+    }
+}
+
+/// Counts the first lines with a request and a named response time, and all first lines with a request.
+fn requests_in(text: &[u8]) -> (usize, usize) {
+    let mentions = lines(text).filter_map(|(_, line)| Outline::of(line)?.mention()).take(SAMPLED);
+    mentions.fold((0, 0), |(timed, all), mention| (timed + usize::from(mention.kind.duration.is_some()), all + 1))
+}

@@ -1,0 +1,150 @@
+//! Removes what platforms and shippers put around each line of a program's output, whatever that output is.
+//!
+//! Lines are unwrapped one by one, after an import has cut its input into requests. Every version therefore cuts at the same places.
+
+mod prefix;
+mod record;
+
+use crate::cells::record::CELLS;
+use crate::options::LabelField;
+use hourmark_model::domain::LabelName;
+use prefix::Prefix;
+use record::Record;
+
+/// Enough for a pod, a timestamp and the prefix of a logger.
+const PREFIXES_MAX: usize = 3;
+
+/// The layers around the lines of an input, from the outside in.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Wrapper {
+    record: Option<Record>,
+    prefixes: Vec<Prefix>,
+    /// The names of its fields that are read as cells.
+    pub cells: [Option<String>; CELLS],
+    /// Its fields that are read as labels.
+    pub labels: Vec<LabelField>,
+}
+
+/// What the wrapper of one line adds to the line's own fields.
+#[derive(Default)]
+pub struct OuterFields {
+    pub cells: Vec<(usize, String)>,
+    pub labels: Vec<(LabelName, String)>,
+}
+
+impl Wrapper {
+    /// Returns the wrapper of a container's log, if most of the lines have it.
+    pub fn of_container(lines: &[&[u8]]) -> Option<Wrapper> {
+        let mut wrapper = Wrapper::default();
+        // Compose prints its progress without a prefix.
+        while let Some((inner, count)) = wrapper.with_next_layer(lines)
+            && 2 * count >= lines.len()
+            && inner.is_of_container()
+        {
+            wrapper = inner;
+        }
+        Some(wrapper).filter(|wrapper| *wrapper != Wrapper::default())
+    }
+
+    /// Returns the other wrappers that some lines seem to have. Each has one more layer than the one before it.
+    pub fn guesses(lines: &[&[u8]]) -> Vec<Wrapper> {
+        let next = |outer: &Wrapper| Some(outer.with_next_layer(lines)?.0);
+        std::iter::successors(next(&Wrapper::of_container(lines).unwrap_or_default()), next).collect()
+    }
+
+    /// What people call the wrapper.
+    pub fn name(&self) -> &'static str {
+        match self.record {
+            Some(Record::Docker) => "a Docker json-file log",
+            Some(Record::Shipper(_)) => "the records of a log shipper",
+            None => self.prefixes.first().map_or("", |prefix| prefix.name()),
+        }
+    }
+
+    /// Returns the line that the program wrote, which may be empty. The error is the message for a rejected line.
+    #[inline]
+    pub fn unwrap<'a>(&self, line: &'a [u8], scratch: &'a mut Vec<u8>) -> Result<&'a [u8], &'static str> {
+        self.peel(line, scratch, |_, _| {})
+    }
+
+    /// Calls `each` with the name and the value of every field around a line.
+    pub fn for_each_field(&self, line: &[u8], each: &mut dyn FnMut(&str, &str)) {
+        if self.record.is_some() {
+            Record::for_each_field(line, each);
+        }
+        // A line that cannot be unwrapped is rejected, so its fields do not matter.
+        let _ = self.peel(line, &mut Vec::new(), |prefix, text| prefix.for_each_field(text, each));
+    }
+
+    /// Returns whether events are made of any of its fields.
+    pub fn has_used_fields(&self) -> bool {
+        !self.labels.is_empty() || self.cells.iter().any(Option::is_some)
+    }
+
+    /// Returns the used fields around a line.
+    pub fn fields(&self, line: &[u8]) -> OuterFields {
+        let mut outer = OuterFields::default();
+        if self.has_used_fields() {
+            self.for_each_field(line, &mut |name, value| {
+                let places = (0..CELLS).filter(|place| self.cells[*place].as_deref() == Some(name));
+                outer.cells.extend(places.map(|place| (place, value.to_owned())));
+                let labels = self.labels.iter().filter(|label| label.field == name);
+                outer.labels.extend(labels.map(|label| (label.name.clone(), value.to_owned())));
+            });
+        }
+        outer
+    }
+
+    /// Like [`Wrapper::unwrap`], and calls `each` with every prefix that the line has.
+    #[inline]
+    fn peel<'a>(
+        &self,
+        line: &'a [u8],
+        scratch: &'a mut Vec<u8>,
+        mut each: impl FnMut(Prefix, &[u8]),
+    ) -> Result<&'a [u8], &'static str> {
+        let mut line = self.record.map_or(Ok(line), |record| record.unwrap(line, scratch))?;
+        for &prefix in &self.prefixes {
+            let rest = prefix.strip(line).unwrap_or(line);
+            let removed = &line[..line.len() - rest.len()];
+            if prefix == Prefix::Cri && removed.ends_with(b" P ") {
+                return Err(record::PARTIAL);
+            }
+            each(prefix, removed);
+            line = rest;
+        }
+        Ok(line)
+    }
+
+    fn is_of_container(&self) -> bool {
+        match (self.record, &self.prefixes[..]) {
+            (Some(record), []) => record == Record::Docker,
+            (None, [only]) => only.is_distinctive(),
+            (record, prefixes) => {
+                record.is_none() && matches!(prefixes, [Prefix::Compose | Prefix::Kubectl, Prefix::Timestamp])
+            }
+        }
+    }
+
+    /// Adds the most common layer within this wrapper, and also returns how many lines have that layer.
+    fn with_next_layer(&self, lines: &[&[u8]]) -> Option<(Wrapper, usize)> {
+        let mut scratch = Vec::new();
+        let is_outermost = *self == Wrapper::default();
+        let layers = lines.iter().filter_map(|line| match self.unwrap(line, &mut scratch).ok()? {
+            object @ [b'{', ..] => is_outermost.then(|| Some((Some(Record::of(object)?), None)))?,
+            text => Some((self.record, Some(Prefix::of(text).filter(|_| self.prefixes.len() < PREFIXES_MAX)?))),
+        });
+        let mut counts = Vec::new();
+        for layer in layers {
+            match counts.iter_mut().find(|(known, _)| *known == layer) {
+                Some((_, count)) => *count += 1,
+                None => counts.push((layer, 1)),
+            }
+        }
+        let ((record, prefix), count) = counts.into_iter().max_by_key(|(_, count)| *count)?;
+        Some((
+            Wrapper { record, prefixes: self.prefixes.iter().copied().chain(prefix).collect(), ..Wrapper::default() },
+            count,
+        ))
+    }
+}

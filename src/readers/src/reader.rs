@@ -1,0 +1,83 @@
+//! Reads a line of any format but the native one: unwraps it, tries the main layout, and then asks what else it could be.
+
+use crate::formats::wrappers::{OuterFields, Wrapper};
+use crate::kinds::{Forms, Kinds, Verdict};
+use crate::left_out::LeftOut;
+use crate::mapped::{Attempt, Line, Mapped, TextState, Unread, trimmed};
+use crate::reason::Reason;
+use crate::record::Each;
+use crate::sink::Sink;
+
+/// How the lines of one input are read.
+#[derive(Debug, Clone)]
+pub struct Reader {
+    pub wrapper: Option<Wrapper>,
+    /// The layout that detection has found in the head.
+    pub main: Mapped,
+    /// `None` for a format that has only one kind of line, such as a table.
+    pub kinds: Option<Kinds>,
+}
+
+/// What is kept between the lines of one text.
+pub struct State<'t> {
+    main: TextState<'t>,
+    forms: Forms,
+    /// Scratch memory.
+    unwrapped: Vec<u8>,
+}
+
+impl State<'_> {
+    pub fn new(text: &[u8]) -> State<'_> {
+        State { main: TextState::new(text), forms: Forms::default(), unwrapped: Vec::new() }
+    }
+}
+
+impl Reader {
+    /// Calls `each` with the record of a line without its line feed, and tells `sink` if it is rejected or left out.
+    pub fn read_line(&self, number: u64, line: &[u8], state: &mut State<'_>, sink: &mut Sink<'_>, each: &mut Each<'_>) {
+        let reject =
+            |sink: &mut Sink<'_>, why: String| sink.rejections.add_explained(number, Reason::InvalidRow, "", why);
+        let Some(mut text) = trimmed(line) else { return };
+        let mut outer = OuterFields::default();
+        if let Some(wrapper) = &self.wrapper {
+            outer = wrapper.fields(text);
+            text = match wrapper.unwrap(text, &mut state.unwrapped).map(trimmed) {
+                Ok(Some(inner)) => inner,
+                Ok(None) => return,
+                Err(why) => return reject(sink, why.to_owned()),
+            };
+        }
+        let line = Line { number, text, outer: &outer };
+        let may_be_renamed = self.kinds.as_ref().is_some_and(|kinds| kinds.allows_renaming(&self.main));
+        let attempt = if may_be_renamed { Attempt::First } else { Attempt::Only };
+        let Err(unread) = self.main.read(line, attempt, &mut state.main, sink, each) else { return };
+        let verdict =
+            self.kinds.as_ref().map_or(Verdict::Main, |kinds| kinds.judge(&self.main, text, &unread, &mut state.forms));
+        let result = match (verdict, unread) {
+            (Verdict::Main, Unread::Incomplete) => self.main.read(line, Attempt::Second, &mut state.main, sink, each),
+            (Verdict::Main, unread) => Err(unread),
+            (Verdict::LeftOut(kind), _) => return sink.leave_out_line(kind, text),
+            (Verdict::Unreadable(why), _) => {
+                return reject(
+                    sink,
+                    format!("the line is a request of another kind, and {why}; send such lines separately"),
+                );
+            }
+            (Verdict::Other(other), _) => {
+                other.read(line, Attempt::Second, &mut TextState::default(), sink, each).inspect(|()| {
+                    sink.rejections.warn("some requests have another layout", || {
+                        format!("they count too ({}).", other.describe())
+                    });
+                })
+            }
+        };
+        match result {
+            Ok(()) => {}
+            Err(Unread::Invalid { error, app, .. }) => {
+                sink.rejections.add_explained(number, error.reason, &app, error.message)
+            }
+            Err(Unread::Message) => sink.leave_out_line(LeftOut::Message, text),
+            Err(Unread::Incomplete) => unreachable!("only a first attempt declines an incomplete line"),
+        }
+    }
+}
