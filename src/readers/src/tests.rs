@@ -4,6 +4,7 @@ mod annotations;
 mod cases;
 mod cost;
 mod json;
+mod kinds;
 mod labels;
 mod logs;
 mod optional;
@@ -43,6 +44,7 @@ fn all_options(options: &str) -> Options {
         start: given(options, "start").map(|ms| EventTime(ms.parse().unwrap())),
         route: given(options, "route").map(str::to_owned),
         exclude: given(options, "exclude").map(|pattern| pattern.parse().unwrap()).into_iter().collect(),
+        labels: given(options, "label").map(|label| label.parse().unwrap()).into_iter().collect(),
         status: given(options, "status").map(str::to_owned),
         filter: given(options, "where").map(|text| text.parse().unwrap()),
         error_statuses: given(options, "errors").map(|text| text.parse().unwrap()).unwrap_or_default(),
