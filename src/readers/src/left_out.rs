@@ -37,6 +37,8 @@ pub enum LeftOut {
     EventStream,
     /// Another program has logged the same request.
     Repeated,
+    /// The same for a failure. It has its own count, because an outage is when one of two programs stops logging.
+    RepeatedFailure,
 }
 
 impl LeftOut {
@@ -61,7 +63,11 @@ impl LeftOut {
         match self {
             LeftOut::WebSocket => ("WebSocket connection", "the duration is the lifetime of the connection"),
             LeftOut::EventStream => ("event stream", "the duration is the lifetime of the connection"),
-            LeftOut::Repeated => ("repeated request", "another program has logged the same requests"),
+            LeftOut::Repeated => ("repeated request", "another program logs the same requests in the first lines"),
+            LeftOut::RepeatedFailure => (
+                "repeated failure",
+                "if fewer failures are counted, the other program has missed some, so read these lines alone",
+            ),
             LeftOut::Transaction => ("transaction", "the requests within a transaction are counted instead"),
             LeftOut::NestedSpan => ("nested server span", "the outer span of the same service is the request"),
             LeftOut::OutboundSidecar => {

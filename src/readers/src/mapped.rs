@@ -1,7 +1,7 @@
 //! Reads the lines of one layout, in any format but the native one.
 
 use crate::app_names::AppNames;
-use crate::cells::record::{APP, Cells, KIND, KindField, TIME, VALUE, shown};
+use crate::cells::record::{APP, Cells, FILTER, KIND, KindField, TIME, VALUE, shown};
 use crate::cells::time::LastDay;
 use crate::charset::text;
 use crate::columns::{Choice, unknown_unit};
@@ -298,9 +298,12 @@ impl Mapped {
         self.requests.has_messages
     }
 
-    /// Returns whether a line has a number in the place of the response time.
-    pub fn finds_response_time(&self, line: &[u8]) -> bool {
-        self.sample(line).is_some_and(|(cells, _)| cells[VALUE].first().is_some_and(u8::is_ascii_digit))
+    /// Returns whether a line has a number in the place of the response time, and no field that the user's condition excludes.
+    pub fn is_request(&self, line: &[u8]) -> bool {
+        self.sample(line).is_some_and(|(cells, _)| {
+            cells[VALUE].first().is_some_and(u8::is_ascii_digit)
+                && (cells[FILTER].is_empty() || !self.requests.is_filtered(&cells))
+        })
     }
 
     /// Returns whether a line has the key of the response time, whatever else it has.
@@ -337,14 +340,15 @@ impl Mapped {
         };
         outer.cells.iter().for_each(|(place, value)| cells[*place] = value.as_bytes().into());
         outer.labels.iter().for_each(|(name, value)| optional.labels.add_cell(name, value.as_bytes()));
-        optional.finish();
+        let depends_on_value = optional.correct_unhandled(&cells[VALUE]);
         let is_untimed = !cells[VALUE].first().is_some_and(u8::is_ascii_digit)
             && self.is_untimed_failure(line, &cells[VALUE], &optional);
         if is_untimed {
             cells[VALUE] = if self.rules.unit.is_some() { "0" } else { "0ms" }.as_bytes().into();
         }
         let cells = &*cells;
-        let is_repeatable = optional.has_whole_weight() && optional.samples <= 1 && attempt != Attempt::Second;
+        let is_repeatable =
+            optional.has_whole_weight() && optional.samples <= 1 && attempt != Attempt::Second && !depends_on_value;
         let mut record =
             Record { number, event: Err(Skip::OtherMetric), optional: &optional, profile: None, is_repeatable };
         if !self.is_wanted_metric(cells) {

@@ -126,7 +126,8 @@ pub struct Optional<'a> {
     pub is_upgrade: bool,
     /// Whether the response is a stream of server-sent events.
     pub is_event_stream: bool,
-    is_unhandled: bool,
+    /// Set only by Caddy.
+    is_unhandled: Option<bool>,
     /// See [`OptionalField::Thread`]; `None` also if it has escapes.
     pub thread: Option<&'a [u8]>,
     /// Set for a record that is not a request.
@@ -192,13 +193,17 @@ impl<'a> Optional<'a> {
         !self.route.is_empty() || self.status().is_some()
     }
 
-    /// Applies the rules that depend on several fields.
+    /// Without a handler, Caddy sends an empty response at once, and logs no status. Older versions do not mark that with `NOP`. Returns
+    /// whether the status depends on the response time, which is in seconds.
     #[inline]
-    pub fn finish(&mut self) {
-        // Caddy sends an empty response, and logs no status.
-        if self.is_unhandled && self.status() == Some(outcome::NO_RESPONSE) {
+    pub fn correct_unhandled(&mut self, response_time: &[u8]) -> bool {
+        let Some(is_marked) = self.is_unhandled.filter(|_| self.status() == Some(outcome::NO_RESPONSE)) else {
+            return false;
+        };
+        if is_marked || float(response_time).is_some_and(|seconds| seconds < 0.001) {
             self.evidence.status = Status::Number(200);
         }
+        !is_marked
     }
 
     /// Sets a field to a string.
@@ -262,7 +267,7 @@ impl<'a> Optional<'a> {
             OptionalField::Upgrade => self.is_upgrade = !outcome::is_missing(value),
             OptionalField::Sampled => self.is_sampled = true,
             OptionalField::ContentType => self.is_event_stream = value.starts_with(b"text/event-stream"),
-            OptionalField::Handler => self.is_unhandled = value == b"NOP",
+            OptionalField::Handler => self.is_unhandled = Some(value == b"NOP"),
             OptionalField::OtherTimer => self.left_out = Some(LeftOut::OtherTimer),
             OptionalField::Template => self.route_kind = RouteKind::Template,
             OptionalField::Samples => self.samples = count(),

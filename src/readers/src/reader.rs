@@ -41,6 +41,9 @@ impl Reader {
         let mut outer = OuterFields::default();
         if let Some(wrapper) = &self.wrapper {
             outer = wrapper.fields(text);
+            if wrapper.excludes(&outer) {
+                return sink.leave_out(LeftOut::Filtered);
+            }
             text = match wrapper.unwrap(text, &mut state.unwrapped).map(trimmed) {
                 Ok(Some(inner)) => inner,
                 Ok(None) => return,
@@ -56,6 +59,9 @@ impl Reader {
         let result = match (verdict, unread) {
             (Verdict::Main, Unread::Incomplete) => self.main.read(line, Attempt::Second, &mut state.main, sink, each),
             (Verdict::Main, unread) => Err(unread),
+            (Verdict::Wrapped(inner), _) => {
+                self.main.read(Line { text: &inner, ..line }, Attempt::Second, &mut state.main, sink, each)
+            }
             (Verdict::LeftOut(kind), _) => return sink.leave_out_line(kind, text),
             (Verdict::Unreadable(why), _) => {
                 return reject(

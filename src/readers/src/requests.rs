@@ -73,7 +73,7 @@ impl Requests {
         name: &mut String,
     ) -> Option<LeftOut> {
         let has_no_response = optional.status() == Some(NO_RESPONSE);
-        if self.filter.as_ref().is_some_and(|filter| !filter.matches(&text(&cells[FILTER]))) {
+        if self.is_filtered(cells) {
             return Some(LeftOut::Filtered);
         }
         if self.has_messages && cells[VALUE].is_empty() && !is_failed_request(optional) {
@@ -123,6 +123,11 @@ impl Requests {
             }
             (_, marked) => marked,
         }
+    }
+
+    #[inline]
+    pub fn is_filtered(&self, cells: &Cells<'_>) -> bool {
+        self.filter.as_ref().is_some_and(|filter| !filter.matches(&text(&cells[FILTER])))
     }
 
     fn is_excluded(&self, app: &[u8], optional: &Optional<'_>, name: &mut String) -> bool {

@@ -293,7 +293,9 @@ impl<'s> Sink<'s> {
         if *count == 1 {
             let (_, why) = kind.words();
             self.rejections.warn(&kind.warning(), || match kind {
-                LeftOut::Message | LeftOut::Repeated => format!("{why}{EXAMPLE}{}", shown_line(&text(line))),
+                LeftOut::Message | LeftOut::Repeated | LeftOut::RepeatedFailure => {
+                    format!("{why}{EXAMPLE}{}", shown_line(&text(line)))
+                }
                 _ => format!("{why}."),
             });
         }

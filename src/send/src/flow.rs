@@ -26,7 +26,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 /// What a rejected sequence number means if the producer is derived from the file's content.
-const SENT_BEFORE: &str = "was sent before with other options, and was not counted again.\n\
+const SENT_BEFORE: &str = "was sent before with other options or by another version, and was not counted again.\n\
     If you have erased that import (`hourmark erase --file`), add --again. If that import failed midway, repeat it with the same \
     --format, --body-bytes and field flags, and with the same version of Hourmark.";
 

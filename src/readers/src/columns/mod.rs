@@ -239,6 +239,7 @@ pub enum Role {
     Status,
     Duration,
     Message,
+    Service,
 }
 
 /// Returns the role of a field with this name or path.
@@ -252,6 +253,7 @@ pub fn role_of(name: &str) -> Option<Role> {
         (Role::Status, is_status),
         (Role::Duration, is_duration),
         (Role::Message, is_any(MESSAGE_NAMES)),
+        (Role::Service, is_any(&["app", "appname", "service", "servicename"])),
     ];
     roles.into_iter().find_map(|(role, fits)| fits.then_some(role))
 }
@@ -497,7 +499,7 @@ impl Fields<'_> {
             .find(|(place, _)| lacks(*place) && !self.could_have(*place, chosen))
         {
             return Err(format!(
-                "no field has a {what}, so the program that writes it must add one. Available fields: {}",
+                "no field has a {what}, which the record of each request needs. Available fields: {}",
                 self.listed()
             ));
         }

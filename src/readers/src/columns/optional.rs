@@ -16,12 +16,13 @@ use crate::outcome::span_has_failed;
 use crate::spans::Kind;
 
 /// These fields are also read if only later records have them.
-const EXACT_NAMES: [(OptionalField, &str); 8] = [
+const EXACT_NAMES: [(OptionalField, &str); 9] = [
     (Route, "route"),
     (Method, "method"),
     (Status, "status"),
     (Error, "error"),
     (Success, "success"),
+    (ContentType, "content_type"),
     (OtherError, "err"),
     (OtherError, "exception"),
     (GrpcStatus, "grpc_status"),

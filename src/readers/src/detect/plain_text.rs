@@ -12,12 +12,13 @@ use crate::mapped::Shape;
 impl Head<'_> {
     /// The plan for a text log; `None` if the lines are not one.
     pub(super) fn log(&self, sample: &[&[u8]]) -> Option<Result<Plan, DetectError>> {
-        Some(match logs::recognise(sample, self.options)? {
-            Ok(logs::Recognised { log, choice, name }) => {
-                self.mapped(Shape::Log(log), &Choice { tool: None, ..choice }, &name)
-            }
-            Err(message) => Err(DetectError { message, plan: None }),
-        })
+        logs::recognise(sample, self.options).map(|recognised| self.of_log(recognised))
+    }
+
+    fn of_log(&self, recognised: Result<logs::Recognised, String>) -> Result<Plan, DetectError> {
+        let logs::Recognised { log, choice, name } =
+            recognised.map_err(|message| DetectError { message, plan: None })?;
+        self.mapped(Shape::Log(log), &Choice { tool: None, ..choice }, &name)
     }
 
     /// An input that is not JSON from its first byte on.
@@ -47,6 +48,15 @@ impl Head<'_> {
         {
             return Ok(plan);
         }
+        let free_text = logs::free_text::recognise(sample, self.options).filter(|_| !logs::is_header(sample[0]));
+        let log = match free_text.map(|recognised| self.of_log(recognised)) {
+            Some(Ok(plan)) if log.is_none() || self.is_mostly_read(&plan) => return Ok(plan),
+            // An error with a plan asks only for an option.
+            Some(Err(error)) if log.as_ref().is_none_or(|log| log.plan.is_none() && error.plan.is_some()) => {
+                Some(error)
+            }
+            _ => log,
+        };
         Err(log.or(table).unwrap_or_else(|| {
             let first = shown(&text(sample.first().copied().unwrap_or(self.start())));
             let what = if self.start().starts_with(b"<") {

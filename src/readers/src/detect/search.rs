@@ -2,7 +2,7 @@
 
 use super::plan::Plan;
 use super::{DetectError, HEAD_BYTES, Head, SAMPLED};
-use crate::formats::logs::is_header;
+use crate::formats::logs::{Family, is_header};
 use crate::formats::wrappers::Wrapper;
 use crate::kinds::{Kind, Outline};
 use crate::mapped::lines;
@@ -63,16 +63,23 @@ impl Head<'_> {
             .filter_map(mention)
             .take(MENTIONS_MAX)
             .for_each(|(kind, line)| kinds.entry(kind).or_default().push(line));
-        let mut kinds = Vec::from_iter(kinds);
+        let mut kinds = Vec::from_iter(kinds.into_iter().filter(|(kind, _)| kind.may_be_timed()));
         kinds.sort_by_key(|(kind, lines)| Reverse((lines.len(), kind.duration.is_some())));
         let sampled = self.lines().take(SAMPLED);
         let mut is_about_requests = 2 * sampled.clone().filter_map(mention).count() > sampled.count();
         for (kind, lines) in
             kinds.into_iter().take(KINDS_MAX).filter(|(_, lines)| self.lines().nth(lines.len()).is_some())
         {
+            // Other programs may have logged more requests, without a response time.
+            let is_only_chance = kind.family == Family::Words && !is_about_requests && result.is_err();
             let (bytes, all_kinds) = (Cow::Owned(lines.join(&b'\n')), Some(self.whole_lines()));
             match (Head { bytes, is_whole: true, steps: self.steps.clone(), input: &[], all_kinds, ..*self }).text() {
-                Ok(plan) if plan.layout.log().is_some() && plan.steps == self.steps && self.is_mostly_read(&plan) => {
+                Ok(plan) if result.as_ref().is_ok_and(|plan| plan.has_event) && plan.layout.is_doubtful() => {}
+                Ok(plan)
+                    if plan.layout.log().is_some()
+                        && plan.steps == self.steps
+                        && (self.is_mostly_read(&plan) || (is_only_chance && plan.has_event)) =>
+                {
                     return Ok(plan);
                 }
                 Err(error) if result.is_err() && (!is_about_requests || kind.duration.is_some()) => result = Err(error),
@@ -103,7 +110,7 @@ impl Head<'_> {
         })
     }
 
-    fn is_mostly_read(&self, plan: &Plan) -> bool {
+    pub(super) fn is_mostly_read(&self, plan: &Plan) -> bool {
         let encoded = plan.layout.encode(self.original_lines());
         plan.has_event && encoded.rejections.count < encoded.events.max(1)
     }
@@ -112,8 +119,5 @@ impl Head<'_> {
 /// Returns whether a line tells of a request, with or without a wrapper.
 fn has_request(line: &[u8]) -> bool {
     let is_request = |line: &[u8]| Outline::of(line).is_some_and(|outline| outline.mention().is_some());
-    let mut wrappers =
-        [line].into_iter().flat_map(|line| Wrapper::of_container(&[line]).into_iter().chain(Wrapper::guesses(&[line])));
-    line.contains(&b'/')
-        && (is_request(line) || wrappers.any(|wrapper| wrapper.unwrap(line, &mut Vec::new()).is_ok_and(is_request)))
+    line.contains(&b'/') && (is_request(line) || Wrapper::find_within(line, is_request).is_some())
 }

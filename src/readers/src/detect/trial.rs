@@ -10,6 +10,7 @@ use crate::left_out::LeftOut;
 use crate::mapped::{Mapped, Shape};
 use crate::ndjson::exact_line;
 use crate::reader::Reader;
+use crate::reason::Reason;
 use hourmark_model::domain::TimeLimits;
 use std::collections::BTreeMap;
 
@@ -61,7 +62,10 @@ impl Head<'_> {
         let start = memchr::memchr_iter(b'\n', &records).nth(SAMPLED).map(|end| &records[..end]);
         // A record that is left out shows the format as well as an event does, unless it is only a message.
         let has_event = |(encoded, left_out): &(Encoded, BTreeMap<LeftOut, u64>)| {
-            encoded.events > 0 || left_out.keys().any(|kind| !matches!(kind, LeftOut::Message | LeftOut::Repeated))
+            encoded.events > 0
+                || left_out
+                    .keys()
+                    .any(|kind| !matches!(kind, LeftOut::Message | LeftOut::Repeated | LeftOut::RepeatedFailure))
         };
         plan.has_event = start.is_some_and(|start| has_event(&plan.layout.encode_counting(start)));
         if plan.has_event {
@@ -70,7 +74,13 @@ impl Head<'_> {
         let counted = plan.layout.encode_counting(&records);
         plan.has_event = has_event(&counted);
         let (encoded, _) = counted;
-        let Some(&(line, reason)) = encoded.rejections.listed.first().filter(|_| !plan.has_event) else {
+        // A line that has the layout says more about what is missing than a line of another kind.
+        let first = encoded
+            .rejections
+            .listed
+            .iter()
+            .min_by_key(|(_, reason)| plan.layout.log().is_some() && *reason == Reason::InvalidRow);
+        let Some(&(line, reason)) = first.filter(|_| !plan.has_event) else {
             return Ok(plan);
         };
         let title = plan.title(self.origin.name_in_errors(&plan.name));

@@ -53,15 +53,14 @@ impl Head<'_> {
 
     /// Returns the plan for the lines within a wrapper. Their own fields take precedence over the wrapper's.
     pub(super) fn within(&self, wrapper: &Wrapper) -> Result<Plan, DetectError> {
-        let inner = self.unwrapped(wrapper);
-        let mut result = self.inner_plan(wrapper, &inner);
+        let mut result = self.inner_plan(wrapper);
         if result.as_ref().is_ok_and(|plan| plan.has_event && plan.later_fields.is_empty()) {
             return result;
         }
         let fields = self.fields_of(wrapper);
         for lender in self.lenders(wrapper, &fields) {
             let has_plan = result.as_ref().map_or_else(|error| error.plan.is_some(), |_| true);
-            match self.inner_plan(&lender, &inner) {
+            match self.inner_plan(&lender) {
                 Ok(plan) if plan.has_event => return Ok(plan),
                 _ if has_plan => {}
                 other => result = other,
@@ -85,7 +84,10 @@ impl Head<'_> {
 
     fn unwrapped(&self, wrapper: &Wrapper) -> Vec<u8> {
         let (mut bytes, mut scratch) = (Vec::new(), Vec::new());
-        for line in self.lines() {
+        // If the first lines are all excluded, they are still the best guess for the later ones.
+        let is_selected = |line: &[u8]| wrapper.filter.is_none() || !wrapper.excludes(&wrapper.fields(line));
+        let has_selected = self.lines().any(is_selected);
+        for line in self.lines().filter(|line| !has_selected || is_selected(line)) {
             bytes.extend_from_slice(wrapper.unwrap(line, &mut scratch).unwrap_or_default());
             bytes.push(b'\n');
         }
@@ -94,7 +96,8 @@ impl Head<'_> {
 
     fn fields_of(&self, wrapper: &Wrapper) -> BTreeSet<String> {
         let mut fields = BTreeSet::new();
-        for line in self.lines().take(SAMPLED_MAX) {
+        let is_wrapped = |line: &&[u8]| wrapper.unwrap(line, &mut Vec::new()) != Ok(line);
+        for line in self.lines().take(SAMPLED_MAX).filter(is_wrapped) {
             wrapper.for_each_field(line, &mut |name, _| fields.extend([name.to_owned()]));
         }
         fields
@@ -108,6 +111,7 @@ impl Head<'_> {
         for (place, name) in [(APP, &mapping.app), (TIME, &mapping.time), (FILTER, &filter)] {
             named.cells[place] = name.clone().filter(|name| fields.contains(name));
         }
+        named.filter = options.filter.clone().filter(|_| named.cells[FILTER].is_some());
         named.labels.extend(options.labels.iter().filter(|label| fields.contains(&label.field)).cloned());
         let mut lenders = vec![named];
         let has_app = mapping.app.is_some() || mapping.fixed_app.is_some();
@@ -122,14 +126,14 @@ impl Head<'_> {
         lenders
     }
 
-    fn inner_plan(&self, wrapper: &Wrapper, inner: &[u8]) -> Result<Plan, DetectError> {
+    fn inner_plan(&self, wrapper: &Wrapper) -> Result<Plan, DetectError> {
         let mut options = self.options.clone();
         options.context.outer = wrapper.cells.clone();
         options.labels.retain(|label| !wrapper.labels.contains(label));
         options.context.later_fields.retain(|field| options.labels.iter().any(|label| label.field == *field));
         let wrapped = Some((wrapper, self.whole_lines()));
         let head = Head {
-            bytes: Cow::Borrowed(inner),
+            bytes: Cow::Owned(self.unwrapped(wrapper)),
             steps: self.steps.clone(),
             input: &[],
             options: &options,

@@ -139,9 +139,10 @@ impl Steps {
             {
                 let Some((series, labels)) = cache.find(&self.key, &self.label_key) else { return (at, Stop::Missed) };
                 let mut annotation = Locations::default();
-                if splitter.present() & self.plan.annotations != 0 {
-                    let has_failed =
-                        || cache.entries.series[series as usize].outcome.kind() == Some(OutcomeKind::Error);
+                let has_failed = || cache.entries.series[series as usize].outcome.kind() == Some(OutcomeKind::Error);
+                if splitter.present() & self.plan.annotations != 0
+                    && (splitter.present() & self.plan.trace_id != 0 || has_failed())
+                {
                     let Some(found) = Locations::find(&self.plan, splitter, text, at, has_failed) else {
                         return (at, Stop::Declined);
                     };

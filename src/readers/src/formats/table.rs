@@ -360,7 +360,9 @@ pub fn recognise(lines: &[&[u8]], options: &Options) -> Option<Result<(Table, Ch
         // Titles are padded to the width of the table, but name fewer columns.
         let named = if is_data { 0 } else { columns.iter().filter(|column| !column.name.is_empty()).count() };
         let rank = (named, usize::from(is_data) * table.width);
-        let is_table = rows > 0 && 2 * rows >= (lines.len() - table.top.len()).min(SAMPLED_ROWS);
+        // Rows with line breaks in a cell are not counted, so a header with usual names is enough.
+        let has_header = table.top.len() == 1 && lines.len() > 1 && super::logs::is_header(lines[0]);
+        let is_table = has_header || (rows > 0 && 2 * rows >= (lines.len() - table.top.len()).min(SAMPLED_ROWS));
         let is_below_data = best.as_ref().is_some_and(|(rank, ..)| rank.0 == 0);
         if is_table && !is_below_data && best.as_ref().is_none_or(|(other, ..)| rank > *other) {
             best = Some((rank, table.name(), why));

@@ -21,8 +21,10 @@ const LINES_PERCENT_MIN: usize = 25;
 pub struct Census {
     /// The kinds whose requests the main kind has too.
     pub repeating: BTreeSet<Kind>,
-    /// Whether another kind would be a better main one, because it has the same requests and more.
+    /// Whether another kind would be a better main one, because it has the same requests, and more failures or more requests.
     pub is_outnumbered: bool,
+    /// Whether no line of the main kind has a whole URL.
+    pub has_only_paths: bool,
 }
 
 struct Entry {
@@ -43,8 +45,11 @@ impl Census {
             entries.push(Entry { mention, position, second });
         }
         let mut census = Census { is_outnumbered: main.is_empty() && !others.is_empty(), ..Census::default() };
+        census.has_only_paths = main.iter().all(|entry| !entry.mention.kind.has_url);
         for (kind, entries) in others.into_iter().filter(|(_, entries)| repeats(entries, &main)) {
-            census.is_outnumbered |= entries.len() > main.len() + 1;
+            // Only the proxy logs the requests that fail while the app is down. The head may end between the two lines of a request.
+            let failures = |entries: &[Entry]| entries.iter().filter(|entry| entry.mention.has_failed()).count();
+            census.is_outnumbered |= (failures(&entries), entries.len()) > (failures(&main), main.len() + 1);
             census.repeating.insert(kind);
         }
         census
@@ -77,7 +82,8 @@ impl Entry {
             || one.statement.is_some() && (one.kind.family, &one.statement) == (other.kind.family, &other.statement);
         is_near
             && one.status.zip(other.status).is_none_or(|(one, other)| one == other)
-            && one.path == other.path
+            && one.has_path_of(other)
+            && one.service.as_ref().zip(other.service.as_ref()).is_none_or(|(one, other)| one == other)
             && !is_same_program()
     }
 }

@@ -19,8 +19,9 @@ pub use outline::{Kind, Outline};
 use crate::cells::record::{APP, FILTER, TIME, VALUE};
 use crate::charset::text;
 use crate::columns::{choose, tool_of};
-use crate::formats::logs::{self, Family, Recognised};
+use crate::formats::logs::{self, Family, Recognised, Spelling};
 use crate::formats::objects::{self, Objects};
+use crate::formats::wrappers::Wrapper;
 use crate::left_out::LeftOut;
 use crate::mapped::{Mapped, Shape, Unread, lines};
 use crate::options::Options;
@@ -48,6 +49,8 @@ pub enum Verdict {
     /// The main layout has the last word.
     Main,
     LeftOut(LeftOut),
+    /// It has a wrapper that the first lines lack, around this line of the main layout.
+    Wrapped(Vec<u8>),
     /// It has this layout.
     Other(Rc<Mapped>),
     /// It is a request that cannot be read, for this reason.
@@ -69,8 +72,7 @@ impl Kinds {
     }
 
     pub fn census(&self, main: &Mapped) -> &Census {
-        self.census
-            .get_or_init(|| Census::of(lines(&self.head).map(|(_, line)| line), |line| main.finds_response_time(line)))
+        self.census.get_or_init(|| Census::of(lines(&self.head).map(|(_, line)| line), |line| main.is_request(line)))
     }
 
     /// Returns whether the lines so far suggest that the main layout is that of a lesser kind.
@@ -82,6 +84,18 @@ impl Kinds {
     /// Judges a line that the main layout has not read.
     pub fn judge(&self, main: &Mapped, line: &[u8], unread: &Unread, forms: &mut Forms) -> Verdict {
         let is_incomplete = matches!(unread, Unread::Incomplete);
+        let may_be_wrapped = match main.shape.family() {
+            Family::Words => line.starts_with(b"{"),
+            _ => memchr::memmem::find(line, main.rules.names[VALUE].rsplit('.').next().unwrap_or_default().as_bytes())
+                .is_some(),
+        };
+        if may_be_wrapped
+            && !is_incomplete
+            && !self.options.context.is_strict
+            && let Some(inner) = Wrapper::find_within(line, |inner| main.is_request(inner))
+        {
+            return Verdict::Wrapped(inner);
+        }
         let of_request = Outline::of(line).and_then(|outline| {
             // The form of free text does not show whether it has a request.
             if outline.family == Family::Words {
@@ -91,7 +105,12 @@ impl Kinds {
                 forms.0.clear();
             }
             let entry = forms.0.entry((outline.typical(), is_incomplete));
-            entry.or_insert_with_key(|(typical, _)| self.judge_form(main, &outline, typical, is_incomplete)).clone()
+            match entry.or_insert_with_key(|(typical, _)| self.judge_form(main, &outline, typical, is_incomplete)) {
+                Some(Verdict::LeftOut(LeftOut::Repeated)) if outline.mention()?.has_failed() => {
+                    Some(Verdict::LeftOut(LeftOut::RepeatedFailure))
+                }
+                verdict => verdict.clone(),
+            }
         });
         of_request.unwrap_or_else(|| match unread {
             Unread::Invalid { resembles_request: false, .. }
@@ -122,6 +141,10 @@ impl Kinds {
         if self.census(main).repeating.contains(&kind) {
             return Some(Verdict::LeftOut(LeftOut::Repeated));
         }
+        // A program logs its own requests by their paths, and its calls to others by their URLs.
+        if kind.has_url && is_same_family && kind.duration.is_some() && self.census(main).has_only_paths {
+            return Some(Verdict::LeftOut(LeftOut::OtherTimer));
+        }
         if is_same_family && !self.allows_renaming(main) {
             return Some(Verdict::Main);
         }
@@ -142,6 +165,7 @@ impl Kinds {
                 (Shape::Objects(objects), choice)
             }),
             None => logs::recognise(&[line], &options)
+                .or_else(|| logs::free_text::recognise(&[line], &options))
                 .and_then(Result::ok)
                 .map(|Recognised { log, choice, .. }| (Shape::Log(log), choice)),
         };
@@ -195,7 +219,7 @@ fn is_fragment(main: &Mapped, line: &[u8]) -> bool {
         method > 2 && words[at + 2 + method..].starts_with(" /") && !words[..at].ends_with(':')
     });
     let ends_like_entry =
-        words.contains("\" ") && words.rsplit(' ').next().is_some_and(|last| last.parse::<f64>().is_ok());
+        words.contains("\" ") && words.rsplit(' ').next().is_some_and(|last| Spelling::of(last.as_bytes()).is_some());
     let starts_like_entry =
         words.split(' ').next().is_some_and(|first| first == "[GIN]" || first.parse::<std::net::IpAddr>().is_ok());
     !is_object && (has_request || starts_like_entry || ends_like_entry || words.contains(" - - ["))

@@ -4,13 +4,12 @@ use crate::cells::number::has_unit;
 use crate::cells::time::looks_like_time;
 use crate::charset::text;
 use crate::columns::{Role, role_of};
-use crate::formats::logs::{self, Family, bare, is_seconds};
+use crate::formats::logs::sentence::{self, Form, METHODS};
+use crate::formats::logs::{self, Family, Fields, bare, is_seconds};
 use crate::formats::objects;
 use crate::json::scalar;
 use crate::optional::request_parts;
 use std::net::IpAddr;
-
-const METHODS: [&str; 7] = ["GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "OPTIONS"];
 
 /// The fields of a line.
 pub struct Outline<'a> {
@@ -18,6 +17,8 @@ pub struct Outline<'a> {
     pub family: Family,
     /// Names and values. In an access log, these are the words from the timestamp on, and have no names.
     fields: Vec<(String, String)>,
+    /// Set for a request in free text.
+    sentence: Option<(Form, Box<Fields<'a>>)>,
 }
 
 /// A request that a line tells of.
@@ -26,6 +27,7 @@ pub struct Mention {
     /// Without the query.
     pub path: String,
     pub status: Option<u16>,
+    pub service: Option<String>,
     /// The first field and the message of a structured line. They stay the same when a deploy renames other fields.
     pub statement: Option<[String; 2]>,
 }
@@ -38,13 +40,38 @@ pub struct Kind {
     pub duration: Option<String>,
     /// The number of words in an access log.
     words: usize,
+    form: Option<Form>,
+    /// Whether its field has a whole URL.
+    pub has_url: bool,
+}
+
+impl Mention {
+    pub fn has_failed(&self) -> bool {
+        self.status >= Some(500)
+    }
+
+    /// A proxy may remove the first segments of a path, and an app may log the template of its route.
+    pub fn has_path_of(&self, other: &Mention) -> bool {
+        let is_parameter = |segment: &str| segment.starts_with([':', '{', '<']);
+        let [own, others] = [self, other].map(|mention| mention.path.strip_prefix('/').unwrap_or_default().rsplit('/'));
+        own.zip(others).all(|(own, other)| own == other || is_parameter(own) || is_parameter(other))
+    }
+}
+
+impl Kind {
+    /// Returns false for free text without a duration.
+    pub fn may_be_timed(&self) -> bool {
+        self.family != Family::Words || self.duration.is_some() || self.words > 0
+    }
 }
 
 impl<'a> Outline<'a> {
     /// Returns `None` for a line without a path, which takes little time.
     pub fn of(line: &'a [u8]) -> Option<Outline<'a>> {
-        memchr::memchr_iter(b'/', line)
-            .find(|at| line[..*at].last().is_some_and(|before| b"\" \t=:\\".contains(before)))?;
+        let starts_path = |at: usize| line[..at].last().is_some_and(|before| b"\" \t=:\\".contains(before));
+        if !memchr::memchr_iter(b'/', line).any(starts_path) && memchr::memmem::find(line, b"Completed ").is_none() {
+            return None;
+        }
         let mut fields = Vec::new();
         let family = if line.trim_ascii_start().starts_with(b"{") {
             let mut add = |name: &str, value: &str| fields.push((name.to_owned(), scalar(value).into_owned()));
@@ -52,7 +79,18 @@ impl<'a> Outline<'a> {
         } else {
             logs::for_each_field(line, |name, value| fields.push((text(name).into_owned(), text(value).into_owned())))
         };
-        Some(Outline { line, family, fields })
+        let has_request_field =
+            || fields.iter().any(|(name, value)| value.starts_with('"') || role_of(name) == Some(Role::Route));
+        let mut words = Fields::new(line);
+        match (family != Family::Json && !has_request_field()).then(|| sentence::split(&mut words)).flatten() {
+            Some(form) => Some(Outline {
+                line,
+                family: Family::Words,
+                fields: Vec::new(),
+                sentence: Some((form, Box::new(words))),
+            }),
+            None => Some(Outline { line, family, fields, sentence: None }),
+        }
     }
 
     pub fn has(&self, name: &str) -> bool {
@@ -61,10 +99,22 @@ impl<'a> Outline<'a> {
 
     /// Returns the request of a line that has a path, and a status or a response time.
     pub fn mention(&self) -> Option<Mention> {
+        if let Some((form, words)) = &self.sentence {
+            let kind = Kind {
+                family: self.family,
+                duration: Some("duration".to_owned()),
+                words: 0,
+                form: Some(*form),
+                has_url: false,
+            };
+            let [path, code] = [sentence::PATH, sentence::STATUS].map(|number| text(words.get(number)));
+            return Some(Mention { kind, path: path_of(&path), status: status(&code), service: None, statement: None });
+        }
         if self.family == Family::Words {
             let (path, status) = request_in(&text(self.line))?;
-            let kind = Kind { family: self.family, duration: None, words: self.fields.len() };
-            return Some(Mention { kind, path, status: Some(status), statement: None });
+            let kind =
+                Kind { family: self.family, duration: None, words: self.fields.len(), form: None, has_url: false };
+            return Some(Mention { kind, path, status: Some(status), service: None, statement: None });
         }
         let find = |role: Role, fits: fn(&str) -> bool| {
             self.fields.iter().find(|(name, value)| fits(value) && role_of(name) == Some(role))
@@ -74,9 +124,10 @@ impl<'a> Outline<'a> {
         let duration = find(Role::Duration, is_duration).map(|(name, _)| name.clone());
         let message = find(Role::Message, |_| true).map(|(_, message)| message.clone()).unwrap_or_default();
         (status.is_some() || duration.is_some()).then_some(Mention {
-            kind: Kind { family: self.family, duration, words: 0 },
+            kind: Kind { family: self.family, duration, words: 0, form: None, has_url: request.starts_with("http") },
             path: path_of(request_parts(request)?.1),
             status,
+            service: find(Role::Service, |_| true).map(|(_, name)| name.clone()),
             statement: Some([self.fields[0].0.clone(), message]),
         })
     }
@@ -99,6 +150,14 @@ impl<'a> Outline<'a> {
 
     /// Returns the line with each value replaced by a fixed one of the same type.
     pub fn typical(&self) -> String {
+        if let Some((form, words)) = &self.sentence {
+            let request = match form {
+                Form::Completed => "Completed",
+                Form::Url => "GET http://a/ HTTP/2",
+                Form::Path => "GET /",
+            };
+            return format!("{} {request} 200 1ms", typical(&text(words.get(sentence::TIME))));
+        }
         let field = |(name, value): &(String, String)| match self.family {
             Family::Json => format!("{}:\"{}\"", serde_json::Value::from(name.as_str()), typical(value)),
             Family::Logfmt => format!("{name}=\"{}\"", typical(value)),
@@ -134,7 +193,9 @@ fn request_in(line: &str) -> Option<(String, u16)> {
     let words: Vec<&str> = line.split([' ', '\t', '"', '|']).filter(|word| !matches!(*word, "" | "-")).collect();
     let at = words.windows(2).position(|pair| METHODS.contains(&pair[0]) && pair[1].starts_with('/'))?;
     let status = match words[at + 2..].iter().find(|word| !word.starts_with("HTTP/")) {
-        Some(next) => status(next),
+        // A failure must not pass as a message, however it is worded.
+        Some(next) => status(next)
+            .or_else(|| words[at + 2..].iter().take(3).find_map(|word| status(word)).filter(|status| *status >= 500)),
         None => words[..at].iter().find_map(|word| status(word)),
     };
     Some((path_of(words[at + 1]), status?))
@@ -143,7 +204,11 @@ fn request_in(line: &str) -> Option<(String, u16)> {
 /// Returns a value that detection treats like this one.
 fn typical(value: &str) -> &'static str {
     if let Some((method, _)) = request_parts(value) {
-        return if method.is_empty() { "/" } else { "GET /" };
+        return match method {
+            "" if value.starts_with("http") => "http://a/",
+            "" => "/",
+            _ => "GET /",
+        };
     }
     let is_number = value.starts_with(|first: char| first.is_ascii_digit()) && value.parse::<f64>().is_ok();
     match value {

@@ -123,6 +123,11 @@ fn requests_still_count_after_a_deploy_changes_their_fields_or_their_syntax() {
             assert_eq!(totals(&text, "exclude=/cart/*"), ["left out Excluded 204"], "{new}");
         }
     }
+    for wrapped in [format!("shop-1 web {JSON}"), format!(r#"{{"log":{JSON:?}}}"#)] {
+        assert_eq!(totals(&(log(&[JSON], 0..200) + &log(&[&wrapped], 200..204)), ""), ["/cart 204 51 4080 20"]);
+    }
+    let call = JSON.replace("/cart/ID", "https://bank.example/").replace("duration", "elapsed");
+    assert_eq!(totals(&log(&[JSON, &call], 0..4), ""), ["/cart 4 1 80 20", "left out OtherTimer 4"]);
     let failed = JSON.replace('}', r#","success":false}"#);
     assert_eq!(totals(&(log(&[JSON], 0..200) + &log(&[&failed], 0..1)), ""), ["/cart 201 51 4020 20"]);
     let without_unit = read(log(&[JSON], 0..200) + &log(&[&JSON.replace("duration_ms", "latency")], 0..1), "");
@@ -134,10 +139,26 @@ fn a_request_that_two_programs_log_counts_once_unlike_those_of_two_versions() {
     let untimed = NGINX.trim_end_matches(" 0.020");
     let uvicorn = r#"INFO:     192.0.2.1:5 - "GET /cart/ID HTTP/1.1" STATUS OK"#;
     for forms in [[JSON, NGINX], [NGINX, JSON], [untimed, NGINX], [untimed, JSON], [uvicorn, LOGFMT]] {
-        assert_eq!(totals(&log(&forms, 0..8), ""), ["/cart 8 2 160 20", "left out Repeated 8"], "{forms:?}");
+        assert_eq!(
+            totals(&log(&forms, 0..8), ""),
+            ["/cart 8 2 160 20", "left out Repeated 6", "left out RepeatedFailure 2"],
+            "{forms:?}"
+        );
     }
     let proxy_has_more = log(&[JSON, NGINX], 0..4) + &log(&[NGINX], 4..8);
-    assert_eq!(totals(&proxy_has_more, ""), ["/cart 8 2 160 20", "left out Repeated 4"]);
+    assert_eq!(totals(&proxy_has_more, ""), ["/cart 8 2 160 20", "left out Repeated 3", "left out RepeatedFailure 1"]);
+    let [probe, outage] = [JSON.replace("STATUS", "200"), NGINX.replace("STATUS", "502")];
+    for forms in [[JSON, NGINX], [NGINX, JSON]] {
+        let text = log(&forms, 0..20) + &log(&[&probe], 20..30) + &log(&[&outage], 30..34);
+        assert_eq!(totals(&text, "")[0], "/cart 24 9 480 20");
+    }
+    assert_eq!(totals(&log(&[NGINX, &JSON.replace("/cart/ID", "/:id")], 0..8), "")[0], "/cart 8 2 160 20");
+    let two_services = log(&[JSON, &LOGFMT.replace("service=/cart", "service=pay")], 0..4);
+    assert_eq!(totals(&two_services, ""), ["/cart 4 1 80 20", "pay 4 1 80 20"]);
+    let containers = log(&[&format!("proxy-1 | {NGINX}"), &format!("app-1 | {JSON}")], 0..4);
+    for name in ["proxy-1", "app-1"] {
+        assert_eq!(totals(&containers, &format!("where=container={name}")), ["/cart 4 1 80 20", "left out Filtered 4"]);
+    }
     assert_eq!(totals(&log(&[JSON, &JSON.replace("duration", "latency")], 0..4), ""), ["/cart 8 2 160 20"]);
 }
 
@@ -172,5 +193,27 @@ fn advice_is_complete_and_only_given_if_it_helps() {
         (r#"{"time":"noon","duration":5}"#.to_owned(), "not a valid date"),
     ] {
         assert!(error(&text).contains(missing) && !error(&text).contains("--"), "{}", error(&text));
+    }
+}
+
+#[test]
+fn a_request_is_found_in_any_wording() {
+    for form in [
+        "[2026-12-22T20:15:SS.021Z] GET /cart/ID?a=1,404 - Status: STATUS - IP: ::1 - Took: 20ms",
+        "2026-12-22 20:15:SS,404 - INFO - Method: GET | Path: /cart/ID | status:STATUS | 0.020 seconds.",
+        "[2026-12-22 21:15:SS.1 +01:00 INF] HTTP GET /cart/ID responded STATUS in 20.0000 ms",
+        "2026/12/22 20:15:SS [D] | 192.0.2.1:443|\x1b[97;42m STATUS \x1b[0m|  20ms|\x1b[44m GET \x1b[0m /cart/ID",
+        "job\t2027-01-01T00:00:00.1Z web | [GIN] 2026/12/22 - 20:15:SS | STATUS | 20000µs | 192.0.2.1 | GET \"/cart/ID\"",
+        "[Nest] 123  - 12/22/2026, 8:15:SS PM     LOG [HTTP] GET /cart/ID STATUS 512 - 20ms +3ms",
+        "[pid: 321] [Tue Dec 22 20:15:SS 2026] GET /cart/ID => generated 512 bytes in 20 msecs (HTTP/1.1 STATUS)",
+        "22/Dec/2026:20:15:SS Request finished HTTP/1.1 GET http://shop.example/cart/ID - STATUS - 20.0ms",
+        r#"{"level":"http","message":"GET /cart/ID STATUS 20.000 ms - 512","timestamp":"2026-12-22T20:15:SSZ"}"#,
+    ] {
+        let call = "2026-12-22 20:15:00 calling GET https://bank.example/pay took 5ms, status 200";
+        for rounds in [0, 30] {
+            let text = log(&MESSAGES, 0..rounds) + &log(&[form, call], 0..4);
+            assert_eq!(totals(&text, "zone=UTC")[0], "/cart 4 1 80 20", "{form}");
+            assert!(read(&text, "zone=UTC").events[3].starts_with("/cart 2026-12-22T20:15:03"), "{form}");
+        }
     }
 }

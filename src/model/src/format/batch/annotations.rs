@@ -46,6 +46,13 @@ pub(super) struct Annotations {
     has_links: bool,
 }
 
+impl AnnotationRef {
+    #[inline]
+    fn is_empty(&self) -> bool {
+        self.trace_id | self.message | self.link == 0
+    }
+}
+
 impl Annotations {
     #[inline]
     pub fn add(&mut self, Annotation { trace_id, message }: Annotation<'_>) -> AnnotationRef {
@@ -103,7 +110,8 @@ impl AnnotationTable<'_> {
         labels: &[LabelSet],
     ) {
         let mut windows: BTreeMap<_, [Best<_>; 2]> = BTreeMap::new();
-        for (index, (reference, &(time, response_time))) in column.iter_mut().zip(events).enumerate() {
+        for (index, reference) in column.iter_mut().enumerate().filter(|(_, reference)| !reference.is_empty()) {
+            let (time, response_time) = events[index];
             let (trace_id, message) = self.get(*reference);
             let Detail { route, outcome, .. } = details.get(index).copied().unwrap_or_default();
             let item = (index as u32, std::mem::take(&mut reference.trace_id), std::mem::take(&mut reference.message));
@@ -129,7 +137,7 @@ impl AnnotationTable<'_> {
         let mut entries = Vec::new();
         let mut count = 0;
         let mut next = 0;
-        for (index, reference) in column.iter().enumerate() {
+        for (index, reference) in column.iter().enumerate().filter(|(_, reference)| !reference.is_empty()) {
             let (trace_id, message) = self.get(*reference);
             let has_failed =
                 || details.get(index).is_some_and(|detail| detail.outcome.kind() == Some(OutcomeKind::Error));

@@ -2,6 +2,7 @@
 
 use super::fields::{Fields, Part, Request, is_whole};
 use super::pairs::{Family, Pairs};
+use super::sentence;
 use super::template::Template;
 use super::words::Words;
 use crate::cells::number::{Marks, list_sum, response_time};
@@ -42,6 +43,7 @@ pub enum Splitter {
     Words(Words),
     Template(Template),
     Pairs(Pairs),
+    Sentence(sentence::Form),
 }
 
 /// Where the request is in a line.
@@ -125,6 +127,9 @@ impl Log {
             let mismatch = match self.splitter {
                 Splitter::Words(_) => "the line is not an access log entry",
                 Splitter::Template(_) => "the line does not match the log format",
+                Splitter::Sentence(_) => {
+                    "the line does not have a request, a status and a duration as the other requests do"
+                }
                 Splitter::Pairs(_) => "the line has no key-value pairs",
             };
             return Err(detail.error(Reason::InvalidRow, || mismatch.to_owned()));
@@ -194,6 +199,7 @@ impl Log {
             Splitter::Words(words) => words.split(fields),
             Splitter::Template(template) => template.split(fields),
             Splitter::Pairs(pairs) => pairs.split(fields),
+            Splitter::Sentence(form) => sentence::split(fields) == Some(*form),
         }
     }
 

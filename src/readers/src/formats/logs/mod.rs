@@ -8,13 +8,16 @@
 //! | access log of a known layout | `writers` | `words` |
 //! | log with the server's format string, or Gin's | `log_format` | `template` |
 //! | logfmt, LTSV | `labeled` | `pairs` |
+//! | any other text with a request, a status and a duration | `free_text` | `sentence` |
 
 mod extract;
 mod fields;
+pub mod free_text;
 mod labeled;
 mod log_format;
 mod pairs;
 mod select;
+pub mod sentence;
 mod template;
 mod words;
 mod writers;
@@ -47,8 +50,7 @@ pub fn recognise(lines: &[&[u8]], options: &Options) -> Option<Result<Recognised
 /// Calls `each` with the fields of any line of text, and returns its syntax. The words of an access log have no names.
 pub fn for_each_field(line: &[u8], mut each: impl FnMut(&[u8], &[u8])) -> Family {
     let mut fields = Fields::new(line);
-    let is_entry = Words { is_time_bare: false, joins_lists: true }.split(&mut fields)
-        && (1..4).any(|word| fields.raw(word).starts_with(b"\""));
+    let is_entry = words::split_entry(&mut fields);
     if let Some(syntax) =
         [Syntax::Ltsv, Syntax::Logfmt].into_iter().find(|syntax| !is_entry && labeled::is_record(*syntax, line))
     {

@@ -39,6 +39,12 @@ impl Words {
     }
 }
 
+/// Splits a line of unknown layout, and returns whether a quoted request follows its timestamp, as in an access log.
+pub fn split_entry(fields: &mut Fields<'_>) -> bool {
+    Words { is_time_bare: false, joins_lists: true }.split(fields)
+        && (1..4).any(|word| fields.raw(word).starts_with(b"\""))
+}
+
 /// The start of the first word from `at` on.
 #[inline(always)]
 pub fn next_word(line: &[u8], at: usize) -> Option<usize> {

@@ -5,8 +5,8 @@
 mod prefix;
 mod record;
 
-use crate::cells::record::CELLS;
-use crate::options::LabelField;
+use crate::cells::record::{CELLS, FILTER};
+use crate::options::{FieldFilter, LabelField};
 use hourmark_model::domain::LabelName;
 use prefix::Prefix;
 use record::Record;
@@ -21,6 +21,8 @@ pub struct Wrapper {
     prefixes: Vec<Prefix>,
     /// The names of its fields that are read as cells.
     pub cells: [Option<String>; CELLS],
+    /// The condition for the cell [`FILTER`], if that is one of them.
+    pub filter: Option<FieldFilter>,
     /// Its fields that are read as labels.
     pub labels: Vec<LabelField>,
 }
@@ -48,8 +50,20 @@ impl Wrapper {
 
     /// Returns the other wrappers that some lines seem to have. Each has one more layer than the one before it.
     pub fn guesses(lines: &[&[u8]]) -> Vec<Wrapper> {
-        let next = |outer: &Wrapper| Some(outer.with_next_layer(lines)?.0);
+        // Messages can have another wrapper than requests, which have paths.
+        let with_paths = Vec::from_iter(lines.iter().copied().filter(|line| line.contains(&b'/')));
+        let next =
+            |outer: &Wrapper| Some(outer.with_next_layer(&with_paths).or_else(|| outer.with_next_layer(lines))?.0);
         std::iter::successors(next(&Wrapper::of_container(lines).unwrap_or_default()), next).collect()
+    }
+
+    /// Returns the first text that fits, among those within the wrappers that one line seems to have.
+    pub fn find_within(line: &[u8], fits: impl Fn(&[u8]) -> bool) -> Option<Vec<u8>> {
+        let next = |outer: &Wrapper| Some(outer.with_next_layer(&[line])?.0);
+        let mut wrappers = std::iter::successors(next(&Wrapper::default()), next);
+        wrappers.find_map(|wrapper| {
+            wrapper.unwrap(line, &mut Vec::new()).ok().filter(|inner| fits(inner)).map(<[u8]>::to_vec)
+        })
     }
 
     /// What people call the wrapper.
@@ -93,6 +107,12 @@ impl Wrapper {
             });
         }
         outer
+    }
+
+    /// Returns whether the user's condition leaves out a line with these fields, whatever is within it.
+    pub fn excludes(&self, outer: &OuterFields) -> bool {
+        let value = || outer.cells.iter().find(|(place, _)| *place == FILTER).map_or("", |(_, value)| value);
+        self.filter.as_ref().is_some_and(|filter| !filter.matches(value()))
     }
 
     /// Like [`Wrapper::unwrap`], and calls `each` with every prefix that the line has.

@@ -6,7 +6,7 @@ use crate::json_members::entries;
 use memchr::{memchr2, memmem};
 
 /// The fields in which Fluent Bit, Filebeat, Vector, CloudWatch, journald, Google Cloud, Loki and Splunk keep the line.
-const KEYS: [&str; 8] = ["log", "message", "@message", "MESSAGE", "textPayload", "line", "_raw", "body"];
+const KEYS: [&str; 9] = ["log", "message", "@message", "MESSAGE", "textPayload", "line", "_raw", "body", "msg"];
 
 /// Docker splits longer lines into several records.
 const DOCKER_LINE_BYTES: usize = 16 * 1024;

@@ -45,7 +45,7 @@ async fn lines_that_are_declared_so_are_judged_one_by_one_and_told_what_else_wou
 async fn a_body_that_is_not_read_is_told_why_once() {
     let site = Site::new();
     for (path, media_type, body, code, part) in [
-        ("", "text/csv", "x,y\n1,2\n".repeat(100), "unreadable_body", "?value=FIELD"),
+        ("", "text/csv", "time,y\n1797970503,2\n".repeat(100), "unreadable_body", "?value=FIELD"),
         ("?value=took", LINES, GOOD.to_owned(), "unreadable_body", "app_id, timestamp, response_time_ms"),
         ("", "application/x-www-form-urlencoded", CSV.replace('\n', ""), "unreadable_body", "--data-binary"),
         ("", "application/octet-stream", "PAR1\u{15}PAR1".to_owned(), "unsupported_media_type", "hourmark send"),

@@ -1,0 +1,53 @@
+//! Detects a log whose requests are [sentences](super::sentence).
+
+use super::extract::{Log, RequestField, Splitter, Value, Writer};
+use super::fields::{Fields, Part};
+use super::select::{Candidates, Recognised, SECTION, unclear};
+use super::sentence::{self, DURATION, METHOD, PATH, STATUS, TIME};
+use super::words::split_entry;
+use crate::Options;
+use crate::charset::text;
+use crate::optional::OptionalField;
+
+const NAME: &str = "an application's text log";
+
+/// Returns `None` if no line is such a sentence, or if the user has named a field for the response time.
+pub fn recognise(lines: &[&[u8]], options: &Options) -> Option<Result<Recognised, String>> {
+    let split = |line| {
+        let mut fields = Fields::new(line);
+        Some((sentence::split(&mut fields)?, fields))
+    };
+    // An access log has stricter rules, because clients choose some of its words.
+    let sentences = lines
+        .iter()
+        .copied()
+        .filter(|line| !split_entry(&mut Fields::new(line)))
+        .filter_map(split)
+        .filter(|_| options.mapping.value.is_none());
+    let (form, fields) = sentences.max_by_key(|(form, fields)| (!fields.get(TIME).is_empty(), *form))?;
+    let request = RequestField::Target(Part::Field(PATH));
+    let numbered = [("time", TIME), ("method", METHOD), ("status", STATUS), ("duration", DURATION)]
+        .map(|(name, number)| (name, Part::Field(number)));
+    let mut candidates = Candidates::default();
+    for (name, part) in numbered.into_iter().chain([(SECTION, Part::Section), ("path", Part::Path)]) {
+        let sample = text(fields.part(&part, request.read(&fields)));
+        if !sample.is_empty() {
+            candidates.add(name, part, &sample, None);
+        }
+    }
+    let chosen = candidates.choose(&candidates.complete(options, [Some(SECTION), None, Some("duration")]));
+    let optional = vec![(OptionalField::Method, Part::Field(METHOD)), (OptionalField::Status, Part::Field(STATUS))];
+    Some(chosen.map_err(|why| unclear(NAME, &why)).map(|choice| {
+        let (cells, labels) = (candidates.cells(&choice), candidates.labels(&choice));
+        let log = Log {
+            splitter: Splitter::Sentence(form),
+            request: Some(request),
+            cells,
+            optional,
+            labels,
+            value: Value::default(),
+            writer: Writer::Other,
+        };
+        Recognised { log, choice, name: NAME.to_owned() }
+    }))
+}

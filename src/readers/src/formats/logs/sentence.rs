@@ -1,0 +1,161 @@
+//! Finds a request in free text, such as `2026-12-22 20:15:03 INFO GET /cart responded 200 in 12.5 ms`.
+//!
+//! Every framework and team words this line differently, but a method with a path, a status, and a number with a unit are unmistakable.
+
+use super::fields::Fields;
+use crate::cells::number::{Marks, response_time};
+use crate::mapping::DecimalMark;
+use memchr::{memchr, memchr_iter, memmem};
+use std::ops::Range;
+
+/// The numbers of the fields.
+pub const TIME: usize = 0;
+pub const METHOD: usize = 1;
+pub const PATH: usize = 2;
+pub const STATUS: usize = 3;
+pub const DURATION: usize = 4;
+
+pub const METHODS: [&str; 7] = ["GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "OPTIONS"];
+
+/// A longer line is a dump of something, and not a sentence.
+const WORDS_MAX: usize = 128;
+
+/// How a sentence names its request. Two loggers of one program often differ in this.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Form {
+    /// Rails has the path in an earlier line: `Completed 200 OK in 12ms`.
+    Completed,
+    /// Without the protocol next to it, a URL is more likely that of an outgoing call.
+    Url,
+    Path,
+}
+
+/// Sets the fields of a line that tells of a request. The time may be missing.
+pub fn split(fields: &mut Fields<'_>) -> Option<Form> {
+    let line = fields.line;
+    let words: Vec<Range<usize>> =
+        std::iter::successors(word(line, 0), |last| word(line, last.end)).take(WORDS_MAX).collect();
+    let text = |at: usize| words.get(at).map_or(&[][..], |word| &line[word.clone()]);
+    let (form, first, last) = (0..words.len()).find_map(|at| {
+        if text(at) == b"Completed" && is_status(text(at + 1)) {
+            return Some((Form::Completed, at, at));
+        }
+        METHODS.iter().find(|method| method.as_bytes() == text(at))?;
+        // A dash and a label can stand between them.
+        if let Some(path) = (at + 1..=at + 3).find(|path| text(*path).starts_with(b"/")) {
+            return Some((Form::Path, at, path));
+        }
+        let has_protocol = [at.wrapping_sub(1), at + 2].iter().any(|near| text(*near).starts_with(b"HTTP/"));
+        (has_protocol && is_url(text(at + 1))).then_some((Form::Url, at, at + 1))
+    })?;
+    if memmem::find(&line[..words[first].start], b"{\"").is_some() {
+        return None;
+    }
+    let times: Vec<Range<usize>> =
+        memchr_iter(b':', line).filter_map(|colon| time(line, colon)).take(WORDS_MAX).collect();
+    // What follows the request comes first, and then what precedes it, from the nearest word on.
+    let mut others = (last + 1..words.len())
+        .chain((0..first).rev())
+        .filter(|at| !times.iter().any(|time| time.contains(&words[*at].start)));
+    let duration_at = |at: usize| {
+        text(at).first().filter(|first| first.is_ascii_digit())?;
+        let mut spans = words[at..].iter().take(2).map(|end| words[at].start..end.end);
+        let is_unit_word =
+            |span: &Range<usize>| line[words[at].end..span.end].iter().all(|byte| !byte.is_ascii_digit());
+        spans.find(|span| is_unit_word(span) && is_duration(&line[span.clone()]))
+    };
+    let duration = others.clone().find_map(duration_at)?;
+    let status = others.find(|at| is_status(text(*at)) && duration_at(*at).is_none() && text(at + 1) != b"bytes")?;
+    // Earlier times are those of whatever has collected the line.
+    let time = times.iter().rfind(|time| time.start < words[first].start).or(times.first());
+    let [method, path] = [first, last].map(|at| words.get(at).filter(|_| form != Form::Completed));
+    for (number, span) in
+        [(TIME, time), (METHOD, method), (PATH, path), (STATUS, words.get(status)), (DURATION, Some(&duration))]
+    {
+        span.iter().for_each(|span| fields.set(number, span.start, span.end));
+    }
+    Some(form)
+}
+
+fn is_status(word: &[u8]) -> bool {
+    matches!(word, [b'1'..=b'5', b'0'..=b'9', b'0'..=b'9'])
+}
+
+/// A time of day would pass as a duration of .NET. An ambiguous comma is an error later on.
+fn is_duration(text: &[u8]) -> bool {
+    !text.contains(&b':')
+        && [DecimalMark::Point, DecimalMark::Comma]
+            .iter()
+            .any(|mark| response_time(text, None, Marks::Known(*mark)).is_ok())
+}
+
+fn is_url(text: &[u8]) -> bool {
+    text.starts_with(b"http://") || text.starts_with(b"https://")
+}
+
+/// Returns the next word, without punctuation and a terminal's color codes.
+fn word(line: &[u8], mut start: usize) -> Option<Range<usize>> {
+    let is_gap = |byte: &u8| b" \t|\"'\x1b".contains(byte);
+    let is_mark = |byte: &u8| b",;()[]{}=".contains(byte);
+    loop {
+        start += match line.get(start)? {
+            0x1B => memchr(b'm', &line[start..])? + 1,
+            byte if is_gap(byte) || is_mark(byte) || b":.".contains(byte) => 1,
+            _ => break,
+        };
+    }
+    let rest = &line[start..];
+    let is_target = rest[0] == b'/' || is_url(rest);
+    let ends_word = |(at, byte): (usize, &u8)| match byte {
+        _ if is_target => is_gap(byte),
+        // A decimal comma, or one between thousands, is a part of its number.
+        b',' => !(rest[0].is_ascii_digit() && rest.get(at + 1).is_some_and(u8::is_ascii_digit)),
+        // The label in `status:200` is a word, unlike the address before a port.
+        b':' => rest[..at].iter().all(|byte| byte.is_ascii_alphabetic() || *byte == b'_'),
+        _ => is_gap(byte) || is_mark(byte),
+    };
+    let length = rest.iter().enumerate().position(ends_word).unwrap_or(rest.len());
+    Some(start..start + 1 + rest[..length].iter().rposition(|byte| !b",;:.)]".contains(byte))?)
+}
+
+/// Returns the date and the time of day whose hour ends at this colon.
+fn time(line: &[u8], colon: usize) -> Option<Range<usize>> {
+    let back = |end: usize, most: usize, fits: fn(&u8) -> bool| {
+        end - line[..end].iter().rev().take(most).take_while(|byte| fits(byte)).count()
+    };
+    let forth = |start: usize, fits: fn(&u8) -> bool| {
+        start + line[start..].iter().take(12).take_while(|byte| fits(byte)).count()
+    };
+    let [b':', b'0'..=b'5', b'0'..=b'9', b':', b'0'..=b'6', b'0'..=b'9', ..] = line[colon..] else { return None };
+    let hour = back(colon, 2, u8::is_ascii_digit);
+    let date_end = back(hour, 3, |byte| b" T-:,".contains(byte));
+    // C's `ctime` writes `Dec 22 20:15:03 2026`.
+    if let ([.., b'A'..=b'Z', _, _, b' ', _, b'0'..=b'9'], [b' ', b'2', b'0', b'0'..=b'9', b'0'..=b'9', ..]) =
+        (&line[..date_end], &line[colon + 6..])
+    {
+        return Some(date_end - 6..colon + 11);
+    }
+    let has_month_name = matches!(line[..date_end], [.., b'/' | b'-', b'A'..=b'Z', _, _, b'/' | b'-', _, _, _, _]);
+    let start = back(if has_month_name { date_end - 9 } else { date_end }, 10, |byte| {
+        byte.is_ascii_digit() || b"/-.".contains(byte)
+    });
+    if date_end == hour || line[start..date_end].iter().filter(|byte| b"/-.".contains(byte)).count() != 2 {
+        return None;
+    }
+    let end = if matches!(line[colon + 6..], [b'.' | b',', b'0'..=b'9', ..]) {
+        forth(colon + 7, u8::is_ascii_digit)
+    } else {
+        colon + 6
+    };
+    let zone = end + usize::from(line.get(end) == Some(&b' '));
+    let word_end = forth(zone, u8::is_ascii_alphabetic);
+    Some(
+        start..match line[zone..] {
+            [b'+' | b'-', b'0'..=b'1', b'0'..=b'9', ..] => {
+                forth(zone + 1, |byte| byte.is_ascii_digit() || *byte == b':')
+            }
+            _ if matches!(&line[zone..word_end], b"Z" | b"UTC" | b"GMT" | b"AM" | b"PM" | b"am" | b"pm") => word_end,
+            _ => end,
+        },
+    )
+}
