@@ -29,6 +29,12 @@ WAIT_SECONDS = 180
 
 
 class Mailbox(queue.Queue):
+    async def handle_RCPT(self, _server, _session, envelope, address, _options):
+        if address.startswith("gone@"):
+            return "550 no such mailbox"
+        envelope.rcpt_tos.append(address)
+        return "250 OK"
+
     async def handle_DATA(self, _server, _session, envelope):
         self.put(email.message_from_bytes(envelope.content, policy=email.policy.default))
         return "250 OK"
@@ -120,6 +126,7 @@ def run(page, nodes, mailbox):
     os.environ["HOURMARK_KEY"] = hourmark(url, "key", "create", "ops", "--can", "admin").strip()
     key = hourmark(url, "key", "create", "on-call", "--can", "respond", "--apps", "cart").strip()
     receiver = f"--email smtp://me%40example.com@localhost:{SMTP} --secret p/w%41 --from a@example.com --to b@example.com --prefix cart"
+    receiver += " --to gone@example.com"
     hourmark(url, "notify", "add", "mail", *receiver.split())
     send(url, [Event(app, now() - 2 * MINUTE, 5, 500) for app in ("mail", "cart")] * 100)
     opening = mailbox.receive("cart has been failing")

@@ -30,8 +30,11 @@ impl State {
         let by_title = |all: &[Objective]| all.iter().map(|one| (title(one), one.clone())).collect();
         let recipients = self.receivers.iter().map(|(name, one)| (name.clone(), one.recipient.clone())).collect();
         let mut receivers = compare("receiver", &recipients, &wanted.receivers, describe_recipient);
-        for Difference { before, after, .. } in &mut receivers {
-            if before == after
+        for Difference { item, after, .. } in &mut receivers {
+            let [old, new] =
+                [&recipients, &wanted.receivers].map(|all| all.get(item.strip_prefix("receiver ")?).map(hidden_part));
+            if old.is_some()
+                && old != new
                 && let Some(after) = after
             {
                 after.push_str(", with another URL or secret");
@@ -109,6 +112,15 @@ fn title(Objective { target, .. }: &Objective) -> String {
 fn describe_objective(objective: &Objective) -> String {
     let below = objective.below.map(|below| format!(" below {} ms", below.as_ms())).unwrap_or_default();
     format!("{}%{below}", objective.percent)
+}
+
+/// Returns what [`describe_recipient`] must not show.
+fn hidden_part(recipient: &Recipient) -> Option<Destination> {
+    let mut destination = recipient.destination.clone();
+    if let Some(Destination::Email(mail)) = &mut destination {
+        (mail.from, mail.to) = Default::default();
+    }
+    destination
 }
 
 fn describe_recipient(recipient: &Recipient) -> String {

@@ -50,10 +50,16 @@ impl State {
         let own = self.incidents().filter(|incident| {
             incident.finding.notice.is_some() || incident.finding.app.as_str().starts_with(&receiver.recipient.prefix)
         });
-        let taken: BTreeSet<IncidentId> =
-            own.filter(|incident| incident.acknowledged.is_some()).map(Incident::page_id).collect();
+        // Whoever has taken a warning has not taken a critical incident that joins its page later.
+        let taken: BTreeSet<(IncidentId, bool)> = own
+            .filter(|incident| incident.acknowledged.is_some())
+            .map(|incident| (incident.page_id(), incident.finding.is_critical()))
+            .collect();
         for incident in self.told(receiver).filter(|incident| incident.closure.is_none()) {
-            if !taken.contains(&incident.page_id()) && self.concerns(receiver, incident, between.end) {
+            let is_taken = [true, incident.finding.is_critical()]
+                .iter()
+                .any(|is_critical| taken.contains(&(incident.page_id(), *is_critical)));
+            if !is_taken && self.concerns(receiver, incident, between.end) {
                 pages.entry(incident.page_id()).or_default().push(incident);
             }
         }

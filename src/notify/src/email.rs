@@ -14,8 +14,8 @@ use lettre::message::SinglePart;
 use lettre::message::header::{HeaderName, HeaderValue};
 use lettre::transport::smtp::authentication::{Credentials, DEFAULT_MECHANISMS};
 use lettre::transport::smtp::client::{AsyncSmtpConnection, TlsParameters};
-use lettre::transport::smtp::extension::ClientId;
-use lettre::transport::smtp::{self, SMTP_PORT, SUBMISSION_PORT, SUBMISSIONS_PORT};
+use lettre::transport::smtp::extension::{ClientId, MailParameter};
+use lettre::transport::smtp::{self, SMTP_PORT, SUBMISSION_PORT, SUBMISSIONS_PORT, commands};
 use percent_encoding::percent_decode_str;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -80,8 +80,7 @@ impl Mail {
             let mut connection = self.server()?.connect(environment).await?;
             for entry in entries {
                 let message = self.message(entry, environment.entropy.next_u64())?;
-                let sent = connection.send(message.envelope(), &message.formatted()).await;
-                sent.map_err(|error| failure("the sender, a recipient or the message", &error))?;
+                transfer(&mut connection, &message, entry.event == Event::Test).await?;
             }
             Ok::<_, SendError>(connection)
         };
@@ -172,6 +171,29 @@ impl Server {
     }
 }
 
+/// One deleted mailbox must not silence a team, so a message goes to the recipients that remain. Only a test fails for each of them.
+async fn transfer(connection: &mut AsyncSmtpConnection, message: &Message, is_test: bool) -> Result<(), SendError> {
+    let envelope = message.envelope();
+    let is_ascii = envelope.to().iter().chain(envelope.from()).all(|address| address.to_string().is_ascii());
+    let sender = commands::Mail::new(
+        envelope.from().cloned(),
+        Vec::from_iter((!is_ascii).then_some(MailParameter::SmtpUtfEight)),
+    );
+    connection.command(sender).await.map_err(|error| failure("the sender", &error))?;
+    let mut remaining = envelope.to().len();
+    for address in envelope.to() {
+        if let Err(error) = connection.command(commands::Rcpt::new(address.clone(), Vec::new())).await {
+            remaining -= 1;
+            if is_test || remaining == 0 || !error.is_permanent() {
+                return Err(failure(&format!("the recipient {address}"), &error));
+            }
+            tracing::warn!(%address, "the SMTP server rejects a recipient, so only the others get notifications");
+        }
+    }
+    connection.command(commands::Data).await.map_err(|error| failure("the message", &error))?;
+    connection.message(&message.formatted()).await.map(drop).map_err(|error| failure("the message", &error))
+}
+
 fn mailbox(text: &str) -> Result<Mailbox, String> {
     let parsed = text.parse().ok().filter(|_| !text.contains(char::is_control));
     parsed.ok_or_else(|| format!("{text:?} is not an email address"))
@@ -183,6 +205,7 @@ fn failure(what: &str, error: &smtp::Error) -> SendError {
     let message = match error.status() {
         Some(code) => format!("the SMTP server rejected {what} with code {code}"),
         None if error.is_response() => "the server's response is not SMTP; check the scheme and the port".to_owned(),
+        None if text.contains("corrupt message") => "the port does not begin with TLS; try smtp://".to_owned(),
         None if text.contains("certificate") => explain_tls(&text),
         None => text,
     };

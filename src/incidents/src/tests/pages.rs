@@ -99,7 +99,7 @@ fn a_page_wakes_someone_again_when_it_turns_critical_and_once_when_its_incidents
         &["checkout", "gateway"].map(|app| Change::Escalated(Incident { announced_excess: 9.0, ..member(app) })),
         NOW,
     );
-    assert_eq!(stored.pending("ops"), ["Opened payments", "Escalated payments", "Escalated checkout"]);
+    assert_eq!(stored.pending("ops"), ["Opened payments", "Escalated checkout", "Escalated checkout"]);
 }
 
 #[test]

@@ -58,3 +58,13 @@ fn a_mute_stops_reminders() {
     rounds(&mut stored, &[0, 11], &[]);
     assert_eq!(stored.pending("team"), ["Opened payments"]);
 }
+
+#[test]
+fn an_acknowledged_warning_does_not_silence_a_critical_incident_on_its_page() {
+    let mut stored = with_policy();
+    let mut slow = member("payments");
+    slow.finding.problem = Problem::Slower;
+    slow.acknowledged = Some(Acknowledgement { by: "first".to_owned(), at: NOW.to_string() });
+    rounds(&mut stored, &[0, 11], &[Change::Opened(slow), Change::Opened(member("checkout"))]);
+    assert_eq!(stored.pending("team"), ["Opened checkout", "Reminder checkout"]);
+}

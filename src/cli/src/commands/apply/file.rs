@@ -127,6 +127,13 @@ impl File {
             if !(objective + below_ms.unwrap_or(0.0)).is_finite() {
                 return Err(self.error_at(&format!("objectives.{index}"), "the numbers must be finite"));
             }
+            // `hourmark slo` also takes a fraction.
+            if objective <= 1.0 {
+                return Err(self.error_at(
+                    &format!("objectives.{index}.objective"),
+                    "the objective must be a percentage above 1, such as 99.9",
+                ));
+            }
             request.objectives.push(ObjectiveDefinition { app_id, prefix, route, objective, below_ms });
         }
         request.links.extend(self.content.links.iter().cloned().map(|NamedUrl { name, url }| Link { name, url }));
@@ -178,7 +185,11 @@ impl File {
                 )
             }
         };
-        if text.trim().is_empty() { Err(format!("{source} has no value")) } else { Ok(text.trim().to_owned()) }
+        match text.trim().lines().count() {
+            0 => Err(format!("{source} has no value")),
+            1 => Ok(text.trim().to_owned()),
+            _ => Err(format!("{source} has more than one line")),
+        }
     }
 }
 
