@@ -68,6 +68,11 @@ spec:
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname
               labelSelector: {matchLabels: *labels}
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector: {matchLabels: *labels}
       containers:
         - name: hourmark
           image: hourmark:VERSION
@@ -81,6 +86,9 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: NAMESPACE
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+            # Kubernetes 1.35 and later copy this label from the machine to the pod. Without it, the node has no zone.
+            - name: HOURMARK_ZONE
+              valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
             - name: DOMAIN
               value: hourmark-nodes.$(NAMESPACE).svc.cluster.local
           ports:

@@ -3,6 +3,7 @@
 use crate::access::Access;
 use crate::config::{Config, FIRST_LEVEL};
 use crate::control::removal;
+use crate::control::replication::{self, FactorChange, Replication};
 use crate::error::Error;
 use crate::log::Activity;
 use crate::membership::command::{Command, Confidential, Outcome};
@@ -332,6 +333,25 @@ impl Cluster {
     /// How many replicas a partition should have; fewer while there are fewer nodes.
     pub fn replication_factor(&self) -> u8 {
         self.node.state().cluster.as_ref().map_or(0, |cluster| cluster.replication_factor)
+    }
+
+    /// Replaces the replication factor `from`. The feature level and the new factor must be valid (asserted). Not part of the stable interface.
+    #[doc(hidden)]
+    pub async fn change_replication_factor(
+        &self,
+        from: u8,
+        to: u8,
+        deadline: Instant,
+    ) -> Result<FactorChange, AppendError> {
+        assert!(self.feature_level() >= cluster_base::ZONES_LEVEL, "old nodes cannot read the change");
+        assert!((1..=cluster_base::REPLICATION_FACTOR_MAX).contains(&to), "the factor is within its limits");
+        replication::change_factor(&self.node, from, to, deadline).await
+    }
+
+    /// Returns the zones, and how far the replicas have followed the placement. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn replication(&self) -> Replication {
+        replication::describe(&self.node)
     }
 
     /// What writing this node's log has cost since it started.

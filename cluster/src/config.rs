@@ -169,7 +169,10 @@ impl Config {
         );
         let rules = [
             ((1..=PARTITIONS_MAX).contains(&self.partitions), "partitions must be between 1 and 1024"),
-            ((1..=7).contains(&self.replication_factor), "replication_factor must be between 1 and 7"),
+            (
+                (1..=cluster_base::REPLICATION_FACTOR_MAX).contains(&self.replication_factor),
+                "replication_factor must be between 1 and 7",
+            ),
             (!self.heartbeat_interval.is_zero(), "heartbeat_interval must be greater than zero"),
             (
                 self.heartbeat_interval * 2 < self.election_timeout_min,

@@ -59,6 +59,8 @@ pub use cluster_base::*;
 // The released name.
 pub use cluster_base::NodeState as Standing;
 pub use config::{Build, Config};
+#[doc(hidden)]
+pub use control::replication::{FactorChange, Replication, Zone};
 pub use error::Error;
 pub use membership::protection::{AUDIT_RECORDS_MAX, AuditRecord, JoinToken};
 pub use membership::state::SLOTS;

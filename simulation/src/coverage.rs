@@ -97,6 +97,7 @@ pub const SITUATIONS: &[Situation] = &[
     required("node_forced_away", "a lost node is forcibly removed"),
     required("removed_node_returned", "a removed node is restarted and stops again"),
     required("removed_node_switched_off", "a node loses power as soon as its removal has returned"),
+    required("replication_factor_changed", "the operator changes the replication factor under load"),
     required("source_fenced", "a source's count is watched after a pause or a removal"),
     required("delivery_failed", "a receiver responds to a notification with an error"),
     optional("notice_delivered", "a receiver is told that apps could not be checked"),

@@ -26,6 +26,8 @@ pub struct NodeStart {
     pub environment: Environment,
     /// Its name, which is also its host in the simulated world.
     pub name: String,
+    /// Its zone; empty for none.
+    pub zone: String,
     /// Where it listens for HTTP and is reached by clients.
     pub http_address: String,
     /// Where it listens for other nodes and is reached by them.

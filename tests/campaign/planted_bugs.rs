@@ -69,6 +69,7 @@ const BUGS: &[(&str, &str, &str)] = &[
     ("counts-kafka-retries", "kafka-retries", "counted-once"),
     ("overlapping-ranges", "source-restarts", "counted-once"),
     ("ignores-fences", "impatient-operator", "took-effect"),
+    ("ignores-zones", "zone-lost", "majority-serves"),
     ("removes-needed-node", "impatient-operator", "serves-again"),
     ("ignores-coverage", "backup-and-restore", "counted-once"),
     ("merge-keeps-first", "exemplars", "exemplars-exact"),

@@ -36,3 +36,4 @@ mod sources;
 mod streaming;
 mod support;
 mod upgrade;
+mod zones;

@@ -167,6 +167,12 @@ pub trait Host: Send + Sync + 'static {
     /// Called with what the start of the node waits for, in words that continue "the node is starting: ".
     fn starting(&self, _what: &str) {}
 
+    /// Returns the zone of this node, if it has one. Not part of the stable interface.
+    #[doc(hidden)]
+    fn zone(&self) -> Option<&str> {
+        None
+    }
+
     /// Called once, as soon as the data directory is read.
     fn follow_keys(&self, _keys: std::sync::Arc<dyn KeySource>) {}
 

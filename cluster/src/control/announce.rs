@@ -5,7 +5,7 @@ use crate::membership::command::{Command, Outcome};
 use crate::membership::join::{self, JoinRequest, JoinResponse};
 use crate::membership::state::State;
 use crate::node::Node;
-use cluster_base::GroupId;
+use cluster_base::{GroupId, ZONES_LEVEL};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -52,6 +52,22 @@ pub async fn announce(node: Arc<Node>) {
                 tracing::info!("cannot update this node's addresses, because it was removed from the cluster")
             }
             _ => tracing::info!("updated this node's name and addresses in the cluster metadata"),
+        }
+        sleep(ROUND_INTERVAL).await;
+    }
+}
+
+/// Updates this node's zone in the metadata whenever it is wrong there, once all nodes understand zones.
+pub async fn announce_zone(node: Arc<Node>) {
+    let mut states = node.machine.watch();
+    let zone = node.host().zone().map(str::to_owned);
+    let is_due =
+        |state: &Arc<State>| state.features.level >= ZONES_LEVEL && state.zones.0.get(&node.id()) != zone.as_ref();
+    while states.wait_for(is_due).await.is_ok() {
+        controller::propose_until_decided(&node, &Command::SetZone { id: node.id(), zone: zone.clone() }).await;
+        match &zone {
+            Some(zone) => tracing::info!(zone, "updated this node's zone in the cluster metadata"),
+            None => tracing::warn!("this node no longer has a zone; if that is unintended, restart it with --zone"),
         }
         sleep(ROUND_INTERVAL).await;
     }

@@ -7,4 +7,5 @@ pub mod encryption;
 pub mod hosting;
 pub mod level;
 pub mod removal;
+pub mod replication;
 pub mod space;

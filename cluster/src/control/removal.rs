@@ -15,7 +15,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 /// How often to check whether enough nodes have responded.
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
+pub const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The feature level of [`Command::RemoveDrained`].
 const REMOVE_DRAINED_LEVEL: u16 = 8;
@@ -78,7 +78,7 @@ pub fn pending(node: &Node, id: NodeId) -> Option<String> {
 }
 
 /// Returns whether the command had an effect. This node has applied it by then, unless the command has removed this node.
-async fn decide(node: &Node, command: &Command, deadline: Instant) -> Result<bool, AppendError> {
+pub async fn decide(node: &Node, command: &Command, deadline: Instant) -> Result<bool, AppendError> {
     let appended = node.append(GroupId::METADATA, machine::encode_command(command), deadline).await?;
     let applied = || node.replica_of(GroupId::METADATA)?.view().applied.map(|applied| applied.offset);
     while applied() < Some(appended.offset) && !node.has_left() {

@@ -37,6 +37,9 @@ const KIND_WITH_BACKUP: Kind = Kind { version: 5, ..KIND };
 /// Once the product has had records: they follow the time of the backup.
 const KIND_WITH_RECORDS: Kind = Kind { version: 6, ..KIND };
 
+/// While any node has a zone: the zones follow the records.
+const KIND_WITH_ZONES: Kind = Kind { version: 7, ..KIND };
+
 /// The content of the file and of a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stored {
@@ -50,8 +53,10 @@ pub struct Stored {
 
 impl Stored {
     fn encode(&self) -> Vec<u8> {
-        let State { features, protection, sources, last_backup_ms, records, .. } = &self.state;
-        if records.revision > 0 {
+        let State { features, protection, sources, last_backup_ms, records, zones, .. } = &self.state;
+        if !zones.0.is_empty() {
+            file::encode(KIND_WITH_ZONES, &(self, features, protection, sources, last_backup_ms, records, zones))
+        } else if records.revision > 0 {
             file::encode(KIND_WITH_RECORDS, &(self, features, protection, sources, last_backup_ms, records))
         } else if *last_backup_ms > 0 {
             file::encode(KIND_WITH_BACKUP, &(self, features, protection, sources, last_backup_ms))
@@ -67,6 +72,12 @@ impl Stored {
     }
 
     fn decode(bytes: &[u8]) -> io::Result<Stored> {
+        if file::has_version(KIND_WITH_ZONES, bytes) {
+            let (stored, features, protection, sources, last_backup_ms, records, zones): (Stored, _, _, _, _, _, _) =
+                file::decode(KIND_WITH_ZONES, bytes)?;
+            let state = State { features, protection, sources, last_backup_ms, records, zones, ..stored.state };
+            return Ok(Stored { state, ..stored });
+        }
         if file::has_version(KIND_WITH_RECORDS, bytes) {
             let (stored, features, protection, sources, last_backup_ms, records): (Stored, _, _, _, _, _) =
                 file::decode(KIND_WITH_RECORDS, bytes)?;

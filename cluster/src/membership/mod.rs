@@ -35,3 +35,4 @@ pub mod records;
 pub mod silence;
 pub mod state;
 pub mod trust;
+pub mod zones;

@@ -1,8 +1,9 @@
 //! Which nodes should hold which partitions, and who should lead them. Pure.
 //!
-//! Nodes hold nearly the same number of replicas: it differs by at most one. As few replicas as possible are moved: a node keeps a
-//! partition unless that would leave another node with too few.
+//! No zone holds more replicas of a partition than it must. Within that limit, the numbers of replicas on two nodes differ by at most
+//! one. As few replicas as possible are moved: a node keeps a partition unless that would leave another node with too few.
 
+use super::zones::Zones;
 use cluster_base::{NodeId, PartitionId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,26 +13,39 @@ pub type Placement = BTreeMap<PartitionId, Vec<NodeId>>;
 /// The placement that follows from `current` for these nodes.
 ///
 /// `replicas`: how many a partition should have; fewer where there are fewer nodes. At least one node.
-pub fn plan(current: &Placement, nodes: &BTreeSet<NodeId>, replicas: usize) -> Placement {
+pub fn plan(current: &Placement, nodes: &BTreeSet<NodeId>, zones: &Zones, replicas: usize) -> Placement {
     assert!(!nodes.is_empty(), "a cluster has at least one node");
     let replicas = replicas.clamp(1, nodes.len());
+    let limit = zones.limit(nodes, replicas);
+    let may_join =
+        |node: NodeId, holders: &[NodeId]| !holders.contains(&node) && zones.count_with(node, holders) < limit;
     let mut next: Placement = current.clone();
-    for holders in next.values_mut() {
-        holders.retain(|holder| nodes.contains(holder));
-        holders.truncate(replicas);
-    }
+    next.values_mut().for_each(|holders| holders.retain(|holder| nodes.contains(holder)));
     let mut load: BTreeMap<NodeId, usize> = nodes.iter().map(|node| (*node, 0)).collect();
     for holder in next.values().flatten() {
         *load.entry(*holder).or_default() += 1;
     }
+
+    for holders in next.values_mut() {
+        while let Some((is_crowded, _, node)) =
+            holders.iter().map(|node| (zones.count_with(*node, holders) > limit, load[node], *node)).max()
+            && (is_crowded || holders.len() > replicas)
+        {
+            holders.retain(|holder| *holder != node);
+            *load.entry(node).or_default() -= 1;
+        }
+    }
+
     for holders in next.values_mut() {
         while holders.len() < replicas {
-            let node = least_loaded(&load, holders).expect("there are at least as many nodes as replicas");
+            let free = nodes.iter().copied().filter(|node| may_join(*node, holders));
+            let node = free.min_by_key(|node| load[node]).expect("the limit leaves room for all replicas");
             holders.push(node);
             *load.entry(node).or_default() += 1;
         }
     }
-    while let Some((partition, from, to)) = next_move(&next, &load) {
+
+    while let Some((partition, from, to)) = next_move(&next, &load, may_join) {
         let holders = next.entry(partition).or_default();
         holders.retain(|holder| *holder != from);
         holders.push(to);
@@ -41,20 +55,21 @@ pub fn plan(current: &Placement, nodes: &BTreeSet<NodeId>, replicas: usize) -> P
     next
 }
 
-/// The node with the fewest replicas that does not hold this partition.
-fn least_loaded(load: &BTreeMap<NodeId, usize>, holders: &[NodeId]) -> Option<NodeId> {
-    let free = load.iter().filter(|(node, _)| !holders.contains(node));
-    free.min_by_key(|(node, replicas)| (**replicas, **node)).map(|(node, _)| *node)
-}
-
-/// A replica to move from a node that holds two or more above another.
-fn next_move(placement: &Placement, load: &BTreeMap<NodeId, usize>) -> Option<(PartitionId, NodeId, NodeId)> {
-    let (least, fewest) = load.iter().min_by_key(|(node, replicas)| (**replicas, **node))?;
-    let crowded = load.iter().filter(|(_, replicas)| **replicas >= fewest + 2);
-    let (most, _) = crowded.max_by_key(|(node, replicas)| (**replicas, **node))?;
-    let moves = |holders: &Vec<NodeId>| holders.contains(most) && !holders.contains(least);
-    let (partition, _) = placement.iter().find(|(_, holders)| moves(holders))?;
-    Some((*partition, *most, *least))
+/// Returns a replica to move from a node that holds at least two more than another.
+fn next_move(
+    placement: &Placement,
+    load: &BTreeMap<NodeId, usize>,
+    may_join: impl Fn(NodeId, &[NodeId]) -> bool,
+) -> Option<(PartitionId, NodeId, NodeId)> {
+    let mut nodes = Vec::from_iter(load.keys().copied());
+    nodes.sort_by_key(|node| load[node]);
+    let pairs = nodes.iter().flat_map(|to| nodes.iter().rev().map(|from| (*from, *to)));
+    pairs.filter(|(from, to)| load[from] >= load[to] + 2).find_map(|(from, to)| {
+        let staying = |holders: &[NodeId]| Vec::from_iter(holders.iter().copied().filter(|holder| *holder != from));
+        let (partition, _) =
+            placement.iter().find(|(_, holders)| holders.contains(&from) && may_join(to, &staying(holders)))?;
+        Some((*partition, from, to))
+    })
 }
 
 /// One partition as its leader reports it.
@@ -104,6 +119,10 @@ mod tests {
 
     fn nodes(ids: impl IntoIterator<Item = u64>) -> BTreeSet<NodeId> {
         ids.into_iter().map(NodeId).collect()
+    }
+
+    fn plan(current: &Placement, nodes: &BTreeSet<NodeId>, replicas: usize) -> Placement {
+        super::plan(current, nodes, &Zones::default(), replicas)
     }
 
     fn first(partitions: u16) -> Placement {
@@ -174,6 +193,37 @@ mod tests {
     }
 
     proptest! {
+        /// Zone 0 stands for none.
+        #[test]
+        fn any_history_of_zones_and_factors_is_spread_as_well_as_possible(
+            history in proptest::collection::vec((proptest::collection::btree_map(1u64..10, 0u8..5, 1..9), 1usize..8), 1..5),
+            partitions in 1u16..20,
+        ) {
+            let mut placement = first(partitions);
+            for (zone_of, replicas) in history {
+                let named = zone_of.iter().filter(|(_, zone)| **zone > 0);
+                let zones = Zones(named.map(|(id, zone)| (NodeId(*id), zone.to_string())).collect());
+                let all = nodes(zone_of.keys().copied());
+                placement = super::plan(&placement, &all, &zones, replicas);
+                prop_assert_eq!(&super::plan(&placement, &all, &zones, replicas), &placement);
+
+                let worst_loss = |holders: &[NodeId]| {
+                    (1..5).map(|zone| holders.iter().filter(|id| zone_of[&id.0] == zone).count()).max().max(Some(1))
+                };
+                let size = replicas.min(all.len());
+                let subsets = (0u32..1 << all.len()).filter(|set| set.count_ones() as usize == size);
+                let members = |set: u32| all.iter().zip(0..).filter(move |(_, bit)| set >> bit & 1 == 1).map(|(id, _)| *id);
+                let best = subsets.map(|set| worst_loss(&Vec::from_iter(members(set)))).min().unwrap();
+                for holders in placement.values() {
+                    prop_assert_eq!((BTreeSet::from_iter(holders).len(), worst_loss(holders)), (size, best));
+                }
+                let load = |id: u64| placement.values().filter(|holders| holders.contains(&NodeId(id))).count();
+                for (one, other) in zone_of.iter().flat_map(|one| zone_of.iter().map(move |other| (one, other))) {
+                    prop_assert!(one.1 != other.1 || load(*one.0) <= load(*other.0) + 1, "{:?}", placement);
+                }
+            }
+        }
+
         #[test]
         fn any_history_of_nodes_stays_balanced_and_settles(
             histories in proptest::collection::vec(proptest::collection::btree_set(1u64..8, 1..7), 1..6),

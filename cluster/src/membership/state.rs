@@ -6,8 +6,10 @@
 //! - a placement names only nodes that have not left, each at most once per partition, at least one.
 
 use super::command::{Command, Confidential, NodeAddress, Outcome};
+use super::placement::{self, Placement};
 use super::protection::Protection;
 use super::records::Records;
+use super::zones::Zones;
 use crate::config::{FIRST_LEVEL, PARTITIONS_MAX};
 use bytes::Bytes;
 use cluster_base::{ClusterId, NodeId, NodeState, PartitionId, SecretHash};
@@ -46,6 +48,9 @@ pub struct State {
     /// The product's records. Not in the first layout either.
     #[serde(skip)]
     pub records: Records,
+    /// Not in the first layout either.
+    #[serde(skip)]
+    pub zones: Zones,
 }
 
 /// The definitions of what the product reads by itself. They came with the sixth feature level.
@@ -74,7 +79,7 @@ impl Default for Features {
     }
 }
 
-/// What is fixed when a cluster is created.
+/// What is set when a cluster is created. Only the replication factor can change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterInfo {
     /// Its identity.
@@ -118,6 +123,18 @@ impl State {
                 Outcome::Refused
             }
             Command::RemoveNode { id } | Command::RemoveDrained { id, .. } => self.remove_node(id),
+            Command::SetZone { id, zone } => {
+                self.zones.0.remove(&id);
+                self.zones.0.extend(zone.map(|zone| (id, zone)));
+                Outcome::Done
+            }
+            Command::SetReplicationFactor { from, to } => match &mut self.cluster {
+                Some(cluster) if [from, to].contains(&cluster.replication_factor) => {
+                    cluster.replication_factor = to;
+                    Outcome::Done
+                }
+                _ => Outcome::Refused,
+            },
             Command::Place { base, placement } => self.place(base, placement),
             Command::RaiseLevel { members, .. } if !self.members().is_subset(&members) => Outcome::Refused,
             Command::RaiseLevel { level, .. } => {
@@ -176,6 +193,13 @@ impl State {
         let active = self.nodes.iter().filter(|(_, node)| node.standing == NodeState::Active);
         let active: BTreeSet<NodeId> = active.map(|(id, _)| *id).collect();
         if active.is_empty() { self.members() } else { active }
+    }
+
+    /// The placement that the current nodes, zones and replication factor call for; `None` before there is a cluster.
+    pub fn next_placement(&self) -> Option<Placement> {
+        let takers = self.takers();
+        let cluster = self.cluster.as_ref().filter(|_| !takers.is_empty())?;
+        Some(placement::plan(&self.placement, &takers, &self.zones, cluster.replication_factor.into()))
     }
 
     /// A node's standing; unknown nodes count as having left.

@@ -1,6 +1,7 @@
 //! What the groups of a node have in common.
 
 use super::restored::CommittedElsewhere;
+use super::snapshot_turns::SnapshotTurns;
 use crate::config::Config;
 use crate::log::Log;
 use crate::transport::{BODY_BYTES_MAX, Transport};
@@ -21,6 +22,7 @@ pub struct GroupContext {
     pub transport: Transport,
     pub committed_elsewhere: CommittedElsewhere,
     pub levels: FeatureLevels,
+    pub snapshot_turns: SnapshotTurns,
 }
 
 /// Returns the highest feature level that a node is known to support.

@@ -102,6 +102,7 @@ impl Group {
             log: log.clone(),
             levels: context.levels.clone(),
             is_holding_snapshot: Arc::default(),
+            snapshot_turns: context.snapshot_turns.clone(),
             purging: Arc::new(watch::channel(Offset(0)).0),
         };
         let raft_config = raft_config(&context.config, id, log.state().is_whole())?;

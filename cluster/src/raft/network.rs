@@ -9,6 +9,7 @@
 
 use super::context::FeatureLevels;
 use super::reversion::Acknowledged;
+use super::snapshot_turns::SnapshotTurns;
 use super::types::{Ballot, Snapshot, SnapshotData, TypeConfig, Vote, log_id, position};
 use super::wire::{self, Appended, LeadershipTransfer, SnapshotAnswer, SnapshotStep, VoteAnswer};
 use crate::log::GroupLog;
@@ -71,6 +72,7 @@ pub struct Network {
     /// The group's log on this node.
     pub log: GroupLog,
     pub levels: FeatureLevels,
+    pub snapshot_turns: SnapshotTurns,
     /// Whether the last snapshot was not sent because its receiver is too old. The warning is not repeated at each attempt.
     pub is_holding_snapshot: Arc<AtomicBool>,
     /// Each value ends the streams to followers that lack entries up to there. openraft purges no entry that an open stream may still
@@ -200,6 +202,13 @@ impl Client {
             return Err(streaming(unreachable(&io::Error::other("there is no snapshot to send"))));
         };
         self.check_level(chunks.feature_level())?;
+        let turn = self.network.snapshot_turns.wait(self.network.group).await;
+        // Each partition of a dead node would keep its turn until a timeout.
+        if turn.is_some()
+            && self.network.transport.last_heard(self.target).is_none_or(|at| at.elapsed() > self.network.stall_timeout)
+        {
+            return Err(streaming(unreachable(&io::Error::other("the follower is silent"))));
+        }
         let members = super::types::Members::of_stored(&snapshot.meta.last_membership);
         let begin = SnapshotStep::Begin { transfer, vote: Ballot::from(&vote), last: position(&last), members };
         let timeout = self.network.stall_timeout;
@@ -215,6 +224,7 @@ impl Client {
             sequence += 1;
         }
         // Ask for the installation until it is done.
+        drop(turn);
         let end = SnapshotStep::End { transfer, chunks: sequence };
         let mut backoff = Backoff::new(INSTALL_POLL_MIN, INSTALL_POLL_MAX);
         // There is no time limit: a newer snapshot would have to wait for this one at the same replica.

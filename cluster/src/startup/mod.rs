@@ -72,6 +72,12 @@ impl OwnNode {
 /// Starts a node.
 pub async fn start(environment: Environment, config: Config, host: Arc<dyn Host>) -> Result<Arc<Node>, Error> {
     config.validate().map_err(Error::Config)?;
+    let is_of_name = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+    if host.zone().is_some_and(|zone| zone.len() > 63 || !zone.bytes().all(is_of_name)) {
+        return Err(Error::Config(
+            "zone must have at most 63 letters, digits, hyphens, underscores and dots".to_owned(),
+        ));
+    }
     let config = Arc::new(config);
     environment.disk.lock().map_err(|error| match error.kind() {
         io::ErrorKind::WouldBlock => Error::InUse,
@@ -113,6 +119,7 @@ pub async fn start(environment: Environment, config: Config, host: Arc<dyn Host>
     opened?;
     level::check_own(&node).map_err(Error::Refused)?;
     node.spawn("level", level::run(node.clone()));
+    node.spawn("zone", announce::announce_zone(node.clone()));
     if config.tls.is_some() {
         node.spawn("encryption", encryption::run(node.clone()));
     }
@@ -335,6 +342,7 @@ async fn assemble(
         transport,
         committed_elsewhere: raft::CommittedElsewhere::default(),
         levels: feature_levels(machine.clone(), reports.clone()),
+        snapshot_turns: raft::SnapshotTurns::default(),
     };
     let node = Arc::new(Node::new(identity.cluster, address, context, (machine, reports), host, incarnations, trust));
     requests.set_node(&node);

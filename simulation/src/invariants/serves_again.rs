@@ -10,15 +10,10 @@ use std::time::Duration;
 
 /// Waits until these nodes form a complete cluster: every node alive and ready, every partition with a leader and all its
 /// replicas, and the feature level raised. Until then, a new cluster would drop the routes, outcomes and labels of events.
-pub async fn serves_again(
-    client: &Client,
-    hosts: &[String],
-    replication_factor: u8,
-    within: Duration,
-) -> Result<(), Violation> {
+pub async fn serves_again(client: &Client, hosts: &[String], within: Duration) -> Result<(), Violation> {
     let deadline = tokio::time::Instant::now() + within;
     loop {
-        let last = match not_whole(client, hosts, replication_factor).await {
+        let last = match not_whole(client, hosts).await {
             None => return Ok(()),
             Some(reason) => reason,
         };
@@ -35,7 +30,7 @@ pub async fn serves_again(
 const TRIES: usize = 3;
 
 /// Asks all nodes at the same time.
-async fn not_whole(client: &Client, hosts: &[String], replication_factor: u8) -> Option<String> {
+async fn not_whole(client: &Client, hosts: &[String]) -> Option<String> {
     let ready = hosts.iter().map(async |host| match ask(client, host, "/readyz").await {
         Ok(answer) if answer.status == 200 => None,
         Ok(answer) => Some(format!("{host} is not ready: {}", answer.body)),
@@ -45,7 +40,7 @@ async fn not_whole(client: &Client, hosts: &[String], replication_factor: u8) ->
         return Some(reason);
     }
     let whole = hosts.iter().map(async |host| match ask(client, host, "/v1/cluster").await {
-        Ok(answer) if answer.status == 200 && is_whole(&answer.body, hosts.len(), replication_factor) => None,
+        Ok(answer) if answer.status == 200 && is_whole(&answer.body, hosts.len()) => None,
         Ok(answer) => Some(format!("{host} reports an incomplete cluster: {}", answer.body)),
         Err(error) => Some(format!("{host} does not respond: {error}")),
     });
@@ -62,14 +57,14 @@ async fn ask(client: &Client, host: &str, path: &str) -> Result<Answer, String> 
     answer
 }
 
-fn is_whole(cluster: &Value, count: usize, replication_factor: u8) -> bool {
+fn is_whole(cluster: &Value, count: usize) -> bool {
     let list = |name: &str| cluster[name].as_array().map(Vec::as_slice).unwrap_or_default();
     let alive = list("nodes").iter().filter(|node| node["alive"] == true).count();
+    // The impatient operator changes it.
+    let factor = cluster["settings"]["replication_factor"].as_u64().unwrap_or(0);
     let is_served = |partition: &Value| {
         !partition["leader"].is_null()
-            && partition["replicas"]
-                .as_array()
-                .is_some_and(|replicas| replicas.len() == count.min(replication_factor.into()))
+            && partition["replicas"].as_array().is_some_and(|replicas| replicas.len() == count.min(factor as usize))
     };
     let level = |of: &Value| of["feature_level"].as_u64();
     let is_upgraded = list("nodes").iter().all(|node| level(node) <= level(cluster));
@@ -83,10 +78,10 @@ mod tests {
 
     #[test]
     fn a_cluster_is_whole_with_every_node_leader_and_replica() {
-        let cluster = |alive: bool, leader: Value, replicas: Value| json!({"nodes": [{"alive": true}, {"alive": alive}], "partitions": [{"leader": leader, "replicas": replicas}]});
-        assert!(is_whole(&cluster(true, json!(1), json!([1, 2])), 2, 3));
-        assert!(!is_whole(&cluster(false, json!(1), json!([1, 2])), 2, 3));
-        assert!(!is_whole(&cluster(true, Value::Null, json!([1, 2])), 2, 3));
-        assert!(!is_whole(&cluster(true, json!(1), json!([1])), 2, 3));
+        let cluster = |alive: bool, leader: Value, replicas: Value| json!({"settings": {"replication_factor": 3}, "nodes": [{"alive": true}, {"alive": alive}], "partitions": [{"leader": leader, "replicas": replicas}]});
+        assert!(is_whole(&cluster(true, json!(1), json!([1, 2])), 2));
+        assert!(!is_whole(&cluster(false, json!(1), json!([1, 2])), 2));
+        assert!(!is_whole(&cluster(true, Value::Null, json!([1, 2])), 2));
+        assert!(!is_whole(&cluster(true, json!(1), json!([1])), 2));
     }
 }

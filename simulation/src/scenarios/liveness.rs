@@ -47,6 +47,30 @@ pub(super) fn liveness(seed: u64) -> Plan {
     faults.into_iter().fold(plan, |plan, fault| plan.at(FAULTS_AT_MS, fault))
 }
 
+pub(super) fn zone_lost(seed: u64) -> Plan {
+    // By then the replicas have returned to the zone that failed first.
+    const SECOND_LOSS_MS: u64 = 30_000;
+    let mut random = random(seed);
+    let mut plan = Plan::new("zone-lost", seed, SECOND_LOSS_MS + LOAD_MS - FAULTS_AT_MS);
+    (plan.nodes, plan.world.replication_factor) = pick(&mut random, &[(4, 3), (5, 3), (6, 3), (6, 3), (7, 3), (6, 5)]);
+    plan.partitions = 6;
+    plan.load.pause_ms = 900;
+    plan.world.zones = 3;
+    plan.world.replace_after_ms = pick(&mut random, &[5000, 600_000]);
+    let first = random.random_range(0..3);
+    let second = (first + random.random_range(1..3)) % 3;
+    for (zone, at_ms, ms) in [(first, 4000, random.random_range(4000..14_000)), (second, SECOND_LOSS_MS, LOAD_MS)] {
+        let (lost, healthy): (Vec<u64>, _) = (1..=plan.nodes).partition(|node| plan.world.zone_of(*node) == Some(zone));
+        let loses_power = random.random_bool(0.5);
+        for who in lost.into_iter().map(Who::Node) {
+            plan = plan
+                .at(at_ms, if loses_power { Fault::PowerCut { who, down_ms: ms } } else { Fault::Split { who, ms } });
+        }
+        plan.liveness = Some(Liveness { from_ms: at_ms, healthy });
+    }
+    plan
+}
+
 /// Draws what is wrong with a node, or with its links to `others`.
 fn node_faults(random: &mut StdRng, node: u64, others: &[u64]) -> Vec<Fault> {
     match random.random_range(0..6) {

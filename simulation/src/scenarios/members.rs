@@ -8,6 +8,7 @@ pub(super) fn impatient_operator(seed: u64) -> Plan {
     let mut random = random(seed);
     let mut plan = Plan::new("impatient-operator", seed, 40_000);
     plan.nodes = random.random_range(3..=4);
+    plan.world.zones = seed % 4;
     let erases = random.random_bool(0.5);
     let keys = random.random_bool(0.3);
     plan.load = Load { producers: 1, source: true, impatient: true, erases, keys, apps: 6, ..Load::default() };

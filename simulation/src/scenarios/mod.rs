@@ -86,6 +86,11 @@ pub const SCENARIOS: &[Scenario] = &[
         plan: liveness::liveness,
     },
     Scenario {
+        name: "zone-lost",
+        about: "all nodes of a zone fail and return, and then another zone stays down; the other nodes must serve",
+        plan: liveness::zone_lost,
+    },
+    Scenario {
         name: "lossy-network",
         about: "links fail repeatedly, which drops messages in flight and breaks connections",
         plan: network::lossy_network,
@@ -117,7 +122,7 @@ pub const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "impatient-operator",
-        about: "nodes and sources are removed without a pause between commands, during splits and crashes",
+        about: "nodes, replicas and sources are changed without a pause between commands, during splits and crashes",
         plan: members::impatient_operator,
     },
     Scenario {

@@ -111,7 +111,7 @@ pub struct Load {
     /// Whether the cluster reads a Kafka topic. One more client writes to the topic, and another manages the source.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub source: bool,
-    /// Whether one more client drains and removes nodes and manages a source of its own, without pauses. Requires `source`.
+    /// Whether one more client drains and removes nodes, changes the replication factor and manages a source of its own, without pauses. Requires `source`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub impatient: bool,
     /// Whether one more client registers a webhook, and causes and ends outages of its own apps.
@@ -181,6 +181,9 @@ pub struct Conditions {
     /// Replicas of each partition, if there are enough nodes.
     #[serde(default = "three")]
     pub replication_factor: u8,
+    /// The number of zones, which take the nodes in turn; 0 for none.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub zones: u64,
     /// How long a node that starts again waits to hear from all others, in ms; 0: not at all.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub wait_for_all_ms: u64,
@@ -202,6 +205,11 @@ impl Load {
 }
 
 impl Conditions {
+    /// Returns the zone of a node, from 0.
+    pub fn zone_of(&self, node: u64) -> Option<u64> {
+        node.checked_rem(self.zones)
+    }
+
     /// Limit of a node's log, in bytes: eight files.
     pub fn log_bytes_max(&self) -> u64 {
         self.segment_kib << 13
@@ -422,6 +430,7 @@ impl Default for Conditions {
             write_out_ms: 5000,
             replace_after_ms: ten_minutes(),
             replication_factor: three(),
+            zones: 0,
             wait_for_all_ms: 0,
             certificates: false,
         }

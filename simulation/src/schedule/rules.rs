@@ -101,7 +101,12 @@ impl Plan {
         let faulty = nodes.clone().filter(|node| !healthy.contains(node)).count() as u64;
         // The metadata has at most five voters.
         let voters = self.nodes.min(self.world.replication_factor.into()).min(5);
-        if 2 * faulty >= voters || !healthy.iter().all(|node| nodes.contains(node)) {
+        let is_confined_to =
+            |zone: u64| nodes.clone().all(|node| healthy.contains(&node) || self.world.zone_of(node) == Some(zone));
+        let is_one_zone = (3..=self.nodes).contains(&self.world.zones)
+            && voters % 2 == 1
+            && (0..self.world.zones).any(is_confined_to);
+        if (2 * faulty >= voters && !is_one_zone) || !healthy.iter().all(|node| nodes.contains(node)) {
             return Err(
                 "the healthy nodes of liveness must exist, and include a majority of every Raft group".to_owned()
             );

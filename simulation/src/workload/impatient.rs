@@ -51,6 +51,7 @@ impl Operator {
                 (6..=8, Source::Running | Source::Paused) => self.stop_source("DELETE", "", Source::Absent).await,
                 (9..=14, Source::Absent | Source::Paused) => self.start_source().await,
                 (2..=8, Source::Absent) => self.erase().await,
+                (15, _) => self.change_replication_factor().await,
                 _ => self.actor.pause().await,
             }
             self.check().await?;
@@ -88,6 +89,13 @@ impl Operator {
         let Some((_, id)) = self.any_node().await else { return };
         for method in ["PUT", "DELETE"] {
             send_order(&mut self.actor, method, &format!("/v1/nodes/{id}/drain")).await;
+        }
+    }
+
+    async fn change_replication_factor(&mut self) {
+        let path = format!("/v1/replication?force=true&factor={}", self.actor.random.random_range(1..=5));
+        if send_order(&mut self.actor, "PUT", &path).await == 200 {
+            coverage::reached("replication_factor_changed");
         }
     }
 

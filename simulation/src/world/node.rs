@@ -104,6 +104,7 @@ impl Node {
         let node = NodeStart {
             environment: self.hardware.environment(seed),
             name: self.name.clone(),
+            zone: plan.world.zone_of(self.number).map_or(String::new(), |zone| format!("z{zone}")),
             http_address: format!("{}:{HTTP_PORT}", self.name),
             cluster_address: format!("{}:{}", self.name, self.cluster_port),
             kafka_address: match plan.load.kafka_producers {

@@ -24,7 +24,7 @@ pub struct ClusterResponse {
     pub nodes: Vec<NodeResponse>,
     /// All partitions, sorted by ID.
     pub partitions: Vec<PartitionResponse>,
-    /// The settings that all nodes share. They are fixed when the cluster is created.
+    /// The settings that all nodes share. Only the replication factor can change.
     #[serde(default)]
     #[schema(required)]
     pub settings: SettingsResponse,

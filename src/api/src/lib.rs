@@ -11,6 +11,7 @@ mod erasures;
 mod incidents;
 mod otlp;
 mod records;
+mod replication;
 mod settings;
 mod sources;
 mod templates;
@@ -33,6 +34,7 @@ pub use incidents::{
 };
 pub use otlp::{MetricsOnlyResponse, OtlpChange, OtlpResponse, SpanPatterns};
 pub use records::{ProducerRecords, SourcePreview, SourceRecords};
+pub use replication::{Replication, ZoneStatus};
 pub use settings::{AllSettings, AllSettingsUpdate, ChangeableSettings, OFF, Settings, SettingsChange, SettingsUpdate};
 pub use sources::{
     SaslRequest, SourceChange, SourcePartition, SourceRequest, SourceResponse, SourceStart, SourceState, SourceStatus,

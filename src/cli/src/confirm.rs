@@ -11,6 +11,14 @@ use hourmark_console::process::tell;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::time::Duration;
 
+/// Fails unless the user agrees to a change. `effect` continues "this would".
+pub fn prompt_for(effect: &str) -> Outcome {
+    if !io::stdin().is_terminal() {
+        return Err(Failure::new(Exit::Usage, format!("this would {effect}; add --yes to confirm")));
+    }
+    require_yes(&format!("This will {effect}. Continue?"))
+}
+
 /// Flags of these commands.
 #[derive(Debug, clap::Args)]
 pub struct Confirmation {

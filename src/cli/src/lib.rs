@@ -15,6 +15,7 @@ mod node_failure;
 mod queries;
 mod receiver_view;
 mod record_view;
+mod replication;
 mod source_view;
 
 pub use queries::client::{App, AppsPage};

@@ -7,6 +7,7 @@
 //! add a field to [`NodeConfig`] and an entry to [`SETTINGS`]. [`telemetry`] sets up logging.
 
 mod kafka;
+mod limits;
 mod memory;
 mod setting;
 mod settings;

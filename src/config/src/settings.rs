@@ -66,7 +66,7 @@ pub struct Config {
     pub lateness: Duration,
     /// Shares of the log; fixed when the cluster is created.
     pub partitions: u16,
-    /// Copies of each partition, as far as there are nodes; fixed when the cluster is created.
+    /// Copies of each partition of a new cluster, as far as there are nodes.
     pub replication_factor: u16,
     /// Bound of a quantile's relative error; fixed when the cluster is created.
     pub relative_accuracy: f64,
@@ -112,6 +112,9 @@ pub struct NodeConfig {
     pub base: Config,
     /// How log messages are written.
     pub log_format: LogFormat,
+    /// The zone of the node; empty for none. Not part of the stable interface.
+    #[doc(hidden)]
+    pub zone: String,
     /// The settings for OpenTelemetry exporters.
     pub otlp: OtlpConfig,
     /// The settings for Kafka producers.
@@ -150,6 +153,7 @@ impl From<Config> for NodeConfig {
         NodeConfig {
             base,
             log_format: LogFormat::Text,
+            zone: String::new(),
             otlp: OtlpConfig::default(),
             kafka: KafkaConfig::default(),
             feature_level: hourmark_model::format::FEATURE_LEVEL,

@@ -1,20 +1,8 @@
 //! The table of all settings: what each means, its limits, and the reasons for them.
 
+use super::limits::{CENTURIES, GIB, HOUR, MIB, MINUTE, MONTH, SECOND, SEGMENT_BYTES_MIN};
 use super::setting::{Kind, Setting};
 use std::time::Duration;
-
-const SECOND: Duration = Duration::from_secs(1);
-const MINUTE: Duration = Duration::from_secs(60);
-const HOUR: Duration = Duration::from_secs(3600);
-const MONTH: Duration = Duration::from_secs(30 * 86_400);
-const CENTURIES: Duration = Duration::from_secs(100_000 * 86_400);
-const MIB: usize = 1 << 20;
-const GIB: usize = 1 << 30;
-
-/// The smallest log file. An entry may take a quarter of a file, so every checkpoint must fit into a quarter of this one: a
-/// checkpoint that is too large could never be written.
-const SEGMENT_BYTES_MIN: usize = 56 * MIB;
-const _: () = assert!(SEGMENT_BYTES_MIN / 4 >= hourmark_model::format::ENTRY_BYTES_MAX + 1024);
 
 /// All settings, in the order of the help and the documentation.
 pub const SETTINGS: &[Setting] = &[
@@ -66,6 +54,14 @@ pub const SETTINGS: &[Setting] = &[
         empty_default: "the previous name, or `node-` plus the HTTP port for a new node",
         is_basic: true,
         kind: Kind::Text(|config| &mut config.base.node_name),
+    },
+    Setting {
+        name: "zone",
+        what: "Availability zone or rack of this node. The replicas of each partition are spread over the zones.",
+        why: "With three or more zones, the cluster keeps working when all nodes of one zone fail.",
+        empty_default: "none",
+        is_basic: false,
+        kind: Kind::Text(|config| &mut config.zone),
     },
     Setting {
         name: "advertise_http_addr",
@@ -401,7 +397,7 @@ pub const SETTINGS: &[Setting] = &[
     Setting {
         name: "replication_factor",
         what: "Number of nodes that keep a copy of each partition. A cluster with fewer nodes keeps a copy on every \
-               node. Fixed when the cluster is created.",
+               node. To change it in an existing cluster, use `hourmark settings --replication-factor`.",
         why: "With three copies, any one node can fail without data loss or downtime. An even number costs more than \
               the odd number below it and tolerates no more failures.",
         empty_default: "",

@@ -161,6 +161,15 @@ impl Source for NodeSource {
         self.cluster.remove_node(node, deadline).await.map_err(|error| error.to_string())
     }
 
+    fn replication(&self) -> cluster::Replication {
+        self.cluster.replication()
+    }
+
+    async fn change_replication_factor(&self, from: u8, to: u8) -> Result<cluster::FactorChange, String> {
+        let deadline = Instant::now() + DECISION_TIMEOUT;
+        self.cluster.change_replication_factor(from, to, deadline).await.map_err(|error| error.to_string())
+    }
+
     fn pending_removal(&self, node: NodeId) -> Option<String> {
         self.cluster.pending_removal(node)
     }

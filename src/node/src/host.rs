@@ -27,6 +27,8 @@ const ROOM_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Opens partitions in the node's store, and serves the requests of other nodes once the node is ready.
 pub struct ProductHost {
+    /// Empty for none.
+    pub zone: String,
     environment: Environment,
     engine: Engine,
     policy: Policy,
@@ -54,6 +56,7 @@ impl ProductHost {
     ) -> ProductHost {
         let (store, led) = (OnceCell::new(), OnceLock::new());
         ProductHost {
+            zone: String::new(),
             environment,
             engine,
             policy,
@@ -136,6 +139,10 @@ impl Host for ProductHost {
         #[cfg(feature = "planted-bugs")]
         let machine = super::planted::machine(machine, self.environment.clock.now_ms());
         Ok(machine)
+    }
+
+    fn zone(&self) -> Option<&str> {
+        Some(self.zone.as_str()).filter(|zone| !zone.is_empty())
     }
 
     fn starting(&self, what: &str) {

@@ -228,7 +228,9 @@ impl Node {
         let tls = tls(Files::of_cluster(config, &read_file), environment, &metrics.access.expiry[1]).await?;
         // The cluster opens this node's replicas. They need the store, which the host opens once the cluster's settings are known.
         let policy = Policy { interval: config.write_out_interval, ..Policy::within(config.changed_rollups_bytes()) };
-        let host = ProductHost::new(environment.clone(), engine, policy, metrics.store.clone(), starting, gate.clone());
+        let mut host =
+            ProductHost::new(environment.clone(), engine, policy, metrics.store.clone(), starting, gate.clone());
+        host.zone.clone_from(&node_config.zone);
         let host = Arc::new(host);
         let cluster =
             Cluster::start(environment.clone(), cluster_config(node_config, &http_address, tls), host.clone()).await;

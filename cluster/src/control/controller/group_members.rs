@@ -25,8 +25,13 @@ pub async fn tend(node: Arc<Node>, replica: Replica) {
             let view = replica.view();
             let Some(wanted) = wanted(&node.state(), replica.inner.group.id()) else { break };
             let is_alive = |member| node.is_alive(member);
-            let is_caught_up =
-                |member| replica.is_caught_up(member) && !waits_for_metadata(&node, replica.inner.group.id(), member);
+            // A node that has never responded lacks only a few entries of a short log.
+            let has_responded = |member| view.matched.get(&member).is_some_and(Option::is_some);
+            let is_caught_up = |member| {
+                has_responded(member)
+                    && replica.is_caught_up(member)
+                    && !waits_for_metadata(&node, replica.inner.group.id(), member)
+            };
             let Some(step) = next_step(node.id(), &view, &wanted, is_alive, is_caught_up) else { break };
             tracing::info!(group = %GroupLabel(replica.inner.group.id()), "{}", describe(&node, &step));
             history::record(Observation::MembershipChanging { group: replica.inner.group.id() });
@@ -93,11 +98,15 @@ pub(super) fn wanted(state: &State, group: GroupId) -> Option<Wanted> {
         }
         None if members.is_empty() => None,
         None => {
-            // Nodes that hold their share of partitions come first; others vote only while there are too few of them.
             let takers = state.takers();
-            let in_order = takers.iter().chain(members.difference(&takers));
-            let count = metadata_voters(takers.len());
-            let voters: BTreeSet<NodeId> = in_order.copied().take(count).collect();
+            let survives_zone = |count: usize| 2 * state.zones.limit(&takers, count) < count;
+            let needs_five = state.cluster.as_ref().is_some_and(|cluster| cluster.replication_factor >= 5);
+            let count = match metadata_voters(takers.len()) {
+                // With zones of three, one and one node, the first would have the majority of five voters.
+                5 if !needs_five && !survives_zone(5) && survives_zone(3) => 3,
+                count => count,
+            };
+            let voters = BTreeSet::from_iter(state.zones.first(&takers, count, state.zones.limit(&takers, count)));
             Some(Wanted { learners: members.difference(&voters).copied().collect(), voters })
         }
     }

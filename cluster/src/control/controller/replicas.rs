@@ -4,7 +4,6 @@
 
 use super::propose;
 use crate::membership::command::Command;
-use crate::membership::placement;
 use crate::membership::silence::Silence;
 use crate::membership::state::State;
 use crate::node::Node;
@@ -14,7 +13,7 @@ use std::sync::Arc;
 use tokio::time::Instant;
 
 /// Gives the share of a node that was silent for too long to others, and lets one that is back have a share again. Returns whether a node
-/// is about to be replaced by a new one, which should get nothing else first.
+/// is about to be replaced by a new one, which should get nothing else first, or whether a new one is about to name its zone.
 pub(super) async fn replace(
     node: &Arc<Node>,
     silence: &mut Silence,
@@ -51,20 +50,16 @@ pub(super) async fn replace(
     let may_go = |id: NodeId| {
         next_node_state(&state, &BTreeSet::from([id]), |other| other != id && is_expected(other)).is_some()
     };
-    has_successor && state.takers().into_iter().filter(|id| is_unsure(id) || !is_there(*id)).any(may_go)
+    let lacks_zone = !state.zones.0.is_empty() && state.takers().iter().any(|id| !state.zones.0.contains_key(id));
+    let awaits_zone = lacks_zone && since.is_some_and(|since| since.elapsed() < node.config().alive_timeout);
+    awaits_zone
+        || (has_successor && state.takers().into_iter().filter(|id| is_unsure(id) || !is_there(*id)).any(may_go))
 }
 
 /// Whether a node is about to get its first replicas. It should then take over those of a silent node first.
 pub(super) fn has_newcomer(state: &State, is_there: impl Fn(NodeId) -> bool) -> bool {
     let is_idle = |taker: &NodeId| is_there(*taker) && !state.placement.values().any(|holders| holders.contains(taker));
-    state.takers().iter().any(is_idle) && next_placement(state).is_some_and(|placement| placement != state.placement)
-}
-
-/// The target placement for the current nodes; `None` before there is a cluster.
-pub(super) fn next_placement(state: &State) -> Option<placement::Placement> {
-    let takers = state.takers();
-    let cluster = state.cluster.as_ref().filter(|_| !takers.is_empty())?;
-    Some(placement::plan(&state.placement, &takers, cluster.replication_factor.into()))
+    state.takers().iter().any(is_idle) && state.next_placement().is_some_and(|placement| placement != state.placement)
 }
 
 /// The node whose standing should change, and from what to what. A silent node keeps its share if no other node could take it: two
@@ -88,7 +83,7 @@ pub(super) fn next_node_state(
 /// Proposes a new placement if the nodes have changed.
 pub(super) async fn place(node: &Arc<Node>) {
     let state = node.state();
-    let Some(placement) = next_placement(&state) else { return };
+    let Some(placement) = state.next_placement() else { return };
     if placement != state.placement {
         tracing::info!(nodes = state.takers().len(), "reassigning partitions to nodes");
         propose(node, &Command::Place { base: state.placement_version, placement }).await;

@@ -2,7 +2,7 @@
 
 use super::group_members::{metadata_voters, wanted};
 use super::leaders::handovers;
-use super::replicas::{has_newcomer, next_node_state, next_placement};
+use super::replicas::{has_newcomer, next_node_state};
 use super::reports::decode_report;
 use crate::config::Build;
 use crate::envelope;
@@ -81,7 +81,7 @@ fn a_late_removal_is_rejected_if_the_node_may_have_replicas_again() {
     let remove = |base| Command::RemoveDrained { id: NodeId(3), base };
     assert_eq!(state.apply(remove(1)), Outcome::Refused);
     state.apply(Command::SetStanding { id: NodeId(3), from: NodeState::Active, to: NodeState::Draining });
-    state.apply(Command::Place { base: 1, placement: next_placement(&state).unwrap() });
+    state.apply(Command::Place { base: 1, placement: state.next_placement().unwrap() });
     assert_eq!(state.apply(remove(1)), Outcome::Refused);
     assert_eq!(state.apply(remove(2)), Outcome::Done);
 }
@@ -132,4 +132,25 @@ fn a_node_that_drains_does_not_vote_on_metadata() {
 fn the_metadata_group_has_an_odd_number_of_voters_from_three_nodes_on() {
     let voters: Vec<usize> = (1..=8).map(metadata_voters).collect();
     assert_eq!(voters, [1, 2, 3, 3, 5, 5, 5, 5]);
+}
+
+#[test]
+fn the_metadata_survives_a_zone_whenever_there_are_three() {
+    for (zones, voters) in [("aabc", "abc"), ("aaabc", "abc"), ("aaabbc", "aabbc"), ("aaabb", "aaabb")] {
+        let mut state = State::default();
+        let node = NodeAddress { name: String::new(), http: String::new(), cluster: String::new() };
+        state.apply(Command::Create {
+            cluster: ClusterId(1),
+            settings: bytes::Bytes::default(),
+            partitions: 1,
+            replication_factor: 3,
+            node: node.clone(),
+        });
+        for (number, zone) in (0_u64..).zip(zones.chars()) {
+            state.apply(Command::AddNode { entry: number.into(), node: node.clone() });
+            state.apply(Command::SetZone { id: NodeId(number + 1), zone: Some(zone.into()) });
+        }
+        let wanted = wanted(&state, GroupId::METADATA).unwrap();
+        assert_eq!(String::from_iter(wanted.voters.iter().map(|id| &*state.zones.0[id])), voters);
+    }
 }

@@ -1,8 +1,8 @@
 //! `hourmark settings`: shows and changes how long hours, minutes and instances are kept, and whether hours have quarters.
 
 use crate::alert_targets::warn_of_split;
-use crate::confirm::{Confirmation, amount, new_key, require_yes, tell_outcome, tell_pending_settings};
-use crate::environments;
+use crate::confirm::{Confirmation, amount, new_key, prompt_for, require_yes, tell_outcome, tell_pending_settings};
+use crate::{environments, replication};
 use clap::ArgGroup;
 use hourmark_api::{AllSettings, AllSettingsUpdate, parse_retention};
 use hourmark_client::Method;
@@ -21,7 +21,7 @@ const MINUTES_DELETED: &str = "permanently delete the minutes beyond the new lim
 /// What a lower retention for instances does.
 const INSTANCES_MERGED: &str = "permanently merge the instances beyond the new retention into (other)";
 
-/// Show or change retention and time resolution
+/// Show or change retention, time resolution and replication
 ///
 /// Data is kept forever by default. With a retention period, an hour is erased when its end is older than that period,
 /// and new events for the hour are rejected. If several prefixes match an app, the longest one wins.
@@ -85,6 +85,10 @@ pub struct Arguments {
     /// Store the outgoing calls of apps. This is on in a new cluster, and off in an upgraded one
     #[arg(long, value_name = "on|off", value_parser = environments::on_or_off, conflicts_with = "change")]
     calls: Option<bool>,
+    /// Number of nodes that keep a copy of each partition. The command waits for the copies. A lower number needs a confirmation, and all
+    /// nodes that have copies must be running
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=i64::from(cluster::REPLICATION_FACTOR_MAX)))]
+    replication_factor: Option<u8>,
     #[command(flatten)]
     confirmation: Confirmation,
     #[command(flatten)]
@@ -102,8 +106,15 @@ async fn execute(arguments: &Arguments) -> Outcome {
     let (client, confirmation) = (arguments.connection.client()?, &arguments.confirmation);
     let current: AllSettings =
         client.ask("/v1/settings?minutes=true&labels=true&exemplars=true", confirmation.timeout).await?;
-    let Some(settings) = arguments.changed(current.clone())? else {
-        return show(&current, arguments.output.format());
+    let settings = match (arguments.changed(current.clone())?, arguments.replication_factor) {
+        (None, None) => return show(&current, arguments.output.format()),
+        (None, Some(factor)) => {
+            return replication::change(&client, factor, confirmation, arguments.output.format()).await;
+        }
+        (Some(_), Some(_)) => {
+            return Err(Failure::new(Exit::Usage, "change --replication-factor in a command of its own"));
+        }
+        (Some(settings), None) => settings,
     };
     let put = async |dry_run: bool| {
         let path = format!("/v1/settings?dry_run={dry_run}");
@@ -226,13 +237,6 @@ fn keeps_fewer_minutes(new: &AllSettings, old: &AllSettings) -> bool {
     let retention = |settings: &AllSettings| settings.minute_retention.as_deref().and_then(parse_duration);
     let bytes_max = |settings: &AllSettings| settings.minute_disk_max.as_deref().and_then(parse_bytes);
     retention(old).is_some() && (retention(new) < retention(old) || bytes_max(new) < bytes_max(old))
-}
-
-fn prompt_for(loss: &str) -> Outcome {
-    if !std::io::stdin().is_terminal() {
-        return Err(Failure::new(Exit::Usage, format!("this would {loss}; add --yes to confirm")));
-    }
-    require_yes(&format!("This will {loss}. Continue?"))
 }
 
 fn show(settings: &AllSettings, format: Format) -> Outcome {

@@ -1,9 +1,11 @@
 //! `hourmark status`: shows nodes, partitions, leaders, lag and disk usage.
 
 use crate::cluster_view::{ClusterView, NodeNames, NodeView, PartitionView};
-use crate::{cluster_view, receiver_view, record_view, source_view};
+use crate::{cluster_view, receiver_view, record_view, replication, source_view};
 use futures::future::{join_all, join3};
-use hourmark_api::{NodeState, NotificationHealth, ProducerRecords, SourceRecords, SourceStatus, SourceStatuses};
+use hourmark_api::{
+    NodeState, NotificationHealth, ProducerRecords, SourceRecords, SourceStatus, SourceStatuses, ZoneStatus,
+};
 use hourmark_client::Client;
 use hourmark_console::connection::{Connection, timeout};
 use hourmark_console::escape::escaped_lines;
@@ -32,7 +34,8 @@ const NODE_TIMEOUT: Duration = Duration::from_secs(2);
 ///
 /// CSV output lists only the partitions. JSON output includes everything. The exit code is 4 if any partition has no
 /// leader with a majority. Other problems are printed as warnings, and change the exit code only with --check.
-/// Failing receivers, muted notifications and unfinished upgrades are warnings that never change it.
+/// Failing receivers, muted notifications, unfinished upgrades and zones that the cluster cannot lose are warnings that
+/// never change it.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -72,6 +75,10 @@ async fn execute(arguments: &Arguments) -> Outcome {
     let mut status = Status::new(&view, &own_views).with_sources(sources).with_notifications(notifications);
     if let Err(error) = status.add_records(&client, &view, &own_views).await {
         status.problems.push(format!("cannot get the counts of Kafka records: {error}"));
+    }
+    match replication::zones(&client, &view, NODE_TIMEOUT).await {
+        Ok(zones) => (status.zone_warnings, status.zones) = (replication::warnings(&zones, &view), zones),
+        Err(error) => status.zone_warnings.push(format!("cannot get the zones: {error}")),
     }
     output::print(&match format {
         Format::Table => escaped_lines(&status.to_text()),
@@ -155,6 +162,10 @@ struct Status {
     feature_level: Option<u16>,
     nodes: Vec<NodeStatus>,
     partitions: Vec<PartitionStatus>,
+    replication_factor: u8,
+    zones: Vec<ZoneStatus>,
+    #[serde(skip)]
+    zone_warnings: Vec<String>,
     sources: Vec<SourceStatus>,
     #[serde(flatten)]
     source_records: SourceRecords,
@@ -240,6 +251,9 @@ impl Status {
             feature_level: view.feature_level,
             nodes: view.nodes.iter().map(node).collect(),
             partitions: view.partitions.iter().map(|partition| PartitionStatus::new(partition, own_views)).collect(),
+            replication_factor: view.settings.replication_factor,
+            zones: Vec::new(),
+            zone_warnings: Vec::new(),
             sources: Vec::new(),
             source_records: SourceRecords::default(),
             producer_records: BTreeMap::new(),
@@ -294,6 +308,7 @@ impl Status {
             .chain(record_view::source_warnings(&self.source_records))
             .chain(record_view::producer_warnings(&self.producer_records))
             .chain(self.notification_warnings.iter().cloned())
+            .chain(self.zone_warnings.iter().cloned())
             .chain(self.upgrade_warnings())
     }
 
@@ -333,11 +348,12 @@ impl Status {
             false => format!("\n{}", source_view::table(&self.sources, |id| self.names.name(id)).fitted(1)),
         };
         format!(
-            "cluster {}{level}\n{alive} of {} nodes alive, {led} of {} partitions have a leader{notes}\n\n{}\n{}{sources}",
+            "cluster {}{level}\n{alive} of {} nodes alive, {led} of {} partitions have a leader{notes}\n\n{}{}\n{}{sources}",
             self.cluster_id,
             self.nodes.len(),
             self.partitions.len(),
             self.nodes_table().fitted(1),
+            replication::table(&self.zones, &self.names),
             partitions.fitted(1)
         )
     }

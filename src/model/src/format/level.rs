@@ -58,4 +58,4 @@ pub const LEVEL_RESPONDING: u16 = 17;
 const _: () = assert!(cluster_base::PROTECTION_LEVEL <= FEATURE_LEVEL);
 
 /// The highest level that this build understands.
-pub const FEATURE_LEVEL: u16 = LEVEL_RESPONDING;
+pub const FEATURE_LEVEL: u16 = cluster_base::ZONES_LEVEL;

@@ -64,6 +64,7 @@ impl Requirement {
                 | "/v1/digest"
                 | "/v1/notifications"
                 | "/v1/otlp/settings"
+                | "/v1/replication"
                 | "/v1/settings"
                 | "/v1/templates",
             ) => Requirement::ForAllApps(Right::Read),

@@ -71,6 +71,18 @@ pub trait Source: Send + Sync + 'static {
         None
     }
 
+    /// Returns the zones, and how far the replicas are. Not part of the stable interface.
+    #[doc(hidden)]
+    fn replication(&self) -> cluster::Replication {
+        cluster::Replication::default()
+    }
+
+    /// Replaces the replication factor `from`. An error says why nothing could be decided. Not part of the stable interface.
+    #[doc(hidden)]
+    async fn change_replication_factor(&self, _from: u8, _to: u8) -> Result<cluster::FactorChange, String> {
+        Err("this node cannot change the replication factor".to_owned())
+    }
+
     /// The figures on `/metrics` that are read when someone asks for them.
     async fn figures(&self) -> Gauges;
 

@@ -39,6 +39,7 @@ pub fn start(start: NodeStart) -> LocalBoxFuture<'static, Result<(), String>> {
         ..Config::default()
     });
     config.feature_level = start.feature_level.unwrap_or(config.feature_level);
+    config.zone = start.zone;
     config.kafka.address = start.kafka_address;
     config.kafka.topics = vec!["*".to_owned()];
     let read_file = Arc::new(move |name: &str| {

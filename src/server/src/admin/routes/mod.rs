@@ -9,6 +9,7 @@ pub mod erase;
 mod metrics;
 mod nodes;
 pub mod otlp;
+mod replication;
 mod settings;
 pub mod sources;
 pub mod starting;
@@ -48,6 +49,7 @@ pub fn endpoints(source: Arc<dyn Source>, metrics: Metrics) -> Endpoints {
         .route("/readyz", get(readiness))
         .route("/metrics", get(metrics::metrics_text))
         .route("/v1/cluster", get(cluster))
+        .route("/v1/replication", get(replication::replication).put(replication::change_replication))
         .route("/v1/digest", get(digest))
         .route("/v1/quarantine", get(quarantine))
         .route("/v1/quarantine/{partition}/{offset}", get(quarantined_entry))
@@ -71,7 +73,8 @@ fn description() -> utoipa::openapi::OpenApi {
 #[derive(OpenApi)]
 #[openapi(
     paths(health, readiness, metrics::metrics_text, cluster, digest, quarantine, quarantined_entry,
-        nodes::remove, nodes::drain, nodes::undrain),
+        nodes::remove, nodes::drain, nodes::undrain,
+        replication::replication, replication::change_replication),
     components(schemas(FileCheck)),
     tags((name = "operation", description = "Health checks, monitoring and cluster administration"))
 )]

@@ -151,7 +151,7 @@ fn unknown_node(id: impl std::fmt::Display) -> Problem {
     Problem::new(StatusCode::NOT_FOUND, "unknown_node", format!("the cluster has no node {id}"))
 }
 
-fn label(status: &Status, id: NodeId) -> NodeLabel {
+pub(super) fn label(status: &Status, id: NodeId) -> NodeLabel {
     NodeLabel { id, name: status.nodes.iter().find(|node| node.id == id).map(|node| node.name.clone()) }
 }
 
