@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Under load, grows a cluster from three nodes to six, kills each zone, raises the replication factor to five and kills every pair of nodes.
+"""Under load, grows a cluster from three nodes to six, kills each zone, raises the factor to five and kills every pair of nodes.
 
     tests/acceptance/zones.py
 """
