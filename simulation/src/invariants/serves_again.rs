@@ -10,10 +10,17 @@ use std::time::Duration;
 
 /// Waits until these nodes form a complete cluster: every node alive and ready, every partition with a leader and all its
 /// replicas, and the feature level raised. Until then, a new cluster would drop the routes, outcomes and labels of events.
-pub async fn serves_again(client: &Client, hosts: &[String], within: Duration) -> Result<(), Violation> {
+///
+/// Without a `replication_factor`, the one that the cluster reports is expected.
+pub async fn serves_again(
+    client: &Client,
+    hosts: &[String],
+    replication_factor: Option<u8>,
+    within: Duration,
+) -> Result<(), Violation> {
     let deadline = tokio::time::Instant::now() + within;
     loop {
-        let last = match not_whole(client, hosts).await {
+        let last = match not_whole(client, hosts, replication_factor).await {
             None => return Ok(()),
             Some(reason) => reason,
         };
@@ -30,7 +37,7 @@ pub async fn serves_again(client: &Client, hosts: &[String], within: Duration) -
 const TRIES: usize = 3;
 
 /// Asks all nodes at the same time.
-async fn not_whole(client: &Client, hosts: &[String]) -> Option<String> {
+async fn not_whole(client: &Client, hosts: &[String], replication_factor: Option<u8>) -> Option<String> {
     let ready = hosts.iter().map(async |host| match ask(client, host, "/readyz").await {
         Ok(answer) if answer.status == 200 => None,
         Ok(answer) => Some(format!("{host} is not ready: {}", answer.body)),
@@ -40,7 +47,7 @@ async fn not_whole(client: &Client, hosts: &[String]) -> Option<String> {
         return Some(reason);
     }
     let whole = hosts.iter().map(async |host| match ask(client, host, "/v1/cluster").await {
-        Ok(answer) if answer.status == 200 && is_whole(&answer.body, hosts.len()) => None,
+        Ok(answer) if answer.status == 200 && is_whole(&answer.body, hosts.len(), replication_factor) => None,
         Ok(answer) => Some(format!("{host} reports an incomplete cluster: {}", answer.body)),
         Err(error) => Some(format!("{host} does not respond: {error}")),
     });
@@ -57,11 +64,10 @@ async fn ask(client: &Client, host: &str, path: &str) -> Result<Answer, String> 
     answer
 }
 
-fn is_whole(cluster: &Value, count: usize) -> bool {
+fn is_whole(cluster: &Value, count: usize, replication_factor: Option<u8>) -> bool {
     let list = |name: &str| cluster[name].as_array().map(Vec::as_slice).unwrap_or_default();
     let alive = list("nodes").iter().filter(|node| node["alive"] == true).count();
-    // The impatient operator changes it.
-    let factor = cluster["settings"]["replication_factor"].as_u64().unwrap_or(0);
+    let factor = replication_factor.map(u64::from).or(cluster["settings"]["replication_factor"].as_u64()).unwrap_or(0);
     let is_served = |partition: &Value| {
         !partition["leader"].is_null()
             && partition["replicas"].as_array().is_some_and(|replicas| replicas.len() == count.min(factor as usize))
@@ -78,10 +84,10 @@ mod tests {
 
     #[test]
     fn a_cluster_is_whole_with_every_node_leader_and_replica() {
-        let cluster = |alive: bool, leader: Value, replicas: Value| json!({"settings": {"replication_factor": 3}, "nodes": [{"alive": true}, {"alive": alive}], "partitions": [{"leader": leader, "replicas": replicas}]});
-        assert!(is_whole(&cluster(true, json!(1), json!([1, 2])), 2));
-        assert!(!is_whole(&cluster(false, json!(1), json!([1, 2])), 2));
-        assert!(!is_whole(&cluster(true, Value::Null, json!([1, 2])), 2));
-        assert!(!is_whole(&cluster(true, json!(1), json!([1])), 2));
+        let cluster = |alive: bool, leader: Value, replicas: Value| json!({"nodes": [{"alive": true}, {"alive": alive}], "partitions": [{"leader": leader, "replicas": replicas}]});
+        assert!(is_whole(&cluster(true, json!(1), json!([1, 2])), 2, Some(3)));
+        assert!(!is_whole(&cluster(false, json!(1), json!([1, 2])), 2, Some(3)));
+        assert!(!is_whole(&cluster(true, Value::Null, json!([1, 2])), 2, Some(3)));
+        assert!(!is_whole(&cluster(true, json!(1), json!([1])), 2, Some(3)));
     }
 }

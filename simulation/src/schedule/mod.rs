@@ -496,6 +496,11 @@ impl Plan {
         self.nodes + self.steps.iter().filter(is_another).count() as u64
     }
 
+    /// Returns the replication factor, unless the impatient operator may change it.
+    pub fn fixed_replication_factor(&self) -> Option<u8> {
+        (!self.load.impatient).then_some(self.world.replication_factor)
+    }
+
     /// Whether any node ever has a certificate.
     pub fn has_certificates(&self) -> bool {
         self.world.certificates || self.steps.iter().any(|step| matches!(step.fault, Fault::Certify { .. }))

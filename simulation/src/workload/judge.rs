@@ -37,7 +37,7 @@ pub(super) async fn run(mut actor: Actor) {
 
 async fn judge(actor: &mut Actor) -> Result<(), Violation> {
     let shared = actor.shared.clone();
-    serves_again(&actor.client, &shared.hosts(), WHOLE_WITHIN).await?;
+    serves_again(&actor.client, &shared.hosts(), shared.plan.fixed_replication_factor(), WHOLE_WITHIN).await?;
     trace::line(format_args!("the cluster is healthy"));
     shared.has_begun.set(true);
     let mut digests = Digests::new();
@@ -106,7 +106,7 @@ async fn until_whole(actor: &Actor) -> Result<Vec<String>, Violation> {
         let is_done = || shared.running.get() == 0 && shared.orders.borrow().is_empty();
         until(ANSWERED_WITHIN, "client requests are still pending", is_done).await?;
         let hosts = shared.hosts();
-        let whole = serves_again(&actor.client, &hosts, WHOLE_WITHIN).await;
+        let whole = serves_again(&actor.client, &hosts, shared.plan.fixed_replication_factor(), WHOLE_WITHIN).await;
         if hosts == shared.hosts() {
             return whole.map(|()| hosts);
         }

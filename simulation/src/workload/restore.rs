@@ -34,7 +34,7 @@ pub(super) async fn run(shared: &Rc<Shared>, ledger: &mut Ledger) -> Result<(), 
     shared.must_replace_cluster.set(true);
     until(|| !shared.must_replace_cluster.get()).await;
     let mut actor = Actor::new(shared, "restore", FIRST_ACTOR);
-    serves_again(&actor.client, &shared.hosts(), WITHIN).await?;
+    serves_again(&actor.client, &shared.hosts(), shared.plan.fixed_replication_factor(), WITHIN).await?;
 
     let restoring = join(restore(&mut actor, &contents, ledger), retry_all(shared, contents.retry_from));
     if timeout(WITHIN, restoring).await.is_err() {
