@@ -10,6 +10,11 @@ from playwright.sync_api import expect
 def outages_are_shown_and_numbers_stay(page, nodes):
     first, second, third = nodes.nodes
     send(first.url, [Event("checkout", now(), 300), Event("cart", now(), 20)])
+    # A node's local data has the events only after a checkpoint, which needs a majority.
+    deadline = time.monotonic() + 60
+    while len(harness.get(f"{first.url}/v1/apps?consistency=local")[1].get("apps", [])) < 2:
+        assert time.monotonic() < deadline, "the first node did not store the events"
+        time.sleep(0.1)
     page.goto(f"{first.url}/#view=cluster")
     expect(tile(page, "Nodes up")).to_have_text("3 of 3")
     expect(page.locator(".health")).to_have_text("Cluster healthy")
