@@ -4,6 +4,7 @@
 //! Types that are serialized are parts of the messages between nodes, so their fields keep their order and types.
 
 mod compat;
+mod events;
 mod exemplars;
 mod labels;
 mod links;
@@ -12,6 +13,7 @@ mod series;
 mod stored_at;
 
 pub use compat::{AppRollups, Periods, ScanSelection, Scanned, StoredScan};
+pub use events::{EventGap, EventRun, EventSelection, EventStart, EventUsage};
 pub use exemplars::{ExemplarList, ExemplarSelection, FoundExemplar, OpenExemplars};
 pub use labels::{LabelFilter, PageSelection, group_name};
 pub use links::{LinkPage, LinkSelection};

@@ -33,6 +33,16 @@ impl Selection {
         self.next_hours(app, hour).is_some_and(|hours| hours.start == hour)
     }
 
+    /// Returns whether any app may have a selected hour among these. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn may_overlap(&self, hours: &Range<Hour>) -> bool {
+        match self {
+            Selection::Named(apps) => apps.keys().any(|app| self.overlaps(app.as_str(), hours)),
+            Selection::Prefix(prefix, _) => self.overlaps(prefix, hours),
+            Selection::Expired(expiry) => hours.start < expiry.all_kept_from().hour(),
+        }
+    }
+
     /// Whether any of these hours of an app is selected.
     pub fn overlaps(&self, app: &str, hours: &Range<Hour>) -> bool {
         self.next_hours(app, hours.start).is_some_and(|next| next.start < hours.end)

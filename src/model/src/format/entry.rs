@@ -2,7 +2,7 @@
 //!
 //! | field | size | meaning |
 //! |---|---|---|
-//! | kind | 1 | 1 = events, 2 = checkpoint, 3 = command, 4 = [restore step](super::restore) |
+//! | kind | 1 | 1 = events, 2 = checkpoint, 3 = command, 4 = [restore step](super::restore), 5 = [retention mark](super::retained) |
 //! | body | | an events entry (below), a [checkpoint](super::checkpoint) or a [command](super::command) |
 //!
 //! An events entry carries parts of many requests. Replicas read only its header when they apply it; the aggregator reads the

@@ -55,6 +55,9 @@ pub const LEVEL_ORIGINS: u16 = 16;
 /// Acknowledgements, keys that can respond, and more kinds and options of receivers.
 pub const LEVEL_RESPONDING: u16 = 17;
 
+/// Retained events: their marks in the log, their settings, version 7 of a partition's state, and the requests that read them.
+pub const LEVEL_RETAINED_EVENTS: u16 = cluster_base::ZONES_LEVEL + 1;
+
 const _: () = assert!(cluster_base::PROTECTION_LEVEL <= FEATURE_LEVEL);
 
 /// The highest level that this build understands.

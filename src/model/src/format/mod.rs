@@ -16,6 +16,7 @@ pub mod golden;
 mod level;
 mod record_counts;
 mod restore;
+mod retained;
 mod rollup;
 mod source;
 mod source_fence;
@@ -43,12 +44,14 @@ pub use entry::{
 pub use level::{
     FEATURE_LEVEL, LEVEL_BACKUPS, LEVEL_BODY_HOMES, LEVEL_BODY_IDENTITIES, LEVEL_BREAKDOWNS, LEVEL_CALLS,
     LEVEL_COMMANDS, LEVEL_EXEMPLARS, LEVEL_FENCES, LEVEL_INCIDENTS, LEVEL_KAFKA, LEVEL_LABELS, LEVEL_NOTICES,
-    LEVEL_ORIGINS, LEVEL_OTLP_SETTINGS, LEVEL_RESPONDING, LEVEL_ROUTE_ERASURES, LEVEL_SCANS, LEVEL_TEMPLATES,
+    LEVEL_ORIGINS, LEVEL_OTLP_SETTINGS, LEVEL_RESPONDING, LEVEL_RETAINED_EVENTS, LEVEL_ROUTE_ERASURES, LEVEL_SCANS,
+    LEVEL_TEMPLATES,
 };
 pub use record_counts::RecordCounts;
 pub use restore::{
     RESTORING_MESSAGE, RESTORING_RESPONSE, RestoreAction, RestoreId, RestorePhase, RestoreStep, STEP_BYTES_MAX,
 };
+pub use retained::{RetainedEntry, RetentionMark};
 pub use rollup::{StoredRollup, put as put_rollup, take as take_rollup};
 pub use source::{
     Brokers, CountedOffsets, Sasl, SaslMechanism, SourceDefinition, SourceDefinitions, SourceId, SourceMode,

@@ -47,6 +47,10 @@ pub(super) struct Annotations {
 }
 
 impl AnnotationRef {
+    pub fn drop_message(&mut self) {
+        self.message = 0;
+    }
+
     #[inline]
     fn is_empty(&self) -> bool {
         self.trace_id | self.message | self.link == 0

@@ -19,6 +19,7 @@ mod annotations;
 mod builder;
 mod column;
 mod details;
+mod erase;
 mod label_sets;
 mod labels;
 mod names;
