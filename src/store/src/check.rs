@@ -21,8 +21,9 @@ pub fn damaged_files(state: &PartitionState) -> usize {
 }
 
 impl PartitionState {
-    /// Checks every segment file, and then [verifies](PartitionState::verify) the whole state.
+    /// Checks every segment file, and then [verifies](PartitionState::verify) the whole state. Damage to the files of events is only noted.
     pub(crate) async fn check_stored(&self) -> Result<(), Error> {
+        self.check_events().await?;
         let buckets: Vec<Bucket> = self.shared.lock().segments.buckets().keys().copied().collect();
         let mut found = Vec::new();
         for bucket in buckets {

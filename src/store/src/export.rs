@@ -80,6 +80,7 @@ impl PartitionState {
         // The exports of all partitions may wait on one node, and one that fails before its turn is cheap to open again.
         capture.limit_kept_bytes(KEPT_BYTES_MAX / usize::from(partitions));
         capture.skip_exemplars();
+        capture.skip_events();
         let producers = capture.take_producers();
         let summary = capture.summary();
         if summary.restore.phase.is_restoring() {

@@ -1,4 +1,4 @@
-//! Writes changes from memory to the disk: for each partition its new segments and one batch of rows, then one flush for all.
+//! Writes changes from memory to the disk: for each partition its new files and one batch of rows, then one flush for all.
 //!
 //! The changes are captured under the locks, which copies pointers only, and stay readable in memory until they are durable.
 //! Entries are applied meanwhile. What they change is written the next time.
@@ -10,6 +10,7 @@ use crate::blocks::packing::Packing;
 use crate::dedup::sequence_windows::{Chunk, Piece, SequenceWindows, Slot};
 use crate::dedup::{BodyPage, IngestNodeSlot, ProducerSlot};
 use crate::delete::tombstones::Tombstones;
+use crate::events::list::EventChanges;
 use crate::rows::keys;
 use crate::rows::keys::{Generation, RowKind};
 use crate::segments::list::ListChanges;
@@ -140,6 +141,7 @@ struct Captured {
     summary: StateSummary,
     taken: Changes,
     segments: ListChanges,
+    events: EventChanges,
     /// Those that are not durable yet.
     tombstones: Tombstones,
     producers: Vec<(Piece, PieceValue<ProducerSlot>)>,
@@ -258,6 +260,7 @@ impl Inner {
             summary: self.summary.clone(),
             taken: Changes::default(),
             segments: self.segments.take_changes(),
+            events: self.events.take_changes(),
             tombstones,
             producers,
             ingest_nodes,
@@ -272,6 +275,7 @@ impl Inner {
     fn not_written(&mut self, captured: Captured, recent: &mut Recent) {
         recent.not_written();
         self.segments.not_written(captured.segments);
+        self.events.not_written(captured.events);
         self.has_failed_write = true;
         self.recent_dirty = recent.dirty();
         self.identities_at_consumed.producers.return_dirty(pieces(captured.producers));
@@ -331,7 +335,7 @@ impl Shared {
         Packing { blocks, running, batch }.put(series, &changed)
     }
 
-    /// Writes the new segments, and returns the changes of all rows but the hours of apps. Blocks.
+    /// Writes the new files, and returns the changes of all rows but the hours of apps. Blocks.
     fn other_rows(&self, captured: &Captured) -> Result<RowBatch, Error> {
         let (mut batch, generation) = (RowBatch::default(), captured.generation);
         if !captured.taken.quarantined.is_empty() {
@@ -347,6 +351,7 @@ impl Shared {
                 .for_each(|(suffix, value)| batch.put(self.key(generation, &suffix), value));
         }
         self.write_segments(&captured.segments, generation, &mut batch)?;
+        self.write_events(&captured.events, generation, &mut batch)?;
         for tombstone in &captured.tombstones.0 {
             batch.put(self.key(generation, &keys::tombstone(tombstone.offset)), tombstone.encode());
         }
@@ -401,6 +406,7 @@ impl Shared {
         inner.durable = captured.summary.durable();
         inner.durable_bytes = captured.consumed_bytes;
         inner.segments.written(captured.segments);
+        inner.events.written(captured.events);
         let position = inner.durable.position;
         drop(inner);
         drop(recent);

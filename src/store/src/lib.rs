@@ -25,8 +25,8 @@
 //! partitions are rebuilt. sled may open damaged files without an error, and files decay, so each partition is read completely and compared
 //! with its digest: shortly after it was opened, and then regularly.
 //!
-//! Reading order: `dedup`, `state`, `blocks`, `segments`, `flush`, `rows`, `snapshot`, `read`, `maintenance`, `check`, `delete`, `export`,
-//! `salvage`.
+//! Reading order: `dedup`, `state`, `blocks`, `segments`, `flush`, `rows`, `snapshot`, `read`, `maintenance`, `check`, `delete`, `events`,
+//! `export`, `salvage`.
 
 mod blocks;
 mod check;
@@ -34,6 +34,7 @@ mod compat;
 mod dedup;
 mod delete;
 mod error;
+pub mod events;
 mod export;
 mod flush;
 mod maintenance;

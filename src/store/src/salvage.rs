@@ -5,6 +5,7 @@
 //! in segments, and are never affected.
 
 use crate::error::{Error, damaged};
+use crate::events::list::EventList;
 use crate::segments::file::Segment;
 use crate::segments::list::{Buckets, Listed, SegmentList};
 use crate::segments::merge::{AllEntries, MergeToFile};
@@ -69,6 +70,8 @@ fn open_intact(stored: &StoredPartition) -> Result<PartitionState, Error> {
         checked => checked.map(Some),
     })?;
     let shared = &state.shared;
+    // Backups have no events either, so the copy lacks their files.
+    shared.lock().events = EventList::default();
     let totals = || shared.lock().summary.breakdowns.clone().unwrap_or_default();
     let expected = totals();
     let mut buckets = Buckets::clone(shared.lock().segments.buckets());

@@ -11,7 +11,7 @@ use crate::rows::guarded::GuardedRows;
 use crate::rows::journal::JournalRows;
 use crate::rows::sled::{SledRows, opening};
 use crate::rows::{journal, keys};
-use crate::segments::file::{self, Files};
+use crate::segments::file::{self, Content, Files};
 use crate::snapshot::install::remove_some;
 use crate::state::open::StoredPartition;
 use cluster_base::PartitionId;
@@ -223,7 +223,7 @@ impl Store {
         self.lock().values().cloned().collect()
     }
 
-    /// Closes a partition and removes all its rows and segments, because this node no longer has a replica of it. If the disk is full, some
+    /// Closes a partition and removes all its rows and files, because this node no longer has a replica of it. If the disk is full, some
     /// rows may stay. After any other error the node stops, because all partitions share the store.
     pub async fn remove_partition(&self, id: PartitionId) -> Result<(), Error> {
         let _exclusive = self.close_partition(id).await;
@@ -235,9 +235,11 @@ impl Store {
             let (from, to) = (keys::current(id), keys::partition_end(id));
             while remove_some(&*rows, &from, &to)? > 0 {}
             flush_since(&*rows, losses)?;
-            let (files, numbers) = Files::open(&disk, id)?;
-            numbers.into_iter().try_for_each(|number| files.remove(number))?;
-            Ok::<_, Error>(files.sync()?)
+            for content in [Content::Segments, Content::Events] {
+                let (files, numbers) = Files::open(&disk, id, content)?;
+                files.remove_all(&numbers)?;
+            }
+            Ok::<_, Error>(())
         });
         removed.await.inspect_err(|error| match error {
             Error::Rows(error) if is_exhausted(error) => {}

@@ -16,7 +16,7 @@ use hourmark_model::domain::{AppId, Hour};
 use hourmark_model::format;
 use hourmark_model::format::{
     Batch, CheckpointReader, DELTA_RATIO, DETAILED_DELTA_RATIO, Entry, EntryBody, EventsEntry, Quarantined,
-    RestoreAction, RestoreStep,
+    RestoreAction, RestoreStep, RetentionMark,
 };
 use hourmark_scan::FilledHours;
 use std::collections::VecDeque;
@@ -138,6 +138,10 @@ impl Filling {
     ) -> Result<(), Overtaken> {
         if RestoreStep::is_entry(&payload) {
             return self.pass_restore_step(offset, &payload, arguments);
+        }
+        if RetentionMark::is_entry(&payload) {
+            self.table.pass_command();
+            return Ok(());
         }
         // Reads wait for the erasure of a route or label as they do for that of its app.
         let read = match format::decode_with_series(&payload).map(|(body, _)| body) {

@@ -35,6 +35,7 @@ impl PartitionState {
         while let Some((generation, tombstone)) = self.next_to_sweep() {
             // A scrub may follow, so no other copy may be left: in rows that were converted, or in segments that have expired.
             self.remove_converted_rows().await?;
+            self.sweep_events(&tombstone).await?;
             if !self.sweep_segments(tombstone.offset).await? {
                 break;
             }

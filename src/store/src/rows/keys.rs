@@ -21,6 +21,7 @@
 //! | 9, 10 | see [`crate::segments::convert`] | routes and minutes of format version 3, until they are converted |
 //! | 11 | [bucket](Bucket::to_bytes) | the list of its segments. In a snapshot, the key of a series follows, and the value is a chunk |
 //! | 12, 13 | as for 3 and 4, with the name of a generation of bodies | its head, and one of its pages |
+//! | 14 | number of a file of events (8, big endian) | its index. A snapshot has [its pages](crate::events::transfer) instead |
 //!
 //! A *generation* is one complete set of a partition's rows. A snapshot is installed into a new one; then the row that names the
 //! current generation is changed, which replaces the whole state at once.
@@ -62,6 +63,8 @@ pub enum RowKind {
     BodyHead = 12,
     /// Page of a generation of bodies.
     BodyPage = 13,
+    /// A file of retained events.
+    Events = 14,
 }
 
 /// The number of a complete set of a partition's rows. The first is 1.
@@ -192,6 +195,11 @@ pub fn segments(bucket: Bucket) -> Vec<u8> {
     [&[RowKind::Segments as u8][..], &bucket.to_bytes()].concat()
 }
 
+/// The suffix of the index of a file of events.
+pub fn events(number: u64) -> Vec<u8> {
+    [&[RowKind::Events as u8][..], &number.to_be_bytes()].concat()
+}
+
 /// The kind of a suffix.
 pub fn kind(suffix: &[u8]) -> Option<RowKind> {
     let kinds = [
@@ -208,6 +216,7 @@ pub fn kind(suffix: &[u8]) -> Option<RowKind> {
         RowKind::Segments,
         RowKind::BodyHead,
         RowKind::BodyPage,
+        RowKind::Events,
     ];
     kinds.into_iter().find(|kind| suffix.first() == Some(&(*kind as u8)))
 }

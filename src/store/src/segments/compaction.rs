@@ -28,7 +28,11 @@ impl PartitionState {
     /// Does all compactions that are due, and removes the files that are no longer needed.
     pub(crate) async fn compact_segments(&self) -> Result<(), Error> {
         self.merge_while(next_compaction).await?;
-        if !self.shared.lock().segments.removable().is_empty() {
+        let has_removable = {
+            let inner = self.shared.lock();
+            !inner.segments.removable().is_empty() || !inner.events.removable().is_empty()
+        };
+        if has_removable {
             self.remove_unlisted().await?;
         }
         Ok(())
@@ -46,7 +50,8 @@ impl PartitionState {
         let has_retired = {
             // A flush in progress may have taken retired files, and can still fail.
             let _flushed = self.shared.writing.lock().await;
-            self.shared.lock().segments.has_retired()
+            let inner = self.shared.lock();
+            inner.segments.has_retired() || inner.events.has_retired()
         };
         if has_retired {
             self.flush().await?;

@@ -40,11 +40,35 @@ const ROW_BYTES_MAX: usize = 4 << 10;
 /// The first key of each page, and where the page ends.
 type Index = Vec<(Box<[u8]>, u64)>;
 
-/// The segment files of a partition. Cheap to clone.
+/// What a set of [`Files`] contains.
+#[derive(Clone, Copy)]
+pub enum Content {
+    Segments,
+    Events,
+}
+
+impl Content {
+    fn directory(self) -> &'static Path {
+        Path::new(match self {
+            Content::Segments => SEGMENTS_DIRECTORY,
+            Content::Events => "events",
+        })
+    }
+
+    fn extension(self) -> &'static str {
+        match self {
+            Content::Segments => ".segment",
+            Content::Events => ".events",
+        }
+    }
+}
+
+/// The numbered files of a partition. Cheap to clone.
 #[derive(Clone)]
 pub struct Files {
     disk: Arc<dyn Disk>,
     partition: PartitionId,
+    content: Content,
     next_number: Arc<AtomicU64>,
     /// What reads have found wrong, by the number of the file.
     damage: Arc<Mutex<BTreeMap<u64, String>>>,
@@ -81,12 +105,13 @@ pub struct SegmentWriter {
 
 impl Files {
     /// Returns those of a partition, and the numbers of the files that exist.
-    pub fn open(disk: &Arc<dyn Disk>, partition: PartitionId) -> io::Result<(Files, Vec<u64>)> {
+    pub fn open(disk: &Arc<dyn Disk>, partition: PartitionId, content: Content) -> io::Result<(Files, Vec<u64>)> {
         let prefix = format!("{}-", partition.0);
-        let number_of = |name: &String| name.strip_prefix(&prefix)?.strip_suffix(".segment")?.parse::<u64>().ok();
-        let numbers: Vec<u64> = disk.list(Path::new(SEGMENTS_DIRECTORY))?.iter().filter_map(number_of).collect();
+        let number_of =
+            |name: &String| name.strip_prefix(&prefix)?.strip_suffix(content.extension())?.parse::<u64>().ok();
+        let numbers: Vec<u64> = disk.list(content.directory())?.iter().filter_map(number_of).collect();
         let next_number = Arc::new(AtomicU64::new(numbers.iter().max().map_or(1, |last| last.saturating_add(1))));
-        Ok((Files { disk: Arc::clone(disk), partition, next_number, damage: Arc::default() }, numbers))
+        Ok((Files { disk: Arc::clone(disk), partition, content, next_number, damage: Arc::default() }, numbers))
     }
 
     /// Reads the index of a file.
@@ -104,7 +129,7 @@ impl Files {
 
     /// Like [`Files::load`], and checks every page. It reads from the disk, because the page cache could hide damage.
     pub fn check(&self, bucket: Bucket, number: u64) -> Result<Segment, Error> {
-        self.reading(number, |file| file.reread())?;
+        self.bypass_cache(number)?;
         let segment = self.load(bucket, number)?;
         (0..segment.pages()).try_for_each(|page| segment.read(page).map(drop))?;
         lock(&self.damage).remove(&number);
@@ -114,6 +139,39 @@ impl Files {
     /// Returns a message for each file in which a read has found damage, until the file passes a check or is removed.
     pub fn damage(&self) -> Vec<String> {
         lock(&self.damage).values().cloned().collect()
+    }
+
+    /// Returns the message of [`Files::damage`] for one file.
+    pub fn damage_of(&self, number: u64) -> Option<String> {
+        lock(&self.damage).get(&number).cloned()
+    }
+
+    /// Makes the next reads of a file come from the disk.
+    pub fn bypass_cache(&self, number: u64) -> Result<(), Error> {
+        self.reading(number, |file| file.reread())
+    }
+
+    /// Keeps new files from getting the number of a listed file, which may be missing.
+    pub fn reserve(&self, number: u64) {
+        self.next_number.fetch_max(number + 1, Ordering::Relaxed);
+    }
+
+    /// Creates their directory if it is missing; durable on return.
+    pub fn create_directory(&self) -> io::Result<()> {
+        self.disk.create_directory(self.content.directory())?;
+        self.disk.sync_directory(Path::new("")).map_err(fatal)
+    }
+
+    /// Removes files; durable on return.
+    pub fn remove_all(&self, numbers: &[u64]) -> io::Result<()> {
+        if numbers.is_empty() {
+            return Ok(());
+        }
+        numbers.iter().try_for_each(|number| self.remove(*number))?;
+        match self.disk.sync_directory(self.content.directory()) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(fatal(error)),
+            _ => Ok(()),
+        }
     }
 
     /// Returns a run of checked pages.
@@ -147,19 +205,21 @@ impl Files {
 
     /// Makes the names of new files and the removal of others durable. An error is fatal, even if the disk is full.
     pub fn sync(&self) -> io::Result<()> {
-        self.disk.sync_directory(Path::new(SEGMENTS_DIRECTORY)).map_err(fatal)
+        self.disk.sync_directory(self.content.directory()).map_err(fatal)
     }
 
     fn segment(&self, index: Index, location: Location) -> Segment {
         Segment { files: self.clone(), index, location, lacks_instances: AtomicBool::new(false) }
     }
 
-    fn create(&self) -> io::Result<(u64, Box<dyn File>)> {
+    /// Creates an empty file with a new number.
+    pub fn create(&self) -> io::Result<(u64, Box<dyn File>)> {
         let number = self.next_number.fetch_add(1, Ordering::Relaxed);
         self.disk.create(&self.path(number), Access::Cached).map(|file| (number, file))
     }
 
-    fn read(&self, number: u64, start: u64, end: u64) -> Result<Vec<u8>, Error> {
+    /// Reads a range of a file.
+    pub fn read(&self, number: u64, start: u64, end: u64) -> Result<Vec<u8>, Error> {
         let mut bytes = vec![0; (end - start) as usize];
         self.reading(number, |file| file.read_at(&mut bytes, start))?;
         Ok(bytes)
@@ -177,10 +237,13 @@ impl Files {
     }
 
     /// Notes that a file is damaged, and returns the error. Its message is the first one for that file.
-    fn damaged(&self, number: u64, source: impl Display) -> Error {
+    pub fn damaged(&self, number: u64, source: impl Display) -> Error {
         let describe = || {
             let damage = format!("file {}: {source}", self.path(number).display());
-            tracing::error!(partition = self.partition.0, damage, "a segment file is corrupt");
+            match self.content {
+                Content::Segments => tracing::error!(partition = self.partition.0, damage, "a segment file is corrupt"),
+                Content::Events => tracing::error!(partition = self.partition.0, damage, "a file of events is corrupt"),
+            }
             damage
         };
         let what = lock(&self.damage).entry(number).or_insert_with(describe).clone();
@@ -188,7 +251,7 @@ impl Files {
     }
 
     fn path(&self, number: u64) -> PathBuf {
-        Path::new(SEGMENTS_DIRECTORY).join(format!("{}-{number}.segment", self.partition.0))
+        self.content.directory().join(format!("{}-{number}{}", self.partition.0, self.content.extension()))
     }
 }
 
@@ -358,7 +421,7 @@ fn decode_index(bytes: &[u8], bucket: Bucket, number: u64, pages_end: u64) -> Re
 }
 
 /// A repeated sync may succeed although data was lost, so its error must not look like one that passes.
-fn fatal(error: io::Error) -> io::Error {
+pub fn fatal(error: io::Error) -> io::Error {
     if cluster_base::environment::has_too_many_files(&error) { error } else { io::Error::other(error) }
 }
 
@@ -372,7 +435,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let disk = Environment::system(directory.path()).unwrap().disk;
         create_directory(&*disk).unwrap();
-        let (files, _) = Files::open(&disk, PartitionId(0)).unwrap();
+        let (files, _) = Files::open(&disk, PartitionId(0), Content::Segments).unwrap();
         let (number, _) = files.create().unwrap();
         for (error, damaged) in [(io::ErrorKind::PermissionDenied.into(), 0), (io::Error::from_raw_os_error(EIO), 1)] {
             assert!(files.reading::<()>(number, |_| Err(error)).is_err());

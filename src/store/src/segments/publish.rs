@@ -116,15 +116,19 @@ impl Shared {
     ///
     /// The caller holds the lock for writing, so the partition cannot be opened again meanwhile.
     pub(crate) fn remove_unlisted(&self) -> io::Result<bool> {
-        let mut numbers = {
+        let [mut segments, mut events] = {
             let inner = self.lock();
-            if inner.condition == Condition::Closed { Vec::new() } else { inner.segments.removable() }
+            if inner.condition == Condition::Closed {
+                Default::default()
+            } else {
+                [inner.segments.removable(), inner.events.removable()]
+            }
         };
-        numbers.sort_unstable();
-        numbers.iter().try_for_each(|number| self.files.remove(*number))?;
-        if !numbers.is_empty() {
-            self.files.sync()?;
-        }
-        Ok(self.lock().segments.removed(&numbers))
+        segments.sort_unstable();
+        events.sort_unstable();
+        self.files.remove_all(&segments)?;
+        self.event_files.remove_all(&events)?;
+        let mut inner = self.lock();
+        Ok(inner.segments.removed(&segments) & inner.events.removed(&events))
     }
 }

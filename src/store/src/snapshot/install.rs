@@ -10,6 +10,8 @@ use crate::blocks::packing::Packing;
 use crate::dedup::{Identities, Limits};
 use crate::delete::remains;
 use crate::error::Error;
+use crate::events::file::{EventFile, Writer};
+use crate::events::transfer::Receiver;
 use crate::rows::keys::RowKind;
 use crate::rows::series::Series;
 use crate::rows::{Row, RowBatch, RowStore, flush_since, keys};
@@ -33,6 +35,12 @@ use std::sync::Arc;
 
 /// Rows that are removed at a time.
 const REMOVE_ROWS: usize = 1024;
+
+/// The files of an installed snapshot.
+struct NewFiles {
+    buckets: Buckets,
+    events: Vec<Arc<EventFile>>,
+}
 
 /// Reads a snapshot chunk by chunk, and checks that it is complete and consistent.
 #[derive(Debug)]
@@ -68,6 +76,7 @@ impl Checker {
 
     /// Reads the next part of a captured state of this node; false after the last.
     pub fn read_next(&mut self, capture: &mut Capture) -> Result<bool, Error> {
+        capture.skip_events();
         // Rollups need not be encoded and decoded again to be counted.
         if let Some(page) = capture.next_rollups()? {
             page.iter().for_each(|((series, window), stored)| self.totals.add(series, *window, stored));
@@ -143,6 +152,7 @@ impl Checker {
                 self.totals.digest ^= row_hash(suffix, value);
                 Ok(())
             }
+            Some(RowKind::Events) => Ok(()),
             _ => window_row(&mut self.identities, suffix, value),
         }
     }
@@ -196,11 +206,15 @@ impl PartitionState {
         shared.environment.tasks.blocking(move || clearing.clear(generation..generation + 1)).await?;
         let (mut checker, mut loader) =
             (Checker::new(limits, &shared.sketch), Loader::new(&shared.files, &shared.sketch));
+        let mut events = Receiver::new(&shared.event_files);
         while let Some(chunk) = chunks.next().await? {
             let writer = Arc::clone(shared);
-            let put =
-                move || writer.put_rows(generation, checker.read(&chunk)?, &mut loader).map(|()| (checker, loader));
-            (checker, loader) = shared.environment.tasks.blocking(put).await?;
+            let put = move || {
+                writer
+                    .put_rows(generation, checker.read(&chunk)?, &mut loader, &mut events)
+                    .map(|()| (checker, loader, events))
+            };
+            (checker, loader, events) = shared.environment.tasks.blocking(put).await?;
         }
         let (mut summary, identities) = checker.finish()?;
         if summary.consumed != durable.position {
@@ -215,9 +229,9 @@ impl PartitionState {
         let (writer, mut batch) = (Arc::clone(shared), RowBatch::default());
         publish::put_rows(&mut batch, (shared.id, generation), &buckets);
         batch.put(shared.key(generation, &keys::state()), summary.encode());
-        let make_current = move || writer.make_current(generation, batch, losses, buckets);
-        let buckets = shared.environment.tasks.blocking(make_current).await?;
-        shared.replace(generation, summary, identities, buckets);
+        let make_current = move || writer.make_current(generation, batch, losses, buckets, events.writer);
+        let files = shared.environment.tasks.blocking(make_current).await?;
+        shared.replace(generation, summary, identities, files);
         drop(exclusive);
         shared.environment.tasks.spawn("old rollups", self.clone().remove_old_generations());
         Ok(())
@@ -249,7 +263,13 @@ impl Shared {
     }
 
     /// Writes checked rows of a snapshot into a generation that does not count yet.
-    fn put_rows(&self, generation: keys::Generation, rows: Vec<Row>, loader: &mut Loader) -> Result<(), Error> {
+    fn put_rows(
+        &self,
+        generation: keys::Generation,
+        rows: Vec<Row>,
+        loader: &mut Loader,
+        events: &mut Receiver,
+    ) -> Result<(), Error> {
         let mut batch = RowBatch::default();
         let mut rollups: Vec<(Series, Hour, StoredRollup)> = Vec::new();
         for (suffix, value) in &rows {
@@ -259,6 +279,8 @@ impl Shared {
             } else if let Some((bucket, key)) = suffix.strip_prefix(&[RowKind::Segments as u8]).and_then(Bucket::split)
             {
                 loader.add_chunk(bucket, SeriesKey(key), Chunk(value))?;
+            } else if keys::kind(suffix) == Some(RowKind::Events) {
+                events.add(suffix, value)?;
             } else if let Some(old) = OldKey::split(suffix) {
                 loader.add_rollup(old.bucket, old.series, old.window, &stored().rollup)?;
             } else {
@@ -278,7 +300,7 @@ impl Shared {
         Ok(())
     }
 
-    /// Applies the last batch of a generation, makes it the current one, and returns its segments; durable on return.
+    /// Applies the last batch of a generation, makes it the current one, and returns its files; durable on return.
     ///
     /// `losses`: [`RowStore::losses`] from before its first row was written, so that it fails if a full disk has lost any.
     fn make_current(
@@ -287,11 +309,17 @@ impl Shared {
         mut batch: RowBatch,
         losses: u64,
         buckets: Buckets,
-    ) -> Result<Buckets, Error> {
-        flush_since(&*self.rows, losses).inspect_err(|_| loader::discard(&self.files, &buckets))?;
+        mut events: Writer,
+    ) -> Result<NewFiles, Error> {
+        events
+            .sync()
+            .and_then(|()| flush_since(&*self.rows, losses))
+            .inspect_err(|_| loader::discard(&self.files, &buckets))?;
+        let events = events.keep();
+        self.put_event_rows(&events, generation, &mut batch);
         batch.put(keys::current(self.id), encode_current(generation));
         let made = self.rows.apply(batch).and_then(|()| flush_since(&*self.rows, losses));
-        made.map(|()| buckets).map_err(|error| {
+        made.map(|()| NewFiles { buckets, events }).map_err(|error| {
             // Which generation counts is unknown until the next start. Another attempt might remove the rows of the one that
             // does.
             self.environment
@@ -302,7 +330,7 @@ impl Shared {
     }
 
     /// Replaces the state in memory by the installed one.
-    fn replace(&self, generation: keys::Generation, summary: StateSummary, identities: Identities, buckets: Buckets) {
+    fn replace(&self, generation: keys::Generation, summary: StateSummary, identities: Identities, files: NewFiles) {
         let mut recent = self.lock_recent();
         let mut inner = self.lock();
         assert!(generation > inner.generation, "generation {generation} replaces {}", inner.generation);
@@ -310,7 +338,8 @@ impl Shared {
         inner.identities_at_applied = identities.untracked();
         inner.identities_at_consumed = identities;
         inner.durable = summary.durable();
-        inner.segments.install(buckets);
+        inner.segments.install(files.buckets);
+        inner.events.install(files.events);
         inner.summary = summary;
         inner.tail = Tail::default();
         inner.tombstones.0.clear();

@@ -11,7 +11,8 @@
 //! The rows are, in this order: windows of producers, of ingest nodes and of bodies (the head of each before its chunks),
 //! hours of apps, chunks of routes and minutes, quarantined entries. Each group is in the order of its suffixes. The
 //! digests in the header cover these rows. Each hour is a row of its own here, and each bucket is one segment: how a
-//! replica divides them is its own matter.
+//! replica divides them is its own matter. [Retained events](crate::events::transfer) come before the quarantined entries, and have
+//! checksums instead of a digest.
 //!
 //! Capturing copies no rollups: they are read from the row store page by page, as the receiver takes them. If a flush
 //! overwrites a row before that, it keeps the old value in the snapshot's [`Overlay`].
@@ -27,6 +28,7 @@ use super::state::{Condition, PartitionState, Shared};
 use crate::dedup::sequence_windows::{Owner, SequenceWindow, Slot};
 use crate::dedup::{BodyPage, IngestNodeSlot, ProducerSlot};
 use crate::delete::tombstones::Tombstones;
+use crate::events::transfer;
 use crate::rows::keys;
 use crate::rows::keys::{Generation, RowKind};
 use crate::segments::list::Buckets;
@@ -38,7 +40,7 @@ use bytes::Bytes;
 use cluster_base::environment::lock;
 use cluster_base::{SNAPSHOT_CHUNK_BYTES_MAX, Snapshot, SnapshotChunks};
 use hourmark_model::format::codec::{put_bytes, put_varint};
-use hourmark_model::format::{StoredRollup, codec};
+use hourmark_model::format::{LEVEL_RETAINED_EVENTS, StoredRollup, codec};
 use hourmark_model::segment::{Bucket, Chunk, LEVEL_SEGMENTS, SeriesKey};
 use overlay::Overlay;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -73,6 +75,7 @@ pub struct Capture {
     quarantine_changes: usize,
     tombstones: Tombstones,
     segments: AllEntries,
+    events: transfer::Sender,
     /// What to read next.
     stage: Stage,
     /// Rows that were read and not sent yet.
@@ -89,6 +92,7 @@ enum Stage {
     Bodies,
     Rollups,
     Segments,
+    Events,
     Quarantined(Vec<u8>),
     End,
     Over,
@@ -125,6 +129,7 @@ impl PartitionState {
             quarantine_changes: inner.quarantine_changes,
             tombstones: inner.tombstones.clone(),
             segments: AllEntries::new(Buckets::clone(inner.segments.buckets()), &self.shared.sketch),
+            events: transfer::Sender { pages: inner.events.pages().clone(), next: inner.summary.retained.mark.first },
             stage: Stage::Header,
             pending: VecDeque::new(),
             rows_sent: 0,
@@ -217,6 +222,11 @@ impl Capture {
         self.segments.skip_exemplars();
     }
 
+    /// Leaves out the retained events, so that their files can expire meanwhile.
+    pub fn skip_events(&mut self) {
+        self.events = transfer::Sender::default();
+    }
+
     /// Takes the windows of the producers, which are then in no chunk.
     pub fn take_producers(&mut self) -> BTreeMap<Owner, Arc<SequenceWindow<ProducerSlot>>> {
         std::mem::take(&mut self.producers)
@@ -282,7 +292,15 @@ impl Capture {
                 let has_read = self.next_series(SNAPSHOT_CHUNK_BYTES_MAX / 2, &mut |bucket, key, chunk| {
                     rows.push(([&keys::segments(bucket), key.0].concat(), chunk.0.to_vec()));
                 })?;
-                (rows, if has_read { Stage::Segments } else { Stage::Quarantined(vec![RowKind::Quarantined as u8]) })
+                (rows, if has_read { Stage::Segments } else { Stage::Events })
+            }
+            Stage::Events => {
+                let rows = self.events.next_rows(&self.shared.event_files, &self.tombstones);
+                self.check_current()?;
+                match rows? {
+                    Some(rows) => (rows, Stage::Events),
+                    None => (Vec::new(), Stage::Quarantined(vec![RowKind::Quarantined as u8])),
+                }
             }
             Stage::Quarantined(from) => {
                 let (page, end) = self.page(&from, RowKind::Quarantined)?;
@@ -356,7 +374,11 @@ impl SnapshotChunks for Chunks {
     }
 
     fn feature_level(&self) -> u16 {
-        if self.0.as_ref().is_some_and(|capture| capture.summary.breakdowns.is_some()) { LEVEL_SEGMENTS } else { 1 }
+        match &self.0 {
+            Some(capture) if capture.summary.has_marks() => LEVEL_RETAINED_EVENTS,
+            Some(capture) if capture.summary.breakdowns.is_some() => LEVEL_SEGMENTS,
+            _ => 1,
+        }
     }
 }
 

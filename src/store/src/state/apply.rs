@@ -19,7 +19,9 @@ use cluster_base::{
 };
 use hourmark_model::domain::CLOCK_AHEAD_MAX_MS;
 use hourmark_model::format;
-use hourmark_model::format::{CheckpointReader, Entry, EntryBody, Envelope, RESTORING_RESPONSE, RestoreStep};
+use hourmark_model::format::{
+    CheckpointReader, Entry, EntryBody, Envelope, EventsEntry, RESTORING_RESPONSE, RestoreStep, RetentionMark,
+};
 use std::io;
 use std::sync::Arc;
 
@@ -118,11 +120,19 @@ impl Shared {
             let step = RestoreStep::decode(&payload).map_err(Error::UnknownEntry)?;
             return Ok(self.decide_restore_step(position, bytes, step));
         }
+        if RetentionMark::is_entry(&payload) {
+            let mark = RetentionMark::decode(&payload).map_err(Error::UnknownEntry)?;
+            self.lock().push(TailEntry { position, bytes, kind: EntryKind::Mark(mark) });
+            return Ok(Begun::Done(Bytes::new()));
+        }
         let read = format::decode_with_series(&payload).and_then(|(body, series)| match body {
             EntryBody::Checkpoint(body) => self.begin_checkpoint(position, bytes, CheckpointReader::new(body)?),
-            EntryBody::Events(entry) => Ok(self.decide(position, bytes, entry.envelope(), |envelope, decision| {
-                Enveloped::of(&entry, envelope, decision)
-            })),
+            EntryBody::Events(entry) => {
+                let batches = self.batches_to_retain(&entry);
+                Ok(self.decide(position, bytes, entry.envelope(), |envelope, decision| {
+                    Enveloped::of(&entry, batches, envelope, decision)
+                }))
+            }
             EntryBody::Command(entry) => Ok(self.decide(position, bytes, entry.envelope, |envelope, decision| {
                 Enveloped::of_command(ScopedCommand { command: entry.command, series }, envelope, decision)
             })),
@@ -134,6 +144,16 @@ impl Shared {
             self.lock().push(TailEntry { position, bytes, kind: EntryKind::Other });
             Ok(Begun::Done(self.unreadable(position, &error)))
         })
+    }
+
+    /// Returns the batches of an entry if retention may be on at its offset. They are copies, because a slice would keep a whole buffer of
+    /// the log or the network in memory until the next flush.
+    fn batches_to_retain(&self, entry: &EventsEntry) -> Vec<Bytes> {
+        let may_be_on = {
+            let inner = self.lock();
+            inner.summary.retained.mark.is_on || inner.tail.marks().any(|mark| mark.is_on)
+        };
+        entry.parts.iter().take_while(|_| may_be_on).map(|part| Bytes::copy_from_slice(&part.batch)).collect()
     }
 
     /// The response to an entry that cannot be read.

@@ -10,7 +10,7 @@ use crate::error::{Error, damaged};
 use crate::rows::keys::{Generation, RowKind};
 use crate::rows::paging::for_each;
 use crate::rows::{RowStore, keys, prefix_end};
-use crate::segments::file::Files;
+use crate::segments::file::{Content, Files};
 use crate::segments::list::SegmentList;
 use crate::segments::{convert, publish};
 use cluster_base::PartitionId;
@@ -114,7 +114,7 @@ pub fn segments(
     sketch: &SketchConfig,
     load_file: &mut publish::LoadFile<'_>,
 ) -> Result<(Files, SegmentList), Error> {
-    let (files, mut others) = Files::open(&environment.disk, id)?;
+    let (files, mut others) = Files::open(&environment.disk, id, Content::Segments)?;
     let mut buckets = publish::load(rows, (id, loaded.generation), &files, &loaded.tombstones, load_file)?;
     let listed: BTreeSet<u64> = buckets.values().flatten().filter_map(|listed| listed.segment.number()).collect();
     others.retain(|number| !listed.contains(number));

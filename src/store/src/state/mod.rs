@@ -38,6 +38,7 @@ use super::error::Error;
 use super::rows::{RowStore, flush_since};
 use crate::dedup::Identities;
 use crate::delete::tombstones::Tombstones;
+use crate::events::list::EventList;
 use crate::rows::damage::Damage;
 use crate::rows::keys;
 use crate::rows::keys::Generation;
@@ -76,6 +77,7 @@ pub(crate) struct Shared {
     pub id: PartitionId,
     pub rows: Arc<dyn RowStore>,
     pub files: Files,
+    pub event_files: Files,
     pub environment: Environment,
     pub sketch: SketchConfig,
     /// The generation that was found damaged, and is being replaced by a new one. Zero if its number is unknown.
@@ -90,7 +92,7 @@ pub(crate) struct Shared {
     /// Locked by flushes, installations of snapshots, joining of blocks and removals of old rows, so that only one of them
     /// changes the rows at a time.
     pub writing: Arc<tokio::sync::Mutex<()>>,
-    /// Locked while segments are merged.
+    /// Locked while segments are merged, or a file of events is rewritten.
     pub compacting: tokio::sync::Mutex<()>,
     pub consumed: watch::Sender<Consumed>,
     pub durable: watch::Sender<Option<LogPosition>>,
@@ -138,6 +140,8 @@ pub(crate) struct Inner {
     pub tombstones: Tombstones,
     /// The routes and minutes, as of `consumed`.
     pub segments: SegmentList,
+    /// The retained events, as of `consumed`.
+    pub events: EventList,
     /// In a [salvaged](crate::salvage) state, the buckets that lack events, each with the damage that caused this.
     pub lost: BTreeMap<Bucket, String>,
     /// How often an erasure has changed a quarantined entry, which ends the snapshots that are being read.
@@ -261,7 +265,7 @@ impl PartitionState {
         Some(match &inner.tail.get(offset)?.kind {
             EntryKind::Enveloped(events) => events.acceptance.clone(),
             EntryKind::RestoreStep(_) => Acceptance::All,
-            EntryKind::Membership(_) | EntryKind::Other => Acceptance::Nothing,
+            EntryKind::Membership(_) | EntryKind::Mark(_) | EntryKind::Other => Acceptance::Nothing,
         })
     }
 
@@ -439,9 +443,12 @@ impl Inner {
         self.recent_dirty.rows + self.identities_at_consumed.dirty()
     }
 
-    /// The rollups that wait for a flush.
+    /// The rollups and events that wait for a flush.
     pub fn dirty(&self) -> Amount {
-        Amount { bytes: self.recent_dirty.bytes + RUN_WEIGHT * self.segments.run_bytes(), ..self.recent_dirty }
+        Amount {
+            bytes: self.recent_dirty.bytes + RUN_WEIGHT * self.segments.run_bytes() + self.events.queued_bytes(),
+            ..self.recent_dirty
+        }
     }
 
     /// The share of memory for changed rows, if it is used up.

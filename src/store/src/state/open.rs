@@ -7,6 +7,7 @@ use super::tail::Tail;
 use super::{Condition, Inner, PartitionState, Shared};
 use crate::dedup::Limits;
 use crate::error::{Error, damaged};
+use crate::events;
 use crate::rows::RowStore;
 use crate::rows::damage::{self, Damage};
 use crate::rows::keys::Generation;
@@ -90,6 +91,8 @@ impl StoredPartition {
     ) -> Result<PartitionState, Error> {
         let StoredPartition { id, rows, environment, sketch, .. } = self.clone();
         let (files, segments) = load::segments(id, &*rows, &environment, &mut loaded, &sketch, load_file)?;
+        let (event_files, events) = events::publish::load(&*rows, (id, loaded.generation), &environment.disk)?;
+        loaded.is_outdated |= events.has_retired() && loaded.summary.consumed.is_some();
         let durable = loaded.summary.durable();
         let (consumed, durable_position) = (loaded.summary.reached(), durable.position);
         // All that the rows say of their age.
@@ -102,6 +105,7 @@ impl StoredPartition {
             tail: Tail::default(),
             tombstones: loaded.tombstones,
             segments,
+            events,
             lost: BTreeMap::new(),
             quarantine_changes: 0,
             recent_dirty: Amount::default(),
@@ -122,6 +126,7 @@ impl StoredPartition {
             id,
             rows,
             files,
+            event_files,
             environment,
             sketch,
             damaged_generation,

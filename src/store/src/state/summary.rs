@@ -19,6 +19,7 @@
 //! Version 3 has [`Erasures`] in postcard after these, and is written only once a command was carried out.
 //! Version 5 has [`Erasures`], optional [`RowTotals`] and [`RestoreProgress`], and is written without totals once a restore has begun.
 //! Version 6 has [`Erasures`], [`BreakdownTotals`] and [`RestoreProgress`], and is written once a checkpoint had routes or minutes.
+//! Version 7 has [`Erasures`], optional [`BreakdownTotals`], [`RestoreProgress`] and [`Retained`], and is written after a retention mark.
 //! Version 4 has [`Erasures`] and [`RowTotals`]. A state with these totals has to be [converted](crate::segments::convert).
 //! Version 1 has the same fields, but another hash of rollups in the digest of the rows.
 
@@ -27,7 +28,7 @@ use bytes::Bytes;
 use cluster_base::{Durable, LogPosition, NodeId, Offset, Term};
 use hourmark_model::domain::{Erased, EventTime, Expiry, Hour};
 use hourmark_model::format::codec::{Reader, put_bytes, put_varint};
-use hourmark_model::format::{Consumed, Error, RecordTotals, RestorePhase, Tally, codec};
+use hourmark_model::format::{Consumed, Error, RecordTotals, RestorePhase, RetentionMark, Tally, codec};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use xxhash_rust::xxh3::xxh3_64;
@@ -38,6 +39,7 @@ const VERSION_WITH_ERASURES: u8 = 3;
 const VERSION_WITH_ROW_TOTALS: u8 = 4;
 const VERSION_WITH_RESTORE: u8 = 5;
 const VERSION_WITH_SEGMENTS: u8 = 6;
+const VERSION_WITH_EVENTS: u8 = 7;
 /// The version whose digest uses another hash of rollups.
 const VERSION_OTHER_HASH: u8 = 1;
 
@@ -74,6 +76,17 @@ pub struct StateSummary {
     pub unconverted: Option<u64>,
     /// What restore steps have done.
     pub restore: RestoreProgress,
+    /// Which events are kept.
+    pub retained: Retained,
+}
+
+/// What all replicas agree on about their retained events.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Retained {
+    /// The sum of all marks.
+    pub mark: RetentionMark,
+    /// A running hash of the offset and the number of events of each entry that was ever retained.
+    pub hash: u64,
 }
 
 /// What restore steps have done to a partition's state.
@@ -131,6 +144,11 @@ impl StateSummary {
         Consumed { through: self.offset(), watermark_ms: self.watermark_ms }
     }
 
+    /// Returns whether its log had a retention mark, which older versions cannot read.
+    pub fn has_marks(&self) -> bool {
+        self.retained != Retained::default()
+    }
+
     /// The hour that the log's clock shows.
     pub fn running_hour(&self) -> Hour {
         EventTime(self.clock_ms).hour()
@@ -170,6 +188,7 @@ impl StateSummary {
         let has_erasures = self.erasures != Erasures::default();
         let has_restore = self.restore != RestoreProgress::default();
         let mut out = codec::begin(match self.breakdowns {
+            _ if self.has_marks() => VERSION_WITH_EVENTS,
             Some(_) => VERSION_WITH_SEGMENTS,
             None if has_restore => VERSION_WITH_RESTORE,
             None if has_erasures => VERSION_WITH_ERASURES,
@@ -201,7 +220,10 @@ impl StateSummary {
         }
         out.extend_from_slice(&self.rows_digest.to_le_bytes());
         out.extend_from_slice(&self.identities_digest.to_le_bytes());
-        if let Some(breakdowns) = &self.breakdowns {
+        if self.has_marks() {
+            out = postcard::to_extend(&(&self.erasures, &self.breakdowns, self.restore, self.retained), out)
+                .expect("memory is there");
+        } else if let Some(breakdowns) = &self.breakdowns {
             out = postcard::to_extend(&(&self.erasures, breakdowns, self.restore), out).expect("memory is there");
         } else if has_restore {
             out =
@@ -214,7 +236,7 @@ impl StateSummary {
 
     /// Reads it.
     pub fn decode(bytes: &[u8]) -> Result<StateSummary, Error> {
-        let Some(&version @ VERSION_WITH_ERASURES..=VERSION_WITH_SEGMENTS) = bytes.first() else {
+        let Some(&version @ VERSION_WITH_ERASURES..=VERSION_WITH_EVENTS) = bytes.first() else {
             return StateSummary::take_all(codec::open(LAYOUT, VERSION, bytes)?);
         };
         let mut reader = codec::open(LAYOUT, version, bytes)?;
@@ -226,6 +248,9 @@ impl StateSummary {
                 (summary.erasures, in_rows) = reader.last_value().map(|(own, rows)| (own, Some(rows)))?
             }
             VERSION_WITH_RESTORE => (summary.erasures, in_rows, summary.restore) = reader.last_value()?,
+            VERSION_WITH_EVENTS => {
+                (summary.erasures, summary.breakdowns, summary.restore, summary.retained) = reader.last_value()?
+            }
             _ => {
                 let breakdowns;
                 (summary.erasures, breakdowns, summary.restore) = reader.last_value()?;
@@ -278,6 +303,7 @@ impl StateSummary {
             breakdowns: None,
             unconverted: None,
             restore: RestoreProgress::default(),
+            retained: Retained::default(),
         })
     }
 }
@@ -306,6 +332,7 @@ mod tests {
 
     fn summary() -> StateSummary {
         StateSummary {
+            retained: Retained::default(),
             consumed: Some(LogPosition { term: Term(3), leader: NodeId(2), offset: Offset(900) }),
             checkpoint: Some(907),
             membership: Some(Bytes::from_static(b"members")),

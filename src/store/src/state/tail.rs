@@ -7,7 +7,7 @@ use crate::delete::erase::ScopedCommand;
 use bytes::Bytes;
 use cluster_base::{LogPosition, Offset};
 use hourmark_model::domain::Acceptance;
-use hourmark_model::format::{Checkpoint, Envelope, EventsEntry, RestoreStep, Tally};
+use hourmark_model::format::{Checkpoint, Envelope, EventsEntry, RestoreStep, RetentionMark, Tally};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -21,6 +21,8 @@ pub enum EntryKind {
     Membership(Bytes),
     /// An accepted restore step. Like a command, it is carried out by the checkpoint that passes it.
     RestoreStep(Arc<RestoreStep>),
+    /// A change of which events are retained.
+    Mark(RetentionMark),
     /// Anything else: a checkpoint, a rejected restore step, a blank entry, or one that cannot be read.
     Other,
 }
@@ -40,6 +42,8 @@ pub struct Enveloped {
     pub applied_at: Instant,
     /// Its command, unless that is a repeat.
     pub command: Option<Arc<ScopedCommand>>,
+    /// The batches of the parts that count, if they may have to be retained.
+    pub batches: Vec<Bytes>,
 }
 
 /// An entry of the tail.
@@ -59,22 +63,44 @@ pub struct Tail {
     entries: VecDeque<TailEntry>,
     events: u64,
     commands: usize,
+    marks: VecDeque<RetentionMark>,
 }
 
 impl Enveloped {
-    /// An entry of events with the decision about it.
-    pub fn of(entry: &EventsEntry, envelope: Envelope, decision: &Decision) -> Enveloped {
+    /// An entry of events with the decision about it. `batches`: those of all its parts, or none.
+    pub fn of(entry: &EventsEntry, batches: Vec<Bytes>, envelope: Envelope, decision: &Decision) -> Enveloped {
         let acceptance = decision.acceptance();
         let counting = entry.parts.iter().enumerate().filter(|(index, _)| acceptance.counts(*index));
         let accepted = counting.map(|(_, part)| u64::from(part.events)).sum();
-        Enveloped { envelope, acceptance, events: entry.events(), accepted, applied_at: Instant::now(), command: None }
+        let counts = |index| acceptance.counts(index) || cluster_base::planted::has("retains-duplicates");
+        let batches = (0..)
+            .zip(batches)
+            .filter_map(|(index, batch)| (counts(index) && !batch.is_empty()).then_some(batch))
+            .collect();
+        Enveloped {
+            envelope,
+            acceptance,
+            events: entry.events(),
+            accepted,
+            applied_at: Instant::now(),
+            command: None,
+            batches,
+        }
     }
 
     /// A command with the decision about it.
     pub fn of_command(command: ScopedCommand, envelope: Envelope, decision: &Decision) -> Enveloped {
         let acceptance = decision.acceptance();
         let command = acceptance.counts(0).then(|| Arc::new(command));
-        Enveloped { envelope, acceptance, events: 0, accepted: 0, applied_at: Instant::now(), command }
+        Enveloped {
+            envelope,
+            acceptance,
+            events: 0,
+            accepted: 0,
+            applied_at: Instant::now(),
+            command,
+            batches: Vec::new(),
+        }
     }
 }
 
@@ -84,9 +110,10 @@ impl Tail {
         if let Some(last) = self.entries.back() {
             assert_eq!(entry.position.offset, last.position.offset.next(), "the tail has no gaps");
         }
-        if let EntryKind::Enveloped(events) = &entry.kind {
-            self.events += events.events;
+        if let EntryKind::Mark(mark) = entry.kind {
+            self.marks.push_back(mark);
         }
+        self.events += entry.events();
         self.commands += usize::from(entry.is_command());
         self.entries.push_back(entry);
     }
@@ -103,6 +130,7 @@ impl Tail {
         let taken: Vec<_> = self.entries.drain(..count).collect();
         self.events -= taken.iter().map(TailEntry::events).sum::<u64>();
         self.commands -= taken.iter().filter(|entry| entry.is_command()).count();
+        self.marks.drain(..taken.iter().filter(|entry| matches!(entry.kind, EntryKind::Mark(_))).count());
         taken
     }
 
@@ -122,6 +150,21 @@ impl Tail {
             EntryKind::Enveloped(events) if events.events > 0 => Some(events),
             _ => None,
         })
+    }
+
+    /// Returns the offset of the first entry with events that count, from `offset` and from the first stamp of at least `stamp_ms` on.
+    pub fn first_accepted(&self, offset: u64, stamp_ms: u64) -> Option<u64> {
+        let enveloped = self.entries.iter().filter_map(|entry| match &entry.kind {
+            EntryKind::Enveloped(events) => Some((entry.position.offset.0, events)),
+            _ => None,
+        });
+        let mut later = enveloped.skip_while(|(at, events)| *at < offset || events.envelope.stamp_ms < stamp_ms);
+        later.find_map(|(at, events)| (events.accepted > 0).then_some(at))
+    }
+
+    /// Returns its retention marks, oldest first.
+    pub fn marks(&self) -> impl Iterator<Item = RetentionMark> {
+        self.marks.iter().copied()
     }
 
     /// Whether any command or restore step waits to be carried out.

@@ -7,14 +7,15 @@ use crate::error::Error;
 use crate::segments::runs::NewRuns;
 use crate::state::recent::{Recent, SeriesRows};
 use crate::state::restore::Restoring;
-use crate::state::tail::EntryKind;
+use crate::state::tail::{EntryKind, Enveloped};
 use crate::state::{Condition, DeltaCounts, Inner, Shared, quarantine};
 use bytes::Bytes;
 use cluster_base::history::{self, Observation};
 use cluster_base::{HISTORY, LogPosition, Offset};
 use hourmark_model::domain::Hour;
-use hourmark_model::format::{Checkpoint, CheckpointResult, MinuteLimits};
+use hourmark_model::format::{Checkpoint, CheckpointResult, MinuteLimits, RetainedEntry};
 use tokio::time::Instant;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// The rows that a checkpoint has changed.
 #[derive(Default)]
@@ -128,6 +129,15 @@ impl Inner {
         }
     }
 
+    /// Queues the counted events of an entry for the next flush, if retention is on.
+    fn retain(&mut self, Offset(offset): Offset, Enveloped { accepted, batches, .. }: Enveloped) {
+        let retained = &mut self.summary.retained;
+        if retained.mark.is_on && !batches.is_empty() {
+            retained.hash = xxh3_64_with_seed([offset, accepted].map(u64::to_le_bytes).as_flattened(), retained.hash);
+            self.events.push(RetainedEntry { offset, arrival_ms: self.identities_at_consumed.clock_ms, batches });
+        }
+    }
+
     /// Moves `consumed` to the checkpoint's end. The error says which invariant is broken; the state is unusable then.
     ///
     /// Takes the stretch's entries out of the tail and decides about them once more, now with the windows as of `consumed`. The
@@ -143,6 +153,14 @@ impl Inner {
                         return Err(format!("the deduplication result of entry {} has changed", entry.position));
                     }
                     self.summary.events += events.events;
+                    if checkpoint.quarantined.iter().all(|quarantined| quarantined.offset != entry.position.offset.0) {
+                        self.retain(entry.position.offset, events);
+                    }
+                }
+                EntryKind::Mark(next) => {
+                    let mark = &mut self.summary.retained.mark;
+                    *mark = mark.followed_by(next, entry.position.offset.0);
+                    self.events.expire(mark.first);
                 }
                 EntryKind::RestoreStep(step) => {
                     if !self.identities_at_consumed.decide_restore_step(entry.position.offset.0, &step) {

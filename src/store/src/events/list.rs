@@ -1,0 +1,190 @@
+//! Which pages and files of events a partition has. *Retired* and *unlisted* mean the same as for [segments](crate::segments::list).
+
+use super::file::EventFile;
+use super::page::{FULL_BYTES, Page, Span};
+use crate::error::Error;
+use crate::segments::file::Files;
+use hourmark_model::format::RetainedEntry;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// The pages at one moment, oldest first. Their files are not removed while it exists.
+#[derive(Clone, Default)]
+pub struct Pages {
+    pub files: Arc<Vec<Arc<EventFile>>>,
+    queued: Vec<Arc<Page>>,
+}
+
+/// Where a page is.
+pub enum Place<'a> {
+    File(&'a EventFile, usize),
+    Memory(&'a Page),
+}
+
+/// The retained events as of `consumed`.
+#[derive(Default)]
+pub struct EventList {
+    pages: Pages,
+    /// The size of the entries that no flush has taken yet.
+    queued_bytes: usize,
+    /// How many more bytes the last page takes. It takes none once a flush has it.
+    room: usize,
+    /// The outdated rows, by the number of their file.
+    changed: BTreeMap<u64, Option<Arc<EventFile>>>,
+    retired: Vec<Arc<EventFile>>,
+    unlisted: Vec<Arc<EventFile>>,
+}
+
+/// What a flush has to make durable.
+pub struct EventChanges {
+    pub pages: Vec<Arc<Page>>,
+    pub rows: BTreeMap<u64, Option<Arc<EventFile>>>,
+    retired: Vec<Arc<EventFile>>,
+}
+
+impl Pages {
+    /// Returns the pages after those for which `is_passed` holds.
+    pub fn after(&self, is_passed: impl Fn(Span) -> bool) -> impl DoubleEndedIterator<Item = Place<'_>> {
+        let passed = self.files.partition_point(|file| file.index.last().is_none_or(|(span, _)| is_passed(*span)));
+        let stored =
+            self.files[passed..].iter().flat_map(|file| (0..file.index.len()).map(|page| Place::File(file, page)));
+        stored.chain(self.queued.iter().map(|page| Place::Memory(page))).filter(move |place| !is_passed(place.span()))
+    }
+}
+
+impl Place<'_> {
+    pub fn span(&self) -> Span {
+        match self {
+            Place::File(file, page) => file.index[*page].0,
+            Place::Memory(page) => page.span,
+        }
+    }
+
+    pub fn disk_bytes(&self) -> u64 {
+        match self {
+            Place::File(file, page) => file.index[*page].1.end - file.index[*page].1.start,
+            Place::Memory(_) => 0,
+        }
+    }
+
+    /// See [`EventFile::read`]. Blocks.
+    pub fn read(&self, files: &Files) -> Result<Page, Error> {
+        match self {
+            Place::File(file, page) => file.read(files, *page),
+            Place::Memory(page) => Ok(Page::clone(page)),
+        }
+    }
+}
+
+impl EventList {
+    /// Returns the list that the row store has. `others`: further files, which the next flush makes unnecessary.
+    pub fn new(mut files: Vec<Arc<EventFile>>, others: impl IntoIterator<Item = u64>) -> EventList {
+        files.sort_by_key(|file| file.end());
+        let retired = others.into_iter().map(|number| Arc::new(EventFile { number, ..EventFile::default() })).collect();
+        EventList { pages: Pages { files: Arc::new(files), queued: Vec::new() }, retired, ..EventList::default() }
+    }
+
+    pub fn pages(&self) -> &Pages {
+        &self.pages
+    }
+
+    /// Returns the first file that has an entry at `offset` or later.
+    pub fn file_from(&self, offset: u64) -> Option<Arc<EventFile>> {
+        self.pages.files.get(self.pages.files.partition_point(|file| file.end() <= offset)).cloned()
+    }
+
+    pub fn queued_bytes(&self) -> usize {
+        self.queued_bytes
+    }
+
+    /// Returns whether some files wait for a flush before they can be removed.
+    pub fn has_retired(&self) -> bool {
+        !self.retired.is_empty()
+    }
+
+    /// Adds an entry after all others.
+    pub fn push(&mut self, entry: RetainedEntry) {
+        let bytes = entry.bytes();
+        if let Some(last) = self.pages.queued.last_mut().filter(|_| bytes <= self.room) {
+            Arc::make_mut(last).push(entry);
+        } else {
+            self.pages.queued.push(Arc::new(Page::of(entry)));
+            self.room = FULL_BYTES;
+        }
+        self.room = self.room.saturating_sub(bytes);
+        self.queued_bytes += bytes;
+    }
+
+    /// Drops the files and the pages in memory that have only entries before the offset `first`.
+    pub fn expire(&mut self, first: u64) {
+        self.pages.queued.retain(|page| page.span.end > first);
+        self.splice(0..self.pages.files.partition_point(|file| file.end() <= first), Vec::new());
+    }
+
+    /// Replaces pages in memory by the files to which a flush has written them. Those before `first` have expired meanwhile.
+    pub fn add_flushed(&mut self, files: Vec<Arc<EventFile>>, first: u64) {
+        let end = files.last().map_or(0, |file| file.end());
+        self.pages.queued.retain(|page| page.span.end > end);
+        self.splice(self.pages.files.len()..self.pages.files.len(), files);
+        self.expire(first);
+    }
+
+    /// Replaces a file by its new version. Returns false, and discards that version, if the list no longer has the file.
+    pub fn replace(&mut self, old: &Arc<EventFile>, new: Vec<Arc<EventFile>>) -> bool {
+        let place = self.pages.files.iter().position(|file| Arc::ptr_eq(file, old));
+        match place {
+            Some(place) => self.splice(place..place + 1, new),
+            None => self.unlisted.extend(new),
+        }
+        place.is_some()
+    }
+
+    /// Replaces everything by the files of a snapshot, which is durable.
+    pub fn install(&mut self, files: Vec<Arc<EventFile>>) {
+        let old = std::mem::replace(self, EventList::new(files, []));
+        self.unlisted = old.pages.files.iter().cloned().chain(old.retired).chain(old.unlisted).collect();
+    }
+
+    /// Takes the changes for a flush. [`EventList::written`] or [`EventList::not_written`] must follow.
+    pub fn take_changes(&mut self) -> EventChanges {
+        self.queued_bytes = 0;
+        self.room = 0;
+        EventChanges {
+            pages: self.pages.queued.clone(),
+            rows: std::mem::take(&mut self.changed),
+            retired: std::mem::take(&mut self.retired),
+        }
+    }
+
+    /// Notes that the changes are durable.
+    pub fn written(&mut self, changes: EventChanges) {
+        self.unlisted.extend(changes.retired);
+    }
+
+    /// Notes that the changes may or may not be in the row store.
+    pub fn not_written(&mut self, changes: EventChanges) {
+        let newer = std::mem::replace(&mut self.changed, changes.rows);
+        self.changed.extend(newer);
+        self.retired.extend(changes.retired);
+        self.queued_bytes = self.pages.queued.iter().flat_map(|page| &page.entries).map(RetainedEntry::bytes).sum();
+    }
+
+    /// Returns the numbers of the unlisted files that nobody reads.
+    pub fn removable(&self) -> Vec<u64> {
+        self.unlisted.iter().filter(|file| Arc::strong_count(file) == 1).map(|file| file.number).collect()
+    }
+
+    /// Notes that files have been removed. `numbers`: ascending. Returns whether no unlisted file is left.
+    pub fn removed(&mut self, numbers: &[u64]) -> bool {
+        self.unlisted.retain(|file| numbers.binary_search(&file.number).is_err());
+        self.unlisted.is_empty()
+    }
+
+    fn splice(&mut self, places: std::ops::Range<usize>, new: Vec<Arc<EventFile>>) {
+        self.changed.extend(new.iter().map(|file| (file.number, Some(Arc::clone(file)))));
+        for old in Arc::make_mut(&mut self.pages.files).splice(places, new) {
+            self.changed.insert(old.number, None);
+            self.retired.push(old);
+        }
+    }
+}

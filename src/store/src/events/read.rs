@@ -1,0 +1,128 @@
+//! Reads retained events, and finds those that should expire.
+
+use super::list::Pages;
+use super::page::erase;
+use crate::error::Error;
+use crate::segments::file::Files;
+use crate::state::{Condition, PartitionState};
+use cluster_base::planted;
+use hourmark_model::format::RetentionMark;
+use hourmark_scan::{EventGap, EventRun, EventSelection, EventStart, EventUsage};
+
+/// The least space that a file takes on a disk.
+const BLOCK_BYTES: u64 = 4096;
+
+/// Returns the sum of the marks up to `consumed`.
+pub fn mark(state: &PartitionState) -> RetentionMark {
+    state.shared.lock().summary.retained.mark
+}
+
+/// Returns how many events a replica keeps; `None` if retention is off.
+pub fn usage(state: &PartitionState) -> Option<EventUsage> {
+    let mark = mark(state);
+    let pages = state.shared.lock().events.pages().clone();
+    mark.is_on.then(|| usage_of(mark, &pages))
+}
+
+/// Returns a mark that expires the pages from before `since_ms` and those beyond `bytes_max`; `None` if there are none.
+pub fn expiry(state: &PartitionState, since_ms: u64, bytes_max: u64) -> Option<RetentionMark> {
+    let mark = mark(state);
+    let pages = state.shared.lock().events.pages().clone();
+    let mut bytes = 0;
+    let newest = pages.after(|span| span.end <= mark.first).rfind(|place| {
+        bytes += place.disk_bytes().next_multiple_of(BLOCK_BYTES);
+        bytes > bytes_max || place.span().end_ms <= since_ms
+    })?;
+    Some(RetentionMark { first: newest.span().end, first_ms: newest.span().end_ms, ..mark })
+}
+
+/// Reads consecutive entries as of `applied`. Blocks.
+///
+/// Fails with [`Error::Busy`] while an erasure or a change of the setting waits for its checkpoint, because an earlier leader may have
+/// confirmed it already.
+pub fn read(state: &PartitionState, selection: EventSelection) -> Result<Result<EventRun, EventGap>, Error> {
+    let inner = state.shared.lock();
+    let mark = inner.summary.retained.mark;
+    if inner.condition != Condition::Sound {
+        return Err(Error::Closed);
+    }
+    if inner.tail.has_commands() || inner.tail.marks().any(|next| next.is_on != mark.is_on) {
+        return Err(Error::Busy);
+    }
+    let end = inner.applied().map_or(0, |applied| applied.next().0);
+    let from = match Bound::of(selection.start, mark, end) {
+        Ok(from) => from,
+        Err(gap) => return Ok(Err(gap)),
+    };
+    // An entry arrives no earlier than those before it, whatever its own stamp is.
+    let stamp_ms = if inner.summary.clock_ms < from.time_ms { from.time_ms } else { 0 };
+    let next = inner.tail.first_accepted(from.offset, stamp_ms).unwrap_or(end);
+    let pages = inner.events.pages().clone();
+    let tombstones = inner.tombstones.clone();
+    drop(inner);
+
+    let mut run = EventRun { next, end, usage: usage_of(mark, &pages), ..EventRun::default() };
+    if let Some(gap) = fill(&mut run, &pages, &state.shared.event_files, from, selection.bytes_max)? {
+        return Ok(Err(gap));
+    }
+    if !planted::has("replays-erased") {
+        erase(&mut run.entries, &tombstones.0);
+    }
+    Ok(Ok(run))
+}
+
+/// The lowest offset and arrival time that a read returns.
+#[derive(Clone, Copy)]
+struct Bound {
+    offset: u64,
+    time_ms: u64,
+}
+
+impl Bound {
+    fn of(start: EventStart, mark: RetentionMark, end: u64) -> Result<Bound, EventGap> {
+        let at = |offset| Ok(Bound { offset, time_ms: 0 });
+        match start {
+            _ if !mark.is_on => Err(EventGap::Off),
+            EventStart::Earliest => at(mark.first),
+            EventStart::Latest => at(end),
+            EventStart::Position(offset) if offset > end => Err(EventGap::Foreign),
+            EventStart::Position(offset) if offset >= mark.first => at(offset),
+            EventStart::Time(time_ms) if time_ms >= mark.first_ms => Ok(Bound { offset: mark.first, time_ms }),
+            EventStart::Position(_) | EventStart::Time(_) => Err(EventGap::Expired(mark.first_ms)),
+        }
+    }
+}
+
+/// Adds entries to a run. If it cannot take all of them, it ends at the first one that is left.
+fn fill(
+    run: &mut EventRun,
+    pages: &Pages,
+    files: &Files,
+    from: Bound,
+    bytes_max: usize,
+) -> Result<Option<EventGap>, Error> {
+    let mut bytes = 0;
+    for place in pages.after(|span| span.end <= from.offset || span.end_ms <= from.time_ms) {
+        let span = place.span();
+        let is_needed = bytes < bytes_max || span.start < from.offset || span.start_ms < from.time_ms;
+        let Some(page) = is_needed.then(|| place.read(files)).transpose()?.filter(|page| !page.is_lost()) else {
+            (run.next, run.next_ms) = (span.start, Some(span.start_ms));
+            return Ok((is_needed && run.entries.is_empty()).then_some(EventGap::Damaged(span.end_ms)));
+        };
+        for entry in
+            page.entries.into_iter().skip_while(|entry| entry.offset < from.offset || entry.arrival_ms < from.time_ms)
+        {
+            bytes += entry.bytes();
+            if bytes_max == 0 || (bytes > bytes_max && !run.entries.is_empty()) {
+                (run.next, run.next_ms) = (entry.offset, Some(entry.arrival_ms));
+                return Ok(None);
+            }
+            run.entries.push(entry);
+        }
+    }
+    Ok(None)
+}
+
+fn usage_of(mark: RetentionMark, pages: &Pages) -> EventUsage {
+    EventUsage { since_ms: mark.first_ms, bytes: pages.files.iter().map(|file| file.bytes()).sum() }
+}
