@@ -7,6 +7,7 @@ mod conversion;
 mod crashes;
 pub(crate) mod disk;
 mod erasures;
+mod events;
 mod labels;
 mod reads;
 mod replicas;
