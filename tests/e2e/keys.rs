@@ -108,6 +108,7 @@ fn no_operation_passes_without_a_key_that_is_meant_for_it() {
         "GET /v1/compare",
         "GET /v1/deploys",
         "POST /v1/erase",
+        "GET /v1/events",
         "POST /v1/events",
         "GET /v1/exemplars",
         "GET /v1/export",

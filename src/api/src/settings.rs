@@ -62,6 +62,16 @@ pub struct AllSettings {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub calls: Option<bool>,
+    /// How long events are kept after their arrival, for `GET /v1/events`: a duration up to `31d`, or `off`, which is the default and
+    /// deletes all of them. If a request omits this field, the value stays unchanged.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false, example = "24h")]
+    pub event_retention: Option<String>,
+    /// The disk space that these events may use on each node. When they exceed it, the oldest are deleted. The default is `4GiB`. If a
+    /// request omits this field, the value stays unchanged.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false, example = "4GiB")]
+    pub event_disk_max: Option<String>,
     /// The number of times that the settings have changed. A request with an outdated revision is rejected.
     pub revision: Option<u64>,
 }

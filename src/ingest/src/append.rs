@@ -63,6 +63,12 @@ pub trait Append: Send + Sync + 'static {
         AnnotationPolicy::Nothing
     }
 
+    /// Returns whether the cluster keeps events whole. Not part of the stable interface.
+    #[doc(hidden)]
+    fn retains_events(&self) -> bool {
+        false
+    }
+
     /// Whether the cluster stores outgoing calls. Not part of the stable interface.
     #[doc(hidden)]
     fn stores_calls(&self) -> bool {

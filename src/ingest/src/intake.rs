@@ -402,6 +402,7 @@ impl Shared {
         // Returns `None` if weights were dropped, which would make the counts wrong.
         let attempt = |keeps_details: bool, keeps_calls: bool| {
             self.builders.with(|builder| -> Result<Option<(Request, u64, Naming)>, Error> {
+                builder.set_retained(self.append.retains_events());
                 let mut hash = BodyHash::new(hashing);
                 let mut sink = Sink::new(builder, naming::times(limits), Expired::by(expiry.as_deref()), &partition_of);
                 sink.use_templates(self.append.route_templates());

@@ -108,6 +108,7 @@ pub struct GaugeCollector {
     gauges: Arc<Mutex<Gauges>>,
     health: Arc<Mutex<HealthGauges>>,
     minutes: Arc<Mutex<BTreeMap<u16, MinuteGauges>>>,
+    events: Arc<Mutex<BTreeMap<u16, MinuteGauges>>>,
     sources: Arc<Mutex<BTreeMap<String, SourceGauges>>>,
     body_horizon_seconds: Arc<Mutex<Option<u64>>>,
     damaged_files: Arc<Mutex<u64>>,
@@ -129,6 +130,12 @@ impl GaugeCollector {
     /// Replaces the stored minutes, by partition.
     pub fn show_minutes(&self, minutes: BTreeMap<u16, MinuteGauges>) {
         *lock(&self.minutes) = minutes;
+    }
+
+    /// Replaces the size and the start of the retained events, by partition. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn show_events(&self, events: BTreeMap<u16, MinuteGauges>) {
+        *lock(&self.events) = events;
     }
 
     /// Replaces the number of damaged files. Not part of the stable interface.
@@ -191,7 +198,7 @@ impl Collector for GaugeCollector {
             let labels = [("member", member.name.as_str()), ("member_id", &id.to_string())];
             ConstGauge::new(u64::from(member.is_alive)).encode(family.encode_family(&labels)?)?;
         }
-        let help = "Segment files that are damaged or missing, and have not been repaired yet";
+        let help = "Files of segments or events that are damaged or missing, and have not been repaired yet";
         let damaged_files = encoder.encode_descriptor("store_damaged_files", help, None, MetricType::Gauge)?;
         ConstGauge::new(*lock(&self.damaged_files)).encode(damaged_files)?;
         if let Some(seconds) = *lock(&self.last_backup_seconds) {
@@ -227,15 +234,8 @@ impl Collector for GaugeCollector {
                 encode_labelled(&mut family, *partition, figure(figures))?;
             }
         }
-        let minutes = lock(&self.minutes).clone();
-        for (name, unit, help, value) in MINUTE_GAUGES {
-            let mut family = encoder.encode_descriptor(name, help, Some(&unit), MetricType::Gauge)?;
-            for (partition, gauges) in &minutes {
-                if let Some(value) = value(gauges) {
-                    encode_labelled(&mut family, *partition, value as f64)?;
-                }
-            }
-        }
+        encode_stored(&mut encoder, MINUTE_GAUGES, &lock(&self.minutes))?;
+        encode_stored(&mut encoder, EVENT_GAUGES, &lock(&self.events))?;
         let sources = lock(&self.sources).clone();
         for (name, help, value) in SOURCE_GAUGES {
             let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
@@ -357,6 +357,38 @@ const MINUTE_GAUGES: [MinuteGauge; 2] = [
         |gauges| gauges.start_seconds,
     ),
 ];
+
+/// The same for retained events, while there are any.
+const EVENT_GAUGES: [MinuteGauge; 2] = [
+    (
+        "partition_retained_events",
+        Unit::Bytes,
+        "Disk space of the retained events. Each partition may use an equal share of `event_disk_max`",
+        |gauges| Some(gauges.bytes),
+    ),
+    (
+        "partition_retained_events_start_timestamp",
+        Unit::Seconds,
+        "Unix time since which all events that arrived are retained, unless `event_retention` is off",
+        |gauges| gauges.start_seconds,
+    ),
+];
+
+fn encode_stored(
+    encoder: &mut DescriptorEncoder,
+    all: [MinuteGauge; 2],
+    stored: &BTreeMap<u16, MinuteGauges>,
+) -> fmt::Result {
+    for (name, unit, help, value) in all {
+        let mut family = encoder.encode_descriptor(name, help, Some(&unit), MetricType::Gauge)?;
+        for (partition, gauges) in stored {
+            if let Some(value) = value(gauges) {
+                encode_labelled(&mut family, *partition, value as f64)?;
+            }
+        }
+    }
+    Ok(())
+}
 
 fn encode_labelled(family: &mut MetricEncoder<'_>, partition: u16, figure: f64) -> fmt::Result {
     ConstGauge::new(figure).encode(family.encode_family(&[("partition", partition)])?)

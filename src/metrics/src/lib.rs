@@ -388,6 +388,7 @@ mod tests {
         });
         metrics.board.show_body_horizon(Some(0));
         metrics.board.show_minutes([(0, MinuteGauges { bytes: 0, start_seconds: Some(0) })].into());
+        metrics.board.show_events([(0, MinuteGauges { bytes: 0, start_seconds: Some(0) })].into());
         metrics.kafka_records.add("shop", &[("read", 1)]);
         metrics.board.show_last_backup(0);
         metrics.incidents.show_open([("shop".to_owned(), "failing")]);

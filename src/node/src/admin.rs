@@ -12,7 +12,7 @@ use hourmark_model::format::Quarantined;
 use hourmark_query::Query;
 use hourmark_server::admin::{Progress, Source};
 use hourmark_settings::ClusterSettings;
-use hourmark_store::{Account, PartitionState, Store, damaged_files};
+use hourmark_store::{Account, PartitionState, Store, damaged_files, events};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -120,7 +120,7 @@ impl Source for NodeSource {
     }
 
     fn damaged_files(&self) -> usize {
-        self.store.partitions().iter().map(damaged_files).sum()
+        self.store.partitions().iter().map(|state| damaged_files(state) + events::damage(state).len()).sum()
     }
 
     async fn quarantined(&self, entries_max: usize) -> Result<Vec<QuarantinedEntry>, String> {
@@ -187,6 +187,14 @@ impl Source for NodeSource {
             let stored = partition.minutes();
             let start_seconds = stored.first.map(|hour| hour.start().0 / 1000);
             (partition.id().0, MinuteGauges { bytes: stored.bytes, start_seconds })
+        });
+        partitions.collect()
+    }
+
+    fn retained_events(&self) -> BTreeMap<u16, MinuteGauges> {
+        let partitions = self.store.partitions().into_iter().filter_map(|partition| {
+            let usage = events::usage(&partition)?;
+            Some((partition.id().0, MinuteGauges { bytes: usage.bytes, start_seconds: Some(usage.since_ms / 1000) }))
         });
         partitions.collect()
     }

@@ -81,6 +81,10 @@ impl Append for ClusterAppend {
         }
     }
 
+    fn retains_events(&self) -> bool {
+        self.settings.get().is_some_and(|current| current.settings.events.retains_events())
+    }
+
     fn stores_calls(&self) -> bool {
         self.settings.events().is_some_and(|events| events.calls == Some(true))
     }

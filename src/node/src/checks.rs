@@ -9,7 +9,7 @@ use cluster::environment::Environment;
 use cluster::{Cluster, NodeId, PartitionId, Target};
 use hourmark_api::{FileCheck, ReplicaCheck};
 use hourmark_model::format::codec::{self, Reader};
-use hourmark_store::{Error, Store};
+use hourmark_store::{Error, Store, events};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
@@ -25,6 +25,9 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How often a replica is read if an import or a snapshot keeps changing it.
 const ATTEMPTS_MAX: usize = 3;
+
+/// The start of a problem that affects no rollup. Nodes recognize it by these words, so they must never change.
+const ONLY_EVENTS: &str = "retained events are damaged";
 
 /// The checks of this node. Cheap to clone.
 #[derive(Clone)]
@@ -88,7 +91,7 @@ pub fn is_request(request: &[u8]) -> bool {
     request.first() == Some(&VERSION)
 }
 
-/// Has another node read its files, and returns whether its replica of a partition is whole. Returns `None` if the node does not
+/// Has another node read its files, and returns whether its rollups of a partition are whole. Returns `None` if the node does not
 /// respond, or is too old for the request.
 pub async fn is_whole_at(cluster: &Cluster, node: NodeId, partition: PartitionId) -> Option<bool> {
     let mut number: Option<u64> = None;
@@ -97,12 +100,21 @@ pub async fn is_whole_at(cluster: &Cluster, node: NodeId, partition: PartitionId
         let response = cluster.call(partition, Target::Node(node), request, Instant::now() + CALL_TIMEOUT).await;
         match codec::open(LAYOUT, VERSION, &response.unwrap_or_default()).and_then(Reader::last_value) {
             Ok(FileCheck { replicas: Some(all), .. }) => {
-                return Some(all.contains(&ReplicaCheck { partition: partition.0, problem: None }));
+                let is_whole = |check: &ReplicaCheck| {
+                    check.problem.as_ref().is_none_or(|problem| problem.starts_with(ONLY_EVENTS))
+                };
+                return Some(all.iter().any(|check| check.partition == partition.0 && is_whole(check)));
             }
             Ok(running) => number = Some(running.number),
             Err(_) => return None,
         }
     }
+}
+
+fn damaged_events(store: &Store, partition: PartitionId) -> Option<String> {
+    let damage = events::damage(&store.find(partition)?);
+    let more = if damage.len() > 1 { format!(", and {} more", damage.len() - 1) } else { String::new() };
+    Some(format!("{ONLY_EVENTS} in partition {partition}, but no statistics are: {}{more}", damage.first()?))
 }
 
 /// Checks one replica. Returns `None` if this node should not have one.
@@ -116,7 +128,7 @@ async fn check(cluster: &Cluster, store: &Store, partition: PartitionId) -> Opti
             _ if cluster.replica(partition).is_none() => {
                 return cluster.closed_replicas().remove(&partition).map(Some).map(result);
             }
-            Ok(()) => return Some(result(None)),
+            Ok(()) => return Some(result(damaged_events(store, partition))),
             Err(Error::Busy | Error::Replaced | Error::Closed) => {}
             Err(error) => return Some(result(Some(format!("cannot check partition {partition}: {error}")))),
         }

@@ -1,6 +1,7 @@
 //! Appends commands to the logs of partitions, and waits for their outcome.
 
 use super::outcomes::{self, OutcomeRequest};
+use super::retained;
 use async_trait::async_trait;
 use cluster::environment::Environment;
 use cluster::{AppendError, Cluster, NodeId, Offset, PartitionId, Target};
@@ -12,7 +13,8 @@ use hourmark_model::domain::{
 };
 use hourmark_model::format::{
     Command, CommandEntry, Envelope, LEVEL_BREAKDOWNS, LEVEL_CALLS, LEVEL_COMMANDS, LEVEL_EXEMPLARS, LEVEL_LABELS,
-    LEVEL_ROUTE_ERASURES, LEVEL_SCANS, RESTORING_MESSAGE, RESTORING_RESPONSE, encode_command,
+    LEVEL_RETAINED_EVENTS, LEVEL_ROUTE_ERASURES, LEVEL_SCANS, RESTORING_MESSAGE, RESTORING_RESPONSE, RetentionMark,
+    encode_command,
 };
 use hourmark_query::Conditions as _;
 use hourmark_server::admin::{CommandError, Eraser, EventChange, LabelChange, MinuteChange, Outcome};
@@ -303,6 +305,7 @@ impl Eraser for Commands {
         base: Option<u64>,
     ) -> Result<(u64, Window, MinuteRetention, LabelSettings), CommandError> {
         let level = match window {
+            _ if events.has_retention() => LEVEL_RETAINED_EVENTS,
             _ if events.calls.is_some() => LEVEL_CALLS,
             _ if !events.is_empty() => LEVEL_EXEMPLARS,
             _ if !labels.is_empty() => LEVEL_LABELS,
@@ -326,17 +329,24 @@ impl Eraser for Commands {
             let window = window.unwrap_or(current.settings.window);
             let minutes = minutes.applied_to(current.settings.minutes);
             let labels = labels.applied_to(current.settings.labels);
+            let events = events.applied_to(current.settings.events);
             let settings = current_settings::encode(&Settings {
                 retention: retention.clone(),
                 window,
                 minutes,
                 labels,
-                events: events.applied_to(current.settings.events),
+                events,
                 ..Settings::clone(&current.settings)
             });
             let changed = self.cluster.change_settings(base.unwrap_or(revision), settings, deadline).await;
             match changed.map_err(not_appended)? {
-                Some(revision) => return Ok((revision, window, minutes, labels)),
+                Some(revision) => {
+                    if events.retains_events() || current.settings.events.retains_events() {
+                        let mark = RetentionMark::switch(revision, events.retains_events(), self.settings.now().0);
+                        retained::mark_all(&self.cluster, mark).await.map_err(not_appended)?;
+                    }
+                    return Ok((revision, window, minutes, labels));
+                }
                 None if base.is_some() || Instant::now() > deadline => return Err(CommandError::Conflict),
                 None => sleep(CONFLICT_PAUSE).await,
             }

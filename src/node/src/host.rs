@@ -3,7 +3,7 @@
 use super::brokers;
 use super::checks::{self, Checks};
 use super::metric_senders::{self, MetricSenders};
-use super::outcomes;
+use super::{outcomes, retained};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::environment::{Environment, is_exhausted};
@@ -179,6 +179,9 @@ impl Host for ProductHost {
         }
         if let Some(store) = self.store.get().filter(|_| outcomes::is_request(&request)) {
             return outcomes::serve(store, partition, &request).await;
+        }
+        if let Some(store) = self.store.get().filter(|_| retained::is_request(&request)) {
+            return retained::serve(store, &self.environment.tasks, partition, &request).await;
         }
         match self.led.get() {
             Some(led) => led.serve(partition, &request).await,

@@ -28,6 +28,7 @@ mod partition;
 mod planted;
 mod reads;
 mod repair;
+mod retained;
 mod setting_changes;
 mod templates;
 
@@ -244,6 +245,7 @@ impl Node {
         let aggregation = start_aggregation(config, environment, &cluster, &store, settings, &metrics).await?;
         housekeeping::start(environment, &cluster, &store, &aggregation);
         freshness::start(environment, &cluster, &store);
+        retained::start(environment, &cluster, &store);
         let current = CurrentSettings::new(&cluster, environment);
         let open = OpenReads { cluster: cluster.clone(), aggregation: aggregation.clone(), store: store.clone() };
         let query = start_reads(config, environment, &host, open, settings, &current, &metrics);

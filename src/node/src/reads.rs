@@ -10,9 +10,9 @@ use hourmark_limits::Workers;
 use hourmark_model::domain::{AppId, Hour};
 use hourmark_query::{CallError, LeaderReads, Partitions, Progress, ReadError, StoredReads};
 use hourmark_scan::{
-    AppFilter, AppSelection, ExemplarList, ExemplarSelection, HourSelection, LinkPage, LinkSelection, OpenExemplars,
-    OpenSelection, OpenSeries, OpenWindows, PageSelection, StoredApps, StoredAt, StoredHours, StoredSeries,
-    StoredSummary,
+    AppFilter, AppSelection, EventGap, EventRun, EventSelection, ExemplarList, ExemplarSelection, HourSelection,
+    LinkPage, LinkSelection, OpenExemplars, OpenSelection, OpenSeries, OpenWindows, PageSelection, StoredApps,
+    StoredAt, StoredHours, StoredSeries, StoredSummary,
 };
 use hourmark_store::{PartitionState, Reader, Store};
 use std::ops::Range;
@@ -70,6 +70,10 @@ impl LeaderReads for OpenReads {
         let after = self.pass_barrier(partition, deadline).await?;
         let open = self.aggregation.open_exemplars(partition, Some(after), selection, deadline).await;
         open.map_err(|error| self.read_error(partition, error))
+    }
+
+    async fn confirm_leadership(&self, partition: PartitionId, deadline: Instant) -> Result<Offset, ReadError> {
+        self.pass_barrier(partition, deadline).await
     }
 
     async fn open_series(
@@ -209,6 +213,23 @@ impl StoredReads for StoreReads {
     ) -> Result<LinkPage, ReadError> {
         self.read(partition, |reader| self.scanners.run(None, move || hourmark_store::links(&reader, &selection, open)))
             .await
+    }
+
+    async fn events(
+        &self,
+        partition: PartitionId,
+        selection: EventSelection,
+        after: Offset,
+    ) -> Result<Result<EventRun, EventGap>, ReadError> {
+        let state = self.store.find(partition).ok_or(ReadError::NoReplica)?;
+        let behind = || ReadError::Unavailable("the leader is still applying earlier changes".to_owned());
+        if state.applied() < Some(after) {
+            return Err(behind());
+        }
+        match self.scanners.run(None, move || hourmark_store::events::read(&state, selection)).await {
+            Err(hourmark_store::Error::Busy) => Err(behind()),
+            read => read.map_err(|error| failed(&error)),
+        }
     }
 
     async fn forgotten(&self, partition: PartitionId, hour: Hour) -> Result<Option<Forgotten>, ReadError> {

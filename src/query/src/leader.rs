@@ -66,6 +66,7 @@ pub(crate) fn mismatch(response: &LeaderResponse) -> Error {
         LeaderResponse::Progress(_) => "progress",
         LeaderResponse::Exemplars(_) => "exemplars",
         LeaderResponse::Links(_) => "links",
+        LeaderResponse::Events(_) => "events",
         LeaderResponse::Forgotten(_) => "expired minutes",
         LeaderResponse::Scan(_) | LeaderResponse::Series(_) => "a scan",
     };

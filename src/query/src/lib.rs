@@ -27,6 +27,7 @@
 //! | [`attention`] | runs the detector on scans, and lists the apps that have a problem |
 //! | [`deploys`], [`versions`] | find when versions appeared and took over; compare two versions |
 //! | [`exemplars`] | lists the slowest and some failed requests of an app |
+//! | [`events`] | reads the retained events of all partitions from a cursor, and writes them as NDJSON |
 //! | [`significance`] | decides whether two measurements differ by more than chance |
 //! | [`noise`] | estimates how much a statistic varies within a run and between runs |
 //! | `periods`, [`changes`] | read the periods that show this noise; compare two time ranges with them |
@@ -44,6 +45,7 @@ pub mod calls;
 pub mod changes;
 pub mod deploys;
 pub mod error;
+pub mod events;
 mod execute;
 pub mod exemplars;
 mod hours;

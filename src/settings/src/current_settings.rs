@@ -2,7 +2,7 @@
 //! hour. Version 2, from feature level 3 on, has a [`Window`] behind it. Version 3, from feature level 5 on, adds a [`MinuteRetention`];
 //! the earlier versions stand for its default. Version 4, from feature level 8 on, adds [`RouteTemplates`]. Version 5, from feature
 //! level 9 on, adds [`LabelSettings`]. Version 6, from feature level 12 on, adds [`OtlpSettings`]. Version 7, from feature level 14 on,
-//! adds [`EventSettings`] and [`Settings::is_handed_over`].
+//! adds [`EventSettings`] and [`Settings::is_handed_over`]. Version 8, from feature level 19 on, adds [`EventSettings::retention`].
 
 use crate::fixed::ClusterSettings;
 use bytes::Bytes;
@@ -13,7 +13,9 @@ use hourmark_model::domain::{
     Window,
 };
 use hourmark_model::format;
-use hourmark_model::format::{LEVEL_BREAKDOWNS, LEVEL_CALLS, LEVEL_EXEMPLARS, LEVEL_LABELS, LEVEL_SCANS, codec};
+use hourmark_model::format::{
+    LEVEL_BREAKDOWNS, LEVEL_CALLS, LEVEL_EXEMPLARS, LEVEL_LABELS, LEVEL_RETAINED_EVENTS, LEVEL_SCANS, codec,
+};
 use hourmark_model::segment::LEVEL_SEGMENTS;
 use hourmark_query::Conditions;
 use std::sync::{Arc, Mutex};
@@ -25,7 +27,8 @@ const VERSION_WITH_MINUTES: u8 = 3;
 const VERSION_WITH_TEMPLATES: u8 = 4;
 const VERSION_WITH_LABELS: u8 = 5;
 const VERSION_WITH_OTLP: u8 = 6;
-const VERSION: u8 = 7;
+const VERSION_WITH_EVENTS: u8 = 7;
+const VERSION: u8 = 8;
 
 /// The settings of one revision.
 #[derive(Clone, Default)]
@@ -88,13 +91,15 @@ impl CurrentSettings {
     }
 
     /// Returns what is kept of single events, with this cluster's defaults; `None` until all nodes can keep anything. Likewise,
-    /// `calls` is `None` until all nodes can store calls.
+    /// `calls` and `retention` are `None` until all nodes support them.
     pub fn events(&self) -> Option<EventSettings> {
         let mut events = self.get().map(|current| current.settings.events).unwrap_or_default();
         let founded_at = ClusterSettings::founding_level(&self.cluster.settings());
         events.error_messages.get_or_insert(founded_at >= Some(LEVEL_EXEMPLARS));
         let calls = events.calls.unwrap_or(founded_at >= Some(LEVEL_CALLS));
         events.calls = (self.cluster.feature_level() >= LEVEL_CALLS).then_some(calls);
+        events.retention =
+            (self.cluster.feature_level() >= LEVEL_RETAINED_EVENTS).then(|| events.retention.unwrap_or_default());
         (self.cluster.feature_level() >= LEVEL_EXEMPLARS).then_some(events)
     }
 
@@ -150,6 +155,10 @@ impl Conditions for CurrentSettings {
         self.get().is_some_and(|current| current.settings.labels.split_environments)
     }
 
+    fn cluster_id(&self) -> u128 {
+        self.cluster.cluster_id().0
+    }
+
     fn event_settings(&self) -> Option<EventSettings> {
         self.events()
     }
@@ -163,8 +172,12 @@ impl Conditions for CurrentSettings {
 pub fn encode(settings: &Settings) -> Bytes {
     let Settings { retention, window, minutes, templates, labels, otlp, events, is_handed_over } = settings;
     match window {
-        _ if *events != EventSettings::default() || *is_handed_over => codec::seal_value(
+        _ if events.retention.is_some() => codec::seal_value(
             VERSION,
+            &((retention, window, minutes, templates, labels, &**otlp, events, is_handed_over), events.retention),
+        ),
+        _ if *events != EventSettings::default() || *is_handed_over => codec::seal_value(
+            VERSION_WITH_EVENTS,
             &(retention, window, minutes, templates, labels, &**otlp, events, is_handed_over),
         ),
         _ if **otlp != OtlpSettings::default() => {
@@ -214,7 +227,9 @@ pub fn decode(bytes: &[u8]) -> Result<Settings, format::Error> {
             read = Settings { retention, window, minutes, templates, labels, otlp: Arc::new(otlp), ..read };
         }
         _ => {
-            let (retention, window, minutes, templates, labels, otlp, events, is_handed_over) = reader.last_value()?;
+            let (earlier, kept) = if version.is_some() { (reader.last_value()?, None) } else { reader.last_value()? };
+            let (retention, window, minutes, templates, labels, otlp, events, is_handed_over) = earlier;
+            let events = EventSettings { retention: kept, ..events };
             read = Settings {
                 retention,
                 window,
@@ -262,8 +277,16 @@ mod tests {
                         error_messages: Some(false),
                         exemplar_bytes_max: 1 << 20,
                         calls: Some(true),
+                        retention: None,
                     },
                     is_handed_over: true,
+                    ..hours.clone()
+                },
+            ),
+            (
+                "changeable-settings-v8",
+                Settings {
+                    events: EventSettings { retention: Some(Default::default()), ..EventSettings::default() },
                     ..hours
                 },
             ),

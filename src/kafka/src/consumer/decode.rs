@@ -46,6 +46,8 @@ pub struct Decoder {
     /// False while some replicas cannot store labels.
     pub keeps_labels: bool,
     pub annotations: AnnotationPolicy,
+    /// Whether the cluster keeps events whole.
+    pub is_retained: bool,
     /// The Hourmark partition of each slot.
     pub slots: Arc<[PartitionId]>,
     /// The events to leave out. None of these offsets may lie inside a wanted range.
@@ -160,6 +162,7 @@ impl Decoder {
         };
         let since = self.mapper.since.filter(|since| *since > self.limits.earliest);
         let limits = TimeLimits { earliest: since.unwrap_or(self.limits.earliest), ..self.limits };
+        self.builder.set_retained(self.is_retained);
         let mut sink = Sink::new(&mut self.builder, limits, Expired::by(self.expiry.as_deref()), &partition_of);
         sink.use_templates(self.templates.clone());
         sink.restrict_annotations(self.annotations);

@@ -94,6 +94,7 @@ impl Writer {
             templates: self.append.route_templates(),
             keeps_labels: self.append.stores_labels(),
             annotations: self.append.annotation_policy(),
+            is_retained: self.append.retains_events(),
             slots: self.append.slots(),
             counted,
             batch_bytes_max: settings.body_bytes_max,

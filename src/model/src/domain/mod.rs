@@ -41,7 +41,7 @@ pub use coverage::{COVERAGE_PARTITIONS_MAX, Coverage};
 pub use distribution::{Estimate, table_quantiles};
 pub use erasure::{Erased, ErasedSeries, Selection};
 pub use event::{Details, Event, Weight};
-pub use event_settings::EventSettings;
+pub use event_settings::{EventRetention, EventSettings};
 pub use exemplar::{Best, Exemplar, ExemplarKind, Rank};
 pub(crate) use identity::SOURCE_PREFIX;
 pub use identity::{

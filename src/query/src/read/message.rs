@@ -17,8 +17,8 @@ use bytes::Bytes;
 use hourmark_detect::Forgotten;
 use hourmark_model::domain::{AppId, Hour};
 use hourmark_scan::{
-    AppSelection, ExemplarList, ExemplarSelection, HourSelection, LinkPage, LinkSelection, PageSelection,
-    SeriesSelection,
+    AppSelection, EventGap, EventRun, EventSelection, ExemplarList, ExemplarSelection, HourSelection, LinkPage,
+    LinkSelection, PageSelection, SeriesSelection,
 };
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -74,6 +74,8 @@ pub enum LeaderRequest {
     Exemplars(ExemplarSelection),
     /// A page of links. From feature level 15 on.
     Links(LinkSelection),
+    /// Retained events. From feature level 19 on.
+    Events(EventSelection),
 }
 
 /// A request for hours of an app.
@@ -122,6 +124,8 @@ pub enum LeaderResponse {
     Exemplars(ExemplarList),
     /// To [`LeaderRequest::Links`].
     Links(LinkPage),
+    /// To [`LeaderRequest::Events`].
+    Events(Result<EventRun, EventGap>),
 }
 
 /// An hour in a response.

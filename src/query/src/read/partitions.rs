@@ -41,6 +41,11 @@ pub trait Conditions: Send + Sync + 'static {
         false
     }
 
+    /// The random number that distinguishes this cluster from others.
+    fn cluster_id(&self) -> u128 {
+        0
+    }
+
     /// What the cluster keeps of single events; `None` until all nodes understand exemplars.
     fn event_settings(&self) -> Option<EventSettings> {
         None

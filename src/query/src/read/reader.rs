@@ -10,8 +10,9 @@ use hourmark_limits::Workers;
 use hourmark_model::domain::{AppId, Hour, Rollup, SketchConfig};
 use hourmark_model::format::StoredRollup;
 use hourmark_scan::{
-    AppFilter, AppHours, AppSelection, ExemplarList, ExemplarSelection, HourSelection, LinkPage, LinkSelection,
-    OpenExemplars, OpenSelection, OpenWindows, PageSelection, SeriesPage, StoredAt, StoredHours,
+    AppFilter, AppHours, AppSelection, EventGap, EventRun, EventSelection, ExemplarList, ExemplarSelection,
+    HourSelection, LinkPage, LinkSelection, OpenExemplars, OpenSelection, OpenWindows, PageSelection, SeriesPage,
+    StoredAt, StoredHours,
 };
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -100,6 +101,17 @@ impl PartitionReader {
             None => OpenExemplars::new(),
         };
         self.stored.exemplars(partition, selection.clone(), open).await
+    }
+
+    /// Returns retained events. Only a leader knows where they end.
+    pub(crate) async fn events(
+        &self,
+        partition: PartitionId,
+        selection: EventSelection,
+        deadline: Instant,
+    ) -> Result<Result<EventRun, EventGap>, ReadError> {
+        let after = self.open.as_ref().ok_or(ReadError::NotLeader)?.confirm_leadership(partition, deadline).await?;
+        self.stored.events(partition, selection, after).await
     }
 
     /// Returns a page of links. The first one has all that are not stored yet.

@@ -13,9 +13,9 @@ use hourmark_detect::Forgotten;
 use hourmark_model::domain::{AppId, Hour};
 use hourmark_model::format::RESTORING_MESSAGE;
 use hourmark_scan::{
-    AppFilter, AppHours, AppSelection, ExemplarList, ExemplarSelection, HourSelection, LinkPage, LinkSelection,
-    OpenExemplars, OpenSelection, OpenSeries, OpenWindows, PageSelection, StoredApps, StoredAt, StoredHours,
-    StoredSeries, StoredSummary,
+    AppFilter, AppHours, AppSelection, EventGap, EventRun, EventSelection, ExemplarList, ExemplarSelection,
+    HourSelection, LinkPage, LinkSelection, OpenExemplars, OpenSelection, OpenSeries, OpenWindows, PageSelection,
+    StoredApps, StoredAt, StoredHours, StoredSeries, StoredSummary,
 };
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -73,6 +73,16 @@ pub trait StoredReads: Send + Sync + 'static {
         Err(ReadError::Failed("it keeps no links".to_owned()))
     }
 
+    /// Returns retained events, from a replica that has applied the offset `after`.
+    async fn events(
+        &self,
+        _partition: PartitionId,
+        _selection: EventSelection,
+        _after: Offset,
+    ) -> Result<Result<EventRun, EventGap>, ReadError> {
+        Ok(Err(EventGap::Off))
+    }
+
     /// Waits until the stored rows include everything up to `offset`. Returns `false` if they do not by the deadline.
     async fn wait_consumed(&self, partition: PartitionId, offset: Offset, deadline: Instant)
     -> Result<bool, ReadError>;
@@ -100,6 +110,11 @@ pub trait LeaderReads: Send + Sync + 'static {
         selection: PageSelection,
         deadline: Instant,
     ) -> Result<Vec<OpenSeries>, ReadError>;
+
+    /// Confirms that this node leads `partition`, and returns an offset that no acknowledged entry is after.
+    async fn confirm_leadership(&self, _partition: PartitionId, _deadline: Instant) -> Result<Offset, ReadError> {
+        Err(ReadError::NotLeader)
+    }
 
     /// Like [`LeaderReads::open_windows`], for exemplars. By default, there are none.
     async fn open_exemplars(

@@ -72,6 +72,9 @@ impl PartitionReader {
             LeaderRequest::Links(selection) => {
                 self.links(partition, &selection, deadline).await.map(LeaderResponse::Links)
             }
+            LeaderRequest::Events(selection) => {
+                self.events(partition, selection, deadline).await.map(LeaderResponse::Events)
+            }
             LeaderRequest::Scan(request) => {
                 let (selection, reduction) = request.into_series();
                 Ok(LeaderResponse::Scan(

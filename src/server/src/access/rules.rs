@@ -52,6 +52,7 @@ impl Requirement {
             (&Method::GET | &Method::HEAD | &Method::POST, _) if is_below("/api/v1") => {
                 Requirement::ForItsApps(Right::Read)
             }
+            (&Method::GET | &Method::HEAD, "/v1/events") => Requirement::ForItsApps(Right::Read),
             (&Method::GET | &Method::HEAD, "/healthz") => Requirement::Nothing,
             (&Method::GET | &Method::HEAD, "/" | "/readyz" | "/openapi.json") => Requirement::AnyKey,
             (
@@ -62,6 +63,7 @@ impl Requirement {
                 | "/v1/cluster/source-records"
                 | "/v1/cluster/producer-records"
                 | "/v1/digest"
+                | "/v1/events/retention"
                 | "/v1/notifications"
                 | "/v1/otlp/settings"
                 | "/v1/replication"

@@ -4,11 +4,12 @@ use async_trait::async_trait;
 use cluster::NodeId;
 use hourmark_api::CommandError;
 use hourmark_model::domain::{
-    Erased, ErasedSeries, EventSettings, Expiry, LabelSettings, MinuteRetention, ProducerId, Retention, Selection,
-    Window,
+    Erased, ErasedSeries, EventRetention, EventSettings, Expiry, LabelSettings, MinuteRetention, ProducerId, Retention,
+    Selection, Window,
 };
 use hourmark_model::format::{Command, Token};
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 /// Gives commands to partitions. `src/node` implements it.
 #[async_trait]
@@ -131,6 +132,10 @@ pub struct EventChange {
     pub exemplar_bytes_max: Option<u64>,
     /// See [`EventSettings::calls`].
     pub calls: Option<bool>,
+    /// See [`EventRetention::period`].
+    pub period: Option<Duration>,
+    /// See [`EventRetention::bytes_max`].
+    pub bytes_max: Option<u64>,
 }
 
 impl EventChange {
@@ -139,12 +144,23 @@ impl EventChange {
         self == EventChange::default()
     }
 
+    /// Returns whether it sets a limit for retained events.
+    pub fn has_retention(self) -> bool {
+        self.period.is_some() || self.bytes_max.is_some()
+    }
+
     /// Returns the settings after the change.
     pub fn applied_to(self, current: EventSettings) -> EventSettings {
+        let old = current.retention.unwrap_or_default();
+        let new = EventRetention {
+            period: self.period.unwrap_or(old.period),
+            bytes_max: self.bytes_max.unwrap_or(old.bytes_max),
+        };
         EventSettings {
             error_messages: self.error_messages.or(current.error_messages),
             exemplar_bytes_max: self.exemplar_bytes_max.unwrap_or(current.exemplar_bytes_max),
             calls: self.calls.or(current.calls),
+            retention: self.has_retention().then_some(new).or(current.retention),
         }
     }
 }

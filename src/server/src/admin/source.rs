@@ -96,6 +96,12 @@ pub trait Source: Send + Sync + 'static {
         BTreeMap::new()
     }
 
+    /// Like [`Source::stored_minutes`] for retained events. Not part of the stable interface.
+    #[doc(hidden)]
+    fn retained_events(&self) -> BTreeMap<u16, MinuteGauges> {
+        BTreeMap::new()
+    }
+
     /// Returns for how long all of this node's replicas recognise a body; `None` without replicas. Not part of the stable interface.
     #[doc(hidden)]
     fn body_horizon_seconds(&self) -> Option<u64> {

@@ -8,7 +8,7 @@ mod file;
 mod tests;
 
 use super::consistency;
-use super::respond::{Exchange, to_problem};
+use super::respond::{Exchange, check_can_stream, to_problem};
 use super::series::{self, apps};
 use super::shared::{Common, With, read_with_common};
 use crate::access::Caller;
@@ -17,7 +17,7 @@ use crate::http::description::Binary;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{HeaderMap, StatusCode, Uri, Version};
+use axum::http::{HeaderMap, Uri, Version};
 use axum::response::Response;
 use axum::routing::get;
 use bytes::Bytes;
@@ -148,11 +148,7 @@ async fn export(
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
         let export = Export::parse(&query, &caller, read_with_common(&uri)?)?;
-        if version == Version::HTTP_10 {
-            let why = "exports require HTTP/1.1 or later, because HTTP/1.0 cannot signal an incomplete response (for \
-                       nginx, set proxy_http_version 1.1)";
-            return Err(Problem::new(StatusCode::BAD_REQUEST, "http_version", why));
-        }
+        check_can_stream(version)?;
         let Some(place) = places.try_reserve(key, 1) else {
             query.overload().report(Resource::Exports, key);
             let why = "too many exports are running on this node: retry later, or use another node";

@@ -1,7 +1,7 @@
 //! The routes below `/v1/apps`, `/v1/hours`, `/v1/summary`, `/v1/top`, `/v1/attention`, `/v1/series`, `/v1/export`, `/v1/labels`,
-//! `/v1/deploys`, `/v1/exemplars`, `/v1/calls` and `/v1/compare`.
+//! `/v1/deploys`, `/v1/exemplars`, `/v1/calls` and `/v1/compare`, and the reads of `/v1/events`.
 //!
-//! Every response but an export has an `ETag`, and a client that sends it back in `If-None-Match` gets `304` while it is the same. The
+//! Every result but an export or events has an `ETag`, and a client that sends it back in `If-None-Match` gets `304` while it is the same. The
 //! tag is a hash of the response, so it changes exactly when a number does. A local result says in `as_of` how old it is, which changes
 //! all the time: its tag covers everything else, and is therefore weak.
 
@@ -9,6 +9,7 @@ mod attention;
 mod calls;
 mod compare;
 mod deploys;
+mod events;
 mod exemplars;
 mod export;
 mod labels;
@@ -76,6 +77,8 @@ pub fn endpoints(query: Query) -> Endpoints {
         .route("/v1/labels/values", get(labels::label_values))
         .route("/v1/deploys", get(deploys::deploys))
         .route("/v1/exemplars", get(exemplars::exemplars))
+        .route("/v1/events", get(events::read_events))
+        .route("/v1/events/retention", get(events::retained_events))
         .route("/v1/calls", get(calls::calls))
         .route("/v1/compare", get(compare::compare))
         .with_state(query.clone())
@@ -89,6 +92,7 @@ pub fn endpoints(query: Query) -> Endpoints {
     describe_apps_by_parameter(&mut openapi);
     describe_headers(&mut openapi);
     openapi.merge(export_openapi);
+    openapi.merge(events::Api::openapi());
     Endpoints { routes, openapi, shortcut: Some(shortcut) }
 }
 

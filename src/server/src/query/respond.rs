@@ -1,7 +1,7 @@
 //! Turns the result of a query into a response, and records metrics for it.
 
 use crate::http::{Problem, weight};
-use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, Version, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use cluster::LOST_MAJORITY_ADVICE;
@@ -211,6 +211,13 @@ pub fn app_error_response(error: Error, app: &AppId, searched: Searched) -> Resp
     }
     let problem = Problem::new(StatusCode::NOT_FOUND, if is_known { "no_events" } else { "unknown_app" }, detail);
     Problem::with_more(StatusCode::NOT_FOUND, &NotFound { problem, as_of })
+}
+
+/// Rejects a request for a streamed response if the client could not tell whether that is complete.
+pub fn check_can_stream(version: Version) -> Result<(), Problem> {
+    let why = "exports require HTTP/1.1 or later, because HTTP/1.0 cannot signal an incomplete response (for \
+               nginx, set proxy_http_version 1.1)";
+    if version == Version::HTTP_10 { Err(Problem::new(StatusCode::BAD_REQUEST, "http_version", why)) } else { Ok(()) }
 }
 
 /// The error response for a failed query.

@@ -14,6 +14,8 @@ use bytes::Bytes;
 
 /// With more events, a batch may have no room for all their annotations, so it gets only those that can become exemplars.
 const ALL_ANNOTATIONS_MAX: usize = 2048;
+/// The same if the events are retained. Their trace IDs then take less than half of the largest batch.
+const RETAINED_ANNOTATIONS_MAX: usize = 100_000;
 
 /// Collects events and encodes them, as one batch or as one for each share of the apps (a partition's, for example).
 #[derive(Default)]
@@ -33,6 +35,7 @@ pub struct BatchBuilder {
     annotation_refs: Vec<AnnotationRef>,
     annotations: Annotations,
     keeps_all_annotations: bool,
+    is_retained: bool,
     /// Scratch memory: the events, grouped by app. Like the following fields it is kept only to save allocations.
     grouped: Vec<Grouped>,
     /// Scratch memory: their details, if any event has some.
@@ -74,6 +77,12 @@ impl BatchBuilder {
     #[doc(hidden)]
     pub fn keeping_all_annotations() -> BatchBuilder {
         BatchBuilder { keeps_all_annotations: true, ..BatchBuilder::default() }
+    }
+
+    /// Says whether its batches will be retained, so that every annotation has a use. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn set_retained(&mut self, is_retained: bool) {
+        self.is_retained = is_retained;
     }
 
     /// Adds an event. `app_id` must be valid ([`crate::domain::AppId::check`]).
@@ -249,7 +258,8 @@ impl BatchBuilder {
         let routes = self.routes.names();
         let label_table = self.label_sets.table();
         let annotation_table = self.annotations.redacted();
-        if self.grouped_annotations.len() > ALL_ANNOTATIONS_MAX && !self.keeps_all_annotations {
+        let annotations_max = if self.is_retained { RETAINED_ANNOTATIONS_MAX } else { ALL_ANNOTATIONS_MAX };
+        if self.grouped_annotations.len() > annotations_max && !self.keeps_all_annotations {
             // A node may still divide an app by its environments.
             let labels = if label_table.has_environments() { &self.grouped_labels[..] } else { &[] };
             for (end, count) in self.places.iter().zip(&self.counts) {

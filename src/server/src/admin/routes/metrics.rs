@@ -47,6 +47,7 @@ pub async fn metrics_text(State(admin): State<Admin>, uri: Uri, headers: HeaderM
     admin.metrics.board.show(gauges);
     admin.metrics.board.show_health(health);
     admin.metrics.board.show_minutes(admin.source.stored_minutes());
+    admin.metrics.board.show_events(admin.source.retained_events());
     admin.metrics.board.show_body_horizon(admin.source.body_horizon_seconds());
     admin.metrics.board.show_damaged_files(admin.source.damaged_files() as u64);
     admin.metrics.board.show_last_backup(admin.source.last_backup_ms() / 1000);

@@ -10,8 +10,8 @@ use axum::extract::State;
 use axum::http::{HeaderMap, Uri};
 use hourmark_api::{AllSettings, AllSettingsUpdate, FOREVER, OFF, parse_retention};
 use hourmark_model::domain::{
-    AppId, EventSettings, Expiry, LabelSettings, MinuteRetention, Retention, Selection, Window, format_bytes,
-    format_duration, parse_bytes,
+    AppId, EventRetention, EventSettings, Expiry, LabelSettings, MinuteRetention, Retention, Selection, Window,
+    format_bytes, format_duration, parse_bytes, parse_duration,
 };
 use serde::Deserialize;
 use std::sync::Arc;
@@ -31,13 +31,13 @@ struct Parameters {
 /// Returns the retention and time resolution settings.
 ///
 /// `minute_retention` and `minute_disk_max` are included only with `minutes=true`, `instance_retention` and `split_environments`
-/// only with `labels=true`, and `error_messages`, `exemplar_disk_max` and `calls` only with `exemplars=true`,
-/// because older clients reject unknown fields.
+/// only with `labels=true`, and `error_messages`, `exemplar_disk_max`, `calls`, `event_retention` and `event_disk_max` only with
+/// `exemplars=true`, because older clients reject unknown fields.
 #[utoipa::path(get, path = "/v1/settings", tag = "erase",
     params(
         ("minutes" = Option<bool>, Query, description = "Include the settings for minutes. They are still omitted until all nodes are upgraded"),
         ("labels" = Option<bool>, Query, description = "Include the settings for labels. They are still omitted until all nodes are upgraded"),
-        ("exemplars" = Option<bool>, Query, description = "Include the settings for exemplars and calls. They are still omitted until all nodes are upgraded")
+        ("exemplars" = Option<bool>, Query, description = "Include the settings for exemplars, calls and retained events. They are still omitted until all nodes are upgraded")
     ),
     responses(
         (status = 200, description = "The settings that this node knows", body = AllSettings),
@@ -113,6 +113,9 @@ pub(super) async fn change_settings(
         what += &format!(", exemplars {}", exemplar_disk_max(events));
         what += if events.error_messages == Some(true) { " with messages" } else { " without messages" };
         what += if events.calls == Some(true) { ", calls on" } else { ", calls off" };
+        if let Some(kept) = events.retention {
+            what += &format!(", event retention {} within {}", event_retention(kept), size_text(kept.bytes_max));
+        }
     }
     audit.begin(&what, dry_run).await?;
     if !dry_run {
@@ -160,7 +163,21 @@ fn event_change(settings: &AllSettings) -> Result<EventChange, Problem> {
         error_messages: settings.error_messages,
         exemplar_bytes_max: bytes.transpose()?,
         calls: settings.calls,
+        period: settings.event_retention.as_deref().map(event_period).transpose()?,
+        bytes_max: settings.event_disk_max.as_deref().map(|text| size("event_disk_max", text)).transpose()?,
     })
+}
+
+fn event_period(text: &str) -> Result<Duration, Problem> {
+    if text == OFF {
+        return Ok(Duration::ZERO);
+    }
+    parse_duration(text)
+        .filter(|period| (Duration::from_secs(1)..=EventRetention::PERIOD_MAX).contains(period))
+        .ok_or_else(|| {
+            let advice = format!("use a duration from 1s to {}, or {OFF}", format_duration(EventRetention::PERIOD_MAX));
+            Problem::bad_parameter("event_retention", format!("{text:?} is not a valid retention for events: {advice}"))
+        })
 }
 
 fn minute_hours(text: &str) -> Result<u32, Problem> {
@@ -193,6 +210,7 @@ fn written(
     labels: Option<LabelSettings>,
     events: Option<EventSettings>,
 ) -> AllSettings {
+    let kept = events.and_then(|events| events.retention);
     let mut rules = expiry.retention.0.clone();
     AllSettings {
         retention: retention_text(rules.remove("").flatten()),
@@ -205,6 +223,8 @@ fn written(
         error_messages: events.and_then(|events| events.error_messages),
         exemplar_disk_max: events.map(exemplar_disk_max),
         calls: events.and_then(|events| events.calls),
+        event_retention: kept.map(event_retention),
+        event_disk_max: kept.map(|kept| size_text(kept.bytes_max)),
         revision: Some(expiry.revision),
     }
 }
@@ -214,14 +234,22 @@ fn minute_retention(minutes: MinuteRetention) -> String {
 }
 
 fn minute_disk_max(minutes: MinuteRetention) -> String {
-    format_bytes(usize::try_from(minutes.bytes_max).unwrap_or(usize::MAX))
+    size_text(minutes.bytes_max)
 }
 
 fn exemplar_disk_max(events: EventSettings) -> String {
     match events.exemplar_bytes_max {
         0 => OFF.to_owned(),
-        bytes => format_bytes(usize::try_from(bytes).unwrap_or(usize::MAX)),
+        bytes => size_text(bytes),
     }
+}
+
+fn event_retention(kept: EventRetention) -> String {
+    if kept.is_on() { format_duration(kept.period) } else { OFF.to_owned() }
+}
+
+fn size_text(bytes: u64) -> String {
+    format_bytes(usize::try_from(bytes).unwrap_or(usize::MAX))
 }
 
 fn retention_text(hours: Option<u32>) -> String {
