@@ -4,7 +4,7 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use hourmark_auth::KEY_PREFIX;
 use hourmark_cli::commands::{
-    apply, apps, audit, backup, bad_records, calls, certs, compare, completions, dev, erase, exemplars, export,
+    apply, apps, audit, backup, bad_records, calls, certs, compare, completions, dev, erase, events, exemplars, export,
     incidents, join_token, key, labels, link, man, nodes, notify, otlp, query, restore, settings, slo, source, start,
     status, template, top, verify,
 };
@@ -73,6 +73,7 @@ enum Command {
     Exemplars(exemplars::Arguments),
     Calls(calls::Arguments),
     Export(export::Arguments),
+    Events(events::Arguments),
     Incidents(incidents::Arguments),
     Notify(notify::Arguments),
     Slo(slo::Arguments),
@@ -141,6 +142,7 @@ fn main() -> ExitCode {
         Command::Exemplars(arguments) => exemplars::run(&arguments),
         Command::Calls(arguments) => calls::run(&arguments),
         Command::Export(arguments) => export::run(&arguments),
+        Command::Events(arguments) => events::run(&arguments),
         Command::Incidents(arguments) => incidents::run(&arguments),
         Command::Notify(arguments) => notify::run(&arguments),
         Command::Slo(arguments) => slo::run(&arguments),

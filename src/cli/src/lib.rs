@@ -16,6 +16,7 @@ mod queries;
 mod receiver_view;
 mod record_view;
 mod replication;
+mod retention_view;
 mod source_view;
 
 pub use queries::client::{App, AppsPage};

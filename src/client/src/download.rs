@@ -25,8 +25,18 @@ impl Download {
 
     /// Like [`Download::header`], for one that a node always sends: this tells its answer from a proxy's page.
     pub fn required_header<T: DeserializeOwned>(&self, name: &str) -> Result<T, Error> {
-        let foreign = || Error::Foreign { server: self.server.clone(), why: format!("the header {name} is missing") };
-        self.header(name).ok_or_else(foreign)
+        self.header(name).ok_or_else(|| self.missing(name))
+    }
+
+    /// Like [`Download::required_header`] for plain text. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn required_text(&self, name: &str) -> Result<String, Error> {
+        let text = self.response.headers().get(name).and_then(|value| value.to_str().ok());
+        text.map(str::to_owned).ok_or_else(|| self.missing(name))
+    }
+
+    fn missing(&self, header: &str) -> Error {
+        Error::Foreign { server: self.server.clone(), why: format!("the header {header} is missing") }
     }
 
     /// The next part of the body; `None` only after all of it.

@@ -29,6 +29,9 @@ pub struct Layout {
     reader: Option<Box<Reader>>,
     weight_field: Option<String>,
     templates: RouteTemplates,
+    /// What the routes of the native format are.
+    route_kind: RouteKind,
+    is_retained: bool,
     /// Clones share it. The executors of the native format are in a pool of their own.
     pool: Arc<Pool>,
 }
@@ -79,10 +82,22 @@ impl Layout {
         Layout { templates, ..self }
     }
 
+    /// Says what the routes of the native format are. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn with_route_kind(self, route_kind: RouteKind) -> Layout {
+        Layout { route_kind, ..self }
+    }
+
+    /// Says whether its batches will be retained, and so need all trace IDs. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn with_retention(self, is_retained: bool) -> Layout {
+        Layout { is_retained, ..self }
+    }
+
     /// Returns whether a node would read the lines as this layout does. Not part of the stable interface.
     #[doc(hidden)]
     pub fn is_default(&self) -> bool {
-        self.is_usual() && !self.has_weights() && self.templates.is_empty()
+        self.is_usual() && !self.has_weights() && self.templates.is_empty() && self.route_kind == RouteKind::Raw
     }
 
     /// Returns whether the format has no records of some failed requests. Not part of the stable interface.
@@ -250,7 +265,10 @@ impl Layout {
         text: &[u8],
         inspect: &mut dyn FnMut(&BatchBuilder),
     ) -> (Encoded, BTreeMap<LeftOut, u64>) {
-        self.pool.with_builder(|builder| self.encode_into(text, Sink::unlimited(builder), inspect))
+        self.pool.with_builder(|builder| {
+            builder.set_retained(self.is_retained);
+            self.encode_into(text, Sink::unlimited(builder), inspect)
+        })
     }
 
     /// Like [`Layout::encode_counting`], with this builder. Not part of the stable interface.
@@ -274,6 +292,7 @@ impl Layout {
         inspect: &mut dyn FnMut(&BatchBuilder),
     ) -> (Encoded, BTreeMap<LeftOut, u64>) {
         sink.use_templates(self.templates.clone());
+        sink.set_route_kind(self.route_kind);
         self.read(text, &mut sink);
         inspect(sink.events());
         let left_out = sink.left_out().clone();

@@ -3,7 +3,7 @@
 use hourmark_console::failure::Failure;
 use hourmark_console::openapi;
 use hourmark_console::process::quoted;
-use hourmark_model::domain::{AppId, EventTime, Hour};
+use hourmark_model::domain::{AppId, EventTime, Hour, RouteKind};
 use hourmark_model::zone::Zone;
 use hourmark_readers::{
     DateOrder, DecimalMark, ErrorStatuses, FieldFilter, LabelField, Layout, Mapping, OptionStyle, Options, Plan,
@@ -46,7 +46,7 @@ pub struct Fields {
     #[arg(long, value_name = "LIST")]
     error_status: Option<ErrorStatuses>,
     /// For sampled events, the field with the number of requests that each event stands for. For spans: tracestate
-    #[arg(long, value_name = "FIELD")]
+    #[arg(long, value_name = "FIELD", default_value_if("replay", "true", "weight"))]
     pub weight_field: Option<String>,
     /// Unit of the response time: s, ms, us or ns
     #[arg(long, value_name = "UNIT")]
@@ -78,6 +78,13 @@ pub struct Fields {
     /// Use the paths of this OpenAPI description as route templates. Can be repeated
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     openapi: Vec<PathBuf>,
+    /// Send every trace ID and error message, for a cluster that retains events. By default, a large file sends only those that can
+    /// become exemplars
+    #[arg(long, hide_short_help = true)]
+    all_trace_ids: bool,
+    /// Read the output of `hourmark events` unchanged: with its route names, its weights and all its trace IDs
+    #[arg(long, hide_short_help = true)]
+    replay: bool,
     /// Continue even if the first lines contain no valid event. An unrecognized format is read as NDJSON
     #[arg(long)]
     pub keep_going: bool,
@@ -126,14 +133,19 @@ impl Fields {
     /// Makes a plan read the weights, and name routes by the templates.
     pub fn applied_to(&self, mut plan: Plan) -> Result<Plan, Failure> {
         plan.layout = plan.layout.with_templates(openapi::templates(&self.route_template, &self.openapi)?);
+        plan.layout = plan
+            .layout
+            .with_route_kind(if self.replay { RouteKind::Named } else { RouteKind::Raw })
+            .with_retention(self.replay || self.all_trace_ids);
         Ok(self.weighted(plan))
     }
 
-    /// Returns the flags for templates, with a blank before them. They are not among [`Fields::flags`], because they change no event's identity.
+    /// Returns the flags that name routes, with a blank before them. They are not among [`Fields::flags`], because they change no event's identity.
     pub fn template_flags(&self) -> String {
         let templates = self.route_template.iter().map(|template| format!(" --route-template {}", quoted(template)));
         templates
             .chain(self.openapi.iter().map(|file| format!(" --openapi {}", quoted(&file.to_string_lossy()))))
+            .chain(self.replay.then(|| " --replay".to_owned()))
             .collect()
     }
 

@@ -13,6 +13,7 @@ pub mod compare;
 pub mod completions;
 pub mod dev;
 pub mod erase;
+pub mod events;
 pub mod exemplars;
 pub mod export;
 pub mod incidents;

@@ -18,6 +18,8 @@ use std::io::IsTerminal as _;
 /// What lower limits for minutes do.
 const MINUTES_DELETED: &str = "permanently delete the minutes beyond the new limits (their events stay in the hours)";
 
+/// What lower limits for retained events do.
+const EVENTS_DELETED: &str = "permanently delete the retained events beyond the new limits (their statistics stay)";
 /// What a lower retention for instances does.
 const INSTANCES_MERGED: &str = "permanently merge the instances beyond the new retention into (other)";
 
@@ -29,7 +31,7 @@ const INSTANCES_MERGED: &str = "permanently merge the instances beyond the new r
 /// Recent data is also stored by minute: by default for 8 days, in at most 2 GiB per node. The oldest minutes are deleted
 /// when either limit is reached.
 ///
-/// If a change would erase data or lowers a limit for minutes, instances or exemplars, the command prompts for confirmation.
+/// If a change would erase data or lowers a limit for minutes, instances, exemplars or events, the command prompts for confirmation.
 #[derive(Debug, clap::Args)]
 #[command(group = ArgGroup::new("change"), after_help = "\
 Examples:
@@ -47,7 +49,10 @@ Examples:
   hourmark settings --window 15m
 
   # Keep minutes for 14 days, in at most 5 GiB per node
-  hourmark settings --minute-retention 14d --minute-disk-max 5GiB")]
+  hourmark settings --minute-retention 14d --minute-disk-max 5GiB
+
+  # Keep single events for a day, for `hourmark events`
+  hourmark settings --event-retention 24h")]
 pub struct Arguments {
     /// Retention period in hours or days, such as 36h or 90d, or forever
     #[arg(long, value_name = "DURATION", group = "change")]
@@ -85,6 +90,12 @@ pub struct Arguments {
     /// Store the outgoing calls of apps. This is on in a new cluster, and off in an upgraded one
     #[arg(long, value_name = "on|off", value_parser = environments::on_or_off, conflicts_with = "change")]
     calls: Option<bool>,
+    /// How long new events are kept whole, for `hourmark events`: a duration up to 31d, or off to delete them all. A new cluster keeps none
+    #[arg(long, value_name = "DURATION", conflicts_with = "change")]
+    event_retention: Option<String>,
+    /// Disk space that these events may use on each node, such as 4GiB
+    #[arg(long, value_name = "SIZE", conflicts_with = "change")]
+    event_disk_max: Option<String>,
     /// Number of nodes that keep a copy of each partition. The command waits for the copies. A lower number needs a confirmation, and all
     /// nodes that have copies must be running
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=i64::from(cluster::REPLICATION_FACTOR_MAX)))]
@@ -153,7 +164,9 @@ async fn execute(arguments: &Arguments) -> Outcome {
         tell("warning: without minutes, the cluster detects no incidents and sends no notifications about them");
     }
     if arguments.error_messages == Some(false) {
-        tell("stored messages stay until their exemplars expire; to delete them now, pass --exemplar-disk-max off");
+        tell(
+            "stored messages stay until they expire; to delete them now, pass --exemplar-disk-max off --event-retention off",
+        );
     }
     show(&change.settings, arguments.output.format())?;
     let Some(is_split) = arguments.split_environments else { return Ok(()) };
@@ -182,9 +195,18 @@ impl Arguments {
         if has_exemplars && settings.exemplar_disk_max.is_none() {
             return Err(too_old_for("exemplars"));
         }
+        let has_events = self.event_retention.is_some() || self.event_disk_max.is_some();
+        if has_events && settings.event_retention.is_none() {
+            return Err(too_old_for("events"));
+        }
         match (self.retention.clone(), self.prefix.clone()) {
             (None, None)
-                if self.window.is_none() && self.calls.is_none() && !has_minutes && !has_labels && !has_exemplars =>
+                if self.window.is_none()
+                    && self.calls.is_none()
+                    && !has_minutes
+                    && !has_labels
+                    && !has_exemplars
+                    && !has_events =>
             {
                 return Ok(None);
             }
@@ -196,6 +218,8 @@ impl Arguments {
                 settings.minute_disk_max = self.minute_disk_max.clone().or(settings.minute_disk_max);
                 settings.instance_retention = self.instance_retention.clone().or(settings.instance_retention);
                 settings.split_environments = self.split_environments.or(settings.split_environments);
+                settings.event_retention = self.event_retention.clone().or(settings.event_retention);
+                settings.event_disk_max = self.event_disk_max.clone().or(settings.event_disk_max);
                 settings.calls = self.calls.or(settings.calls);
                 settings.error_messages = self.error_messages.or(settings.error_messages);
                 settings.exemplar_disk_max = self.exemplar_disk_max.clone().or(settings.exemplar_disk_max);
@@ -223,20 +247,23 @@ fn loss_of_detail(new: &AllSettings, old: &AllSettings) -> Option<String> {
     let instance_hours = |settings: &AllSettings| {
         settings.instance_retention.as_deref().and_then(|text| parse_retention(text).ok()).flatten().unwrap_or(u32::MAX)
     };
-    let minutes = keeps_fewer_minutes(new, old).then_some(MINUTES_DELETED);
+    let minutes =
+        keeps_less([new, old].map(|all| [&all.minute_retention, &all.minute_disk_max])).then_some(MINUTES_DELETED);
+    let events =
+        keeps_less([new, old].map(|all| [&all.event_retention, &all.event_disk_max])).then_some(EVENTS_DELETED);
     let instances = (instance_hours(new) < instance_hours(old)).then_some(INSTANCES_MERGED);
     let exemplar_bytes = |settings: &AllSettings| settings.exemplar_disk_max.as_deref().and_then(parse_bytes);
     let exemplars =
         (exemplar_bytes(new) < exemplar_bytes(old)).then_some("permanently delete the exemplars beyond the new limit");
-    let losses: Vec<&str> = minutes.into_iter().chain(instances).chain(exemplars).collect();
+    let losses: Vec<&str> = minutes.into_iter().chain(instances).chain(exemplars).chain(events).collect();
     (!losses.is_empty()).then(|| losses.join(", and "))
 }
 
-/// Compares two responses of a node. `off` is not a duration, so it is less than every retention.
-fn keeps_fewer_minutes(new: &AllSettings, old: &AllSettings) -> bool {
-    let retention = |settings: &AllSettings| settings.minute_retention.as_deref().and_then(parse_duration);
-    let bytes_max = |settings: &AllSettings| settings.minute_disk_max.as_deref().and_then(parse_bytes);
-    retention(old).is_some() && (retention(new) < retention(old) || bytes_max(new) < bytes_max(old))
+/// Compares a new retention and disk space with the old ones. `off` is not a duration, so it is less than every retention.
+fn keeps_less(limits: [[&Option<String>; 2]; 2]) -> bool {
+    let [new_period, old_period] = limits.map(|[period, _]| period.as_deref().and_then(parse_duration));
+    let [new_bytes, old_bytes] = limits.map(|[_, size]| size.as_deref().and_then(parse_bytes));
+    old_period.is_some() && (new_period < old_period || new_bytes < old_bytes)
 }
 
 fn show(settings: &AllSettings, format: Format) -> Outcome {
@@ -245,6 +272,10 @@ fn show(settings: &AllSettings, format: Format) -> Outcome {
     table.rows.extend(settings.retention_by_prefix.iter().map(|(prefix, kept)| vec![prefix.clone(), kept.clone()]));
     let minutes = match (&settings.minute_retention, &settings.minute_disk_max) {
         (Some(retention), Some(size)) => format!("minute retention: {retention}\nminute disk max: {size}\n"),
+        _ => String::new(),
+    };
+    let events = match (&settings.event_retention, &settings.event_disk_max) {
+        (Some(retention), Some(size)) => format!("event retention: {retention}\nevent disk max: {size}\n"),
         _ => String::new(),
     };
     let split = if settings.split_environments == Some(true) { "on" } else { "off" };
@@ -261,7 +292,7 @@ fn show(settings: &AllSettings, format: Format) -> Outcome {
     output::print(&match format {
         Format::Table => {
             format!(
-                "{}\nwindow: {}\n{minutes}{labels}{exemplars}{calls}",
+                "{}\nwindow: {}\n{minutes}{labels}{exemplars}{calls}{events}",
                 table.to_text(),
                 settings.window.unwrap_or_default()
             )

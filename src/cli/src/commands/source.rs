@@ -86,6 +86,8 @@ struct ConnectionFlags {
     mut_arg("log_format", |flag| flag.hide(true)),
     mut_arg("route_template", |flag| flag.hide(true)),
     mut_arg("openapi", |flag| flag.hide(true)),
+    mut_arg("all_trace_ids", |flag| flag.hide(true)),
+    mut_arg("replay", |flag| flag.hide(true)),
     mut_arg("start", |flag| flag.hide(true)),
     mut_arg("keep_going", |flag| flag.hide(true))
 )]

@@ -1,7 +1,7 @@
 //! `hourmark status`: shows nodes, partitions, leaders, lag and disk usage.
 
 use crate::cluster_view::{ClusterView, NodeNames, NodeView, PartitionView};
-use crate::{cluster_view, receiver_view, record_view, replication, source_view};
+use crate::{cluster_view, receiver_view, record_view, replication, retention_view, source_view};
 use futures::future::{join_all, join3};
 use hourmark_api::{
     NodeState, NotificationHealth, ProducerRecords, SourceRecords, SourceStatus, SourceStatuses, ZoneStatus,
@@ -16,6 +16,7 @@ use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
 use hourmark_model::domain::format_bytes;
 use hourmark_model::format::{LEVEL_INCIDENTS, LEVEL_KAFKA};
+use hourmark_query::events::RetainedEvents;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -77,8 +78,12 @@ async fn execute(arguments: &Arguments) -> Outcome {
         status.problems.push(format!("cannot get the counts of Kafka records: {error}"));
     }
     match replication::zones(&client, &view, NODE_TIMEOUT).await {
-        Ok(zones) => (status.zone_warnings, status.zones) = (replication::warnings(&zones, &view), zones),
-        Err(error) => status.zone_warnings.push(format!("cannot get the zones: {error}")),
+        Ok(zones) => (status.cluster_warnings, status.zones) = (replication::warnings(&zones, &view), zones),
+        Err(error) => status.cluster_warnings.push(format!("cannot get the zones: {error}")),
+    }
+    match retention_view::fetch(&client, &view, NODE_TIMEOUT).await {
+        Ok(events) => status.retained_events = events,
+        Err(error) => status.cluster_warnings.push(format!("cannot get the state of retained events: {error}")),
     }
     output::print(&match format {
         Format::Table => escaped_lines(&status.to_text()),
@@ -164,8 +169,9 @@ struct Status {
     partitions: Vec<PartitionStatus>,
     replication_factor: u8,
     zones: Vec<ZoneStatus>,
+    retained_events: Option<RetainedEvents>,
     #[serde(skip)]
-    zone_warnings: Vec<String>,
+    cluster_warnings: Vec<String>,
     sources: Vec<SourceStatus>,
     #[serde(flatten)]
     source_records: SourceRecords,
@@ -253,7 +259,8 @@ impl Status {
             partitions: view.partitions.iter().map(|partition| PartitionStatus::new(partition, own_views)).collect(),
             replication_factor: view.settings.replication_factor,
             zones: Vec::new(),
-            zone_warnings: Vec::new(),
+            retained_events: None,
+            cluster_warnings: Vec::new(),
             sources: Vec::new(),
             source_records: SourceRecords::default(),
             producer_records: BTreeMap::new(),
@@ -308,7 +315,7 @@ impl Status {
             .chain(record_view::source_warnings(&self.source_records))
             .chain(record_view::producer_warnings(&self.producer_records))
             .chain(self.notification_warnings.iter().cloned())
-            .chain(self.zone_warnings.iter().cloned())
+            .chain(self.cluster_warnings.iter().cloned())
             .chain(self.upgrade_warnings())
     }
 
@@ -339,7 +346,8 @@ impl Status {
             .cloned()
             .chain(self.unchecked_warnings())
             .map(|problem| format!("\nwarning: {problem}"));
-        let notes: String = protections.chain(problems).chain(warnings).collect();
+        let events = self.retained_events.as_ref().and_then(retention_view::note);
+        let notes: String = protections.chain(events).chain(problems).chain(warnings).collect();
         // With the names that CSV has, it would not fit 80 columns.
         let mut partitions = self.partitions_table(|id| self.names.name(id), ", ");
         partitions.header.iter_mut().for_each(|name| *name = name.replace("_offset", "").replace("_events", ""));
