@@ -53,6 +53,8 @@ pub struct Answer {
     pub body: Value,
     /// Body, as it was received.
     pub bytes: Bytes,
+    /// Its headers.
+    pub headers: hyper::HeaderMap,
 }
 
 /// Why a question got no numbers.
@@ -286,10 +288,11 @@ impl Client {
         let answered = async {
             let answer = sender.send_request(request).await.map_err(|error| error.to_string())?;
             let status = answer.status().as_u16();
+            let headers = answer.headers().clone();
             let bytes = answer.into_body().collect().await.map_err(|error| error.to_string())?.to_bytes();
             let body = serde_json::from_slice(&bytes)
                 .unwrap_or_else(|_| Value::String(String::from_utf8_lossy(&bytes).into_owned()));
-            Ok(Answer { status, body, bytes })
+            Ok(Answer { status, body, bytes, headers })
         };
         tokio::pin!(answered, connection);
         tokio::select! {

@@ -80,6 +80,7 @@ pub const SITUATIONS: &[Situation] = &[
     required("read_unavailable", "a linearizable read fails because there is no majority"),
     required("local_read_behind", "a local read lacks acknowledged events"),
     required("hours_erased", "an erasure deletes hours that have events"),
+    optional("cursor_expired", "a consumer resumes after its events have expired"),
     required("hours_expired", "a shorter retention period deletes hours that have events"),
     required("minutes_expired", "an hour that a query returned by minute no longer has minutes"),
     required("files_scrubbed", "a node removes deleted data from its log files"),

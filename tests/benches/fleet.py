@@ -15,6 +15,7 @@ Embedded ClickHouse loads one copy of the raw events. Its parts are merged befor
 --labels compares the same events with and without three labels, and needs no ClickHouse. Each app has one or two rolling deploys a day,
 which change its `version` and replace each `instance`. It has 2 to 30 instances, depending on its traffic, and each instance is in one of
 three regions. The second file has about 220 bytes per event. --traces does the same with a trace ID on every event.
+--retention compares loads with and without retained events, and reads them back. It needs GNU time.
 """
 
 import argparse
@@ -442,6 +443,34 @@ def compare_traces(options: argparse.Namespace, results: Results) -> None:
     results.goal("ingest rate with trace IDs / without", results.ratio("hourmark", "traces", "load_s")[0], 0.75)
 
 
+def load_and_read(options: argparse.Namespace, day: Day, retention: str) -> dict:
+    with running(options.binary, options.nodes, options.base_port) as cluster:
+        server = ["--server", cluster.urls[0]]
+        subprocess.run([options.binary, "settings", "--event-retention", retention, *server], check=True, stdout=subprocess.DEVNULL)
+        numbers = {"load_s": load(cluster, day)["load_s"], "node_mib_max": memory_mib(cluster)}
+        if retention == "off":
+            return numbers
+        restart(cluster, day)
+        disk_bytes = sum(file.stat().st_blocks * 512 for file in pathlib.Path(cluster.nodes[0].data_dir, "events").iterdir())
+        archive = pathlib.Path(cluster.directory, "events.ndjson")
+        command = [options.binary, "events", "--prefix", "svc-", "--output", archive, "--state", archive.with_suffix(".state"), *server]
+        gnu_time = side_by_side.program("time", "apt-get install time")
+        seconds, kib = subprocess.run([gnu_time, "-f", "%e %M", *command], check=True, stderr=subprocess.PIPE).stderr.split()[-2:]
+        with archive.open("rb") as lines:
+            if (events := sum(1 for _ in lines)) != day.events:
+                raise SystemExit(f"the archive has {events} of {day.events} events")
+        reading = {"read_s": float(seconds), "reader_mib": int(kib) >> 10, "node_mib_reading": memory_mib(cluster)}
+        return numbers | reading | {"event_bytes": disk_bytes / day.events}
+
+
+def compare_retention(options: argparse.Namespace, results: Results) -> None:
+    day = prepare_day(options)
+    results.turns({retention: functools.partial(load_and_read, options, day, retention) for retention in ("off", "24h")})
+    results.goal("load rate with retention / without", results.median("off", "load_s") / results.median("24h", "load_s"), 0.85)
+    results.goal("read rate / load rate", results.median("24h", "load_s") / results.median("24h", "read_s"), 1)
+    results.goal("bytes per retained event", results.median("24h", "event_bytes"), 15, is_at_least=False)
+
+
 def main() -> None:
     parser = side_by_side.parser(__doc__, base_port=25400, rounds=2)
     parser.set_defaults(midnight=int(time.time()) // DAY_SECONDS * DAY_SECONDS)
@@ -454,6 +483,7 @@ def main() -> None:
     parser.add_argument("--pause", type=float, default=10, help="seconds between the load and the queries")
     parser.add_argument("--labels", action="store_true", help="compare events with and without labels, instead of with ClickHouse")
     parser.add_argument("--traces", action="store_true", help="compare events with and without trace IDs")
+    parser.add_argument("--retention", action="store_true", help="compare clusters with and without retained events")
     options = parser.parse_args()
     if not 1 <= options.hours <= 41:
         parser.error("--hours must be from 1 to 41, because a series has at most 2,500 minutes")
@@ -461,6 +491,8 @@ def main() -> None:
     results = Results(options)
     if options.labels:
         compare_labels(options, results)
+    elif options.retention:
+        compare_retention(options, results)
     elif options.traces:
         compare_traces(options, results)
     else:

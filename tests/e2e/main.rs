@@ -13,6 +13,7 @@ mod cluster;
 mod damage;
 mod dev;
 mod erase;
+mod events;
 mod exemplars;
 mod exit_codes;
 mod files;

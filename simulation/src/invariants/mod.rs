@@ -25,6 +25,7 @@ mod outcomes_add_up;
 mod purged_behind_durable;
 mod quantiles;
 mod receipts;
+mod replayed_once;
 mod replicas_identical;
 mod routes_add_up;
 mod serves_again;
@@ -49,6 +50,7 @@ pub use minutes_add_up::{Minutes, first_hour_with_minutes, minutes_add_up};
 pub use notified::{Incident, Notification, notified};
 pub use outcomes_add_up::outcomes_add_up;
 pub use receipts::{check_repeat, check_reused_sequence};
+pub use replayed_once::{EVENT_RETENTION, Retained, expiry_justified, replayed_once};
 pub use replicas_identical::{Digests, replicas_identical};
 pub use routes_add_up::routes_add_up;
 pub use serves_again::serves_again;
@@ -70,6 +72,7 @@ pub const INVARIANTS: &[(&str, &str)] = &[
     ("labels-add-up", "docs/guides/labels.md"),
     ("exemplars-exact", "docs/guides/exemplars.md"),
     ("calls-apart", "docs/guides/calls.md"),
+    ("replayed-once", "docs/guides/events.md"),
     ("fresh-reads", "docs/reference/guarantees.md, Reads; Herlihy and Wing, Linearizability, TOPLAS 1990"),
     ("monotone", "docs/reference/guarantees.md, Reads; docs/internals/architecture.md, The one invariant"),
     ("receipts-stable", "docs/reference/guarantees.md, Exactly once"),

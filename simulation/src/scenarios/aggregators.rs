@@ -45,3 +45,15 @@ fn with_failing_leaders(name: &'static str, seed: u64, load: Load) -> Plan {
         .at(random.random_range(23_000..27_000), Fault::Split { who: leader(&mut random), ms: 3000 })
         .at(random.random_range(28_000..32_000), Fault::PowerCutAll { down_ms: 500 })
 }
+
+pub(super) fn replay(seed: u64) -> Plan {
+    let mut random = random(seed);
+    let mut plan = Plan::new("replay", seed, 55_000);
+    plan.load = Load { replays: true, producers: 1, careless: 0, readers: 0, pause_ms: 400, ..Load::default() };
+    plan.world.write_out_ms = random.random_range(1000..4000);
+    // An erasure purges the log, so the node that is down for long needs snapshots, and later leads with their events.
+    plan.at(random.random_range(3000..6000), Fault::Kill { who: leader(&mut random), down_ms: 18_000 })
+        .at(random.random_range(26_000..30_000), Fault::Split { who: leader(&mut random), ms: 3000 })
+        .at(random.random_range(32_000..36_000), Fault::PowerCutAll { down_ms: 500 })
+        .at(random.random_range(38_000..44_000), Fault::FullDisk { who: leader(&mut random), ms: 6000 })
+}

@@ -327,6 +327,11 @@ pub const SCENARIOS: &[Scenario] = &[
         about: "outgoing calls are retried, resolved and erased while leaders fail",
         plan: aggregators::calls,
     },
+    Scenario {
+        name: "replay",
+        about: "consumers resume while events are retried, erased and expired, and while leaders fail",
+        plan: aggregators::replay,
+    },
     Scenario { name: "lone-node", about: "a single-node cluster repeatedly loses power", plan: processes::lone_node },
 ];
 

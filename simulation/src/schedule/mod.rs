@@ -123,6 +123,9 @@ pub struct Load {
     /// Whether one more client sends events with trace IDs and messages, erases them, and checks their exemplars.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub annotates: bool,
+    /// Whether one more client retains its events, and reads them back. It changes the settings, so it excludes `erases`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub replays: bool,
     /// Whether one more client exports calls and their requests, erases them, and checks their counts.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub traces: bool,
@@ -401,6 +404,7 @@ impl Default for Load {
             on_call: false,
             live_apps: false,
             annotates: false,
+            replays: false,
             traces: false,
             careless: 1,
             readers: 1,

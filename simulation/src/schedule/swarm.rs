@@ -262,6 +262,7 @@ fn load(random: &mut StdRng, load_ms: u64) -> Load {
         on_call: false,
         live_apps: false,
         annotates: false,
+        replays: false,
         traces: false,
         producers: random.random_range(1..=3),
         deduplicates: false,

@@ -19,6 +19,7 @@ mod otlp;
 mod prober;
 mod producer;
 mod reader;
+mod replayer;
 mod restore;
 mod rude;
 mod shared;
@@ -98,6 +99,9 @@ pub fn clients(shared: &Rc<Shared>) -> LocalBoxFuture<'static, turmoil::Result> 
     }
     if load.annotates {
         running.push(Box::pin(annotator::run(actor("annotator"))));
+    }
+    if load.replays {
+        running.push(Box::pin(replayer::run(actor("replayer"))));
     }
     shared.running.set(running.len() as u64);
     let shared = shared.clone();

@@ -61,4 +61,4 @@ pub const LEVEL_RETAINED_EVENTS: u16 = cluster_base::ZONES_LEVEL + 1;
 const _: () = assert!(cluster_base::PROTECTION_LEVEL <= FEATURE_LEVEL);
 
 /// The highest level that this build understands.
-pub const FEATURE_LEVEL: u16 = cluster_base::ZONES_LEVEL;
+pub const FEATURE_LEVEL: u16 = LEVEL_RETAINED_EVENTS;
