@@ -73,6 +73,13 @@ fn every_field_survives_a_replay() {
         assert_eq!(copy.lines().count(), body.lines().count());
         sorted(&copy).into_iter().zip(sorted(&body)).for_each(|(found, sent)| assert_eq!(found, sent));
     }
+    let repeated = hourmark(&["send", "--replay", &file, "--server", &second.nodes[0].http]);
+    assert!(
+        String::from_utf8_lossy(&repeated.stderr)
+            .lines()
+            .any(|line| line.contains("--again") && line.contains("--replay"))
+    );
+    assert_eq!(second.nodes[0].get("/v1/events?cursor=").unwrap().refusal(), (400, "bad_parameter"));
     let foreign = second.nodes[0].get(&format!("/v1/events?cursor={}", cursor(&first.nodes[0]))).unwrap();
     assert_eq!(foreign.refusal(), (410, "cursor_expired"));
 }
@@ -143,9 +150,14 @@ fn an_archive_resumes_exactly_once_and_never_cuts_another_file() {
     archive(2, "monday", "");
     archive(2, "moved", " --failed");
     archive(0, "moved", "");
+    archive(2, "state.new", "");
+    fs::copy(path("state"), path("copy")).unwrap();
+    node.post_surely("test", 3, &events("shop", 6..7));
+    archive(0, "moved", "");
+    assert_eq!(numbers(&node.run(0, &format!("events --state {} --output -", path("copy")))), [6]);
     node.run(2, &format!("events --output {}", path("monday")));
     node.run(2, &format!("events --state {}", path("monday")));
-    assert_eq!([numbers(&read("monday")), numbers(&read("moved"))], [vec![0, 1, 2, 3], vec![4, 5]]);
+    assert_eq!([numbers(&read("monday")), numbers(&read("moved"))], [vec![0, 1, 2, 3], vec![4, 5, 6]]);
 }
 
 #[test]

@@ -30,7 +30,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use servers::Servers;
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -69,6 +69,8 @@ pub struct Client {
     is_retrying: watch::Sender<bool>,
     /// Set by [`Client::failing_fast`], and reset by the first connection.
     fails_fast: AtomicBool,
+    /// The server to ask for the next page: the one after the last that has failed.
+    page_server: AtomicUsize,
 }
 
 /// Methods that change something.
@@ -175,6 +177,8 @@ enum Kind {
     Change,
     /// A question whose answer may be of any size, and is read by the caller.
     Download,
+    /// A download that begins soon, so that a silent server need not be waited for.
+    Page,
 }
 
 impl Client {
@@ -206,6 +210,7 @@ impl Client {
             notify: None,
             is_retrying: watch::Sender::new(false),
             fails_fast: AtomicBool::new(false),
+            page_server: AtomicUsize::new(0),
         })
     }
 
@@ -254,6 +259,16 @@ impl Client {
         let give_up = Instant::now() + timeout;
         let build = |http: &reqwest::Client, base: &str| http.get(format!("{base}{path}"));
         self.try_servers(Kind::Download, 0, 0, build, || give_up).await?.download(timeout)
+    }
+
+    /// Like [`Client::download`], for one of many responses that any node begins within seconds. The client stays with one server until
+    /// that fails or is silent. Not part of the stable interface.
+    #[doc(hidden)]
+    pub async fn download_page(&self, path: &str, timeout: Duration) -> Result<Download, Error> {
+        let give_up = Instant::now() + timeout;
+        let build = |http: &reqwest::Client, base: &str| http.get(format!("{base}{path}"));
+        let first = self.page_server.load(Ordering::Relaxed);
+        self.try_servers(Kind::Page, first, 0, build, || give_up).await?.download(timeout.min(self.attempt_timeout))
     }
 
     /// Sends a request that changes something to any server, and parses the JSON answer. It may be carried out more than
@@ -375,6 +390,7 @@ impl Client {
             let attempted = match kind {
                 // A node may have to read all apps once before it begins, and a second attempt would begin anew.
                 Kind::Download => attempt_download(base, request, time_left + GRACE).await,
+                Kind::Page => attempt_download(base, request, (time_left + GRACE).min(attempt_max)).await,
                 _ => attempt(base, request.timeout((time_left + GRACE).min(attempt_max))).await,
             };
             match attempted {
@@ -387,6 +403,7 @@ impl Client {
                 Err(failed) => {
                     tracing::debug!(server = base, why = %failed.why, "attempt failed");
                     self.servers.failed(server, failed.pause);
+                    self.page_server.store(server + 1, Ordering::Relaxed);
                     was_reached |= failed.cause.was_reached();
                     let is_timeout = matches!(failed.cause, Cause::Timeout { .. });
                     if failed.cause == Cause::Lasting || (failed.cause == Cause::Proxy && kind != Kind::Change) {

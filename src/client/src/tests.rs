@@ -332,3 +332,20 @@ async fn a_server_that_speaks_no_tls_is_named_at_once() {
     let error = Client::new(&[plain]).unwrap().ask::<u64>("/x", Duration::from_secs(20)).await.unwrap_err();
     assert!(matches!(&error, Error::Unreachable { why, .. } if why.contains("does not use TLS")), "{error}");
 }
+
+#[tokio::test]
+async fn pages_leave_a_silent_server_and_do_not_return_to_it() {
+    let silent = serve(Router::new().route("/x", get(std::future::pending::<()>)).route("/y", get("first"))).await;
+    let healthy = serve(Router::new().fallback(get("second"))).await;
+    let mut client = Client { attempt_timeout: Duration::from_millis(200), ..Client::new(&[silent, healthy]).unwrap() };
+    client.download_page("/x", Duration::from_mins(1)).await.unwrap();
+    // The silent server is no longer skipped.
+    tokio::time::pause();
+    tokio::time::advance(Duration::from_mins(1)).await;
+    tokio::time::resume();
+    client.attempt_timeout = Duration::from_mins(1);
+    assert_eq!(
+        client.download_page("/y", Duration::from_mins(1)).await.unwrap().next().await.unwrap().unwrap(),
+        "second"
+    );
+}

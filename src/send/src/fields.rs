@@ -140,11 +140,13 @@ impl Fields {
         Ok(self.weighted(plan))
     }
 
-    /// Returns the flags that name routes, with a blank before them. They are not among [`Fields::flags`], because they change no event's identity.
+    /// Returns the flags for the names of routes and for trace IDs, with a blank before them. They are not among [`Fields::flags`],
+    /// because they change no event's identity.
     pub fn template_flags(&self) -> String {
         let templates = self.route_template.iter().map(|template| format!(" --route-template {}", quoted(template)));
         templates
             .chain(self.openapi.iter().map(|file| format!(" --openapi {}", quoted(&file.to_string_lossy()))))
+            .chain(self.all_trace_ids.then(|| " --all-trace-ids".to_owned()))
             .chain(self.replay.then(|| " --replay".to_owned()))
             .collect()
     }

@@ -514,7 +514,7 @@ impl Run<'_> {
         let rejected_line_numbers = self.report.rejected_line_numbers().map(|lines| lines.to_string()).or(in_file);
         let run = advice::Run {
             file,
-            flags: arguments.fields.flags() + &arguments.connection.flags(),
+            flags: arguments.fields.flags() + &arguments.fields.template_flags() + &arguments.connection.flags(),
             same_requests: ledger.open_cuts().is_none().then(|| flow.same_requests("")),
             is_selected: arguments.lines.is_some(),
             is_resumed: arguments.resume_at > 0,

@@ -52,7 +52,8 @@ impl Lines {
 
     /// Returns the next whole lines. Takes milliseconds.
     pub fn next_chunk(&mut self) -> Result<Bytes, Error> {
-        let mut out = Vec::new();
+        // A growing buffer would be copied several times.
+        let mut out = Vec::with_capacity(if self.is_done() { 0 } else { CHUNK_BYTES + CHUNK_BYTES / 64 });
         while out.len() < CHUNK_BYTES
             && let Some(bytes) = self.batches.front().cloned()
         {
@@ -62,6 +63,10 @@ impl Lines {
                 self.batches.pop_front();
                 self.done = 0;
             }
+        }
+        // Only its length counts against the memory for queries.
+        if out.len() < CHUNK_BYTES / 2 {
+            out.shrink_to_fit();
         }
         Ok(out.into())
     }

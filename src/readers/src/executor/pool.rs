@@ -23,8 +23,8 @@ pub struct Pool {
     builders: Mutex<Vec<BatchBuilder>>,
 }
 
-/// What may differ between the texts of a pool: the templates, and the weight field of the native format.
-type Settings = (RouteTemplates, Option<String>);
+/// What may differ between the texts of a pool: the templates, and the weight field and the kind of routes of the native format.
+type Settings = (RouteTemplates, Option<String>, RouteKind);
 
 impl Pool {
     /// Returns the pool of the native format.
@@ -35,13 +35,12 @@ impl Pool {
 
     /// Reads lines into a sink. Returns how many of them did not need the reference reader.
     pub fn read(&self, syntax: Syntax<'_>, text: &[u8], sink: &mut Sink<'_>) -> u64 {
-        // Cached names are those of raw routes.
-        if text.len() < TEXT_BYTES_MIN || sink.route_kind() != RouteKind::Raw {
+        if text.len() < TEXT_BYTES_MIN {
             reference::read(syntax, text, sink, &mut |sink, record| record.push_to(sink));
             return 0;
         }
         let weight_field = if let Syntax::Native { weight_field } = syntax { weight_field } else { None };
-        let settings = (sink.templates().clone(), weight_field.map(str::to_owned));
+        let settings = (sink.templates().clone(), weight_field.map(str::to_owned), sink.route_kind());
         let mut executor = self.take(&settings).unwrap_or_else(|| Box::new(Executor::new(syntax, &settings.0)));
         let hits = executor.read(syntax, text, sink, &mut Columns::default());
         lock(&self.executors).push((settings, executor));

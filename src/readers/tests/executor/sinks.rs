@@ -1,7 +1,7 @@
 //! Sinks with random settings, and everything that a reader leaves in them.
 
 use crate::generator::Random;
-use hourmark_model::domain::{EventTime, Expiry, Retention, RouteTemplates, TimeLimits};
+use hourmark_model::domain::{EventTime, Expiry, Retention, RouteKind, RouteTemplates, TimeLimits};
 use hourmark_model::format::BatchBuilder;
 use hourmark_readers::{Batches, Expired, LeftOut, Rejections, Sink};
 use std::collections::BTreeMap;
@@ -27,6 +27,7 @@ pub struct Settings {
     drops_details: bool,
     drops_labels: bool,
     has_new_builder: bool,
+    route_kind: RouteKind,
 }
 
 #[derive(Debug, PartialEq)]
@@ -48,6 +49,7 @@ impl Settings {
             drops_details: random.chance(15),
             drops_labels: random.chance(15),
             has_new_builder: random.chance(30),
+            route_kind: if random.chance(20) { RouteKind::Named } else { RouteKind::Raw },
         }
     }
 
@@ -63,6 +65,7 @@ impl Settings {
         let partition_of = |app: &str| (app.len() % 3) as u16;
         let mut sink = Sink::new(builder, limits, Expired::by(self.has_retention.then_some(&expiry)), &partition_of);
         sink.use_templates(RouteTemplates::new(self.templates.iter().copied().map(str::to_owned).collect()).unwrap());
+        sink.set_route_kind(self.route_kind);
         if self.splits_environments {
             sink.split_environments();
         }

@@ -84,7 +84,7 @@ struct EventsParameters {
         (status = 400, description = "`bad_parameter` or `http_version`", body = Problem, content_type = "application/problem+json"),
         (status = 409, description = "`retention_off`", body = Problem, content_type = "application/problem+json"),
         (status = 410, description = "`cursor_expired`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: there is no majority, a file is damaged, or some nodes need an upgrade", body = Problem, content_type = "application/problem+json")
+        (status = 503, description = "`events_damaged`, or `unavailable`: there is no majority, or some nodes need an upgrade", body = Problem, content_type = "application/problem+json")
     )
 )]
 pub async fn read_events(
@@ -136,6 +136,10 @@ fn parse(uri: &Uri, caller: &Caller, now: EventTime) -> Result<(PageRequest, Fil
         uri.query().unwrap_or_default().split('&').partition(|pair| pair.starts_with("label="));
     if label_pairs.len() > EVENT_LABELS_MAX {
         return Err(Problem::bad_parameter("label", format!("can be given at most {EVENT_LABELS_MAX} times")));
+    }
+    // Other empty parameters count as absent, but a consumer that has lost its cursor must not begin again without noticing.
+    if others.iter().any(|pair| matches!(*pair, "cursor" | "cursor=")) {
+        return Err(Problem::bad_parameter("cursor", "is empty: omit it to begin with the earliest event"));
     }
     let given = read(&others.join("&"))?;
     let mut labels = Vec::from_iter(given.label);
@@ -203,11 +207,13 @@ async fn gap_problem(query: &Query, gap: EventGap, start: &Start) -> Problem {
             format!("{cause}: only the events that arrived since {since} are complete")
         }
         (EventGap::Damaged(ms), _) => {
-            return to_problem(&Error::Unavailable(format!(
-                "the next events are in a damaged file, which is repaired if another node has a copy; if `hourmark status` shows none, \
-                 skip them by reading from {}",
+            let detail = format!(
+                "the next events are in a damaged file, which is being repaired unless `hourmark verify` finds damage on all its nodes; in \
+                 that case, skip the events of all apps up to its end by reading from {}",
                 EventTime(ms)
-            )));
+            );
+            return Problem::new(StatusCode::SERVICE_UNAVAILABLE, "events_damaged", detail)
+                .retry_after(Duration::from_secs(1));
         }
     };
     Problem::new(StatusCode::GONE, "cursor_expired", detail)

@@ -12,8 +12,9 @@ use hourmark_console::runtime::block_on;
 use hourmark_model::domain::Label;
 use indicatif::{HumanCount, ProgressBar};
 use sink::{Page, Sink};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
+use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
 /// How long a node waits for new events. It is less than the time that a node gives its requests when it shuts down.
@@ -43,7 +44,7 @@ pub struct Arguments {
     /// earliest, or latest with --follow
     #[arg(long, value_name = "START", allow_hyphen_values = true)]
     from: Option<String>,
-    /// Keep waiting for new events, also through outages of the cluster
+    /// Keep waiting for new events. After the first response, this also waits through outages
     #[arg(short, long)]
     follow: bool,
     /// Print only the events of this app
@@ -79,45 +80,62 @@ pub struct Arguments {
 
 /// Copies pages of events to the output.
 pub fn run(arguments: &Arguments) -> Outcome {
-    block_on(execute(arguments))
-}
-
-async fn execute(arguments: &Arguments) -> Outcome {
-    let mut sink =
-        Sink::open(arguments.output.as_deref(), arguments.state.as_deref(), with_query("", arguments.filters()))?;
-    let progress = if arguments.output.is_some() { ProgressBar::new_spinner() } else { ProgressBar::hidden() };
-    let copied = copy(arguments, &mut sink, &progress).await;
+    let output = arguments.output.as_deref().filter(|path| *path != Path::new("-"));
+    let sink = Sink::open(output, arguments.state.as_deref(), with_query("", arguments.filters()))?;
+    let cursor = sink.cursor().map(str::to_owned);
+    let progress = if output.is_some() { ProgressBar::new_spinner() } else { ProgressBar::hidden() };
+    // The next page is fetched while the last one is written and synced.
+    let (pages, fetched) = mpsc::channel(1);
+    let copied = std::thread::scope(|scope| {
+        let writer = scope.spawn(|| write_pages(fetched, sink, &progress));
+        let read = block_on(async move {
+            tokio::select! {
+                read = fetch_pages(arguments, cursor, &pages) => read,
+                () = pages.closed() => Ok(()),
+            }
+        });
+        writer.join().expect("writing does not panic").and(read)
+    });
     progress.finish_and_clear();
-    copied.and(sink.save())?;
-    if let Some(path) = &arguments.output {
+    copied?;
+    if let Some(path) = output {
         tell(format_args!("wrote {} events to {}", HumanCount(progress.position()), path.display()));
     }
     Ok(())
 }
 
-async fn copy(arguments: &Arguments, sink: &mut Sink, progress: &ProgressBar) -> Outcome {
+async fn fetch_pages(arguments: &Arguments, mut cursor: Option<String>, pages: &mpsc::Sender<Page>) -> Outcome {
     let mut source = Source { client: arguments.connection.client()?, arguments, is_patient: false };
     let latest = source.page(vec![("from", Some("latest".to_owned()))]).await?;
+    source.is_patient = arguments.follow;
     let end = if arguments.follow {
         ("wait", Some(format!("{}s", WAIT.as_secs())))
     } else {
         ("until", Some(latest.next.clone()))
     };
-    let from = arguments.from.as_deref().unwrap_or(if arguments.follow { "latest" } else { "earliest" });
-    if sink.cursor().is_none() && from == "latest" {
-        let _ = sink.write(latest)?;
-    }
-    source.is_patient = arguments.follow;
+    let mut page = match arguments.from.as_deref().unwrap_or(if arguments.follow { "latest" } else { "earliest" }) {
+        _ if cursor.is_some() => source.page(vec![("cursor", cursor), end.clone()]).await?,
+        "latest" => latest,
+        from => source.page(vec![("from", Some(from.to_owned())), end.clone()]).await?,
+    };
     loop {
-        let start = sink.cursor().map_or(("from", Some(from.to_owned())), |cursor| ("cursor", Some(cursor.to_owned())));
-        let page = source.page(vec![start, end.clone()]).await?;
-        progress.inc(page.events);
-        progress.set_message(format!("{} events", HumanCount(progress.position())));
-        let is_last = !page.has_more && !arguments.follow;
-        if sink.write(page)?.is_break() || is_last {
+        cursor = (page.has_more || arguments.follow).then(|| page.next.clone());
+        if pages.send(page).await.is_err() || cursor.is_none() {
             return Ok(());
         }
+        page = source.page(vec![("cursor", cursor), end.clone()]).await?;
     }
+}
+
+fn write_pages(mut pages: mpsc::Receiver<Page>, mut sink: Sink, progress: &ProgressBar) -> Outcome {
+    while let Some(page) = pages.blocking_recv() {
+        progress.inc(page.events);
+        progress.set_message(format!("{} events", HumanCount(progress.position())));
+        if sink.write(page)?.is_break() {
+            break;
+        }
+    }
+    sink.save()
 }
 
 /// Fetches whole pages.
@@ -150,7 +168,7 @@ impl Source<'_> {
     async fn download(&self, path: &str, page: &mut Page) -> Result<Result<(), Error>, Failure> {
         let mut spooled = Ok(());
         let received = async {
-            let mut response = self.client.download(path, self.arguments.timeout + WAIT).await?;
+            let mut response = self.client.download_page(path, self.arguments.timeout + WAIT).await?;
             page.next = response.required_text("hourmark-next")?;
             page.has_more = response.required_header("hourmark-more")?;
             while spooled.is_ok()
@@ -180,11 +198,16 @@ impl Arguments {
     }
 
     fn explain(&self, error: Error) -> Failure {
+        let files = if self.state.is_some() { ", with a new --state and --output" } else { "" };
+        if let Error::Unavailable { last, .. } = &error
+            && last.contains("events_damaged")
+        {
+            return Failure::new(Exit::Unavailable, format!("{last}\nTo do so, pass that time to --from{files}."));
+        }
         let Error::Refused(response) = &error else { return failure(error) };
         let message = match response.code.as_str() {
             "retention_off" => response.detail.clone(),
             "cursor_expired" => {
-                let files = if self.state.is_some() { ", with a new --state and --output" } else { "" };
                 format!("{}\nTo accept the gap, pass --from earliest{files}.", response.detail)
             }
             _ if response.status == 405 => format!("{} is too old to keep events: upgrade all nodes", response.server),

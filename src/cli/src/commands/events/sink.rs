@@ -21,6 +21,9 @@ const PAGE_MEMORY_BYTES: usize = 32 << 20;
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 /// This much of its end identifies the output.
 const ENDING_BYTES: u64 = 4096;
+/// The state has two more files beside it.
+const LOCK_EXTENSION: &str = "lock";
+const NEW_EXTENSION: &str = "new";
 
 /// A response. It is written only when it is complete, because a pipe cannot take lines back.
 #[derive(Default)]
@@ -39,6 +42,8 @@ struct State {
     cursor: Option<String>,
     /// The filters, as a query string.
     filters: String,
+    /// The absolute path of the state itself. A copy of it must not cut the output of the original.
+    own_path: Option<PathBuf>,
     /// The absolute path of the output.
     output: Option<PathBuf>,
     /// The length of the output at the cursor.
@@ -89,10 +94,8 @@ impl Sink {
         let absolute = |path: &Path| std::path::absolute(path).map_err(at(path));
         let output = output.map(absolute).transpose()?;
         let state = state.map(absolute).transpose()?;
-        if output.is_some() && output == state {
-            return Err(Failure::new(Exit::Usage, "--output and --state must be different files"));
-        }
-        let state_file = state.map(StateFile::open).transpose()?;
+        output.as_deref().map_or(Ok(()), |output| check_output(output, state.as_deref()))?;
+        let state_file = state.clone().map(StateFile::open).transpose()?;
         let saved = state_file.as_ref().and_then(|file| file.saved.clone()).unwrap_or_default();
         if saved.cursor.is_some() && saved.filters != filters {
             let earlier = saved.filters.strip_prefix('?').filter(|text| !text.is_empty()).unwrap_or("none");
@@ -102,13 +105,16 @@ impl Sink {
             ));
         }
         let (file, length) = output.as_deref().map(|path| resume(path, &saved)).transpose()?.unzip();
-        if let Some(earlier) = saved.output.as_ref().filter(|_| saved.output != output)
+        if let Some(earlier) = saved.output.as_ref().filter(|_| saved.output != output && saved.own_path == state)
             && let Ok(file) = File::options().read(true).write(true).open(earlier)
         {
             cut_back(&file, &saved).map_err(at(earlier))?;
         }
-        let mut sink =
-            Sink { output: file, state: State { filters, output, length: length.unwrap_or(0), ..saved }, state_file };
+        let mut sink = Sink {
+            output: file,
+            state: State { filters, own_path: state, output, length: length.unwrap_or(0), ..saved },
+            state_file,
+        };
         sink.save()?;
         Ok(sink)
     }
@@ -135,24 +141,21 @@ impl Sink {
         Ok(ControlFlow::Continue(()))
     }
 
-    /// Makes the output and then the state durable.
+    /// Makes the output and then the state durable. After an error it must not be called again, because a repeated sync can hide a loss.
     pub fn save(&mut self) -> Outcome {
-        // After a failed sync, a second one could succeed although lines were lost. So the file is put back only after a success.
-        let Some(mut state_file) = self.state_file.take_if(|file| file.saved.as_ref() != Some(&self.state)) else {
+        let Some(state_file) = self.state_file.as_mut().filter(|file| file.saved.as_ref() != Some(&self.state)) else {
             return Ok(());
         };
         if let Some((file, path)) = self.output.as_ref().zip(self.state.output.as_ref()) {
             self.state.ending = file.sync_data().and_then(|()| ending(file, self.state.length)).map_err(at(path))?;
         }
-        state_file.replace(&self.state).map_err(at(&state_file.path))?;
-        self.state_file = Some(state_file);
-        Ok(())
+        state_file.replace(&self.state).map_err(at(&state_file.path))
     }
 }
 
 impl StateFile {
     fn open(path: PathBuf) -> Result<StateFile, Failure> {
-        let lock = File::create(path.with_added_extension("lock")).map_err(at(&path))?;
+        let lock = File::create(path.with_added_extension(LOCK_EXTENSION)).map_err(at(&path))?;
         try_lock(&lock, &path)?;
         let invalid = |error| {
             Failure::new(Exit::Usage, format!("{} is not a state of `hourmark events`: {error}", path.display()))
@@ -166,7 +169,7 @@ impl StateFile {
     }
 
     fn replace(&mut self, state: &State) -> io::Result<()> {
-        let new = self.path.with_added_extension("new");
+        let new = self.path.with_added_extension(NEW_EXTENSION);
         let mut file = File::create(&new)?;
         file.write_all(&serde_json::to_vec(state)?)?;
         file.sync_data()?;
@@ -176,6 +179,20 @@ impl StateFile {
         self.saved_at = Instant::now();
         Ok(())
     }
+}
+
+fn check_output(output: &Path, state: Option<&Path>) -> Outcome {
+    let is_of = |state: &Path| {
+        ["", LOCK_EXTENSION, NEW_EXTENSION].iter().any(|extension| state.with_added_extension(extension) == output)
+    };
+    let problem = if state.is_some_and(is_of) {
+        "is needed for --state: pass another name to --output"
+    } else if output.exists() && !output.is_file() {
+        "is not a regular file: to print the events, omit --output"
+    } else {
+        return Ok(());
+    };
+    Err(Failure::new(Exit::Usage, format!("{} {problem}", output.display())))
 }
 
 /// Opens the output, which is either that of the saved state or a new one, and returns it with its length.
