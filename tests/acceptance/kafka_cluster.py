@@ -149,6 +149,11 @@ class KafkaCluster:
             if time.monotonic() > deadline or any(broker.process and broker.process.poll() is not None for broker in self.brokers):
                 logs = "\n".join(broker.log.read_text()[-2000:] for broker in self.brokers)
                 raise SystemExit(f"cannot create the topic {topic}: {created.stdout}\nthe brokers' logs end with:\n{logs}")
+        # The controller confirms the topic before its leaders serve it. This tool retries until they do.
+        offsets = java("org.apache.kafka.tools.GetOffsetShell", "--bootstrap-server", self.bootstrap, "--topic", topic)
+        while (listed := subprocess.run(offsets, capture_output=True, text=True, check=False)).stdout.count(f"{topic}:") < partitions:
+            if time.monotonic() > deadline:
+                raise SystemExit(f"the topic {topic} has no leaders: {listed.stdout}{listed.stderr}")
 
 
 if __name__ == "__main__":
