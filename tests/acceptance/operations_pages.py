@@ -182,6 +182,8 @@ def lose_majority(pages, sender):
     wait_until("the symptom", lambda: harness.get(survivor.url + "/readyz")[0] == 503)
     assert "hourmark backup --from-data-dir" in pages.paste("The cluster has no majority")[0]
     pages.paste("Recover from a lost majority")
+    # The survivor is stopped now, as this section requires. tests/e2e/damage.rs covers the damage itself.
+    pages.paste("Recover from damaged files")
     sender.check_restored(pages.started, required)
     sender.urls = pages.started.urls
     sender.progress()
