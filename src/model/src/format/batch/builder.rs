@@ -253,7 +253,8 @@ impl BatchBuilder {
         let share = |app| share_of(std::str::from_utf8(self.names.name(app)).expect("only texts are taken in"));
         self.order.clear();
         self.order.extend(apps.map(|app| (share(app), app)));
-        self.order.sort_unstable_by_key(|(share, app)| u64::from(*share) << 32 | u64::from(*app));
+        // The apps are ascending already. With only a few distinct keys, a stable sort needs only a few passes.
+        self.order.sort_by_key(|(share, _)| *share);
         self.group();
         let routes = self.routes.names();
         let label_table = self.label_sets.table();
