@@ -100,6 +100,11 @@ fn filters_and_scopes_select_events() {
     ] {
         assert_eq!(numbers(&node.run(0, &format!("events {flags}"))), expected, "{flags}");
     }
+    for (accepted, returned) in [("*/*", "application/x-ndjson"), ("text/plain", "text/plain; charset=utf-8")] {
+        let page =
+            crate::support::request(&node.http, "GET", "/v1/events?app_id=mail", &[("accept", accepted)], &[]).unwrap();
+        assert_eq!((page.header("content-type"), numbers(page.body.as_str().unwrap())), (Some(returned), vec![30, 31]));
+    }
     let key = node.run(0, "key create mail --can read --apps mail");
     node.run(0, "key create operator --can admin");
     assert_eq!(numbers(&node.run(0, &format!("events --key {}", key.trim()))), [30, 31]);

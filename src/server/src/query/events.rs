@@ -3,11 +3,11 @@
 use super::respond::{check_can_stream, to_problem};
 use super::series::apps;
 use crate::access::Caller;
-use crate::http::{Problem, read_parameters};
+use crate::http::{Problem, read_parameters, weight};
 use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{StatusCode, Uri, Version};
+use axum::http::{HeaderMap, StatusCode, Uri, Version, header};
 use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
@@ -24,6 +24,7 @@ use utoipa::{IntoParams, OpenApi};
 
 /// Proxies commonly give up after a minute. The description of `wait` names this number.
 const WAIT_MAX: Duration = Duration::from_secs(30);
+const NDJSON: &str = "application/x-ndjson";
 const RETENTION_OFF: &str =
     "the cluster keeps no single events; to keep them from now on, run `hourmark settings --event-retention 24h`";
 
@@ -73,9 +74,9 @@ struct EventsParameters {
     responses(
         (
             status = 200,
-            description = "One `Event` on each line, with a `weight` if it was sampled. A page can be empty although more follow",
-            body = String,
-            content_type = "application/x-ndjson",
+            description = "One `Event` on each line, with a `weight` if it was sampled. A page can be empty although more follow. \
+                           `Accept: text/plain` returns the same lines, for clients that do not know NDJSON",
+            content((String = "application/x-ndjson"), (String = "text/plain")),
             headers(
                 ("Hourmark-Next" = String, description = "The cursor of the next page"),
                 ("Hourmark-More" = bool, description = "Whether acknowledged events follow, before `until` if that is given")
@@ -92,6 +93,7 @@ pub async fn read_events(
     caller: Caller,
     version: Version,
     uri: Uri,
+    headers: HeaderMap,
 ) -> Result<Response, Problem> {
     let key = caller.0.key_name();
     let (request, filter) = parse(&uri, &caller, query.conditions().now())?;
@@ -101,8 +103,9 @@ pub async fn read_events(
         Err(PageError::Query(error)) => return Err(to_problem(&error)),
         Err(PageError::Gap(gap)) => return Err(gap_problem(&query, gap, &request.start).await),
     };
+    let [plain, ndjson] = ["text/plain", NDJSON].map(|name| weight(&headers, &header::ACCEPT, name));
     let headers = [
-        ("content-type", "application/x-ndjson".to_owned()),
+        ("content-type", if plain > ndjson { "text/plain; charset=utf-8" } else { NDJSON }.to_owned()),
         ("cache-control", "no-store".to_owned()),
         ("hourmark-next", page.next.to_string()),
         ("hourmark-more", page.has_more.to_string()),
