@@ -14,6 +14,7 @@ pub mod percentile;
 pub mod process;
 pub mod runtime;
 pub mod signals;
+pub mod state_file;
 pub mod wrap;
 
 /// The address of the first node of `hourmark dev`, and of a node with default settings.

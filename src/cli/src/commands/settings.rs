@@ -247,10 +247,8 @@ fn loss_of_detail(new: &AllSettings, old: &AllSettings) -> Option<String> {
     let instance_hours = |settings: &AllSettings| {
         settings.instance_retention.as_deref().and_then(|text| parse_retention(text).ok()).flatten().unwrap_or(u32::MAX)
     };
-    let minutes =
-        keeps_less([new, old].map(|all| [&all.minute_retention, &all.minute_disk_max])).then_some(MINUTES_DELETED);
-    let events =
-        keeps_less([new, old].map(|all| [&all.event_retention, &all.event_disk_max])).then_some(EVENTS_DELETED);
+    let minutes = keeps_less(new, old, |all| (&all.minute_retention, &all.minute_disk_max)).then_some(MINUTES_DELETED);
+    let events = keeps_less(new, old, |all| (&all.event_retention, &all.event_disk_max)).then_some(EVENTS_DELETED);
     let instances = (instance_hours(new) < instance_hours(old)).then_some(INSTANCES_MERGED);
     let exemplar_bytes = |settings: &AllSettings| settings.exemplar_disk_max.as_deref().and_then(parse_bytes);
     let exemplars =
@@ -259,11 +257,14 @@ fn loss_of_detail(new: &AllSettings, old: &AllSettings) -> Option<String> {
     (!losses.is_empty()).then(|| losses.join(", and "))
 }
 
-/// Compares a new retention and disk space with the old ones. `off` is not a duration, so it is less than every retention.
-fn keeps_less(limits: [[&Option<String>; 2]; 2]) -> bool {
-    let [new_period, old_period] = limits.map(|[period, _]| period.as_deref().and_then(parse_duration));
-    let [new_bytes, old_bytes] = limits.map(|[_, size]| size.as_deref().and_then(parse_bytes));
-    old_period.is_some() && (new_period < old_period || new_bytes < old_bytes)
+/// Selects a retention and its disk space among the settings.
+type Limits = fn(&AllSettings) -> (&Option<String>, &Option<String>);
+
+/// Compares two responses of a node. `off` is not a duration, so it is less than every retention.
+fn keeps_less(new: &AllSettings, old: &AllSettings, limits: Limits) -> bool {
+    let retention = |settings| limits(settings).0.as_deref().and_then(parse_duration);
+    let bytes_max = |settings| limits(settings).1.as_deref().and_then(parse_bytes);
+    retention(old).is_some() && (retention(new) < retention(old) || bytes_max(new) < bytes_max(old))
 }
 
 fn show(settings: &AllSettings, format: Format) -> Outcome {

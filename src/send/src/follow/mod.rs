@@ -87,7 +87,11 @@ pub async fn run(
         }
     };
     let missing = if log.exists() { "" } else { ", which does not exist yet" };
-    tell(format_args!("following {}{missing}; the position is saved in {}", given.display(), store.path.display()));
+    tell(format_args!(
+        "following {}{missing}; the position is saved in {}",
+        given.display(),
+        store.file.path().display()
+    ));
     let generations = Generations::new(log, state.history.clone(), &state.tracks);
     let sender = arguments.sender(client, state.producer.clone(), READ_BYTES);
     let mut follower =
@@ -353,9 +357,9 @@ impl Follower<'_> {
 
     fn save(&mut self) -> Outcome {
         self.state.tracks = self.generations.tracks();
-        self.store
-            .save(&self.state)
-            .map_err(|error| Failure::io(format!("writing the state file {}", self.store.path.display()), &error))
+        self.store.save(&self.state).map_err(|error| {
+            Failure::io(format!("writing the state file {}", self.store.file.path().display()), &error)
+        })
     }
 }
 

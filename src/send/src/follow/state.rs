@@ -4,9 +4,9 @@ use super::log_file::History;
 use super::split::Split;
 use super::track::Track;
 use bytes::Bytes;
+use hourmark_console::state_file::StateFile;
 use serde::{Deserialize, Serialize};
-use std::fs::{self, File, TryLockError};
-use std::io::{self, Write as _};
+use std::io;
 use std::path::{Path, PathBuf};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -50,8 +50,7 @@ pub struct Pending {
 
 /// The file of a state, which only this process uses.
 pub struct Store {
-    pub path: PathBuf,
-    _lock: File,
+    pub file: StateFile,
 }
 
 /// Where the state for a log is kept unless the user says so; `None` if the user has no home.
@@ -64,22 +63,10 @@ pub fn usual_path(log: &Path) -> Option<PathBuf> {
 impl Store {
     /// Locks the file, and reads it if it is there.
     pub fn open(path: &Path) -> io::Result<(Store, Option<State>)> {
-        let path = std::path::absolute(path)?;
-        path.parent().map_or(Ok(()), fs::create_dir_all)?;
-        let lock = File::create(path.with_added_extension("lock"))?;
-        lock.try_lock().map_err(|error| match error {
-            TryLockError::WouldBlock => io::Error::other("the file is in use by another `hourmark send --follow`"),
-            TryLockError::Error(error) => error,
-        })?;
-        let state = match fs::read(&path) {
-            Ok(bytes) => Some(
-                decode(&bytes)
-                    .ok_or_else(|| io::Error::other("the file is corrupt, or was written by another version"))?,
-            ),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-            Err(error) => return Err(error),
-        };
-        Ok((Store { path, _lock: lock }, state))
+        let (file, content) = StateFile::open(path, "hourmark send --follow")?;
+        let corrupt = || io::Error::other("the file is corrupt, or was written by another version");
+        let state = content.map(|bytes| decode(&bytes).ok_or_else(corrupt)).transpose()?;
+        Ok((Store { file }, state))
     }
 
     /// Returns when the state is durable.
@@ -89,12 +76,7 @@ impl Store {
             Some(split) => (MAGIC_WITH_SPLIT, postcard::to_allocvec(&(state, split))),
         };
         let content = content.map_err(io::Error::other)?;
-        let new = self.path.with_added_extension("new");
-        let mut file = File::create(&new)?;
-        file.write_all(&[magic, &crc32c::crc32c(&content).to_le_bytes(), &content].concat())?;
-        file.sync_all()?;
-        fs::rename(new, &self.path)?;
-        self.path.parent().map_or(Ok(()), |directory| File::open(directory)?.sync_all())
+        self.file.replace(&[magic, &crc32c::crc32c(&content).to_le_bytes(), &content].concat())
     }
 }
 
@@ -116,6 +98,7 @@ mod tests {
     use super::*;
     use crate::follow::split::apps_of;
     use hourmark_readers::Layout;
+    use std::fs;
 
     #[test]
     fn the_progress_of_a_split_survives_a_restart() {
@@ -134,7 +117,7 @@ mod tests {
         };
         for magic in [MAGIC_WITH_SPLIT, MAGIC] {
             store.save(&state).unwrap();
-            let bytes = fs::read(&store.path).unwrap();
+            let bytes = fs::read(store.file.path()).unwrap();
             assert!(bytes.starts_with(magic));
             assert_eq!(format!("{:?}", decode(&bytes).unwrap()), format!("{state:?}"));
             state.split = None;

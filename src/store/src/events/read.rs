@@ -12,7 +12,7 @@ use hourmark_scan::{EventGap, EventRun, EventSelection, EventStart, EventUsage};
 /// The least space that a file takes on a disk.
 const BLOCK_BYTES: u64 = 4096;
 
-/// Returns the sum of the marks up to `consumed`.
+/// Returns what holds after the marks up to `consumed`.
 pub fn mark(state: &PartitionState) -> RetentionMark {
     state.shared.lock().summary.retained.mark
 }

@@ -129,6 +129,8 @@ impl Shared {
         self.files.remove_all(&segments)?;
         self.event_files.remove_all(&events)?;
         let mut inner = self.lock();
-        Ok(inner.segments.removed(&segments) & inner.events.removed(&events))
+        let are_segments_gone = inner.segments.removed(&segments);
+        let are_events_gone = inner.events.removed(&events);
+        Ok(are_segments_gone && are_events_gone)
     }
 }

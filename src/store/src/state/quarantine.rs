@@ -56,6 +56,8 @@ pub fn without(entry: &Quarantined, selection: &Selection) -> Option<(Quarantine
 }
 
 /// The entry with `(other)` in place of erased series, in each batch that has selected events; `None` if that changes nothing.
+///
+/// [`Batch::after_erasing`] is more exact, but these bytes are in the digest, so they must equal those of released versions.
 pub fn without_series(entry: &Quarantined, selection: &Selection, series: &ErasedSeries) -> Option<Quarantined> {
     let mut events = EventsEntry::decode(&entry.payload).ok()?;
     for part in &mut events.parts {

@@ -83,7 +83,7 @@ pub struct StateSummary {
 /// What all replicas agree on about their retained events.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Retained {
-    /// The sum of all marks.
+    /// What holds after all marks so far.
     pub mark: RetentionMark,
     /// A running hash of the offset and the number of events of each entry that was ever retained.
     pub hash: u64,

@@ -1,5 +1,6 @@
 //! `hourmark events`: prints, follows or archives the retained events.
 
+mod page;
 mod sink;
 
 use crate::queries::client::{failure, with_query};
@@ -11,7 +12,8 @@ use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
 use hourmark_model::domain::Label;
 use indicatif::{HumanCount, ProgressBar};
-use sink::{Page, Sink};
+use page::Page;
+use sink::Sink;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::sync::mpsc;

@@ -3,11 +3,12 @@
 //! The output is synced before the state names its length. A later run cuts the output back to that length, and reads the same events
 //! again. So each event is in the output once, wherever a crash happens.
 
-use bytes::Bytes;
+use super::page::Page;
 use hourmark_console::failure::{Exit, Failure, Outcome};
+use hourmark_console::state_file::{StateFile, lock, sync_name};
 use serde::{Deserialize, Serialize};
-use std::fs::{self, File, TryLockError};
-use std::io::{self, ErrorKind, Seek as _, Write};
+use std::fs::File;
+use std::io::{self, ErrorKind};
 use std::ops::ControlFlow;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
@@ -15,26 +16,11 @@ use std::time::Duration;
 use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// The rest of a larger page waits in a temporary file.
-const PAGE_MEMORY_BYTES: usize = 32 << 20;
 /// How often the state is saved while more events are waiting. Saving takes three syncs.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 /// This much of its end identifies the output.
 const ENDING_BYTES: u64 = 4096;
-/// The state has two more files beside it.
-const LOCK_EXTENSION: &str = "lock";
-const NEW_EXTENSION: &str = "new";
-
-/// A response. It is written only when it is complete, because a pipe cannot take lines back.
-#[derive(Default)]
-pub struct Page {
-    pub next: String,
-    pub has_more: bool,
-    pub events: u64,
-    parts: Vec<Bytes>,
-    bytes: usize,
-    rest: Option<File>,
-}
+const COMMAND: &str = "hourmark events";
 
 /// The content of the state file, in JSON.
 #[derive(Default, Clone, PartialEq, Serialize, Deserialize)]
@@ -57,35 +43,9 @@ pub struct Sink {
     output: Option<File>,
     state: State,
     state_file: Option<StateFile>,
-}
-
-struct StateFile {
-    path: PathBuf,
-    saved: Option<State>,
+    /// What the state file has, and since when.
+    saved: State,
     saved_at: Instant,
-    _lock: File,
-}
-
-impl Page {
-    pub fn push(&mut self, part: Bytes) -> io::Result<()> {
-        self.events += memchr::memchr_iter(b'\n', &part).count() as u64;
-        self.bytes += part.len();
-        match &mut self.rest {
-            Some(rest) => rest.write_all(&part)?,
-            None if self.bytes > PAGE_MEMORY_BYTES => self.rest.insert(tempfile::tempfile()?).write_all(&part)?,
-            None => self.parts.push(part),
-        }
-        Ok(())
-    }
-
-    fn write_to(&self, mut out: impl Write) -> io::Result<()> {
-        self.parts.iter().try_for_each(|part| out.write_all(part))?;
-        if let Some(mut rest) = self.rest.as_ref() {
-            rest.rewind()?;
-            io::copy(&mut rest, &mut out)?;
-        }
-        out.flush()
-    }
 }
 
 impl Sink {
@@ -95,8 +55,8 @@ impl Sink {
         let output = output.map(absolute).transpose()?;
         let state = state.map(absolute).transpose()?;
         output.as_deref().map_or(Ok(()), |output| check_output(output, state.as_deref()))?;
-        let state_file = state.clone().map(StateFile::open).transpose()?;
-        let saved = state_file.as_ref().and_then(|file| file.saved.clone()).unwrap_or_default();
+        let (state_file, saved) = state.as_deref().map(load).transpose()?.unzip();
+        let saved = saved.unwrap_or_default();
         if saved.cursor.is_some() && saved.filters != filters {
             let earlier = saved.filters.strip_prefix('?').filter(|text| !text.is_empty()).unwrap_or("none");
             return Err(Failure::new(
@@ -112,8 +72,10 @@ impl Sink {
         }
         let mut sink = Sink {
             output: file,
-            state: State { filters, own_path: state, output, length: length.unwrap_or(0), ..saved },
+            state: State { filters, own_path: state, output, length: length.unwrap_or(0), ..saved.clone() },
             state_file,
+            saved,
+            saved_at: Instant::now(),
         };
         sink.save()?;
         Ok(sink)
@@ -132,10 +94,7 @@ impl Sink {
         }
         self.state.length += page.bytes as u64;
         let is_first = self.state.cursor.replace(page.next).is_none();
-        if is_first
-            || !page.has_more
-            || self.state_file.as_ref().is_some_and(|file| file.saved_at.elapsed() >= SAVE_INTERVAL)
-        {
+        if is_first || !page.has_more || self.saved_at.elapsed() >= SAVE_INTERVAL {
             self.save()?;
         }
         Ok(ControlFlow::Continue(()))
@@ -143,49 +102,32 @@ impl Sink {
 
     /// Makes the output and then the state durable. After an error it must not be called again, because a repeated sync can hide a loss.
     pub fn save(&mut self) -> Outcome {
-        let Some(state_file) = self.state_file.as_mut().filter(|file| file.saved.as_ref() != Some(&self.state)) else {
+        let Some(state_file) = self.state_file.as_ref().filter(|_| self.saved != self.state) else {
             return Ok(());
         };
         if let Some((file, path)) = self.output.as_ref().zip(self.state.output.as_ref()) {
             self.state.ending = file.sync_data().and_then(|()| ending(file, self.state.length)).map_err(at(path))?;
         }
-        state_file.replace(&self.state).map_err(at(&state_file.path))
-    }
-}
-
-impl StateFile {
-    fn open(path: PathBuf) -> Result<StateFile, Failure> {
-        let lock = File::create(path.with_added_extension(LOCK_EXTENSION)).map_err(at(&path))?;
-        try_lock(&lock, &path)?;
-        let invalid = |error| {
-            Failure::new(Exit::Usage, format!("{} is not a state of `hourmark events`: {error}", path.display()))
-        };
-        let saved = match fs::read(&path) {
-            Ok(json) if !json.is_empty() => Some(serde_json::from_slice(&json).map_err(invalid)?),
-            Err(error) if error.kind() != ErrorKind::NotFound => return Err(at(&path)(error)),
-            _ => None,
-        };
-        Ok(StateFile { path, saved, saved_at: Instant::now(), _lock: lock })
-    }
-
-    fn replace(&mut self, state: &State) -> io::Result<()> {
-        let new = self.path.with_added_extension(NEW_EXTENSION);
-        let mut file = File::create(&new)?;
-        file.write_all(&serde_json::to_vec(state)?)?;
-        file.sync_data()?;
-        fs::rename(new, &self.path)?;
-        sync_name(&self.path)?;
-        self.saved = Some(state.clone());
+        let json = serde_json::to_vec(&self.state).map_err(io::Error::from);
+        json.and_then(|json| state_file.replace(&json)).map_err(at(state_file.path()))?;
+        self.saved = self.state.clone();
         self.saved_at = Instant::now();
         Ok(())
     }
 }
 
+fn load(path: &Path) -> Result<(StateFile, State), Failure> {
+    let (file, content) = StateFile::open(path, COMMAND).map_err(at(path))?;
+    let invalid =
+        |error| Failure::new(Exit::Usage, format!("{} is not a state of `{COMMAND}`: {error}", path.display()));
+    match content.filter(|json| !json.is_empty()) {
+        Some(json) => Ok((file, serde_json::from_slice(&json).map_err(invalid)?)),
+        None => Ok((file, State::default())),
+    }
+}
+
 fn check_output(output: &Path, state: Option<&Path>) -> Outcome {
-    let is_of = |state: &Path| {
-        ["", LOCK_EXTENSION, NEW_EXTENSION].iter().any(|extension| state.with_added_extension(extension) == output)
-    };
-    let problem = if state.is_some_and(is_of) {
+    let problem = if state.into_iter().flat_map(StateFile::paths_of).any(|path| path == output) {
         "is needed for --state: pass another name to --output"
     } else if output.exists() && !output.is_file() {
         "is not a regular file: to print the events, omit --output"
@@ -198,7 +140,7 @@ fn check_output(output: &Path, state: Option<&Path>) -> Outcome {
 /// Opens the output, which is either that of the saved state or a new one, and returns it with its length.
 fn resume(path: &Path, saved: &State) -> Result<(File, u64), Failure> {
     let file = File::options().read(true).append(true).create(true).open(path).map_err(at(path))?;
-    try_lock(&file, path)?;
+    lock(&file, COMMAND).map_err(at(path))?;
     let has_same_path = saved.output.as_deref() == Some(path);
     // An output that was moved is recognized by its content.
     if (has_same_path || saved.length > 0) && cut_back(&file, saved).map_err(at(path))? {
@@ -228,19 +170,6 @@ fn ending(file: &File, length: u64) -> io::Result<u64> {
     let mut bytes = vec![0; length.min(ENDING_BYTES) as usize];
     file.read_exact_at(&mut bytes, length.saturating_sub(ENDING_BYTES))?;
     Ok(xxh3_64(&bytes))
-}
-
-fn try_lock(file: &File, path: &Path) -> Outcome {
-    file.try_lock().map_err(|error| match error {
-        TryLockError::WouldBlock => {
-            Failure::new(Exit::Failed, format!("{} is in use by another `hourmark events`", path.display()))
-        }
-        TryLockError::Error(error) => at(path)(error),
-    })
-}
-
-fn sync_name(path: &Path) -> io::Result<()> {
-    path.parent().map_or(Ok(()), |directory| File::open(directory)?.sync_all())
 }
 
 fn at(path: &Path) -> impl Fn(io::Error) -> Failure {
