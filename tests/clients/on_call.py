@@ -64,7 +64,8 @@ def mail_server():
 
 
 def sign_on_proxy(url, key):
-    recipe = re.search(r"```nginx\n(.*?)```", Path(harness.ROOT, "docs/operations/single-sign-on.md").read_text(), re.DOTALL)[1]
+    section = Path(harness.ROOT, "docs/operations/security.md").read_text().split("\n## Single sign-on\n")[1]
+    recipe = re.search(r"```nginx\n(.*?)```", section, re.DOTALL)[1]
     recipe = recipe.replace("http://10.0.0.1:3600", url).replace(":4180", f":{PROVIDER}").replace("hm_KEY", key)
     Path("nginx.conf").write_text(f"""
         daemon off; master_process off; pid nginx.pid; events {{}}

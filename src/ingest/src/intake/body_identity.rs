@@ -4,7 +4,7 @@
 //! fields, such as a host name, are different requests. It does not cover the compression, which may differ between attempts.
 //!
 //! The home of such a request is the slot of its first app, as the body names it. Every attempt must find the same one, so that rule
-//! depends on no setting, and must never change. See decision 33.
+//! depends on no setting, and must never change. See decision 22.
 
 use super::translate::{Declared, Sent};
 use super::{Error, INLINE_BYTES_MAX, Intake};
