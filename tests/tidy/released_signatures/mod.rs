@@ -1,9 +1,9 @@
-//! The types of all functions, methods, constants and public fields of release `46bea7d3`. Compiling is the check: nothing here runs.
+//! The types of all functions, methods, constants and public fields of release 0.3.0. Compiling is the check: nothing here runs.
 //!
 //! - A plain function or method is assigned to a function pointer.
 //! - An async or generic function is called by a function that has the released signature.
 //! - A trait is implemented with only its required methods, so a new method without a default is an error too.
-//! - The `#[doc(hidden)]` items that this release added are internal, and are left out.
+//! - The `#[doc(hidden)]` items that were added after `3dcaa15a` are internal, and are left out.
 //!
 //! Never change an entry to make these files compile: keep the released item, and add a new item beside it.
 

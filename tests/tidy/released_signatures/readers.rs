@@ -92,6 +92,9 @@ const _: &[LeftOut] = &[
     LeftOut::InnerSpan,
     LeftOut::QueuePoll,
     LeftOut::Filtered,
+    LeftOut::EventStream,
+    LeftOut::Repeated,
+    LeftOut::RepeatedFailure,
 ];
 
 const _: fn(&Mapping) -> bool = Mapping::is_empty;
