@@ -128,6 +128,8 @@ fn mask_unexpected_value(error: &mut clap::Error) {
 }
 
 fn main() -> ExitCode {
+    #[cfg(feature = "planted-bugs")]
+    cluster::planted::plant_from_environment();
     let outcome = match parse().command {
         Command::Start(arguments) => start::run(&arguments),
         Command::Dev(arguments) => dev::run(&arguments),

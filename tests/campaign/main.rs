@@ -2,7 +2,6 @@
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot run the binary fails")]
 
-#[path = "../sim/command.rs"]
 mod command;
 mod planted_bugs;
 mod scenarios;

@@ -128,7 +128,7 @@ fn every_planted_bug_is_found_by_an_invariant() {
     let stale: Vec<_> = BUGS.iter().map(|(bug, ..)| bug).filter(|bug| !seeds.contains_key(*bug)).collect();
     assert!(
         stale.is_empty(),
-        "no stored seed finds {stale:?}; to search for new seeds, run `UPDATE=1 cargo test --workspace --test campaign planted`"
+        "no stored seed finds {stale:?}; to search for new seeds, run `UPDATE=1 cargo test --features planted-bugs --test campaign planted`"
     );
 }
 

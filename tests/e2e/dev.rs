@@ -73,7 +73,7 @@ fn a_node_that_was_brought_back_counts_and_outlives_the_others() {
     assert!(status.code() == Some(1) && told().contains("all nodes have exited"), "{}", told());
 }
 
-/// An unoptimized build takes too long for the whole week, so this stops the demo while it loads.
+/// This stops the demo while it loads, which must leave nothing behind either.
 #[test]
 fn the_demo_loads_labeled_history_and_leaves_no_data() {
     let directory = tempfile::tempdir().unwrap();

@@ -31,6 +31,8 @@ mod requests;
 mod route_names;
 mod schema_check;
 mod security;
+#[cfg(feature = "simulation")]
+mod simulate;
 mod single_node;
 mod size_limits;
 mod sources;

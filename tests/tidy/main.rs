@@ -76,6 +76,18 @@ fn nothing_is_left_for_later() {
 }
 
 #[test]
+fn no_crate_has_a_unit_test_that_would_not_run() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    for (file, _) in sources().into_iter().filter(|(_, text)| text.contains("#[cfg(test)]")) {
+        let manifests = root.join(&file).ancestors().map(|folder| folder.join("Cargo.toml")).collect::<Vec<_>>();
+        let manifest = manifests.iter().find(|path| path.is_file()).unwrap();
+        let manifest: toml::Table = std::fs::read_to_string(manifest).unwrap().parse().unwrap();
+        let is_off = manifest["lib"].get("test").and_then(toml::Value::as_bool) == Some(false);
+        assert!(!is_off || file == "src/main.rs", "{file} has tests: remove `test = false` from its manifest");
+    }
+}
+
+#[test]
 fn no_comment_has_a_doctest_that_would_not_run() {
     for (file, text) in sources() {
         let comments = text.lines().map(str::trim).filter(|line| line.starts_with("///") || line.starts_with("//!"));

@@ -33,3 +33,7 @@ pub use state_machine::{
     Begun, Committed, DeferredWork, Durable, HISTORY, Host, KeySource, Pace, Payload, ReaderPosition,
     SNAPSHOT_CHUNK_BYTES_MAX, Snapshot, SnapshotChunks, StateMachine,
 };
+
+/// Whether cargo's dev profile has built this program. Such a build is several times slower than an optimized one.
+#[doc(hidden)]
+pub const IS_DEVELOPMENT_BUILD: bool = cfg!(development_build);

@@ -127,7 +127,6 @@ impl Applier {
                 Payload::Membership(bytes)
             }
         };
-        #[cfg(feature = "planted-bugs")]
         let payload = super::planted::lose_one_entry(self.shared.group, at, payload);
         let hash = fingerprint(&payload);
         let pace = match &payload {

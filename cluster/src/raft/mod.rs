@@ -37,7 +37,6 @@ mod incoming;
 mod log_store;
 mod network;
 mod payloads;
-#[cfg(feature = "planted-bugs")]
 mod planted;
 mod restored;
 mod reversion;

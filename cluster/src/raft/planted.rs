@@ -13,8 +13,3 @@ pub fn lose_one_entry(group: GroupId, at: LogPosition, payload: Payload) -> Payl
         false => payload,
     }
 }
-
-/// Bug `confirms-anyone`: a voter confirms every node that asks as its leader.
-pub fn is_followed(is_followed: bool) -> bool {
-    is_followed || has("confirms-anyone")
-}

@@ -186,9 +186,7 @@ impl Server {
 
     /// Answers a leader whether this node still follows it.
     fn confirm(&self, vote: &Bytes, reply: Reply) -> io::Result<()> {
-        let is_followed = follows(&self.group_log, vote);
-        #[cfg(feature = "planted-bugs")]
-        let is_followed = super::planted::is_followed(is_followed);
+        let is_followed = follows(&self.group_log, vote) || cluster_base::planted::has("confirms-anyone");
         envelope::answer(reply, &is_followed);
         Ok(())
     }

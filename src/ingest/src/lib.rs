@@ -22,7 +22,6 @@ pub mod intake;
 mod lane;
 mod pace;
 mod request;
-#[cfg(any(test, feature = "testing"))]
 pub mod testing;
 
 pub use admission::{Overloaded, Permit, key_share};

@@ -14,6 +14,5 @@ pub mod broker;
 pub mod codec;
 pub mod consumer;
 pub mod records;
-#[cfg(any(test, feature = "testing"))]
 pub mod testing;
 pub mod values;

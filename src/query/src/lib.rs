@@ -62,7 +62,6 @@ mod settings;
 pub mod significance;
 mod state;
 mod summary;
-#[cfg(any(test, feature = "testing"))]
 pub mod testing;
 pub mod versions;
 

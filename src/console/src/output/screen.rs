@@ -113,9 +113,8 @@ fn is_watched() -> bool {
     pipe.to_string_lossy().starts_with("pipe:") && ancestors.take(ANCESTORS_MAX).any(reads_it)
 }
 
-#[cfg(any(test, feature = "testing"))]
 impl Screen {
-    /// A terminal without colours.
+    /// Returns a terminal without colours, for tests.
     pub fn plain(width: usize, has_charts: bool) -> Screen {
         Screen { is_seen: true, width, has_charts, has_colours: false }
     }

@@ -11,7 +11,6 @@ mod checkpoint;
 pub mod codec;
 mod command;
 mod entry;
-#[cfg(any(test, feature = "testing"))]
 pub mod golden;
 mod level;
 mod record_counts;

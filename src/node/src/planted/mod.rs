@@ -1,8 +1,7 @@
 //! Bugs that are planted on purpose, to prove that the simulator finds them. They need the cargo feature `planted-bugs`.
 //!
-//! Most bugs replace a part where `node` connects it, so that the part itself has no code for them. Those within `cluster`
-//! and the list of segments call [`has`] in place, as does `no-read-barrier` in `src/recovery/src/replicas.rs`.
-//! `HOURMARK_PLANT` names the bug of a process.
+//! These bugs replace a part where `node` connects it, so that the part itself has no code for them. Bugs that change only a
+//! condition call [`has`] in place. `HOURMARK_PLANT` names the bug of a process.
 //! `tests/campaign/planted_bugs.rs` lists which invariant finds which bug, and proves it.
 
 mod append;

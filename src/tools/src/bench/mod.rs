@@ -33,12 +33,18 @@ use arguments::Command;
 use cluster::environment::{Entropy as _, SystemEntropy};
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::output;
+use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on_runtime;
 use spawn::Cluster;
 use tokio::runtime::Builder;
 
 /// Runs the benchmark that the arguments ask for.
 pub fn run(arguments: &Arguments) -> Outcome {
+    if cluster::IS_DEVELOPMENT_BUILD {
+        tell(
+            "warning: this is a development build, so the results are far too low; build with `cargo build --release`",
+        );
+    }
     // One task drives all connections, so one thread avoids that threads wake each other.
     block_on_runtime(&mut Builder::new_current_thread(), execute(arguments))
 }

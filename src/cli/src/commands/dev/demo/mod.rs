@@ -6,6 +6,7 @@ mod traffic;
 
 use super::child::Plan;
 use crate::confirm::new_key;
+use cluster::IS_DEVELOPMENT_BUILD;
 use cluster::environment::{SystemClock, WallClock};
 use hourmark_client::{Client, Error, Events, Method, batch_media_type};
 use hourmark_console::failure::{Exit, Failure, Outcome};
@@ -25,6 +26,9 @@ const NOTICE: &str = "Demo: all data is generated";
 
 /// A little more than a week, so that the last hours can be compared with the week before.
 const HISTORY: u64 = 7 * DAY + 4 * HOUR;
+
+/// A development build samples older requests, because it would take minutes to load them all.
+const UNSAMPLED_HISTORY: u64 = 6 * HOUR;
 
 /// Calls have a shorter history, because they would triple the time to load it.
 const CALL_HISTORY: u64 = 3 * HOUR;
@@ -55,7 +59,7 @@ pub async fn run(plans: &[Plan]) -> Outcome {
     check_is_own(&client.ask::<Value>("/v1/cluster", TIMEOUT).await?, plans.len())?;
     let start = now();
     let first = start - start % HOUR - HISTORY;
-    let mut feed = Feed { client, traffic: Traffic::starting_at(start), next: first, sequence: 0, has_warned: false };
+    let mut feed = Feed { client, traffic: traffic(start), next: first, sequence: 0, has_warned: false };
 
     tell("loading a week of generated history");
     let style = ProgressStyle::with_template("{bar:30} {percent:>3} %").expect("the template is a valid constant");
@@ -75,6 +79,12 @@ pub async fn run(plans: &[Plan]) -> Outcome {
         tell(format_args!("warning: the generated traffic has stopped, but the nodes keep running: {error}"));
     }
     std::future::pending().await
+}
+
+/// Returns the traffic of a demo that starts at `start`, thinned out if this build is slow.
+fn traffic(start: u64) -> Traffic {
+    let traffic = Traffic::starting_at(start);
+    if IS_DEVELOPMENT_BUILD { traffic.sampled_before(start - start % HOUR - UNSAMPLED_HISTORY) } else { traffic }
 }
 
 /// Sends the traffic in time order, one request at a time, so that no event is late.
@@ -172,8 +182,16 @@ fn now() -> u64 {
 }
 
 fn banner(plans: &[Plan], program: &str) -> String {
+    let build = match IS_DEVELOPMENT_BUILD {
+        true => format!(
+            "This is a development build, which is several times slower than `cargo run --release`.\n\
+             It samples the requests that are more than {} hours old.\n",
+            UNSAMPLED_HISTORY / HOUR
+        ),
+        false => String::new(),
+    };
     format!(
-        "\nThe demo is ready. All data is generated: a week of a small shop, and live traffic.\n\n\
+        "\nThe demo is ready. All data is generated: a week of a small shop, and live traffic.\n{build}\n\
          {addresses}\n\
          Two faults began {age} minutes ago. One instance of payments fails, and with it checkout\n\
          and storefront. A deploy has made GET /search of search six times slower. The faults\n\

@@ -3,6 +3,7 @@
 use super::shop::{Route, SERVICES, Service};
 use hourmark_model::domain::{Details, Event, EventTime, Outcome, ResponseTime, Weight};
 use std::f64::consts::TAU;
+use std::num::NonZeroU16;
 use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128_with_seed};
 
 /// Times in this module are seconds since the Unix epoch.
@@ -19,6 +20,9 @@ pub const INCIDENT_PERIOD: u64 = 5 * HOUR;
 
 /// Faster requests have no trace, unless they fail.
 const TRACED_MIN: ResponseTime = ResponseTime(100_000_000);
+
+/// Sampled history has the requests of one second in this many. The number divides a minute, so that minutes have equal shares.
+const SAMPLING: Weight = Weight(NonZeroU16::new(10).expect("it is not zero"));
 
 /// How many instances each service has. Each of them adds to the load time.
 const INSTANCES: u64 = 2;
@@ -53,6 +57,8 @@ impl Instance {
 pub struct Traffic {
     /// When the staged incident first begins.
     onset: u64,
+    /// Earlier requests are sampled.
+    sampled_before: u64,
 }
 
 /// What is wrong with a route.
@@ -69,13 +75,19 @@ enum Fault {
 impl Traffic {
     /// Returns the traffic of a demo that starts at `now`.
     pub fn starting_at(now: u64) -> Traffic {
-        Traffic { onset: now - now % MINUTE - INCIDENT_AGE }
+        Traffic { onset: now - now % MINUTE - INCIDENT_AGE, sampled_before: 0 }
+    }
+
+    /// Returns the same traffic, but with only a weighted sample of the requests before `second`.
+    pub fn sampled_before(self, second: u64) -> Traffic {
+        Traffic { sampled_before: second, ..self }
     }
 
     /// Returns the requests of one second.
     pub fn events(&self, second: u64) -> impl Iterator<Item = (Event<'static>, Instance)> {
         let load = load(second);
-        SERVICES.iter().zip(0..).flat_map(move |(service, number)| {
+        let services = if self.has_requests(second) { SERVICES } else { &[] };
+        services.iter().zip(0..).flat_map(move |(service, number)| {
             let mut random = Random::new(second, number);
             let drift = drift(second, number);
             let count = (service.night_rate / 60.0 * load * (1.0 + 0.08 * drift) + random.uniform()) as u32;
@@ -86,6 +98,12 @@ impl Traffic {
                 (self.request(service, instance, second, slowdown, &mut random), instance)
             })
         })
+    }
+
+    fn has_requests(&self, second: u64) -> bool {
+        // The sampled second moves within its block, because instances take turns by the second.
+        let block = u64::from(SAMPLING.get());
+        second >= self.sampled_before || second % block == second / block % block
     }
 
     /// `number`: the position of `service` in [`SERVICES`].
@@ -120,7 +138,7 @@ impl Traffic {
                 method: route.method,
                 route: route.path,
                 outcome: Outcome::new(Some(status.into()), None),
-                weight: Weight::ONE,
+                weight: if second < self.sampled_before { SAMPLING } else { Weight::ONE },
             },
         }
     }
@@ -261,6 +279,21 @@ mod tests {
         assert_eq!(whole, [events(NIGHT - MINUTE..NIGHT), events(NIGHT..NIGHT + MINUTE)].concat());
         assert!(whole.is_sorted_by_key(|event| event.time.0 / 1000));
         assert!(events(NIGHT..NIGHT + 1).iter().all(|event| event.time.0 / 1000 == NIGHT));
+    }
+
+    #[test]
+    fn a_sample_stands_for_the_requests_of_every_instance() {
+        let requests = |traffic: Traffic| {
+            let mut requests = std::collections::BTreeMap::<_, f64>::new();
+            for (event, instance) in (NIGHT - 3 * HOUR..NIGHT - HOUR).flat_map(|second| traffic.events(second)) {
+                *requests.entry(instance.name()).or_default() += f64::from(event.details.weight.get());
+            }
+            requests
+        };
+        let sampled = requests(Traffic::starting_at(NIGHT).sampled_before(NIGHT));
+        for (instance, all) in requests(Traffic::starting_at(NIGHT)) {
+            assert!((sampled[&instance] / all - 1.0).abs() < 0.15, "{instance}: {} of {all}", sampled[&instance]);
+        }
     }
 
     #[test]

@@ -2,8 +2,7 @@
 //!
 //! `tests/campaign` uses the command to test the product.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot run the binary fails")]
-
+#[path = "../campaign/command.rs"]
 mod command;
 
 use command::{simulate, text};
@@ -47,6 +46,15 @@ fn wrong_usage_is_told_with_exit_code_2() {
     ] {
         assert_eq!(simulate(arguments).status.code(), Some(2), "{arguments:?}");
     }
+}
+
+#[cfg(not(feature = "planted-bugs"))]
+#[test]
+fn the_ordinary_binary_plants_no_bug() {
+    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_hourmark"));
+    let ran = command.args(["simulate", "--seed", "1"]).env("HOURMARK_PLANT", "no-sync").output().unwrap();
+    assert_eq!(ran.status.code(), Some(2));
+    assert!(text(&ran.stderr).contains("this build has no planted bugs"), "{}", text(&ran.stderr));
 }
 
 #[test]

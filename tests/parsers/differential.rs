@@ -3,7 +3,7 @@
 //! By default this takes 300,000 lines. To run more of them:
 //!
 //! ```console
-//! HOURMARK_DIFFERENTIAL_LINES=100000000 HOURMARK_DIFFERENTIAL_SEED=7 cargo test --release --test differential --
+//! HOURMARK_DIFFERENTIAL_LINES=100000000 HOURMARK_DIFFERENTIAL_SEED=7 cargo test --release --test parsers differential --
 //! --nocapture
 //! ```
 

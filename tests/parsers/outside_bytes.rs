@@ -1,9 +1,7 @@
 //! Runs the checks of the fuzz targets on every input of their corpus, and on damaged copies of these. `tests/fuzz/run`
 //! searches further, guided by coverage.
 
-#[path = "fuzz/src/lib.rs"]
-mod fuzz;
-
+use crate::fuzz;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
