@@ -12,7 +12,7 @@ pub const LIVE_BYTES_MAX: usize = 128 << 10;
 
 /// The feature level of zones, and of changes to the replication factor. Not part of the stable interface.
 #[doc(hidden)]
-pub const ZONES_LEVEL: u16 = 18;
+pub const ZONES_LEVEL: u16 = 19;
 
 /// The most replicas of a partition. Not part of the stable interface.
 #[doc(hidden)]

@@ -140,14 +140,14 @@ pub enum Command {
         /// Keys and their new values. `None` deletes the record.
         changes: Vec<(String, Option<Confidential>)>,
     },
-    /// Sets the zone of a node. Needs level 18.
+    /// Sets the zone of a node. Needs level 19.
     SetZone {
         /// The node.
         id: NodeId,
         /// `None` removes it.
         zone: Option<String>,
     },
-    /// Changes how many replicas a partition should have. Needs level 18.
+    /// Changes how many replicas a partition should have. Needs level 19.
     SetReplicationFactor {
         /// The factor that it replaces. Without effect if there is another one by now.
         from: u8,

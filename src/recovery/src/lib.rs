@@ -18,7 +18,6 @@ mod replay;
 mod replicas;
 mod restore;
 
-pub use messages::is_request;
 pub use offline::{AcceptedLoss, Error, MissingPartitions, open_data_directories, open_stopped_nodes};
 pub use replicas::{Replicas, read_barrier};
 

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use cluster::{Cluster, LOST_MAJORITY_ADVICE, PartitionId, Target};
 use hourmark_backup::cluster::ClusterError;
 use hourmark_model::format::codec::{self, Reader};
-use hourmark_model::format::{FEATURE_LEVEL, LEVEL_BACKUPS, RecordTotals, RestorePhase};
+use hourmark_model::format::{FEATURE_LEVEL, LEVEL_BACKUPS, NodeRequest, RecordTotals, RestorePhase};
 use hourmark_server::admin::CommandError;
 use hourmark_settings::feature_level;
 use serde::de::DeserializeOwned;
@@ -16,7 +16,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 const LAYOUT: &str = "backup message between nodes";
-const VERSION: u8 = 131;
+const VERSION: u8 = NodeRequest::Backup as u8;
 const _: () = assert!(VERSION != hourmark_query::MESSAGE_VERSION);
 
 /// How long a call or an append may take: longer than an election.
@@ -100,11 +100,6 @@ pub async fn call<T: DeserializeOwned>(
         }
         sleep(RETRY_PAUSE).await;
     }
-}
-
-/// Returns whether another node's request is about a backup or a restore.
-pub fn is_request(bytes: &[u8]) -> bool {
-    bytes.first() == Some(&VERSION)
 }
 
 /// Writes a request or a response.

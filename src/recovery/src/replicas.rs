@@ -41,7 +41,7 @@ impl Replicas {
         Replicas { cluster: cluster.clone(), store: store.clone(), aggregation: aggregation.clone(), exports }
     }
 
-    /// Responds to a request for which [`is_request`](super::is_request) holds.
+    /// Responds to another node's request about a backup or a restore.
     pub async fn serve(&self, partition: PartitionId, request: &[u8]) -> Bytes {
         match messages::decode::<Request>(request) {
             Some(Request::Open { id }) => respond(partition, self.open(partition, id, SeriesLayout::Rollups)).await,

@@ -1,8 +1,8 @@
 //! The cluster's changeable settings: a sealed layout (CRC32C) in postcard. Version 1 is a [`Retention`], and stands for windows of an
 //! hour. Version 2, from feature level 3 on, has a [`Window`] behind it. Version 3, from feature level 5 on, adds a [`MinuteRetention`];
 //! the earlier versions stand for its default. Version 4, from feature level 8 on, adds [`RouteTemplates`]. Version 5, from feature
-//! level 9 on, adds [`LabelSettings`]. Version 6, from feature level 12 on, adds [`OtlpSettings`]. Version 7, from feature level 14 on,
-//! adds [`EventSettings`] and [`Settings::is_handed_over`]. Version 8, from feature level 19 on, adds [`EventSettings::retention`].
+//! level 9 on, adds [`LabelSettings`]. The others need level 19: version 6 adds [`OtlpSettings`], version 7 adds [`EventSettings`] and
+//! [`Settings::is_handed_over`], and version 8 adds [`EventSettings::retention`].
 
 use crate::fixed::ClusterSettings;
 use bytes::Bytes;
@@ -13,9 +13,7 @@ use hourmark_model::domain::{
     Window,
 };
 use hourmark_model::format;
-use hourmark_model::format::{
-    LEVEL_BREAKDOWNS, LEVEL_CALLS, LEVEL_EXEMPLARS, LEVEL_LABELS, LEVEL_RETAINED_EVENTS, LEVEL_SCANS, codec,
-};
+use hourmark_model::format::{LEVEL_0_3, LEVEL_BREAKDOWNS, LEVEL_LABELS, LEVEL_SCANS, codec};
 use hourmark_model::segment::LEVEL_SEGMENTS;
 use hourmark_query::Conditions;
 use std::sync::{Arc, Mutex};
@@ -90,17 +88,22 @@ impl CurrentSettings {
         self.has_labels().then(|| self.get().map(|current| current.settings.labels).unwrap_or_default())
     }
 
-    /// Returns what is kept of single events, with this cluster's defaults; `None` until all nodes can keep anything. Likewise,
-    /// `calls` and `retention` are `None` until all nodes support them.
+    /// Returns what is kept of single events, with this cluster's defaults filled in; `None` until all nodes can keep anything.
     pub fn events(&self) -> Option<EventSettings> {
-        let mut events = self.get().map(|current| current.settings.events).unwrap_or_default();
-        let founded_at = ClusterSettings::founding_level(&self.cluster.settings());
-        events.error_messages.get_or_insert(founded_at >= Some(LEVEL_EXEMPLARS));
-        let calls = events.calls.unwrap_or(founded_at >= Some(LEVEL_CALLS));
-        events.calls = (self.cluster.feature_level() >= LEVEL_CALLS).then_some(calls);
-        events.retention =
-            (self.cluster.feature_level() >= LEVEL_RETAINED_EVENTS).then(|| events.retention.unwrap_or_default());
-        (self.cluster.feature_level() >= LEVEL_EXEMPLARS).then_some(events)
+        self.with_defaults(self.get().map(|current| current.settings.events).unwrap_or_default())
+    }
+
+    /// Like [`CurrentSettings::events`], for the settings of any revision.
+    pub fn with_defaults(&self, mut events: EventSettings) -> Option<EventSettings> {
+        if self.cluster.feature_level() < LEVEL_0_3 {
+            return None;
+        }
+        // An upgrade must not begin to store error messages or calls by itself.
+        let is_on_by_default = ClusterSettings::founding_level(&self.cluster.settings()) >= Some(LEVEL_0_3);
+        events.error_messages.get_or_insert(is_on_by_default);
+        events.calls.get_or_insert(is_on_by_default);
+        events.retention.get_or_insert_default();
+        Some(events)
     }
 
     /// Returns whether all nodes store routes and minutes in segments.

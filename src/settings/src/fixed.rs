@@ -15,7 +15,7 @@ pub struct ClusterSettings {
     pub lateness_ms: u64,
 }
 
-/// Version of the encoding: a version byte, then the settings in postcard. From feature level 13 on, the level of the node that
+/// Version of the encoding: a version byte, then the settings in postcard. From feature level 19 on, the level of the node that
 /// created the cluster follows, which older versions ignore.
 const VERSION: u8 = 1;
 

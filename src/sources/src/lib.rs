@@ -7,7 +7,6 @@ mod manager;
 mod messages;
 mod supervisor;
 
-pub use messages::is_request;
 pub use supervisor::Supervisor;
 
 use cluster::Cluster;

@@ -12,8 +12,8 @@ use hourmark_api::{
 };
 use hourmark_kafka::consumer::{self, HOW_TO_REPLACE, Position, Topic, Writer};
 use hourmark_model::format::{
-    Brokers, LEVEL_EXEMPLARS, LEVEL_FENCES, LEVEL_KAFKA, LEVEL_LABELS, Origin, Sasl, SourceDefinition,
-    SourceDefinitions, SourceFence, SourceId, SourceMode, TopicOffsets,
+    Brokers, LEVEL_0_3, LEVEL_FENCES, LEVEL_KAFKA, LEVEL_LABELS, Origin, Sasl, SourceDefinition, SourceDefinitions,
+    SourceFence, SourceId, SourceMode, TopicOffsets,
 };
 use hourmark_server::admin::{SourceAction, SourceError, SourceManager};
 use std::collections::BTreeMap;
@@ -226,7 +226,7 @@ impl Manager {
 fn level_of_field(name: &str) -> u16 {
     match name {
         "since" => LEVEL_FENCES,
-        "trace_id_field" | "error_message_field" => LEVEL_EXEMPLARS,
+        "trace_id_field" | "error_message_field" => LEVEL_0_3,
         SourceDefinition::SPLIT_ENVIRONMENTS => LEVEL_LABELS,
         _ if name.starts_with(SourceDefinition::LABEL_PREFIX) => LEVEL_LABELS,
         _ => LEVEL_KAFKA,

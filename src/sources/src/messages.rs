@@ -8,14 +8,14 @@ use cluster::{Cluster, NodeId, PartitionId, Target};
 use futures::future::try_join_all;
 use hourmark_kafka::consumer::{Progress, StoredOffsets};
 use hourmark_model::format::codec::{self, Reader};
-use hourmark_model::format::{RecordCounts, SourceId, TopicOffsets};
+use hourmark_model::format::{NodeRequest, RecordCounts, SourceId, TopicOffsets};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
 const LAYOUT: &str = "message about a source";
-const VERSION: u8 = 129;
+const VERSION: u8 = NodeRequest::Sources as u8;
 const _: () = assert!(VERSION != hourmark_query::MESSAGE_VERSION);
 
 /// Longer than an election.
@@ -32,11 +32,6 @@ pub enum Request {
     Progress(SourceId),
     /// For the [`RecordCounts`] of its reader. Nodes before feature level 8 respond with no bytes.
     Counts(SourceId),
-}
-
-/// Whether another node's request is about sources.
-pub fn is_request(bytes: &[u8]) -> bool {
-    bytes.first() == Some(&VERSION)
 }
 
 pub fn encode(message: &impl Serialize) -> Bytes {

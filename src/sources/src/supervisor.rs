@@ -55,7 +55,7 @@ impl Supervisor {
         supervisor
     }
 
-    /// Responds to a request for which [`is_request`](super::is_request) holds.
+    /// Responds to another node's request about sources.
     pub async fn serve(&self, partition: PartitionId, request: &[u8]) -> Bytes {
         match messages::decode::<Request>(request) {
             Some(Request::Offsets(source)) => messages::encode(&self.offsets(partition, source).await),

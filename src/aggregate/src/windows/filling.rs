@@ -15,8 +15,8 @@ use cluster_base::{Committed, HISTORY, Offset, Payload};
 use hourmark_model::domain::{AppId, Hour};
 use hourmark_model::format;
 use hourmark_model::format::{
-    Batch, CheckpointReader, DELTA_RATIO, DETAILED_DELTA_RATIO, Entry, EntryBody, EventsEntry, Quarantined,
-    RestoreAction, RestoreStep, RetentionMark,
+    Batch, CheckpointReader, Command, DELTA_RATIO, DETAILED_DELTA_RATIO, EntryKind, EventsEntry, Quarantined,
+    RestoreAction, RestoreStep,
 };
 use hourmark_scan::FilledHours;
 use std::collections::VecDeque;
@@ -110,12 +110,14 @@ impl Filling {
     pub fn has_room_for(&self, entry: &Committed, arguments: &Arguments) -> bool {
         let Payload::Data(payload) = &entry.payload else { return true };
         let counts = || arguments.partition.acceptance(entry.position.offset).is_some_and(|parts| parts.counts(0));
-        if RestoreStep::is_entry(payload) {
-            return self.table.is_empty() || !counts();
-        }
+        let (ratio, is_new_command) = match EntryKind::of(payload) {
+            Ok(EntryKind::RestoreStep) => return self.table.is_empty() || !counts(),
+            Ok(EntryKind::Checkpoint) => (1, false),
+            Ok(EntryKind::Command) => (DELTA_RATIO, counts()),
+            Ok(EntryKind::Events | EntryKind::RetentionMark) | Err(_) => (DELTA_RATIO, false),
+        };
         let bytes = self.table.bytes();
         let is_full = bytes >= arguments.checkpoint_bytes();
-        let ratio = if Entry::checkpoint(payload).is_some() { 1 } else { DELTA_RATIO };
         let fits =
             |ratio| CHECKPOINT_HEAD_BYTES + 2 * bytes + ratio * payload.len() <= arguments.partition.entry_bytes_max();
         let any_batch = |has: fn(&[u8]) -> bool| {
@@ -124,7 +126,6 @@ impl Filling {
         let has_room = fits(LABELED_DELTA_RATIO)
             || (fits(DETAILED_DELTA_RATIO) && !any_batch(Batch::has_labels))
             || (fits(ratio) && !any_batch(Batch::has_details));
-        let is_new_command = Entry::is_command(payload) && counts();
         self.table.is_empty() || (!is_full && !is_new_command && has_room)
     }
 
@@ -136,24 +137,18 @@ impl Filling {
         earlier: &EarlierHours<'_>,
         arguments: &Arguments,
     ) -> Result<(), Overtaken> {
-        if RestoreStep::is_entry(&payload) {
-            return self.pass_restore_step(offset, &payload, arguments);
-        }
-        if RetentionMark::is_entry(&payload) {
-            self.table.pass_command();
-            return Ok(());
-        }
-        // Reads wait for the erasure of a route or label as they do for that of its app.
-        let read = match format::decode_with_series(&payload).map(|(body, _)| body) {
-            Ok(EntryBody::Events(events)) => Ok(Some(events)),
-            Ok(EntryBody::Checkpoint(body)) => check(&body, arguments.partition.consumed().through).map(|()| None),
-            Ok(EntryBody::Command(entry)) => {
-                if arguments.partition.acceptance(offset).ok_or(Overtaken)?.counts(0) {
-                    self.erasures.begin_with(&entry.command);
-                    if !cluster_base::planted::has("threshold-survives-erasure") {
-                        self.thresholds = Thresholds::default();
-                    }
-                }
+        let read = match EntryKind::of(&payload) {
+            Ok(EntryKind::Events) => EventsEntry::decode(&payload).map(Some),
+            Ok(EntryKind::Checkpoint) => {
+                check(&payload.slice(1..), arguments.partition.consumed().through).map(|()| None)
+            }
+            Ok(EntryKind::Command) => match format::decode_command(&payload) {
+                // Reads wait for the erasure of a route or label as they do for that of its app.
+                Ok((entry, _)) => return self.pass_command(offset, &entry.command, arguments),
+                Err(error) => Err(error),
+            },
+            Ok(EntryKind::RestoreStep) => return self.pass_restore_step(offset, &payload, arguments),
+            Ok(EntryKind::RetentionMark) => {
                 self.table.pass_command();
                 Ok(None)
             }
@@ -174,6 +169,18 @@ impl Filling {
         if let Err(error) = self.aggregate_events(offset, &payload, &events, earlier, arguments)? {
             self.quarantine(offset, events.events(), &error.to_string(), payload);
         }
+        Ok(())
+    }
+
+    /// Counts a command as an entry. Replicas carry it out with the checkpoint.
+    fn pass_command(&mut self, offset: Offset, command: &Command, arguments: &Arguments) -> Result<(), Overtaken> {
+        if arguments.partition.acceptance(offset).ok_or(Overtaken)?.counts(0) {
+            self.erasures.begin_with(command);
+            if !cluster_base::planted::has("threshold-survives-erasure") {
+                self.thresholds = Thresholds::default();
+            }
+        }
+        self.table.pass_command();
         Ok(())
     }
 

@@ -36,14 +36,14 @@ impl ProducerId {
         ProducerId(BODIES.to_owned())
     }
 
-    /// Like [`ProducerId::of_bodies`] for the requests whose home is this slot. Needs feature level 13. Not part of the stable interface.
+    /// Like [`ProducerId::of_bodies`] for the requests whose home is this slot. Needs feature level 19. Not part of the stable interface.
     #[doc(hidden)]
     pub fn of_bodies_at(slot: u16) -> ProducerId {
         assert!(slot < SLOTS, "there is no slot {slot}");
         ProducerId(format!("{HOMED_BODIES_PREFIX}{slot:03x}"))
     }
 
-    /// See [`ProducerKind::Handover`]. Needs feature level 13. Not part of the stable interface.
+    /// See [`ProducerKind::Handover`]. Needs feature level 19. Not part of the stable interface.
     #[doc(hidden)]
     pub fn of_handover() -> ProducerId {
         ProducerId(HANDOVER.to_owned())

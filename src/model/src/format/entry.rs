@@ -1,9 +1,9 @@
-//! An entry of a partition's log: events, a checkpoint, or a command.
+//! An entry of a partition's log. [`Entry`] and [`EntryBody`] are released, so they have only the first three kinds.
 //!
 //! | field | size | meaning |
 //! |---|---|---|
-//! | kind | 1 | 1 = events, 2 = checkpoint, 3 = command, 4 = [restore step](super::restore), 5 = [retention mark](super::retained) |
-//! | body | | an events entry (below), a [checkpoint](super::checkpoint) or a [command](super::command) |
+//! | kind | 1 | an [`EntryKind`] |
+//! | body | | an events entry (below), or the layout of another kind |
 //!
 //! An events entry carries parts of many requests. Replicas read only its header when they apply it; the aggregator reads the
 //! batches:
@@ -24,14 +24,15 @@ use super::cell::Breakdowns;
 use super::checkpoint::{Checkpoint, DELTA_RATIO, DETAILED_DELTA_RATIO};
 use super::codec::{self, Error, Reader, put_bytes, put_limits, put_varint, take_limits};
 use super::command::{CommandEntry, Envelope};
+use super::entry_kind::EntryKind;
 use crate::domain::{ErasedSeries, Identity, ProducerId, Sequence};
 use bytes::Bytes;
 
 const LAYOUT: &str = "events entry";
 const VERSION: u8 = 1;
-const KIND_EVENTS: u8 = 1;
-const KIND_CHECKPOINT: u8 = 2;
-const KIND_COMMAND: u8 = 3;
+const KIND_EVENTS: u8 = EntryKind::Events as u8;
+const KIND_CHECKPOINT: u8 = EntryKind::Checkpoint as u8;
+const KIND_COMMAND: u8 = EntryKind::Command as u8;
 
 /// Largest entry in bytes. The deltas of the largest events entry must fit into one checkpoint, and that into the log.
 pub const ENTRY_BYTES_MAX: usize = 13 << 20;
@@ -75,24 +76,22 @@ pub enum EntryBody {
 impl EntryBody {
     /// Reads an entry. [`Error::Version`] if it is of a kind or version that a newer build may understand.
     pub fn decode(bytes: &Bytes) -> Result<EntryBody, Error> {
-        match decode_with_series(bytes)? {
-            (body, None) => Ok(body),
-            // Without its series, the command would erase whole apps.
-            (_, Some(_)) => Err(Error::Version("command", bytes[1])),
+        match EntryKind::of(bytes)? {
+            EntryKind::Events => EventsEntry::decode(bytes).map(EntryBody::Events),
+            EntryKind::Checkpoint => Ok(EntryBody::Checkpoint(bytes.slice(1..))),
+            EntryKind::Command => match decode_command(bytes)? {
+                (entry, None) => Ok(EntryBody::Command(entry)),
+                // Without its series, the command would erase whole apps.
+                (_, Some(_)) => Err(Error::Version("command", bytes[1])),
+            },
+            kind @ (EntryKind::RestoreStep | EntryKind::RetentionMark) => Err(Error::Version("log entry", kind as u8)),
         }
     }
 }
 
-/// Like [`EntryBody::decode`], but also reads a command that applies to some series, and returns these.
-pub fn decode_with_series(bytes: &Bytes) -> Result<(EntryBody, Option<ErasedSeries>), Error> {
-    match bytes.first() {
-        Some(&KIND_EVENTS) | None => Ok((EntryBody::Events(EventsEntry::decode(bytes)?), None)),
-        Some(&KIND_CHECKPOINT) => Ok((EntryBody::Checkpoint(bytes.slice(1..)), None)),
-        Some(&KIND_COMMAND) => {
-            CommandEntry::decode(&bytes[1..]).map(|(entry, series)| (EntryBody::Command(entry), series))
-        }
-        Some(kind) => Err(Error::Version("log entry", *kind)),
-    }
+/// Reads the entry of a command, and the series that it applies to unless it applies to whole apps.
+pub fn decode_command(entry: &[u8]) -> Result<(CommandEntry, Option<ErasedSeries>), Error> {
+    CommandEntry::decode(entry.strip_prefix(&[KIND_COMMAND]).ok_or(Error::Invalid("command", "kind"))?)
 }
 
 /// Writes the entry of a command that applies to some series, or to whole apps.

@@ -1,4 +1,6 @@
 //! Feature levels: what a node may write or send once all members of its cluster understand it.
+//!
+//! A release adds one level, for all that it introduces. Only levels up to 10 belong to single features.
 
 /// Commands in a partition's log, questions for their outcome, version 3 of a partition's state, and settings that change.
 pub const LEVEL_COMMANDS: u16 = 2;
@@ -36,29 +38,18 @@ pub const LEVEL_LABELS: u16 = 9;
 /// Records in the metadata: incidents, objectives, receivers and their outbox.
 pub const LEVEL_INCIDENTS: u16 = 10;
 
-/// Version 2 of incident records, the evaluator's watch and its notices, and the request for the usage of minutes.
-pub const LEVEL_NOTICES: u16 = 11;
-
-/// Version 6 of the settings, which has those for spans, and the request for the senders of metrics.
-pub const LEVEL_OTLP_SETTINGS: u16 = 12;
-
-/// A home of its own for each request that is identified by its body, and the compact table of these requests.
-pub const LEVEL_BODY_HOMES: u16 = 13;
-
-/// Batches with trace IDs and error messages, exemplars, their settings, and receivers that quote them.
-pub const LEVEL_EXEMPLARS: u16 = 14;
-
-/// Outgoing calls: companions of apps, and links in batches and among exemplars.
-pub const LEVEL_CALLS: u16 = 15;
-/// Version 4 of incident records, which has origins and pages.
-pub const LEVEL_ORIGINS: u16 = 16;
-/// Acknowledgements, keys that can respond, and more kinds and options of receivers.
-pub const LEVEL_RESPONDING: u16 = 17;
-
-/// Retained events: their marks in the log, their settings, version 7 of a partition's state, and the requests that read them.
-pub const LEVEL_RETAINED_EVENTS: u16 = cluster_base::ZONES_LEVEL + 1;
-
-const _: () = assert!(cluster_base::PROTECTION_LEVEL <= FEATURE_LEVEL);
+/// Everything that release 0.3.0 has added. No release has a level from 11 to 18.
+///
+/// - In the log: batches with trace IDs, error messages and links, companions of apps, retention marks, and a home of its own for each
+///   request that is identified by its body.
+/// - In partitions: exemplars, retained events, and versions 6 and 7 of the state.
+/// - In the metadata: versions 6 to 8 of the settings, versions 2 to 5 of incident records, notices, acknowledgements, keys that can
+///   respond, and more kinds and options of receivers.
+/// - Between nodes: the requests for exemplars, links, retained events, the usage of minutes, and the senders of metrics.
+pub const LEVEL_0_3: u16 = 19;
 
 /// The highest level that this build understands.
-pub const FEATURE_LEVEL: u16 = LEVEL_RETAINED_EVENTS;
+pub const FEATURE_LEVEL: u16 = LEVEL_0_3;
+
+const _: () = assert!(cluster_base::PROTECTION_LEVEL <= FEATURE_LEVEL);
+const _: () = assert!(cluster_base::ZONES_LEVEL == LEVEL_0_3);

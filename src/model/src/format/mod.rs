@@ -11,8 +11,10 @@ mod checkpoint;
 pub mod codec;
 mod command;
 mod entry;
+mod entry_kind;
 pub mod golden;
 mod level;
+mod node_request;
 mod record_counts;
 mod restore;
 mod retained;
@@ -37,15 +39,14 @@ pub use checkpoint::{
 pub use codec::Error;
 pub use command::{Command, CommandEntry, Envelope};
 pub use entry::{
-    ENTRY_BYTES_MAX, ENTRY_BYTES_TARGET, Entry, EntryBody, EventsEntry, PARTS_MAX, Part, decode_with_series,
-    encode_command,
+    ENTRY_BYTES_MAX, ENTRY_BYTES_TARGET, Entry, EntryBody, EventsEntry, PARTS_MAX, Part, decode_command, encode_command,
 };
+pub use entry_kind::EntryKind;
 pub use level::{
-    FEATURE_LEVEL, LEVEL_BACKUPS, LEVEL_BODY_HOMES, LEVEL_BODY_IDENTITIES, LEVEL_BREAKDOWNS, LEVEL_CALLS,
-    LEVEL_COMMANDS, LEVEL_EXEMPLARS, LEVEL_FENCES, LEVEL_INCIDENTS, LEVEL_KAFKA, LEVEL_LABELS, LEVEL_NOTICES,
-    LEVEL_ORIGINS, LEVEL_OTLP_SETTINGS, LEVEL_RESPONDING, LEVEL_RETAINED_EVENTS, LEVEL_ROUTE_ERASURES, LEVEL_SCANS,
-    LEVEL_TEMPLATES,
+    FEATURE_LEVEL, LEVEL_0_3, LEVEL_BACKUPS, LEVEL_BODY_IDENTITIES, LEVEL_BREAKDOWNS, LEVEL_COMMANDS, LEVEL_FENCES,
+    LEVEL_INCIDENTS, LEVEL_KAFKA, LEVEL_LABELS, LEVEL_ROUTE_ERASURES, LEVEL_SCANS, LEVEL_TEMPLATES,
 };
+pub use node_request::NodeRequest;
 pub use record_counts::RecordCounts;
 pub use restore::{
     RESTORING_MESSAGE, RESTORING_RESPONSE, RestoreAction, RestoreId, RestorePhase, RestoreStep, STEP_BYTES_MAX,

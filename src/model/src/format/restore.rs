@@ -1,18 +1,18 @@
 //! The log entries that restore a backup into a partition. They need [`super::LEVEL_BACKUPS`].
 //!
 //! An entry is the kind 4, followed by a sealed layout (version 1, CRC32C) of a [`RestoreStep`] in postcard. It needs no envelope, because
-//! each step is a compare-and-set on the partition's [`RestorePhase`]. [`Entry`](super::Entry) is released and cannot get a variant, so
-//! readers of the log check [`RestoreStep::is_entry`] first.
+//! each step is a compare-and-set on the partition's [`RestorePhase`].
 
 use super::backup::{Baseline, Record};
 use super::codec::{self, Error};
+use super::entry_kind::EntryKind;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 
 const LAYOUT: &str = "restore step";
 const VERSION: u8 = 1;
-const KIND: u8 = 4;
+const KIND: u8 = EntryKind::RestoreStep as u8;
 
 /// The limit for the sum of [`Record::bytes`] in a step with several records. A replica holds all rollups of a step in memory.
 pub const STEP_BYTES_MAX: usize = 512 << 10;

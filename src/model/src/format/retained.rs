@@ -1,14 +1,14 @@
 //! Retained events: the log entry that controls them, and the form in which they are stored and sent. See decision 37.
 //!
 //! The entry of a mark is the byte 5, followed by a sealed layout (version 1, CRC32C) of a [`RetentionMark`] in postcard.
-//! [`Entry`](super::Entry) is released and cannot gain a variant, so readers of the log check [`RetentionMark::is_entry`] first.
 
 use super::codec::{self, Error};
+use super::entry_kind::EntryKind;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 const LAYOUT: &str = "retention mark";
-const KIND: u8 = 5;
+const KIND: u8 = EntryKind::RetentionMark as u8;
 const VERSION: u8 = 1;
 
 /// Tells all replicas, at the same offset, which events to keep. Repeating or delaying it does no harm.
@@ -53,11 +53,6 @@ impl RetentionMark {
         } else {
             RetentionMark { revision: next.revision, ..self }
         }
-    }
-
-    /// Returns whether an encoded log entry says that it is a mark.
-    pub fn is_entry(entry: &[u8]) -> bool {
-        entry.first() == Some(&KIND)
     }
 
     /// Writes its log entry.

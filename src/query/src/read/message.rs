@@ -16,6 +16,7 @@ use crate::state::Version;
 use bytes::Bytes;
 use hourmark_detect::Forgotten;
 use hourmark_model::domain::{AppId, Hour};
+use hourmark_model::format::NodeRequest;
 use hourmark_scan::{
     AppSelection, EventGap, EventRun, EventSelection, ExemplarList, ExemplarSelection, HourSelection, LinkPage,
     LinkSelection, PageSelection, SeriesSelection,
@@ -24,7 +25,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 /// The version of both layouts.
-pub const VERSION: u8 = 1;
+pub const VERSION: u8 = NodeRequest::Read as u8;
 
 /// The maximum number of hours in one response.
 pub const RESPONSE_HOURS_MAX: usize = 1000;
@@ -68,11 +69,11 @@ pub enum LeaderRequest {
     Series(SeriesSelection, Reduction),
     /// A page of a scan, from feature level 9 on.
     Page(PageSelection, Reduction),
-    /// Which minutes have expired, if these include this hour. From feature level 11 on.
+    /// Which minutes have expired, if these include this hour. From feature level 19 on.
     Forgotten(Hour),
-    /// The exemplars of an app. From feature level 14 on.
+    /// The exemplars of an app. From feature level 19 on.
     Exemplars(ExemplarSelection),
-    /// A page of links. From feature level 15 on.
+    /// A page of links. From feature level 19 on.
     Links(LinkSelection),
     /// Retained events. From feature level 19 on.
     Events(EventSelection),

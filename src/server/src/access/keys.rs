@@ -16,7 +16,7 @@ use hourmark_auth::keyring::Table;
 use hourmark_auth::quota::Quota;
 use hourmark_auth::scope::Scope;
 use hourmark_model::domain::parse_duration;
-use hourmark_model::format::LEVEL_RESPONDING;
+use hourmark_model::format::LEVEL_0_3;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -78,8 +78,8 @@ pub(super) async fn create_key(
     };
     let name = &request.name;
     let key = new_key(&request, hash, gate.environment().clock.now_ms())?;
-    if gate.updated_cluster()?.feature_level() < LEVEL_RESPONDING && can_respond {
-        return Err(hourmark_incidents::Error::FeatureLevel(LEVEL_RESPONDING).into());
+    if gate.updated_cluster()?.feature_level() < LEVEL_0_3 && can_respond {
+        return Err(hourmark_incidents::Error::FeatureLevel(LEVEL_0_3).into());
     }
     let respond = if can_respond { "respond," } else { "" };
     audit.begin(&format!("create key {name}: {respond}{}", described(&key)), false).await?;

@@ -2,7 +2,7 @@
 //!
 //! | field | size | meaning |
 //! |---|---|---|
-//! | version | 1 | 1; 2 if it has optional columns (from feature level 5 on); 3 if it has further columns (from level 14 on) |
+//! | version | 1 | 1; 2 if it has optional columns (from feature level 5 on); 3 if it has further columns (from level 19 on) |
 //! | checksum | 4 | CRC32C of the version and of all that follows, little endian |
 //! | scale | 1 | 0..=6: values are in units of 10^scale ns; from version 2 on, plus 16 times the bits of the optional columns |
 //! | apps | varint | how many groups follow in the directory |

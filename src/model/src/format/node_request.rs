@@ -1,0 +1,54 @@
+//! The requests that one node sends to another, apart from those of Raft and of the membership. The module that serves a request
+//! defines its layout.
+
+/// What a request between nodes is about. The number is the first byte of the request and of its response, and must never change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[repr(u8)]
+pub enum NodeRequest {
+    /// A part of a query. The numbers below 128 are reserved for later versions of its layout.
+    Read = 1,
+    /// What a command in the log has done.
+    Outcome = 128,
+    /// The offsets and the progress of Kafka sources.
+    Sources = 129,
+    /// The address at which a node accepts Kafka producers.
+    KafkaAddress = 130,
+    /// A part of a backup or a restore.
+    Backup = 131,
+    /// A check of a node's files.
+    Check = 132,
+    /// The apps that have sent OTLP metrics to a node.
+    MetricSenders = 133,
+    /// A copy of retained events, for a repair.
+    RetainedEvents = 134,
+}
+
+impl NodeRequest {
+    /// Returns what an encoded request is about, or `None` if this build does not know it.
+    pub fn of(request: &[u8]) -> Option<NodeRequest> {
+        match request.first()? {
+            1 => Some(NodeRequest::Read),
+            128 => Some(NodeRequest::Outcome),
+            129 => Some(NodeRequest::Sources),
+            130 => Some(NodeRequest::KafkaAddress),
+            131 => Some(NodeRequest::Backup),
+            132 => Some(NodeRequest::Check),
+            133 => Some(NodeRequest::MetricSenders),
+            134 => Some(NodeRequest::RetainedEvents),
+            _ => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_request_is_read_from_the_byte_that_it_writes() {
+        for byte in 0..=u8::MAX {
+            let expected = matches!(byte, 1 | 128..=134).then_some(byte);
+            assert_eq!(NodeRequest::of(&[byte]).map(|request| request as u8), expected);
+        }
+    }
+}
