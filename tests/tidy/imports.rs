@@ -59,8 +59,13 @@ pub fn expand(tree: &str) -> Vec<String> {
 fn imported_paths(module: &Module, text: &str) -> Vec<Module> {
     let lines: Vec<_> = code(text).take_while(|line| !line.ends_with("mod tests {")).collect();
     let statements = lines.join("\n");
-    let trees = statements.split("use ").skip(1).filter_map(|rest| Some(rest.split_once(';')?.0));
-    let trees = trees.filter(|tree| tree.starts_with("crate::") || tree.starts_with("super::"));
+    let is_child = |tree: &str| tree.split_once("::").is_some_and(|(name, _)| text.contains(&format!("mod {name};")));
+    let trees = statements.match_indices("use ").filter_map(|(place, _)| {
+        let (tree, _) = statements[place + "use ".len()..].split_once(';')?;
+        // A module that only re-exports its child does not depend on it.
+        let is_private = !statements[..place].rsplit('\n').next()?.trim_start().starts_with("pub");
+        (tree.starts_with("crate::") || tree.starts_with("super::") || (is_private && is_child(tree))).then_some(tree)
+    });
     let resolve = |path: String| {
         let mut resolved = module.clone();
         for name in path.split("::") {
@@ -75,7 +80,7 @@ fn imported_paths(module: &Module, text: &str) -> Vec<Module> {
     trees.flat_map(expand).map(resolve).collect()
 }
 
-/// For each module, the modules that it imports from, except its own ancestors and descendants.
+/// For each module, the modules that it imports from, except its own ancestors.
 fn imports() -> BTreeMap<Module, BTreeSet<Module>> {
     let texts: BTreeMap<_, _> =
         sources().into_iter().filter_map(|(file, text)| Some((module_of(&file)?, text))).collect();
@@ -86,7 +91,7 @@ fn imports() -> BTreeMap<Module, BTreeSet<Module>> {
             while !texts.contains_key(&path) {
                 path.pop().unwrap();
             }
-            if !module.starts_with(&path) && !path.starts_with(module) {
+            if !module.starts_with(&path) {
                 imported.insert(path);
             }
         }
@@ -117,7 +122,7 @@ fn the_modules_of_cluster_import_only_lower_layers() {
         let layer = CLUSTER_MODULES.iter().position(|name| *name == module[1]);
         layer.unwrap_or_else(|| panic!("add {} to CLUSTER_MODULES", module[1]))
     };
-    for (module, imported) in imports().iter().filter(|(module, _)| module[0] == "cluster") {
+    for (module, imported) in imports().iter().filter(|(module, _)| module[0] == "cluster" && module.len() > 1) {
         for other in imported {
             assert!(layer(other) <= layer(module), "{} imports {}", module.join("::"), other.join("::"));
         }

@@ -39,6 +39,7 @@ mod export;
 mod flush;
 mod maintenance;
 mod read;
+mod retirement;
 pub mod rows;
 pub mod salvage;
 mod segments;

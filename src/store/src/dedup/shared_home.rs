@@ -1,4 +1,4 @@
-//! The hashes of bodies from before feature level 13, when they all had the same home. Pure. Replicas of older releases apply the same
+//! The hashes of bodies from before feature level 19, when they all had the same home. Pure. Replicas of older releases apply the same
 //! entries, and backups have these hashes, so the rules must not change. Newer hashes are in `bodies.rs`.
 //!
 //! Hashes have no order, so the rule for producers ("remember the highest sequences") does not work for them. They are remembered in

@@ -4,6 +4,7 @@
 //! command, and its deltas what came after it. The selected rollups are read once, to count them and take them out of the digest; the state
 //! changes with the checkpoint's last step.
 
+use super::command::ScopedCommand;
 use super::moved::MovedCells;
 use super::tombstones::Tombstone;
 use super::walk::Walk;
@@ -34,14 +35,6 @@ const ROLLUP_BYTES: usize = 256;
 
 /// Commands whose outcome is remembered, for those who ask again. The description of `repeated` in the HTTP API states the number.
 const OUTCOMES_MAX: usize = 256;
-
-/// A command, and what it applies to within the selected hours.
-#[derive(Debug)]
-pub struct ScopedCommand {
-    pub command: Command,
-    /// `None` for everything.
-    pub series: Option<ErasedSeries>,
-}
 
 /// A command that is being carried out.
 pub struct Erasing {

@@ -1,5 +1,6 @@
 //! Deletion: a command leaves tombstones, and a background sweep then removes the rows that they hide.
 
+pub mod command;
 pub mod erase;
 pub mod instances;
 mod moved;

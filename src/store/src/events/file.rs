@@ -3,7 +3,7 @@
 //! The file `events/<partition>-<number>.events` is a sequence of [pages](super::page). Its index is in the row that lists it, so a
 //! partition opens without touching the file.
 
-use super::page::{Page, Span};
+use super::page::{EventPage, Span};
 use crate::error::Error;
 use crate::segments::file::{Files, fatal};
 use cluster_base::environment::File;
@@ -45,18 +45,18 @@ impl EventFile {
     }
 
     /// Reads and checks a page. Damage is not an error: it is noted in `files`, and the page is lost.
-    pub fn read(&self, files: &Files, page: usize) -> Result<Page, Error> {
+    pub fn read(&self, files: &Files, page: usize) -> Result<EventPage, Error> {
         let (span, place) = &self.index[page];
-        let read = files.read(self.number, place.start, place.end).and_then(|bytes| match Page::decode(&bytes) {
+        let read = files.read(self.number, place.start, place.end).and_then(|bytes| match EventPage::decode(&bytes) {
             Ok(page) if page.span != *span => Err(files.damaged(self.number, "a page is misplaced")),
             Ok(page) if page.is_lost() => Err(files.damaged(self.number, LOST)),
             decoded => decoded.map_err(|error| files.damaged(self.number, error)),
         });
-        if let Err(Error::Damaged { .. }) = read { Ok(Page::lost(*span)) } else { read }
+        if let Err(Error::Damaged { .. }) = read { Ok(EventPage::lost(*span)) } else { read }
     }
 
     /// Reads the pages that have entries from the offset `first` on.
-    pub fn read_from(&self, files: &Files, first: u64) -> Result<Vec<Page>, Error> {
+    pub fn read_from(&self, files: &Files, first: u64) -> Result<Vec<EventPage>, Error> {
         let expired = self.index.partition_point(|(span, _)| span.end <= first);
         (expired..self.index.len()).map(|page| self.read(files, page)).collect()
     }
@@ -68,14 +68,17 @@ impl Writer {
     }
 
     /// Writes pages to new files, and returns these; durable on return.
-    pub fn write_all<'a>(files: &Files, pages: impl IntoIterator<Item = &'a Page>) -> io::Result<Vec<Arc<EventFile>>> {
+    pub fn write_all<'a>(
+        files: &Files,
+        pages: impl IntoIterator<Item = &'a EventPage>,
+    ) -> io::Result<Vec<Arc<EventFile>>> {
         let mut writer = Writer::new(files);
         pages.into_iter().try_for_each(|page| writer.push(page))?;
         writer.sync()?;
         Ok(writer.keep())
     }
 
-    pub fn push(&mut self, page: &Page) -> io::Result<()> {
+    pub fn push(&mut self, page: &EventPage) -> io::Result<()> {
         if self.open.is_none() {
             self.files.create_directory()?;
             let (number, handle) = self.files.create()?;

@@ -1,8 +1,9 @@
-//! Which pages and files of events a partition has. *Retired* and *unlisted* mean the same as for [segments](crate::segments::list).
+//! Which pages and files of events a partition has.
 
 use super::file::EventFile;
-use super::page::{FULL_BYTES, Page, Span};
+use super::page::{EventPage, FULL_BYTES, Span};
 use crate::error::Error;
+use crate::retirement::{Numbered, Retired, Retirement};
 use crate::segments::file::Files;
 use hourmark_model::format::RetainedEntry;
 use std::collections::BTreeMap;
@@ -12,13 +13,13 @@ use std::sync::Arc;
 #[derive(Clone, Default)]
 pub struct Pages {
     pub files: Arc<Vec<Arc<EventFile>>>,
-    queued: Vec<Arc<Page>>,
+    queued: Vec<Arc<EventPage>>,
 }
 
 /// Where a page is.
 pub enum Place<'a> {
     File(&'a EventFile, usize),
-    Memory(&'a Page),
+    Memory(&'a EventPage),
 }
 
 /// The retained events as of `consumed`.
@@ -31,15 +32,20 @@ pub struct EventList {
     room: usize,
     /// The outdated rows, by the number of their file.
     changed: BTreeMap<u64, Option<Arc<EventFile>>>,
-    retired: Vec<Arc<EventFile>>,
-    unlisted: Vec<Arc<EventFile>>,
+    pub retirement: Retirement<EventFile>,
 }
 
 /// What a flush has to make durable.
 pub struct EventChanges {
-    pub pages: Vec<Arc<Page>>,
+    pub pages: Vec<Arc<EventPage>>,
     pub rows: BTreeMap<u64, Option<Arc<EventFile>>>,
-    retired: Vec<Arc<EventFile>>,
+    retired: Retired<EventFile>,
+}
+
+impl Numbered for EventFile {
+    fn file_number(&self) -> Option<u64> {
+        Some(self.number)
+    }
 }
 
 impl Pages {
@@ -68,10 +74,10 @@ impl Place<'_> {
     }
 
     /// See [`EventFile::read`]. Blocks.
-    pub fn read(&self, files: &Files) -> Result<Page, Error> {
+    pub fn read(&self, files: &Files) -> Result<EventPage, Error> {
         match self {
             Place::File(file, page) => file.read(files, *page),
-            Place::Memory(page) => Ok(Page::clone(page)),
+            Place::Memory(page) => Ok(EventPage::clone(page)),
         }
     }
 }
@@ -80,8 +86,10 @@ impl EventList {
     /// Returns the list that the row store has. `others`: further files, which the next flush makes unnecessary.
     pub fn new(mut files: Vec<Arc<EventFile>>, others: impl IntoIterator<Item = u64>) -> EventList {
         files.sort_by_key(|file| file.end());
-        let retired = others.into_iter().map(|number| Arc::new(EventFile { number, ..EventFile::default() })).collect();
-        EventList { pages: Pages { files: Arc::new(files), queued: Vec::new() }, retired, ..EventList::default() }
+        let mut list =
+            EventList { pages: Pages { files: Arc::new(files), queued: Vec::new() }, ..EventList::default() };
+        list.retirement.retire(others.into_iter().map(|number| Arc::new(EventFile { number, ..EventFile::default() })));
+        list
     }
 
     pub fn pages(&self) -> &Pages {
@@ -97,18 +105,13 @@ impl EventList {
         self.queued_bytes
     }
 
-    /// Returns whether some files wait for a flush before they can be removed.
-    pub fn has_retired(&self) -> bool {
-        !self.retired.is_empty()
-    }
-
     /// Adds an entry after all others.
     pub fn push(&mut self, entry: RetainedEntry) {
         let bytes = entry.bytes();
         if let Some(last) = self.pages.queued.last_mut().filter(|_| bytes <= self.room) {
             Arc::make_mut(last).push(entry);
         } else {
-            self.pages.queued.push(Arc::new(Page::of(entry)));
+            self.pages.queued.push(Arc::new(EventPage::of(entry)));
             self.room = FULL_BYTES;
         }
         self.room = self.room.saturating_sub(bytes);
@@ -134,7 +137,7 @@ impl EventList {
         let place = self.pages.files.iter().position(|file| Arc::ptr_eq(file, old));
         match place {
             Some(place) => self.splice(place..place + 1, new),
-            None => self.unlisted.extend(new),
+            None => self.retirement.unlist(new),
         }
         place.is_some()
     }
@@ -142,7 +145,8 @@ impl EventList {
     /// Replaces everything by the files of a snapshot, which is durable.
     pub fn install(&mut self, files: Vec<Arc<EventFile>>) {
         let old = std::mem::replace(self, EventList::new(files, []));
-        self.unlisted = old.pages.files.iter().cloned().chain(old.retired).chain(old.unlisted).collect();
+        self.retirement = old.retirement;
+        self.retirement.unlist_all(old.pages.files.iter().cloned());
     }
 
     /// Takes the changes for a flush. [`EventList::written`] or [`EventList::not_written`] must follow.
@@ -152,39 +156,28 @@ impl EventList {
         EventChanges {
             pages: self.pages.queued.clone(),
             rows: std::mem::take(&mut self.changed),
-            retired: std::mem::take(&mut self.retired),
+            retired: self.retirement.take_retired(),
         }
     }
 
     /// Notes that the changes are durable.
     pub fn written(&mut self, changes: EventChanges) {
-        self.unlisted.extend(changes.retired);
+        self.retirement.written(changes.retired);
     }
 
     /// Notes that the changes may or may not be in the row store.
     pub fn not_written(&mut self, changes: EventChanges) {
         let newer = std::mem::replace(&mut self.changed, changes.rows);
         self.changed.extend(newer);
-        self.retired.extend(changes.retired);
+        self.retirement.not_written(changes.retired);
         self.queued_bytes = self.pages.queued.iter().flat_map(|page| &page.entries).map(RetainedEntry::bytes).sum();
-    }
-
-    /// Returns the numbers of the unlisted files that nobody reads.
-    pub fn removable(&self) -> Vec<u64> {
-        self.unlisted.iter().filter(|file| Arc::strong_count(file) == 1).map(|file| file.number).collect()
-    }
-
-    /// Notes that files have been removed. `numbers`: ascending. Returns whether no unlisted file is left.
-    pub fn removed(&mut self, numbers: &[u64]) -> bool {
-        self.unlisted.retain(|file| numbers.binary_search(&file.number).is_err());
-        self.unlisted.is_empty()
     }
 
     fn splice(&mut self, places: std::ops::Range<usize>, new: Vec<Arc<EventFile>>) {
         self.changed.extend(new.iter().map(|file| (file.number, Some(Arc::clone(file)))));
         for old in Arc::make_mut(&mut self.pages.files).splice(places, new) {
             self.changed.insert(old.number, None);
-            self.retired.push(old);
+            self.retirement.retire([old]);
         }
     }
 }

@@ -1,6 +1,6 @@
 //! A page: consecutive entries that are read and checked together. Pure.
 //!
-//! It is a sealed layout (version 1, CRC32C) of a [`Page`] in postcard.
+//! It is a sealed layout (version 1, CRC32C) of a [`EventPage`] in postcard.
 
 use crate::delete::tombstones::Tombstone;
 use bytes::Bytes;
@@ -25,23 +25,23 @@ pub struct Span {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Page {
+pub struct EventPage {
     pub span: Span,
     /// Empty if the page is lost.
     pub entries: Vec<RetainedEntry>,
 }
 
-impl Page {
-    pub fn of(entry: RetainedEntry) -> Page {
+impl EventPage {
+    pub fn of(entry: RetainedEntry) -> EventPage {
         let RetainedEntry { offset, arrival_ms, .. } = entry;
-        Page {
+        EventPage {
             span: Span { start: offset, end: offset + 1, start_ms: arrival_ms, end_ms: arrival_ms + 1 },
             entries: vec![entry],
         }
     }
 
-    pub fn lost(span: Span) -> Page {
-        Page { span, entries: Vec::new() }
+    pub fn lost(span: Span) -> EventPage {
+        EventPage { span, entries: Vec::new() }
     }
 
     pub fn is_lost(&self) -> bool {
@@ -60,7 +60,7 @@ impl Page {
         codec::seal_value(VERSION, self)
     }
 
-    pub fn decode(bytes: &[u8]) -> Result<Page, Error> {
+    pub fn decode(bytes: &[u8]) -> Result<EventPage, Error> {
         codec::open("page of events", VERSION, bytes)?.last_value()
     }
 }

@@ -3,7 +3,7 @@
 //! A rewrite changes only the list in memory. The next flush makes that durable; after a crash before it, the old file still counts.
 
 use super::file::{EventFile, Writer};
-use super::page::{self, Page};
+use super::page::{self, EventPage};
 use super::read::mark;
 use crate::delete::tombstones::Tombstone;
 use crate::error::Error;
@@ -57,7 +57,7 @@ pub async fn repair(state: &PartitionState, peers: &impl Peers) -> Result<(), Er
     Ok(())
 }
 
-async fn copy(peers: &impl Peers, mut offsets: Range<u64>, end: u64) -> Option<Page> {
+async fn copy(peers: &impl Peers, mut offsets: Range<u64>, end: u64) -> Option<EventPage> {
     let mut entries = Vec::new();
     while !offsets.is_empty() {
         let selection = EventSelection { start: EventStart::Position(offsets.start), bytes_max: page::FULL_BYTES };
@@ -66,7 +66,7 @@ async fn copy(peers: &impl Peers, mut offsets: Range<u64>, end: u64) -> Option<P
         offsets.start = run.next;
     }
     let mut entries = entries.into_iter();
-    let mut page = Page::of(entries.next()?);
+    let mut page = EventPage::of(entries.next()?);
     entries.for_each(|entry| page.push(entry));
     Some(page)
 }
@@ -118,14 +118,18 @@ impl PartitionState {
     }
 
     /// Returns the pages of a file after an erasure; `None` if the file can stay.
-    async fn pages_after(&self, file: &Arc<EventFile>, tombstone: &Arc<Tombstone>) -> Result<Option<Vec<Page>>, Error> {
+    async fn pages_after(
+        &self,
+        file: &Arc<EventFile>,
+        tombstone: &Arc<Tombstone>,
+    ) -> Result<Option<Vec<EventPage>>, Error> {
         let (file, tombstones) = (Arc::clone(file), [Arc::clone(tombstone)]);
         let files = self.shared.event_files.clone();
         let first = mark(self).first;
         let erase = move || {
             // The expired pages are still on the disk, so they matter too.
             let mut pages = file.read_from(&files, 0)?;
-            let mut is_changed = pages.iter().any(Page::is_lost);
+            let mut is_changed = pages.iter().any(EventPage::is_lost);
             if !is_changed {
                 file.hours.get_or_init(|| hours_of(&pages));
             }
@@ -145,7 +149,7 @@ impl PartitionState {
         if inner.condition == Condition::Closed { Err(Error::Closed) } else { Ok(file) }
     }
 
-    async fn read_events(&self, file: &Arc<EventFile>) -> Result<Vec<Page>, Error> {
+    async fn read_events(&self, file: &Arc<EventFile>) -> Result<Vec<EventPage>, Error> {
         let (state, file) = (self.clone(), Arc::clone(file));
         self.shared
             .environment
@@ -155,7 +159,7 @@ impl PartitionState {
     }
 
     /// Replaces a file by these pages. Returns false if it has left the list meanwhile.
-    async fn replace_events(&self, old: &Arc<EventFile>, pages: Vec<Page>) -> Result<bool, Error> {
+    async fn replace_events(&self, old: &Arc<EventFile>, pages: Vec<EventPage>) -> Result<bool, Error> {
         let _turn = self.shared.compacting.lock().await;
         if self.shared.lock().condition != Condition::Sound {
             return Err(Error::Closed);
@@ -168,7 +172,7 @@ impl PartitionState {
     }
 }
 
-fn hours_of(pages: &[Page]) -> Range<Hour> {
+fn hours_of(pages: &[EventPage]) -> Range<Hour> {
     let mut hours = Hour(u32::MAX)..Hour(0);
     for batch in pages.iter().flat_map(|page| &page.entries).flat_map(|entry| &entry.batches) {
         for hour in page::decode(batch).times().map(|time| time.hour()) {

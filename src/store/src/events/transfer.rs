@@ -5,7 +5,7 @@
 
 use super::file::Writer;
 use super::list::Pages;
-use super::page::{Page, erase};
+use super::page::{EventPage, erase};
 use crate::delete::tombstones::Tombstones;
 use crate::error::Error;
 use crate::rows::Row;
@@ -63,7 +63,7 @@ impl Receiver {
             return Ok(());
         }
         let page =
-            Page::decode(&std::mem::take(&mut self.pieces)).map_err(|error| Error::Snapshot(error.to_string()))?;
+            EventPage::decode(&std::mem::take(&mut self.pieces)).map_err(|error| Error::Snapshot(error.to_string()))?;
         if std::mem::replace(&mut self.end, page.span.end) > page.span.start {
             return Err(Error::Snapshot("its events are out of order".to_owned()));
         }

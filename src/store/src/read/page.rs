@@ -32,7 +32,7 @@ pub enum Grouping {
 }
 
 /// A page that is being read. Apps must come in ascending order.
-pub struct Page<'a> {
+pub struct PageBuilder<'a> {
     selection: &'a PageSelection,
     sketch: &'a SketchConfig,
     grouping: Grouping,
@@ -53,15 +53,15 @@ pub struct Page<'a> {
     incomplete: Vec<Hour>,
 }
 
-impl<'a> Page<'a> {
+impl<'a> PageBuilder<'a> {
     /// Begins an empty page. The minutes before `minutes_from` have expired.
     pub fn new(
         selection: &'a PageSelection,
         grouping: Grouping,
         (cursors, minutes_from): (Cursors, Hour),
         sketch: &'a SketchConfig,
-    ) -> Page<'a> {
-        Page {
+    ) -> PageBuilder<'a> {
+        PageBuilder {
             selection,
             sketch,
             grouping,

@@ -3,7 +3,7 @@
 //! The hours of the apps lead the way: an app has rollups by route or minute only for the hours that it has itself.
 
 use super::Reader;
-use super::page::{Grouping, Page};
+use super::page::{Grouping, PageBuilder};
 use crate::error::Error;
 use crate::rows::keys::Generation;
 use crate::rows::series::Series;
@@ -69,7 +69,7 @@ impl Reader {
             |recent| (in_memory(recent, &selection.series), self.segments()),
             |generation, (mut memory, segments)| {
                 memory.through = memory.through.into_iter().chain(last.cloned()).min();
-                let page = Page::new(selection, grouping, segments, &self.shared.sketch);
+                let page = PageBuilder::new(selection, grouping, segments, &self.shared.sketch);
                 self.scan_store(generation, &selection.series, memory, page)
             },
         )?;
@@ -89,7 +89,7 @@ impl Reader {
         generation: Generation,
         selection: &SeriesSelection,
         memory: InMemory,
-        mut page: Page<'_>,
+        mut page: PageBuilder<'_>,
     ) -> Result<SeriesPage, Error> {
         let SeriesSelection { apps, periods, .. } = selection;
         let (blocks, tombstones) = (self.shared.blocks(generation), self.shared.tombstones());

@@ -30,7 +30,7 @@ impl PartitionState {
         self.merge_while(next_compaction).await?;
         let has_removable = {
             let inner = self.shared.lock();
-            !inner.segments.removable().is_empty() || !inner.events.removable().is_empty()
+            !inner.segments.retirement.removable().is_empty() || !inner.events.retirement.removable().is_empty()
         };
         if has_removable {
             self.remove_unlisted().await?;
@@ -51,7 +51,7 @@ impl PartitionState {
             // A flush in progress may have taken retired files, and can still fail.
             let _flushed = self.shared.writing.lock().await;
             let inner = self.shared.lock();
-            inner.segments.has_retired() || inner.events.has_retired()
+            inner.segments.retirement.has_retired() || inner.events.retirement.has_retired()
         };
         if has_retired {
             self.flush().await?;

@@ -1,10 +1,8 @@
 //! Which segments a partition has, and which files it no longer needs. Pure.
-//!
-//! A file that leaves the list is *retired*: the row store may still list it. After the next flush it is *unlisted*, and can be removed
-//! when its last reader is done.
 
 use super::file::{Location, Segment};
 use crate::delete::tombstones::Tombstone;
+use crate::retirement::{Numbered, Retired, Retirement};
 use cluster_base::planted;
 use hourmark_model::domain::Hour;
 use hourmark_model::segment::{Bucket, SeriesKey, WindowSet};
@@ -32,8 +30,7 @@ pub struct SegmentList {
     changed: BTreeSet<Bucket>,
     /// The size of the runs that no flush has taken yet.
     run_bytes: usize,
-    retired: Vec<Arc<Segment>>,
-    unlisted: Vec<Arc<Segment>>,
+    pub retirement: Retirement<Segment>,
 }
 
 /// What a flush has to make durable.
@@ -41,7 +38,13 @@ pub struct SegmentList {
 pub struct ListChanges {
     /// The buckets that have changed, with all their segments.
     pub buckets: Buckets,
-    retired: Vec<Arc<Segment>>,
+    retired: Retired<Segment>,
+}
+
+impl Numbered for Segment {
+    fn file_number(&self) -> Option<u64> {
+        self.number()
+    }
 }
 
 impl Listed {
@@ -70,8 +73,9 @@ impl Listed {
 impl SegmentList {
     /// Returns the list that the row store has. `others`: further files, which the next flush makes unnecessary.
     pub fn new(buckets: Buckets, others: Vec<Segment>) -> SegmentList {
-        let retired = others.into_iter().map(Arc::new).collect();
-        SegmentList { buckets: Arc::new(buckets), retired, ..SegmentList::default() }
+        let mut list = SegmentList { buckets: Arc::new(buckets), ..SegmentList::default() };
+        list.retirement.retire(others.into_iter().map(Arc::new));
+        list
     }
 
     /// Returns the current version.
@@ -91,11 +95,6 @@ impl SegmentList {
     /// Returns the size of the runs that wait for a flush.
     pub fn run_bytes(&self) -> usize {
         self.run_bytes
-    }
-
-    /// Returns whether some files wait for a flush before they can be removed.
-    pub fn has_retired(&self) -> bool {
-        !self.retired.is_empty()
     }
 
     /// Adds a run.
@@ -122,7 +121,7 @@ impl SegmentList {
     pub fn expire(&mut self, kind: fn(Hour) -> Bucket, first: Hour) {
         while let Some((&bucket, _)) = self.buckets.range(kind(Hour(0))..kind(first)).next() {
             let expired = self.change(bucket, std::mem::take);
-            self.retired.extend(expired.into_iter().filter(Listed::is_file).map(|listed| listed.segment));
+            self.retirement.retire(files_of(expired));
         }
     }
 
@@ -133,7 +132,7 @@ impl SegmentList {
             self.change(bucket, |all| all.extract_if(.., |listed| input_of(listed).is_some()).collect());
         let Some(first) = replaced.first() else {
             // They have expired, or a snapshot has replaced them.
-            return self.retired.extend(merged.filter(|segment| segment.number().is_some()));
+            return self.retirement.retire(merged.filter(|segment| segment.number().is_some()));
         };
         assert_eq!(replaced.len(), inputs.len(), "the segments of {bucket:?} are merged by one task at a time");
         let applied = input_of(first).map_or(0, |input| input.tombstones.len());
@@ -142,16 +141,17 @@ impl SegmentList {
         if planted::has("keeps-merged-segment") && replaced.len() > 1 && replaced[0].is_file() {
             self.change(bucket, |all| all.extend(replaced.pop()));
         }
-        let unneeded = if planted::has("removes-listed-segments") { &mut self.unlisted } else { &mut self.retired };
-        unneeded.extend(replaced.into_iter().filter(Listed::is_file).map(|listed| listed.segment));
+        if planted::has("removes-listed-segments") {
+            return self.retirement.unlist(files_of(replaced));
+        }
+        self.retirement.retire(files_of(replaced));
     }
 
     /// Replaces all segments by those of a snapshot, which is durable.
     pub fn install(&mut self, buckets: Buckets) {
         let old = std::mem::replace(self, SegmentList::new(buckets, Vec::new()));
-        let files = old.buckets.values().flatten().filter(|listed| listed.is_file());
-        self.unlisted =
-            files.map(|listed| Arc::clone(&listed.segment)).chain(old.retired).chain(old.unlisted).collect();
+        self.retirement = old.retirement;
+        self.retirement.unlist_all(files_of(old.buckets.values().flatten().cloned()));
     }
 
     /// Takes the changes for a flush. [`SegmentList::written`] or [`SegmentList::not_written`] must follow.
@@ -159,31 +159,20 @@ impl SegmentList {
         let changed = std::mem::take(&mut self.changed).into_iter();
         let buckets = changed.map(|bucket| (bucket, self.buckets.get(&bucket).cloned().unwrap_or_default())).collect();
         self.run_bytes = 0;
-        ListChanges { buckets, retired: std::mem::take(&mut self.retired) }
+        ListChanges { buckets, retired: self.retirement.take_retired() }
     }
 
     /// Notes that the changes are durable.
     pub fn written(&mut self, changes: ListChanges) {
-        self.unlisted.extend(changes.retired);
+        self.retirement.written(changes.retired);
     }
 
     /// Notes that the changes may or may not be in the row store.
     pub fn not_written(&mut self, changes: ListChanges) {
         self.changed.extend(changes.buckets.into_keys());
-        self.retired.extend(changes.retired);
+        self.retirement.not_written(changes.retired);
         let runs = self.buckets.values().flatten().filter(|listed| listed.is_run());
         self.run_bytes = runs.map(|run| run.segment.bytes() as usize).sum();
-    }
-
-    /// Returns the numbers of the unlisted files that nobody reads.
-    pub fn removable(&self) -> Vec<u64> {
-        self.unlisted.iter().filter(|file| Arc::strong_count(file) == 1).filter_map(|file| file.number()).collect()
-    }
-
-    /// Notes that files have been removed. `numbers`: ascending. Returns whether no unlisted file is left.
-    pub fn removed(&mut self, numbers: &[u64]) -> bool {
-        self.unlisted.retain(|file| file.number().is_some_and(|number| numbers.binary_search(&number).is_err()));
-        self.unlisted.is_empty()
     }
 
     fn change<T>(&mut self, bucket: Bucket, change: impl FnOnce(&mut Vec<Listed>) -> T) -> T {
@@ -196,4 +185,9 @@ impl SegmentList {
         self.changed.insert(bucket);
         result
     }
+}
+
+/// Returns the segments that have a file of their own.
+fn files_of(all: impl IntoIterator<Item = Listed>) -> impl Iterator<Item = Arc<Segment>> {
+    all.into_iter().filter(Listed::is_file).map(|listed| listed.segment)
 }

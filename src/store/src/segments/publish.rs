@@ -116,21 +116,19 @@ impl Shared {
     ///
     /// The caller holds the lock for writing, so the partition cannot be opened again meanwhile.
     pub(crate) fn remove_unlisted(&self) -> io::Result<bool> {
-        let [mut segments, mut events] = {
+        let [segments, events] = {
             let inner = self.lock();
             if inner.condition == Condition::Closed {
                 Default::default()
             } else {
-                [inner.segments.removable(), inner.events.removable()]
+                [inner.segments.retirement.removable(), inner.events.retirement.removable()]
             }
         };
-        segments.sort_unstable();
-        events.sort_unstable();
         self.files.remove_all(&segments)?;
         self.event_files.remove_all(&events)?;
         let mut inner = self.lock();
-        let are_segments_gone = inner.segments.removed(&segments);
-        let are_events_gone = inner.events.removed(&events);
+        let are_segments_gone = inner.segments.retirement.removed(&segments);
+        let are_events_gone = inner.events.retirement.removed(&events);
         Ok(are_segments_gone && are_events_gone)
     }
 }

@@ -7,10 +7,10 @@
 mod consumption;
 mod merging;
 
-use super::tail::{EntryKind, Enveloped, TailEntry};
+use super::tail::{Enveloped, TailEntry, TailKind};
 use super::{Condition, Inner, PartitionState, Shared};
 use crate::dedup::Decision;
-use crate::delete::erase::ScopedCommand;
+use crate::delete::command::ScopedCommand;
 use crate::error::Error;
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -20,12 +20,12 @@ use cluster_base::{
 use hourmark_model::domain::CLOCK_AHEAD_MAX_MS;
 use hourmark_model::format;
 use hourmark_model::format::{
-    CheckpointReader, Entry, EntryBody, Envelope, EventsEntry, RESTORING_RESPONSE, RestoreStep, RetentionMark,
+    CheckpointReader, Entry, EntryKind, Envelope, EventsEntry, RESTORING_RESPONSE, RestoreStep, RetentionMark,
 };
 use std::io;
 use std::sync::Arc;
 
-/// A checkpoint of at least this many bytes, which are some hundred rows, is merged in the background.
+/// A checkpoint of more than this many bytes, which are some hundred rows, is merged in the background.
 const LONG_BYTES: usize = 16 << 10;
 
 #[async_trait]
@@ -55,13 +55,12 @@ impl StateMachine for PartitionState {
 
     /// Entries of events are quick, because only their headers are read. Each row of a checkpoint takes about half a microsecond.
     fn pace(&self, payload: &Bytes) -> Pace {
-        match Entry::checkpoint(payload) {
-            None if RestoreStep::is_entry(payload) => Pace::Long,
-            None => Pace::Quick,
-            Some(checkpoint) if checkpoint.len() < LONG_BYTES && !self.shared.lock().tail.has_commands() => {
+        match EntryKind::of(payload) {
+            Ok(EntryKind::Checkpoint) if payload.len() <= LONG_BYTES && !self.shared.lock().tail.has_commands() => {
                 Pace::InTurn
             }
-            Some(_) => Pace::Long,
+            Ok(EntryKind::Checkpoint | EntryKind::RestoreStep) => Pace::Long,
+            Ok(EntryKind::Events | EntryKind::Command | EntryKind::RetentionMark) | Err(_) => Pace::Quick,
         }
     }
 
@@ -109,40 +108,47 @@ impl Shared {
         self.check_order(position)?;
         let Payload::Data(payload) = entry.payload else {
             let kind = match entry.payload {
-                Payload::Membership(membership) => EntryKind::Membership(membership),
-                _ => EntryKind::Other,
+                Payload::Membership(membership) => TailKind::Membership(membership),
+                _ => TailKind::Other,
             };
             self.lock().push(TailEntry { position, bytes: 0, kind });
             return Ok(Begun::Done(Bytes::new()));
         };
         let bytes = payload.len() as u64;
-        if RestoreStep::is_entry(&payload) {
-            let step = RestoreStep::decode(&payload).map_err(Error::UnknownEntry)?;
-            return Ok(self.decide_restore_step(position, bytes, step));
-        }
-        if RetentionMark::is_entry(&payload) {
-            let mark = RetentionMark::decode(&payload).map_err(Error::UnknownEntry)?;
-            self.lock().push(TailEntry { position, bytes, kind: EntryKind::Mark(mark) });
-            return Ok(Begun::Done(Bytes::new()));
-        }
-        let read = format::decode_with_series(&payload).and_then(|(body, series)| match body {
-            EntryBody::Checkpoint(body) => self.begin_checkpoint(position, bytes, CheckpointReader::new(body)?),
-            EntryBody::Events(entry) => {
-                let batches = self.batches_to_retain(&entry);
-                Ok(self.decide(position, bytes, entry.envelope(), |envelope, decision| {
-                    Enveloped::of(&entry, batches, envelope, decision)
+        // Skipping a command, a step or a mark would change the results of later entries, so they must be readable.
+        let begun = match EntryKind::of(&payload).map_err(Error::UnknownEntry)? {
+            EntryKind::Events => EventsEntry::decode(&payload).map(|entry| self.decide_events(position, bytes, &entry)),
+            EntryKind::Checkpoint => CheckpointReader::new(payload.slice(1..))
+                .and_then(|checkpoint| self.begin_checkpoint(position, bytes, checkpoint)),
+            EntryKind::Command => {
+                let (entry, series) = format::decode_command(&payload).map_err(Error::UnknownEntry)?;
+                Ok(self.decide(position, bytes, entry.envelope, |envelope, decision| {
+                    Enveloped::of_command(ScopedCommand { command: entry.command, series }, envelope, decision)
                 }))
             }
-            EntryBody::Command(entry) => Ok(self.decide(position, bytes, entry.envelope, |envelope, decision| {
-                Enveloped::of_command(ScopedCommand { command: entry.command, series }, envelope, decision)
-            })),
-        });
-        read.or_else(|error| {
-            if matches!(error, format::Error::Version(..)) || Entry::is_command(&payload) {
+            EntryKind::RestoreStep => {
+                let step = RestoreStep::decode(&payload).map_err(Error::UnknownEntry)?;
+                Ok(self.decide_restore_step(position, bytes, step))
+            }
+            EntryKind::RetentionMark => {
+                let mark = RetentionMark::decode(&payload).map_err(Error::UnknownEntry)?;
+                self.lock().push(TailEntry { position, bytes, kind: TailKind::Mark(mark) });
+                Ok(Begun::Done(Bytes::new()))
+            }
+        };
+        begun.or_else(|error| {
+            if matches!(error, format::Error::Version(..)) {
                 return Err(Error::UnknownEntry(error));
             }
-            self.lock().push(TailEntry { position, bytes, kind: EntryKind::Other });
+            self.lock().push(TailEntry { position, bytes, kind: TailKind::Other });
             Ok(Begun::Done(self.unreadable(position, &error)))
+        })
+    }
+
+    fn decide_events(&self, position: LogPosition, bytes: u64, entry: &EventsEntry) -> Begun {
+        let batches = self.batches_to_retain(entry);
+        self.decide(position, bytes, entry.envelope(), |envelope, decision| {
+            Enveloped::of(entry, batches, envelope, decision)
         })
     }
 
@@ -181,7 +187,7 @@ impl Shared {
     ) -> Begun {
         let mut inner = self.lock();
         let decision = inner.identities_at_applied.decide(position.offset.0, &envelope);
-        inner.push(TailEntry { position, bytes, kind: EntryKind::Enveloped(decided(envelope, &decision)) });
+        inner.push(TailEntry { position, bytes, kind: TailKind::Enveloped(decided(envelope, &decision)) });
         if inner.identities_at_applied.restore_phase.is_restoring() {
             return Begun::Done(Bytes::from_static(RESTORING_RESPONSE));
         }
@@ -193,7 +199,7 @@ impl Shared {
     fn decide_restore_step(&self, position: LogPosition, bytes: u64, step: RestoreStep) -> Begun {
         let mut inner = self.lock();
         let is_accepted = inner.identities_at_applied.decide_restore_step(position.offset.0, &step);
-        let kind = if is_accepted { EntryKind::RestoreStep(Arc::new(step)) } else { EntryKind::Other };
+        let kind = if is_accepted { TailKind::RestoreStep(Arc::new(step)) } else { TailKind::Other };
         inner.push(TailEntry { position, bytes, kind });
         let phase = inner.identities_at_applied.restore_phase;
         Begun::Done(postcard::to_allocvec(&phase).expect("memory is there").into())

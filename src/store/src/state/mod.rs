@@ -59,7 +59,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
 use summary::{Digest, StateSummary};
-use tail::{EntryKind, Tail};
+use tail::{Tail, TailKind};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
@@ -263,9 +263,9 @@ impl PartitionState {
     pub fn acceptance(&self, offset: Offset) -> Option<Acceptance> {
         let inner = self.shared.lock();
         Some(match &inner.tail.get(offset)?.kind {
-            EntryKind::Enveloped(events) => events.acceptance.clone(),
-            EntryKind::RestoreStep(_) => Acceptance::All,
-            EntryKind::Membership(_) | EntryKind::Mark(_) | EntryKind::Other => Acceptance::Nothing,
+            TailKind::Enveloped(events) => events.acceptance.clone(),
+            TailKind::RestoreStep(_) => Acceptance::All,
+            TailKind::Membership(_) | TailKind::Mark(_) | TailKind::Other => Acceptance::Nothing,
         })
     }
 

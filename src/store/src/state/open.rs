@@ -92,7 +92,7 @@ impl StoredPartition {
         let StoredPartition { id, rows, environment, sketch, .. } = self.clone();
         let (files, segments) = load::segments(id, &*rows, &environment, &mut loaded, &sketch, load_file)?;
         let (event_files, events) = events::publish::load(&*rows, (id, loaded.generation), &environment.disk)?;
-        loaded.is_outdated |= events.has_retired() && loaded.summary.consumed.is_some();
+        loaded.is_outdated |= events.retirement.has_retired() && loaded.summary.consumed.is_some();
         let durable = loaded.summary.durable();
         let (consumed, durable_position) = (loaded.summary.reached(), durable.position);
         // All that the rows say of their age.

@@ -3,7 +3,7 @@
 //! It is only in memory. After a restart the log gives the entries again.
 
 use crate::dedup::Decision;
-use crate::delete::erase::ScopedCommand;
+use crate::delete::command::ScopedCommand;
 use bytes::Bytes;
 use cluster_base::{LogPosition, Offset};
 use hourmark_model::domain::Acceptance;
@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 /// What kind of entry it was.
 #[derive(Debug, Clone)]
-pub enum EntryKind {
+pub enum TailKind {
     /// Events, or a command.
     Enveloped(Enveloped),
     /// A change of the partition's replicas.
@@ -54,7 +54,7 @@ pub struct TailEntry {
     /// Bytes of its payload.
     pub bytes: u64,
     /// What it was.
-    pub kind: EntryKind,
+    pub kind: TailKind,
 }
 
 /// The entries, oldest first, without gaps.
@@ -110,7 +110,7 @@ impl Tail {
         if let Some(last) = self.entries.back() {
             assert_eq!(entry.position.offset, last.position.offset.next(), "the tail has no gaps");
         }
-        if let EntryKind::Mark(mark) = entry.kind {
+        if let TailKind::Mark(mark) = entry.kind {
             self.marks.push_back(mark);
         }
         self.events += entry.events();
@@ -130,7 +130,7 @@ impl Tail {
         let taken: Vec<_> = self.entries.drain(..count).collect();
         self.events -= taken.iter().map(TailEntry::events).sum::<u64>();
         self.commands -= taken.iter().filter(|entry| entry.is_command()).count();
-        self.marks.drain(..taken.iter().filter(|entry| matches!(entry.kind, EntryKind::Mark(_))).count());
+        self.marks.drain(..taken.iter().filter(|entry| matches!(entry.kind, TailKind::Mark(_))).count());
         taken
     }
 
@@ -147,7 +147,7 @@ impl Tail {
     /// The first entry with events, if there is one.
     pub fn oldest_events(&self) -> Option<&Enveloped> {
         self.entries.iter().find_map(|entry| match &entry.kind {
-            EntryKind::Enveloped(events) if events.events > 0 => Some(events),
+            TailKind::Enveloped(events) if events.events > 0 => Some(events),
             _ => None,
         })
     }
@@ -155,7 +155,7 @@ impl Tail {
     /// Returns the offset of the first entry with events that count, from `offset` and from the first stamp of at least `stamp_ms` on.
     pub fn first_accepted(&self, offset: u64, stamp_ms: u64) -> Option<u64> {
         let enveloped = self.entries.iter().filter_map(|entry| match &entry.kind {
-            EntryKind::Enveloped(events) => Some((entry.position.offset.0, events)),
+            TailKind::Enveloped(events) => Some((entry.position.offset.0, events)),
             _ => None,
         });
         let mut later = enveloped.skip_while(|(at, events)| *at < offset || events.envelope.stamp_ms < stamp_ms);
@@ -196,7 +196,7 @@ impl Tail {
                     return Err(format!("quarantined entry {} has {} events", entry.position, entry.events()));
                 }
                 tally.quarantined += events;
-            } else if let EntryKind::Enveloped(events) = &entry.kind {
+            } else if let TailKind::Enveloped(events) = &entry.kind {
                 tally.counted += events.accepted;
                 tally.duplicate += events.events - events.accepted;
             }
@@ -216,7 +216,7 @@ impl TailEntry {
     /// Returns its restore step, if that was accepted.
     pub fn restore_step(&self) -> Option<&Arc<RestoreStep>> {
         match &self.kind {
-            EntryKind::RestoreStep(step) => Some(step),
+            TailKind::RestoreStep(step) => Some(step),
             _ => None,
         }
     }
@@ -224,7 +224,7 @@ impl TailEntry {
     /// Returns its command, unless that is a repeat.
     pub fn command(&self) -> Option<&Arc<ScopedCommand>> {
         match &self.kind {
-            EntryKind::Enveloped(enveloped) => enveloped.command.as_ref(),
+            TailKind::Enveloped(enveloped) => enveloped.command.as_ref(),
             _ => None,
         }
     }
@@ -232,7 +232,7 @@ impl TailEntry {
     /// How many events it has.
     pub fn events(&self) -> u64 {
         match &self.kind {
-            EntryKind::Enveloped(events) => events.events,
+            TailKind::Enveloped(events) => events.events,
             _ => 0,
         }
     }

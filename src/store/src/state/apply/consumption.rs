@@ -7,13 +7,13 @@ use crate::error::Error;
 use crate::segments::runs::NewRuns;
 use crate::state::recent::{Recent, SeriesRows};
 use crate::state::restore::Restoring;
-use crate::state::tail::{EntryKind, Enveloped};
+use crate::state::tail::{Enveloped, TailKind};
 use crate::state::{Condition, DeltaCounts, Inner, Shared, quarantine};
 use bytes::Bytes;
 use cluster_base::history::{self, Observation};
 use cluster_base::{HISTORY, LogPosition, Offset};
 use hourmark_model::domain::Hour;
-use hourmark_model::format::{Checkpoint, CheckpointResult, MinuteLimits, RetainedEntry};
+use hourmark_model::format::{Checkpoint, CheckpointResult, Consumed, MinuteLimits, RetainedEntry};
 use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -48,6 +48,7 @@ impl Shared {
         counts: &DeltaCounts,
         mut merged: Merged,
     ) -> Result<Bytes, Error> {
+        // Nothing has changed so far, and nothing does unless the checkpoint accounts for every event of its stretch.
         let mut recent = self.lock_recent();
         let checked = {
             let mut inner = self.lock();
@@ -56,35 +57,15 @@ impl Shared {
             inner.is_changing = true;
             inner.check_tally(checkpoint, counts)
         };
-        // Nothing has changed so far, and nothing does unless the checkpoint accounts for every event of its stretch.
+
+        // This can take milliseconds, so it happens without the lock of `inner`, which entries of events need.
         if checked.is_ok() {
-            merged.erasing.iter().for_each(|erasing| erasing.remove_from(&mut recent));
-            merged.restoring.iter_mut().for_each(|restoring| restoring.add_to(&mut recent));
-            merged.series.into_iter().for_each(|rows| recent.put(rows));
+            merged.put_rows(&mut recent);
         }
+
         let mut inner = self.lock();
         let consumed = checked.and_then(|()| {
-            inner.summary.rows_digest ^= merged.digest;
-            inner.summary.rollups += merged.new_rows;
-            inner.summary.erasures.events += merged.expired_events;
-            if let Some(erasing) = merged.erasing {
-                erasing.finish(&mut inner);
-            }
-            if let Some(restoring) = merged.restoring {
-                restoring.finish(&mut inner);
-            }
-            if let Some(runs) = merged.runs {
-                let Inner { summary, segments, .. } = &mut *inner;
-                // The minutes that are stored so far may differ between replicas, but the log's clock does not.
-                let compared_from = summary.breakdowns.as_ref().map_or(Hour(0), |_| Hour(summary.running_hour().0 + 1));
-                let totals = summary.breakdowns.get_or_insert_default();
-                if merged.has_encoded_runs {
-                    totals.begin_comparing(compared_from);
-                }
-                runs.add_to(segments, totals);
-                merged.limits.inspect(|limits| totals.expire(limits.first_hour));
-                segments.expire_minutes(totals.minutes_from);
-            }
+            inner.add_merged(merged);
             inner.quarantine(checkpoint, &mut recent);
             inner.recent_dirty = recent.dirty();
             inner.consume(checkpoint)
@@ -94,6 +75,7 @@ impl Shared {
             inner.condition = Condition::Broken;
             return Err(self.broken(what));
         }
+
         inner.summary.checkpoint = Some(position.offset.0);
         inner.is_changing = false;
         if let Some(share) = inner.used_up_share() {
@@ -102,6 +84,13 @@ impl Shared {
         let consumed = inner.summary.reached();
         drop(inner);
         drop(recent);
+
+        self.announce_checkpoint(position, checkpoint, consumed);
+        Ok(CheckpointResult::Applied.encode())
+    }
+
+    /// Tells the simulator's history, and those who wait for `consumed`, that a checkpoint is applied.
+    fn announce_checkpoint(&self, position: LogPosition, checkpoint: &Checkpoint, consumed: Consumed) {
         tracing::debug!(
             target: HISTORY,
             partition = self.id.0,
@@ -115,11 +104,45 @@ impl Shared {
             through: Offset(checkpoint.through),
         });
         self.consumed.send_replace(consumed);
-        Ok(CheckpointResult::Applied.encode())
+    }
+}
+
+impl Merged {
+    /// Changes the hours of apps in memory. The command or the restore step goes first, because it precedes the events in the log.
+    fn put_rows(&mut self, recent: &mut Recent) {
+        self.erasing.iter().for_each(|erasing| erasing.remove_from(recent));
+        self.restoring.iter_mut().for_each(|restoring| restoring.add_to(recent));
+        self.series.drain(..).for_each(|rows| recent.put(rows));
     }
 }
 
 impl Inner {
+    /// Changes the counters, the digests and the segments, in the same order as [`Merged::put_rows`].
+    fn add_merged(&mut self, merged: Merged) {
+        assert!(merged.series.is_empty(), "the rows are in place before their digest changes");
+        self.summary.rows_digest ^= merged.digest;
+        self.summary.rollups += merged.new_rows;
+        self.summary.erasures.events += merged.expired_events;
+        if let Some(erasing) = merged.erasing {
+            erasing.finish(self);
+        }
+        if let Some(restoring) = merged.restoring {
+            restoring.finish(self);
+        }
+
+        let Some(runs) = merged.runs else { return };
+        let Inner { summary, segments, .. } = self;
+        // The minutes that are stored so far may differ between replicas, but the log's clock does not.
+        let compared_from = summary.breakdowns.as_ref().map_or(Hour(0), |_| Hour(summary.running_hour().0 + 1));
+        let totals = summary.breakdowns.get_or_insert_default();
+        if merged.has_encoded_runs {
+            totals.begin_comparing(compared_from);
+        }
+        runs.add_to(segments, totals);
+        merged.limits.inspect(|limits| totals.expire(limits.first_hour));
+        segments.expire_minutes(totals.minutes_from);
+    }
+
     /// Adds the rows of entries that the checkpoint sets aside.
     fn quarantine(&mut self, checkpoint: &Checkpoint, recent: &mut Recent) {
         for entry in &checkpoint.quarantined {
@@ -147,7 +170,7 @@ impl Inner {
             self.consumed_bytes += entry.bytes;
             self.summary.consumed = Some(entry.position);
             match entry.kind {
-                EntryKind::Enveloped(events) => {
+                TailKind::Enveloped(events) => {
                     let decision = self.identities_at_consumed.decide(entry.position.offset.0, &events.envelope);
                     if decision.acceptance() != events.acceptance {
                         return Err(format!("the deduplication result of entry {} has changed", entry.position));
@@ -157,19 +180,19 @@ impl Inner {
                         self.retain(entry.position.offset, events);
                     }
                 }
-                EntryKind::Mark(next) => {
+                TailKind::Mark(next) => {
                     let mark = &mut self.summary.retained.mark;
                     *mark = mark.followed_by(next, entry.position.offset.0);
                     self.events.expire(mark.first);
                 }
-                EntryKind::RestoreStep(step) => {
+                TailKind::RestoreStep(step) => {
                     if !self.identities_at_consumed.decide_restore_step(entry.position.offset.0, &step) {
                         return Err(format!("restore step {} is no longer accepted", entry.position));
                     }
                     self.summary.restore.phase = self.identities_at_consumed.restore_phase;
                 }
-                EntryKind::Membership(membership) => self.summary.membership = Some(membership),
-                EntryKind::Other => {}
+                TailKind::Membership(membership) => self.summary.membership = Some(membership),
+                TailKind::Other => {}
             }
         }
         if self.summary.offset() != Some(Offset(checkpoint.through)) {

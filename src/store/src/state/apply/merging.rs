@@ -12,7 +12,7 @@ use crate::segments::runs::NewRuns;
 use crate::state::checkpoint_runs::CheckpointRuns;
 use crate::state::recent_row::RecentRow;
 use crate::state::restore::Restoring;
-use crate::state::tail::{EntryKind, TailEntry};
+use crate::state::tail::{TailEntry, TailKind};
 use crate::state::{Condition, DeltaCounts, Inner, PartitionState, Shared};
 use bytes::Bytes;
 use cluster_base::{Begun, DeferredWork, LogPosition, Offset};
@@ -36,7 +36,7 @@ impl Shared {
         let runs = CheckpointRuns::new(&checkpoint)?;
         let mut inner = self.lock();
         let is_applied = inner.applies(position.offset, checkpoint.head());
-        inner.push(TailEntry { position, bytes, kind: EntryKind::Other });
+        inner.push(TailEntry { position, bytes, kind: TailKind::Other });
         if !is_applied {
             return Ok(Begun::Done(CheckpointResult::Skipped.encode()));
         }
