@@ -20,8 +20,8 @@ mod tests;
 pub use queue::{Outcome, SEQUENCE_SPAN_MAX};
 
 use super::admission::{Admission, Permit};
-use super::append::{Append, AppendError};
 use super::lane::Lane;
+use super::log::{AppendError, EventLog};
 use super::pace::until_tick;
 use cluster_base::PartitionId;
 use cluster_base::environment::{Environment, WallClock};
@@ -52,7 +52,7 @@ impl Batcher {
     /// which the permits of the parts belong.
     pub fn start(
         environment: &Environment,
-        append: Arc<dyn Append>,
+        log: Arc<dyn EventLog>,
         partition: PartitionId,
         lane: Lane,
         edge: u128,
@@ -60,7 +60,7 @@ impl Batcher {
         metrics: IngestMetrics,
     ) -> Batcher {
         let (parts, arrivals) = mpsc::channel(PARTS_WAITING_MAX);
-        let appender = Appender { append, partition, lane, metrics };
+        let appender = Appender { log, partition, lane, metrics };
         environment.tasks.spawn(
             "ingest batcher",
             run(environment.clone(), appender, Queue::new(lane.edge(edge), lane), admission, arrivals),
@@ -146,7 +146,7 @@ async fn run(
 /// Appends entries to one partition.
 #[derive(Clone)]
 struct Appender {
-    append: Arc<dyn Append>,
+    log: Arc<dyn EventLog>,
     partition: PartitionId,
     lane: Lane,
     metrics: IngestMetrics,
@@ -165,7 +165,7 @@ impl Appender {
     }
 
     async fn append_and_decode(&self, entry: &PendingEntry) -> Result<DedupResults, AppendError> {
-        let append = self.lane.append(&*self.append, self.partition, entry.bytes.clone(), entry.deadline);
+        let append = self.log.append(self.lane, self.partition, entry.bytes.clone(), entry.deadline);
         let answer = timeout_at(entry.deadline, append).await.unwrap_or_else(|_| Err(too_late()))?;
         match postcard::from_bytes::<DedupResults>(&answer) {
             Ok(results) if results.parts.len() == entry.parts => Ok(results),

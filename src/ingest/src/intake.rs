@@ -14,6 +14,7 @@ mod body_identity;
 mod calls;
 mod delivery;
 mod naming;
+mod reading;
 mod source;
 mod translate;
 
@@ -22,15 +23,15 @@ pub use source::{BodyHash, Content, Source, catching_panics};
 pub use translate::{Declared, Sent, Translation};
 
 use super::admission::{Admission, Overloaded, Permit};
-use super::append::{Append, AppendError};
 use super::batcher::Batcher;
 use super::body;
 use super::body::{Body, DecompressError};
 use super::buffers::{BufferPool, BuilderPool};
 use super::lane::Lane;
+use super::log::{AppendError, EventLog};
 use super::pace::Pace;
-use super::request::{BatchTooLarge, Request, partition_of};
-use calls::{Callers, TOO_MANY_CALLERS};
+use super::request::{BatchTooLarge, Request};
+use calls::Callers;
 use cluster_base::PartitionId;
 use cluster_base::environment::{Environment, lock};
 pub use delivery::Checked;
@@ -40,10 +41,9 @@ use hourmark_limits::Workers;
 use hourmark_metrics::{IngestMetrics, Overload, Resource};
 use hourmark_model::domain::{CLOCK_AHEAD_MAX_MS, EventTime, ProducerId, RouteKind, Sequence, TimeLimits};
 use hourmark_model::format::Token;
-use hourmark_readers::{Encoding, Expired, Rejections, Sink};
+use hourmark_readers::{Encoding, Rejections};
 use naming::Naming;
 use source::{Hashing, Native};
-use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
@@ -166,7 +166,7 @@ pub struct Intake {
 
 struct Shared {
     environment: Environment,
-    append: Arc<dyn Append>,
+    log: Arc<dyn EventLog>,
     settings: Settings,
     metrics: IngestMetrics,
     overload: Overload,
@@ -184,47 +184,38 @@ struct Shared {
     batchers: Mutex<BTreeMap<(PartitionId, Lane), Batcher>>,
 }
 
+/// Accepts events from now on, and reports to `overload` when the resources for writes are used up. The batcher of a partition is
+/// started with its first events.
+pub fn start(
+    environment: &Environment,
+    log: Arc<dyn EventLog>,
+    settings: Settings,
+    metrics: IngestMetrics,
+    overload: Overload,
+) -> Intake {
+    let level = metrics.in_flight_bytes.clone();
+    let admission = Admission::new(settings.in_flight_bytes_max, settings.in_flight_requests_max, level);
+    let edge = environment.entropy.next_u128();
+    let shared = Shared {
+        environment: environment.clone(),
+        log,
+        settings,
+        workers: Workers::new(&environment.tasks, Resource::WriteCpu, &overload),
+        metrics,
+        overload,
+        admission,
+        buffers: BufferPool::default(),
+        builders: BuilderPool::default(),
+        edge,
+        is_handed_over: AtomicBool::new(false),
+        pace: Mutex::default(),
+        callers: Mutex::default(),
+        batchers: Mutex::default(),
+    };
+    Intake { shared: Arc::new(shared) }
+}
+
 impl Intake {
-    /// Accepts events from now on. The batcher of a partition is started with its first events.
-    pub fn new(
-        environment: &Environment,
-        append: Arc<dyn Append>,
-        settings: Settings,
-        metrics: IngestMetrics,
-    ) -> Intake {
-        Intake::with_overload(environment, append, settings, metrics, Overload::default())
-    }
-
-    /// Like [`Intake::new`], and reports to `overload` when the resources for writes are used up.
-    pub fn with_overload(
-        environment: &Environment,
-        append: Arc<dyn Append>,
-        settings: Settings,
-        metrics: IngestMetrics,
-        overload: Overload,
-    ) -> Intake {
-        let level = metrics.in_flight_bytes.clone();
-        let admission = Admission::new(settings.in_flight_bytes_max, settings.in_flight_requests_max, level);
-        let edge = environment.entropy.next_u128();
-        let shared = Shared {
-            environment: environment.clone(),
-            append,
-            settings,
-            workers: Workers::new(&environment.tasks, Resource::WriteCpu, &overload),
-            metrics,
-            overload,
-            admission,
-            buffers: BufferPool::default(),
-            builders: BuilderPool::default(),
-            edge,
-            is_handed_over: AtomicBool::new(false),
-            pace: Mutex::default(),
-            callers: Mutex::default(),
-            batchers: Mutex::default(),
-        };
-        Intake { shared: Arc::new(shared) }
-    }
-
     /// Admits a request before its body is received. The permit has to grow before the body's bytes are held in memory.
     pub fn admit(&self) -> Result<Permit, Overloaded> {
         self.shared.admission.admit()
@@ -280,7 +271,7 @@ impl Intake {
             is_paced: AtomicBool::new(false),
             permit: Arc::new(permit),
         };
-        let naming = if self.shared.append.splits_environments() { Naming::ByEnvironment } else { Naming::AsSent };
+        let naming = if self.shared.log.splits_environments() { Naming::ByEnvironment } else { Naming::AsSent };
         delivery.check(source, naming.mark(self.time_limits()), producer).await
     }
 
@@ -362,9 +353,9 @@ impl Intake {
         let shared = &self.shared;
         let mut batchers = lock(&shared.batchers);
         let start = || {
-            let append = shared.append.clone();
+            let log = shared.log.clone();
             let metrics = shared.metrics.clone();
-            Batcher::start(&shared.environment, append, partition, lane, shared.edge, shared.admission.clone(), metrics)
+            Batcher::start(&shared.environment, log, partition, lane, shared.edge, shared.admission.clone(), metrics)
         };
         batchers.entry((partition, lane)).or_insert_with(start).clone()
     }
@@ -376,84 +367,6 @@ impl Shared {
         let bytes = body::decompress(bytes, encoding, self.settings.body_bytes_max, &mut permit)?;
         self.metrics.bytes.inc_by(bytes.len() as u64);
         Ok((Body { format, encoding: Encoding::Identity, bytes, is_strict }, permit))
-    }
-
-    fn read(
-        &self,
-        source: &dyn Source,
-        hashing: Hashing,
-        limits: TimeLimits,
-        slots: &[PartitionId],
-        permit: &Permit,
-    ) -> Result<(Request, u64, Naming), Error> {
-        let expiry = self.append.expiry();
-        let partition_of = partition_of(slots);
-        let content = source.content();
-        let lacks_room = Cell::new(false);
-        let admits_caller = |app: &str| {
-            // A body with only calls is later rejected for such an app.
-            if permit.allowance().scope().is_some_and(|scope| !scope.has(app)) {
-                return content == Content::Calls;
-            }
-            let has_room = self.has_room_for_caller(app);
-            lacks_room.set(lacks_room.get() || !has_room);
-            has_room
-        };
-        // Returns `None` if weights were dropped, which would make the counts wrong.
-        let attempt = |keeps_details: bool, keeps_calls: bool| {
-            self.builders.with(|builder| -> Result<Option<(Request, u64, Naming)>, Error> {
-                builder.set_retained(self.append.retains_events());
-                let mut hash = BodyHash::new(hashing);
-                let mut sink = Sink::new(builder, naming::times(limits), Expired::by(expiry.as_deref()), &partition_of);
-                sink.use_templates(self.append.route_templates());
-                if !keeps_details {
-                    sink.drop_details();
-                }
-                if keeps_calls {
-                    sink.keep_calls(&admits_caller);
-                }
-                sink.restrict_annotations(self.append.annotation_policy());
-                if !self.append.stores_labels() {
-                    sink.drop_labels();
-                }
-                if Naming::of(limits) == Naming::ByEnvironment {
-                    sink.split_environments();
-                }
-                source.read(&mut sink, &mut hash)?;
-                if sink.has_dropped_weights() {
-                    return Ok(None);
-                }
-                let naming = if sink.has_renamed_apps() { Naming::ByEnvironment } else { Naming::AsSent };
-                Ok(Some((Request::finish(sink)?, hash.digest(), naming)))
-            })
-        };
-        let stores_details = self.append.stores_details();
-        let keeps_calls = content != Content::Requests && self.append.stores_calls();
-        let mut read = attempt(stores_details, keeps_calls);
-        let mut warning = lacks_room.get().then_some(TOO_MANY_CALLERS);
-        match content {
-            Content::Calls if lacks_room.get() => return Err(Error::Unread(TOO_MANY_CALLERS.to_owned())),
-            Content::RequestsAndCalls if keeps_calls && matches!(read, Err(Error::BatchTooLarge(_))) => {
-                read = attempt(stores_details, false);
-                warning = Some(
-                    "the calls in this request are not stored, because it is too large: send fewer spans at a time",
-                );
-            }
-            _ => {}
-        }
-        let (mut request, hash, naming) = match read {
-            // Versions that ignored routes and outcomes accepted such a request, so its sender must keep working.
-            Err(Error::BatchTooLarge(too_large)) if stores_details && content != Content::Calls => {
-                let (mut request, hash, naming) = attempt(false, false)?.ok_or(too_large)?;
-                request.rejections.warnings.push(DETAILS_DROPPED.to_owned());
-                (request, hash, naming)
-            }
-            read => read?.ok_or_else(|| Error::Unsupported(WEIGHTS_UNSUPPORTED.to_owned()))?,
-        };
-        request.rejections.warnings.extend(warning.map(str::to_owned));
-        // Counted here, because the client may hang up or be rejected before it gets a receipt.
-        permit.allowance().count_rejected_lines(request.rejections.count);
-        Ok((request, hash, naming))
     }
 }
 

@@ -1,10 +1,7 @@
 //! Separates live writes from bulk writes, so that an import that waits for aggregation delays no live write.
 
-use crate::append::{Append, AppendError};
-use bytes::Bytes;
-use cluster_base::{LIVE_BYTES_MAX, PartitionId};
+use cluster_base::LIVE_BYTES_MAX;
 use hourmark_model::format::ENTRY_BYTES_TARGET;
-use tokio::time::Instant;
 
 /// A write with more events than this is a bulk write. Clients commonly send batches of up to 1,000 events, and `hourmark send` puts
 /// several thousand events of a file into a request.
@@ -31,21 +28,6 @@ impl Lane {
     /// `write_events` counts the events for all partitions, because the shares of an import are small if there are many partitions.
     pub fn of(write_events: u64, share_bytes: usize) -> Lane {
         if write_events <= LIVE_EVENTS_MAX && share_bytes <= LIVE_PART_BYTES_MAX { Lane::Live } else { Lane::Bulk }
-    }
-
-    /// Appends an entry to `log` in this lane.
-    pub async fn append(
-        self,
-        log: &dyn Append,
-        partition: PartitionId,
-        entry: Bytes,
-        deadline: Instant,
-    ) -> Result<Bytes, AppendError> {
-        match self {
-            Lane::Live => log.append(partition, entry, deadline).await,
-            Lane::Paced => log.append_paced(partition, entry, deadline).await,
-            Lane::Bulk => log.append_bulk(partition, entry, deadline).await,
-        }
     }
 
     /// Returns the size at which an entry takes no further part.

@@ -1,34 +1,36 @@
 //! The write path: parses the events of a request, makes them durable, and returns a receipt.
 //!
 //! ```text
-//!  request ─▶ admission ─▶ body ─────▶ source ─▶ sink ──────────▶ intake ─────────▶ batcher ─────────▶ Append
+//!  request ─▶ admission ─▶ body ─────▶ source ─▶ sink ──────────▶ intake ─────────▶ batcher ─────────▶ EventLog
 //!             reserves     decompress  parses    one batch for    home partition    one log entry for  the replicated
 //!             memory                   events    each partition   first             many requests      log
 //! ```
 //!
 //! Start at [`Intake::submit`], through which the events of every format and protocol enter. The crate knows neither HTTP nor Raft:
-//! `hourmark-server` provides `POST /v1/events`, and `hourmark-node` implements [`Append`]. The parsers are in [`hourmark_readers`].
+//! `hourmark-server` provides `POST /v1/events`, and `hourmark-node` implements [`EventLog`]. The parsers are in [`hourmark_readers`].
 //!
 //! An invalid line is rejected on its own. A request that exceeds a limit is rejected as a whole, as early as possible. [`intake`]
 //! describes what a receipt promises.
 
 mod admission;
-mod append;
 mod authorization;
 mod batcher;
 mod body;
 mod buffers;
 pub mod intake;
 mod lane;
+mod log;
 mod pace;
+mod released;
 mod request;
 pub mod testing;
 
 pub use admission::{Overloaded, Permit, key_share};
-pub use append::{Append, AppendError, BodyHomes};
 pub use batcher::SEQUENCE_SPAN_MAX;
 pub use body::{Body, DecompressError, collect, decompress};
 pub use buffers::POOLED_BYTES_MIN;
 pub use intake::{BodyHash, Error, Intake, Receipt, Settings, Source, Submission};
 pub use lane::Lane;
+pub use log::{AppendError, BodyHomes, EventLog};
+pub use released::Append;
 pub use request::{BatchTooLarge, PartitionEvents, Request};

@@ -1,13 +1,18 @@
 //! A log in memory that fails appends as networks and elections do, and shows which events count.
 
 use super::admission::{Admission, Permit};
-use super::append::{Append, AppendError, BodyHomes};
+use super::lane::Lane;
+use super::log::{AppendError, BodyHomes, EventLog};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::PartitionId;
 use cluster_base::environment::{Clock, Entropy, Environment, SystemDisk, Tasks, TcpNetwork, ThreadPool, WallClock};
+use hourmark_auth::KnownApps;
 use hourmark_metrics::Level;
-use hourmark_model::domain::{Coverage, DedupResult, DedupResults, Identity, ProducerId, SLOTS, TimeLimits};
+use hourmark_model::domain::{
+    AnnotationPolicy, Coverage, DedupResult, DedupResults, Expiry, Identity, ProducerId, RouteTemplates, SLOTS,
+    TimeLimits,
+};
 use hourmark_model::format::{Batch, Entry, EventsEntry};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -65,7 +70,7 @@ pub struct FakeLog {
     pub lacks_labels: AtomicBool,
     /// The setting `split_environments`.
     pub splits_environments: AtomicBool,
-    /// See [`Append::body_homes`].
+    /// See [`EventLog::body_homes`].
     pub body_homes: Mutex<BodyHomes>,
     /// Bulk appends wait while this is true.
     pub holds_bulk: tokio::sync::watch::Sender<bool>,
@@ -198,36 +203,69 @@ impl Partition {
 }
 
 #[async_trait]
-impl Append for FakeLog {
-    fn identifies_bodies(&self) -> bool {
-        true
+impl EventLog for FakeLog {
+    fn slots(&self) -> Arc<[PartitionId]> {
+        (0..SLOTS).map(|slot| PartitionId(slot % PARTITIONS)).collect()
     }
 
-    fn end_handover(&self) {
-        *self.body_homes.lock().expect("no test has panicked with the lock") = BodyHomes::Own;
+    fn expiry(&self) -> Option<Arc<Expiry>> {
+        None
+    }
+
+    fn route_templates(&self) -> RouteTemplates {
+        RouteTemplates::default()
+    }
+
+    fn known_apps(&self) -> Option<&KnownApps> {
+        None
+    }
+
+    fn identifies_bodies(&self) -> bool {
+        true
     }
 
     fn body_homes(&self) -> BodyHomes {
         *self.body_homes.lock().expect("no test has panicked with the lock")
     }
 
-    fn splits_environments(&self) -> bool {
-        self.splits_environments.load(Ordering::Relaxed)
-    }
-
-    fn stores_labels(&self) -> bool {
-        !self.lacks_labels.load(Ordering::Relaxed)
+    fn end_handover(&self) {
+        *self.body_homes.lock().expect("no test has panicked with the lock") = BodyHomes::Own;
     }
 
     fn stores_details(&self) -> bool {
         !self.is_upgrading.load(Ordering::Relaxed)
     }
 
-    fn slots(&self) -> Arc<[PartitionId]> {
-        (0..SLOTS).map(|slot| PartitionId(slot % PARTITIONS)).collect()
+    fn stores_labels(&self) -> bool {
+        !self.lacks_labels.load(Ordering::Relaxed)
     }
 
-    async fn append(&self, partition: PartitionId, entry: Bytes, deadline: Instant) -> Result<Bytes, AppendError> {
+    fn annotation_policy(&self) -> AnnotationPolicy {
+        AnnotationPolicy::Nothing
+    }
+
+    fn retains_events(&self) -> bool {
+        false
+    }
+
+    fn stores_calls(&self) -> bool {
+        false
+    }
+
+    fn splits_environments(&self) -> bool {
+        self.splits_environments.load(Ordering::Relaxed)
+    }
+
+    async fn append(
+        &self,
+        lane: Lane,
+        partition: PartitionId,
+        entry: Bytes,
+        deadline: Instant,
+    ) -> Result<Bytes, AppendError> {
+        if lane == Lane::Bulk {
+            self.holds_bulk.subscribe().wait_for(|holds| !holds).await.expect("the log has the sender");
+        }
         loop {
             let attempt = timeout(ATTEMPT_MAX, self.attempt(partition, &entry)).await;
             match attempt.unwrap_or_else(|_| Err(AppendError::Unavailable("no answer".to_owned()))) {
@@ -235,11 +273,6 @@ impl Append for FakeLog {
                 done => return done,
             }
         }
-    }
-
-    async fn append_bulk(&self, partition: PartitionId, entry: Bytes, deadline: Instant) -> Result<Bytes, AppendError> {
-        self.holds_bulk.subscribe().wait_for(|holds| !holds).await.expect("the log has the sender");
-        self.append(partition, entry, deadline).await
     }
 }
 

@@ -6,11 +6,10 @@ use bytes::Bytes;
 use cluster::environment::{Environment, Tasks};
 use cluster::{Cluster, PartitionId};
 use hourmark_auth::KnownApps;
-use hourmark_ingest::{Append, AppendError, BodyHomes};
+use hourmark_ingest::{AppendError, BodyHomes, EventLog, Lane};
 use hourmark_model::domain::{AnnotationPolicy, Expiry, RouteTemplates};
 use hourmark_model::format::{
-    LEVEL_BODY_HOMES, LEVEL_BODY_IDENTITIES, LEVEL_BREAKDOWNS, LEVEL_EXEMPLARS, LEVEL_LABELS, RESTORING_MESSAGE,
-    RESTORING_RESPONSE,
+    LEVEL_0_3, LEVEL_BODY_IDENTITIES, LEVEL_BREAKDOWNS, LEVEL_LABELS, RESTORING_MESSAGE, RESTORING_RESPONSE,
 };
 use hourmark_settings::ClusterSettings;
 use hourmark_settings::current_settings::{CurrentSettings, Settings};
@@ -26,7 +25,7 @@ pub struct ClusterAppend {
 }
 
 #[async_trait]
-impl Append for ClusterAppend {
+impl EventLog for ClusterAppend {
     fn slots(&self) -> Arc<[PartitionId]> {
         self.cluster.slots()
     }
@@ -49,8 +48,8 @@ impl Append for ClusterAppend {
 
     fn body_homes(&self) -> BodyHomes {
         match ClusterSettings::founding_level(&self.cluster.settings()) {
-            _ if self.cluster.feature_level() < LEVEL_BODY_HOMES => BodyHomes::Shared,
-            Some(LEVEL_BODY_HOMES..) => BodyHomes::Own,
+            _ if self.cluster.feature_level() < LEVEL_0_3 => BodyHomes::Shared,
+            Some(LEVEL_0_3..) => BodyHomes::Own,
             _ if self.settings.get().is_some_and(|current| current.settings.is_handed_over) => BodyHomes::Own,
             _ => BodyHomes::Upgraded,
         }
@@ -61,7 +60,7 @@ impl Append for ClusterAppend {
         self.tasks.spawn("end of the handover", async move {
             let edit = |settings| Ok(Settings { is_handed_over: true, ..settings });
             // After a failure, the next node that starts asks the shared home once more, and tries again.
-            let _ = setting_changes::change(&cluster, &current, LEVEL_EXEMPLARS, edit).await;
+            let _ = setting_changes::change(&cluster, &current, LEVEL_0_3, edit).await;
         });
     }
 
@@ -93,21 +92,18 @@ impl Append for ClusterAppend {
         self.cluster.feature_level() >= LEVEL_LABELS
     }
 
-    async fn append(&self, partition: PartitionId, entry: Bytes, deadline: Instant) -> Result<Bytes, AppendError> {
-        self.respond(self.cluster.append(partition, entry, deadline)).await
-    }
-
-    async fn append_paced(
+    async fn append(
         &self,
+        lane: Lane,
         partition: PartitionId,
         entry: Bytes,
         deadline: Instant,
     ) -> Result<Bytes, AppendError> {
-        self.respond(self.cluster.append_paced(partition, entry, deadline)).await
-    }
-
-    async fn append_bulk(&self, partition: PartitionId, entry: Bytes, deadline: Instant) -> Result<Bytes, AppendError> {
-        self.respond(self.cluster.append_bulk(partition, entry, deadline)).await
+        match lane {
+            Lane::Live => self.respond(self.cluster.append(partition, entry, deadline)).await,
+            Lane::Paced => self.respond(self.cluster.append_paced(partition, entry, deadline)).await,
+            Lane::Bulk => self.respond(self.cluster.append_bulk(partition, entry, deadline)).await,
+        }
     }
 }
 

@@ -10,15 +10,15 @@ use cluster::{Cluster, NodeId, Target};
 use futures::future::join_all;
 use hourmark_kafka::broker::Directory;
 use hourmark_kafka::codec::Broker;
-use hourmark_model::format::LEVEL_KAFKA;
 use hourmark_model::format::codec::{self, Reader};
+use hourmark_model::format::{LEVEL_KAFKA, NodeRequest};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 const LAYOUT: &str = "Kafka address";
-const VERSION: u8 = 130;
+const VERSION: u8 = NodeRequest::KafkaAddress as u8;
 const _: () = assert!(VERSION != hourmark_query::MESSAGE_VERSION);
 
 /// The pause between two rounds of requests, and the deadline of each.
@@ -30,11 +30,6 @@ pub struct Brokers {
     own: Broker,
     /// The last response of each node that has a replica, including this one, so that all nodes list the same brokers.
     known: Mutex<BTreeMap<NodeId, Broker>>,
-}
-
-/// Returns whether a request from another node is for this module.
-pub fn is_request(request: &[u8]) -> bool {
-    request.first() == Some(&VERSION)
 }
 
 /// Returns the response of a node with this advertised address.

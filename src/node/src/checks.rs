@@ -8,6 +8,7 @@ use bytes::Bytes;
 use cluster::environment::Environment;
 use cluster::{Cluster, NodeId, PartitionId, Target};
 use hourmark_api::{FileCheck, ReplicaCheck};
+use hourmark_model::format::NodeRequest;
 use hourmark_model::format::codec::{self, Reader};
 use hourmark_store::{Error, Store, events};
 use std::time::Duration;
@@ -15,7 +16,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
 const LAYOUT: &str = "check of replicas";
-const VERSION: u8 = 132;
+const VERSION: u8 = NodeRequest::Check as u8;
 
 /// How long a request waits for the result. This is less than the timeout of one call attempt.
 const WAIT_MAX: Duration = Duration::from_secs(1);
@@ -84,11 +85,6 @@ impl Checks {
             });
         }
     }
-}
-
-/// Returns whether another node's request is for [`Checks::serve`].
-pub fn is_request(request: &[u8]) -> bool {
-    request.first() == Some(&VERSION)
 }
 
 /// Has another node read its files, and returns whether its rollups of a partition are whole. Returns `None` if the node does not

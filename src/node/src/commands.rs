@@ -1,30 +1,25 @@
 //! Appends commands to the logs of partitions, and waits for their outcome.
 
 use super::outcomes::{self, OutcomeRequest};
-use super::retained;
 use async_trait::async_trait;
 use cluster::environment::Environment;
 use cluster::{AppendError, Cluster, NodeId, Offset, PartitionId, Target};
 use futures::future::{join, join_all};
 use hourmark_incidents::Incidents;
 use hourmark_model::domain::{
-    Coverage, DedupResult, DedupResults, ErasedSeries, EventSettings, EventTime, Expiry, Identity, LabelSettings,
-    MinuteRetention, ProducerId, Retention, SLOTS, Selection, Sequence, TimeLimits, Window,
+    Coverage, DedupResult, DedupResults, ErasedSeries, Identity, ProducerId, SLOTS, Selection, Sequence, TimeLimits,
 };
 use hourmark_model::format::{
-    Command, CommandEntry, Envelope, LEVEL_BREAKDOWNS, LEVEL_CALLS, LEVEL_COMMANDS, LEVEL_EXEMPLARS, LEVEL_LABELS,
-    LEVEL_RETAINED_EVENTS, LEVEL_ROUTE_ERASURES, LEVEL_SCANS, RESTORING_MESSAGE, RESTORING_RESPONSE, RetentionMark,
-    encode_command,
+    Command, CommandEntry, Envelope, LEVEL_COMMANDS, LEVEL_LABELS, LEVEL_ROUTE_ERASURES, RESTORING_MESSAGE,
+    RESTORING_RESPONSE, encode_command,
 };
-use hourmark_query::Conditions as _;
-use hourmark_server::admin::{CommandError, Eraser, EventChange, LabelChange, MinuteChange, Outcome};
+use hourmark_server::admin::{CommandError, CommandSender, Outcome};
 use hourmark_server::http;
-use hourmark_settings::current_settings::{self, CurrentSettings, Settings};
 use hourmark_settings::feature_level;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 use xxhash_rust::xxh3::xxh3_64;
 
 /// How long an append may take: longer than an election.
@@ -40,14 +35,11 @@ const _: () = assert!(
     APPEND_TIMEOUT.as_secs() + OUTCOME_TIMEOUT.as_secs() + REPLICAS_TIMEOUT.as_secs() + 2 * INCIDENTS_TIMEOUT.as_secs()
         < http::REQUEST_TIMEOUT.as_secs()
 );
-/// The pause in which this node learns of newer settings.
-pub const CONFLICT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Sends this node's commands to the partitions.
 pub struct Commands {
     cluster: Cluster,
     environment: Environment,
-    settings: CurrentSettings,
     incidents: Incidents,
     /// Identifies this process in its commands, which are numbered apart from its entries of events.
     ingest_node: u128,
@@ -56,22 +48,10 @@ pub struct Commands {
 
 impl Commands {
     /// Sends commands to the partitions of `cluster`.
-    pub fn new(
-        cluster: &Cluster,
-        environment: &Environment,
-        settings: CurrentSettings,
-        incidents: Incidents,
-    ) -> Commands {
+    pub fn new(cluster: &Cluster, environment: &Environment, incidents: Incidents) -> Commands {
         let sequences = cluster.partitions().into_iter().map(|partition| (partition, AtomicU64::new(0))).collect();
         let ingest_node = environment.entropy.next_u128();
-        Commands {
-            cluster: cluster.clone(),
-            environment: environment.clone(),
-            settings,
-            incidents,
-            ingest_node,
-            sequences,
-        }
+        Commands { cluster: cluster.clone(), environment: environment.clone(), incidents, ingest_node, sequences }
     }
 
     /// Runs a command on one partition, for some series or for whole apps. The feature level must allow the command.
@@ -230,127 +210,24 @@ impl Commands {
 }
 
 #[async_trait]
-impl Eraser for Commands {
-    async fn give(&self, command: Command, key: Option<ProducerId>) -> Result<Outcome, CommandError> {
-        feature_level::check(&self.cluster, LEVEL_COMMANDS)?;
-        self.give_to_all(command, None, key).await
-    }
-
-    async fn give_for_series(
+impl CommandSender for Commands {
+    async fn give(
         &self,
         command: Command,
-        series: ErasedSeries,
+        series: Option<ErasedSeries>,
         key: Option<ProducerId>,
     ) -> Result<Outcome, CommandError> {
-        let level = if series.label_name().is_some() { LEVEL_LABELS } else { LEVEL_ROUTE_ERASURES };
+        let level = match &series {
+            None => LEVEL_COMMANDS,
+            Some(series) if series.label_name().is_some() => LEVEL_LABELS,
+            Some(_) => LEVEL_ROUTE_ERASURES,
+        };
         feature_level::check(&self.cluster, level)?;
-        self.give_to_all(command, Some(&series), key).await
+        self.give_to_all(command, series.as_ref(), key).await
     }
 
     fn count_incidents(&self, selection: &Selection, series: Option<&ErasedSeries>) -> u64 {
         self.incidents.state().count_erased(selection, series, self.incidents.now())
-    }
-
-    fn expiry(&self) -> Expiry {
-        let none = || Expiry { now: EventTime(self.environment.clock.stamp_ms()).hour(), ..Expiry::default() };
-        self.settings.expiry().map_or_else(none, |expiry| Expiry::clone(&expiry))
-    }
-
-    fn window(&self) -> Window {
-        self.settings.window()
-    }
-
-    async fn set(
-        &self,
-        retention: &Retention,
-        window: Option<Window>,
-        base: Option<u64>,
-    ) -> Result<(u64, Window), CommandError> {
-        let (revision, window, _) = self.set_with_minutes(retention, window, MinuteChange::default(), base).await?;
-        Ok((revision, window))
-    }
-
-    fn minutes(&self) -> Option<MinuteRetention> {
-        self.settings.minutes()
-    }
-
-    async fn set_with_minutes(
-        &self,
-        retention: &Retention,
-        window: Option<Window>,
-        minutes: MinuteChange,
-        base: Option<u64>,
-    ) -> Result<(u64, Window, MinuteRetention), CommandError> {
-        let (revision, window, minutes, _) = self
-            .set_with_labels(retention, window, minutes, LabelChange::default(), EventChange::default(), base)
-            .await?;
-        Ok((revision, window, minutes))
-    }
-
-    fn labels(&self) -> Option<LabelSettings> {
-        self.settings.labels()
-    }
-
-    fn events(&self) -> Option<EventSettings> {
-        self.settings.events()
-    }
-
-    async fn set_with_labels(
-        &self,
-        retention: &Retention,
-        window: Option<Window>,
-        minutes: MinuteChange,
-        labels: LabelChange,
-        events: EventChange,
-        base: Option<u64>,
-    ) -> Result<(u64, Window, MinuteRetention, LabelSettings), CommandError> {
-        let level = match window {
-            _ if events.has_retention() => LEVEL_RETAINED_EVENTS,
-            _ if events.calls.is_some() => LEVEL_CALLS,
-            _ if !events.is_empty() => LEVEL_EXEMPLARS,
-            _ if !labels.is_empty() => LEVEL_LABELS,
-            _ if !minutes.is_empty() => LEVEL_BREAKDOWNS,
-            Some(Window::Quarter) => LEVEL_SCANS,
-            _ => LEVEL_COMMANDS,
-        };
-        feature_level::check(&self.cluster, level)?;
-        let deadline = Instant::now() + APPEND_TIMEOUT;
-        loop {
-            let current = self.settings.get().unwrap_or_default();
-            let revision = current.expiry.revision;
-            // Omitted settings keep their values from the revision that is replaced, so this node has to know that revision.
-            if base > Some(revision) {
-                if Instant::now() > deadline {
-                    return Err(CommandError::Conflict);
-                }
-                sleep(CONFLICT_PAUSE).await;
-                continue;
-            }
-            let window = window.unwrap_or(current.settings.window);
-            let minutes = minutes.applied_to(current.settings.minutes);
-            let labels = labels.applied_to(current.settings.labels);
-            let events = events.applied_to(current.settings.events);
-            let settings = current_settings::encode(&Settings {
-                retention: retention.clone(),
-                window,
-                minutes,
-                labels,
-                events,
-                ..Settings::clone(&current.settings)
-            });
-            let changed = self.cluster.change_settings(base.unwrap_or(revision), settings, deadline).await;
-            match changed.map_err(not_appended)? {
-                Some(revision) => {
-                    if events.retains_events() || current.settings.events.retains_events() {
-                        let mark = RetentionMark::switch(revision, events.retains_events(), self.settings.now().0);
-                        retained::mark_all(&self.cluster, mark).await.map_err(not_appended)?;
-                    }
-                    return Ok((revision, window, minutes, labels));
-                }
-                None if base.is_some() || Instant::now() > deadline => return Err(CommandError::Conflict),
-                None => sleep(CONFLICT_PAUSE).await,
-            }
-        }
     }
 }
 

@@ -1,14 +1,16 @@
 //! What the cluster needs from the product: state machines for partitions, and responses to other nodes.
 
 use super::brokers;
-use super::checks::{self, Checks};
-use super::metric_senders::{self, MetricSenders};
+use super::checks::Checks;
+use super::metric_senders::MetricSenders;
 use super::{outcomes, retained};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::environment::{Environment, is_exhausted};
 use cluster::{Host, KeySource, PartitionId, StateMachine};
-use hourmark_metrics::StoreMetrics;
+use hourmark_config::NodeConfig;
+use hourmark_metrics::{Metrics, StoreMetrics};
+use hourmark_model::format::NodeRequest;
 use hourmark_query::PartitionReader;
 use hourmark_recovery::Replicas;
 use hourmark_server::access::KeyGate;
@@ -28,7 +30,7 @@ const ROOM_INTERVAL: Duration = Duration::from_secs(1);
 /// Opens partitions in the node's store, and serves the requests of other nodes once the node is ready.
 pub struct ProductHost {
     /// Empty for none.
-    pub zone: String,
+    zone: String,
     environment: Environment,
     engine: Engine,
     policy: Policy,
@@ -47,24 +49,24 @@ pub struct ProductHost {
 impl ProductHost {
     /// Creates the host. Its store is opened when the cluster's settings are known.
     pub fn new(
-        environment: Environment,
+        environment: &Environment,
+        config: &NodeConfig,
         engine: Engine,
-        policy: Policy,
-        metrics: StoreMetrics,
+        metrics: &Metrics,
         starting: Starting,
         gate: KeyGate,
     ) -> ProductHost {
-        let (store, led) = (OnceCell::new(), OnceLock::new());
+        let NodeConfig { base, zone, .. } = config;
         ProductHost {
-            zone: String::new(),
-            environment,
+            zone: zone.clone(),
+            environment: environment.clone(),
             engine,
-            policy,
-            metrics,
+            policy: Policy { interval: base.write_out_interval, ..Policy::within(base.changed_rollups_bytes()) },
+            metrics: metrics.store.clone(),
             starting,
             gate,
-            store,
-            led,
+            store: OnceCell::new(),
+            led: OnceLock::new(),
             kafka_address: OnceLock::new(),
             sources: OnceLock::new(),
             backups: OnceLock::new(),
@@ -159,33 +161,35 @@ impl Host for ProductHost {
     }
 
     async fn serve(&self, partition: PartitionId, request: Bytes) -> Bytes {
-        if brokers::is_request(&request) {
-            return brokers::serve(self.kafka_address.get());
-        }
-        if hourmark_sources::is_request(&request) {
-            let Some(supervisor) = self.sources.get() else { return Bytes::new() };
-            return supervisor.serve(partition, &request).await;
-        }
-        if hourmark_recovery::is_request(&request) {
-            let Some(replicas) = self.backups.get() else { return Bytes::new() };
-            return replicas.serve(partition, &request).await;
-        }
-        if metric_senders::is_request(&request) {
-            return self.metric_senders.serve();
-        }
-        if checks::is_request(&request) {
-            let Some(checks) = self.checks.get() else { return Bytes::new() };
-            return checks.serve(&request).await;
-        }
-        if let Some(store) = self.store.get().filter(|_| outcomes::is_request(&request)) {
-            return outcomes::serve(store, partition, &request).await;
-        }
-        if let Some(store) = self.store.get().filter(|_| retained::is_request(&request)) {
-            return retained::serve(store, &self.environment.tasks, partition, &request).await;
-        }
-        match self.led.get() {
-            Some(led) => led.serve(partition, &request).await,
-            None => hourmark_query::answer_while_starting(),
+        // Each part responds only once it has started. Until then, an empty response tells the caller that this node cannot help.
+        match NodeRequest::of(&request) {
+            // The reader also tells a newer node that it does not know a request.
+            Some(NodeRequest::Read) | None => match self.led.get() {
+                Some(led) => led.serve(partition, &request).await,
+                None => hourmark_query::answer_while_starting(),
+            },
+            Some(NodeRequest::Outcome) => match self.store.get() {
+                Some(store) => outcomes::serve(store, partition, &request).await,
+                None => Bytes::new(),
+            },
+            Some(NodeRequest::Sources) => match self.sources.get() {
+                Some(supervisor) => supervisor.serve(partition, &request).await,
+                None => Bytes::new(),
+            },
+            Some(NodeRequest::KafkaAddress) => brokers::serve(self.kafka_address.get()),
+            Some(NodeRequest::Backup) => match self.backups.get() {
+                Some(replicas) => replicas.serve(partition, &request).await,
+                None => Bytes::new(),
+            },
+            Some(NodeRequest::Check) => match self.checks.get() {
+                Some(checks) => checks.serve(&request).await,
+                None => Bytes::new(),
+            },
+            Some(NodeRequest::MetricSenders) => self.metric_senders.serve(),
+            Some(NodeRequest::RetainedEvents) => match self.store.get() {
+                Some(store) => retained::serve(store, &self.environment.tasks, partition, &request).await,
+                None => Bytes::new(),
+            },
         }
     }
 }

@@ -3,7 +3,7 @@
 use cluster::Cluster;
 use cluster::environment::Environment;
 use hourmark_config::Config;
-use hourmark_detect::Source;
+use hourmark_detect::RollupSource;
 use hourmark_incidents::{Incidents, OpenSource, ReadExemplars};
 use hourmark_metrics::Metrics;
 use hourmark_query::Query;
@@ -25,7 +25,7 @@ pub fn start(
     let recorded = incidents.clone();
     let query = query.with_incidents(Arc::new(move || recorded.known()));
     let rollups = query.clone();
-    let source: OpenSource = Arc::new(move || Some(Box::new(rollups.detection_source()?) as Box<dyn Source>));
+    let source: OpenSource = Arc::new(move || Some(Box::new(rollups.detection_source()?) as Box<dyn RollupSource>));
     hourmark_incidents::start(incidents.clone(), source, metrics.incidents.clone());
     (incidents, query)
 }

@@ -55,21 +55,22 @@ use hourmark_auth::KnownApps;
 use hourmark_backup::cluster::Source;
 use hourmark_config::{Config, NodeConfig};
 use hourmark_incidents::Incidents;
-use hourmark_ingest::Intake;
+use hourmark_ingest::{EventLog, Intake, intake};
 use hourmark_kafka::consumer::Writer;
 use hourmark_limits::Workers;
 use hourmark_metrics::{Level, Metrics, Resource};
 use hourmark_query::{PartitionReader, Query};
 use hourmark_server::access::KeyGate;
-use hourmark_server::admin::{Eraser, Starting};
+use hourmark_server::admin::{CommandSender, Starting};
 use hourmark_server::http;
 use hourmark_server::http::{BoundServer, Guard, Limits, Origins};
 use hourmark_settings::current_settings::CurrentSettings;
 use hourmark_settings::{ClusterSettings, feature_level};
-use hourmark_store::{Engine, Policy, Store};
+use hourmark_store::{Engine, Store};
 use kafka::{Kafka, OpenError};
 use partition::LedPartition;
 use reads::{ClusterPartitions, OpenReads, StoreReads};
+use setting_changes::StoredSettings;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -220,38 +221,33 @@ impl Node {
     ) -> Result<Node, Error> {
         let config = &node_config.base;
         let metrics = Metrics::new();
+
         // The HTTP server starts first, so that it can report what the starting node is waiting for.
         let starting = Starting::default();
         let (server, gate) = start_http(node_config, environment, &read_file, &starting, &metrics).await?;
         let mut kafka = Kafka::open(node_config, environment, &read_file, &metrics).await.map_err(kafka_error)?;
         let (_, port) = server.address().rsplit_once(':').unwrap_or_default();
         let http_address = config.advertised_http_address(port);
-        let tls = tls(Files::of_cluster(config, &read_file), environment, &metrics.access.expiry[1]).await?;
+
         // The cluster opens this node's replicas. They need the store, which the host opens once the cluster's settings are known.
-        let policy = Policy { interval: config.write_out_interval, ..Policy::within(config.changed_rollups_bytes()) };
-        let mut host =
-            ProductHost::new(environment.clone(), engine, policy, metrics.store.clone(), starting, gate.clone());
-        host.zone.clone_from(&node_config.zone);
-        let host = Arc::new(host);
-        let cluster =
-            Cluster::start(environment.clone(), cluster_config(node_config, &http_address, tls), host.clone()).await;
-        let cluster = cluster.map_err(|error| start_error(config, &error))?;
-        let settings =
-            ClusterSettings::decode(&cluster.settings()).map_err(|error| Error::Failed(error.to_string()))?;
-        let store = host.store_when_there_is_room(&settings).await;
-        let store = store.map_err(|error| Error::Failed(format!("cannot open the store: {error}")))?;
-        feature_level::wait(&cluster).await;
+        let host = Arc::new(ProductHost::new(environment, node_config, engine, &metrics, starting, gate.clone()));
+        let tls = tls(Files::of_cluster(config, &read_file), environment, &metrics.access.expiry[1]).await?;
+        let (cluster, settings, store) = join(node_config, environment, &http_address, tls, &host).await?;
+        let current = CurrentSettings::new(&cluster, environment);
+
         // From here on, partitions that this node leads are aggregated, and their logs are purged.
         let aggregation = start_aggregation(config, environment, &cluster, &store, settings, &metrics).await?;
         housekeeping::start(environment, &cluster, &store, &aggregation);
         freshness::start(environment, &cluster, &store);
         retained::start(environment, &cluster, &store);
-        let current = CurrentSettings::new(&cluster, environment);
+
+        // Reads come before writes, which ask them whether an app is new.
         let open = OpenReads { cluster: cluster.clone(), aggregation: aggregation.clone(), store: store.clone() };
         let query = start_reads(config, environment, &host, open, settings, &current, &metrics);
         let (incidents, query) = incidents::start(config, environment, &cluster, &http_address, query, &metrics);
-        // Writes, the operators' routes, and the switch to the routes of a node that serves.
-        let eraser = start_erasing(config, environment, &cluster, &store, incidents.clone(), &metrics, &kafka);
+        let commands = start_erasing(config, environment, &cluster, &store, incidents.clone(), &metrics, &kafka);
+
+        // Requests and Kafka sources write through one intake, so that they share its limits.
         let apps = KnownApps::start(environment, Arc::new(ClusterApps(query.clone())), config.apps_max);
         let otlp = Arc::new(otlp::Otlp {
             cluster: cluster.clone(),
@@ -261,16 +257,15 @@ impl Node {
             apps: apps.clone(),
             query: query.clone(),
         });
-        let append = append(ClusterAppend::new(environment, &cluster, &current, apps), environment);
-        let (ingest, overload) = (metrics.ingest.clone(), metrics.overload.clone());
-        let intake = Intake::with_overload(environment, append.clone(), ingest_settings(config), ingest, overload);
-        let writer =
-            Writer::new(environment, intake.clone(), append, kafka.bad_records.clone(), metrics.kafka_records.clone());
+        let log = append(ClusterAppend::new(environment, &cluster, &current, apps), environment);
+        let (intake, writer) = start_writes(config, environment, log, &metrics, &kafka);
         let (supervisor, [sources, corrections]) =
             hourmark_sources::start(environment, &cluster, &store, writer, &metrics.board);
         host.serve_sources(supervisor);
-        host.serve_backups(hourmark_recovery::Replicas::start(environment, &cluster, &store, &aggregation));
         let exports = hourmark_server::ingest::otlp::endpoints(intake.clone(), otlp.clone(), metrics.otlp.clone());
+
+        // Operators can now back up, check and inspect this node.
+        host.serve_backups(hourmark_recovery::Replicas::start(environment, &cluster, &store, &aggregation));
         let source = NodeSource {
             cluster: cluster.clone(),
             query: query.clone(),
@@ -282,6 +277,9 @@ impl Node {
             environment: environment.clone(),
         };
         let admin = hourmark_server::admin::endpoints(Arc::new(source), metrics);
+        let stored_settings = Arc::new(StoredSettings { cluster: cluster.clone(), current: current.clone() });
+
+        // Clients are let in last, when the gate knows the cluster's keys and every part runs.
         gate.enter(&cluster);
         kafka.serve(&cluster, &host, &intake, &gate);
         server.switch(http::assemble([
@@ -292,7 +290,7 @@ impl Node {
             hourmark_server::query::endpoints(query.clone()),
             hourmark_server::incidents::endpoints(incidents, query),
             admin,
-            hourmark_server::admin::erase_endpoints(eraser),
+            hourmark_server::admin::command_endpoints(commands, stored_settings),
             templates::endpoints(&cluster, &current),
             sources,
             corrections,
@@ -316,6 +314,38 @@ impl Node {
             tracing::warn!(%error, "cannot flush the store; the next start will recover the missing data from the log");
         }
     }
+}
+
+/// Enters the cluster, and returns it with its fixed settings and this node's store.
+async fn join(
+    config: &NodeConfig,
+    environment: &Environment,
+    http_address: &str,
+    tls: Option<Tls>,
+    host: &Arc<ProductHost>,
+) -> Result<(Cluster, ClusterSettings, Store), Error> {
+    let cluster = Cluster::start(environment.clone(), cluster_config(config, http_address, tls), host.clone()).await;
+    let cluster = cluster.map_err(|error| start_error(&config.base, &error))?;
+    let settings = ClusterSettings::decode(&cluster.settings()).map_err(|error| Error::Failed(error.to_string()))?;
+    let store = host.store_when_there_is_room(&settings).await;
+    let store = store.map_err(|error| Error::Failed(format!("cannot open the store: {error}")))?;
+    feature_level::wait(&cluster).await;
+    Ok((cluster, settings, store))
+}
+
+/// Returns the write path of requests, and that of Kafka sources.
+fn start_writes(
+    config: &Config,
+    environment: &Environment,
+    log: Arc<dyn EventLog>,
+    metrics: &Metrics,
+    kafka: &Kafka,
+) -> (Intake, Writer) {
+    let settings = ingest_settings(config);
+    let intake = intake::start(environment, log.clone(), settings, metrics.ingest.clone(), metrics.overload.clone());
+    let writer =
+        Writer::new(environment, intake.clone(), log, kafka.bad_records.clone(), metrics.kafka_records.clone());
+    (intake, writer)
 }
 
 /// Starts to serve queries: those of other nodes through the host, and those of clients through the result.
@@ -428,9 +458,9 @@ fn start_erasing(
     incidents: Incidents,
     metrics: &Metrics,
     kafka: &Kafka,
-) -> Arc<dyn Eraser> {
+) -> Arc<dyn CommandSender> {
     let settings = CurrentSettings::new(cluster, environment);
-    let commands = Arc::new(Commands::new(cluster, environment, settings.clone(), incidents.clone()));
+    let commands = Arc::new(Commands::new(cluster, environment, incidents.clone()));
     let erasing = ErasureTasks {
         cluster: cluster.clone(),
         store: store.clone(),
@@ -480,12 +510,12 @@ fn cluster_config(node_config: &NodeConfig, http_address: &str, tls: Option<Tls>
 }
 
 #[cfg(not(feature = "planted-bugs"))]
-fn append(append: ClusterAppend, _: &Environment) -> Arc<dyn hourmark_ingest::Append> {
+fn append(append: ClusterAppend, _: &Environment) -> Arc<dyn EventLog> {
     Arc::new(append)
 }
 
 #[cfg(feature = "planted-bugs")]
-fn append(append: ClusterAppend, environment: &Environment) -> Arc<dyn hourmark_ingest::Append> {
+fn append(append: ClusterAppend, environment: &Environment) -> Arc<dyn EventLog> {
     planted::append(append, environment.tasks.clone())
 }
 

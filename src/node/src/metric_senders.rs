@@ -4,15 +4,15 @@ use bytes::Bytes;
 use cluster::environment::lock;
 use cluster::{Cluster, Target};
 use futures::future::join_all;
-use hourmark_model::format::LEVEL_OTLP_SETTINGS;
 use hourmark_model::format::codec::{self, Reader};
+use hourmark_model::format::{LEVEL_0_3, NodeRequest};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::Instant;
 
 const LAYOUT: &str = "senders of metrics";
-const VERSION: u8 = 133;
+const VERSION: u8 = NodeRequest::MetricSenders as u8;
 const _: () = assert!(VERSION != hourmark_query::MESSAGE_VERSION);
 
 /// SDKs export their metrics every minute, and a load balancer spreads the exports over the nodes.
@@ -24,11 +24,6 @@ const APPS_MAX: usize = 2000;
 /// When each app has last sent metrics. Cheap to clone.
 #[derive(Clone, Default)]
 pub struct MetricSenders(Arc<Mutex<BTreeMap<String, Instant>>>);
-
-/// Returns whether another node's request is for [`MetricSenders::serve`].
-pub fn is_request(request: &[u8]) -> bool {
-    request.first() == Some(&VERSION)
-}
 
 impl MetricSenders {
     pub fn note(&self, apps: &[&str]) {
@@ -53,7 +48,7 @@ impl MetricSenders {
         for partition in cluster.partitions() {
             holders.extend(cluster.holders(partition).into_iter().map(|node| (node, partition)));
         }
-        holders.retain(|node, _| cluster.is_alive(*node) && cluster.feature_level() >= LEVEL_OTLP_SETTINGS);
+        holders.retain(|node, _| cluster.is_alive(*node) && cluster.feature_level() >= LEVEL_0_3);
         let requests = holders.into_iter().map(|(node, partition)| async move {
             let response = cluster.call(partition, Target::Node(node), codec::seal_value(VERSION, &()), deadline).await;
             codec::open(LAYOUT, VERSION, &response.ok()?).and_then(Reader::last_value::<Vec<String>>).ok()

@@ -8,7 +8,7 @@ use futures::{StreamExt as _, stream};
 use hourmark_api::{OtlpChange, OtlpResponse};
 use hourmark_auth::{KnownApps, RequestQuota};
 use hourmark_config::OtlpConfig;
-use hourmark_model::format::LEVEL_OTLP_SETTINGS;
+use hourmark_model::format::LEVEL_0_3;
 use hourmark_query::Query;
 use hourmark_server::admin::OtlpAdmin;
 use hourmark_server::http::Problem;
@@ -75,8 +75,7 @@ impl OtlpAdmin for Otlp {
             let otlp = change.applied_to(&settings.otlp).map_err(|(field, why)| Problem::bad_parameter(field, why))?;
             Ok(Settings { otlp: Arc::new(otlp), ..settings })
         };
-        let (settings, pending_nodes) =
-            setting_changes::change(&self.cluster, &self.settings, LEVEL_OTLP_SETTINGS, edit).await?;
+        let (settings, pending_nodes) = setting_changes::change(&self.cluster, &self.settings, LEVEL_0_3, edit).await?;
         Ok(OtlpResponse { pending_nodes, ..OtlpResponse::from(&*settings.otlp) })
     }
 

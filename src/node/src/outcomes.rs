@@ -6,15 +6,15 @@
 use bytes::Bytes;
 use cluster::{Cluster, Offset, PartitionId, Target};
 use hourmark_model::domain::Erased;
-use hourmark_model::format::codec;
 use hourmark_model::format::codec::Reader;
+use hourmark_model::format::{NodeRequest, codec};
 use hourmark_store::Store;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
 const LAYOUT: &str = "outcome of a command";
-const VERSION: u8 = 128;
+const VERSION: u8 = NodeRequest::Outcome as u8;
 // Both kinds of request arrive through one call, and only their first byte distinguishes them.
 const _: () = assert!(VERSION != hourmark_query::MESSAGE_VERSION);
 
@@ -48,11 +48,6 @@ pub async fn fetch(
         sleep(RETRY_PAUSE).await;
     }
     None
-}
-
-/// Whether another node's request is for [`serve`].
-pub fn is_request(request: &[u8]) -> bool {
-    request.first() == Some(&VERSION)
 }
 
 /// Responds for this node's replica.

@@ -8,8 +8,8 @@ use bytes::Bytes;
 use cluster::environment::{Backoff, Environment, Tasks, is_exhausted};
 use cluster::{AppendError, Cluster, PartitionId, Target};
 use futures::future::join_all;
-use hourmark_model::format::RetentionMark;
 use hourmark_model::format::codec::{self, Reader};
+use hourmark_model::format::{NodeRequest, RetentionMark};
 use hourmark_query::Conditions as _;
 use hourmark_scan::{EventRun, EventSelection};
 use hourmark_settings::current_settings::CurrentSettings;
@@ -18,7 +18,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 const LAYOUT: &str = "copy of events";
-const VERSION: u8 = 134;
+const VERSION: u8 = NodeRequest::RetainedEvents as u8;
 /// How often to look for expired events and for damage.
 const LOOK_INTERVAL: Duration = Duration::from_secs(2);
 /// The pause between repairs grows to this while they fail, because each attempt reads the damaged files.
@@ -39,11 +39,6 @@ pub async fn mark_all(cluster: &Cluster, mark: RetentionMark) -> Result<(), Appe
         .await
         .into_iter()
         .collect()
-}
-
-/// Returns whether another node's request is for [`serve`].
-pub fn is_request(request: &[u8]) -> bool {
-    request.first() == Some(&VERSION)
 }
 
 /// Reads this node's replica for another node's repair.

@@ -1,12 +1,22 @@
 //! Changes some of the cluster's settings, without undoing a concurrent change of others.
 
-use super::commands::{APPEND_TIMEOUT, CONFLICT_PAUSE, REPLICAS_TIMEOUT, not_appended};
+use super::commands::{APPEND_TIMEOUT, REPLICAS_TIMEOUT, not_appended};
+use super::retained;
+use async_trait::async_trait;
 use cluster::Cluster;
-use hourmark_server::admin::CommandError;
+use hourmark_model::domain::Expiry;
+use hourmark_model::format::RetentionMark;
+use hourmark_query::Conditions as _;
+use hourmark_server::admin::{CommandError, SettingsEdit, SettingsStore, SettingsView};
 use hourmark_server::http::Problem;
 use hourmark_settings::current_settings::{self, CurrentSettings, Revision, Settings};
 use hourmark_settings::feature_level;
+use std::sync::Arc;
+use std::time::Duration;
 use tokio::time::{Instant, sleep};
+
+/// The pause in which this node learns of newer settings.
+const CONFLICT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Applies an edit that needs a feature level. Returns the new settings, and the nodes that have not confirmed them after a short wait.
 pub async fn change(
@@ -16,14 +26,89 @@ pub async fn change(
     edit: impl Fn(Settings) -> Result<Settings, Problem>,
 ) -> Result<(Settings, Vec<u64>), Problem> {
     feature_level::check(cluster, level)?;
+    let changed = compare_and_set(cluster, current, None, edit).await?;
+    let pending = cluster.pending_for_settings(changed.revision, Instant::now() + REPLICAS_TIMEOUT).await;
+    Ok((changed.after, pending.iter().map(|id| id.0).collect()))
+}
+
+/// The settings of `/v1/settings`.
+pub struct StoredSettings {
+    pub cluster: Cluster,
+    pub current: CurrentSettings,
+}
+
+#[async_trait]
+impl SettingsStore for StoredSettings {
+    fn current(&self) -> SettingsView {
+        let Revision { expiry, settings } = self.current.get().unwrap_or_default();
+        self.view(expiry.revision, &settings)
+    }
+
+    async fn change(&self, edit: &SettingsEdit, base: Option<u64>) -> Result<SettingsView, CommandError> {
+        feature_level::check(&self.cluster, edit.level())?;
+        let apply = |settings| Ok::<_, CommandError>(edited(settings, edit));
+        let Changed { revision, before, after } = compare_and_set(&self.cluster, &self.current, base, apply).await?;
+
+        // Partitions follow the marks in their logs, so that all replicas begin and stop to retain events at the same offset.
+        if before.events.retains_events() || after.events.retains_events() {
+            let mark = RetentionMark::switch(revision, after.events.retains_events(), self.current.now().0);
+            retained::mark_all(&self.cluster, mark).await.map_err(not_appended)?;
+        }
+        Ok(self.view(revision, &after))
+    }
+}
+
+impl StoredSettings {
+    fn view(&self, revision: u64, settings: &Settings) -> SettingsView {
+        SettingsView {
+            expiry: Expiry { revision, retention: settings.retention.clone(), now: self.current.now().hour() },
+            window: settings.window,
+            minutes: self.current.has_breakdowns().then_some(settings.minutes),
+            labels: self.current.has_labels().then_some(settings.labels),
+            events: self.current.with_defaults(settings.events),
+        }
+    }
+}
+
+fn edited(settings: Settings, edit: &SettingsEdit) -> Settings {
+    let SettingsEdit { retention, window, minutes, labels, events } = edit;
+    Settings {
+        retention: retention.clone(),
+        window: window.unwrap_or(settings.window),
+        minutes: minutes.applied_to(settings.minutes),
+        labels: labels.applied_to(settings.labels),
+        events: events.applied_to(settings.events),
+        ..settings
+    }
+}
+
+/// A change that the cluster has committed.
+struct Changed {
+    revision: u64,
+    before: Arc<Settings>,
+    after: Settings,
+}
+
+/// Replaces the revision `base` by its edited version. Without a `base`, edits whichever revision is the newest.
+async fn compare_and_set<E: From<CommandError>>(
+    cluster: &Cluster,
+    current: &CurrentSettings,
+    base: Option<u64>,
+    edit: impl Fn(Settings) -> Result<Settings, E>,
+) -> Result<Changed, E> {
     let deadline = Instant::now() + APPEND_TIMEOUT;
     while Instant::now() < deadline {
-        let Revision { expiry, settings } = current.get().unwrap_or_default();
-        let edited = edit(Settings::clone(&settings))?;
-        let changed = cluster.change_settings(expiry.revision, current_settings::encode(&edited), deadline).await;
-        if let Some(revision) = changed.map_err(not_appended)? {
-            let pending = cluster.pending_for_settings(revision, Instant::now() + REPLICAS_TIMEOUT).await;
-            return Ok((edited, pending.iter().map(|id| id.0).collect()));
+        let Revision { expiry, settings: before } = current.get().unwrap_or_default();
+        // What the edit leaves alone keeps its value from the revision that is replaced, so this node has to know that revision.
+        if base <= Some(expiry.revision) {
+            let after = edit(Settings::clone(&before))?;
+            let replaced = base.unwrap_or(expiry.revision);
+            let changed = cluster.change_settings(replaced, current_settings::encode(&after), deadline).await;
+            match changed.map_err(not_appended)? {
+                Some(revision) => return Ok(Changed { revision, before, after }),
+                None if base.is_some() => break,
+                None => {}
+            }
         }
         sleep(CONFLICT_PAUSE).await;
     }

@@ -1,7 +1,7 @@
 //! Runs a whole node in this process, with smaller values than the settings allow.
 
 use super::*;
-use hourmark_backup::cluster::{ClusterError, Page};
+use hourmark_backup::cluster::{ClusterError, ExportPage};
 use hourmark_client::{Client, Events};
 use std::path::Path;
 use tokio::sync::oneshot;
@@ -112,7 +112,7 @@ async fn a_stopped_node_exports_the_events_that_are_only_in_its_log() {
         for number in 0.. {
             let page = source.page(export, number).await.unwrap();
             assert_eq!(source.page(export, number).await.unwrap(), page, "a retry gets the same page");
-            if let Page::End(totals) = page {
+            if let ExportPage::End(totals) = page {
                 exported += totals.events;
                 break;
             }

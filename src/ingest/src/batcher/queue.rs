@@ -1,8 +1,8 @@
 //! One partition's queue of parts, and its entries in flight. It decides what to append and when; the task of [`super::Batcher`] does it.
 
 use crate::admission::{Admission, CHECK_INTERVAL, Permit};
-use crate::append::AppendError;
 use crate::lane::Lane;
+use crate::log::AppendError;
 use bytes::Bytes;
 use hourmark_model::domain::{DedupResult, DedupResults};
 use hourmark_model::format::{Entry, EventsEntry, PARTS_MAX, Part};

@@ -9,8 +9,8 @@
 use super::translate::{Declared, Sent};
 use super::{Error, INLINE_BYTES_MAX, Intake};
 use crate::admission::Permit;
-use crate::append::BodyHomes;
 use crate::body;
+use crate::log::BodyHomes;
 use hourmark_model::domain::{ProducerId, Sequence, slot_of};
 use hourmark_readers::{Encoding, Format};
 use memchr::memmem;
@@ -43,7 +43,7 @@ impl Intake {
         mut permit: Permit,
         first_app: impl FnOnce(&[u8]) -> Option<String> + Send + 'static,
     ) -> Result<(Sent, Permit, (ProducerId, Sequence)), Error> {
-        if !self.shared.append.identifies_bodies() {
+        if !self.shared.log.identifies_bodies() {
             return Err(Error::Unsupported("some nodes are too old to deduplicate it".to_owned()));
         }
         let seed = xxh3_64_with_seed(options.as_bytes(), type_number(sent.declared));
@@ -61,12 +61,12 @@ impl Intake {
     }
 
     fn producer_of_body(&self, first_app: Option<&str>) -> ProducerId {
-        if self.shared.append.body_homes() == BodyHomes::Shared {
+        if self.shared.log.body_homes() == BodyHomes::Shared {
             return ProducerId::of_bodies();
         }
         let slot = first_app.map_or_else(|| ProducerId::of_bodies().slot(), slot_of);
         if cluster_base::planted::has("home-by-partition") {
-            return ProducerId::of_bodies_at(self.shared.append.slots()[usize::from(slot)].0);
+            return ProducerId::of_bodies_at(self.shared.log.slots()[usize::from(slot)].0);
         }
         ProducerId::of_bodies_at(slot)
     }

@@ -46,7 +46,7 @@ impl Intake {
 
 impl Shared {
     pub(super) fn has_room_for_caller(&self, app: &str) -> bool {
-        let has_requests = self.append.known_apps().is_some_and(|known| known.unknown([app].into_iter()).is_empty());
+        let has_requests = self.log.known_apps().is_some_and(|known| known.unknown([app].into_iter()).is_empty());
         has_requests || lock(&self.callers).admit(app, EventTime(self.environment.clock.now_ms()).hour().day())
     }
 }

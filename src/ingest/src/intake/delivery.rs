@@ -24,10 +24,10 @@ use super::naming::{Naming, times};
 use super::source::{Hashing, Source};
 use super::{Error, Intake, Receipt};
 use crate::admission::Permit;
-use crate::append::{AppendError, BodyHomes};
 use crate::authorization;
 use crate::batcher::Outcome;
 use crate::lane::Lane;
+use crate::log::{AppendError, BodyHomes};
 use crate::request::{PartitionEvents, Request};
 use cluster_base::{Offset, PartitionId};
 use futures::future::{TryFutureExt, try_join_all};
@@ -125,7 +125,7 @@ impl<'a> Delivery<'a> {
         limits: TimeLimits,
         mut producer: Option<(ProducerId, Sequence)>,
     ) -> Result<Checked<'a>, Error> {
-        let slots = self.intake.shared.append.slots();
+        let slots = self.intake.shared.log.slots();
         let hashing = if producer.is_some() { Hashing::Needed } else { Hashing::Skipped };
         let (mut request, body_hash, naming) =
             self.intake.read(source.clone(), hashing, limits, slots, &self.permit).await?;
@@ -178,9 +178,9 @@ impl<'a> Delivery<'a> {
             identity.producer = ProducerId::of_bodies();
         }
         let Identity { limits, body_hash, .. } = identity;
-        let slots = self.intake.shared.append.slots();
+        let slots = self.intake.shared.log.slots();
         let home = slots[usize::from(identity.producer.slot())];
-        let expiry = self.intake.shared.append.expiry();
+        let expiry = self.intake.shared.log.expiry();
 
         let stored_limits = Naming::of(limits).mark(limits_to_store(&request, times(limits), expiry.as_deref()));
         identity.limits = stored_limits;
@@ -235,17 +235,17 @@ impl<'a> Delivery<'a> {
         let shared = &self.intake.shared;
         if ProducerKind::of(&identity.producer) != ProducerKind::HomedBodies
             || shared.is_handed_over.load(Ordering::Relaxed)
-            || shared.append.body_homes() == BodyHomes::Own
+            || shared.log.body_homes() == BodyHomes::Own
         {
             return Ok(false);
         }
-        let no_events = Request::default().take(shared.append.slots()[usize::from(ProducerId::of_bodies().slot())]);
+        let no_events = Request::default().take(shared.log.slots()[usize::from(ProducerId::of_bodies().slot())]);
         match self.send(no_events, Some(Identity { producer: ProducerId::of_handover(), ..*identity })).await?.result {
             DedupResult::Duplicate { .. } => Ok(true),
             DedupResult::Accepted => Ok(false),
             DedupResult::Reused => {
                 if !shared.is_handed_over.swap(true, Ordering::Relaxed) {
-                    shared.append.end_handover();
+                    shared.log.end_handover();
                 }
                 Ok(false)
             }
@@ -259,7 +259,7 @@ impl<'a> Delivery<'a> {
     /// After a further restore the remainder has a coverage too, and so a remainder of its own.
     async fn deliver_remainder(&self, restored: Restored) -> Result<Receipt, Error> {
         let Restored { source, mut identity, retry_limits, mut coverage } = restored;
-        let slots = self.intake.shared.append.slots();
+        let slots = self.intake.shared.log.slots();
         // Covered slots get IDs from `SLOTS` on, which no partition has. One ID for all of them could exceed the limit of a batch.
         let mut targets = slots.to_vec();
         loop {
@@ -329,7 +329,7 @@ impl<'a> Delivery<'a> {
             request,
             self.content.count(&request.partitions),
             self.permit.allowance(),
-            self.intake.shared.append.known_apps(),
+            self.intake.shared.log.known_apps(),
         )
         .await
     }

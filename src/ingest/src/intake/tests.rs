@@ -13,6 +13,7 @@ use bytes::Bytes;
 use futures::future::join_all;
 use hourmark_metrics::Metrics;
 use hourmark_model::domain::{Details, Event, ResponseTime, slot_of};
+use hourmark_readers::Sink;
 use hourmark_readers::{Format, Reason};
 
 struct Site {
@@ -41,7 +42,7 @@ impl Site {
         let environment = environment();
         // Sites that share a log need different edge ids.
         (0..log.appends()).for_each(|_| _ = environment.entropy.next_u64());
-        let intake = Intake::new(&environment, log.clone(), settings, metrics.clone());
+        let intake = crate::intake::start(&environment, log.clone(), settings, metrics.clone(), Default::default());
         Site { log, intake, metrics }
     }
 

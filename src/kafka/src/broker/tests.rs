@@ -8,8 +8,8 @@ use cluster_base::SecretHash;
 use hourmark_auth::key::Key;
 use hourmark_auth::quota::Quota;
 use hourmark_auth::{Account, Scope};
+use hourmark_ingest::Settings;
 use hourmark_ingest::testing::{FakeLog, Fault, NOON_MS, PARTITIONS, environment};
-use hourmark_ingest::{Intake, Settings};
 use hourmark_metrics::Metrics;
 use hourmark_model::domain::KafkaSequence;
 use std::sync::Arc;
@@ -71,7 +71,13 @@ impl Node {
         });
         let (environment, metrics, log) = (environment(), Metrics::new(), Arc::new(FakeLog::default()));
         let context = Context {
-            intake: Intake::new(&environment, log.clone(), Settings::default(), metrics.ingest.clone()),
+            intake: hourmark_ingest::intake::start(
+                &environment,
+                log.clone(),
+                Settings::default(),
+                metrics.ingest.clone(),
+                Default::default(),
+            ),
             gate: Arc::new(FakeGate(account)),
             directory: Arc::new(ThreeNodes),
             mapper: Arc::default(),

@@ -11,7 +11,7 @@ use crate::bad_records::BadRecords;
 use broker::{FakeNetwork, Kafka, Partition, TOPIC, TRANSACTIONAL};
 use cluster_base::Secret;
 use cluster_base::environment::{Environment, lock};
-use hourmark_ingest::{Intake, Settings, testing};
+use hourmark_ingest::{Settings, testing};
 use hourmark_metrics::Metrics;
 use hourmark_model::domain::slot_of;
 use hourmark_model::format::{
@@ -44,7 +44,8 @@ impl World {
         let log = Arc::new(Log::default());
         let metrics = Metrics::new().ingest;
         let bad_records = BadRecords::new(environment.clock.clone(), metrics.clone());
-        let intake = Intake::new(&environment, log.clone(), Settings::default(), metrics);
+        let intake =
+            hourmark_ingest::intake::start(&environment, log.clone(), Settings::default(), metrics, Default::default());
         let writer = Arc::new(Writer::new(&environment, intake, log.clone(), bad_records.clone(), Default::default()));
         let addresses = ["gone:9092", "broker-0:9092", "broker-1:9092"].map(str::to_owned).to_vec();
         let definition = SourceDefinition {

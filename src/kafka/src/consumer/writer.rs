@@ -8,7 +8,7 @@ use cluster_base::PartitionId;
 use cluster_base::environment::{Environment, lock};
 use futures::future::join_all;
 use hourmark_auth::{KnownApps, RequestQuota};
-use hourmark_ingest::{Append, Intake, Lane};
+use hourmark_ingest::{EventLog, Intake, Lane};
 use hourmark_metrics::RecordMetrics;
 use hourmark_model::domain::{DedupResult, DedupResults, EventTime, TimeLimits};
 use hourmark_model::format::{
@@ -29,7 +29,7 @@ pub struct Writer {
     pub(super) environment: Environment,
     /// Has the limits, the memory budget, the worker threads and the metrics, which sources share with requests.
     pub(super) intake: Intake,
-    append: Arc<dyn Append>,
+    log: Arc<dyn EventLog>,
     bad_records: BadRecords,
     pub(super) record_metrics: RecordMetrics,
     /// Identifies this process in the entries of sources, which are numbered apart from its other entries.
@@ -38,11 +38,11 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// Creates the writer. `intake` must append to `append`.
+    /// Creates the writer. `intake` must append to `log`.
     pub fn new(
         environment: &Environment,
         intake: Intake,
-        append: Arc<dyn Append>,
+        log: Arc<dyn EventLog>,
         bad_records: BadRecords,
         record_metrics: RecordMetrics,
     ) -> Writer {
@@ -50,7 +50,7 @@ impl Writer {
         Writer {
             environment: environment.clone(),
             intake,
-            append,
+            log,
             bad_records,
             record_metrics,
             edge,
@@ -70,12 +70,12 @@ impl Writer {
     }
 
     pub(super) fn partitions(&self) -> BTreeSet<PartitionId> {
-        self.append.slots().iter().copied().collect()
+        self.log.slots().iter().copied().collect()
     }
 
     /// Returns the cluster's setting. Readers must not use it: they name apps as their definition says.
     pub fn splits_environments(&self) -> bool {
-        self.append.splits_environments()
+        self.log.splits_environments()
     }
 
     /// Returns a decoder with the time limits and the retention that apply now.
@@ -90,12 +90,12 @@ impl Writer {
         Decoder {
             mapper,
             limits,
-            expiry: self.append.expiry(),
-            templates: self.append.route_templates(),
-            keeps_labels: self.append.stores_labels(),
-            annotations: self.append.annotation_policy(),
-            is_retained: self.append.retains_events(),
-            slots: self.append.slots(),
+            expiry: self.log.expiry(),
+            templates: self.log.route_templates(),
+            keeps_labels: self.log.stores_labels(),
+            annotations: self.log.annotation_policy(),
+            is_retained: self.log.retains_events(),
+            slots: self.log.slots(),
             counted,
             batch_bytes_max: settings.body_bytes_max,
             budget_bytes,
@@ -105,7 +105,7 @@ impl Writer {
 
     /// Appends the parts of each partition in their order. After an error, any of them may count.
     pub(super) async fn commit(&self, parts: BTreeMap<PartitionId, Vec<Part>>) -> Result<(), String> {
-        if let Some(known) = self.append.known_apps() {
+        if let Some(known) = self.log.known_apps() {
             let apps = unknown_apps(known, &parts);
             if !apps.is_empty() {
                 known.admit(apps, &RequestQuota::default()).await.map_err(|denied| denied.to_string())?;
@@ -157,7 +157,7 @@ impl Writer {
         let edge = *self.edge.get_or_init(|| self.environment.entropy.next_u128());
         let entry = EventsEntry { edge, edge_sequence: self.next_sequence(partition), stamp_ms, parts };
         let deadline = Instant::now() + self.intake.settings().deadline;
-        let response = lane.append(&*self.append, partition, entry.encode(), deadline).await;
+        let response = self.log.append(lane, partition, entry.encode(), deadline).await;
         let response = response.map_err(|error| format!("Hourmark partition {partition}: {error}"))?;
         let results = postcard::from_bytes::<DedupResults>(&response).map(|results| results.parts).unwrap_or_default();
         let mut accepted = 0;

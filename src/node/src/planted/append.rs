@@ -6,8 +6,9 @@ use bytes::Bytes;
 use cluster::PartitionId;
 use cluster::environment::Tasks;
 use cluster::planted::has;
-use hourmark_ingest::{Append, AppendError};
-use hourmark_model::domain::{Coverage, DedupResult, DedupResults};
+use hourmark_auth::KnownApps;
+use hourmark_ingest::{AppendError, BodyHomes, EventLog, Lane};
+use hourmark_model::domain::{AnnotationPolicy, Coverage, DedupResult, DedupResults, Expiry, RouteTemplates};
 use hourmark_model::format::Entry;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,7 +16,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Adds the planted bug, if there is one here.
-pub fn append(append: ClusterAppend, tasks: Tasks) -> Arc<dyn Append> {
+pub fn append(append: ClusterAppend, tasks: Tasks) -> Arc<dyn EventLog> {
     let append = Arc::new(append);
     let bug = match () {
         () if has("ack-before-commit") => Bug::AckBeforeCommit(tasks),
@@ -40,7 +41,7 @@ enum Bug {
     ForgetfulReceipt,
     /// Treats a restored request like one of this cluster's log, whichever of its parts the backup had.
     IgnoresCoverage,
-    /// Does not say what has expired. This relies on the default of [`Append::expiry`].
+    /// Does not say what has expired.
     TakesExpired,
 }
 
@@ -50,47 +51,90 @@ struct Faulty {
 }
 
 #[async_trait]
-impl Append for Faulty {
+impl EventLog for Faulty {
     fn slots(&self) -> Arc<[PartitionId]> {
         self.append.slots()
     }
 
-    fn identifies_bodies(&self) -> bool {
-        matches!(self.bug, Bug::IgnoresCoverage) && self.append.identifies_bodies()
+    fn expiry(&self) -> Option<Arc<Expiry>> {
+        self.append.expiry().filter(|_| !matches!(self.bug, Bug::TakesExpired))
     }
 
-    fn stores_labels(&self) -> bool {
-        self.append.stores_labels()
+    fn route_templates(&self) -> RouteTemplates {
+        self.append.route_templates()
+    }
+
+    fn known_apps(&self) -> Option<&KnownApps> {
+        self.append.known_apps()
+    }
+
+    fn identifies_bodies(&self) -> bool {
+        self.append.identifies_bodies()
+    }
+
+    fn body_homes(&self) -> BodyHomes {
+        self.append.body_homes()
+    }
+
+    fn end_handover(&self) {
+        self.append.end_handover();
     }
 
     fn stores_details(&self) -> bool {
         self.append.stores_details()
     }
 
-    async fn append(&self, partition: PartitionId, entry: Bytes, deadline: Instant) -> Result<Bytes, AppendError> {
+    fn stores_labels(&self) -> bool {
+        self.append.stores_labels()
+    }
+
+    fn annotation_policy(&self) -> AnnotationPolicy {
+        self.append.annotation_policy()
+    }
+
+    fn retains_events(&self) -> bool {
+        self.append.retains_events()
+    }
+
+    fn stores_calls(&self) -> bool {
+        self.append.stores_calls()
+    }
+
+    fn splits_environments(&self) -> bool {
+        self.append.splits_environments()
+    }
+
+    async fn append(
+        &self,
+        lane: Lane,
+        partition: PartitionId,
+        entry: Bytes,
+        deadline: Instant,
+    ) -> Result<Bytes, AppendError> {
         let log = self.append.clone();
         match &self.bug {
             Bug::AckBeforeCommit(tasks) => {
                 let response = accepted(&entry);
                 tasks.spawn("planted append", async move {
                     // Ignoring the outcome is the bug.
-                    let _ = log.append(partition, entry, Instant::now() + Duration::from_millis(100)).await;
+                    let _ = log.append(lane, partition, entry, Instant::now() + Duration::from_millis(100)).await;
                 });
                 Ok(response)
             }
             Bug::AppendTwice => {
-                let first = log.append(partition, entry.clone(), Instant::now() + Duration::from_millis(30)).await;
+                let first =
+                    log.append(lane, partition, entry.clone(), Instant::now() + Duration::from_millis(30)).await;
                 if first.is_ok() {
                     return first;
                 }
                 let Ok(Entry::Events(mut events)) = Entry::decode(&entry) else { return first };
                 events.edge ^= u128::from(events.edge_sequence + 1) << 64;
-                log.append(partition, Entry::Events(events).encode(), deadline).await
+                log.append(lane, partition, Entry::Events(events).encode(), deadline).await
             }
             Bug::LostAcks { entries } if entries.fetch_add(1, Ordering::Relaxed) % 301 == 300 => Ok(accepted(&entry)),
-            Bug::ForgetfulReceipt => Ok(changed(log.append(partition, entry, deadline).await?, forget_duplicate)),
-            Bug::IgnoresCoverage => Ok(changed(log.append(partition, entry, deadline).await?, forget_coverage)),
-            Bug::LostAcks { .. } | Bug::TakesExpired => log.append(partition, entry, deadline).await,
+            Bug::ForgetfulReceipt => Ok(changed(log.append(lane, partition, entry, deadline).await?, forget_duplicate)),
+            Bug::IgnoresCoverage => Ok(changed(log.append(lane, partition, entry, deadline).await?, forget_coverage)),
+            Bug::LostAcks { .. } | Bug::TakesExpired => log.append(lane, partition, entry, deadline).await,
         }
     }
 }

@@ -7,19 +7,23 @@
 //! `/v1/settings` says how long they are kept. `/v1/sources` manages the Kafka topics that the cluster reads, and
 //! `/v1/templates` the templates that name routes. `/v1/otlp` has the settings for spans.
 
+mod commands;
 mod eraser;
 mod routes;
+mod settings;
 mod source;
 mod sources;
 
-pub use eraser::{Eraser, EventChange, LabelChange, MinuteChange, Outcome};
+pub use commands::{CommandSender, Outcome};
+pub use eraser::{Eraser, erase_endpoints};
 pub use hourmark_api::CommandError;
 pub use routes::corrections::correction_endpoints;
 pub use routes::endpoints;
-pub use routes::erase::erase_endpoints;
+pub use routes::erase::command_endpoints;
 pub use routes::otlp::{OtlpAdmin, otlp_endpoints};
 pub use routes::sources::source_endpoints;
 pub use routes::starting::Starting;
 pub use routes::templates::{TemplateStore, template_endpoints};
+pub use settings::{MinuteChange, SettingsEdit, SettingsStore, SettingsView};
 pub use source::{Progress, Source};
 pub use sources::{SourceAction, SourceCorrector, SourceError, SourceManager};

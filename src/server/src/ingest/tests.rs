@@ -44,7 +44,8 @@ impl Site {
     fn answering_by(settings: Settings, router: impl FnOnce(Endpoints) -> Routes) -> Site {
         let log = Arc::new(FakeLog::default());
         let metrics = Metrics::new().ingest;
-        let intake = Intake::new(&environment(), log.clone(), settings, metrics.clone());
+        let intake =
+            hourmark_ingest::intake::start(&environment(), log.clone(), settings, metrics.clone(), Default::default());
         let overload = intake.overload().clone();
         Site { log, router: router(endpoints(intake)), metrics, overload }
     }

@@ -5,8 +5,9 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::PartitionId;
 use cluster_base::environment::lock;
-use hourmark_ingest::{Append, AppendError};
-use hourmark_model::domain::{DedupResult, DedupResults, SLOTS};
+use hourmark_auth::KnownApps;
+use hourmark_ingest::{AppendError, BodyHomes, EventLog, Lane};
+use hourmark_model::domain::{AnnotationPolicy, DedupResult, DedupResults, Expiry, RouteTemplates, SLOTS};
 use hourmark_model::format::{Batch, EventsEntry, Origin, Part, SourceId, SourceRange, TopicOffsets};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -58,20 +59,58 @@ impl State {
 }
 
 #[async_trait]
-impl Append for Log {
+impl EventLog for Log {
     fn slots(&self) -> Arc<[PartitionId]> {
         (0..SLOTS).map(|slot| PartitionId(slot % 3)).collect()
     }
 
-    fn splits_environments(&self) -> bool {
-        lock(&self.0).splits_environments
+    fn expiry(&self) -> Option<Arc<Expiry>> {
+        None
+    }
+
+    fn route_templates(&self) -> RouteTemplates {
+        RouteTemplates::default()
+    }
+
+    fn known_apps(&self) -> Option<&KnownApps> {
+        None
+    }
+
+    fn identifies_bodies(&self) -> bool {
+        false
+    }
+
+    fn body_homes(&self) -> BodyHomes {
+        BodyHomes::Shared
+    }
+
+    fn end_handover(&self) {}
+
+    fn stores_details(&self) -> bool {
+        false
     }
 
     fn stores_labels(&self) -> bool {
         lock(&self.0).stores_labels
     }
 
-    async fn append(&self, partition: PartitionId, entry: Bytes, _: Instant) -> Result<Bytes, AppendError> {
+    fn annotation_policy(&self) -> AnnotationPolicy {
+        AnnotationPolicy::Nothing
+    }
+
+    fn retains_events(&self) -> bool {
+        false
+    }
+
+    fn stores_calls(&self) -> bool {
+        false
+    }
+
+    fn splits_environments(&self) -> bool {
+        lock(&self.0).splits_environments
+    }
+
+    async fn append(&self, _: Lane, partition: PartitionId, entry: Bytes, _: Instant) -> Result<Bytes, AppendError> {
         let mut state = lock(&self.0);
         state.appends += 1;
         let fails = state.appends.is_multiple_of(state.failure_interval);

@@ -1,7 +1,7 @@
 //! What the routes that give commands share: how requests are read, and outcomes answered.
 
 use super::state::RETRY_AFTER;
-use crate::admin::eraser::Eraser;
+use crate::admin::commands::CommandSender;
 use crate::http::{Problem, read_parameters};
 use axum::http::{HeaderMap, StatusCode, Uri};
 use hourmark_api::CommandError;
@@ -40,17 +40,14 @@ pub fn key(headers: &HeaderMap) -> Result<Option<ProducerId>, Problem> {
 
 /// Erases the selection or some series in it, or only counts it.
 pub async fn give(
-    eraser: &dyn Eraser,
+    sender: &dyn CommandSender,
     selection: Selection,
     series: Option<ErasedSeries>,
     dry_run: bool,
     key: Option<ProducerId>,
 ) -> Result<EraseResponse, Problem> {
     let command = if dry_run { Command::Count(selection) } else { Command::Erase(selection) };
-    let outcome = match series {
-        Some(series) => eraser.give_for_series(command, series, key).await?,
-        None => eraser.give(command, key).await?,
-    };
+    let outcome = sender.give(command, series, key).await?;
     let Erased { apps, hours, events } = outcome.erased;
     let pending_nodes = outcome.pending_nodes.into_iter().map(|node| node.0).collect();
     Ok(EraseResponse {

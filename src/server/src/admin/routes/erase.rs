@@ -3,7 +3,8 @@
 use super::commands::{self, give, key};
 use super::settings;
 use crate::access::{Audit, Caller, hashed_name};
-use crate::admin::eraser::Eraser;
+use crate::admin::commands::CommandSender;
+use crate::admin::settings::SettingsStore;
 use crate::http::description::add_field;
 use crate::http::{Endpoints, Problem, flag, read_json};
 use axum::body::Body;
@@ -24,14 +25,16 @@ use utoipa::openapi::{ObjectBuilder, Type};
 /// The audit names the first so many ranges of a request.
 const AUDITED_RANGES_MAX: usize = 20;
 
-/// The routes that erase, and those of the settings.
-pub fn erase_endpoints(eraser: Arc<dyn Eraser>) -> Endpoints {
+/// Returns the routes that erase, and those of the settings, which erase what has expired.
+pub fn command_endpoints(sender: Arc<dyn CommandSender>, store: Arc<dyn SettingsStore>) -> Endpoints {
+    let parts = settings::Parts { store, sender: sender.clone() };
+    let settings = get(settings::settings).put(settings::change_settings).with_state(parts);
     let routes = Router::new()
         .route("/v1/apps", delete(erase_apps))
         .route("/v1/apps/{app_id}", delete(erase_app))
         .route("/v1/erase", post(erase_ranges))
-        .route("/v1/settings", get(settings::settings).put(settings::change_settings))
-        .with_state(eraser);
+        .route("/v1/settings", settings)
+        .with_state(sender);
     let mut openapi = Api::openapi();
     let text = "The number of incidents that name the data, and are erased with it. Absent when settings are changed.";
     let incidents = ObjectBuilder::new().schema_type(Type::Integer).description(Some(text));
@@ -97,7 +100,7 @@ struct AppsParameters {
     )
 )]
 async fn erase_app(
-    State(eraser): State<Arc<dyn Eraser>>,
+    State(sender): State<Arc<dyn CommandSender>>,
     Caller(allowance): Caller,
     audit: Audit,
     path: Result<Path<String>, PathRejection>,
@@ -112,7 +115,7 @@ async fn erase_app(
     allowance.check_app(&name)?;
     let action = action(series.as_ref());
     audit.begin(&format!("{action} app {}", described(&name, &hours)), dry_run).await?;
-    erase(&*eraser, Selection::Named([(app, vec![hours])].into()), series, dry_run, key).await.map(Json)
+    erase(&*sender, Selection::Named([(app, vec![hours])].into()), series, dry_run, key).await.map(Json)
 }
 
 /// Erases all apps with a name prefix, or a time range of all apps.
@@ -135,7 +138,7 @@ async fn erase_app(
     )
 )]
 async fn erase_apps(
-    State(eraser): State<Arc<dyn Eraser>>,
+    State(sender): State<Arc<dyn CommandSender>>,
     Caller(allowance): Caller,
     audit: Audit,
     uri: Uri,
@@ -154,7 +157,7 @@ async fn erase_apps(
     allowance.check_prefix(&prefix)?;
     let action = action(series.as_ref());
     audit.begin(&format!("{action} apps with prefix {}", described(&prefix, &hours)), dry_run).await?;
-    erase(&*eraser, Selection::Prefix(prefix, hours), series, dry_run, key).await.map(Json)
+    erase(&*sender, Selection::Prefix(prefix, hours), series, dry_run, key).await.map(Json)
 }
 
 /// Erases a list of time ranges of any apps.
@@ -173,7 +176,7 @@ async fn erase_apps(
     )
 )]
 async fn erase_ranges(
-    State(eraser): State<Arc<dyn Eraser>>,
+    State(sender): State<Arc<dyn CommandSender>>,
     Caller(allowance): Caller,
     audit: Audit,
     uri: Uri,
@@ -201,18 +204,18 @@ async fn erase_ranges(
     let count: usize = apps.values().map(Vec::len).sum();
     let action = action(series.as_ref());
     audit.begin(&format!("{action} {count} ranges of {} apps: {}", apps.len(), named.join(", ")), dry_run).await?;
-    erase(&*eraser, Selection::Named(apps), series, dry_run, key).await.map(Json)
+    erase(&*sender, Selection::Named(apps), series, dry_run, key).await.map(Json)
 }
 
 async fn erase(
-    eraser: &dyn Eraser,
+    sender: &dyn CommandSender,
     selection: Selection,
     series: Option<ErasedSeries>,
     dry_run: bool,
     key: Option<ProducerId>,
 ) -> Result<Erasure, Problem> {
-    let incidents = eraser.count_incidents(&selection, series.as_ref());
-    Ok(Erasure { rollups: give(eraser, selection, series, dry_run, key).await?, incidents })
+    let incidents = sender.count_incidents(&selection, series.as_ref());
+    Ok(Erasure { rollups: give(sender, selection, series, dry_run, key).await?, incidents })
 }
 
 /// A name and its hours, for the audit. No file may keep the name of what is erased whole, so that is given by its hash.

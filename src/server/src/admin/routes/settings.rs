@@ -2,7 +2,8 @@
 
 use super::commands::{self, DryRun, give, key};
 use crate::access::Audit;
-use crate::admin::eraser::{Eraser, EventChange, LabelChange, MinuteChange};
+use crate::admin::commands::CommandSender;
+use crate::admin::settings::{EventChange, LabelChange, MinuteChange, SettingsEdit, SettingsStore, SettingsView};
 use crate::http::{Problem, flag, read_json, read_parameters};
 use axum::Json;
 use axum::body::Body;
@@ -10,8 +11,8 @@ use axum::extract::State;
 use axum::http::{HeaderMap, Uri};
 use hourmark_api::{AllSettings, AllSettingsUpdate, FOREVER, OFF, parse_retention};
 use hourmark_model::domain::{
-    AppId, EventRetention, EventSettings, Expiry, LabelSettings, MinuteRetention, Retention, Selection, Window,
-    format_bytes, format_duration, parse_bytes, parse_duration,
+    AppId, EventRetention, EventSettings, MinuteRetention, Retention, Selection, format_bytes, format_duration,
+    parse_bytes, parse_duration,
 };
 use serde::Deserialize;
 use std::sync::Arc;
@@ -19,6 +20,13 @@ use std::time::Duration;
 
 /// An old event may have to be compared with each of them.
 const PREFIXES_MAX: usize = 256;
+
+/// What these routes use. A change of the retention is followed by a command that erases what has expired.
+#[derive(Clone)]
+pub(super) struct Parts {
+    pub store: Arc<dyn SettingsStore>,
+    pub sender: Arc<dyn CommandSender>,
+}
 
 /// The parameters of `GET /v1/settings`. Unknown parameters are ignored, as they always were.
 #[derive(Debug, Deserialize)]
@@ -44,16 +52,18 @@ struct Parameters {
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json")
     )
 )]
-pub(super) async fn settings(State(eraser): State<Arc<dyn Eraser>>, uri: Uri) -> Result<Json<AllSettings>, Problem> {
+pub(super) async fn settings(State(parts): State<Parts>, uri: Uri) -> Result<Json<AllSettings>, Problem> {
     let Parameters { minutes, labels, exemplars } = read_parameters(&uri)?;
     let has_minutes = flag("minutes", minutes.as_deref())?;
     let has_labels = flag("labels", labels.as_deref())?;
     let has_exemplars = flag("exemplars", exemplars.as_deref())?;
-    // The revision is read first, so that a request based on this response cannot undo a change in between.
-    let expiry = eraser.expiry();
-    let minutes = eraser.minutes().filter(|_| has_minutes);
-    let labels = eraser.labels().filter(|_| has_labels);
-    Ok(Json(written(&expiry, eraser.window(), minutes, labels, eraser.events().filter(|_| has_exemplars))))
+    let current = parts.store.current();
+    Ok(Json(written(&SettingsView {
+        minutes: current.minutes.filter(|_| has_minutes),
+        labels: current.labels.filter(|_| has_labels),
+        events: current.events.filter(|_| has_exemplars),
+        ..current
+    })))
 }
 
 /// Replaces the settings, and erases the data that is older than the new retention.
@@ -73,7 +83,7 @@ pub(super) async fn settings(State(eraser): State<Arc<dyn Eraser>>, uri: Uri) ->
     )
 )]
 pub(super) async fn change_settings(
-    State(eraser): State<Arc<dyn Eraser>>,
+    State(parts): State<Parts>,
     audit: Audit,
     uri: Uri,
     headers: HeaderMap,
@@ -88,28 +98,40 @@ pub(super) async fn change_settings(
                    /v1/settings";
         return Err(Problem::bad_parameter("revision", why));
     }
-    let mut expiry = Expiry { retention: retention(&wanted)?, ..eraser.expiry() };
-    let mut window = wanted.window.unwrap_or_else(|| eraser.window());
-    let change = minute_change(&wanted)?;
-    let mut minutes = change.applied_to(eraser.minutes().unwrap_or_default());
-    let label_change = label_change(&wanted)?;
-    let mut labels = label_change.applied_to(eraser.labels().unwrap_or_default());
+    let edit = SettingsEdit {
+        retention: retention(&wanted)?,
+        window: wanted.window,
+        minutes: minute_change(&wanted)?,
+        labels: label_change(&wanted)?,
+        events: event_change(&wanted)?,
+    };
+    let mut edited = edit.applied_to(parts.store.current());
+    audit.begin(&described(&wanted, &edited), dry_run).await?;
+    if !dry_run {
+        // Applying the edit again changes no value, but leaves out the parts that the client did not ask for.
+        edited = edit.applied_to(parts.store.change(&edit, wanted.revision).await?);
+    }
+    let settings = written(&edited);
+    let expired = give(&*parts.sender, Selection::Expired(edited.expiry), None, dry_run, key).await?;
+    Ok(Json(AllSettingsUpdate { settings, expired }))
+}
+
+/// Describes a change for the audit log.
+fn described(wanted: &AllSettings, edited: &SettingsView) -> String {
     let by_prefix: String = wanted
         .retention_by_prefix
         .iter()
         .map(|(prefix, retention)| format!(", {retention} for prefix {prefix:?}"))
         .collect();
-    let mut what = format!("set retention {}{by_prefix}, window {window}", wanted.retention);
-    if !change.is_empty() {
+    let mut what = format!("set retention {}{by_prefix}, window {}", wanted.retention, edited.window);
+    if let Some(minutes) = edited.minutes {
         what += &format!(", minute retention {} within {}", minute_retention(minutes), minute_disk_max(minutes));
     }
-    if !label_change.is_empty() {
+    if let Some(labels) = edited.labels {
         what += &format!(", instance retention {}", retention_text(labels.instance_hours));
         what += if labels.split_environments { ", environments split" } else { "" };
     }
-    let event_change = event_change(&wanted)?;
-    let events = (!event_change.is_empty()).then(|| event_change.applied_to(eraser.events().unwrap_or_default()));
-    if let Some(events) = events {
+    if let Some(events) = edited.events {
         what += &format!(", exemplars {}", exemplar_disk_max(events));
         what += if events.error_messages == Some(true) { " with messages" } else { " without messages" };
         what += if events.calls == Some(true) { ", calls on" } else { ", calls off" };
@@ -117,16 +139,7 @@ pub(super) async fn change_settings(
             what += &format!(", event retention {} within {}", event_retention(kept), size_text(kept.bytes_max));
         }
     }
-    audit.begin(&what, dry_run).await?;
-    if !dry_run {
-        (expiry.revision, window, minutes, labels) = eraser
-            .set_with_labels(&expiry.retention, wanted.window, change, label_change, event_change, wanted.revision)
-            .await?;
-    }
-    let labels = (!label_change.is_empty()).then_some(labels);
-    let settings = written(&expiry, window, (!change.is_empty()).then_some(minutes), labels, events);
-    let expired = give(&*eraser, Selection::Expired(expiry), None, dry_run, key).await?;
-    Ok(Json(AllSettingsUpdate { settings, expired }))
+    what
 }
 
 fn retention(settings: &AllSettings) -> Result<Retention, Problem> {
@@ -203,13 +216,8 @@ fn hours(name: &str, text: &str) -> Result<Option<u32>, Problem> {
     parse_retention(text).map_err(|why| Problem::bad_parameter(name, why))
 }
 
-fn written(
-    expiry: &Expiry,
-    window: Window,
-    minutes: Option<MinuteRetention>,
-    labels: Option<LabelSettings>,
-    events: Option<EventSettings>,
-) -> AllSettings {
+fn written(view: &SettingsView) -> AllSettings {
+    let SettingsView { ref expiry, window, minutes, labels, events } = *view;
     let kept = events.and_then(|events| events.retention);
     let mut rules = expiry.retention.0.clone();
     AllSettings {

@@ -55,7 +55,13 @@ impl Node {
             environment.entropy.next_u64();
         }
         let settings = Settings { body_bytes_max: 10_000, ..Settings::default() };
-        let intake = Intake::new(&environment, log.clone(), settings, metrics.ingest.clone());
+        let intake = hourmark_ingest::intake::start(
+            &environment,
+            log.clone(),
+            settings,
+            metrics.ingest.clone(),
+            Default::default(),
+        );
 
         Node { routes: assemble([endpoints(intake, Arc::new(rules), metrics.otlp.clone())]), metrics }
     }

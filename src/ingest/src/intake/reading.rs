@@ -1,0 +1,129 @@
+//! Reads the events of a source into a request. If the request is too large with all that it has, less of it is kept.
+
+use super::calls::TOO_MANY_CALLERS;
+use super::naming::{self, Naming};
+use super::source::{BodyHash, Content, Hashing, Source};
+use super::{DETAILS_DROPPED, Error, Shared, WEIGHTS_UNSUPPORTED};
+use crate::admission::Permit;
+use crate::request::{Request, partition_of};
+use cluster_base::PartitionId;
+use hourmark_model::domain::TimeLimits;
+use hourmark_readers::{Expired, Sink};
+use std::cell::Cell;
+
+const CALLS_DROPPED: &str =
+    "the calls in this request are not stored, because it is too large: send fewer spans at a time";
+
+/// A request, the hash of its body, and how its apps are named.
+type Read = (Request, u64, Naming);
+
+/// What one attempt keeps besides the app, the time and the response time of each request.
+#[derive(Clone, Copy)]
+struct Kept {
+    details: bool,
+    calls: bool,
+}
+
+/// What all attempts to read one source share.
+struct Reading<'a> {
+    shared: &'a Shared,
+    source: &'a dyn Source,
+    hashing: Hashing,
+    limits: TimeLimits,
+    slots: &'a [PartitionId],
+    permit: &'a Permit,
+    /// Whether the calls of some app were dropped, because there are too many callers.
+    lacks_room: Cell<bool>,
+}
+
+impl Shared {
+    /// Reads a source with as much of each event as the log stores and a batch can hold.
+    pub(super) fn read(
+        &self,
+        source: &dyn Source,
+        hashing: Hashing,
+        limits: TimeLimits,
+        slots: &[PartitionId],
+        permit: &Permit,
+    ) -> Result<Read, Error> {
+        let reading = Reading { shared: self, source, hashing, limits, slots, permit, lacks_room: Cell::new(false) };
+        let content = source.content();
+        let kept =
+            Kept { details: self.log.stores_details(), calls: content != Content::Requests && self.log.stores_calls() };
+        let mut read = reading.attempt(kept);
+
+        // Calls never cause the requests beside them to be rejected.
+        let mut warning = reading.lacks_room.get().then_some(TOO_MANY_CALLERS);
+        match content {
+            Content::Calls if reading.lacks_room.get() => return Err(Error::Unread(TOO_MANY_CALLERS.to_owned())),
+            Content::RequestsAndCalls if kept.calls && matches!(read, Err(Error::BatchTooLarge(_))) => {
+                read = reading.attempt(Kept { calls: false, ..kept });
+                warning = Some(CALLS_DROPPED);
+            }
+            _ => {}
+        }
+
+        // Versions that ignored routes and outcomes accepted a request that is too large with them, so its sender must keep working.
+        let (mut request, hash, naming) = match read {
+            Err(Error::BatchTooLarge(too_large)) if kept.details && content != Content::Calls => {
+                let mut plain = reading.attempt(Kept { details: false, calls: false })?.ok_or(too_large)?;
+                plain.0.rejections.warnings.push(DETAILS_DROPPED.to_owned());
+                plain
+            }
+            read => read?.ok_or_else(|| Error::Unsupported(WEIGHTS_UNSUPPORTED.to_owned()))?,
+        };
+        request.rejections.warnings.extend(warning.map(str::to_owned));
+
+        // Counted here, because the client may hang up or be rejected before it gets a receipt.
+        permit.allowance().count_rejected_lines(request.rejections.count);
+        Ok((request, hash, naming))
+    }
+}
+
+impl Reading<'_> {
+    /// Reads the whole source. Returns `None` if weights were dropped, which would make the counts wrong.
+    fn attempt(&self, kept: Kept) -> Result<Option<Read>, Error> {
+        let log = &self.shared.log;
+        let expiry = log.expiry();
+        let partition_of = partition_of(self.slots);
+        let admits_caller = |app: &str| self.admits_caller(app);
+        self.shared.builders.with(|builder| {
+            builder.set_retained(log.retains_events());
+            let mut sink =
+                Sink::new(builder, naming::times(self.limits), Expired::by(expiry.as_deref()), &partition_of);
+            sink.use_templates(log.route_templates());
+            if !kept.details {
+                sink.drop_details();
+            }
+            if kept.calls {
+                sink.keep_calls(&admits_caller);
+            }
+            sink.restrict_annotations(log.annotation_policy());
+            if !log.stores_labels() {
+                sink.drop_labels();
+            }
+            if Naming::of(self.limits) == Naming::ByEnvironment {
+                sink.split_environments();
+            }
+
+            let mut hash = BodyHash::new(self.hashing);
+            self.source.read(&mut sink, &mut hash)?;
+            if sink.has_dropped_weights() {
+                return Ok(None);
+            }
+            let naming = if sink.has_renamed_apps() { Naming::ByEnvironment } else { Naming::AsSent };
+            Ok(Some((Request::finish(sink)?, hash.digest(), naming)))
+        })
+    }
+
+    /// Returns whether the calls of an app are kept.
+    fn admits_caller(&self, app: &str) -> bool {
+        // A body with only calls is later rejected for an app outside the key's scope.
+        if self.permit.allowance().scope().is_some_and(|scope| !scope.has(app)) {
+            return self.source.content() == Content::Calls;
+        }
+        let has_room = self.shared.has_room_for_caller(app);
+        self.lacks_room.set(self.lacks_room.get() || !has_room);
+        has_room
+    }
+}

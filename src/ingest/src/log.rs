@@ -1,0 +1,102 @@
+//! What ingestion needs of the log: the partition of each slot, what its replicas keep, and a durable append.
+
+use crate::lane::Lane;
+use async_trait::async_trait;
+use bytes::Bytes;
+use cluster_base::PartitionId;
+use hourmark_auth::KnownApps;
+use hourmark_model::domain::{AnnotationPolicy, CLOCK_AHEAD_MAX_MS, Expiry, RouteTemplates};
+use std::sync::Arc;
+use tokio::time::Instant;
+
+/// The replicated log.
+///
+/// No method has a default, because a wrapper that forgot one would silently turn a feature off.
+#[async_trait]
+pub trait EventLog: Send + Sync + 'static {
+    /// Returns the partition of each slot, [`hourmark_model::domain::SLOTS`] of them.
+    fn slots(&self) -> Arc<[PartitionId]>;
+
+    /// Returns which hours the replicas no longer keep; `None` if they keep all.
+    fn expiry(&self) -> Option<Arc<Expiry>>;
+
+    /// Returns the cluster's route templates.
+    fn route_templates(&self) -> RouteTemplates;
+
+    /// Returns the apps that the log has; `None` if it accepts any number of apps.
+    fn known_apps(&self) -> Option<&KnownApps>;
+
+    /// Returns whether all replicas can recognise a request by its body.
+    fn identifies_bodies(&self) -> bool;
+
+    /// Returns where such requests are recognised first.
+    fn body_homes(&self) -> BodyHomes;
+
+    /// Records for all nodes that no request uses the shared home any more.
+    fn end_handover(&self);
+
+    /// Returns whether all replicas can store routes, outcomes and weights. If not, routes and outcomes are dropped, and requests
+    /// with weights are rejected.
+    fn stores_details(&self) -> bool;
+
+    /// Returns whether all replicas can store labels. If not, labels are dropped.
+    fn stores_labels(&self) -> bool;
+
+    /// Returns which parts of annotations the cluster keeps.
+    fn annotation_policy(&self) -> AnnotationPolicy;
+
+    /// Returns whether the cluster keeps events whole.
+    fn retains_events(&self) -> bool;
+
+    /// Returns whether the cluster stores outgoing calls.
+    fn stores_calls(&self) -> bool;
+
+    /// Returns whether new requests name their apps `ENVIRONMENT/APP`.
+    fn splits_environments(&self) -> bool;
+
+    /// Appends an entry at the partition's leader, on whichever node, and returns the response of the state machine
+    /// ([`hourmark_model::domain::DedupResults`], postcard).
+    ///
+    /// On return, the entry is durable on a majority. Failed attempts are repeated with the same bytes until the deadline; an entry
+    /// counts once however often it is appended. Entries of other lanes may overtake an entry of [`Lane::Bulk`].
+    async fn append(
+        &self,
+        lane: Lane,
+        partition: PartitionId,
+        entry: Bytes,
+        deadline: Instant,
+    ) -> Result<Bytes, AppendError>;
+}
+
+/// The homes of the requests that are identified by their body.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum BodyHomes {
+    /// They all have the same one, because some replicas are too old for anything else.
+    #[default]
+    Shared,
+    /// Each has its own, unless its first attempt used the shared one.
+    Upgraded,
+    /// Each has its own, and the shared one has no requests.
+    Own,
+}
+
+// The message of `ClockSkew` names this limit.
+const _: () = assert!(CLOCK_AHEAD_MAX_MS == 10 * 60 * 1000);
+
+/// Why an append failed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum AppendError {
+    /// The entry is larger than the log allows; trying again does not help.
+    #[error("the events exceed the maximum size of a log entry")]
+    TooLarge,
+    /// The disk of the partition's leader is full. This attempt stored nothing; trying again later is safe.
+    #[error("the disk of the partition's leader is full")]
+    DiskFull,
+    /// This node's clock is far ahead of that of the partition's leader. This attempt stored nothing; trying again later, or
+    /// at another node, is safe.
+    #[error("this node's clock is more than 10 minutes ahead of the partition leader's clock")]
+    ClockSkew,
+    /// No leader, no majority or no answer in time. Whether the entry counts is unknown; trying again is safe.
+    #[error("cannot write to the partition's leader: {0}")]
+    Unavailable(String),
+}
