@@ -1,6 +1,6 @@
 //! Finds slow and failing calls with the rules for routes. They are listed, but open no incidents.
 
-use crate::incident::{Finding, Group, Problem};
+use crate::incident::{Finding, FindingKind, Group, Problem};
 use crate::reader::{Reader, spans};
 use crate::screen::{Screen, Suspicion};
 use crate::source::{Error, Selection};
@@ -46,7 +46,8 @@ impl Reader<'_> {
         };
         let target = suspicion.scope.as_ref().map(Group::value).cloned();
         let described = self.describe(Finding { route: target.clone(), of_route: true, ..finding }).await?;
-        let finding = Finding { app: caller.clone(), target, scope: None, route: None, of_route: false, ..described };
+        let kind = target.map_or(FindingKind::Requests, |target| FindingKind::Calls { target });
+        let finding = Finding { kind, app: caller.clone(), scope: None, route: None, of_route: false, ..described };
         // An operator who has closed the caller's incident has accepted its calls too.
         Ok(self.known.admit(finding, self.now).filter(|finding| !finding.reading().is_stale))
     }

@@ -6,7 +6,7 @@ use crate::known::Known;
 use crate::notice::Unchecked;
 use crate::reader::{Reader, spans};
 use crate::screen::{Screen, Suspicion};
-use crate::source::{Error, Selection, Source};
+use crate::source::{Error, RollupSource, Selection};
 use crate::tuning::{CURRENT_MINUTES, ESCALATION_FACTOR, YOUNG_MS};
 use crate::usual::RISES;
 use crate::watch::{DROP_AFTER_MS, SILENCE_AFTER_MS};
@@ -81,7 +81,7 @@ struct Screened {
 
 /// Checks some apps at a time. What cannot be read is skipped and reported, so it fails only for a time that has no week before it.
 pub async fn check(
-    source: &dyn Source,
+    source: &dyn RollupSource,
     apps: &[AppFilter],
     at: EventTime,
     known: &Known,
@@ -110,7 +110,7 @@ pub async fn check(
             findings.extend(reader.check_calls(apps, &check.screen, STEP_WORK_MAX).await);
             reader.trace(&mut findings, &mut [], STEP_WORK_MAX).await;
         }
-        _ if known.lacks_origins => {}
+        _ if known.is_upgrading => {}
         Effort::Outages => reader.trace(&mut findings, &mut [], TRACE_WORK_MAX).await,
         Effort::Full => reader.trace(&mut findings, &mut followed, TRACE_WORK_MAX).await,
     }
@@ -167,7 +167,7 @@ impl Check<'_> {
     async fn follow_all(&self) -> Vec<Incident> {
         let is_selected = |incident: &&Incident| {
             incident.closure.is_none()
-                && incident.finding.notice.is_none()
+                && incident.finding.notice().is_none()
                 && self.apps.iter().any(|apps| apps.has(incident.finding.app.as_str()))
         };
         let mut open: Vec<Incident> = self.reader.known.incidents.iter().filter(is_selected).cloned().collect();

@@ -7,7 +7,7 @@ use crate::incident::{Closure, Ending, Finding, Group, Incident};
 use crate::known::Known;
 use crate::notice::{Notice, Unchecked};
 use crate::pages;
-use crate::source::{Error, Source};
+use crate::source::{Error, RollupSource};
 use crate::telemetry;
 use crate::tuning::{LASTING_MINUTES, SEPARATE_MINUTES};
 use crate::watch::Watch;
@@ -47,7 +47,7 @@ pub struct Round {
 
 impl Evaluator {
     /// Checks all apps.
-    pub async fn round(&mut self, source: &dyn Source, at: EventTime, known: &Known) -> Result<Round, Error> {
+    pub async fn round(&mut self, source: &dyn RollupSource, at: EventTime, known: &Known) -> Result<Round, Error> {
         let effort = if self.rests == 0 { Effort::Full } else { Effort::Outages };
         // If a full check fails or is cancelled, the next round still looks for outages.
         self.rests = self.rests.checked_sub(1).unwrap_or(1);
@@ -77,7 +77,7 @@ impl Evaluator {
         }
         round.changes.extend(changes(report, known, at));
         telemetry::group(&mut round.changes, known, at);
-        if !known.lacks_origins {
+        if !known.is_upgrading {
             pages::assign(&mut round.changes, known, at);
         }
         Ok(round)

@@ -5,7 +5,7 @@ use crate::history::{DAY_MINUTES, DAYS_AGO, Now, WEEK_DAYS, hour_of, is_pattern}
 use crate::incident::{Criterion, Finding};
 use crate::notice::Unchecked;
 use crate::reader::{Reader, select};
-use crate::source::{Error, Forgotten, Source};
+use crate::source::{Error, Forgotten, RollupSource};
 use crate::statistics::Tally;
 use crate::symptom::Symptom;
 use crate::tuning::{
@@ -21,7 +21,7 @@ const HOURS: usize = 4;
 /// Updates which partitions lack minutes that a check would read. A partition counts its bytes only if it has lost further hours.
 pub async fn refresh(
     forgotten: &mut BTreeMap<u16, Forgotten>,
-    source: &dyn Source,
+    source: &dyn RollupSource,
     at: EventTime,
     unchecked: &Unchecked,
 ) {

@@ -1,6 +1,7 @@
-//! Findings and incidents. They are stored with postcard, so fields and variants keep their order.
+//! Findings and incidents.
 //!
-//! The fields that serde skips were added in later versions of the records, which store them after the others.
+//! `hourmark_incidents` converts the structs to frozen layouts before it stores them. It stores the enums that derive `Serialize` as
+//! they are, so their variants and fields keep their order.
 
 use crate::notice::{NOTICE_APP, Notice};
 use crate::objective::fingerprint;
@@ -17,7 +18,7 @@ use utoipa::ToSchema;
 const REDISCOVERY_MS: u64 = 10 * 60_000;
 
 /// A finding that the cluster has recorded. Each [`Subject`] has at most one open incident.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct Incident {
     /// Never changes.
     pub id: IncidentId,
@@ -30,25 +31,18 @@ pub struct Incident {
     /// `None` while it is open.
     pub closure: Option<Closure>,
     /// The last deploy before it recovered.
-    #[serde(skip)]
     pub remedy: Option<Deploy>,
     /// The notice that is announced in its place.
-    #[serde(skip)]
     pub part_of: Option<IncidentId>,
     /// When an erasure removed its scope, unless a new finding has given it another one.
-    #[serde(skip)]
     pub scope_erased: Option<EventTime>,
     /// How many escalations were announced.
-    #[serde(skip)]
     pub escalations: u32,
     /// The ID of its page, unless that is its own.
-    #[serde(skip)]
     pub page: Option<IncidentId>,
     /// Who has taken it.
-    #[serde(skip)]
     pub acknowledged: Option<Acknowledgement>,
     /// In a reminder, its number.
-    #[serde(skip)]
     pub reminder: Option<u64>,
 }
 
@@ -81,7 +75,7 @@ pub enum Subject {
 pub struct IncidentId(pub u64);
 
 /// When and why an incident was closed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Closure {
     /// The first minute without the problem.
     pub end: Minute,
@@ -108,9 +102,11 @@ pub enum Ending {
     Superseded,
 }
 
-/// A problem of an app.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+/// A problem of an app, or a notice about Hourmark itself.
+#[derive(Debug, Clone, PartialEq)]
 pub struct Finding {
+    /// What it was made from.
+    pub kind: FindingKind,
     /// The app.
     pub app: AppId,
     /// What is wrong.
@@ -142,29 +138,35 @@ pub struct Finding {
     /// The length of that span.
     pub span_minutes: f64,
     /// The usual median of the response times.
-    #[serde(skip)]
     pub usual_median_ms: Option<f64>,
     /// The reading that `current` comes from.
-    #[serde(skip)]
     pub latest: Option<Reading>,
     /// The worst reading so far.
-    #[serde(skip)]
     pub peak: Option<Reading>,
-    /// Identifies the objective whose budget burns.
-    #[serde(skip)]
-    pub objective: Option<u32>,
-    /// Whether that budget burns too slowly to wake anyone.
-    #[serde(skip)]
-    pub is_slow_burn: bool,
-    /// Makes it a notice about Hourmark itself. Of its other fields, only `start` has a meaning then.
-    #[serde(skip)]
-    pub notice: Option<Notice>,
     /// Where the calls show that it comes from.
-    #[serde(skip)]
     pub origin: Option<Origin>,
-    /// Makes it a problem of the app's calls to this target, and not of its requests. Such a finding is never stored.
-    #[serde(skip)]
-    pub target: Option<Route>,
+}
+
+/// What a finding was made from, with the fields that only this kind has.
+#[derive(Debug, Clone, PartialEq)]
+pub enum FindingKind {
+    /// The app's requests differ from its usual ones.
+    Requests,
+    /// The app spends the error budget of an objective too quickly. The problem is [`Problem::Burning`].
+    Burn {
+        /// Identifies the objective. A record of version 1 has none, so read it with [`Finding::objective_key`].
+        objective: Option<u32>,
+        /// Whether the budget burns too slowly to wake anyone.
+        is_slow: bool,
+    },
+    /// Hourmark cannot judge some apps. Apart from `start`, the other fields of the finding are placeholders for programs that know
+    /// no notices.
+    Notice(Notice),
+    /// The app's calls to a target fail or are slow. Such a finding is listed, but opens no incident.
+    Calls {
+        /// What the app calls.
+        target: Route,
+    },
 }
 
 /// What is wrong with an app, the most severe first. Later releases may add values.
@@ -228,14 +230,13 @@ pub enum Criterion {
 }
 
 /// A new version, or the return of an earlier one.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Deploy {
     /// Its name.
     pub version: LabelValue,
     /// Its first minute with events.
     pub first_seen: Minute,
     /// Whether the version has had most of the traffic before.
-    #[serde(skip)]
     pub is_rollback: bool,
 }
 
@@ -257,8 +258,8 @@ pub struct Numbers {
     pub rejection_rate: Option<f64>,
 }
 
-/// A measurement of a problem. It is stored with postcard.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+/// A measurement of a problem.
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub struct Reading {
     /// Higher is worse. It is the share of bad or missing requests, a typical response time, or the burn rate.
     pub degree: f64,
@@ -326,6 +327,7 @@ impl Finding {
     /// Returns a finding about a whole app, without numbers and without an explanation.
     pub fn new(app: AppId, problem: Problem, start: Minute, criterion: Criterion) -> Finding {
         Finding {
+            kind: FindingKind::of(problem),
             app,
             problem,
             start,
@@ -344,47 +346,58 @@ impl Finding {
             usual_median_ms: None,
             latest: None,
             peak: None,
-            objective: None,
-            is_slow_burn: false,
-            notice: None,
             origin: None,
-            target: None,
         }
     }
 
     pub(crate) fn of_notice(notice: Notice, start: Minute) -> Finding {
         let app = AppId::new(NOTICE_APP).expect("the name is valid");
         let criterion = Criterion::Traffic { rate: 0.0, scale: None, left: 0.0 };
-        Finding { notice: Some(notice), ..Finding::new(app, Problem::Silent, start, criterion) }
+        Finding { kind: FindingKind::Notice(notice), ..Finding::new(app, Problem::Silent, start, criterion) }
     }
 
     /// Returns what it is about.
     pub fn subject(&self) -> Subject {
-        if let Some(notice) = &self.notice {
-            return Subject::Notice(notice.kind(), self.start);
+        match &self.kind {
+            FindingKind::Requests | FindingKind::Calls { .. } => Subject::Problem(self.app.clone(), self.problem),
+            FindingKind::Burn { is_slow: false, .. } => Subject::FastBurn(self.app.clone(), self.objective_key()),
+            FindingKind::Burn { is_slow: true, .. } => Subject::SlowBurn(self.app.clone(), self.objective_key()),
+            FindingKind::Notice(notice) => Subject::Notice(notice.kind(), self.start),
         }
-        let app = self.app.clone();
-        match self.problem {
-            Problem::Burning if self.is_slow_burn => Subject::SlowBurn(app, self.objective_key()),
-            Problem::Burning => Subject::FastBurn(app, self.objective_key()),
-            problem => Subject::Problem(app, problem),
-        }
+    }
+
+    /// Returns the notice, if it is one.
+    pub fn notice(&self) -> Option<&Notice> {
+        if let FindingKind::Notice(notice) = &self.kind { Some(notice) } else { None }
+    }
+
+    /// Returns the target, if it is about calls.
+    pub(crate) fn target(&self) -> Option<&Route> {
+        if let FindingKind::Calls { target } = &self.kind { Some(target) } else { None }
+    }
+
+    /// Returns whether it is about a budget that burns too slowly to wake anyone.
+    pub(crate) fn is_slow_burn(&self) -> bool {
+        matches!(self.kind, FindingKind::Burn { is_slow: true, .. })
     }
 
     /// Returns the key of the objective whose budget burns. In a record of version 1, the scope is that objective's route.
     pub fn objective_key(&self) -> u32 {
-        self.objective.unwrap_or_else(|| match &self.scope {
-            Some(Group::Route(route)) => fingerprint(route.as_str()),
+        match (&self.kind, &self.scope) {
+            (FindingKind::Burn { objective: Some(key), .. }, _) => *key,
+            (_, Some(Group::Route(route))) => fingerprint(route.as_str()),
             _ => fingerprint(""),
-        })
+        }
     }
 
     /// Returns whether someone should be woken for it. That never changes during an incident.
     pub fn is_critical(&self) -> bool {
-        match self.problem {
-            Problem::Failing | Problem::Silent => self.notice.as_ref().is_none_or(Notice::is_critical),
-            Problem::Burning => !self.is_slow_burn,
-            Problem::Rejecting | Problem::Slower | Problem::Quieter => false,
+        match &self.kind {
+            FindingKind::Requests | FindingKind::Calls { .. } => {
+                matches!(self.problem, Problem::Failing | Problem::Silent)
+            }
+            FindingKind::Burn { is_slow, .. } => !is_slow,
+            FindingKind::Notice(notice) => notice.is_critical(),
         }
     }
 
@@ -446,9 +459,19 @@ impl Finding {
     pub fn by_severity(&self, other: &Finding) -> Ordering {
         self.problem
             .cmp(&other.problem)
-            .then(self.is_slow_burn.cmp(&other.is_slow_burn))
+            .then(self.is_slow_burn().cmp(&other.is_slow_burn()))
             .then(other.excess.total_cmp(&self.excess))
             .then_with(|| self.app.cmp(&other.app))
+    }
+}
+
+impl FindingKind {
+    /// Returns the kind of a finding of which only the problem is known.
+    pub fn of(problem: Problem) -> FindingKind {
+        match problem {
+            Problem::Burning => FindingKind::Burn { objective: None, is_slow: false },
+            _ => FindingKind::Requests,
+        }
     }
 }
 

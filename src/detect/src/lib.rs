@@ -1,6 +1,6 @@
 //! Finds incidents and their causes. `docs/guides/attention.md` states the rules, and `tuning` has their thresholds.
 //!
-//! A [`check`] has no state of its own. It reads rollups from a [`Source`], and is told which incidents are [`Known`]:
+//! A [`check`] has no state of its own. It reads rollups from a [`RollupSource`], and is told which incidents are [`Known`]:
 //!
 //! 1. It *follows* each open incident, against what was usual before that began (`recovery`).
 //! 2. It *screens* all apps and routes with a few coarse periods (`screen`). This is lenient, and yields suspects.
@@ -54,15 +54,15 @@ pub use change::Change;
 pub use check::{Effort, Report, check};
 pub use evaluator::{Evaluator, Round};
 pub use incident::{
-    Acknowledgement, Closure, Criterion, Deploy, Ending, Finding, Group, Incident, IncidentId, Numbers, Problem,
-    Reading, Subject,
+    Acknowledgement, Closure, Criterion, Deploy, Ending, Finding, FindingKind, Group, Incident, IncidentId, Numbers,
+    Problem, Reading, Subject,
 };
 pub use known::Known;
 pub use notice::{NOTICE_APP, Notice, Unchecked};
 pub use objective::{Objective, ObjectiveTarget, fingerprint};
 pub use origin::{Origin, Sign};
 pub use ranking::rank;
-pub use source::{Edge, Error, Forgotten, Page, Pages, Selection, Source};
+pub use source::{Edge, Error, Forgotten, RollupPage, RollupPages, RollupSource, Selection};
 pub use statistics::{counts_differ, log_likelihood_ratio};
 pub use symptom::Symptom;
 pub use tuning::{RECENT_MINUTES, STANDARD_ERRORS};

@@ -1,11 +1,11 @@
-//! Where a problem comes from. It is stored with postcard, so fields and variants keep their order.
+//! Where a problem comes from. A [`Sign`] is stored with postcard, so its variants and fields keep their order.
 
 use crate::tuning::NOTICEABLE_PART;
 use hourmark_model::domain::{AppId, Route};
 use serde::{Deserialize, Serialize};
 
 /// The end of the calls that explain a problem.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct Origin {
     /// The faulty app, or the app that calls `target`.
     pub app: AppId,

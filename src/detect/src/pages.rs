@@ -45,7 +45,7 @@ fn add(pages: &mut Pages, incident: &Incident) {
 }
 
 fn can_share(incident: &Incident) -> bool {
-    incident.finding.notice.is_none() && incident.part_of.is_none() && !incident.finding.is_slow_burn
+    incident.finding.notice().is_none() && incident.part_of.is_none() && !incident.finding.is_slow_burn()
 }
 
 fn has_moved(recorded: &Finding, current: &Finding) -> bool {

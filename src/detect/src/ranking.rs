@@ -29,8 +29,8 @@ pub fn rank(mut problems: Vec<(Finding, Option<IncidentId>)>) -> Vec<(Finding, O
     }
     // The other problems of an app that has died are out of date.
     let kind =
-        |finding: &Finding| (finding.target.is_some(), !finding.is_dead(), finding.problem, finding.is_slow_burn);
-    let call_weight = |finding: &Finding| finding.target.as_ref().map_or(0.0, |_| impacts[finding.source()].weight);
+        |finding: &Finding| (finding.target().is_some(), !finding.is_dead(), finding.problem, finding.is_slow_burn());
+    let call_weight = |finding: &Finding| finding.target().map_or(0.0, |_| impacts[finding.source()].weight);
     problems.sort_by(|(one, _), (other, _)| {
         kind(one).cmp(&kind(other)).then(call_weight(other).total_cmp(&call_weight(one)))
     });
@@ -40,8 +40,8 @@ pub fn rank(mut problems: Vec<(Finding, Option<IncidentId>)>) -> Vec<(Finding, O
     problems.sort_by(|one, other| one.0.by_severity(&other.0));
     for (position, (finding, _)) in problems.iter().enumerate() {
         let impact = impacts.get_mut(finding.source()).expect("each source has been added");
-        impact.problem = impact.problem.min(if finding.target.is_some() { Problem::Slower } else { finding.problem });
-        impact.has_requests |= finding.target.is_none();
+        impact.problem = impact.problem.min(if finding.target().is_some() { Problem::Slower } else { finding.problem });
+        impact.has_requests |= finding.target().is_none();
         impact.position = impact.position.min(position);
     }
     // A slowdown of many apps comes before a few errors of one.

@@ -1,10 +1,10 @@
-//! Reads from a [`Source`] for one check, and counts the work.
+//! Reads from a [`RollupSource`] for one check, and counts the work.
 
 use crate::history::{DAY_MINUTES, DAYS_AGO, Now, Timeline};
 use crate::incident::Group;
 use crate::known::Known;
 use crate::notice::Unchecked;
-use crate::source::{Edge, Error, Page, Pages, Selection, Source};
+use crate::source::{Edge, Error, RollupPage, RollupPages, RollupSource, Selection};
 use crate::tuning::HISTORY_MINUTES;
 use futures::channel::oneshot;
 use futures::{StreamExt as _, TryStreamExt as _};
@@ -21,7 +21,7 @@ const SCAN_WORK: usize = 200;
 const EDGE_WORK: usize = 8;
 
 pub struct Reader<'a> {
-    source: &'a dyn Source,
+    source: &'a dyn RollupSource,
     pub now: Now,
     pub known: &'a Known,
     work: Arc<AtomicUsize>,
@@ -51,7 +51,7 @@ pub fn spans(periods: &[Range<u32>]) -> Spans {
 }
 
 impl<'a> Reader<'a> {
-    pub fn new(source: &'a dyn Source, now: Now, known: &'a Known) -> Reader<'a> {
+    pub fn new(source: &'a dyn RollupSource, now: Now, known: &'a Known) -> Reader<'a> {
         Reader { source, now, known, work: Arc::default(), unchecked: Arc::default() }
     }
 
@@ -111,9 +111,9 @@ impl<'a> Reader<'a> {
         receiver.await.expect("the source has run the work")
     }
 
-    pub async fn pages(&self, partition: u16, selection: Selection) -> Result<Pages, Error> {
+    pub async fn pages(&self, partition: u16, selection: Selection) -> Result<RollupPages, Error> {
         let work = self.work.clone();
-        let count = move |page: &Page| {
+        let count = move |page: &RollupPage| {
             work.fetch_add(page.series.iter().map(|series| series.rollups.len()).sum(), Ordering::Relaxed);
         };
         Ok(self.source.scan(partition, selection).await?.inspect_ok(count).boxed())
@@ -123,7 +123,7 @@ impl<'a> Reader<'a> {
     pub async fn series(&self, selection: Selection) -> Result<Vec<SeriesRollups>, Error> {
         self.count_scan();
         let pages = self.pages(self.source.partition_of(&selection.apps[0].text), selection).await?;
-        let complete = |page: Page| page.undivided.map_or(Ok(page.series), |hour| Err(Error::NoMinutes(hour)));
+        let complete = |page: RollupPage| page.undivided.map_or(Ok(page.series), |hour| Err(Error::NoMinutes(hour)));
         pages.map(|page| complete(page?)).try_concat().await
     }
 

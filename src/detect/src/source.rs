@@ -9,7 +9,7 @@ use std::ops::Range;
 
 /// Runs scans and computations.
 #[async_trait]
-pub trait Source: Send + Sync {
+pub trait RollupSource: Send + Sync {
     /// Returns all partitions. Each can fail by itself.
     fn partitions(&self) -> Vec<u16>;
 
@@ -17,7 +17,7 @@ pub trait Source: Send + Sync {
     fn partition_of(&self, app: &str) -> u16;
 
     /// Returns the series of a partition that have events.
-    async fn scan(&self, partition: u16, selection: Selection) -> Result<Pages, Error>;
+    async fn scan(&self, partition: u16, selection: Selection) -> Result<RollupPages, Error>;
 
     /// Returns whether the cluster stores calls.
     fn has_calls(&self) -> bool;
@@ -50,11 +50,11 @@ pub struct Edge {
 }
 
 /// The result of a scan.
-pub type Pages = BoxStream<'static, Result<Page, Error>>;
+pub type RollupPages = BoxStream<'static, Result<RollupPage, Error>>;
 
 /// A part of the result of a scan.
 #[derive(Debug)]
-pub struct Page {
+pub struct RollupPage {
     /// The total of an app comes before its groups, whose names are in `route`.
     pub series: Vec<SeriesRollups>,
     /// The latest hour within which a period begins or ends, although some app has no minutes in it. These events are missing.

@@ -1,7 +1,7 @@
 //! Keeps the problem of one app or partition from failing a whole check, and remembers what was skipped.
 
 use crate::reader::{Reader, spans};
-use crate::source::{Error, Page, Selection};
+use crate::source::{Error, RollupPage, Selection};
 use crate::tuning::RECENT_MINUTES;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _};
@@ -15,12 +15,12 @@ const PARTITIONS_AT_ONCE: usize = 8;
 
 impl Reader<'_> {
     /// Scans many apps, and returns each page with its partition. A partition that fails is skipped for the rest of the check.
-    pub fn survey(&self, selection: Selection) -> BoxStream<'_, (u16, Page)> {
+    pub fn survey(&self, selection: Selection) -> BoxStream<'_, (u16, RollupPage)> {
         self.count_scan();
         let mut partitions = self.partitions_of(&selection.apps);
         partitions.retain(|partition| !self.unchecked().partitions.contains_key(partition));
         let of_partition = move |partition: u16| {
-            let keep = move |page: Result<Page, Error>| {
+            let keep = move |page: Result<RollupPage, Error>| {
                 let page = page.map_err(|error| self.skip_partition(partition, error));
                 std::future::ready(page.ok().map(|page| (partition, page)))
             };

@@ -118,12 +118,12 @@ fn notice_of<'a>(incidents: &'a [Incident], finding: &Finding, at: EventTime) ->
 }
 
 fn is_notice(incident: &Incident) -> bool {
-    matches!(incident.finding.notice, Some(Notice::NoTelemetry { .. }))
+    matches!(incident.finding.notice(), Some(Notice::NoTelemetry { .. }))
 }
 
 /// Returns whether a finding is about traffic that went missing at about `start`.
 fn is_simultaneous(finding: &Finding, start: Minute) -> bool {
     matches!(finding.criterion, Criterion::Traffic { .. })
-        && finding.notice.is_none()
+        && finding.notice().is_none()
         && (start.0 - STEADY_MINUTES..=start.0 + LATER_MINUTES).contains(&finding.start.0)
 }

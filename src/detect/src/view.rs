@@ -153,7 +153,7 @@ impl From<&Incident> for IncidentView {
             finding,
             until: incident.closure.map(|closure| closure.end.to_string()),
             ending: incident.closure.map(|closure| closure.ending),
-            notice: incident.finding.notice.as_ref().map(|notice| notice.kind().to_owned()),
+            notice: incident.finding.notice().map(|notice| notice.kind().to_owned()),
             part_of: incident.part_of.map(|id| id.to_string()),
             acknowledged: incident.acknowledged.clone(),
             page: incident.page_id().to_string(),
@@ -183,7 +183,7 @@ impl From<&Finding> for FindingView {
             }),
             via: finding.origin.iter().flat_map(|origin| &origin.via).map(ToString::to_string).collect(),
             origin_detail: finding.origin.as_ref().and_then(origin_detail),
-            target: finding.target.as_ref().map(ToString::to_string),
+            target: finding.target().map(ToString::to_string),
             detail: detail(finding, None),
             summary: summary(finding, None),
         }

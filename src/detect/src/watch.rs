@@ -3,7 +3,7 @@
 //! A cluster that is down can record nothing. So each round records its time, and the next round recognizes an outage by the gap.
 
 use crate::change::Change;
-use crate::incident::{Closure, Ending, Finding, Incident};
+use crate::incident::{Closure, Ending, Finding, FindingKind, Incident};
 use crate::notice::Notice;
 use crate::source::Forgotten;
 use crate::tuning::{LASTING_MINUTES, SILENT_MINUTES};
@@ -142,12 +142,12 @@ impl Watch {
     pub(crate) fn follow(&self, before: &Watch, incidents: &[Incident], at: EventTime) -> Vec<Change> {
         let mut changes = Vec::new();
         for incident in incidents.iter().filter(|incident| incident.closure.is_none()) {
-            if matches!(incident.finding.notice, None | Some(Notice::NoTelemetry { .. })) {
+            if matches!(incident.finding.notice(), None | Some(Notice::NoTelemetry { .. })) {
                 continue;
             }
             let mut next = incident.clone();
             if let Some(lapse) = self.lapse_of(incident) {
-                next.finding.notice = Some(lapse.notice.clone());
+                next.finding.kind = FindingKind::Notice(lapse.notice.clone());
                 changes.extend((next != *incident).then_some(Change::Updated(next)));
             } else {
                 let until = before.lapse_of(incident).and_then(|lapse| lapse.until).unwrap_or(at);
@@ -195,6 +195,6 @@ impl Lapse {
     fn is_recorded_as(&self, incident: &Incident) -> bool {
         let finding = &incident.finding;
         finding.start == Minute::at(self.since)
-            && finding.notice.as_ref().is_some_and(|notice| notice.kind() == self.notice.kind())
+            && finding.notice().is_some_and(|notice| notice.kind() == self.notice.kind())
     }
 }

@@ -59,7 +59,7 @@ fn origin_summary(finding: &Finding, closure: Option<Closure>) -> Option<String>
     let origin = finding
         .origin
         .as_ref()
-        .filter(|origin| !finding.is_at_source() || (origin.target.is_some() && finding.target.is_none()))?;
+        .filter(|origin| !finding.is_at_source() || (origin.target.is_some() && finding.target().is_none()))?;
     let app = &origin.app;
     let verb = if closure.is_some() { "was" } else { "is" };
     Some(match (origin_detail(origin).filter(|_| closure.is_none()), &origin.target) {
@@ -73,21 +73,21 @@ fn origin_summary(finding: &Finding, closure: Option<Closure>) -> Option<String>
 
 /// Returns one or two sentences: the problem, its time, its place and its numbers, and the deploy before it.
 fn problem_summary(finding: &Finding, closure: Option<Closure>) -> String {
-    if let Some(notice) = &finding.notice {
+    if let Some(notice) = finding.notice() {
         return notice_summary(notice, finding.start, closure);
     }
     let app = &finding.app;
     let state = match finding.problem {
         Problem::Rejecting if finding.peak.is_some_and(|peak| peak.is_given_up) => "making clients give up",
         Problem::Rejecting => "rejecting requests",
-        Problem::Burning if finding.is_slow_burn => "slowly burning its error budget",
+        Problem::Burning if finding.is_slow_burn() => "slowly burning its error budget",
         Problem::Burning => "burning its error budget",
         problem => problem.as_str(),
     };
     let start = format!("{}{}", if finding.began_earlier { "before " } else { "" }, time_of_day(finding.start));
     let mut text = match closure {
         Some(Closure { end, .. }) => format!("{app} was {state} from {start} to {} UTC", time_of_day(end)),
-        None => match &finding.target {
+        None => match finding.target() {
             Some(target) => format!("The calls of {app} to {target} have been {state} since {start} UTC"),
             None => format!("{app} has been {state} since {start} UTC"),
         },
@@ -134,7 +134,7 @@ pub fn remark(incident: &Incident) -> String {
 
 /// Returns the measurement that shows the problem: its current, its worst and its usual value.
 pub fn detail(finding: &Finding, closure: Option<Closure>) -> String {
-    if let Some(notice) = &finding.notice {
+    if let Some(notice) = finding.notice() {
         return notice.to_string();
     }
     let latest = finding.reading();

@@ -142,7 +142,7 @@ impl State {
             |app: &AppId| app.as_str().starts_with(&receiver.recipient.prefix) && !self.is_muted(app.as_str(), now);
         receiver.is_notified()
             && (receiver.recipient.policy.severity_min == Severity::Warning || incident.finding.is_critical())
-            && match &incident.finding.notice {
+            && match incident.finding.notice() {
                 None => incident.part_of.is_none() && has_app(&incident.finding.app),
                 Some(Notice::NoTelemetry { .. }) => self.open_parts(incident.id).any(|part| has_app(&part.finding.app)),
                 Some(Notice::Apps { names, count }) if names.len() == *count => names.iter().any(has_app),

@@ -7,7 +7,7 @@
 
 use crate::state::{State, Trace, Tracked};
 use hourmark_detect::{
-    Change, Closure, Criterion, Deploy, Ending, Finding, Group, Incident, Notice, Watch, fingerprint,
+    Change, Closure, Criterion, Deploy, Ending, Finding, FindingKind, Group, Incident, Notice, Watch, fingerprint,
 };
 use hourmark_model::domain::{AppId, ErasedSeries, EventTime, Hour, Label, LabelName, Minute, Route, Selection};
 use std::collections::BTreeSet;
@@ -52,7 +52,7 @@ impl State {
                 ..rest.clone()
             } == *incident;
             if is_only_origin
-                || rest.finding.notice.is_some()
+                || rest.finding.notice().is_some()
                 || (series.is_some() && rest.closure.is_none() && can_be_followed(&rest))
             {
                 self.incidents.update(key, |tracked| tracked.incident = rest);
@@ -136,7 +136,7 @@ impl Trace {
             let is_target = self.series.map(|series| move |target: &Route| fingerprint(target.as_str()) == series);
             remove_from_origin(&mut incident.finding, |app| self.has_app(app), is_target);
         }
-        if let Some(notice) = &mut incident.finding.notice {
+        if let FindingKind::Notice(notice) = &mut incident.finding.kind {
             remove_apps(notice, |app| self.series.is_none() && self.has_app(app));
             return true;
         }
@@ -177,7 +177,7 @@ fn without_erased(
     let mut rest = incident.clone();
     let is_target = series.map(|series| |target: &Route| series.has_route(target.as_str().as_bytes()));
     remove_from_origin(&mut rest.finding, is_selected, is_target);
-    if let Some(notice) = &mut rest.finding.notice {
+    if let FindingKind::Notice(notice) = &mut rest.finding.kind {
         remove_apps(notice, |app| series.is_none() && is_selected(app));
     } else if !is_selected(&incident.finding.app) {
         // Only its origin can have an erased name.
@@ -198,7 +198,10 @@ fn without_erased(
 fn remove_groups(incident: &mut Incident, is_erased: impl Fn(&Group) -> bool, now: EventTime) {
     let finding = &mut incident.finding;
     if finding.scope.as_ref().is_some_and(&is_erased) {
-        finding.objective = matches!(finding.criterion, Criterion::Budget { .. }).then(|| finding.objective_key());
+        // In a record of version 1, only the scope identifies the objective.
+        if let FindingKind::Burn { is_slow, .. } = finding.kind {
+            finding.kind = FindingKind::Burn { objective: Some(finding.objective_key()), is_slow };
+        }
         finding.scope = None;
         incident.scope_erased = Some(now);
     }

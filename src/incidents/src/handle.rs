@@ -13,7 +13,7 @@ use futures::{StreamExt as _, stream};
 use hourmark_api::{Link, ReceiverStatus, ReceiverTest};
 use hourmark_detect::{Acknowledgement, IncidentId, Known, Objective, ObjectiveTarget};
 use hourmark_model::domain::{ErasedSeries, EventTime, Selection};
-use hourmark_model::format::{LEVEL_INCIDENTS, LEVEL_RESPONDING};
+use hourmark_model::format::{LEVEL_0_3, LEVEL_INCIDENTS};
 use hourmark_notify::{Destination, Sender};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
@@ -90,7 +90,7 @@ impl Incidents {
 
     /// Records who has taken some incidents of one page. The first one to do so stays.
     pub async fn acknowledge(&self, ids: &[IncidentId], by: String) -> Result<(), Error> {
-        self.require(LEVEL_RESPONDING)?;
+        self.require(LEVEL_0_3)?;
         let acknowledgement = Acknowledgement { by, at: in_seconds(self.now()) };
         self.change(|state| state.acknowledge(ids, &acknowledgement)).await
     }

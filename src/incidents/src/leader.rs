@@ -5,7 +5,7 @@ use crate::error::Error;
 use crate::handle::Incidents;
 use crate::state::State;
 use cluster::planted;
-use hourmark_detect::{Evaluator, Known, Notice, ROUND_INTERVAL, Round, Source, Watch};
+use hourmark_detect::{Evaluator, Known, Notice, ROUND_INTERVAL, RollupSource, Round, Watch};
 use hourmark_metrics::IncidentMetrics;
 use hourmark_model::domain::EventTime;
 use std::collections::BTreeMap;
@@ -25,7 +25,7 @@ const ROUND_TIMEOUT: Duration = Duration::from_mins(1);
 const SETTLED_ROUND: u64 = 3;
 
 /// Returns what a round reads from; `None` while the cluster keeps no minutes.
-pub type OpenSource = Arc<dyn Fn() -> Option<Box<dyn Source>> + Send + Sync>;
+pub type OpenSource = Arc<dyn Fn() -> Option<Box<dyn RollupSource>> + Send + Sync>;
 
 /// A task that ends when this is dropped.
 struct Running(JoinHandle<()>);

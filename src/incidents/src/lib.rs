@@ -15,6 +15,7 @@ mod erasure;
 mod error;
 mod examples;
 mod handle;
+mod layout;
 mod leader;
 mod outbox;
 mod reminders;

@@ -1,7 +1,7 @@
 //! Each receiver's queue of notifications, and the outcomes of its deliveries. No I/O.
 
 use crate::state::{Failure, Receiver, State};
-use hourmark_detect::{Incident, IncidentId, Notice};
+use hourmark_detect::{FindingKind, Incident, IncidentId, Notice};
 use hourmark_model::domain::EventTime;
 use hourmark_notify::{ALERT_LIFETIME_MS, Event, Notification, SendError};
 use std::collections::BTreeSet;
@@ -102,12 +102,14 @@ impl State {
 
     fn notification(&self, receiver: &Receiver, event: Event, incident: &Incident) -> Notification {
         let mut incident = incident.clone();
-        if let Some(Notice::NoTelemetry { names, .. }) = &mut incident.finding.notice {
+        if let FindingKind::Notice(Notice::NoTelemetry { names, .. }) = &mut incident.finding.kind {
             let silent = self.open_parts(incident.id).filter(|part| part.finding.is_dead());
             *names = silent.map(|part| part.finding.app.clone()).collect();
             names.sort();
         }
-        incident.finding.notice = incident.finding.notice.map(|notice| notice.for_prefix(&receiver.recipient.prefix));
+        if let FindingKind::Notice(notice) = &mut incident.finding.kind {
+            *notice = notice.for_prefix(&receiver.recipient.prefix);
+        }
         Notification::new(event, incident)
     }
 

@@ -48,7 +48,7 @@ impl State {
         let Some(interval_ms) = receiver.recipient.policy.reminder_ms else { return Vec::new() };
         let mut pages: BTreeMap<IncidentId, Vec<&Incident>> = BTreeMap::new();
         let own = self.incidents().filter(|incident| {
-            incident.finding.notice.is_some() || incident.finding.app.as_str().starts_with(&receiver.recipient.prefix)
+            incident.finding.notice().is_some() || incident.finding.app.as_str().starts_with(&receiver.recipient.prefix)
         });
         // Whoever has taken a warning has not taken a critical incident that joins its page later.
         let taken: BTreeSet<(IncidentId, bool)> = own

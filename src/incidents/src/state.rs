@@ -1,12 +1,14 @@
-//! The decoded records. The rows are stored with postcard, so their fields and variants keep their order.
+//! The decoded records.
+//!
+//! Each [`PlainRow`] is stored with postcard as it is, so its fields keep their order. The other rows are converted by `layout`.
 
-use crate::row::{self, Row};
+use crate::row::PlainRow;
 use crate::table::{Records, Table, Writes};
 use bytes::Bytes;
 use hourmark_api::{ReceiverKind, Severity};
 use hourmark_detect::{Incident, Objective, Watch};
 use hourmark_model::domain::{EventTime, Hour};
-use hourmark_model::format::{FEATURE_LEVEL, LEVEL_EXEMPLARS, LEVEL_INCIDENTS, LEVEL_NOTICES, LEVEL_RESPONDING, codec};
+use hourmark_model::format::{FEATURE_LEVEL, LEVEL_0_3, LEVEL_INCIDENTS, codec};
 use hourmark_notify::{Destination, Notification};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -46,7 +48,7 @@ pub struct State {
 }
 
 /// An incident, and who knows of it.
-#[derive(Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq)]
 pub struct Tracked {
     pub incident: Incident,
     /// The IDs of the receivers whose outbox got the opening. After the closing, only those that need it repeated.
@@ -54,7 +56,7 @@ pub struct Tracked {
 }
 
 /// What an admin defines of a receiver.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct Recipient {
     /// The kind of the destination.
     pub kind: ReceiverKind,
@@ -67,15 +69,13 @@ pub struct Recipient {
     /// `None` for the address of the sending node.
     pub dashboard_url: Option<String>,
     /// Whether its notifications quote an error and link a trace.
-    #[serde(skip)]
     pub wants_exemplars: bool,
     /// What it is told, and how often.
-    #[serde(skip)]
     pub policy: Policy,
 }
 
 /// Which incidents a receiver gets, and how often.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub struct Policy {
     /// It gets no incidents below this.
     pub severity_min: Severity,
@@ -84,7 +84,7 @@ pub struct Policy {
 }
 
 /// A receiver and the progress of its deliveries.
-#[derive(Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq)]
 pub struct Receiver {
     /// Tells it from earlier receivers of the same name.
     pub id: u64,
@@ -97,7 +97,7 @@ pub struct Receiver {
 }
 
 /// Why the last delivery failed.
-#[derive(Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq)]
 pub struct Failure {
     /// The first failure since the last success.
     pub since: EventTime,
@@ -158,12 +158,13 @@ impl State {
     /// Makes it write only what the nodes of a feature level can read.
     pub(crate) fn set_level(&mut self, level: u16) {
         self.level = level;
-        self.incidents.is_plain = level < LEVEL_NOTICES;
-        self.outbox.is_plain = level < LEVEL_NOTICES;
+        self.incidents.is_plain = self.is_upgrading();
+        self.outbox.is_plain = self.is_upgrading();
     }
 
+    /// Returns whether some nodes read only version 1 of the rows.
     pub(crate) fn is_upgrading(&self) -> bool {
-        self.incidents.is_plain
+        self.level < LEVEL_0_3
     }
 
     /// Returns the records that have changed since decoding.
@@ -195,14 +196,12 @@ impl State {
 impl Recipient {
     /// Returns the feature level at which all nodes can read it.
     pub(crate) fn level(&self) -> u16 {
-        match self.kind {
-            ReceiverKind::Email | ReceiverKind::Teams | ReceiverKind::Discord | ReceiverKind::GoogleChat => {
-                LEVEL_RESPONDING
-            }
-            _ if self.policy != Policy::default() => LEVEL_RESPONDING,
-            _ if self.wants_exemplars => LEVEL_EXEMPLARS,
-            _ => LEVEL_INCIDENTS,
-        }
+        let has_newer_kind = matches!(
+            self.kind,
+            ReceiverKind::Email | ReceiverKind::Teams | ReceiverKind::Discord | ReceiverKind::GoogleChat
+        );
+        let has_newer_options = self.wants_exemplars || self.policy != Policy::default();
+        if has_newer_kind || has_newer_options { LEVEL_0_3 } else { LEVEL_INCIDENTS }
     }
 }
 
@@ -260,34 +259,9 @@ impl Mute {
     }
 }
 
-impl Row for Tracked {
-    fn incident_mut(&mut self) -> Option<&mut Incident> {
-        Some(&mut self.incident)
-    }
-}
-
-impl Row for Notification {
-    fn incident_mut(&mut self) -> Option<&mut Incident> {
-        Some(&mut self.incident)
-    }
-}
-
-impl Row for Receiver {
-    fn encode(&self) -> Bytes {
-        row::encode_receiver(self, self.recipient.wants_exemplars, &self.recipient.policy)
-    }
-
-    fn decode(bytes: &[u8]) -> Result<Receiver, codec::Error> {
-        let (mut receiver, wants_exemplars, policy): (Receiver, _, _) = row::decode_receiver(bytes)?;
-        receiver.recipient.policy = policy;
-        receiver.recipient.wants_exemplars = wants_exemplars;
-        Ok(receiver)
-    }
-}
-
-impl Row for Objective {}
-impl Row for Mute {}
-impl Row for Watch {}
-impl Row for Trace {}
-impl Row for String {}
-impl Row for u64 {}
+impl PlainRow for Objective {}
+impl PlainRow for Mute {}
+impl PlainRow for Watch {}
+impl PlainRow for Trace {}
+impl PlainRow for String {}
+impl PlainRow for u64 {}

@@ -46,10 +46,8 @@ impl<T: Row> Table<T> {
     }
 
     /// Adds or replaces a row. An equal row causes no write.
-    pub fn put(&mut self, key: &str, mut row: T) {
-        if self.is_plain {
-            row.make_plain();
-        }
+    pub fn put(&mut self, key: &str, row: T) {
+        let row = if self.is_plain { row.into_plain() } else { row };
         if self.rows.get(key) != Some(&row) {
             self.write(key, Some(row.encode()));
             Arc::make_mut(&mut self.rows).insert(key.to_owned(), row);

@@ -5,7 +5,6 @@ use crate::state::{Receiver, State};
 use hourmark_api::{FailingReceiver, Link, LinkList, Mute, NotificationHealth, ReceiverList, ReceiverStatus};
 use hourmark_detect::{Incident, IncidentId, Known, Objective};
 use hourmark_model::domain::{EventTime, format_duration};
-use hourmark_model::format::LEVEL_ORIGINS;
 use hourmark_notify::Destination;
 use std::time::Duration;
 
@@ -73,7 +72,6 @@ impl State {
             incidents: self.incidents().cloned().collect(),
             objectives: self.objectives(),
             is_upgrading: self.is_upgrading(),
-            lacks_origins: self.level < LEVEL_ORIGINS,
             watch: self.watch(),
             has_receivers: self.receivers.values().any(Receiver::is_notified),
             is_restored: self.is_restored(now),

@@ -12,18 +12,16 @@ const LEAD_MINUTES: u32 = 30;
 /// The link of an open incident ends this long after the message, so that its page keeps updating for a while.
 const AHEAD_MINUTES: u32 = 30;
 
-/// News about an incident. It is stored with postcard.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+/// News about an incident.
+#[derive(Debug, Clone, PartialEq)]
 pub struct Notification {
     /// What has happened.
     pub event: Event,
     /// The incident afterwards.
     pub incident: Incident,
     /// Added just before the delivery, for receivers that ask for it.
-    #[serde(skip)]
     pub example: Option<Example>,
     /// Added just before the delivery, if the incident stands for its whole page.
-    #[serde(skip)]
     pub page: Option<Page>,
 }
 
@@ -99,7 +97,7 @@ impl Entry {
         let mut url = format!("{}/", dashboard_url.trim_end_matches('/'));
         if event == Event::Test {
             view.finding.summary = "This is a test notification from Hourmark. No action is needed.".to_owned();
-        } else if let Some(notice) = &incident.finding.notice {
+        } else if let Some(notice) = incident.finding.notice() {
             let is_of_cluster = !matches!(notice, Notice::NoTelemetry { .. });
             url += &format!("#{}{}", if is_of_cluster { "view=cluster&" } else { "" }, time_range(&incident, now));
         } else {

@@ -1,8 +1,8 @@
-//! A [`Source`] that keeps rollups in memory. Tests include this file, so it uses no other module of the example.
+//! A [`RollupSource`] that keeps rollups in memory. Tests include this file, so it uses no other module of the example.
 
 use async_trait::async_trait;
 use futures::{StreamExt, stream};
-use hourmark_detect::{Edge, Error, Forgotten, Group, Page, Pages, Selection, Source};
+use hourmark_detect::{Edge, Error, Forgotten, Group, RollupPage, RollupPages, RollupSource, Selection};
 use hourmark_model::domain::{
     AppId, Hour, Label, Minute, Outcome, ResponseTime, Rollup, Route, SketchConfig, is_companion,
 };
@@ -89,7 +89,7 @@ impl Memory {
 }
 
 #[async_trait]
-impl Source for Memory {
+impl RollupSource for Memory {
     fn partitions(&self) -> Vec<u16> {
         vec![0]
     }
@@ -98,7 +98,7 @@ impl Source for Memory {
         0
     }
 
-    async fn scan(&self, _: u16, selection: Selection) -> Result<Pages, Error> {
+    async fn scan(&self, _: u16, selection: Selection) -> Result<RollupPages, Error> {
         assert_valid(&selection);
         let mut page = Vec::new();
         for (id, app) in &self.apps {
@@ -113,7 +113,7 @@ impl Source for Memory {
             }
         }
         page.retain(|series| !series.rollups.is_empty());
-        Ok(stream::iter([Ok(Page { series: page, undivided: None })]).boxed())
+        Ok(stream::iter([Ok(RollupPage { series: page, undivided: None })]).boxed())
     }
 
     fn has_calls(&self) -> bool {

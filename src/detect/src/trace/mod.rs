@@ -50,7 +50,7 @@ impl Reader<'_> {
                 due.push((finding, Occasion::Lasting));
             }
         }
-        due.retain(|(finding, _)| !finding.is_slow_burn);
+        due.retain(|(finding, _)| !finding.is_slow_burn());
         due.sort_by_key(|(_, occasion)| *occasion == Occasion::Lasting);
         // The graph needs all partitions, and a page must not wait for one that is down.
         if due.is_empty() || !self.unchecked().partitions.is_empty() {
@@ -150,7 +150,7 @@ impl Reader<'_> {
             return Ok(None);
         }
         let mut walk = Walk::begin(graph, &finding.app, periods).await?;
-        match (self.harm(finding, &seen), &finding.target) {
+        match (self.harm(finding, &seen), finding.target()) {
             (Some(harm), Some(target)) => {
                 if let Some(calls) = walk.follow(target, harm).await? {
                     walk.descend(harm, calls).await?;

@@ -185,6 +185,6 @@ fn a_cluster_with_older_nodes_records_no_notices() {
     fleet.known.is_upgrading = true;
     fleet.run_without_leader(200);
     fleet.run(20, NONE);
-    assert!(fleet.known.incidents.iter().all(|incident| incident.finding.notice.is_none()));
+    assert!(fleet.known.incidents.iter().all(|incident| incident.finding.notice().is_none()));
     assert_eq!(fleet.pages().len(), 10);
 }

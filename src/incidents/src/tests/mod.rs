@@ -13,8 +13,8 @@ use crate::transitions::{CLOSED_MAX, CLOSED_RETENTION_MS};
 use crate::{Apps, Error, Recipient, State, for_backup, for_restore};
 use hourmark_api::ReceiverKind;
 use hourmark_detect::{
-    Change, Closure, Criterion, Deploy, Ending, Finding, Forgotten, Group, Incident, Lapse, Notice, Numbers, Objective,
-    ObjectiveTarget, Outages, Problem, Reading, Symptom, Watch,
+    Change, Closure, Criterion, Deploy, Ending, Finding, FindingKind, Forgotten, Group, Incident, Lapse, Notice,
+    Numbers, Objective, ObjectiveTarget, Outages, Problem, Reading, Symptom, Watch,
 };
 use hourmark_model::domain::{AppId, ErasedSeries, EventTime, Hour, Label, Minute, ResponseTime, Route, Selection};
 use hourmark_model::format::{codec, golden};
@@ -112,7 +112,7 @@ fn closed(app: &str) -> Change {
 }
 
 fn notice(notice: Notice) -> Incident {
-    Incident::open(Finding { notice: Some(notice), ..incident("(hourmark)").finding }, NOW)
+    Incident::open(Finding { kind: FindingKind::Notice(notice), ..incident("(hourmark)").finding }, NOW)
 }
 
 fn unchecked(apps: &[&str]) -> Notice {
@@ -137,7 +137,7 @@ fn a_notice_reaches_the_receivers_of_its_apps_and_names_only_theirs() {
     stored.round(&[Change::Opened(whole.clone()), part("cart"), part("login"), part("search")], NOW);
     assert_eq!(counts(&stored), [2, 2, 0, 0]);
     let state = stored.state();
-    let sent = state.batch(state.receiver("cart").unwrap(), 2).remove(1).incident.finding.notice.unwrap();
+    let sent = state.batch(state.receiver("cart").unwrap(), 2).remove(1).incident.finding.notice().cloned().unwrap();
     assert!(sent.to_string().ends_with("including app cart"), "{sent}");
     stored.round(&[Change::Opened(notice(Notice::Partitions(vec![1])))], NOW);
     assert_eq!(counts(&stored), [3, 3, 1, 1]);
@@ -481,8 +481,7 @@ fn version_2_is_stable_and_is_not_written_during_an_upgrade() {
         usual_median_ms: Some(1.0),
         latest: Some(reading),
         peak,
-        objective: Some(7),
-        is_slow_burn: true,
+        kind: FindingKind::Burn { objective: Some(7), is_slow: true },
         ..full.finding
     };
     let notices = [
@@ -510,4 +509,16 @@ fn version_2_is_stable_and_is_not_written_during_an_upgrade() {
         record(state);
     });
     assert!(upgrading.0.values().all(|value| value[0] == 1));
+}
+
+#[test]
+fn a_burn_without_the_key_of_its_objective_stays_a_burn_of_version_1() {
+    let criterion = Criterion::Budget { percent: 99.9, burn_rate: 6.0 };
+    let finding = Finding::new(AppId::new("cart").unwrap(), Problem::Burning, Minute::at(NOW), criterion);
+    let burn = Incident::open(finding, NOW);
+    let mut stored = Stored::new();
+    stored.round(&[Change::Opened(burn.clone())], NOW);
+    assert!(stored.0.values().all(|value| value[0] == 1));
+    assert_eq!(burn.finding.kind, FindingKind::Burn { objective: None, is_slow: false });
+    assert_eq!(stored.state().incident(burn.id), Some(&burn));
 }

@@ -12,7 +12,7 @@ use async_trait::async_trait;
 use cluster_base::PartitionId;
 use cluster_base::environment::lock;
 use futures::{StreamExt as _, TryStreamExt as _};
-use hourmark_detect::{Edge, Forgotten, Page, Pages, Selection, Source};
+use hourmark_detect::{Edge, Forgotten, RollupPage, RollupPages, RollupSource, Selection};
 use hourmark_model::domain::{Hour, SketchConfig, slot_of};
 use hourmark_scan::LabelFilter;
 use std::ops::Range;
@@ -29,7 +29,7 @@ pub struct Scans {
 
 impl Query {
     /// Returns linearizable scans for the evaluator; `None` while the cluster keeps no minutes.
-    pub fn detection_source(&self) -> Option<impl Source + use<>> {
+    pub fn detection_source(&self) -> Option<impl RollupSource + use<>> {
         self.conditions().minutes_from().map(|_| Scans::new(self, Consistency::Linearizable))
     }
 }
@@ -45,7 +45,7 @@ impl Scans {
 }
 
 #[async_trait]
-impl Source for Scans {
+impl RollupSource for Scans {
     fn partitions(&self) -> Vec<u16> {
         self.query.all_partitions().into_iter().map(|partition| partition.0).collect()
     }
@@ -54,7 +54,7 @@ impl Source for Scans {
         self.query.partition_of(slot_of(app)).0
     }
 
-    async fn scan(&self, partition: u16, selection: Selection) -> Result<Pages, hourmark_detect::Error> {
+    async fn scan(&self, partition: u16, selection: Selection) -> Result<RollupPages, hourmark_detect::Error> {
         let Selection { apps, routes, labels, periods } = selection;
         // Until an upgrade is complete, no event has labels.
         if periods.0.is_empty() || (labels != LabelFilter::Merged && !self.query.conditions().has_labels()) {
@@ -70,7 +70,7 @@ impl Source for Scans {
             {
                 as_of.insert(index, at);
             }
-            Page { series: page.series, undivided }
+            RollupPage { series: page.series, undivided }
         };
         Ok(pages.map_ok(series).map_err(convert).boxed())
     }

@@ -195,5 +195,5 @@ fn view(incident: &Incident, caller: &Caller) -> IncidentView {
 
 /// A notice can name any app, so it needs a key for all apps.
 fn is_visible(incident: &Incident, caller: &Caller) -> bool {
-    caller.0.scope().is_none_or(|scope| incident.finding.notice.is_none() && scope.has(incident.finding.app.as_str()))
+    caller.0.scope().is_none_or(|scope| incident.finding.notice().is_none() && scope.has(incident.finding.app.as_str()))
 }

@@ -1,0 +1,261 @@
+//! Converts an incident to the frozen structs of all versions, and back.
+
+use super::frozen::{
+    AcknowledgementV4, ClosureV1, DeployV1, DeployV2, FindingV1, FindingV2, IncidentV1, IncidentV2, IncidentV4, KindV2,
+    NumbersV1, OriginV4, ReadingV2,
+};
+use hourmark_detect::{
+    Acknowledgement, Closure, Deploy, Finding, FindingKind, Incident, Numbers, Origin, Problem, Reading,
+};
+
+/// An incident, divided among the versions that store its fields.
+pub struct StoredIncident {
+    pub v1: IncidentV1,
+    pub v2: IncidentV2,
+    pub v4: IncidentV4,
+}
+
+/// The parts of a [`StoredIncident`] that belong to its finding.
+struct StoredFinding {
+    v1: FindingV1,
+    v2: FindingV2,
+    kind: KindV2,
+    origin: Option<OriginV4>,
+}
+
+impl From<Incident> for StoredIncident {
+    fn from(incident: Incident) -> StoredIncident {
+        let Incident {
+            id,
+            opened,
+            finding,
+            announced_excess,
+            closure,
+            remedy,
+            part_of,
+            scope_erased,
+            escalations,
+            page,
+            acknowledged,
+            reminder,
+        } = incident;
+        let StoredFinding { v1, v2, kind, origin } = finding.into();
+        StoredIncident {
+            v1: IncidentV1 { id, opened, finding: v1, announced_excess, closure: closure.map(Into::into) },
+            v2: IncidentV2 { finding: v2, remedy: remedy.map(Into::into), kind, part_of, scope_erased, escalations },
+            v4: IncidentV4 { origin, page, acknowledged: acknowledged.map(Into::into), reminder },
+        }
+    }
+}
+
+impl From<StoredIncident> for Incident {
+    fn from(StoredIncident { v1, v2, v4 }: StoredIncident) -> Incident {
+        let IncidentV1 { id, opened, finding: finding_v1, announced_excess, closure } = v1;
+        let IncidentV2 { finding: finding_v2, remedy, kind, part_of, scope_erased, escalations } = v2;
+        let IncidentV4 { origin, page, acknowledged, reminder } = v4;
+        Incident {
+            id,
+            opened,
+            finding: StoredFinding { v1: finding_v1, v2: finding_v2, kind, origin }.into(),
+            announced_excess,
+            closure: closure.map(Into::into),
+            remedy: remedy.map(Into::into),
+            part_of,
+            scope_erased,
+            escalations,
+            page,
+            acknowledged: acknowledged.map(Into::into),
+            reminder,
+        }
+    }
+}
+
+impl From<Finding> for StoredFinding {
+    fn from(finding: Finding) -> StoredFinding {
+        let Finding {
+            kind,
+            app,
+            problem,
+            start,
+            began_earlier,
+            scope,
+            criterion,
+            excess,
+            cause,
+            route,
+            on_all_routes,
+            deploy,
+            of_route,
+            current,
+            usual,
+            span_minutes,
+            usual_median_ms,
+            latest,
+            peak,
+            origin,
+        } = finding;
+        let deploy = deploy.map(DeployV2::from);
+        let is_deploy_rollback = deploy.as_ref().is_some_and(|stored| stored.is_rollback);
+        let v1 = FindingV1 {
+            app,
+            problem,
+            start,
+            began_earlier,
+            scope,
+            criterion,
+            excess,
+            cause,
+            route,
+            on_all_routes,
+            deploy: deploy.map(|stored| stored.deploy),
+            of_route,
+            current: current.into(),
+            usual: usual.map(Into::into),
+            span_minutes,
+        };
+        let v2 = FindingV2 {
+            usual_median_ms,
+            latest: latest.map(Into::into),
+            peak: peak.map(Into::into),
+            is_deploy_rollback,
+        };
+        StoredFinding { v1, v2, kind: kind.into(), origin: origin.map(Into::into) }
+    }
+}
+
+impl From<StoredFinding> for Finding {
+    fn from(StoredFinding { v1, v2, kind, origin }: StoredFinding) -> Finding {
+        let FindingV1 {
+            app,
+            problem,
+            start,
+            began_earlier,
+            scope,
+            criterion,
+            excess,
+            cause,
+            route,
+            on_all_routes,
+            deploy,
+            of_route,
+            current,
+            usual,
+            span_minutes,
+        } = v1;
+        let FindingV2 { usual_median_ms, latest, peak, is_deploy_rollback } = v2;
+        Finding {
+            kind: live_kind(kind, problem),
+            app,
+            problem,
+            start,
+            began_earlier,
+            scope,
+            criterion,
+            excess,
+            cause,
+            route,
+            on_all_routes,
+            deploy: deploy.map(|deploy| DeployV2 { deploy, is_rollback: is_deploy_rollback }.into()),
+            of_route,
+            current: current.into(),
+            usual: usual.map(Into::into),
+            span_minutes,
+            usual_median_ms,
+            latest: latest.map(Into::into),
+            peak: peak.map(Into::into),
+            origin: origin.map(Into::into),
+        }
+    }
+}
+
+impl From<FindingKind> for KindV2 {
+    fn from(kind: FindingKind) -> KindV2 {
+        match kind {
+            // Calls open no incidents, so no version has a place for their target.
+            FindingKind::Requests | FindingKind::Calls { target: _ } => KindV2::default(),
+            FindingKind::Burn { objective, is_slow } => KindV2 { objective, is_slow_burn: is_slow, notice: None },
+            FindingKind::Notice(notice) => KindV2 { objective: None, is_slow_burn: false, notice: Some(notice) },
+        }
+    }
+}
+
+fn live_kind(KindV2 { objective, is_slow_burn, notice }: KindV2, problem: Problem) -> FindingKind {
+    match notice {
+        Some(notice) => FindingKind::Notice(notice),
+        None if objective.is_some() || is_slow_burn => FindingKind::Burn { objective, is_slow: is_slow_burn },
+        // Version 1 has burns too, and marks them only by their problem.
+        None => FindingKind::of(problem),
+    }
+}
+
+impl From<Deploy> for DeployV2 {
+    fn from(Deploy { version, first_seen, is_rollback }: Deploy) -> DeployV2 {
+        DeployV2 { deploy: DeployV1 { version, first_seen }, is_rollback }
+    }
+}
+
+impl From<DeployV2> for Deploy {
+    fn from(DeployV2 { deploy: DeployV1 { version, first_seen }, is_rollback }: DeployV2) -> Deploy {
+        Deploy { version, first_seen, is_rollback }
+    }
+}
+
+impl From<Closure> for ClosureV1 {
+    fn from(Closure { end, closed, ending }: Closure) -> ClosureV1 {
+        ClosureV1 { end, closed, ending }
+    }
+}
+
+impl From<ClosureV1> for Closure {
+    fn from(ClosureV1 { end, closed, ending }: ClosureV1) -> Closure {
+        Closure { end, closed, ending }
+    }
+}
+
+impl From<Numbers> for NumbersV1 {
+    fn from(Numbers { count, error_rate, p95_ms, p99_ms, rejection_rate }: Numbers) -> NumbersV1 {
+        NumbersV1 { count, error_rate, p95_ms, p99_ms, rejection_rate }
+    }
+}
+
+impl From<NumbersV1> for Numbers {
+    fn from(NumbersV1 { count, error_rate, p95_ms, p99_ms, rejection_rate }: NumbersV1) -> Numbers {
+        Numbers { count, error_rate, p95_ms, p99_ms, rejection_rate }
+    }
+}
+
+impl From<Reading> for ReadingV2 {
+    fn from(Reading { degree, numbers, span_minutes, median_ms, is_given_up, is_stale }: Reading) -> ReadingV2 {
+        ReadingV2 { degree, numbers: numbers.into(), span_minutes, median_ms, is_given_up, is_stale }
+    }
+}
+
+impl From<ReadingV2> for Reading {
+    fn from(ReadingV2 { degree, numbers, span_minutes, median_ms, is_given_up, is_stale }: ReadingV2) -> Reading {
+        Reading { degree, numbers: numbers.into(), span_minutes, median_ms, is_given_up, is_stale }
+    }
+}
+
+impl From<Origin> for OriginV4 {
+    fn from(Origin { app, target, via, sign }: Origin) -> OriginV4 {
+        OriginV4 { app, target, via, sign }
+    }
+}
+
+impl From<OriginV4> for Origin {
+    fn from(OriginV4 { app, target, via, sign }: OriginV4) -> Origin {
+        Origin { app, target, via, sign }
+    }
+}
+
+impl From<Acknowledgement> for AcknowledgementV4 {
+    fn from(Acknowledgement { by, at }: Acknowledgement) -> AcknowledgementV4 {
+        AcknowledgementV4 { by, at }
+    }
+}
+
+impl From<AcknowledgementV4> for Acknowledgement {
+    fn from(AcknowledgementV4 { by, at }: AcknowledgementV4) -> Acknowledgement {
+        Acknowledgement { by, at }
+    }
+}

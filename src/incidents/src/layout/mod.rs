@@ -1,0 +1,21 @@
+//! How incidents, notifications and receivers are stored.
+//!
+//! Each version appends a frozen struct to an earlier version. A row has the lowest version that can store it:
+//!
+//! | version | feature level | row | content |
+//! |---|---|---|---|
+//! | 1 | 10 | an incident or a notification | `TrackedV1` or `NotificationV1` |
+//! | 2 | 19 | | version 1, and `IncidentV2` |
+//! | 4 | 19 | | version 2, and `IncidentV4` |
+//! | 1 | 10 | a receiver | `ReceiverV1` |
+//! | 3 | 19 | | version 1, and `ReceiverV3` |
+//! | 5 | 19 | | version 3, and `ReceiverV5` |
+//!
+//! Postcard writes fields in their order, without names or lengths, so a frozen struct never changes. The conversions name every field,
+//! and have no `..`. A new field of a live struct therefore fails to compile until it is stored in a new version, or is left out on
+//! purpose. Names, times and enums are stored as they are; golden files pin the numbers and fields of the variants.
+
+mod frozen;
+mod incident;
+mod receiver;
+mod rows;
