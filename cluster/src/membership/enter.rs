@@ -1,9 +1,11 @@
 //! How a new node gets its cluster: a member of one lets it in, or it creates one together with other new nodes.
 
 use super::command::NodeAddress;
+use super::founding::NewNode;
 use super::founding_responder::FoundingResponder;
 use super::join::{JoinRequest, JoinResponse, ask};
 use crate::config::Config;
+use crate::transport::Identity;
 use cluster_base::LOST_MAJORITY_ADVICE;
 use cluster_base::environment::{Backoff, Environment};
 use cluster_base::{ClusterId, Host, NodeId, Secret};
@@ -21,6 +23,7 @@ const RETRY_MAX: Duration = Duration::from_secs(1);
 /// How long all nodes must have answered that they are new before one of them creates the cluster. If there is a cluster that knows
 /// them, its members call them several times meanwhile.
 const NEW_FOR: Duration = Duration::from_secs(2);
+const _: () = assert!(RETRY_MAX.as_millis() < NEW_FOR.as_millis(), "every founder asks within NEW_FOR");
 
 /// The last answers of all nodes must come within this time: older ones may no longer be true.
 const LAST_ANSWERS_WITHIN: Duration = Duration::from_secs(1);
@@ -50,57 +53,31 @@ pub async fn enter(
     answering: &FoundingResponder,
     host: &dyn Host,
 ) -> Result<Entrance, String> {
-    let own = config.build.feature_level;
-    let question =
-        (JoinRequest::Enter { entry, node: node.clone() }, own, config.join_token.as_ref().map(Secret::reveal));
+    let token = config.join_token.as_ref().map(Secret::reveal);
+    let question = (JoinRequest::Enter { entry, node: node.clone() }, config.build.feature_level, token);
     let mut backoff = Backoff::new(RETRY_MIN, RETRY_MAX);
     let started = Instant::now();
     let mut last_logged = None;
     let mut agreed_since = None;
     loop {
-        let (begun, mut wait) = (Instant::now(), backoff.next_wait());
-        let mut new_nodes = BTreeMap::new();
-        let mut missing = None;
-        // Ask every node; one member that lets this node in is enough.
+        let begun = Instant::now();
+        let mut wait = backoff.next_wait();
+
+        // Ask every other node. One member that lets this node in is enough.
+        let mut round = Round::default();
         for address in config.join.iter().filter(|address| **address != node.cluster) {
-            match ask(environment, answering.gate(), address, &question, ANSWER_TIMEOUT).await {
-                Ok((member, JoinResponse::Entered(id))) => return Ok(Entrance::Entered(member.cluster, id)),
-                Ok((member, JoinResponse::Refused)) => {
-                    return Err(format!(
-                        "cluster {} at {address} rejected this node's request to join; see the log of that node",
-                        member.cluster
-                    ));
-                }
-                Ok((_, JoinResponse::TooOld(level))) => {
-                    return Err(format!(
-                        "this version is too old for the cluster at {address}: it supports feature level {own}, but \
-                         the cluster uses level {level}; upgrade this node"
-                    ));
-                }
-                Ok((_, JoinResponse::NeedsToken)) => return Err(needs_token(config, address)),
-                Ok((_, JoinResponse::NotEncrypted)) => {
-                    missing = Some(format!("some nodes of the cluster at {address} do not have a certificate yet"));
-                }
-                Ok((_, JoinResponse::NameTaken)) => {
-                    missing = Some(format!(
-                        "a running node of the cluster at {address} has a certificate with the same name; give this \
-                         node its own certificate"
-                    ));
-                }
-                Ok((_, JoinResponse::New(other))) => drop(new_nodes.insert(address.as_str(), other)),
-                Ok(_) => {
-                    let why = "a majority of its nodes must be running with their data";
-                    missing = Some(format!(
-                        "the cluster at {address} cannot add this node yet: {why}; {LOST_MAJORITY_ADVICE}"
-                    ));
-                }
-                Err(error) => missing = Some(format!("no response from {address}, which is listed in --join: {error}")),
+            let response = ask(environment, answering.gate(), address, &question, ANSWER_TIMEOUT).await;
+            if let Some(entrance) = round.record(config, address, response)? {
+                return Ok(entrance);
             }
         }
+
+        // Create the cluster once all nodes have been new for long enough. Any other round starts that time again, because a node
+        // that did not respond may belong to a cluster.
         let founder = answering.node();
-        let is_founding = missing.is_none() && new_nodes.values().all(|other| other.nodes == founder.nodes);
-        // All are new, or some did not answer. Create the cluster once all have agreed on that for long enough.
-        let reason = match (missing, founder.check_may_create(&new_nodes)) {
+        let is_founding =
+            round.obstacle.is_none() && round.new_nodes.values().all(|other| other.nodes == founder.nodes);
+        let reason = match (round.obstacle, founder.check_may_create(&round.new_nodes)) {
             (None, Ok(())) => {
                 let since = *agreed_since.get_or_insert(begun);
                 if begun >= since + NEW_FOR && begun.elapsed() <= LAST_ANSWERS_WITHIN {
@@ -114,18 +91,14 @@ pub async fn enter(
                 reason
             }
         };
+
+        // Tell the operator what this node waits for.
         host.starting(&reason);
-        let is_overdue = started.elapsed() >= WARN_AFTER;
-        let current = Some((reason.clone(), is_overdue));
-        if current != last_logged {
-            match is_overdue {
-                true => tracing::warn!(%reason, "still waiting to join a cluster"),
-                false => tracing::info!(%reason, "waiting to join a cluster"),
-            }
-            last_logged = current;
-        }
+        log_if_changed(reason, started.elapsed(), &mut last_logged);
+
+        // Wait for the next round. Nodes are numbered as they join, and operators expect the third node of the list to be number 3,
+        // so a founder lets its predecessor go first.
         match founder.predecessor().filter(|_| is_founding) {
-            // Nodes are numbered as they join, and operators expect the third node of the list to be number 3.
             Some(predecessor) => {
                 let give_up = Instant::now() + PREDECESSOR_WAIT_MAX;
                 let request = || ask(environment, answering.gate(), predecessor, &question, ANSWER_TIMEOUT);
@@ -136,6 +109,77 @@ pub async fn enter(
             }
             None => sleep(wait).await,
         }
+    }
+}
+
+/// What a new node has learned by asking each node of `--join` once.
+#[derive(Default)]
+struct Round<'a> {
+    /// The nodes that have no cluster either, by the address that was asked.
+    new_nodes: BTreeMap<&'a str, NewNode>,
+    /// Why the last node that is not known to be new did not let this node in.
+    obstacle: Option<String>,
+}
+
+impl<'a> Round<'a> {
+    /// Records the response of the node at `address`, and returns the entrance if that node has let this one in. An error is a rejection
+    /// that waiting cannot change.
+    fn record(
+        &mut self,
+        config: &Config,
+        address: &'a str,
+        response: Result<(Identity, JoinResponse), String>,
+    ) -> Result<Option<Entrance>, String> {
+        let own = config.build.feature_level;
+        match response {
+            Ok((member, JoinResponse::Entered(id))) => return Ok(Some(Entrance::Entered(member.cluster, id))),
+            Ok((member, JoinResponse::Refused)) => {
+                return Err(format!(
+                    "cluster {} at {address} rejected this node's request to join; see the log of that node",
+                    member.cluster
+                ));
+            }
+            Ok((_, JoinResponse::TooOld(level))) => {
+                return Err(format!(
+                    "this version is too old for the cluster at {address}: it supports feature level {own}, but \
+                     the cluster uses level {level}; upgrade this node"
+                ));
+            }
+            Ok((_, JoinResponse::NeedsToken)) => return Err(needs_token(config, address)),
+            Ok((_, JoinResponse::NotEncrypted)) => {
+                self.obstacle = Some(format!("some nodes of the cluster at {address} do not have a certificate yet"));
+            }
+            Ok((_, JoinResponse::NameTaken)) => {
+                self.obstacle = Some(format!(
+                    "a running node of the cluster at {address} has a certificate with the same name; give this \
+                     node its own certificate"
+                ));
+            }
+            Ok((_, JoinResponse::New(other))) => drop(self.new_nodes.insert(address, other)),
+            Ok(_) => {
+                let why = "a majority of its nodes must be running with their data";
+                self.obstacle =
+                    Some(format!("the cluster at {address} cannot add this node yet: {why}; {LOST_MAJORITY_ADVICE}"));
+            }
+            Err(error) => {
+                self.obstacle = Some(format!("no response from {address}, which is listed in --join: {error}"))
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// Logs why this node waits, unless the last message had the same reason and level. `last_logged` has that reason, and whether it was a
+/// warning.
+fn log_if_changed(reason: String, waited: Duration, last_logged: &mut Option<(String, bool)>) {
+    let is_overdue = waited >= WARN_AFTER;
+    let current = Some((reason.clone(), is_overdue));
+    if current != *last_logged {
+        match is_overdue {
+            true => tracing::warn!(%reason, "still waiting to join a cluster"),
+            false => tracing::info!(%reason, "waiting to join a cluster"),
+        }
+        *last_logged = current;
     }
 }
 

@@ -103,44 +103,42 @@ pub struct Node {
 
 impl State {
     /// Applies one command.
+    ///
+    /// The state may have changed since the command was proposed, so its conditions are checked here, where all replicas agree on them.
     pub fn apply(&mut self, command: Command) -> Outcome {
         match command {
+            // These commands change the members. An encrypted cluster admits nodes only with `AddCertifiedNode`.
             Command::Create { cluster, settings, partitions, replication_factor, node } => {
                 let info = ClusterInfo { id: cluster, settings, replication_factor };
                 self.create(info, partitions, node)
             }
             Command::AddNode { .. } if self.protection.is_encrypted() => Outcome::Refused,
             Command::AddNode { entry, node } => self.add_node(entry, node),
-            Command::UpdateNode { id, node } => match self.nodes.get_mut(&id) {
-                Some(known) if known.standing != NodeState::Left => {
-                    known.address = node;
-                    Outcome::Done
-                }
-                _ => Outcome::Refused,
-            },
+            Command::UpdateNode { id, node } => self.update_node(id, node),
             Command::SetStanding { id, from, to } => self.set_node_state(id, from, to),
+            // A node that was seen empty may have been given partitions since then.
             Command::RemoveDrained { id, base } if base != self.placement_version || self.takers().contains(&id) => {
                 Outcome::Refused
             }
             Command::RemoveNode { id } | Command::RemoveDrained { id, .. } => self.remove_node(id),
+
+            // These commands decide which nodes hold each partition.
             Command::SetZone { id, zone } => {
                 self.zones.0.remove(&id);
                 self.zones.0.extend(zone.map(|zone| (id, zone)));
                 Outcome::Done
             }
-            Command::SetReplicationFactor { from, to } => match &mut self.cluster {
-                Some(cluster) if [from, to].contains(&cluster.replication_factor) => {
-                    cluster.replication_factor = to;
-                    Outcome::Done
-                }
-                _ => Outcome::Refused,
-            },
+            Command::SetReplicationFactor { from, to } => self.set_replication_factor(from, to),
             Command::Place { base, placement } => self.place(base, placement),
+
+            // The level rises only if the proposer has checked every member. A node that joined since then may be too old.
             Command::RaiseLevel { members, .. } if !self.members().is_subset(&members) => Outcome::Refused,
             Command::RaiseLevel { level, .. } => {
                 self.features.level = self.features.level.max(level);
                 Outcome::Done
             }
+
+            // These commands store data for the product.
             Command::ChangeSettings { base, settings } => self.change_settings(base, settings),
             Command::ChangeSources { base, sources } => self.change_sources(base, sources),
             Command::ChangeRecords { id, base, changes } => self.records.change(id, base, changes),
@@ -148,6 +146,8 @@ impl State {
                 self.last_backup_ms = self.last_backup_ms.max(began_ms);
                 Outcome::Done
             }
+
+            // These commands control access. Encryption begins only once, and must not lock out a member without a certificate.
             Command::ChangeKeys { base, keys } => {
                 self.protection.change_keys(base, keys).map_or(Outcome::Refused, Outcome::Revision)
             }
@@ -266,6 +266,16 @@ impl State {
         outcome
     }
 
+    fn update_node(&mut self, id: NodeId, address: NodeAddress) -> Outcome {
+        match self.nodes.get_mut(&id) {
+            Some(known) if known.standing != NodeState::Left => {
+                known.address = address;
+                Outcome::Done
+            }
+            _ => Outcome::Refused,
+        }
+    }
+
     fn remove_node(&mut self, id: NodeId) -> Outcome {
         let is_last = self.members() == BTreeSet::from([id]);
         match self.nodes.get_mut(&id) {
@@ -284,6 +294,17 @@ impl State {
             Some(node) if !is_for_good && node.standing == to => Outcome::Done,
             Some(node) if !is_for_good && node.standing == from && !is_last => {
                 node.standing = to;
+                Outcome::Done
+            }
+            _ => Outcome::Refused,
+        }
+    }
+
+    /// Also succeeds if the factor is `to` already, so that the command can be retried.
+    fn set_replication_factor(&mut self, from: u8, to: u8) -> Outcome {
+        match &mut self.cluster {
+            Some(cluster) if [from, to].contains(&cluster.replication_factor) => {
+                cluster.replication_factor = to;
                 Outcome::Done
             }
             _ => Outcome::Refused,

@@ -9,10 +9,28 @@ const DAY_MS: u64 = 86_400_000;
 /// The time that a cluster gets to settle under lasting faults, plus enough for several requests.
 const LIVENESS_MS_MIN: u64 = 30_000;
 
+/// Whether a rule holds, and the error if it does not.
+type Rule = (bool, &'static str);
+
 impl Plan {
     /// Checks all rules; the error says which is broken.
     pub fn validate(&self) -> Result<(), String> {
-        let rules = [
+        let rules = [self.cluster_rules(), self.load_rules(), self.world_rules()].concat();
+        for step in &self.steps {
+            self.validate_step(step).map_err(|why| {
+                let line = serde_json::to_string(step).unwrap_or_default();
+                format!("{} seed {}: {why}: {line}", self.scenario, self.seed)
+            })?;
+        }
+        match rules.iter().find(|(holds, _)| !holds) {
+            Some((_, message)) => Err((*message).to_owned()),
+            None => self.validate_majority().and_then(|()| self.validate_backup()),
+        }
+    }
+
+    /// The rules for the size of the cluster, and for the features that can be combined.
+    fn cluster_rules(&self) -> Vec<Rule> {
+        vec![
             (
                 (1..=7).contains(&self.nodes) && self.nodes_in_the_end() <= 9,
                 "nodes must be 1 to 7, and at most 9 including nodes that join later",
@@ -38,6 +56,12 @@ impl Plan {
                 !self.has_certificates() || self.nodes_in_the_end() == self.nodes,
                 "a plan with certificates cannot add nodes",
             ),
+        ]
+    }
+
+    /// The rules for the clients and their events.
+    fn load_rules(&self) -> Vec<Rule> {
+        vec![
             (
                 self.load.exporters.saturating_add(self.load.kafka_producers) <= self.load.producers,
                 "exporters plus kafka_producers must be at most producers",
@@ -66,6 +90,12 @@ impl Plan {
             ),
             ((1..=16).contains(&(self.load.clients())), "there must be 1 to 16 clients"),
             ((1..=DAY_MS).contains(&self.load_ms), "load_ms must be 1 to 86400000"),
+        ]
+    }
+
+    /// The rules for the network, the disks, the clocks and the settings of the nodes.
+    fn world_rules(&self) -> Vec<Rule> {
+        vec![
             (is_pair(self.world.latency_ms), "latency_ms must be [minimum, maximum], both at most 60000"),
             (is_pair(self.world.disk_ms), "disk_ms must be [shorter, longer], both at most 60000"),
             (self.world.loss_permille <= 1000, "loss_permille must be at most 1000"),
@@ -79,17 +109,7 @@ impl Plan {
                 (MONTH_MS..MONTH_MS + 25 * 86_400_000).contains(&self.began_ms),
                 "began_ms must be in the first 25 days of November 2026",
             ),
-        ];
-        for step in &self.steps {
-            self.validate_step(step).map_err(|why| {
-                let line = serde_json::to_string(step).unwrap_or_default();
-                format!("{} seed {}: {why}: {line}", self.scenario, self.seed)
-            })?;
-        }
-        match rules.iter().find(|(holds, _)| !holds) {
-            Some((_, message)) => Err((*message).to_owned()),
-            None => self.validate_majority().and_then(|()| self.validate_backup()),
-        }
+        ]
     }
 
     fn validate_majority(&self) -> Result<(), String> {

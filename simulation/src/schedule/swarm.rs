@@ -111,17 +111,41 @@ const CALM_MS: u64 = 15_000;
 const LOADS_MS: [u64; 5] = [60_000, 120_000, 240_000, 600_000, 1_500_000];
 
 /// Draws the plan of a seed.
+///
+/// All steps draw from one generator. Add new draws at the end, so that they do not change the rest of a seed's plan.
 pub fn plan(seed: u64) -> Plan {
-    let mut random = StdRng::seed_from_u64(seed ^ 0x5741_524D);
-    let load_ms = pick(&mut random, &LOADS_MS);
-    let nodes = pick(&mut random, &[1, 2, 3, 3, 3, 3, 4, 5, 5, 7]);
+    let random = &mut StdRng::seed_from_u64(seed ^ 0x5741_524D);
+    let mut plan = plan_without_faults(random, seed);
+    add_swarm_faults(random, &mut plan);
+    add_rare_faults(random, &mut plan);
+    plan.load.erases = random.random_bool(ERASURES);
+    add_copies(random, &mut plan);
+    add_minute_limits(random, &mut plan);
+    add_protocols(random, &mut plan);
+
+    // These two depend on the faults and clients so far, some of which would keep the oracle from judging them.
+    if plan.allows_backup(Origin::Cluster) && random.random_bool(BACKUPS) {
+        add_backup(random, &mut plan);
+    }
+    if plan.allows_on_call() && random.random_bool(ON_CALL) {
+        add_on_call(random, &mut plan);
+    }
+
+    assert!(plan.steps.iter().all(|step| step.at_ms < plan.load_ms), "seed {seed} has a fault after the load");
+    plan.sorted()
+}
+
+/// Draws the cluster, its load and its world.
+fn plan_without_faults(random: &mut StdRng, seed: u64) -> Plan {
+    let load_ms = pick(random, &LOADS_MS);
+    let nodes = pick(random, &[1, 2, 3, 3, 3, 3, 4, 5, 5, 7]);
     // Start shortly before the end of an hour or day, or in the middle of an hour.
     let began_ms = match random.random_range(0..3) {
         0 => BEGAN_MS,
         1 => BEGAN_MS + 3_600_000 - random.random_range(10_000..60_000),
         _ => MONTH_MS + 23 * 86_400_000 - random.random_range(10_000..60_000),
     };
-    let mut plan = Plan {
+    Plan {
         scenario: "swarm".to_owned(),
         seed,
         nodes,
@@ -131,77 +155,96 @@ pub fn plan(seed: u64) -> Plan {
         partitions: random.random_range(1..=if nodes > 4 { 4 } else { 8 }),
         began_ms,
         load_ms,
-        load: load(&mut random, load_ms),
-        world: conditions(&mut random),
+        load: load(random, load_ms),
+        world: conditions(random),
         backup: None,
         liveness: None,
         steps: Vec::new(),
-    };
-    let kinds = kinds(&mut random);
+    }
+}
+
+/// Draws a few kinds of faults and spreads them over the load. Then draws whether a node departs.
+fn add_swarm_faults(random: &mut StdRng, plan: &mut Plan) {
+    let Plan { nodes, load_ms, .. } = *plan;
+    let kinds = kinds(random);
+
     // Long plans have larger gaps, so that the number of faults does not depend on the length.
     let mut at_ms = random.random_range(500..5000);
-    let gap_ms = pick(&mut random, &[3_000, 8_000, 20_000]);
+    let gap_ms = pick(random, &[3_000, 8_000, 20_000]);
     while at_ms < load_ms && plan.steps.len() < 60 && !kinds.is_empty() {
-        let kind = pick(&mut random, &kinds);
-        if let Some(fault) = fault(&mut random, kind, &plan) {
+        let kind = pick(random, &kinds);
+        if let Some(fault) = fault(random, kind, plan) {
             plan.steps.push(Step { at_ms, fault });
         }
         at_ms += random.random_range(200..gap_ms.max(load_ms / 40));
     }
+
     if nodes >= 3 && random.random_bool(DEPARTURES) {
-        let step = Step { at_ms: random.random_range(1000..load_ms), fault: departure(&mut random, &plan) };
+        let step = Step { at_ms: random.random_range(1000..load_ms), fault: departure(random, plan) };
         plan.steps.push(step);
     }
-    // Faults from here on are drawn last, so that they do not change the rest of a seed's plan.
+}
+
+/// Draws the rare faults, each of which is added at most once.
+fn add_rare_faults(random: &mut StdRng, plan: &mut Plan) {
+    let Plan { nodes, load_ms, .. } = *plan;
     if random.random_bool(HANGS) {
         let who = Who::Leader { leader_of: random.random_range(0..plan.partitions) };
-        let ms = pick(&mut random, &[3000, 40_000]);
+        let ms = pick(random, &[3000, 40_000]);
         plan.steps.push(Step { at_ms: random.random_range(1000..load_ms), fault: Fault::AggregatorsHang { who, ms } });
     }
+
     if nodes >= 3 && !plan.has_operator() && random.random_bool(ROTTEN_LOGS) {
         let who = Who::Node(random.random_range(1..=nodes));
-        let down_ms = pick(&mut random, &[200, 6000]);
+        let down_ms = pick(random, &[200, 6000]);
         let fault = Fault::FlipBit { who, place: Place::Log, draw: random.random_range(0..u64::MAX), down_ms };
         // In the second half of the load, when there is a log to damage.
         plan.steps.push(Step { at_ms: random.random_range(load_ms / 2..load_ms), fault });
     }
+
     if random.random_bool(HANGS) {
         let who = Who::Leader { leader_of: random.random_range(0..plan.partitions) };
-        let ms = pick(&mut random, &[1000, 5000, 30_000]);
+        let ms = pick(random, &[1000, 5000, 30_000]);
         plan.steps.push(Step { at_ms: random.random_range(1000..load_ms), fault: Fault::HangDisk { who, ms } });
     }
+
     if random.random_bool(HANGS) {
         let who = Who::Node(random.random_range(1..=nodes));
-        let (runs_ms, stops_ms) = pick(&mut random, &[(20, 80), (50, 450), (300, 900)]);
+        let (runs_ms, stops_ms) = pick(random, &[(20, 80), (50, 450), (300, 900)]);
         let fault = Fault::SlowProcessor { who, runs_ms, stops_ms, ms: load_ms / 2 };
         plan.steps.push(Step { at_ms: random.random_range(1000..load_ms), fault });
     }
+
     if random.random_bool(MOVES) {
-        let fault = Fault::MoveAll { down_ms: pick(&mut random, &[100, 2000]) };
+        let fault = Fault::MoveAll { down_ms: pick(random, &[100, 2000]) };
         plan.steps.push(Step { at_ms: random.random_range(1000..load_ms), fault });
     }
-    plan.load.erases = random.random_bool(ERASURES);
-    add_copies(&mut random, &mut plan);
-    plan.load.minute_retention_hours = pick(&mut random, &[None, None, None, Some(1)]);
-    plan.load.minute_disk_kib = pick(&mut random, &[None, None, None, None, Some(4), Some(64)]);
+}
+
+/// Draws whether minutes expire early, and whether they have little disk space.
+fn add_minute_limits(random: &mut StdRng, plan: &mut Plan) {
+    plan.load.minute_retention_hours = pick(random, &[None, None, None, Some(1)]);
+    plan.load.minute_disk_kib = pick(random, &[None, None, None, None, Some(4), Some(64)]);
+}
+
+/// Draws whether events also arrive by OTLP, by Kafka's protocol, and from a source.
+fn add_protocols(random: &mut StdRng, plan: &mut Plan) {
     // Clocks that jump by hours may rightly make the cluster forget a body.
     let has_jumps = plan.steps.iter().any(|step| matches!(step.fault, Fault::ClockJump { .. }));
     plan.load.exporters = u64::from(!has_jumps && random.random_bool(EXPORTERS));
-    if load_ms <= KAFKA_LOAD_MS_MAX {
+    if plan.load_ms <= KAFKA_LOAD_MS_MAX {
         plan.load.kafka_producers = u64::from(random.random_bool(KAFKA) && plan.load.producers > plan.load.exporters);
         plan.load.source = random.random_bool(KAFKA);
     }
-    if plan.allows_backup(Origin::Cluster) && random.random_bool(BACKUPS) {
-        let uses_disks = plan.allows_backup(Origin::AllDisks) && random.random_bool(0.4);
-        let from = if uses_disks { Origin::AllDisks } else { Origin::Cluster };
-        let nodes = pick(&mut random, &[1, 3, 3, 4]);
-        let partitions = random.random_range(1..=8);
-        plan.backup = Some(Backup { from, ..backup(&mut random, nodes, partitions) });
-    }
-    if plan.allows_on_call() && random.random_bool(ON_CALL) {
-        add_on_call(&mut random, &mut plan);
-    }
-    plan.sorted()
+}
+
+/// Adds a backup, and draws its origin and the cluster into which it is restored.
+fn add_backup(random: &mut StdRng, plan: &mut Plan) {
+    let uses_disks = plan.allows_backup(Origin::AllDisks) && random.random_bool(0.4);
+    let from = if uses_disks { Origin::AllDisks } else { Origin::Cluster };
+    let nodes = pick(random, &[1, 3, 3, 4]);
+    let partitions = random.random_range(1..=8);
+    plan.backup = Some(Backup { from, ..backup(random, nodes, partitions) });
 }
 
 /// Draws a backup of the running cluster, and the faults of its restore into a cluster of this size.

@@ -16,7 +16,7 @@ use serde_json::json;
 
 /// What the commands so far have made of the source.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Source {
+enum SourceCondition {
     Absent,
     Running,
     Paused,
@@ -24,7 +24,7 @@ enum Source {
 
 struct Operator {
     actor: Actor,
-    source: Source,
+    source: SourceCondition,
     /// Numbers the names of the source and its app.
     generation: u64,
     /// The app's count, if it is known and must not change.
@@ -37,7 +37,7 @@ struct Operator {
 pub(super) async fn run(actor: Actor) {
     let shared = actor.shared.clone();
     shared.begun().await;
-    let mut operator = Operator { actor, source: Source::Absent, generation: 0, frozen: Some(0), erasures: 0 };
+    let mut operator = Operator { actor, source: SourceCondition::Absent, generation: 0, frozen: Some(0), erasures: 0 };
     shared.report(operator.work().await);
 }
 
@@ -47,16 +47,18 @@ impl Operator {
             match (self.actor.random.random_range(0..24), self.source) {
                 (0, _) => self.remove_node().await,
                 (1, _) => self.drain_and_undo().await,
-                (2..=5, Source::Running) => self.stop_source("POST", "/pause", Source::Paused).await,
-                (6..=8, Source::Running | Source::Paused) => self.stop_source("DELETE", "", Source::Absent).await,
-                (9..=14, Source::Absent | Source::Paused) => self.start_source().await,
-                (2..=8, Source::Absent) => self.erase().await,
+                (2..=5, SourceCondition::Running) => self.stop_source("POST", "/pause", SourceCondition::Paused).await,
+                (6..=8, SourceCondition::Running | SourceCondition::Paused) => {
+                    self.stop_source("DELETE", "", SourceCondition::Absent).await
+                }
+                (9..=14, SourceCondition::Absent | SourceCondition::Paused) => self.start_source().await,
+                (2..=8, SourceCondition::Absent) => self.erase().await,
                 (15, _) => self.change_replication_factor().await,
                 _ => self.actor.pause().await,
             }
             self.check().await?;
         }
-        while self.source != Source::Running {
+        while self.source != SourceCondition::Running {
             self.start_source().await;
         }
         let topic = self.actor.shared.topic.clone();
@@ -101,7 +103,7 @@ impl Operator {
 
     /// Resumes the source, or adds it after erasing what its predecessor has counted.
     async fn start_source(&mut self) {
-        let is_done = if self.source == Source::Paused {
+        let is_done = if self.source == SourceCondition::Paused {
             self.change_source("POST", "/resume", String::new()).await
         } else {
             self.erase().await;
@@ -109,12 +111,12 @@ impl Operator {
             self.change_source("PUT", "?allow_same_topic=true", body.to_string()).await
         };
         if is_done {
-            self.source = Source::Running;
+            self.source = SourceCondition::Running;
             self.frozen = None;
         }
     }
 
-    async fn stop_source(&mut self, method: &str, action: &str, result: Source) {
+    async fn stop_source(&mut self, method: &str, action: &str, result: SourceCondition) {
         if self.change_source(method, action, String::new()).await {
             self.source = result;
             coverage::reached("source_fenced");
@@ -133,7 +135,7 @@ impl Operator {
             _ => {
                 send_order(&mut self.actor, "DELETE", &path).await;
                 self.generation += 1;
-                self.source = Source::Absent;
+                self.source = SourceCondition::Absent;
                 self.frozen = Some(0);
             }
         }
@@ -164,7 +166,7 @@ impl Operator {
         };
         let committed = self.actor.shared.topic.borrow().committed_events();
         took_effect(&self.name(), count, self.frozen.map_or(0..=committed, |frozen| frozen..=frozen))?;
-        self.frozen = (self.source != Source::Running).then_some(count);
+        self.frozen = (self.source != SourceCondition::Running).then_some(count);
         Ok(Some(count))
     }
 

@@ -37,6 +37,9 @@ pub use shared::{Order, Shared};
 use std::rc::Rc;
 
 /// Creates all clients of a plan, as one future. It ends when the judge has finished.
+///
+/// Clients are numbered in the order of their creation, and a client's number seeds its random numbers. Add a new kind of client at the
+/// end, so that the others behave as before for each seed.
 pub fn clients(shared: &Rc<Shared>) -> LocalBoxFuture<'static, turmoil::Result> {
     let load = shared.plan.load.clone();
     let mut running: Vec<LocalBoxFuture<'static, ()>> = Vec::new();
@@ -45,6 +48,8 @@ pub fn clients(shared: &Rc<Shared>) -> LocalBoxFuture<'static, turmoil::Result> 
         number += 1;
         Actor::new(shared, kind, number)
     };
+
+    // These clients make the load. Exporters and Kafka producers count among the producers of the plan.
     for _ in 0..load.exporters {
         running.push(Box::pin(exporter::run(actor("exporter"))));
     }
@@ -63,11 +68,15 @@ pub fn clients(shared: &Rc<Shared>) -> LocalBoxFuture<'static, turmoil::Result> 
     for _ in 0..load.rude {
         running.push(Box::pin(rude::run(actor("rude"))));
     }
+
+    // The judge and the operator outlast the load, so they do not count as running clients.
     let judge = judge::run(actor("judge"));
     let operator = match shared.plan.has_operator() {
         true => operator::run(actor("operator")).boxed_local(),
         false => pending().boxed_local(),
     };
+
+    // These clients each exercise one feature, if the plan has it.
     if load.erases && !shared.may_miss {
         running.push(Box::pin(eraser::run(actor("eraser"))));
     }
@@ -103,6 +112,8 @@ pub fn clients(shared: &Rc<Shared>) -> LocalBoxFuture<'static, turmoil::Result> 
     if load.replays {
         running.push(Box::pin(replayer::run(actor("replayer"))));
     }
+
+    // Run all of them in one task. The operator and the brokers never finish, and `biased` fixes the order of polling.
     shared.running.set(running.len() as u64);
     let shared = shared.clone();
     Box::pin(async move {

@@ -165,88 +165,126 @@ impl Collector for GaugeCollector {
     fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
         let figures = lock(&self.gauges).clone();
         let health = lock(&self.health).clone();
-        for (name, unit, help, value) in NODE_GAUGES {
-            if let Some(value) = value(&figures, &health) {
-                ConstGauge::new(value).encode(encoder.encode_descriptor(
-                    name,
-                    help,
-                    unit.as_ref(),
-                    MetricType::Gauge,
-                )?)?;
-            }
-        }
-        let mut family = encoder.encode_descriptor(
-            "node_version",
-            "Always 1. The label is the node's version",
-            None,
-            MetricType::Gauge,
-        )?;
-        ConstGauge::new(1_u64).encode(family.encode_family(&[("version", env!("CARGO_PKG_VERSION"))])?)?;
+
+        encode_node(&mut encoder, &figures, &health)?;
         if let Some(seconds) = *lock(&self.body_horizon_seconds) {
-            let help = "For how long a retried OTLP export or deduplicated body counts once, in the busiest partition of this node. It \
-                        is 7200 unless a high rate of requests has shortened it";
-            ConstGauge::new(seconds).encode(encoder.encode_descriptor(
-                "store_deduplication_horizon",
-                help,
-                Some(&Unit::Seconds),
-                MetricType::Gauge,
-            )?)?;
+            encode_body_horizon(&mut encoder, seconds)?;
         }
-        let help = "1 if this node has heard from the member recently, otherwise 0";
-        let mut family = encoder.encode_descriptor("cluster_member_alive", help, None, MetricType::Gauge)?;
-        for (id, member) in &health.members {
-            let labels = [("member", member.name.as_str()), ("member_id", &id.to_string())];
-            ConstGauge::new(u64::from(member.is_alive)).encode(family.encode_family(&labels)?)?;
-        }
-        let help = "Files of segments or events that are damaged or missing, and have not been repaired yet";
-        let damaged_files = encoder.encode_descriptor("store_damaged_files", help, None, MetricType::Gauge)?;
-        ConstGauge::new(*lock(&self.damaged_files)).encode(damaged_files)?;
+        encode_members(&mut encoder, &health)?;
+        encode_damaged_files(&mut encoder, *lock(&self.damaged_files))?;
         if let Some(seconds) = *lock(&self.last_backup_seconds) {
-            let name = "backup_last_success_timestamp";
-            let help = "Unix time at which the cluster's last successful backup began, or 0 if there was none";
-            let gauge = encoder.encode_descriptor(name, help, Some(&Unit::Seconds), MetricType::Gauge)?;
-            ConstGauge::new(seconds).encode(gauge)?;
+            encode_last_backup(&mut encoder, seconds)?;
         }
-        let fsyncs = ConstCounter::new(figures.log_fsyncs);
-        let help = "Fsyncs of the write-ahead log";
-        fsyncs.encode(encoder.encode_descriptor("log_fsyncs", help, None, MetricType::Counter)?)?;
-        let fsync_seconds = ConstCounter::new(figures.log_fsync_seconds);
-        let help = "Time spent writing and fsyncing the write-ahead log";
-        let unit = Some(&Unit::Seconds);
-        fsync_seconds.encode(encoder.encode_descriptor("log_fsync", help, unit, MetricType::Counter)?)?;
-        let append_retries = ConstCounter::new(figures.append_retries);
-        let help = "Appends retried after an error or a timeout";
-        append_retries.encode(encoder.encode_descriptor(
-            "ingest_append_retries",
-            help,
-            None,
-            MetricType::Counter,
-        )?)?;
-        for (name, help, value) in REPLICATION_GAUGES {
-            let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
-            for (partition, gauges) in &health.partitions {
-                encode_labelled(&mut family, *partition, value(gauges) as f64)?;
-            }
-        }
-        for (name, unit, help, figure) in PARTITION_GAUGES {
-            let mut family = encoder.encode_descriptor(name, help, unit.as_ref(), MetricType::Gauge)?;
-            for (partition, figures) in &figures.partitions {
-                encode_labelled(&mut family, *partition, figure(figures))?;
-            }
-        }
+        encode_counters(&mut encoder, &figures)?;
+        encode_partitions(&mut encoder, &figures, &health)?;
         encode_stored(&mut encoder, MINUTE_GAUGES, &lock(&self.minutes))?;
         encode_stored(&mut encoder, EVENT_GAUGES, &lock(&self.events))?;
         let sources = lock(&self.sources).clone();
-        for (name, help, value) in SOURCE_GAUGES {
-            let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
-            for (source, gauges) in &sources {
-                if let Some(value) = value(gauges) {
-                    ConstGauge::new(value).encode(family.encode_family(&[("source", source.as_str())])?)?;
-                }
+        encode_sources(&mut encoder, &sources)
+    }
+}
+
+fn encode_node(encoder: &mut DescriptorEncoder, figures: &Gauges, health: &HealthGauges) -> fmt::Result {
+    for (name, unit, help, value) in NODE_GAUGES {
+        if let Some(value) = value(figures, health) {
+            ConstGauge::new(value).encode(encoder.encode_descriptor(
+                name,
+                help,
+                unit.as_ref(),
+                MetricType::Gauge,
+            )?)?;
+        }
+    }
+
+    let mut family = encoder.encode_descriptor(
+        "node_version",
+        "Always 1. The label is the node's version",
+        None,
+        MetricType::Gauge,
+    )?;
+    ConstGauge::new(1_u64).encode(family.encode_family(&[("version", env!("CARGO_PKG_VERSION"))])?)?;
+    Ok(())
+}
+
+fn encode_body_horizon(encoder: &mut DescriptorEncoder, seconds: u64) -> fmt::Result {
+    let help = "For how long a retried OTLP export or deduplicated body counts once, in the busiest partition of this node. It \
+                is 7200 unless a high rate of requests has shortened it";
+    ConstGauge::new(seconds).encode(encoder.encode_descriptor(
+        "store_deduplication_horizon",
+        help,
+        Some(&Unit::Seconds),
+        MetricType::Gauge,
+    )?)?;
+    Ok(())
+}
+
+fn encode_members(encoder: &mut DescriptorEncoder, health: &HealthGauges) -> fmt::Result {
+    let help = "1 if this node has heard from the member recently, otherwise 0";
+    let mut family = encoder.encode_descriptor("cluster_member_alive", help, None, MetricType::Gauge)?;
+    for (id, member) in &health.members {
+        let labels = [("member", member.name.as_str()), ("member_id", &id.to_string())];
+        ConstGauge::new(u64::from(member.is_alive)).encode(family.encode_family(&labels)?)?;
+    }
+    Ok(())
+}
+
+fn encode_damaged_files(encoder: &mut DescriptorEncoder, count: u64) -> fmt::Result {
+    let help = "Files of segments or events that are damaged or missing, and have not been repaired yet";
+    let damaged_files = encoder.encode_descriptor("store_damaged_files", help, None, MetricType::Gauge)?;
+    ConstGauge::new(count).encode(damaged_files)?;
+    Ok(())
+}
+
+fn encode_last_backup(encoder: &mut DescriptorEncoder, seconds: u64) -> fmt::Result {
+    let name = "backup_last_success_timestamp";
+    let help = "Unix time at which the cluster's last successful backup began, or 0 if there was none";
+    let gauge = encoder.encode_descriptor(name, help, Some(&Unit::Seconds), MetricType::Gauge)?;
+    ConstGauge::new(seconds).encode(gauge)?;
+    Ok(())
+}
+
+fn encode_counters(encoder: &mut DescriptorEncoder, figures: &Gauges) -> fmt::Result {
+    let fsyncs = ConstCounter::new(figures.log_fsyncs);
+    let help = "Fsyncs of the write-ahead log";
+    fsyncs.encode(encoder.encode_descriptor("log_fsyncs", help, None, MetricType::Counter)?)?;
+
+    let fsync_seconds = ConstCounter::new(figures.log_fsync_seconds);
+    let help = "Time spent writing and fsyncing the write-ahead log";
+    let unit = Some(&Unit::Seconds);
+    fsync_seconds.encode(encoder.encode_descriptor("log_fsync", help, unit, MetricType::Counter)?)?;
+
+    let append_retries = ConstCounter::new(figures.append_retries);
+    let help = "Appends retried after an error or a timeout";
+    append_retries.encode(encoder.encode_descriptor("ingest_append_retries", help, None, MetricType::Counter)?)?;
+    Ok(())
+}
+
+fn encode_partitions(encoder: &mut DescriptorEncoder, figures: &Gauges, health: &HealthGauges) -> fmt::Result {
+    for (name, help, value) in REPLICATION_GAUGES {
+        let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
+        for (partition, gauges) in &health.partitions {
+            encode_labelled(&mut family, *partition, value(gauges) as f64)?;
+        }
+    }
+    for (name, unit, help, figure) in PARTITION_GAUGES {
+        let mut family = encoder.encode_descriptor(name, help, unit.as_ref(), MetricType::Gauge)?;
+        for (partition, figures) in &figures.partitions {
+            encode_labelled(&mut family, *partition, figure(figures))?;
+        }
+    }
+    Ok(())
+}
+
+fn encode_sources(encoder: &mut DescriptorEncoder, sources: &BTreeMap<String, SourceGauges>) -> fmt::Result {
+    for (name, help, value) in SOURCE_GAUGES {
+        let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
+        for (source, gauges) in sources {
+            if let Some(value) = value(gauges) {
+                ConstGauge::new(value).encode(family.encode_family(&[("source", source.as_str())])?)?;
             }
         }
-        Ok(())
     }
+    Ok(())
 }
 
 type SourceGauge = (&'static str, &'static str, fn(&SourceGauges) -> Option<u64>);

@@ -322,6 +322,8 @@ impl Mapped {
     ) -> Result<(), Unread> {
         let Line { number, text: line, outer } = line;
         let TextState { text, last_day, seen, labels, name } = state;
+
+        // Split the line into cells. An error gets a message only while the list of rejections has room for it.
         let is_listed = sink.rejections.listed.len() < REJECTIONS_LISTED_MAX;
         let detail = if is_listed { Detail::Message } else { Detail::ReasonOnly };
         let mut optional = Optional::default();
@@ -338,6 +340,8 @@ impl Mapped {
                 return self.invalid(line, b"", error.clone(), !has_other_syntax);
             }
         };
+
+        // Add the fields from outside the line, and give a failure without a response time the value 0.
         outer.cells.iter().for_each(|(place, value)| cells[*place] = value.as_bytes().into());
         outer.labels.iter().for_each(|(name, value)| optional.labels.add_cell(name, value.as_bytes()));
         let depends_on_value = optional.correct_unhandled(&cells[VALUE]);
@@ -347,6 +351,8 @@ impl Mapped {
             cells[VALUE] = if self.rules.unit.is_some() { "0" } else { "0ms" }.as_bytes().into();
         }
         let cells = &*cells;
+
+        // Skip the lines of other metrics.
         let is_repeatable =
             optional.has_whole_weight() && optional.samples <= 1 && attempt != Attempt::Second && !depends_on_value;
         let mut record =
@@ -355,6 +361,8 @@ impl Mapped {
             each(sink, &record);
             return Ok(());
         }
+
+        // Leave out what is not a request. A decision that depends on nearby lines cannot be repeated for another line.
         let nearby = || {
             record.is_repeatable = false;
             labels.get_or_init(|| self.labels(text))
@@ -372,6 +380,8 @@ impl Mapped {
             }
             None => {}
         }
+
+        // Parse the cells into an event. A line that sums up several samples becomes several events.
         let is_grpc_metric = !self.rules.kinds.is_empty() && cells[KIND].starts_with(b"grpc");
         let statuses = if is_grpc_metric { Statuses::GrpcClient } else { self.statuses };
         let app = self.app_of(cells, &optional, name);

@@ -330,17 +330,22 @@ impl WindowTable {
         pass: &mut Pass<'_>,
         history: &mut History<'_>,
     ) {
+        debug_assert!(details.is_empty() || details.len() == events.len(), "details for only some events");
+        debug_assert!(labels.is_empty() || labels.len() == events.len(), "labels for only some events");
+
+        // Find the app. `self.bytes` estimates the size of a checkpoint, so every step below adds what it stores.
         let (app, is_new) = self.apps.find_or_insert(app_id);
         if is_new {
             self.bytes += app_id.len() + 4;
         }
         pass.app_number += 1;
+
+        // Advance the watermark. The newest event moves it furthest, unless that event is ahead of the clock and may not count. Calls
+        // do not move it, because they must not make a request late.
         let Arrival { stamp_ms, sealed_hours, .. } = pass.arrival;
         let (oldest, newest) =
             events.iter().fold((u64::MAX, 0), |(oldest, newest), (time, _)| (oldest.min(time.0), newest.max(time.0)));
         pass.newest_ms = pass.newest_ms.max(newest);
-        // The newest event moves the watermark furthest, unless it is ahead of the clock and may not count. Calls do not move it,
-        // because they must not make a request late.
         let are_calls = is_companion(app_id);
         if are_calls {
             self.calls += events.len() as u64;
@@ -349,6 +354,8 @@ impl WindowTable {
         } else {
             events.iter().for_each(|(time, _)| pass.watermark.observe(*time, stamp_ms));
         }
+
+        // Events of sealed hours are late, unless an import fills those hours. Only a batch with such events needs the lookup.
         let mut gaps = None;
         if oldest < sealed_hours * MS_PER_HOUR {
             let filled = |id: &AppId, hour| {
@@ -358,7 +365,11 @@ impl WindowTable {
             };
             gaps = history.imports.gaps(app_id, events.iter().map(|(time, _)| time.hour()), pass.arrival, filled);
         }
-        let (length, config, mut late) = (self.window, pass.config, 0);
+
+        // Prepare `place`, which returns the window of a time and whether it is late, and counts the late events.
+        let length = self.window;
+        let config = pass.config;
+        let mut late = 0;
         let minutes = pass.minutes.clone();
         let window_at = |time_ms: u64| WindowKey::at(EventTime(time_ms), length, &minutes);
         // Live events of one request are nearly always in one window, which then is computed once.
@@ -369,17 +380,23 @@ impl WindowTable {
             late += if is_late { events as u64 } else { 0 };
             (window, is_late)
         };
+
+        // The buffer grows and shrinks below, so its size is subtracted here and added again at the end.
         let mut done = 0;
         self.bytes -= app.pending_bytes();
+
+        // Many events without details in one window bypass the buffer, which they would fill immediately.
         if !details.is_empty() {
             app.by_route.expect_details();
         } else if is_one_window && events.len() >= PENDING_MAX {
-            // They would fill the buffer at once.
             let (window, is_late) = place(EventTime(oldest), events.len());
             self.bytes +=
                 app.by_route.record_in_window(window, is_late, events.iter().map(|(_, value)| *value), config);
             done = events.len();
         }
+
+        // Buffer all other events, as many at a time as there is room for. The cheapest case comes first: no details and one window,
+        // then no details, then routes and labels.
         while done < events.len() {
             let next = done..events.len().min(done + app.by_route.room(self.pending_max));
             done = next.end;
@@ -404,6 +421,8 @@ impl WindowTable {
             }
             self.bytes += app.by_route.record_if_full(self.pending_max, config);
         }
+
+        // Offer the events as candidates for exemplars, and update the totals.
         self.bytes += app.pending_bytes() + pass.add_candidates(app, events, details, labels, history.thresholds);
         self.late += if are_calls { 0 } else { late };
     }

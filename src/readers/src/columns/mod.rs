@@ -136,6 +136,9 @@ pub fn choose(columns: &[Column], tool: Option<&Tool<'_>>, options: &Options) ->
     let mapping = &options.mapping;
     let fields = Fields { columns, keys: columns.iter().map(|column| Key::of(&column.name)).collect(), mapping };
     let of_tool = |name: &str| columns.iter().position(|column| column.name == name && !name.is_empty());
+
+    // Choose the required fields. The user's names win over the tool's, and those over guesses. The named fields come first, so
+    // that no guess takes their columns.
     let mut chosen = [None; CELLS];
     chosen[VALUE] = fields.named(&mapping.value, "value")?;
     let outer = &options.context.outer;
@@ -154,6 +157,8 @@ pub fn choose(columns: &[Column], tool: Option<&Tool<'_>>, options: &Options) ->
         chosen[APP] = chosen[APP].or(of_tool).or_else(|| fields.app(&chosen));
     }
     let value = fields.check(&chosen, outer)?;
+
+    // Find the unit of the response time. None is needed if the field is an end time, or if its values have their own units.
     let unit_of_tool = tool.filter(|tool| tool.value == columns[value].name).and_then(|tool| tool.unit);
     let unit = mapping.unit.or(unit_of_tool).or(fields.keys[value].unit);
     let is_value_end = tool.is_some_and(|tool| {
@@ -162,6 +167,8 @@ pub fn choose(columns: &[Column], tool: Option<&Tool<'_>>, options: &Options) ->
     if unit.is_none() && !is_value_end && !has_unit(&columns[value].sample) {
         return Err(unknown_unit(&fit_name(&columns[value].name), &columns[value].sample, mapping.voice));
     }
+
+    // Record these fields, and what is known about the tool.
     let is_unit_of_tool = mapping.unit.is_none() && unit_of_tool.is_some();
     let mut choice = Choice {
         tool: tool.map(|tool| tool.name),
@@ -178,6 +185,8 @@ pub fn choose(columns: &[Column], tool: Option<&Tool<'_>>, options: &Options) ->
         unit,
         ..Choice::default()
     };
+
+    // Choose the optional fields and the labels. If the guessed app is really the client, the route gives a better app.
     fields.choose_optional(&mut choice, tool, options)?;
     let route = choice.optional.iter().find(|(field, _)| *field == OptionalField::Request);
     if let Some((_, route)) =
@@ -187,7 +196,8 @@ pub fn choose(columns: &[Column], tool: Option<&Tool<'_>>, options: &Options) ->
     }
     choice.labels = fields.labels(&options.labels)?;
     choice.likely_labels = fields.likely_labels(&choice);
-    // These two may also be any other field, so they are chosen last.
+
+    // Choose the fields of the filter and of the kind last, because they may also be any other field.
     let filter = fields.named(
         &options.filter.as_ref().filter(|_| outer[FILTER].is_none()).map(|filter| filter.field.clone()),
         "where",
@@ -199,6 +209,8 @@ pub fn choose(columns: &[Column], tool: Option<&Tool<'_>>, options: &Options) ->
     };
     choice.columns[FILTER] = filter;
     (choice.columns[KIND], choice.kind) = kind.unzip();
+
+    // Keep the names of the chosen fields for messages.
     let name_of = |place: usize| choice.columns[place].map(|column| &columns[column].name).or(outer[place].as_ref());
     choice.names = std::array::from_fn(|place| name_of(place).map_or(String::new(), |name| fit_name(name)));
     Ok(choice)
