@@ -4,7 +4,7 @@
 
 use crate::buffers::{Buffers, Place};
 use crate::chunk::{Chunk, ChunkReference};
-use crate::cluster::{ClusterError, EXPORT_IDLE_MAX, Export, Metadata, Page, Source};
+use crate::cluster::{ClusterError, EXPORT_IDLE_MAX, Export, ExportPage, Metadata, Source};
 use crate::error::Error;
 use crate::hash::Sha256;
 use crate::inventory::{AppNumbers, Contents};
@@ -226,19 +226,19 @@ impl Transfer<'_> {
     }
 
     async fn read(&self, export: Export, uploads: &mut Sender<Chunk>) -> Result<PartitionCopy, ClusterError> {
-        let Page::Head(head) = self.page(export, 0).await? else { return Err(unexpected()) };
+        let ExportPage::Head(head) = self.page(export, 0).await? else { return Err(unexpected()) };
         let mut buffers = Buffers::default();
         let mut chunks = Vec::new();
         let mut number = 0;
         loop {
             number += 1;
             match self.page(export, number).await? {
-                Page::Head(_) => return Err(unexpected()),
-                Page::Records(records) => {
+                ExportPage::Head(_) => return Err(unexpected()),
+                ExportPage::Records(records) => {
                     self.report(&records);
                     chunks.extend(self.keep_open(export, number, self.store(buffers.add(records), uploads)).await);
                 }
-                Page::End(totals) => {
+                ExportPage::End(totals) => {
                     chunks.extend(self.store(buffers.end_all(), uploads).await);
                     return Ok(PartitionCopy { head, totals, chunks });
                 }
@@ -246,7 +246,7 @@ impl Transfer<'_> {
         }
     }
 
-    async fn page(&self, export: Export, number: u64) -> Result<Page, ClusterError> {
+    async fn page(&self, export: Export, number: u64) -> Result<ExportPage, ClusterError> {
         self.context.call(|| self.source.page(export, number)).await
     }
 

@@ -24,7 +24,7 @@ pub trait Source: Send + Sync {
     }
 
     /// Returns a page of an export. `number` begins with 0, and is that of the last call or the next one.
-    async fn page(&self, export: Export, number: u64) -> Result<Page, ClusterError>;
+    async fn page(&self, export: Export, number: u64) -> Result<ExportPage, ClusterError>;
 
     /// Returns the metadata. To be called after the exports were read, so that it has every source of which they have events.
     async fn metadata(&self) -> Result<Metadata, ClusterError>;
@@ -80,7 +80,7 @@ pub struct Export {
 
 /// A part of an export.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Page {
+pub enum ExportPage {
     /// Page 0. Requesting it again keeps the export open.
     Head(PartitionHead),
     /// The next records: requests first, then rollups in the order of the store.

@@ -3,7 +3,7 @@
 //! Each route is a `POST`. Its request is the arguments of the method and its response the result, both as a sealed layout (version 1,
 //! CRC32C) in postcard. An error is a problem document with status 503, 410 or 409, in the order of [`ClusterError`]'s variants.
 
-use crate::cluster::{ClusterError, Destination, Export, Metadata, Page, PartitionStatus, Plan, Source};
+use crate::cluster::{ClusterError, Destination, Export, ExportPage, Metadata, PartitionStatus, Plan, Source};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::PartitionId;
@@ -78,7 +78,7 @@ impl Source for Remote {
         decode(&self.0.post(OPEN_CHUNKS, encode(&partition)).await?)
     }
 
-    async fn page(&self, export: Export, number: u64) -> Result<Page, ClusterError> {
+    async fn page(&self, export: Export, number: u64) -> Result<ExportPage, ClusterError> {
         decode(&self.0.post(PAGE, encode(&(export, number))).await?)
     }
 

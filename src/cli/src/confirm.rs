@@ -4,12 +4,11 @@ use super::cluster_view::NodeNames;
 use cluster::environment::{Entropy as _, SystemEntropy};
 use hourmark_api::EraseResponse;
 use hourmark_client::Client;
-use hourmark_console::connection::timeout;
+use hourmark_console::connection::Timeout;
 use hourmark_console::escape::escaped_lines;
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::process::tell;
 use std::io::{self, IsTerminal as _, Write as _};
-use std::time::Duration;
 
 /// Fails unless the user agrees to a change. `effect` continues "this would".
 pub fn prompt_for(effect: &str) -> Outcome {
@@ -29,8 +28,8 @@ pub struct Confirmation {
     #[arg(short = 'n', long)]
     pub dry_run: bool,
     /// Maximum time to wait for a response
-    #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = timeout)]
-    pub timeout: Duration,
+    #[arg(long, value_name = "DURATION", default_value = "2m")]
+    pub timeout: Timeout,
 }
 
 impl Confirmation {

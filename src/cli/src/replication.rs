@@ -16,7 +16,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Sets the factor, and waits for the replicas for as long as they make progress.
 pub async fn change(client: &Client, factor: u8, confirmation: &Confirmation, format: Format) -> Outcome {
-    let timeout = confirmation.timeout;
+    let timeout = confirmation.timeout.duration;
     let view = cluster_view::fetch(client, timeout).await?;
     if view.feature_level < Some(ZONES_LEVEL) {
         let message = "some nodes are too old to change the replication factor: run `hourmark status` to find them, and upgrade them";

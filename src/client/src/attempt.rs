@@ -1,7 +1,7 @@
 //! One attempt at one server, and what its answer means.
 
 use super::download::Download;
-use super::error::{Error, ErrorResponse, Rejection};
+use super::error::{Error, ErrorResponse, RejectedParameter, Rejection};
 use super::servers::without_secret;
 use super::{page, tls};
 use bytes::{Bytes, BytesMut};
@@ -61,6 +61,12 @@ struct Problem {
     code: String,
     #[serde(default)]
     detail: String,
+}
+
+/// The field that a `bad_parameter` response adds to [`Problem`].
+#[derive(Deserialize)]
+struct BadParameter {
+    parameter: String,
 }
 
 /// The field that a 403 response to events adds to [`Problem`].
@@ -162,6 +168,11 @@ impl Reply {
         })
     }
 
+    /// Like [`Reply::json`], but returns the error for a status that is no success.
+    pub fn success<T: DeserializeOwned>(&self) -> Result<T, Error> {
+        if self.status.is_success() { self.json() } else { Err(self.refusal()) }
+    }
+
     /// Returns its body, or the error for a status that is no success.
     pub fn bytes(self) -> Result<Bytes, Error> {
         if self.status.is_success() { Ok(self.body) } else { Err(self.refusal()) }
@@ -185,6 +196,15 @@ impl Reply {
         let response = self.problem().unwrap_or_else(|| self.refused(None, self.foreign()));
         let scope = serde_json::from_slice::<Forbidden>(&self.body).ok().map(|forbidden| forbidden.scope);
         Rejection { response: Box::new(response), scope }
+    }
+
+    /// Returns the parameter that a node has rejected, if the response names one.
+    pub fn rejected_parameter(&self) -> Option<RejectedParameter> {
+        let ErrorResponse { detail, .. } = self.problem().filter(|problem| problem.code == "bad_parameter")?;
+        let BadParameter { parameter: name } = serde_json::from_slice(&self.body).ok()?;
+        // The message repeats the name, which the caller shows in its own way. A message with other wording is kept whole.
+        let why = detail.strip_prefix(&format!("parameter {name}: ")).unwrap_or(&detail).to_owned();
+        Some(RejectedParameter { name, why })
     }
 
     /// The refusal, if it is a node's.

@@ -77,6 +77,15 @@ pub struct Rejection {
     pub scope: Option<Vec<String>>,
 }
 
+/// A node's rejection of one parameter of a request.
+#[derive(Debug, PartialEq, Eq)]
+pub struct RejectedParameter {
+    /// The name of the parameter, or the path of a field in the body, such as `receivers.0.prefix`.
+    pub name: String,
+    /// What is wrong with it, for people.
+    pub why: String,
+}
+
 /// Formats a duration for people: in seconds, with one decimal if needed.
 pub fn in_seconds(time: Duration) -> String {
     let tenths = (time.as_millis() + 50) / 100;

@@ -15,7 +15,7 @@ mod servers;
 mod tls;
 
 pub use download::Download;
-pub use error::{Error, ErrorResponse, Rejection};
+pub use error::{Error, ErrorResponse, RejectedParameter, Rejection};
 pub use servers::without_secret;
 pub use tls::{Credentials, Encrypter};
 
@@ -286,11 +286,7 @@ impl Client {
         key: &str,
         timeout: Duration,
     ) -> Result<T, Error> {
-        let build = |http: &reqwest::Client, base: &str| {
-            let request = http.request(method.into(), format!("{base}{path}")).header("Idempotency-Key", key);
-            request.header(header::CONTENT_TYPE, "application/json").body(json.to_owned())
-        };
-        self.exchange(Kind::Change, build, timeout).await
+        self.send_json(method, path, json, key, timeout).await?.success()
     }
 
     /// Posts a binary body to any server, and returns the body of the response. The request may be carried out more than once.
@@ -308,6 +304,22 @@ impl Client {
         self.try_servers(Kind::Change, 0, body.len(), build, || give_up).await?.bytes()
     }
 
+    async fn send_json(
+        &self,
+        method: Method,
+        path: &str,
+        json: &str,
+        key: &str,
+        timeout: Duration,
+    ) -> Result<Reply, Error> {
+        let give_up = Instant::now() + timeout;
+        let build = |http: &reqwest::Client, base: &str| {
+            let request = http.request(method.into(), format!("{base}{path}")).header("Idempotency-Key", key);
+            request.header(header::CONTENT_TYPE, "application/json").body(json.to_owned())
+        };
+        self.try_servers(Kind::Change, 0, 0, build, || give_up).await
+    }
+
     async fn exchange<T: DeserializeOwned>(
         &self,
         kind: Kind,
@@ -315,11 +327,7 @@ impl Client {
         timeout: Duration,
     ) -> Result<T, Error> {
         let give_up = Instant::now() + timeout;
-        let reply = self.try_servers(kind, 0, 0, build, || give_up).await?;
-        if !reply.status.is_success() {
-            return Err(reply.refusal());
-        }
-        reply.json()
+        self.try_servers(kind, 0, 0, build, || give_up).await?.success()
     }
 
     /// Sends events until a server acks or refuses them.
@@ -373,7 +381,7 @@ impl Client {
         let mut attempt_max = self.attempt_timeout;
         let mut hopeless = BTreeSet::new();
         loop {
-            // A skipped server is used all the same when only the time for the last attempt is left.
+            // Wait until a server may be tried. A skipped server is used all the same when only the time for the last attempt is left.
             let (server, usable_at) = self.servers.choose(first);
             let gives_up = give_up();
             let is_last = usable_at + LAST_ATTEMPT >= gives_up;
@@ -384,6 +392,8 @@ impl Client {
                 self.notify(&last, gives_up);
             }
             tokio::time::sleep_until(starts_at).await;
+
+            // Make one attempt.
             let base = self.servers.base(server);
             let time_left = give_up().saturating_duration_since(Instant::now());
             let request = build(&self.http, self.servers.url(server));
@@ -393,41 +403,50 @@ impl Client {
                 Kind::Page => attempt_download(base, request, (time_left + GRACE).min(attempt_max)).await,
                 _ => attempt(base, request.timeout((time_left + GRACE).min(attempt_max))).await,
             };
-            match attempted {
+            let failed = match attempted {
                 Ok(reply) => {
                     self.is_retrying.send_replace(false);
                     self.fails_fast.store(false, Ordering::Relaxed);
                     self.servers.succeeded(server);
                     return Ok(reply);
                 }
-                Err(failed) => {
-                    tracing::debug!(server = base, why = %failed.why, "attempt failed");
-                    self.servers.failed(server, failed.pause);
-                    self.page_server.store(server + 1, Ordering::Relaxed);
-                    was_reached |= failed.cause.was_reached();
-                    let is_timeout = matches!(failed.cause, Cause::Timeout { .. });
-                    if failed.cause == Cause::Lasting || (failed.cause == Cause::Proxy && kind != Kind::Change) {
-                        hopeless.insert(server);
-                    }
-                    if hopeless.len() == self.servers.count() {
-                        return Err(Error::Unreachable { server: base.to_owned(), why: failed.why });
-                    }
-                    // If the attempt was cut short by the end of the retries, the reason before it says more.
-                    if last.is_empty() || !(is_timeout && time_left < attempt_max) {
-                        last = format!("{base}: {}", failed.why);
-                    }
-                    if was_reached {
-                        self.fails_fast.store(false, Ordering::Relaxed);
-                    } else if self.fails_fast.load(Ordering::Relaxed) {
-                        break;
-                    }
-                    // Only after a timeout: the first attempt must not wait long for a silent server.
-                    if is_timeout {
-                        let upload = Duration::from_secs(body_bytes as u64 / UPLOAD_BYTES_PER_SECOND_MIN);
-                        attempt_max = self.attempt_timeout + upload;
-                    }
-                }
+                Err(failed) => failed,
+            };
+
+            // Skip this server for a while.
+            tracing::debug!(server = base, why = %failed.why, "attempt failed");
+            self.servers.failed(server, failed.pause);
+            self.page_server.store(server + 1, Ordering::Relaxed);
+
+            // Give up early if waiting cannot help with any server.
+            if failed.cause == Cause::Lasting || (failed.cause == Cause::Proxy && kind != Kind::Change) {
+                hopeless.insert(server);
             }
+            if hopeless.len() == self.servers.count() {
+                return Err(Error::Unreachable { server: base.to_owned(), why: failed.why });
+            }
+
+            // Keep the reason for the error. If the attempt was cut short by the end of the retries, the reason before it says more.
+            let is_timeout = matches!(failed.cause, Cause::Timeout { .. });
+            if last.is_empty() || !(is_timeout && time_left < attempt_max) {
+                last = format!("{base}: {}", failed.why);
+            }
+
+            // A client fails fast only until it has reached a server.
+            was_reached |= failed.cause.was_reached();
+            if was_reached {
+                self.fails_fast.store(false, Ordering::Relaxed);
+            } else if self.fails_fast.load(Ordering::Relaxed) {
+                break;
+            }
+
+            // Allow time for a slow upload, but only after a timeout: the first attempt must not wait long for a silent server.
+            if is_timeout {
+                let upload = Duration::from_secs(body_bytes as u64 / UPLOAD_BYTES_PER_SECOND_MIN);
+                attempt_max = self.attempt_timeout + upload;
+            }
+
+            // The caller may have extended the time meanwhile, so `give_up` decides even after the last attempt.
             if is_last {
                 tokio::time::sleep_until(gives_up).await;
             }
@@ -445,6 +464,23 @@ impl Client {
             let left = in_seconds(gives_up.saturating_duration_since(Instant::now()));
             notify(&format!("no response yet from {last}; retrying for another {left}"));
         }
+    }
+}
+
+/// Posts JSON like [`Client::change_once`], and returns a rejected parameter as the inner error.
+///
+/// This is not a method, so that it stays out of the stable interface of [`Client`].
+pub async fn post_checked<T: DeserializeOwned>(
+    client: &Client,
+    path: &str,
+    json: &str,
+    key: &str,
+    timeout: Duration,
+) -> Result<Result<T, RejectedParameter>, Error> {
+    let reply = client.send_json(Method::Post, path, json, key, timeout).await?;
+    match reply.rejected_parameter() {
+        Some(invalid) => Ok(Err(invalid)),
+        None => reply.success().map(Ok),
     }
 }
 

@@ -349,3 +349,19 @@ async fn pages_leave_a_silent_server_and_do_not_return_to_it() {
         "second"
     );
 }
+
+#[tokio::test]
+async fn an_invalid_parameter_is_named_by_its_field_whatever_the_message_says() {
+    let echo = post(async |body: String| (StatusCode::BAD_REQUEST, body));
+    let client = Client::new(&[serve(Router::new().route("/x", echo)).await]).unwrap();
+    let rejected_with =
+        async |body: &str| post_checked::<()>(&client, "/x", body, "key", Duration::from_secs(20)).await;
+    let invalid = |why: &str| Err(RejectedParameter { name: "links.0.url".to_owned(), why: why.to_owned() });
+
+    let released = r#"{"code":"bad_parameter","parameter":"links.0.url","detail":"parameter links.0.url: use: https"}"#;
+    assert_eq!(rejected_with(released).await.unwrap(), invalid("use: https"));
+    let reworded = r#"{"code":"bad_parameter","parameter":"links.0.url","detail":"wrong scheme: ftp"}"#;
+    assert_eq!(rejected_with(reworded).await.unwrap(), invalid("wrong scheme: ftp"));
+    let unnamed = r#"{"code":"bad_parameter","detail":"parameter links.0.url: use https"}"#;
+    assert!(matches!(rejected_with(unnamed).await, Err(Error::Refused(_))));
+}

@@ -3,10 +3,14 @@
 use super::DEFAULT_SERVER;
 use super::failure::{Exit, Failure};
 use super::process::{quoted, tell, unless_empty};
+use clap::builder::{TypedValueParser, ValueParserFactory};
+use clap::parser::ValueSource;
+use clap::{Arg, Command};
 use cluster_base::Secret;
 use hourmark_client::{Client, Credentials, without_secret};
 use hourmark_model::domain::parse_duration;
 use std::convert::Infallible;
+use std::ffi::OsStr;
 use std::io::{self, IsTerminal as _};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -86,16 +90,20 @@ impl Connection {
         Ok(credentials)
     }
 
-    /// Creates a client for these servers, which reports long waits on stderr.
+    /// Creates a client for these servers, which reports long waits on stderr. A command with `--timeout` uses
+    /// [`Connection::client_with`] instead.
     ///
     /// In a terminal, a closed default port means that the user has not started a node, so the client fails immediately. A script may
-    /// have started a node just now, and so may a user who passes `--timeout`, so they get a [`Connection::patient_client`].
+    /// have started a node just now, so it gets a [`Connection::patient_client`].
     pub fn client(&self) -> Result<Client, Failure> {
         let client = self.patient_client()?;
         let is_interactive = io::stdout().is_terminal() && io::stderr().is_terminal();
-        // Each command declares its own `--timeout` with a default, so the parsed value does not show whether the flag was given.
-        let has_timeout = std::env::args_os().any(|argument| argument.as_encoded_bytes().starts_with(b"--timeout"));
-        Ok(if self.is_default() && is_interactive && !has_timeout { client.failing_fast() } else { client })
+        Ok(if self.is_default() && is_interactive { client.failing_fast() } else { client })
+    }
+
+    /// Like [`Connection::client`], for a command with `--timeout`. A user who passes that flag wants to wait, even in a terminal.
+    pub fn client_with(&self, timeout: Timeout) -> Result<Client, Failure> {
+        if timeout.is_explicit { self.patient_client() } else { self.client() }
     }
 
     /// Creates a client that retries until the timeout, also if it has never reached a server.
@@ -114,9 +122,83 @@ pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Limit for `--timeout`: with more, a deadline could overflow.
 const TIMEOUT_MAX: Duration = Duration::from_hours(24 * 365);
 
+/// The value of a command's `--timeout`. Each command declares the flag itself, with its own default and help.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Timeout {
+    /// How long to wait.
+    pub duration: Duration,
+    /// Whether the user chose the duration, even if it equals the default.
+    is_explicit: bool,
+}
+
+impl ValueParserFactory for Timeout {
+    type Parser = TimeoutParser;
+
+    fn value_parser() -> TimeoutParser {
+        TimeoutParser
+    }
+}
+
+/// Parses a [`Timeout`]. It is a type and not a function, because clap tells only such a parser where a value comes from.
+#[derive(Debug, Clone, Copy)]
+pub struct TimeoutParser;
+
+impl TypedValueParser for TimeoutParser {
+    type Value = Timeout;
+
+    fn parse_ref(&self, command: &Command, flag: Option<&Arg>, value: &OsStr) -> Result<Timeout, clap::Error> {
+        self.parse_ref_(command, flag, value, ValueSource::CommandLine)
+    }
+
+    fn parse_ref_(
+        &self,
+        command: &Command,
+        flag: Option<&Arg>,
+        value: &OsStr,
+        source: ValueSource,
+    ) -> Result<Timeout, clap::Error> {
+        let duration = parse_timeout.parse_ref(command, flag, value)?;
+        Ok(Timeout { duration, is_explicit: source != ValueSource::DefaultValue })
+    }
+}
+
 /// Parses the value of a `--timeout`: a duration with a unit, or a number of seconds.
-pub fn timeout(text: &str) -> Result<Duration, String> {
+fn parse_timeout(text: &str) -> Result<Duration, String> {
     let seconds = text.parse().ok().map(Duration::from_secs);
     let duration = seconds.or_else(|| parse_duration(text)).ok_or("expected a duration such as 60s, 2m or 500ms")?;
     if duration > TIMEOUT_MAX { Err("the maximum is one year".into()) } else { Ok(duration) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::Parser;
+
+    #[derive(Debug, Parser)]
+    struct Flags {
+        #[arg(long, default_value = "10s")]
+        timeout: Timeout,
+        word: Option<String>,
+    }
+
+    fn parse(line: &str) -> Result<Timeout, clap::Error> {
+        Flags::try_parse_from(line.split(' ')).map(|flags| flags.timeout)
+    }
+
+    #[test]
+    fn a_timeout_is_explicit_only_if_the_flag_is_given() {
+        let duration = Duration::from_secs(10);
+        for line in ["status", "status -- --timeout"] {
+            assert_eq!(parse(line).unwrap(), Timeout { duration, is_explicit: false }, "{line}");
+        }
+        for line in ["status --timeout 10s", "status --timeout=10"] {
+            assert_eq!(parse(line).unwrap(), Timeout { duration, is_explicit: true }, "{line}");
+        }
+    }
+
+    #[test]
+    fn an_invalid_timeout_is_rejected_with_the_reason() {
+        let message = parse("status --timeout soon").unwrap_err().to_string();
+        assert!(message.contains("invalid value 'soon' for '--timeout <TIMEOUT>': expected a duration"), "{message}");
+    }
 }

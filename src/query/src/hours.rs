@@ -23,7 +23,7 @@ use std::sync::Arc;
 use tokio::time::Instant;
 
 /// Where an app's rows are read from, and until when.
-pub(crate) struct Source {
+pub(crate) struct ReadTarget {
     pub(crate) partition: PartitionId,
     /// Whether from this node's replica, and not from the leader.
     pub(crate) is_local: bool,
@@ -109,16 +109,20 @@ impl Query {
     }
 
     /// Where to read an app. For a local query, waits first until this node's replica has the write that the token names.
-    pub(crate) async fn source(&self, app: &AppId, consistency: &Consistency) -> Result<Source, Error> {
+    pub(crate) async fn source(&self, app: &AppId, consistency: &Consistency) -> Result<ReadTarget, Error> {
         let partition = self.inner.partitions.of_slot(app.slot());
         if let Consistency::Local(token) = consistency {
             self.wait_consumed(partition, token.offset(partition)).await?;
         }
         let deadline = Instant::now() + self.inner.settings.read_timeout;
-        Ok(Source { partition, is_local: matches!(consistency, Consistency::Local(_)), deadline })
+        Ok(ReadTarget { partition, is_local: matches!(consistency, Consistency::Local(_)), deadline })
     }
 
-    async fn read_hours(&self, source: &Source, selection: HourSelection) -> Result<(HoursPage, Option<AsOf>), Error> {
+    async fn read_hours(
+        &self,
+        source: &ReadTarget,
+        selection: HourSelection,
+    ) -> Result<(HoursPage, Option<AsOf>), Error> {
         if !source.is_local {
             return Ok((self.request_hours(source, selection).await?, None));
         }
@@ -127,7 +131,7 @@ impl Query {
     }
 
     /// Requests hours from the leader. The leader omits rollups whose cached version is current, and those come from the cache.
-    async fn request_hours(&self, source: &Source, selection: HourSelection) -> Result<HoursPage, Error> {
+    async fn request_hours(&self, source: &ReadTarget, selection: HourSelection) -> Result<HoursPage, Error> {
         let app = selection.app.clone();
         let cached = self.inner.rollup_cache.rows(&selection);
         let cached_versions = cached.iter().map(|row| (row.hour, row.version)).collect();

@@ -2,7 +2,7 @@
 
 use crate::error::Error;
 use crate::execute::Query;
-use crate::hours::Source;
+use crate::hours::ReadTarget;
 use crate::leader::mismatch;
 use crate::read::message::{LeaderRequest, LeaderResponse};
 use crate::read::reader::Summary;
@@ -70,7 +70,7 @@ impl Query {
         range: Range<Hour>,
         consistency: &Consistency,
     ) -> Result<(Summary, Option<AsOf>), Error> {
-        let Source { partition, is_local, deadline } = self.source(app, consistency).await?;
+        let ReadTarget { partition, is_local, deadline } = self.source(app, consistency).await?;
         self.admit(consistency, deadline).await?;
         let hours_max = self.settings().summary_hours_max;
         if is_local {

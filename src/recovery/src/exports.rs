@@ -8,7 +8,7 @@ use cluster::{Offset, PartitionId};
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, Shared};
 use hourmark_aggregate::Aggregation;
-use hourmark_backup::cluster::{ClusterError, EXPORT_IDLE_MAX, Page};
+use hourmark_backup::cluster::{ClusterError, EXPORT_IDLE_MAX, ExportPage};
 use hourmark_store::{Exporter, PartitionState, SeriesLayout};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -22,7 +22,7 @@ const EXPORTS_PER_PARTITION_MAX: usize = 4;
 /// A request for a checkpoint is lost if the aggregator has not started or has not read the newest entries, so it is repeated.
 const CHECKPOINT_REQUEST_INTERVAL: Duration = Duration::from_millis(100);
 
-type SharedPage = Shared<BoxFuture<'static, Result<Page, ClusterError>>>;
+type SharedPage = Shared<BoxFuture<'static, Result<ExportPage, ClusterError>>>;
 
 /// The open exports, by ID. Cheap to clone.
 #[derive(Clone)]
@@ -64,7 +64,7 @@ impl Exports {
             let opened = opened.map_err(|error| ClusterError::Unavailable(cannot_export(partition, &error)))?;
             let head = opened.head();
             *lock(&slot) = Some(opened);
-            Ok::<_, ClusterError>(Page::Head(head))
+            Ok::<_, ClusterError>(ExportPage::Head(head))
         };
         let page = head.boxed().shared();
         self.insert(id, OpenExport { partition, used_at: Instant::now(), number: 0, page, exporter });
@@ -72,7 +72,7 @@ impl Exports {
     }
 
     /// Returns the current page of an export, or the next one. If the page cannot be read, the export is closed.
-    pub async fn page(&self, id: u128, number: u64) -> Result<Page, ClusterError> {
+    pub async fn page(&self, id: u128, number: u64) -> Result<ExportPage, ClusterError> {
         let page = self.turn_to(id, number)?.await;
         if page.is_err() {
             lock(&self.open).remove(&id);
@@ -120,7 +120,7 @@ impl Exports {
 
 impl OpenExport {
     fn has_ended(&self) -> bool {
-        matches!(self.page.peek(), Some(Ok(Page::End(_)) | Err(_)))
+        matches!(self.page.peek(), Some(Ok(ExportPage::End(_)) | Err(_)))
     }
 }
 
@@ -135,14 +135,14 @@ pub async fn checkpoint_through(aggregation: &Aggregation, state: &PartitionStat
 }
 
 /// Blocks. Drops the exporter after the last page, because it keeps erased rollups from being removed.
-fn read_page(partition: PartitionId, slot: &Mutex<Option<Exporter>>) -> Result<Page, ClusterError> {
+fn read_page(partition: PartitionId, slot: &Mutex<Option<Exporter>>) -> Result<ExportPage, ClusterError> {
     let mut exporter = lock(slot).take().expect("a page is read only after one that was not the last");
     match exporter.next_records() {
         Ok(Some(records)) => {
             *lock(slot) = Some(exporter);
-            Ok(Page::Records(records))
+            Ok(ExportPage::Records(records))
         }
-        Ok(None) => Ok(Page::End(exporter.totals())),
+        Ok(None) => Ok(ExportPage::End(exporter.totals())),
         Err(error) => Err(ClusterError::ExportLost(cannot_export(partition, &error))),
     }
 }

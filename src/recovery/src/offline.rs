@@ -13,7 +13,7 @@ use cluster::offline::{self, ReplicaLog, StoppedNode};
 use cluster::{NodeId, PartitionId, StateMachine as _};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-use hourmark_backup::cluster::{ClusterError, Export, Metadata, Page, Source};
+use hourmark_backup::cluster::{ClusterError, Export, ExportPage, Metadata, Source};
 use hourmark_metrics::Metrics;
 use hourmark_model::domain::EventTime;
 use hourmark_model::format::{Baseline, FEATURE_LEVEL, LEVEL_BREAKDOWNS, PartitionHead, RecordTotals};
@@ -233,13 +233,13 @@ impl Source for OfflineSource {
         self.open_as(partition, SeriesLayout::Chunks).await
     }
 
-    async fn page(&self, export: Export, number: u64) -> Result<Page, ClusterError> {
+    async fn page(&self, export: Export, number: u64) -> Result<ExportPage, ClusterError> {
         let partition = export.partition;
         if self.state(partition)?.is_some() {
             return self.exports.page(export.id, number).await;
         }
         let head = PartitionHead { partition, consumed: None, baseline: Baseline::default(), sources: BTreeMap::new() };
-        Ok(if number == 0 { Page::Head(head) } else { Page::End(RecordTotals::default()) })
+        Ok(if number == 0 { ExportPage::Head(head) } else { ExportPage::End(RecordTotals::default()) })
     }
 
     async fn metadata(&self) -> Result<Metadata, ClusterError> {

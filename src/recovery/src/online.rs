@@ -7,7 +7,7 @@ use bytes::Bytes;
 use cluster::environment::Environment;
 use cluster::{Cluster, NodeId, PartitionId, Target};
 use futures::future::try_join_all;
-use hourmark_backup::cluster::{ClusterError, Export, Metadata, Page, Source};
+use hourmark_backup::cluster::{ClusterError, Export, ExportPage, Metadata, Source};
 use hourmark_model::segment::LEVEL_SEGMENTS;
 use hourmark_server::access::KeyGate;
 use hourmark_settings::ClusterSettings;
@@ -49,7 +49,7 @@ impl Source for OnlineSource {
         self.open_as(partition, SeriesLayout::Chunks).await
     }
 
-    async fn page(&self, export: Export, number: u64) -> Result<Page, ClusterError> {
+    async fn page(&self, export: Export, number: u64) -> Result<ExportPage, ClusterError> {
         messages::check_level(&self.cluster)?;
         let Export { partition, node, id } = export;
         messages::call(&self.cluster, partition, Target::Node(node), Request::Page { id, number }).await

@@ -15,7 +15,7 @@ use std::cmp::Reverse;
 #[derive(Serialize)]
 pub struct Document<'a> {
     #[serde(flatten)]
-    pub source: Source<'a>,
+    pub source: Provenance<'a>,
     pub app_count: usize,
     /// The busiest first.
     pub apps: Vec<AppEntry<'a>>,
@@ -25,7 +25,7 @@ pub struct Document<'a> {
     pub change: Option<Comparison>,
     /// The baseline.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub compared: Option<Source<'a>>,
+    pub compared: Option<Provenance<'a>>,
     /// Says so if the variation between runs is unknown.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub caveat: Option<&'static str>,
@@ -42,7 +42,7 @@ pub struct Document<'a> {
 
 /// Where and when the events of a run are from.
 #[derive(Serialize)]
-pub struct Source<'a> {
+pub struct Provenance<'a> {
     pub files: &'a [String],
     pub from: String,
     /// Exclusive: 1 ms after the last event.
@@ -113,13 +113,13 @@ impl<'a> Document<'a> {
         }
         apps.sort_by_key(|app| Reverse(app.entry.measured.numbers.count));
         Document {
-            source: Source::of(run),
+            source: Provenance::of(run),
             app_count: apps.len(),
             apps,
             total: meter.entry(&run.total),
             change: meter.change(Row::Total, 1),
             caveat,
-            compared: baseline.map(Source::of),
+            compared: baseline.map(Provenance::of),
             mismatch: baseline.and_then(|baseline| mismatch(run, baseline)),
             missing: baseline.map(|baseline| missing(run, baseline)).unwrap_or_default(),
             conditions,
@@ -128,9 +128,9 @@ impl<'a> Document<'a> {
     }
 }
 
-impl<'a> Source<'a> {
-    fn of(run: &'a Run) -> Source<'a> {
-        Source {
+impl<'a> Provenance<'a> {
+    fn of(run: &'a Run) -> Provenance<'a> {
+        Provenance {
             files: &run.files,
             from: run.first.to_string(),
             to: EventTime(run.last.0 + 1).to_string(),

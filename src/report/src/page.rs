@@ -19,7 +19,7 @@ const QUANTILES: &str = "0.95,0.99";
 const ROWS_MAX: usize = 200;
 
 #[derive(Serialize)]
-struct Page<'a> {
+struct PageData<'a> {
     report: Document<'a>,
     step_ms: u64,
     baseline_step_ms: Option<u64>,
@@ -59,7 +59,7 @@ pub fn json(run: &Run, baseline: Option<&Baseline>, conditions: &[Evaluation], s
     measures.has_histogram = true;
     let total = Charts { histogram: buckets(&run.total, sketch), points: points(run, &measures, all), baseline_points };
     let baseline_step_ms = baseline.map(|baseline| baseline.steps.step_ms);
-    let page = Page { report, step_ms: run.steps.step_ms, baseline_step_ms, total, apps };
+    let page = PageData { report, step_ms: run.steps.step_ms, baseline_step_ms, total, apps };
     serde_json::to_string(&page).expect("a report is valid JSON")
 }
 

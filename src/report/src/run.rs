@@ -14,7 +14,7 @@ use hourmark_console::process::tell;
 use hourmark_model::domain::{EventTime, ROUTES_MAX, Rollup, Route, SketchConfig};
 use hourmark_query::request::measures::{MeasureParameters, Measures};
 use hourmark_readers::{ColumnsChange, Layout};
-use hourmark_send::{Fields, Input, Source, name_of, prefetch};
+use hourmark_send::{ByteStream, Fields, Input, name_of, prefetch};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, IsTerminal as _, Read, Seek as _, Write as _};
@@ -205,7 +205,7 @@ impl Run {
 /// Reads an input, and returns its copy if [`read_again`] would need one.
 fn read_first(
     path: &Path,
-    prefetched: Option<Source>,
+    prefetched: Option<ByteStream>,
     fields: &Fields,
     job: &Job,
     scan: &mut Scan<'_>,
@@ -236,7 +236,7 @@ fn read_first(
 /// Reads an input without repeating the messages about its lines.
 fn read_again(
     path: &Path,
-    prefetched: Option<Source>,
+    prefetched: Option<ByteStream>,
     spool: Option<Spool>,
     fields: &Fields,
     scan: &mut Scan<'_>,

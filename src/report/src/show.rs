@@ -1,7 +1,7 @@
 //! A report as a table, as Markdown or as CSV. Pure.
 
 use super::check::Evaluation;
-use super::document::{Document, Entry, Missing, Source};
+use super::document::{Document, Entry, Missing, Provenance};
 use hourmark_console::escape::escaped;
 use hourmark_console::output::row::{Context, Row};
 use hourmark_console::output::screen::Screen;
@@ -210,7 +210,7 @@ fn change(statistic: Statistic, row: &Row) -> (Cell, bool) {
 }
 
 /// Returns `a.jtl from 2026-11-22 20:15:00 to 20:25:00 UTC (600 s with events)`.
-fn describe(source: &Source<'_>, quote: fn(&str) -> String) -> String {
+fn describe(source: &Provenance<'_>, quote: fn(&str) -> String) -> String {
     let files = match source.files {
         [file] => quote(file),
         files => format!("{} files", files.len()),

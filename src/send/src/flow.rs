@@ -109,14 +109,18 @@ impl Flow<'_> {
         let mut pending = BTreeSet::new();
         let mut next_piece = 0;
         let chunker = Chunker::new(lines, self.body_bytes).not_counting(uncounted);
+        // The chunker is either idle or reading. It is dropped at the end of the input, and if a failure interrupts its read.
         let mut idle = Some(chunker.cutting_before(&self.arguments.cuts));
         let mut reading: Option<BoxFuture<'static, Cut>> = None;
         let mut is_interrupted = self.stop.as_ref().is_some_and(Stop::is_set);
         let mut grace = pin!(self.grace());
         let connections = self.arguments.connections();
         loop {
+            // Tell the prepared bodies which of them may be sent now.
             let now = Turn { last_piece: self.last_piece(ledger), has_failed: failure.is_some() };
             turn.send_if_modified(|turn| std::mem::replace(turn, now) != now);
+
+            // Read the next piece if there is room for its request. The run ends when there is nothing left to wait for.
             let has_room = in_flight.len() < connections && ledger.may_begin(next_piece);
             if has_room
                 && failure.is_none()
@@ -127,7 +131,9 @@ impl Flow<'_> {
             if reading.is_none() && in_flight.is_empty() {
                 break;
             }
-            // Lines from a pipe cannot be read again. When a service manager stops the command, they are retried until `--timeout`.
+
+            // Wait for a piece, a response, a signal, or the end of the grace period. Lines from a pipe cannot be read again, so when a
+            // service manager stops the command, they are retried until `--timeout`.
             let may_give_up = is_interrupted && (self.stop.is_none() || signals.has_ctrl_c());
             tokio::select! {
                 (chunker, piece) = async { reading.as_mut().expect("checked by the branch").await }, if reading.is_some() => {
@@ -171,10 +177,14 @@ impl Flow<'_> {
                 }
                 () = &mut grace, if may_give_up => return Err(failure.unwrap_or_else(|| self.interrupted(&pending))),
             }
+
+            // After a failure, only the requests in flight are awaited, because a read from a pipe may never return.
             if failure.is_some() {
                 reading = None;
             }
         }
+        assert!(pending.is_empty(), "the requests from lines {pending:?} have no result");
+
         if let Some(failure) = failure {
             return Err(failure);
         }

@@ -3,7 +3,7 @@
 use super::fields::Fields;
 use super::parquet::Rows;
 use super::pipe::{Stop, is_stop};
-use super::source::Source;
+use super::source::ByteStream;
 use super::uncounted::Uncounted;
 use hourmark_console::failure::{Exit, Failure};
 use hourmark_console::process::{quoted, tell};
@@ -27,7 +27,7 @@ pub struct Input {
     /// The detected format. Its layout parses `lines`.
     pub plan: Plan,
     pub(crate) uncounted: Uncounted,
-    /// See [`Source::position`].
+    /// See [`ByteStream::position`].
     pub position: Arc<AtomicU64>,
     /// The length of a regular file.
     pub length: Option<u64>,
@@ -113,7 +113,7 @@ impl Input {
     /// `prefetched` is the source that [`prefetch`](crate::prefetch()) has opened for this path, if any.
     pub fn open(
         path: Option<&Path>,
-        prefetched: Option<Source>,
+        prefetched: Option<ByteStream>,
         fields: &Fields,
         stop: Option<Stop>,
     ) -> Result<Input, Failure> {
@@ -128,13 +128,13 @@ impl Input {
     /// Like [`Input::open`], without messages.
     pub fn open_quietly(
         path: Option<&Path>,
-        prefetched: Option<Source>,
+        prefetched: Option<ByteStream>,
         fields: &Fields,
         stop: Option<Stop>,
     ) -> Result<Input, Failure> {
         let name = name_of(path);
-        let source = prefetched.map_or_else(|| Source::open_until(path, stop), Ok);
-        let Source { mut reader, position, length, is_compressed } =
+        let source = prefetched.map_or_else(|| ByteStream::open_until(path, stop), Ok);
+        let ByteStream { mut reader, position, length, is_compressed } =
             source.map_err(|error| Failure::new(Exit::Usage, format!("cannot open {name}: {error}")))?;
         let failed = |error: io::Error| Failure::io(format!("reading {name}"), &error);
         let (head, recognised) = read_head(&mut reader, &name, fields).map_err(failed)?;

@@ -1,7 +1,7 @@
 //! `hourmark send`: sends a file or a stream of events to a cluster, which counts each exactly once.
 //!
 //! ```text
-//!   Source ── Input ── Chunker ── bodies ── (batches) ──▶ up to `--connections` requests at a time ──▶ Ledger ──▶ Report
+//!   ByteStream ── Input ── Chunker ── bodies ── (batches) ──▶ up to `--connections` requests at a time ──▶ Ledger ──▶ Report
 //! ```
 //!
 //! All requests for an input have the same producer, and the position of their body as sequence number. So a request whose response
@@ -40,7 +40,7 @@ pub use input::{Input, name_of};
 pub use prefetch::prefetch;
 pub use rejects::Written;
 pub use report::{SHOWN_MAX, bar as progress_bar};
-pub use source::Source;
+pub use source::ByteStream;
 
 use bytes::Bytes;
 use chunk::LARGE_BODY_BYTES;
@@ -48,7 +48,7 @@ use cluster_base::environment::{Entropy as _, SystemEntropy, Tasks, ThreadPool};
 use flow::{Abort, Flow};
 use hourmark_client::Client;
 use hourmark_console::body_format::BodyFormat;
-use hourmark_console::connection::{Connection, timeout};
+use hourmark_console::connection::{Connection, Timeout};
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::help::short_help_lists;
 use hourmark_console::output;
@@ -68,7 +68,6 @@ use std::cell::Cell;
 use std::io::{self, IsTerminal as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -148,8 +147,8 @@ pub struct Arguments {
     #[arg(long, value_name = "FILE", requires = "follow", value_hint = clap::ValueHint::FilePath)]
     state: Option<PathBuf>,
     /// Give up after this long without progress
-    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = timeout)]
-    timeout: Duration,
+    #[arg(long, value_name = "DURATION", default_value = "60s")]
+    timeout: Timeout,
     /// Number of concurrent requests [default: the number of cores plus 4, at most 16]
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..=256))]
     connections: Option<u16>,
@@ -206,7 +205,8 @@ async fn execute(arguments: &Arguments) -> Outcome {
         return preview::run(paths, &arguments.fields, arguments.output.format());
     }
     let connection = &arguments.connection;
-    let client = if arguments.follow { connection.patient_client()? } else { connection.client()? };
+    let client =
+        if arguments.follow { connection.patient_client()? } else { connection.client_with(arguments.timeout)? };
     let create = |path: &Option<PathBuf>, flag| {
         path.as_ref().map(|path| Written::create(path, flag, arguments.follow, paths)).transpose()
     };
@@ -324,7 +324,7 @@ impl Arguments {
 
     fn sender<'a>(&self, client: &'a Client, producer: String, body_bytes: usize) -> Sender<'a> {
         let usual = if body_bytes == LARGE_BODY_BYTES { BodyFormat::Binary } else { BodyFormat::Ndjson };
-        let (format, compression, timeout) = (self.body_format.unwrap_or(usual), self.compress, self.timeout);
+        let (format, compression, timeout) = (self.body_format.unwrap_or(usual), self.compress, self.timeout.duration);
         Sender {
             client,
             producer,
@@ -352,6 +352,18 @@ fn producer_of(file: &Path) -> io::Result<String> {
     Ok(format!("file-{:032x}", source::fingerprint(file, &std::env::var("USER").unwrap_or_default())?))
 }
 
+/// What is known about an input before it is sent.
+#[derive(Clone, Copy)]
+struct InputFacts<'a> {
+    path: &'a Path,
+    /// The same path if it is a regular file, which can be read again.
+    file: Option<&'a Path>,
+    /// What messages call the input.
+    name: &'a str,
+    /// Whether the producer comes from the file's content.
+    is_of_content: bool,
+}
+
 /// Sends inputs one after the other.
 struct Run<'a> {
     arguments: &'a Arguments,
@@ -372,7 +384,7 @@ impl Run<'_> {
     async fn open(
         &mut self,
         path: &Path,
-        prefetched: Option<Source>,
+        prefetched: Option<ByteStream>,
         stop: Option<Stop>,
     ) -> Result<Result<Input, Failure>, Failure> {
         if self.arguments.files.is_empty() && io::stdin().is_terminal() {
@@ -424,13 +436,15 @@ impl Run<'_> {
         Ok(())
     }
 
-    async fn send(&mut self, path: &Path, mut input: Input, stop: Option<Stop>) -> Outcome {
+    /// Sends one input, and notes the advice for it.
+    async fn send(&mut self, path: &Path, input: Input, stop: Option<Stop>) -> Outcome {
         let arguments = self.arguments;
         let name = input::name_of(Some(path));
         let file = input.length.map(|_| path);
         let is_mapped = !input.plan.layout.is_usual();
-        let learned = arguments.fields.with_learned(&input.plan.layout);
         self.check(&input, &name)?;
+
+        // Choose the producer. One that comes from the content makes a file count once, however often it is sent.
         let whole = self.producer_of(file).await?;
         let of_content = whole.clone().filter(|_| !arguments.again).map(|whole| match &arguments.lines {
             Some(Selected { lines, .. }) => format!("{whole}-{:016x}", xxh3_64(lines.to_string().as_bytes())),
@@ -439,27 +453,53 @@ impl Run<'_> {
         let is_of_content = of_content.is_some();
         let named = arguments.producer.as_ref().map(|producer| producer.as_str().to_owned());
         self.producer = named.or(of_content).unwrap_or_else(new_producer);
+
+        // Send the events.
         let one_of_several = (arguments.files.len() > 1).then(|| name.clone());
         self.report.begin(one_of_several, &input.plan.layout, input.length);
+        let facts = InputFacts { path, file, name: &name, is_of_content };
+        let (ledger, change) = self.send_bodies(facts, input, stop).await?;
+
+        // Tell the user if there was nothing to send.
+        if arguments.lines.is_some() && ledger.totals == Totals::default() {
+            return Err(Failure::new(Exit::Usage, format!("{name} has no events on the lines given in --lines")));
+        }
+        if is_mapped && ledger.totals.accepted + ledger.totals.duplicate + ledger.totals.rejected == 0 {
+            self.advice.push(format!("{name} contains no requests."));
+        }
+
+        // If the file was sent under another producer, make sure that it is recognised under its own as well.
+        if let Some(producer) = whole.filter(|whole| *whole != self.producer && ledger.totals.accepted > 0) {
+            self.use_first_sequence(producer).await?;
+        }
+
+        change.map_or(Ok(()), |line| Err(self.columns_changed(facts, line)))
+    }
+
+    /// Sends all bodies of an input, and starts over with small bodies if the cluster needs those. Returns the results, and the line at
+    /// which the input ended because its columns change.
+    async fn send_bodies(
+        &mut self,
+        facts: InputFacts<'_>,
+        mut input: Input,
+        stop: Option<Stop>,
+    ) -> Result<(Ledger, Option<u64>), Failure> {
+        let InputFacts { path, file, name, is_of_content } = facts;
+        let arguments = self.arguments;
+        let learned = arguments.fields.with_learned(&input.plan.layout);
         let mut body_bytes = arguments.body_bytes_for(&input);
         let is_generated = input.is_generated();
         let is_large_file = input.length >= Some(LARGE_FILE_BYTES);
-        let (ledger, change) = loop {
+        loop {
             let sender = arguments.sender(self.client, self.producer.clone(), body_bytes);
             let stop = stop.clone();
-            let flow = Flow {
-                sender: &sender,
-                arguments,
-                name: &name,
-                is_of_content,
-                is_large_file,
-                body_bytes,
-                is_generated,
-                stop,
-            };
+            let flow =
+                Flow { sender: &sender, arguments, name, is_of_content, is_large_file, body_bytes, is_generated, stop };
             let mut ledger = Ledger::default();
             let change = input.change.clone();
             let outcome = flow.run(input, &mut self.signals, &mut ledger, &mut self.report).await;
+
+            // An attempt that is repeated with small bodies has counted nothing, so it is left out of the totals.
             if !matches!(outcome, Err(Abort::NeedsSmallBodies)) {
                 self.all.add(&ledger);
                 self.report.rejected(&ledger.remaining())?;
@@ -467,7 +507,7 @@ impl Run<'_> {
             match outcome {
                 Ok(()) => {
                     self.advise(file, &flow, &ledger, &learned);
-                    break (ledger, change);
+                    return Ok((ledger, change.get().map(|ColumnsChange { line }| *line)));
                 }
                 Err(Abort::NeedsSmallBodies) => {
                     input = Input::open_quietly(Some(path), None, &arguments.fields, None)?;
@@ -479,32 +519,28 @@ impl Run<'_> {
                     return Err(failure);
                 }
             }
-        };
-        if arguments.lines.is_some() && ledger.totals == Totals::default() {
-            return Err(Failure::new(Exit::Usage, format!("{name} has no events on the lines given in --lines")));
         }
-        if is_mapped && ledger.totals.accepted + ledger.totals.duplicate + ledger.totals.rejected == 0 {
-            self.advice.push(format!("{name} contains no requests."));
+    }
+
+    /// Uses up the first sequence number of a producer with an empty request. A rejection means that the number is already used.
+    async fn use_first_sequence(&mut self, producer: String) -> Outcome {
+        let sender = self.arguments.sender(self.client, producer, BODY_BYTES);
+        tokio::select! {
+            _ = sender.request(0, Bytes::new(), BodyFormat::Ndjson) => Ok(()),
+            () = self.signals.next() => Err(Failure::new(Exit::Failed, "interrupted")),
         }
-        if let Some(producer) = whole.filter(|whole| *whole != self.producer && ledger.totals.accepted > 0) {
-            // Uses up the first sequence of the file's own producer, so that the file is recognised although it came under another one.
-            // A rejection means that the sequence number is already used.
-            let sender = arguments.sender(self.client, producer, BODY_BYTES);
-            tokio::select! {
-                _ = sender.request(0, Bytes::new(), BodyFormat::Ndjson) => {}
-                () = self.signals.next() => return Err(Failure::new(Exit::Failed, "interrupted")),
-            }
-        }
-        change.get().map_or(Ok(()), |ColumnsChange { line }| {
-            let servers = arguments.connection.flags();
-            let rest = file.map_or(String::new(), |file| {
-                format!(":\n  tail -n +{line} {} | hourmark send{servers}", quoted(&file.to_string_lossy()))
-            });
-            let why = format!(
-                "the columns change at line {line} of {name}. The lines before it were sent. Send the remaining lines separately{rest}"
-            );
-            Err(Failure::new(Exit::Failed, why))
-        })
+    }
+
+    /// The failure of an input whose columns change at `line`, with the command that sends the rest.
+    fn columns_changed(&self, InputFacts { file, name, .. }: InputFacts<'_>, line: u64) -> Failure {
+        let servers = self.arguments.connection.flags();
+        let rest = file.map_or(String::new(), |file| {
+            format!(":\n  tail -n +{line} {} | hourmark send{servers}", quoted(&file.to_string_lossy()))
+        });
+        let why = format!(
+            "the columns change at line {line} of {name}. The lines before it were sent. Send the remaining lines separately{rest}"
+        );
+        Failure::new(Exit::Failed, why)
     }
 
     fn advise(&mut self, file: Option<&Path>, flow: &Flow<'_>, ledger: &Ledger, learned: &Fields) {

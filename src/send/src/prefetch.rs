@@ -4,7 +4,7 @@
 //! messages depend on the threads.
 
 use super::buffer::Buffer;
-use super::source::{MAGIC_BYTES, Source};
+use super::source::{ByteStream, MAGIC_BYTES};
 use bytes::{Buf as _, Bytes};
 use hourmark_console::process::cores;
 use hourmark_readers::{Encoding, compression_of};
@@ -32,10 +32,10 @@ const FILES_MAX: usize = 4;
 /// Yields each path in order, with its source if it is a compressed file.
 ///
 /// The caller opens all other inputs, including files that could not be opened here.
-pub fn prefetch(paths: &[PathBuf]) -> impl Iterator<Item = (&PathBuf, Option<Source>)> {
+pub fn prefetch(paths: &[PathBuf]) -> impl Iterator<Item = (&PathBuf, Option<ByteStream>)> {
     let files = cores().min(FILES_MAX);
     let mut unopened = paths.iter();
-    let mut started: VecDeque<Option<(Version, Source)>> = VecDeque::new();
+    let mut started: VecDeque<Option<(Version, ByteStream)>> = VecDeque::new();
     paths.iter().map(move |path| {
         for next in unopened.by_ref().take(files - started.len()) {
             let blocks = if started.is_empty() { CURRENT_BLOCKS } else { WAITING_BLOCKS };
@@ -67,7 +67,7 @@ impl Version {
 #[derive(Default)]
 struct Block {
     bytes: Bytes,
-    /// The [`Source::position`] after these bytes.
+    /// The [`ByteStream::position`] after these bytes.
     position: u64,
     is_last: bool,
 }
@@ -92,7 +92,7 @@ impl Read for Blocks {
 }
 
 /// Starts to decompress a file into a queue of `blocks` blocks, if it is compressed.
-fn start(path: &Path, blocks: usize) -> Option<(Version, Source)> {
+fn start(path: &Path, blocks: usize) -> Option<(Version, ByteStream)> {
     let version = Version::of(path)?;
     let mut magic = [0; MAGIC_BYTES];
     // A plain read would consume the bytes of /dev/stdin on macOS.
@@ -100,17 +100,17 @@ fn start(path: &Path, blocks: usize) -> Option<(Version, Source)> {
     if matches!(compression_of(&magic), Encoding::Identity) {
         return None;
     }
-    let source = Source::open(Some(path)).ok()?;
+    let source = ByteStream::open(Some(path)).ok()?;
     let length = source.length;
     let (sender, queue) = sync_channel(blocks);
     std::thread::Builder::new().name("decompress".to_owned()).spawn(move || decompress(source, &sender)).ok()?;
     let position = Arc::new(AtomicU64::new(0));
     let reader = Box::new(Blocks { queue, current: Block::default(), position: position.clone() });
-    Some((version, Source { reader, position, length, is_compressed: true }))
+    Some((version, ByteStream { reader, position, length, is_compressed: true }))
 }
 
 /// Fills the queue until the source ends or fails, or the reader is dropped.
-fn decompress(mut source: Source, queue: &SyncSender<io::Result<Block>>) {
+fn decompress(mut source: ByteStream, queue: &SyncSender<io::Result<Block>>) {
     let mut buffer = Buffer::new(BLOCK_BYTES);
     loop {
         let filled = buffer.fill(&mut source.reader, BLOCK_BYTES);
@@ -136,7 +136,7 @@ mod tests {
         zstd::encode_all(text, 1).unwrap()
     }
 
-    fn content(mut source: Source) -> Vec<u8> {
+    fn content(mut source: ByteStream) -> Vec<u8> {
         let mut text = Vec::new();
         source.reader.read_to_end(&mut text).unwrap();
         assert_eq!(Some(source.position.load(Ordering::Relaxed)), source.length);

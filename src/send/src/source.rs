@@ -23,7 +23,7 @@ const GZIP_BUFFER_BYTES: usize = 128 << 10;
 const HASHED_BYTES: usize = 1 << 20;
 
 /// A stream of bytes.
-pub struct Source {
+pub struct ByteStream {
     /// Reads the decompressed stream.
     pub reader: Box<dyn Read + Send>,
     /// Bytes read so far, before decompression.
@@ -34,14 +34,14 @@ pub struct Source {
     pub is_compressed: bool,
 }
 
-impl Source {
+impl ByteStream {
     /// Opens a file, or stdin if the path is `None` or `-`.
-    pub fn open(path: Option<&Path>) -> io::Result<Source> {
-        Source::open_until(path, None)
+    pub fn open(path: Option<&Path>) -> io::Result<ByteStream> {
+        ByteStream::open_until(path, None)
     }
 
-    /// Like [`Source::open`]. With `stop` it is read as a live [`Pipe`].
-    pub fn open_until(path: Option<&Path>, stop: Option<Stop>) -> io::Result<Source> {
+    /// Like [`ByteStream::open`]. With `stop` it is read as a live [`Pipe`].
+    pub fn open_until(path: Option<&Path>, stop: Option<Stop>) -> io::Result<ByteStream> {
         let (file, length) = match path {
             Some(path) if path != Path::new("-") => {
                 let file = File::open(path)?;
@@ -55,15 +55,15 @@ impl Source {
             _ => (io::stdin().as_fd().try_clone_to_owned()?.into(), None),
         };
         match stop {
-            Some(stop) => Source::new(Pipe::new(file, stop), length),
-            None => Source::new(file, length),
+            Some(stop) => ByteStream::new(Pipe::new(file, stop), length),
+            None => ByteStream::new(file, length),
         }
     }
 
-    fn new(raw: impl Read + Send + 'static, length: Option<u64>) -> io::Result<Source> {
+    fn new(raw: impl Read + Send + 'static, length: Option<u64>) -> io::Result<ByteStream> {
         let position = Arc::new(AtomicU64::new(0));
         let (reader, is_compressed) = decompressed(Counted { raw, position: position.clone() })?;
-        Ok(Source { reader, position, length, is_compressed })
+        Ok(ByteStream { reader, position, length, is_compressed })
     }
 }
 
@@ -153,7 +153,7 @@ mod tests {
 
     fn read(bytes: Vec<u8>) -> io::Result<Vec<u8>> {
         let length = bytes.len() as u64;
-        let mut source = Source::new(Cursor::new(bytes), None)?;
+        let mut source = ByteStream::new(Cursor::new(bytes), None)?;
         let mut read = Vec::new();
         source.reader.read_to_end(&mut read)?;
         assert_eq!(source.position.load(Ordering::Relaxed), length);

@@ -1,7 +1,7 @@
 //! A target, a source and a destination in memory, with faults.
 
 use crate::cluster::{
-    ClusterError, Destination, EXPORT_IDLE_MAX, Export, Metadata, Page, PartitionStatus, Plan, Source,
+    ClusterError, Destination, EXPORT_IDLE_MAX, Export, ExportPage, Metadata, PartitionStatus, Plan, Source,
 };
 use crate::target::{Listed, Target};
 use crate::{Context, Progress};
@@ -149,7 +149,7 @@ impl Source for Original {
         Ok(opened)
     }
 
-    async fn page(&self, export: Export, number: u64) -> Result<Page, ClusterError> {
+    async fn page(&self, export: Export, number: u64) -> Result<ExportPage, ClusterError> {
         let used = std::mem::replace(&mut lock(&self.exports)[export.id as usize], Instant::now());
         if used.elapsed() > EXPORT_IDLE_MAX || self.faults.apply(|| ()).is_none() {
             return Err(ClusterError::ExportLost("a fault".to_owned()));
@@ -157,11 +157,16 @@ impl Source for Original {
         let partition = export.partition;
         let Some(index) = number.checked_sub(1) else {
             let baseline = Baseline::default();
-            return Ok(Page::Head(PartitionHead { partition, consumed: None, baseline, sources: BTreeMap::new() }));
+            return Ok(ExportPage::Head(PartitionHead {
+                partition,
+                consumed: None,
+                baseline,
+                sources: BTreeMap::new(),
+            }));
         };
         let records = &self.partitions[usize::from(partition.0)];
         let page = records.chunks(self.page_records).nth(index as usize);
-        Ok(page.map_or_else(|| Page::End(totals_of(records)), |page| Page::Records(page.to_vec())))
+        Ok(page.map_or_else(|| ExportPage::End(totals_of(records)), |page| ExportPage::Records(page.to_vec())))
     }
 
     async fn metadata(&self) -> Result<Metadata, ClusterError> {

@@ -2,14 +2,13 @@
 
 use crate::cluster_view::NodeNames;
 use hourmark_api::AuditResponse;
-use hourmark_console::connection::{Connection, timeout};
+use hourmark_console::connection::{Connection, Timeout};
 use hourmark_console::failure::Outcome;
 use hourmark_console::output;
 use hourmark_console::output::times::Clock;
 use hourmark_console::output::{Format, Output, Table, json};
 use hourmark_console::runtime::block_on;
 use hourmark_model::zone::Zone;
-use std::time::Duration;
 
 /// Show the audit log
 ///
@@ -38,8 +37,8 @@ pub struct Arguments {
     #[command(flatten)]
     output: Output,
     /// Maximum time to wait for a response
-    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = timeout)]
-    timeout: Duration,
+    #[arg(long, value_name = "DURATION", default_value = "10s")]
+    timeout: Timeout,
 }
 
 /// Fetches and prints the audit log.
@@ -49,8 +48,8 @@ pub fn run(arguments: &Arguments) -> Outcome {
 
 async fn execute(arguments: &Arguments) -> Outcome {
     let path = format!("/v1/audit?limit={}", arguments.limit);
-    let client = arguments.connection.client()?;
-    let audit: AuditResponse = client.ask(&path, arguments.timeout).await?;
+    let client = arguments.connection.client_with(arguments.timeout)?;
+    let audit: AuditResponse = client.ask(&path, arguments.timeout.duration).await?;
     let format = arguments.output.format();
     let names = if format == Format::Table { Some(NodeNames::fetch(&client).await) } else { None };
     let clock = arguments.tz.clone().filter(|_| format == Format::Table).map(|zone| Clock::new(Some(zone)));

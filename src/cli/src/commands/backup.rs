@@ -5,7 +5,7 @@ use crate::node_failure::node_failure;
 use clap::ValueHint;
 use cluster::environment::create_private_files;
 use hourmark_backup::{Context, Written, back_up, prune};
-use hourmark_console::connection::{Connection, timeout};
+use hourmark_console::connection::{Connection, Timeout};
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::output::Output;
 use hourmark_console::process::tell;
@@ -14,7 +14,6 @@ use hourmark_console::signals::Signals;
 use hourmark_node::{AcceptedLoss, open_data_directories_with};
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 use tempfile::TempDir;
 
 /// Back up a cluster to a directory or a bucket
@@ -72,8 +71,8 @@ pub struct Arguments {
     #[command(flatten)]
     output: Output,
     /// Maximum time to retry a request to the cluster or the target
-    #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = timeout)]
-    timeout: Duration,
+    #[arg(long, value_name = "DURATION", default_value = "1m")]
+    timeout: Timeout,
 }
 
 /// Writes the backup, prunes, and prints the summary.
@@ -86,13 +85,13 @@ async fn execute(arguments: &Arguments) -> Outcome {
         backups::require_existing(&arguments.target)?;
     }
     if arguments.list {
-        let context = backups::context(arguments.storage.open(&arguments.target)?, arguments.timeout);
+        let context = backups::context(arguments.storage.open(&arguments.target)?, arguments.timeout.duration);
         return backups::list(&context, arguments.output.format()).await;
     }
     // Without this, a signal would leave the locks and the copy of the data directories behind.
     let mut signals = Signals::with_hangup()?;
     let target = arguments.storage.create(&arguments.target)?;
-    let context = backups::context(target.clone(), arguments.timeout);
+    let context = backups::context(target.clone(), arguments.timeout.duration);
     tokio::select! {
         outcome = back_up_and_prune(arguments, context) => return outcome,
         () = signals.next() => {}
@@ -144,7 +143,7 @@ async fn back_up_and_prune(arguments: &Arguments, context: Context) -> Outcome {
 }
 
 async fn back_up_cluster(arguments: &Arguments, context: &Context) -> Result<Written, Failure> {
-    let cluster = Online::new(&arguments.connection, arguments.timeout)?;
+    let cluster = Online::new(&arguments.connection, arguments.timeout.duration)?;
     back_up(context, &cluster.remote).await.map_err(|error| match cluster.failure(error) {
         failure if failure.exit == Exit::Unavailable => failure.with_lost_majority_hint(),
         failure => failure,

@@ -4,7 +4,7 @@ use crate::cluster_view::{self, ClusterView, NodeNames, NodeView};
 use futures::future::join_all;
 use hourmark_api::{BadRecordResponse, BadRecordsResponse};
 use hourmark_client::Client;
-use hourmark_console::connection::{Connection, timeout};
+use hourmark_console::connection::{Connection, Timeout};
 use hourmark_console::escape::escaped;
 use hourmark_console::failure::Outcome;
 use hourmark_console::output::{self, Format, Output, Table, json};
@@ -33,8 +33,8 @@ pub struct Arguments {
     #[command(flatten)]
     output: Output,
     /// Maximum time to wait for a response
-    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = timeout)]
-    timeout: Duration,
+    #[arg(long, value_name = "DURATION", default_value = "5s")]
+    timeout: Timeout,
 }
 
 #[derive(Debug, Default, Serialize)]
@@ -57,13 +57,13 @@ pub fn run(arguments: &Arguments) -> Outcome {
 }
 
 async fn execute(arguments: &Arguments) -> Outcome {
-    let client = arguments.connection.client()?;
+    let client = arguments.connection.client_with(arguments.timeout)?;
     // The given address may be the only one that is reachable from here.
-    let first: BadRecordsResponse = client.ask(PATH, arguments.timeout).await?;
-    let view = cluster_view::fetch(&client, arguments.timeout).await?;
+    let first: BadRecordsResponse = client.ask(PATH, arguments.timeout.duration).await?;
+    let view = cluster_view::fetch(&client, arguments.timeout.duration).await?;
     let names = NodeNames::of(&view);
     let others: Vec<&NodeView> = view.nodes.iter().filter(|node| node.id != first.node).collect();
-    let responses = join_all(others.iter().map(|node| fetch(&client, &view, node, arguments.timeout))).await;
+    let responses = join_all(others.iter().map(|node| fetch(&client, &view, node, arguments.timeout.duration))).await;
     let mut sample = Sample::default();
     sample.add(first);
     for (node, response) in std::iter::zip(others, responses) {

@@ -3,13 +3,12 @@
 use crate::confirm::new_key;
 use hourmark_api::{JoinTokenRequest, JoinTokenResponse, TokensRevoked};
 use hourmark_client::Method;
-use hourmark_console::connection::{Connection, timeout};
+use hourmark_console::connection::{Connection, Timeout};
 use hourmark_console::failure::Outcome;
 use hourmark_console::output;
 use hourmark_console::output::json;
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
-use std::time::Duration;
 
 /// Create a token for adding a node to a TLS cluster
 ///
@@ -41,8 +40,8 @@ pub struct Arguments {
     #[command(flatten)]
     connection: Connection,
     /// Maximum time to wait for a response
-    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = timeout)]
-    timeout: Duration,
+    #[arg(long, value_name = "DURATION", default_value = "30s")]
+    timeout: Timeout,
 }
 
 /// Makes a token, or revokes all.
@@ -51,16 +50,16 @@ pub fn run(arguments: &Arguments) -> Outcome {
 }
 
 async fn execute(arguments: &Arguments) -> Outcome {
-    let (client, path) = (arguments.connection.client()?, "/v1/join-tokens");
+    let (client, path) = (arguments.connection.client_with(arguments.timeout)?, "/v1/join-tokens");
     if arguments.revoke {
-        let TokensRevoked { revoked } = client.change(Method::Delete, path, arguments.timeout).await?;
+        let TokensRevoked { revoked } = client.change(Method::Delete, path, arguments.timeout.duration).await?;
         tell(format_args!("revoked {revoked} join token{}", if revoked == 1 { "" } else { "s" }));
         return Ok(());
     }
     // If a response is lost, its token does no harm, because nobody knows the token.
     let request = json(&JoinTokenRequest { expires: arguments.expires.clone(), uses: arguments.uses });
     let JoinTokenResponse { token, id, expires } =
-        client.change_once(Method::Post, path, &request, &new_key(), arguments.timeout).await?;
+        client.change_once(Method::Post, path, &request, &new_key(), arguments.timeout.duration).await?;
     tell(format_args!(
         "created join token {id}, valid until {expires}\n\
          Pass it to the new node with HOURMARK_JOIN_TOKEN or --join-token."

@@ -7,7 +7,7 @@ use cluster::environment::SystemEntropy;
 use hourmark_api::{KeyChange, KeyList, KeyRequest, Permission};
 use hourmark_auth::{KEY_PREFIX, Right, check_name};
 use hourmark_client::{Client, Credentials, Error, Method};
-use hourmark_console::connection::{Connection, timeout};
+use hourmark_console::connection::{Connection, Timeout};
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::output;
 use hourmark_console::output::{Format, Output, Table, json};
@@ -58,8 +58,8 @@ struct ConnectionFlags {
     #[command(flatten)]
     connection: Connection,
     /// Maximum time to wait for a response
-    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = timeout)]
-    timeout: Duration,
+    #[arg(long, value_name = "DURATION", default_value = "30s")]
+    timeout: Timeout,
 }
 
 /// Create an API key and print its secret
@@ -181,7 +181,7 @@ impl Create {
         request["can"] = serde_json::json!(self.can);
         let request = json(&request);
         let post = async |client: Client| {
-            client.change_once(Method::Post, "/v1/keys", &request, &new_key(), self.cluster.timeout).await
+            client.change_once(Method::Post, "/v1/keys", &request, &new_key(), self.cluster.timeout.duration).await
         };
         let servers = self.cluster.connection.servers();
         match post(Client::with(servers, &credentials)?.notifying(|line| tell(line))).await {
@@ -197,7 +197,12 @@ impl Create {
 
 impl List {
     async fn run(&self) -> Outcome {
-        let all: KeyList = self.cluster.connection.client()?.ask("/v1/keys", self.cluster.timeout).await?;
+        let all: KeyList = self
+            .cluster
+            .connection
+            .client_with(self.cluster.timeout)?
+            .ask("/v1/keys", self.cluster.timeout.duration)
+            .await?;
         let header =
             ["name", "can", "apps", "created", "expires", "events_per_second", "new_apps_per_hour", "bytes_in_flight"];
         let mut table = Table::new(header);
@@ -227,9 +232,9 @@ impl List {
 
 impl Remove {
     async fn run(&self) -> Outcome {
-        let (client, name) = (self.cluster.connection.client()?, checked(&self.name)?);
+        let (client, name) = (self.cluster.connection.client_with(self.cluster.timeout)?, checked(&self.name)?);
         let path = format!("/v1/keys/{name}?open={}", self.open);
-        let change: KeyChange = client.change(Method::Delete, &path, self.cluster.timeout).await?;
+        let change: KeyChange = client.change(Method::Delete, &path, self.cluster.timeout.duration).await?;
         tell(format_args!("removed API key {name}"));
         tell_state(&change);
         tell_pending(&client, &change).await;

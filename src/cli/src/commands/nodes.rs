@@ -5,7 +5,7 @@ use crate::cluster_view::{ClusterView, NodeNames, NodeView};
 use crate::confirm;
 use hourmark_api::{NodeChange, NodeState};
 use hourmark_client::{Client, Error, Method};
-use hourmark_console::connection::{Connection, timeout};
+use hourmark_console::connection::{Connection, Timeout};
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::process::{quoted, tell};
 use hourmark_console::runtime::block_on;
@@ -44,8 +44,8 @@ pub struct DrainArguments {
     #[command(flatten)]
     connection: Connection,
     /// Maximum time to wait. Draining continues in the background after a timeout
-    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = timeout)]
-    timeout: Duration,
+    #[arg(long, value_name = "DURATION", default_value = "10m")]
+    timeout: Timeout,
 }
 
 /// Permanently remove a node from the cluster
@@ -78,8 +78,8 @@ pub struct RemoveArguments {
     #[command(flatten)]
     connection: Connection,
     /// Maximum time to wait for the replicas to move, checked every 10 seconds. The node keeps draining afterwards
-    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = timeout)]
-    timeout: Duration,
+    #[arg(long, value_name = "DURATION", default_value = "10m")]
+    timeout: Timeout,
 }
 
 /// Drains a node and prints how many partitions it still holds.
@@ -88,7 +88,7 @@ pub fn drain(arguments: &DrainArguments) -> Outcome {
 }
 
 async fn drain_node(arguments: &DrainArguments) -> Outcome {
-    let client = arguments.connection.client()?;
+    let client = arguments.connection.client_with(arguments.timeout)?;
     let view = cluster_view::fetch(&client, RESPONSE_TIMEOUT).await?;
     let node = find(&view, &arguments.node)?;
     let method = if arguments.undo { Method::Delete } else { Method::Put };
@@ -106,7 +106,7 @@ pub fn remove(arguments: &RemoveArguments) -> Outcome {
 }
 
 async fn remove_node(arguments: &RemoveArguments) -> Outcome {
-    let client = arguments.connection.client()?;
+    let client = arguments.connection.client_with(arguments.timeout)?;
     let view = cluster_view::fetch(&client, RESPONSE_TIMEOUT).await?;
     let node = find_replaced(&view, &arguments.node).map_or_else(|| find(&view, &arguments.node), Ok)?;
     let name = NodeNames::of(&view).name_and_number(node.id);
@@ -114,7 +114,7 @@ async fn remove_node(arguments: &RemoveArguments) -> Outcome {
         confirm::require_yes(&format!("{name} is running. Remove it permanently?"))?;
     }
     let path = format!("/v1/nodes/{}?force={}", node.id, arguments.force);
-    request_until_removed(&client, &path, Instant::now() + arguments.timeout).await?;
+    request_until_removed(&client, &path, Instant::now() + arguments.timeout.duration).await?;
     tell(format_args!("removed {name} from the cluster"));
     Ok(())
 }
@@ -144,7 +144,7 @@ async fn request_until_removed(client: &Client, path: &str, give_up: Instant) ->
 }
 
 async fn wait_until_empty(client: &Client, view: &ClusterView, node: &NodeView, arguments: &DrainArguments) -> Outcome {
-    let give_up = Instant::now() + arguments.timeout;
+    let give_up = Instant::now() + arguments.timeout.duration;
     let name = NodeNames::of(view).name(node.id);
     let mut printed = None;
     loop {

@@ -6,7 +6,7 @@ use hourmark_api::parse_retention;
 use hourmark_backup::cluster::ClusterError;
 use hourmark_backup::manifest::Manifest;
 use hourmark_backup::{Context, Error, Inspection, Loaded, choose, inspect, read_manifest, restore};
-use hourmark_console::connection::{Connection, timeout};
+use hourmark_console::connection::{Connection, Timeout};
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::output::Output;
 use hourmark_console::process::tell;
@@ -16,7 +16,6 @@ use hourmark_model::domain::{EventTime, Expiry, Retention};
 use hourmark_model::format::SourceDefinitions;
 use hourmark_node::restored_retention;
 use std::path::PathBuf;
-use std::time::Duration;
 
 const MUTED_ADVICE: &str = "notifications are muted, and a backup has no URLs or secrets of receivers. Once your apps \
                             send to this cluster, repeat each `hourmark notify add`, and run `hourmark notify unmute --all`";
@@ -57,8 +56,8 @@ pub struct Arguments {
     #[command(flatten)]
     output: Output,
     /// Maximum time to retry a request to the cluster or the target
-    #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = timeout)]
-    timeout: Duration,
+    #[arg(long, value_name = "DURATION", default_value = "1m")]
+    timeout: Timeout,
 }
 
 /// Restores the backup, and prints its summary and what the user has to do next.
@@ -67,8 +66,8 @@ pub fn run(arguments: &Arguments) -> Outcome {
 }
 
 async fn execute(arguments: &Arguments) -> Outcome {
-    let cluster = Online::new(&arguments.connection, arguments.timeout)?;
-    let context = backups::context(arguments.storage.open(&arguments.target)?, arguments.timeout);
+    let cluster = Online::new(&arguments.connection, arguments.timeout.duration)?;
+    let context = backups::context(arguments.storage.open(&arguments.target)?, arguments.timeout.duration);
     let name = choose(&context, arguments.backup.as_deref()).await.map_err(backups::failure)?;
     let mut signals = Signals::new()?;
     // The next attempt needs this name if a newer backup is written in the meantime.
@@ -141,7 +140,10 @@ async fn check_and_restore(
 /// Repeating a finished restore succeeds, unless the user may expect it to bring erased events back.
 async fn check_nothing_erased(arguments: &Arguments, manifest: &Manifest) -> Outcome {
     let before = manifest.partitions.iter().map(|head| head.baseline.erased).fold(0, u64::saturating_add);
-    match erased_events(&arguments.connection.client()?, arguments.timeout).await?.saturating_sub(before) {
+    match erased_events(&arguments.connection.client_with(arguments.timeout)?, arguments.timeout.duration)
+        .await?
+        .saturating_sub(before)
+    {
         0 => Ok(()),
         erased => Err(Failure::new(
             Exit::Failed,

@@ -114,9 +114,10 @@ pub fn run(arguments: &Arguments) -> Outcome {
 }
 
 async fn execute(arguments: &Arguments) -> Outcome {
-    let (client, confirmation) = (arguments.connection.client()?, &arguments.confirmation);
+    let (client, confirmation) =
+        (arguments.connection.client_with(arguments.confirmation.timeout)?, &arguments.confirmation);
     let current: AllSettings =
-        client.ask("/v1/settings?minutes=true&labels=true&exemplars=true", confirmation.timeout).await?;
+        client.ask("/v1/settings?minutes=true&labels=true&exemplars=true", confirmation.timeout.duration).await?;
     let settings = match (arguments.changed(current.clone())?, arguments.replication_factor) {
         (None, None) => return show(&current, arguments.output.format()),
         (None, Some(factor)) => {
@@ -130,7 +131,13 @@ async fn execute(arguments: &Arguments) -> Outcome {
     let put = async |dry_run: bool| {
         let path = format!("/v1/settings?dry_run={dry_run}");
         client
-            .change_once::<AllSettingsUpdate>(Method::Put, &path, &json(&settings), &new_key(), confirmation.timeout)
+            .change_once::<AllSettingsUpdate>(
+                Method::Put,
+                &path,
+                &json(&settings),
+                &new_key(),
+                confirmation.timeout.duration,
+            )
             .await
     };
     let may_disconnect = match arguments.split_environments {
@@ -174,7 +181,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
     if confirmation.dry_run {
         return Ok(());
     }
-    environments::update_sources(&client, is_split, confirmation.timeout).await
+    environments::update_sources(&client, is_split, confirmation.timeout.duration).await
 }
 
 impl Arguments {

@@ -9,7 +9,7 @@ use hourmark_api::{
 };
 use hourmark_auth::check_name;
 use hourmark_client::{Client, Method, encode};
-use hourmark_console::connection::{Connection, timeout};
+use hourmark_console::connection::{Connection, Timeout};
 use hourmark_console::escape::escaped;
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::output::{self, Format, Output, json};
@@ -18,7 +18,6 @@ use hourmark_console::runtime::block_on;
 use hourmark_model::format::{SaslMechanism, SourceDefinition};
 use hourmark_send::Fields;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 /// Read Kafka topics, counting each record once
 ///
@@ -67,8 +66,8 @@ struct ConnectionFlags {
     #[command(flatten)]
     connection: Connection,
     /// Maximum time to wait for a response
-    #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = timeout)]
-    timeout: Duration,
+    #[arg(long, value_name = "DURATION", default_value = "1m")]
+    timeout: Timeout,
 }
 
 /// Start reading a topic
@@ -210,7 +209,7 @@ impl Add {
     async fn run(&self) -> Outcome {
         let path = path_of(&self.name)?;
         let request = json(&self.request()?);
-        let client = self.cluster.connection.client()?;
+        let client = self.cluster.connection.client_with(self.cluster.timeout)?;
         if self.dry_run {
             return output::print(&(self.preview(&client, &request).await? + "\n"));
         }
@@ -219,7 +218,7 @@ impl Add {
             false => (Method::Put, if self.allow_same_topic { "?allow_same_topic=true" } else { "" }),
         };
         let change: SourceChange =
-            client.change_once(method, &(path + suffix), &request, &new_key(), self.cluster.timeout).await?;
+            client.change_once(method, &(path + suffix), &request, &new_key(), self.cluster.timeout.duration).await?;
         let name = &self.name;
         tell(match change.created {
             true => format!("added source {name}; run `hourmark source list` to check that it accepts records"),
@@ -235,7 +234,7 @@ impl Add {
     async fn preview(&self, client: &Client, request: &str) -> Result<String, Failure> {
         let path = path_of(&self.name)? + "/preview";
         let SourcePreview { records, counts, warnings } =
-            client.change_once(Method::Post, &path, request, &new_key(), self.cluster.timeout).await?;
+            client.change_once(Method::Post, &path, request, &new_key(), self.cluster.timeout.duration).await?;
         let title = if records.is_empty() {
             "there is no record to preview"
         } else {
@@ -287,9 +286,9 @@ struct Listed<'a> {
 
 impl List {
     async fn run(&self) -> Outcome {
-        let client = self.cluster.connection.client()?;
-        let all: SourcesResponse = client.ask("/v1/sources", self.cluster.timeout).await?;
-        let records = record_view::fetch_sources(&client, self.cluster.timeout).await?;
+        let client = self.cluster.connection.client_with(self.cluster.timeout)?;
+        let all: SourcesResponse = client.ask("/v1/sources", self.cluster.timeout.duration).await?;
+        let records = record_view::fetch_sources(&client, self.cluster.timeout.duration).await?;
         let statuses: Vec<SourceStatus> = all.sources.iter().map(|source| source.status.clone()).collect();
         output::print(&match self.output.format() {
             Format::Table => {
@@ -312,7 +311,12 @@ impl List {
 impl Target {
     async fn change(&self, method: Method, suffix: &str, done: &str) -> Outcome {
         let path = format!("{}{suffix}", path_of(&self.name)?);
-        let _: SourceChange = self.cluster.connection.client()?.change(method, &path, self.cluster.timeout).await?;
+        let _: SourceChange = self
+            .cluster
+            .connection
+            .client_with(self.cluster.timeout)?
+            .change(method, &path, self.cluster.timeout.duration)
+            .await?;
         tell(format_args!("{done} source {}", self.name));
         Ok(())
     }

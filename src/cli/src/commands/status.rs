@@ -7,7 +7,7 @@ use hourmark_api::{
     NodeState, NotificationHealth, ProducerRecords, SourceRecords, SourceStatus, SourceStatuses, ZoneStatus,
 };
 use hourmark_client::Client;
-use hourmark_console::connection::{Connection, timeout};
+use hourmark_console::connection::{Connection, Timeout};
 use hourmark_console::escape::escaped_lines;
 use hourmark_console::failure::{Exit, Failure, LOST_MAJORITY_HINT, Outcome};
 use hourmark_console::output;
@@ -58,8 +58,8 @@ pub struct Arguments {
     #[arg(long)]
     check: bool,
     /// Maximum time to wait for a response
-    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = timeout)]
-    timeout: Duration,
+    #[arg(long, value_name = "DURATION", default_value = "10s")]
+    timeout: Timeout,
 }
 
 /// Fetches and prints the cluster's status.
@@ -68,8 +68,8 @@ pub fn run(arguments: &Arguments) -> Outcome {
 }
 
 async fn execute(arguments: &Arguments) -> Outcome {
-    let client = arguments.connection.client()?;
-    let view = cluster_view::fetch(&client, arguments.timeout).await?;
+    let client = arguments.connection.client_with(arguments.timeout)?;
+    let view = cluster_view::fetch(&client, arguments.timeout.duration).await?;
     let format = arguments.output.format();
     let (own_views, sources, notifications) =
         join3(own_views(&client, &view), sources(&client, &view), notifications(&client, &view)).await;

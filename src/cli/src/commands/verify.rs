@@ -9,7 +9,7 @@ use crate::cluster_view::{ClusterView, NodeNames, NodeView, PartitionView};
 use futures::future::join_all;
 use hourmark_api::{Digest, DigestResponse};
 use hourmark_client::{Client, Error};
-use hourmark_console::connection::{Connection, timeout};
+use hourmark_console::connection::{Connection, Timeout};
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::output;
 use hourmark_console::output::{Format, Output, Table, json};
@@ -70,8 +70,8 @@ pub struct Arguments {
     #[command(flatten)]
     output: Output,
     /// Maximum time to wait for all replicas to respond and reach the same offset, or to retry a request to TARGET
-    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = timeout)]
-    timeout: Duration,
+    #[arg(long, value_name = "DURATION", default_value = "10s")]
+    timeout: Timeout,
 }
 
 /// The digests and counters of all replicas, and the result of comparing them.
@@ -117,10 +117,10 @@ async fn execute(arguments: &Arguments) -> Outcome {
     if let Some(target) = &arguments.target {
         return verify_backup(arguments, target).await;
     }
-    let client = arguments.connection.client()?;
-    let view = cluster_view::fetch(&client, arguments.timeout).await?;
-    let findings = files::check(&client, &view, arguments.timeout / 2).await?;
-    let give_up = Instant::now() + arguments.timeout;
+    let client = arguments.connection.client_with(arguments.timeout)?;
+    let view = cluster_view::fetch(&client, arguments.timeout.duration).await?;
+    let findings = files::check(&client, &view, arguments.timeout.duration / 2).await?;
+    let give_up = Instant::now() + arguments.timeout.duration;
     loop {
         let view = cluster_view::fetch(&client, time_left(give_up)).await?;
         let (replicas, mut not_compared) = fetch_digests(&client, &view, give_up).await?;
@@ -151,7 +151,7 @@ async fn is_restoring(client: &Client) -> bool {
 }
 
 async fn verify_backup(arguments: &Arguments, target: &Path) -> Outcome {
-    let context = backups::context(arguments.storage.open(target)?, arguments.timeout);
+    let context = backups::context(arguments.storage.open(target)?, arguments.timeout.duration);
     let verified = hourmark_backup::verify(&context, arguments.backup.as_deref()).await;
     drop(context);
     let manifest = verified.map_err(backups::failure)?.intact;

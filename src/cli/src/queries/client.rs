@@ -2,12 +2,11 @@
 
 use super::flags::{Parameters, flag};
 use hourmark_client::{Client, Download, Error, encode};
-use hourmark_console::connection::{Connection, timeout};
+use hourmark_console::connection::{Connection, Timeout};
 use hourmark_console::failure::Failure;
 use hourmark_table::{Cut, Times};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use std::time::Duration;
 
 /// Whom to ask, and how.
 #[derive(Debug, clap::Args)]
@@ -22,8 +21,8 @@ pub struct QueryFlags {
     #[arg(long, value_name = "TOKEN")]
     after: Option<String>,
     /// How long to wait for a response
-    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = timeout)]
-    timeout: Duration,
+    #[arg(long, value_name = "DURATION", default_value = "30s")]
+    timeout: Timeout,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -86,17 +85,17 @@ pub struct LabelEntry {
 impl<'a> QueryClient<'a> {
     /// Reads the files that the flags name.
     pub fn new(flags: &'a QueryFlags) -> Result<QueryClient<'a>, Failure> {
-        Ok(QueryClient { client: flags.connection.client()?, flags })
+        Ok(QueryClient { client: flags.connection.client_with(flags.timeout)?, flags })
     }
 
     /// Requests `/v1/{what}`.
     pub async fn get<T: DeserializeOwned>(&self, what: &str, parameters: Parameters) -> Result<T, Failure> {
-        self.client.ask(&self.path(what, parameters), self.flags.timeout).await.map_err(failure)
+        self.client.ask(&self.path(what, parameters), self.flags.timeout.duration).await.map_err(failure)
     }
 
     /// Downloads a file from `/v1/{what}`.
     pub async fn download(&self, what: &str, parameters: Parameters) -> Result<Download, Failure> {
-        self.client.download(&self.path(what, parameters), self.flags.timeout).await.map_err(failure)
+        self.client.download(&self.path(what, parameters), self.flags.timeout.duration).await.map_err(failure)
     }
 
     /// A page of the apps that begin with `prefix`.

@@ -54,7 +54,7 @@ pub struct PageRequest {
 
 /// Consecutive events of all partitions.
 #[derive(Debug)]
-pub struct Page {
+pub struct MergedPage {
     /// Their batches, oldest arrival first.
     pub batches: Vec<Bytes>,
     /// Where the next page begins.
@@ -95,7 +95,7 @@ struct Lane {
 
 impl Query {
     /// Returns the next page of retained events.
-    pub async fn events(&self, request: PageRequest) -> Result<Page, PageError> {
+    pub async fn events(&self, request: PageRequest) -> Result<MergedPage, PageError> {
         let began = Instant::now();
         let mut lanes = self.open_lanes(&request.start, request.until.as_ref()).await?;
         while lanes.iter().all(|lane| lane.arrival_ms().is_none()) {
@@ -108,7 +108,7 @@ impl Query {
         }
         self.admit(&Consistency::Linearizable, Instant::now() + self.settings().read_timeout).await?;
         let batches = self.merge_lanes(&mut lanes).await?;
-        Ok(Page { batches, next: self.cursor_of(&lanes), has_more: lanes.iter().any(Lane::has_more) })
+        Ok(MergedPage { batches, next: self.cursor_of(&lanes), has_more: lanes.iter().any(Lane::has_more) })
     }
 
     /// Returns how far back the events of all partitions reach.

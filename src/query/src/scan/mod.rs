@@ -9,7 +9,7 @@ mod resolutions;
 mod scrape;
 
 pub(crate) use pages::PartialPage;
-pub use pages::{Page, SCAN_TIME_MAX};
+pub use pages::{ReducedPage, SCAN_TIME_MAX};
 
 use crate::error::InvalidParameter;
 use accumulator::Reduction;

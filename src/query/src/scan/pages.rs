@@ -38,17 +38,17 @@ const SHARE_PERIODS_MIN: usize = 256;
 pub const SCAN_TIME_MAX: Duration = Duration::from_secs(30);
 
 /// What was kept of a page, and how far this node's replica was if that was read.
-pub type Page = (Accumulator, Option<AsOf>);
+pub type ReducedPage = (Accumulator, Option<AsOf>);
 
 /// A page that may lack events.
 pub(crate) struct PartialPage {
-    pub page: Page,
+    pub page: ReducedPage,
     /// See [`SeriesPage::undivided`](hourmark_scan::SeriesPage::undivided).
     pub undivided: Option<Hour>,
 }
 
 impl PartialPage {
-    fn complete(self) -> Result<Page, Error> {
+    fn complete(self) -> Result<ReducedPage, Error> {
         self.undivided.map_or(Ok(self.page), |hour| Err(Error::Undivided(hour)))
     }
 }
@@ -99,7 +99,7 @@ impl Query {
         &self,
         scan: Scan,
         consistency: &Consistency,
-    ) -> Result<BoxStream<'static, Result<Page, Error>>, Error> {
+    ) -> Result<BoxStream<'static, Result<ReducedPage, Error>>, Error> {
         let reduction = scan.reduction.clone();
         let pages = self.read_parts(self.parts(scan, consistency).await?, reduction, consistency);
         Ok(pages.map(|page| page?.complete()).boxed())
@@ -147,7 +147,7 @@ impl Query {
         &self,
         scan: Scan,
         consistency: &Consistency,
-    ) -> Result<BoxStream<'static, Result<Vec<Page>, Error>>, Error> {
+    ) -> Result<BoxStream<'static, Result<Vec<ReducedPage>, Error>>, Error> {
         let (query, reduction, is_local) =
             (self.clone(), scan.reduction.clone(), matches!(consistency, Consistency::Local(_)));
         let parts = VecDeque::from(self.parts(scan, consistency).await?);

@@ -35,7 +35,7 @@ use hourmark_query::request::time_range::{Step, TimeRange};
 use hourmark_query::request::{Consistency, ConsistencyName, GroupBy};
 use hourmark_query::response::AsOf;
 use hourmark_query::scan::accumulator::Reduction;
-use hourmark_query::scan::{EventFilter, PERIODS_MAX, Page, Scan};
+use hourmark_query::scan::{EventFilter, PERIODS_MAX, ReducedPage, Scan};
 use hourmark_scan::{AppFilter, Spans};
 use hourmark_table::{Cut, Times};
 use serde::Deserialize;
@@ -194,7 +194,7 @@ impl Export {
         let rounds = query.rounds_of_pages(scan, &self.consistency).await?.fuse();
         let query = query.clone();
         let parts = stream::try_unfold(
-            (rounds, Vec::<Page>::new(), Some(file), place),
+            (rounds, Vec::<ReducedPage>::new(), Some(file), place),
             move |(mut rounds, pages, file, place)| {
                 let query = query.clone();
                 async move {

@@ -4,7 +4,7 @@ use super::workload::Event;
 use hourmark_console::failure::{Exit, Failure};
 use hourmark_model::domain::TimeLimits;
 use hourmark_readers::ndjson::Parser;
-use hourmark_send::Source;
+use hourmark_send::ByteStream;
 use std::collections::BTreeMap;
 use std::io::Read as _;
 use std::path::Path;
@@ -21,7 +21,7 @@ pub struct Replay {
 pub fn read(path: &Path) -> Result<Replay, Failure> {
     let failed = |error| Failure::io(format!("reading {}", path.display()), &error);
     let mut text = Vec::new();
-    Source::open(Some(path)).map_err(failed)?.reader.read_to_end(&mut text).map_err(failed)?;
+    ByteStream::open(Some(path)).map_err(failed)?.reader.read_to_end(&mut text).map_err(failed)?;
     let (mut parser, mut numbers) = (Parser::new(TimeLimits::NONE), BTreeMap::new());
     let mut replay = Replay { apps: Vec::new(), events: Vec::new() };
     let (mut rest, mut line_number) = (&text[..], 0u64);

@@ -59,7 +59,7 @@ struct Check<'a> {
 }
 
 #[derive(Deserialize)]
-struct Page {
+struct HoursBody {
     hours: Vec<Row>,
 }
 
@@ -98,9 +98,9 @@ impl Work for Check<'_> {
         let app = self.questions[index].0;
         let name = &self.apps[app];
         let page = match answer.status {
-            200 => serde_json::from_slice::<Page>(&answer.body)
+            200 => serde_json::from_slice::<HoursBody>(&answer.body)
                 .map_err(|error| Failure::new(Exit::Failed, format!("invalid response for app {name:?}: {error}")))?,
-            404 => Page { hours: Vec::new() },
+            404 => HoursBody { hours: Vec::new() },
             status => {
                 let text = String::from_utf8_lossy(&answer.body);
                 return Err(Failure::new(

@@ -8,7 +8,7 @@ use crate::alert_targets::{Target, warn_of_unmatched};
 use crate::confirm::{counted, new_key};
 use file::File;
 use hourmark_api::{AlertingRequest, AlertingResponse, Difference, TemplatesChange, TemplatesResponse};
-use hourmark_client::{Client, Error, Method};
+use hourmark_client::{Client, RejectedParameter, post_checked};
 use hourmark_console::connection::{Connection, DEFAULT_TIMEOUT};
 use hourmark_console::failure::{Failure, Outcome};
 use hourmark_console::output::{self, json};
@@ -104,14 +104,12 @@ async fn apply(client: &Client, file: &File, arguments: &Arguments) -> Outcome {
 }
 
 async fn post(client: &Client, file: &File, request: &AlertingRequest) -> Result<AlertingResponse, Failure> {
-    match client.change_once(Method::Post, "/v1/alerting", &json(request), &new_key(), DEFAULT_TIMEOUT).await {
-        Err(Error::Refused(response)) if response.code == "bad_parameter" => {
-            let (place, why) = response.detail.trim_start_matches("parameter ").split_once(": ").unwrap_or_default();
-            let field = place.split('.').nth(2).map(|field| format!("{field}: ")).unwrap_or_default();
-            Err(file.error_at(place, field + why))
-        }
-        response => Ok(response?),
-    }
+    let response = post_checked(client, "/v1/alerting", &json(request), &new_key(), DEFAULT_TIMEOUT).await?;
+    response.map_err(|RejectedParameter { name, why }| {
+        // The name is a place such as `receivers.0.prefix`. The line number stands for the list and the index.
+        let field = name.split('.').nth(2).map(|field| format!("{field}: ")).unwrap_or_default();
+        file.error_at(&name, field + &why)
+    })
 }
 
 fn line(Difference { item, before, after }: &Difference) -> String {

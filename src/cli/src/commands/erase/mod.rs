@@ -110,7 +110,8 @@ pub fn run(arguments: &Arguments) -> Outcome {
 }
 
 async fn execute(arguments: &Arguments) -> Outcome {
-    let (client, confirmation) = (arguments.connection.client()?, &arguments.confirmation);
+    let (client, confirmation) =
+        (arguments.connection.client_with(arguments.confirmation.timeout)?, &arguments.confirmation);
     arguments.check_labels()?;
     let (requests, file_events) = arguments.requests(&client).await?;
     let expected = arguments.events.or(file_events).filter(|_| !arguments.force);
@@ -226,7 +227,7 @@ impl Arguments {
             return Ok(if is_split { split } else { as_sent });
         }
         let advice = "cannot read whether the cluster splits environments; add --split-environments on or off";
-        let is_split = is_split(client, self.confirmation.timeout).await.inspect_err(|_| tell(advice))?;
+        let is_split = is_split(client, self.confirmation.timeout.duration).await.inspect_err(|_| tell(advice))?;
         let (hours, how, other) = if is_split { (split, "with", "off") } else { (as_sent, "without", "on") };
         tell(format_args!(
             "The apps are named {how} their environments. If that setting has changed since the import, add \
@@ -241,7 +242,7 @@ impl Arguments {
             return Ok(());
         }
         let path = format!("/v1/apps?limit={NAMED_MAX}&prefix={}", encode(self.prefix.as_deref().unwrap_or_default()));
-        let page: serde_json::Value = client.ask(&path, self.confirmation.timeout).await?;
+        let page: serde_json::Value = client.ask(&path, self.confirmation.timeout.duration).await?;
         let names = page["apps"].as_array().into_iter().flatten().filter_map(|app| app["app_id"].as_str());
         names.chain(page["next"].is_string().then_some("…")).for_each(|name| tell(format_args!("  {name}")));
         Ok(())
@@ -307,8 +308,9 @@ async fn send(client: &Client, requests: &[Request], dry_run: bool, arguments: &
             Request::Ranges(ranges) => (Method::Post, format!("/v1/erase?dry_run={dry_run}"), json(ranges)),
             Request::Apps(query) => (Method::Delete, format!("/v1/apps?dry_run={dry_run}&{query}"), String::new()),
         };
-        let Erasure { rollups: response, incidents } =
-            client.change_once(method, &(path + &series), &body, &new_key(), arguments.confirmation.timeout).await?;
+        let Erasure { rollups: response, incidents } = client
+            .change_once(method, &(path + &series), &body, &new_key(), arguments.confirmation.timeout.duration)
+            .await?;
         all_incidents += incidents;
         all.apps += response.apps;
         all.hours += response.hours;

@@ -6,13 +6,13 @@ mod sink;
 use crate::queries::client::{failure, with_query};
 use crate::queries::flags::Parameters;
 use hourmark_client::{Client, Error};
-use hourmark_console::connection::{Connection, timeout};
+use hourmark_console::connection::{Connection, Timeout};
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
 use hourmark_model::domain::Label;
 use indicatif::{HumanCount, ProgressBar};
-use page::Page;
+use page::FetchedPage;
 use sink::Sink;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -76,8 +76,8 @@ pub struct Arguments {
     #[command(flatten)]
     connection: Connection,
     /// How long to wait for a response
-    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = timeout)]
-    timeout: Duration,
+    #[arg(long, value_name = "DURATION", default_value = "30s")]
+    timeout: Timeout,
 }
 
 /// Copies pages of events to the output.
@@ -106,30 +106,31 @@ pub fn run(arguments: &Arguments) -> Outcome {
     Ok(())
 }
 
-async fn fetch_pages(arguments: &Arguments, mut cursor: Option<String>, pages: &mpsc::Sender<Page>) -> Outcome {
-    let mut source = Source { client: arguments.connection.client()?, arguments, is_patient: false };
-    let latest = source.page(vec![("from", Some("latest".to_owned()))]).await?;
-    source.is_patient = arguments.follow;
+async fn fetch_pages(arguments: &Arguments, mut cursor: Option<String>, pages: &mpsc::Sender<FetchedPage>) -> Outcome {
+    let mut fetcher =
+        PageFetcher { client: arguments.connection.client_with(arguments.timeout)?, arguments, is_patient: false };
+    let latest = fetcher.page(vec![("from", Some("latest".to_owned()))]).await?;
+    fetcher.is_patient = arguments.follow;
     let end = if arguments.follow {
         ("wait", Some(format!("{}s", WAIT.as_secs())))
     } else {
         ("until", Some(latest.next.clone()))
     };
     let mut page = match arguments.from.as_deref().unwrap_or(if arguments.follow { "latest" } else { "earliest" }) {
-        _ if cursor.is_some() => source.page(vec![("cursor", cursor), end.clone()]).await?,
+        _ if cursor.is_some() => fetcher.page(vec![("cursor", cursor), end.clone()]).await?,
         "latest" => latest,
-        from => source.page(vec![("from", Some(from.to_owned())), end.clone()]).await?,
+        from => fetcher.page(vec![("from", Some(from.to_owned())), end.clone()]).await?,
     };
     loop {
         cursor = (page.has_more || arguments.follow).then(|| page.next.clone());
         if pages.send(page).await.is_err() || cursor.is_none() {
             return Ok(());
         }
-        page = source.page(vec![("cursor", cursor), end.clone()]).await?;
+        page = fetcher.page(vec![("cursor", cursor), end.clone()]).await?;
     }
 }
 
-fn write_pages(mut pages: mpsc::Receiver<Page>, mut sink: Sink, progress: &ProgressBar) -> Outcome {
+fn write_pages(mut pages: mpsc::Receiver<FetchedPage>, mut sink: Sink, progress: &ProgressBar) -> Outcome {
     while let Some(page) = pages.blocking_recv() {
         progress.inc(page.events);
         progress.set_message(format!("{} events", HumanCount(progress.position())));
@@ -141,19 +142,19 @@ fn write_pages(mut pages: mpsc::Receiver<Page>, mut sink: Sink, progress: &Progr
 }
 
 /// Fetches whole pages.
-struct Source<'a> {
+struct PageFetcher<'a> {
     client: Client,
     arguments: &'a Arguments,
     /// Whether it retries beyond the timeout.
     is_patient: bool,
 }
 
-impl Source<'_> {
-    async fn page(&self, position: Parameters) -> Result<Page, Failure> {
+impl PageFetcher<'_> {
+    async fn page(&self, position: Parameters) -> Result<FetchedPage, Failure> {
         let path = with_query("/v1/events", [position, self.arguments.filters()].concat());
-        let give_up = Instant::now() + self.arguments.timeout;
+        let give_up = Instant::now() + self.arguments.timeout.duration;
         loop {
-            let mut page = Page::default();
+            let mut page = FetchedPage::default();
             let Err(error) = self.download(&path, &mut page).await? else { return Ok(page) };
             let may_pass =
                 matches!(error, Error::BrokenOff { .. } | Error::Unavailable { .. } | Error::Unreachable { .. });
@@ -167,10 +168,10 @@ impl Source<'_> {
     }
 
     /// The outer error is one of this machine, and the inner one is of the request.
-    async fn download(&self, path: &str, page: &mut Page) -> Result<Result<(), Error>, Failure> {
+    async fn download(&self, path: &str, page: &mut FetchedPage) -> Result<Result<(), Error>, Failure> {
         let mut spooled = Ok(());
         let received = async {
-            let mut response = self.client.download_page(path, self.arguments.timeout + WAIT).await?;
+            let mut response = self.client.download_page(path, self.arguments.timeout.duration + WAIT).await?;
             page.next = response.required_text("hourmark-next")?;
             page.has_more = response.required_header("hourmark-more")?;
             while spooled.is_ok()

@@ -9,7 +9,7 @@ const PAGE_MEMORY_BYTES: usize = 32 << 20;
 
 /// A response. It is written only when it is complete, because a pipe cannot take lines back.
 #[derive(Default)]
-pub struct Page {
+pub struct FetchedPage {
     pub next: String,
     pub has_more: bool,
     pub events: u64,
@@ -18,7 +18,7 @@ pub struct Page {
     rest: Option<File>,
 }
 
-impl Page {
+impl FetchedPage {
     pub fn push(&mut self, part: Bytes) -> io::Result<()> {
         self.events += memchr::memchr_iter(b'\n', &part).count() as u64;
         self.bytes += part.len();

@@ -3,7 +3,7 @@
 //! The output is synced before the state names its length. A later run cuts the output back to that length, and reads the same events
 //! again. So each event is in the output once, wherever a crash happens.
 
-use super::page::Page;
+use super::page::FetchedPage;
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::state_file::{StateFile, lock, sync_name};
 use serde::{Deserialize, Serialize};
@@ -87,7 +87,7 @@ impl Sink {
     }
 
     /// Appends a page. Breaks if nobody reads the output any more.
-    pub fn write(&mut self, page: Page) -> Result<ControlFlow<()>, Failure> {
+    pub fn write(&mut self, page: FetchedPage) -> Result<ControlFlow<()>, Failure> {
         match self.output.as_ref().map_or_else(|| page.write_to(io::stdout().lock()), |file| page.write_to(file)) {
             Err(error) if error.kind() == ErrorKind::BrokenPipe => return Ok(ControlFlow::Break(())),
             written => written.map_err(at(self.state.output.as_deref().unwrap_or(Path::new("stdout"))))?,
