@@ -19,6 +19,13 @@ const BEFORE_SEGMENTS: &str = "3dcaa15a";
 /// and why its pending notification is never sent. A test must not unmute this fixture.
 const WITH_INCIDENTS: &str = "46bea7d3";
 
+/// The first release with exemplars, calls, retained events, zones and acknowledgements. Its events arrived in the year 2200, so they
+/// stay retained. `tests/golden/events_directory.py` lists its further files.
+const WITH_EVENTS: &str = "0.3.0";
+
+/// The zone of the node that wrote [`WITH_EVENTS`].
+const ZONE: &str = "eu-west-1a";
+
 /// What a node logs when it begins to convert a partition of [`BEFORE_SEGMENTS`].
 const CONVERTING: &str = "converting stored routes and minutes to segments";
 
@@ -218,8 +225,8 @@ fn check_responses(node: &Node, directory: &Path) {
             // Each cluster counts its own changes of the settings.
             response.as_object_mut().unwrap().remove("revision");
         }
-        for list in ["incidents", "apps"] {
-            // These fields are newer than the fixtures.
+        // Fixtures from before `WITH_EVENTS` lack these fields.
+        for list in ["incidents", "apps"].into_iter().filter(|list| expected[*list][0].get("page").is_none()) {
             for entry in response
                 .get_mut(list)
                 .and_then(Value::as_array_mut)
@@ -352,5 +359,84 @@ fn backups_with_incidents_restore_their_responses_without_the_pending_notificati
         let restored = receiver(node);
         assert_eq!(json!([restored["name"], restored["pending"]]), json!(["team", 0]));
         check_responses(node, directory);
+    });
+}
+
+/// Returns the lines of retained events in the only order that is guaranteed: the order of arrival within each app.
+fn by_app(lines: &str) -> Vec<Value> {
+    let mut events: Vec<Value> = lines.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    events.sort_by(|one, other| one["app_id"].as_str().cmp(&other["app_id"].as_str()));
+    events
+}
+
+/// Returns the events that `hourmark events` prints with these flags.
+fn retained_events(node: &Node, flags: &[&str]) -> Vec<Value> {
+    let output = hourmark(&[&["events", "--server", node.http.as_str(), "--timeout", "120s"][..], flags].concat());
+    assert!(output.status.success(), "{output:?}");
+    by_app(&String::from_utf8(output.stdout).unwrap())
+}
+
+/// Asserts that a node has what only the data directory of the [`WITH_EVENTS`] fixture has, and its backup lacks.
+fn check_exemplars_and_events(node: &Node, directory: &Path) {
+    let read = |name| std::fs::read_to_string(directory.join(name)).unwrap();
+    let responses: BTreeMap<String, Value> = serde_json::from_str(&read("directory-answers.json")).unwrap();
+    assert!(responses.len() > 10);
+    for (path, expected) in &responses {
+        assert_eq!(node.query(path), *expected, "{path}");
+    }
+    assert_eq!(retained_events(node, &[]), by_app(&read("events.ndjson")));
+
+    // The command advances the cursor, so it gets a copy.
+    let state = directory.join("resumed.state");
+    std::fs::write(&state, read("events.state")).unwrap();
+    let resumed = retained_events(node, &["--state", state.to_str().unwrap()]);
+    assert_eq!(resumed, by_app(&read("events-after-cursor.ndjson")));
+}
+
+#[test]
+fn a_directory_with_retained_events_keeps_its_responses_its_cursor_and_its_zone() {
+    let directory = unpack(WITH_EVENTS);
+    let mut node = Node::moved(&directory.path().join("data"));
+    node.set("--zone", ZONE);
+    for signal in [None, Some("KILL"), Some("TERM")] {
+        if let Some(signal) = signal {
+            node.signal(signal);
+        }
+        node.start();
+        check_responses(&node, directory.path());
+        check_exemplars_and_events(&node, directory.path());
+    }
+    let zones = &node.query("/v1/replication")["zones"];
+    assert_eq!(json!([zones[0]["name"], zones[0]["nodes"], zones[1]]), json!([ZONE, [1], null]));
+    assert!(!node.told().contains("updated this node's zone"), "the zone must come from the directory");
+
+    let new = json!({"app_id": "new", "timestamp": "2026-01-01T12:00:00.000Z", "response_time_ms": 2});
+    node.post_surely("new", 0, &format!("{new}\n"));
+    let state = directory.path().join("resumed.state");
+    assert_eq!(retained_events(&node, &["--state", state.to_str().unwrap()]), [new]);
+}
+
+#[test]
+fn a_directory_with_a_zone_warns_if_its_node_starts_without_one() {
+    let directory = unpack(WITH_EVENTS);
+    let mut node = Node::moved(&directory.path().join("data"));
+    node.start();
+    eventually("the warning", || node.told().contains("this node no longer has a zone").then_some(()));
+}
+
+#[test]
+fn backups_with_calls_and_acknowledgements_restore_their_responses_without_exemplars_events_and_zones() {
+    check_backups(WITH_EVENTS, |node, directory| {
+        check_responses(node, directory);
+        assert_eq!(node.query("/v1/exemplars?app_id=shop&from=2200-01-01&to=2200-01-03")["exemplars"], json!([]));
+        assert_eq!(node.query("/v1/replication")["zones"], json!([]));
+
+        // The partitions learn of the restored retention in the background.
+        eventually("the retention", || node.query("/v1/events/retention")["since"].is_string().then_some(()));
+        assert_eq!(retained_events(node, &[]), Vec::<Value>::new());
+        let state: Value = serde_json::from_slice(&std::fs::read(directory.join("events.state")).unwrap()).unwrap();
+        let path = format!("/v1/events?cursor={}", state["cursor"].as_str().unwrap());
+        let response = eventually(&path, || node.get(&path).filter(|response| response.status != 503));
+        assert_eq!(response.refusal(), (410, "cursor_expired"));
     });
 }

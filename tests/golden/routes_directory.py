@@ -207,8 +207,15 @@ def compare(found: dict[str, object], expected: dict[str, object]) -> None:
     assert not different, different
 
 
-def write_archive(fill: Callable[[pathlib.Path, dict[str, str]], None], responses: Callable[[harness.Cluster], dict[str, object]]) -> None:
-    """Writes the directory that `fill` makes, its backup and its responses to stdout."""
+def write_archive(
+    fill: Callable[[pathlib.Path, dict[str, str]], None],
+    responses: Callable[[harness.Cluster], dict[str, object]],
+    directory_files: Callable[[harness.Cluster], dict[str, str]] = lambda _: {},
+) -> None:
+    """Writes the directory that `fill` makes, its backup and its responses to stdout.
+
+    `directory_files` returns further files by name, with the results that a restored cluster does not give.
+    """
     clock = future_clock(NOW_MS // 1000 - int(time.time()))
     with tempfile.TemporaryDirectory() as name:
         directory = pathlib.Path(name)
@@ -219,14 +226,18 @@ def write_archive(fill: Callable[[pathlib.Path, dict[str, str]], None], response
             subprocess.run(["cp", "-a", directory / "data", directory / copy / "data-1"], check=True)
         with running(directory / "future", clock) as cluster:
             expected = responses(cluster)
+            files = directory_files(cluster)
             command(cluster.urls[0], "backup", str(directory / "backup"))
         with running(directory / "present", {}) as cluster:
             compare(responses(cluster), expected)
+            compare(directory_files(cluster), files)
         with running(directory / "restored", {}, partitions=2) as cluster:
             command(cluster.urls[0], "restore", str(directory / "backup"))
             compare(responses(cluster), expected)
-        (directory / "answers.json").write_text(json.dumps(expected))
-        subprocess.run(["tar", "-cC", name, "--numeric-owner", "data", "backup", "answers.json", "request-0.ndjson"], check=True)
+        files["answers.json"] = json.dumps(expected)
+        for file, text in files.items():
+            (directory / file).write_text(text)
+        subprocess.run(["tar", "-cC", name, "--numeric-owner", "data", "backup", *files, "request-0.ndjson"], check=True)
 
 
 if __name__ == "__main__":
