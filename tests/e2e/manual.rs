@@ -1,6 +1,6 @@
 //! Runs the `console` blocks of the README and the tutorial in a terminal, as a reader who pastes them would.
 //!
-//! The sample data is random, so numbers are not compared. Every word that a page shows must be printed.
+//! The tutorial's data is random, so numbers are not compared. Every word that a page shows must be printed.
 
 use crate::support::terminal::run_in_terminal;
 use crate::support::{binary, eventually, reserve_ports};
@@ -75,18 +75,31 @@ impl Session {
     }
 
     fn run(&self, script: &str) -> String {
-        let address = |node: u16| format!("http://127.0.0.1:{}", self.base_port + 10 * node);
-        let documented = |node: u16| format!("http://127.0.0.1:{}/", 3600 + 10 * node);
-        let script =
-            (0..3).fold(script.to_owned(), |text, node| text.replace(&documented(node), &(address(node) + "/")));
-        let path = format!("{}:{}", binary().parent().unwrap().display(), std::env::var("PATH").unwrap());
-        let mut shell = Command::new("bash");
-        shell.args(["-e", "-o", "pipefail", "-c", &script]).current_dir(self.directory.path());
-        shell.env_clear().env("PATH", path).env("HOURMARK_SERVER", address(0));
-        let (status, printed) = run_in_terminal(shell, 140);
-        assert!(status.success(), "{status} (the examples need bash, awk and curl):\n{script}\n{printed}");
-        printed
+        run_script(&with_ports(script, 3600, self.base_port), self.directory.path(), self.base_port)
     }
+}
+
+/// Moves the addresses of three nodes from the documented ports to reserved ones.
+fn with_ports(script: &str, documented: u16, reserved: u16) -> String {
+    let mut parts = script.split("127.0.0.1:");
+    let mut moved = parts.next().unwrap().to_owned();
+    for part in parts {
+        let offset = part[..4].parse::<u16>().unwrap() - documented;
+        assert!(offset < 22, "port {} is not reserved", &part[..4]);
+        moved += &format!("127.0.0.1:{}{}", reserved + offset, &part[4..]);
+    }
+    moved
+}
+
+/// Runs a script in a terminal, and returns what it has printed. Commands connect to `default_port` unless they name a server.
+fn run_script(script: &str, directory: &Path, default_port: u16) -> String {
+    let path = format!("{}:{}", binary().parent().unwrap().display(), std::env::var("PATH").unwrap());
+    let mut shell = Command::new("bash");
+    shell.args(["-e", "-o", "pipefail", "-c", script]).current_dir(directory);
+    shell.env_clear().env("PATH", path).env("HOURMARK_SERVER", format!("http://127.0.0.1:{default_port}"));
+    let (status, printed) = run_in_terminal(shell, 140);
+    assert!(status.success(), "{status} (the examples need bash, awk and curl):\n{script}\n{printed}");
+    printed
 }
 
 impl Drop for Session {
@@ -103,11 +116,47 @@ fn first_app(table: &str) -> &str {
 }
 
 #[test]
-fn the_quick_start_ends_with_apps_in_the_default_view() {
+fn an_event_of_this_minute_appears_in_the_default_view() {
     let session = Session::start();
-    let printed: String = console_blocks("README.md").iter().map(|block| session.check(block)).collect();
-    assert!(printed.contains(r#""accepted":1,"duplicate":0,"rejected":0"#), "{printed}");
+    let event = r#"'{"app_id":"my-api","timestamp":'"$(date +%s)"',"response_time_ms":12.5}'"#;
+    let receipt = session
+        .run(&format!("curl -sS http://127.0.0.1:3600/v1/events -H 'Content-Type: application/json' -d {event}"));
+    assert!(receipt.contains(r#""accepted":1,"duplicate":0,"rejected":0"#), "{receipt}");
     assert!(session.run("hourmark top").starts_with("1 app by p99"));
+}
+
+#[test]
+fn the_readme_reads_an_hour_from_another_node_than_it_was_sent_to() {
+    let blocks = console_blocks("README.md");
+    let [start, send_and_read, _] = &blocks[..] else { panic!("the README has {} examples", blocks.len()) };
+    let base_port = reserve_ports(22);
+    let script = format!("trap 'kill $(jobs -p); wait' EXIT\n{}{}", start.script, send_and_read.script);
+    let script = with_ports(&script, 3710, base_port);
+
+    let printed = run_script(&script, tempfile::tempdir().unwrap().path(), base_port);
+    // The token depends on how soon the nodes have joined, and the hour's state on how long they have been running.
+    let [receipt, .., header, hour] = Vec::from_iter(send_and_read.output.lines())[..] else {
+        panic!("no table is shown")
+    };
+    let printed = printed.split_whitespace().collect::<Vec<_>>().join(" ");
+    for shown in [receipt.split_once(r#""token""#).unwrap().0, header, hour.split_once("open").unwrap().1] {
+        assert!(
+            printed.contains(&shown.split_whitespace().collect::<Vec<_>>().join(" ")),
+            "{shown:?} is missing from\n{printed}"
+        );
+    }
+}
+
+#[cfg(feature = "simulation")]
+#[test]
+fn the_readme_runs_a_simulation() {
+    let block = console_blocks("README.md").pop().unwrap();
+    // The binary that a release check tests has no simulator.
+    let script = block.script.replace("hourmark simulate", concat!("'", env!("CARGO_BIN_EXE_hourmark"), "' simulate"));
+    let printed = run_script(&script, tempfile::tempdir().unwrap().path(), reserve_ports(1));
+    for word in ["passed", "faults", "events acknowledged"] {
+        assert!(block.output.contains(word) && printed.contains(word), "{word:?} is missing from\n{printed}");
+    }
 }
 
 #[test]
