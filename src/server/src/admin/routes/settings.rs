@@ -57,12 +57,13 @@ pub(super) async fn settings(State(parts): State<Parts>, uri: Uri) -> Result<Jso
     let has_minutes = flag("minutes", minutes.as_deref())?;
     let has_labels = flag("labels", labels.as_deref())?;
     let has_exemplars = flag("exemplars", exemplars.as_deref())?;
-    let current = parts.store.current();
+    let SettingsView { expiry, window, minutes, labels, events } = parts.store.current();
     Ok(Json(written(&SettingsView {
-        minutes: current.minutes.filter(|_| has_minutes),
-        labels: current.labels.filter(|_| has_labels),
-        events: current.events.filter(|_| has_exemplars),
-        ..current
+        expiry,
+        window,
+        minutes: minutes.filter(|_| has_minutes),
+        labels: labels.filter(|_| has_labels),
+        events: events.filter(|_| has_exemplars),
     })))
 }
 
@@ -118,20 +119,21 @@ pub(super) async fn change_settings(
 
 /// Describes a change for the audit log.
 fn described(wanted: &AllSettings, edited: &SettingsView) -> String {
+    let SettingsView { expiry: _, window, minutes, labels, events } = *edited;
     let by_prefix: String = wanted
         .retention_by_prefix
         .iter()
         .map(|(prefix, retention)| format!(", {retention} for prefix {prefix:?}"))
         .collect();
-    let mut what = format!("set retention {}{by_prefix}, window {}", wanted.retention, edited.window);
-    if let Some(minutes) = edited.minutes {
+    let mut what = format!("set retention {}{by_prefix}, window {window}", wanted.retention);
+    if let Some(minutes) = minutes {
         what += &format!(", minute retention {} within {}", minute_retention(minutes), minute_disk_max(minutes));
     }
-    if let Some(labels) = edited.labels {
+    if let Some(labels) = labels {
         what += &format!(", instance retention {}", retention_text(labels.instance_hours));
         what += if labels.split_environments { ", environments split" } else { "" };
     }
-    if let Some(events) = edited.events {
+    if let Some(events) = events {
         what += &format!(", exemplars {}", exemplar_disk_max(events));
         what += if events.error_messages == Some(true) { " with messages" } else { " without messages" };
         what += if events.calls == Some(true) { ", calls on" } else { ", calls off" };
