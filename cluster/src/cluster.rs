@@ -259,6 +259,18 @@ impl Cluster {
         self.node.append_with(partition.into(), Priority::Paced, payload, deadline).await
     }
 
+    /// Like [`Cluster::append`], for a rare entry that may free space. A leader with a full disk accepts it as long as the files of its log
+    /// have room. Not part of the stable interface.
+    #[doc(hidden)]
+    pub async fn append_maintenance(
+        &self,
+        partition: PartitionId,
+        payload: Bytes,
+        deadline: Instant,
+    ) -> Result<Appended, AppendError> {
+        self.node.append_with(partition.into(), Priority::Maintenance, payload, deadline).await
+    }
+
     /// How often an entry was appended again since the start, because it was unknown whether it had arrived.
     pub fn append_retries(&self) -> u64 {
         self.node.append_retries.load(Ordering::Relaxed)

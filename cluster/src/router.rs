@@ -72,7 +72,7 @@ struct Forward {
 }
 
 /// What the receiver of a forwarded request does if it does not lead. It follows the [`Forward`]; older builds neither send nor read it.
-/// The same holds for the flag after it, which says whether an append has [`Priority::Paced`].
+/// The same holds for the two flags after it, which say whether an append has [`Priority::Paced`] or [`Priority::Maintenance`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 enum Role {
     /// It rejects a request for the leader.
@@ -251,7 +251,7 @@ impl Node {
         if hop.node == self.id() {
             return self.append_as_leader(group, priority, payload, deadline).await;
         }
-        let flags = [priority != Priority::Bulk, priority == Priority::Paced];
+        let flags = [priority != Priority::Bulk, priority == Priority::Paced, priority == Priority::Maintenance];
         let (answer, body) = match self.forward(message::FORWARD, hop, group, flags, payload, deadline).await {
             Ok(answer) => answer,
             Err(TransportError::TooLarge { .. }) => return Err(AppendError::TooLarge),
@@ -333,7 +333,7 @@ impl Node {
             return Ok(self.serve_here(partition, target, request).await);
         }
         let at_leader = target == Target::Leader;
-        match self.forward(message::CALL, hop, partition.into(), [at_leader, false], request, deadline).await {
+        match self.forward(message::CALL, hop, partition.into(), [at_leader, false, false], request, deadline).await {
             Ok((Forwarded::Served, body)) => Ok(Attempt::Done(body)),
             Ok((Forwarded::NotLeader(leader), _)) => Ok(Attempt::Elsewhere(leader)),
             Ok(_) => Ok(Attempt::Again),
@@ -357,7 +357,7 @@ impl Node {
         kind: u8,
         hop: Hop,
         group: GroupId,
-        [flag, is_paced]: [bool; 2],
+        [flag, is_paced, is_maintenance]: [bool; 3],
         payload: Bytes,
         deadline: Instant,
     ) -> Result<(Forwarded, Bytes), TransportError> {
@@ -365,8 +365,12 @@ impl Node {
         let forward = Forward { budget_ms: budget.as_millis() as u32, flag };
         // Calls must not wait behind bulk data; their answers are seldom large.
         let lane = if kind == message::CALL { Lane::Control } else { Lane::Bulk };
-        let request =
-            Request { kind, group, header: envelope::encode(&(forward, hop.role, is_paced)), body: vec![payload] };
+        let request = Request {
+            kind,
+            group,
+            header: envelope::encode(&(forward, hop.role, is_paced, is_maintenance)),
+            body: vec![payload],
+        };
         let response = self.transport().call(hop.node, lane, request, Instant::now() + budget + GRACE).await?;
         let body = response.body.into_iter().next().unwrap_or_default();
         Ok((envelope::decode(&response.header).unwrap_or(Forwarded::Unknown), body))
@@ -377,7 +381,9 @@ impl Node {
         let Ok(forward) = envelope::decode::<Forward>(&request.header) else { return };
         let payload = request.body.into_iter().next().unwrap_or_default();
         let deadline = Instant::now() + Duration::from_millis(forward.budget_ms.into());
+        let is_maintenance = matches!(envelope::decode::<(Forward, Role, bool, bool)>(&request.header), Ok((.., true)));
         let priority = match envelope::decode::<(Forward, Role, bool)>(&request.header) {
+            _ if is_maintenance => Priority::Maintenance,
             Ok((_, _, true)) => Priority::Paced,
             _ if forward.flag => Priority::Live,
             _ => Priority::Bulk,

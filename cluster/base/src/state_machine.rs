@@ -10,7 +10,7 @@
 //! After a restart the machine says how far its durable state reaches ([`StateMachine::durable`]), and all entries after that are
 //! applied again: the log keeps them, so nothing else has to be saved.
 
-use crate::ids::{LogPosition, Offset, PartitionId};
+use crate::ids::{LogPosition, NodeId, Offset, PartitionId};
 use async_trait::async_trait;
 use bytes::Bytes;
 use std::io;
@@ -171,6 +171,12 @@ pub trait Host: Send + Sync + 'static {
     #[doc(hidden)]
     fn zone(&self) -> Option<&str> {
         None
+    }
+
+    /// Returns whether the state of a partition on a node, which may be this one, has just been read and found whole. A leader asks this
+    /// about each replica that stays, before it drops another replica. It may take long.
+    async fn is_whole(&self, _partition: PartitionId, _node: NodeId) -> bool {
+        true
     }
 
     /// Called once, as soon as the data directory is read.

@@ -6,6 +6,7 @@
 //! lead, is remembered between two rounds. So a new leader continues where the last one stopped, and counts these times from the
 //! beginning.
 
+mod clearance;
 mod fitness;
 mod group_members;
 mod leaders;

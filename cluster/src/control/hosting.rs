@@ -29,7 +29,7 @@ pub struct Opening {
 
 /// Opens every replica that is placed on this node, and every other that its log still holds: one that was moving away when the
 /// node stopped may still be a member. If it is not, [`run`] closes it. A replica whose store is lost is rebuilt in the
-/// background; one that cannot be opened because the disk is full waits there for room. State of replicas that have moved away,
+/// background, or waits there for its files to be put back. One that cannot be opened because the disk is full waits for room. State of replicas that have moved away,
 /// which a crash may have left, is removed.
 ///
 /// `is_founding`: the partitions' groups are new, and this node is their first member.
@@ -38,6 +38,7 @@ pub async fn open_all(node: &Arc<Node>, is_founding: bool) -> Result<Opening, Er
     let mut opening = Opening { partitions: BTreeSet::new(), done, finished };
     let state = node.state();
     let held: BTreeSet<PartitionId> = held_by_log(node).into_iter().chain(state.placed_on(node.id())).collect();
+    let mut lost = Vec::new();
     for partition in held.iter().copied() {
         match open_unless_store_lost(node, partition).await {
             Ok(Some(replica)) if is_founding => {
@@ -45,12 +46,17 @@ pub async fn open_all(node: &Arc<Node>, is_founding: bool) -> Result<Opening, Er
                 initialized.map_err(|source| Error::Open { group: partition.into(), source })?;
             }
             Ok(Some(_)) => {}
-            Ok(None) if donors(node, partition).is_empty() => return Err(Error::StoreLost { partition }),
+            Ok(None) if donors(node, partition).is_empty() => lost.push(partition),
             Ok(None) => opening.spawn(node, partition),
             Err(error) if error.is_exhausted() && !is_founding => opening.spawn(node, partition),
             Err(error) => return Err(error),
         }
     }
+    // A node that has lost the only copy of every partition would serve nothing. That usually means a wrong or unmounted directory.
+    if let Some(&partition) = lost.first().filter(|_| lost.len() == state.placement.len()) {
+        return Err(Error::StoreLost { partition });
+    }
+    lost.into_iter().for_each(|partition| opening.spawn(node, partition));
     for partition in state.placement.keys().filter(|partition| !held.contains(partition)) {
         remove_state(node, *partition).await;
     }
@@ -188,7 +194,7 @@ async fn fetch(
 ) -> Result<Option<Obstacle>, Error> {
     let donors = donors(node, partition);
     if donors.is_empty() {
-        return Err(Error::StoreLost { partition });
+        return Ok(Some(Obstacle::StoreLost(format!("there is no other replica; {LOST_STORE_ADVICE}"))));
     }
     let (mut answers, mut gone) = (Vec::new(), 0);
     for donor in &donors {
@@ -202,21 +208,21 @@ async fn fetch(
             }
         }
     }
-    if gone == donors.len() {
+    let is_only_copy = node.state().placement.get(&partition).is_some_and(|holders| *holders == [node.id()]);
+    if gone == donors.len() || is_only_copy {
         answers.push(format!("each node's log shows what happened to its store; {LOST_STORE_ADVICE}"));
     }
     Ok(Some(Obstacle::StoreLost(answers.join("; "))))
 }
 
 /// Other nodes that may hold a partition: those of the placement. If it names only this node, any other one, because the partition
-/// may just have moved here.
+/// may just have moved here, or the replication factor may just have been lowered.
 fn donors(node: &Node, partition: PartitionId) -> Vec<NodeId> {
     let state = node.state();
     let is_other = |other: &NodeId| *other != node.id();
     let holders = state.placement.get(&partition).into_iter().flatten();
     let holders: Vec<NodeId> = holders.copied().filter(is_other).collect();
-    let is_replicated = state.cluster.as_ref().is_some_and(|cluster| cluster.replication_factor > 1);
-    if !holders.is_empty() || !is_replicated {
+    if !holders.is_empty() {
         return holders;
     }
     state.nodes.keys().copied().filter(|other| is_other(other) && state.node_state(*other) != NodeState::Left).collect()

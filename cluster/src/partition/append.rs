@@ -82,11 +82,16 @@ impl Replica {
         if !self.inner.machine.admits(&payload) {
             return Err(Rejection::Failed(AppendError::NotAdmitted));
         }
+        // A full disk stops the clients' writes first. The room that is left serves what can end the shortage: checkpoints, commands, and
+        // the metadata with its settings, its audit log and its members.
+        let may_use_reserve =
+            term.is_some() || priority == Priority::Maintenance || self.inner.group.id().partition().is_none();
         let priority = if payload.len() > LIVE_BYTES_MAX { Priority::Bulk } else { priority };
         loop {
-            let has_room = match term {
-                Some(_) => context.log.space() != Space::Full,
-                None => context.log.accepts_appends(),
+            let has_room = match context.log.space() {
+                Space::Ok => true,
+                Space::Low => may_use_reserve,
+                Space::Full => false,
             };
             if !has_room {
                 return Err(Rejection::Failed(AppendError::DiskFull));
@@ -120,7 +125,7 @@ impl Replica {
         // Clients' entries may be waiting for this leader's own, which come one at a time: so those need no credit.
         let units = if term.is_some() { 0 } else { units };
         let credit = match priority {
-            Priority::Live | Priority::Paced => &self.inner.live_credit,
+            Priority::Live | Priority::Paced | Priority::Maintenance => &self.inner.live_credit,
             Priority::Bulk => &self.inner.bulk_credit,
         };
         let credit = timeout_at(deadline, credit.clone().acquire_many_owned(units)).await;

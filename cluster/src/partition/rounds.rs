@@ -52,6 +52,8 @@ pub(crate) enum Priority {
     Paced,
     /// It waits for as long as the log's reader is too far behind.
     Bulk,
+    /// Like `Live`, for an entry that may free space. It is accepted on a full disk, as long as the log's files have room for it.
+    Maintenance,
 }
 
 /// An entry that waits for Raft.
@@ -147,7 +149,7 @@ impl Queue {
 impl Waiting {
     fn push(&mut self, proposal: Proposal) {
         match proposal.priority {
-            Priority::Live => {
+            Priority::Live | Priority::Maintenance => {
                 self.gathering = None;
                 self.live.push(proposal);
             }

@@ -335,7 +335,7 @@ fn nodes_that_have_all_lost_a_store_say_what_to_do() {
 }
 
 #[test]
-fn a_single_node_that_lost_its_store_or_part_of_it_says_so() {
+fn a_single_node_that_lost_the_store_of_one_partition_says_so_and_serves_the_others() {
     let place = Place::new(&[]);
     let node = place.start();
     (0..10).for_each(|number| drop(node.append(0, number).unwrap()));
@@ -346,12 +346,19 @@ fn a_single_node_that_lost_its_store_or_part_of_it_says_so() {
     flush_and_purge(&node, 0);
     node.kill();
 
-    std::fs::remove_file(&store).unwrap();
-    let refused = place.start_error();
-    assert!(matches!(refused, Error::StoreLost { partition: PartitionId(0) }), "{refused:?}");
-    std::fs::write(&store, older).unwrap();
-    let refused = place.start_error();
-    assert!(matches!(refused, Error::StoreLost { partition: PartitionId(0) }), "{refused:?}");
+    let newest = std::fs::read(&store).unwrap();
+    for left in [None, Some(older)] {
+        left.map_or_else(|| std::fs::remove_file(&store), |bytes| std::fs::write(&store, bytes)).unwrap();
+        let node = place.start();
+        eventually("the reason", || {
+            let closed = node.cluster.closed_replicas();
+            closed.get(&PartitionId(0)).filter(|reason| reason.contains("no other replica")).map(drop).ok_or(closed)
+        });
+        node.append(1, 300).expect("the other partitions are served");
+        node.kill();
+    }
+    std::fs::write(&store, newest).unwrap();
+    place.start().append(0, 301).unwrap();
 }
 
 #[test]

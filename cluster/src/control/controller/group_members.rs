@@ -1,5 +1,6 @@
 //! Changes the voters and learners of each group that this node leads, one step at a time, until they match the metadata.
 
+use super::clearance::{Clearance, has_room};
 use super::{STEP_TIMEOUT, ticks};
 use crate::membership::reconcile::{Step, Wanted, needs_vote_of, next_step};
 use crate::membership::state::State;
@@ -19,6 +20,7 @@ const METADATA_VOTERS_MAX: usize = 5;
 /// Changes the members of a group to those that it should have, whenever this node leads it; ends when the replica is closed.
 pub async fn tend(node: Arc<Node>, replica: Replica) {
     let mut ticks = ticks(node.config().report_interval);
+    let mut clearance = Clearance::new();
     while !replica.is_closing() {
         ticks.tick().await;
         while replica.leading().is_some() {
@@ -27,12 +29,31 @@ pub async fn tend(node: Arc<Node>, replica: Replica) {
             let is_alive = |member| node.is_alive(member);
             // A node that has never responded lacks only a few entries of a short log.
             let has_responded = |member| view.matched.get(&member).is_some_and(Option::is_some);
+            let voters = BTreeSet::from_iter(view.all_voters());
+            // A voter is judged only as the next leader, and one with a full disk would reject the handover.
             let is_caught_up = |member| {
                 has_responded(member)
                     && replica.is_caught_up(member)
+                    && (!voters.contains(&member) || has_room(&node, member))
                     && !waits_for_metadata(&node, replica.inner.group.id(), member)
             };
             let Some(step) = next_step(node.id(), &view, &wanted, is_alive, is_caught_up) else { break };
+            let staying = match &step {
+                Step::SetVoters(next) => next,
+                // A leader hands over in order to be dropped, and its successor must not be a damaged replica.
+                Step::HandOver(_) => &wanted.voters,
+                Step::Finish | Step::AddLearner(_) | Step::RemoveLearner(_) => &voters,
+            };
+            if let Some(partition) = replica.inner.group.id().partition()
+                && !voters.is_subset(staying)
+                && !clearance.allows(staying)
+            {
+                // The check may take long, so the step is decided again.
+                match clearance.request(&node, partition, staying, &(&voters - staying)).await {
+                    true => continue,
+                    false => break,
+                }
+            }
             tracing::info!(group = %GroupLabel(replica.inner.group.id()), "{}", describe(&node, &step));
             history::record(Observation::MembershipChanging { group: replica.inner.group.id() });
             if matches!(step, Step::Finish) {

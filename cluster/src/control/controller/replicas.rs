@@ -63,7 +63,8 @@ pub(super) fn has_newcomer(state: &State, is_there: impl Fn(NodeId) -> bool) -> 
 }
 
 /// The node whose standing should change, and from what to what. A silent node keeps its share if no other node could take it: two
-/// replicas and a third that may come back are better than two.
+/// replicas and a third that may come back are better than two. It also keeps its share if it has the only replica of a partition, which
+/// no other node could copy.
 pub(super) fn next_node_state(
     state: &State,
     silent: &BTreeSet<NodeId>,
@@ -76,7 +77,9 @@ pub(super) fn next_node_state(
     }
     let takers = state.takers();
     let others = takers.iter().filter(|id| is_alive(**id)).count();
-    let gone = takers.into_iter().find(|id| silent.contains(id) && state.node_state(*id) == NodeState::Active)?;
+    let has_only_copy = |id: NodeId| state.placement.values().any(|holders| *holders == [id]);
+    let may_go = |id: &NodeId| silent.contains(id) && state.node_state(*id) == NodeState::Active && !has_only_copy(*id);
+    let gone = takers.into_iter().find(may_go)?;
     (others >= replicas).then_some((gone, NodeState::Active, NodeState::Away))
 }
 

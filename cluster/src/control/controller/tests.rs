@@ -109,6 +109,15 @@ fn a_silent_node_is_replaced_only_where_others_can_take_its_share() {
 }
 
 #[test]
+fn a_silent_node_with_the_only_copy_of_a_partition_is_not_replaced() {
+    let mut state = members(3, 1);
+    state.placement = (0..2u16).map(|id| (PartitionId(id), vec![NodeId(u64::from(id) + 1)])).collect();
+    let next = |silent: NodeId| next_node_state(&state, &BTreeSet::from([silent]), |node| node != silent);
+    assert_eq!(next(NodeId(2)), None);
+    assert_eq!(next(NodeId(3)), Some((NodeId(3), NodeState::Active, NodeState::Away)));
+}
+
+#[test]
 fn a_node_that_is_back_takes_a_share_again_but_one_that_drains_does_not() {
     for (standing, next) in
         [(NodeState::Away, Some((NodeId(2), NodeState::Away, NodeState::Active))), (NodeState::Draining, None)]
