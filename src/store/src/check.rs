@@ -20,6 +20,11 @@ pub fn damaged_files(state: &PartitionState) -> usize {
     state.shared.files.damage().len()
 }
 
+/// Returns whether a replica could not apply a checkpoint. It then serves no reads and applies no further one, until it is opened again.
+pub fn is_stuck(state: &PartitionState) -> bool {
+    state.shared.lock().condition == Condition::Broken
+}
+
 impl PartitionState {
     /// Checks every segment file, and then [verifies](PartitionState::verify) the whole state. Damage to the files of events is only noted.
     pub(crate) async fn check_stored(&self) -> Result<(), Error> {

@@ -19,11 +19,11 @@
 //! - Replicas with equal `consumed` have equal [`Digest`]s, no matter when they restarted, flushed or installed a snapshot.
 //! - A broken invariant, such as an event that is not accounted for or a damaged row, stops the node. It never becomes a response.
 //!
-//! A damaged segment file only fails the reads that need it, until it is repaired. When a node finds a damaged row, or cannot apply an
-//! entry without a damaged file, it leaves a marker in the data directory and stops. If the partition is still damaged at the
-//! next start, it opens empty, and is rebuilt from the log or from a peer's snapshot. A store that does not open is moved aside, and all its
-//! partitions are rebuilt. sled may open damaged files without an error, and files decay, so each partition is read completely and compared
-//! with its digest: shortly after it was opened, and then regularly.
+//! A damaged segment file only fails the reads that need it, until it is repaired. A replica that cannot apply a command without that file
+//! [is stuck](is_stuck), and the node opens it again. When a node finds a damaged row, it leaves a marker in the data directory and stops.
+//! If a marked partition is still damaged at its next opening, it opens empty, and is rebuilt from the log or from a peer's snapshot. A
+//! store that does not open is moved aside, and all its partitions are rebuilt. sled may open damaged files without an error, and files
+//! decay, so each partition is read completely and compared with its digest: shortly after it was opened, and then regularly.
 //!
 //! Reading order: `dedup`, `state`, `blocks`, `segments`, `flush`, `rows`, `snapshot`, `read`, `maintenance`, `check`, `delete`, `events`,
 //! `export`, `salvage`.
@@ -49,9 +49,10 @@ mod store;
 #[cfg(test)]
 mod tests;
 
-pub use check::damaged_files;
+pub use check::{damaged_files, is_stuck};
 pub use dedup::{EDGE_SPAN, IDLE_HOURS};
 pub use delete::instances::days_with_instances;
+pub use delete::rehearsal::needed_damage;
 pub use error::Error;
 pub use export::{Exporter, SeriesLayout};
 pub use flush::{Backlog, Policy};

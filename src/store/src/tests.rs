@@ -5,6 +5,7 @@ mod blocks;
 mod breakdowns;
 mod conversion;
 mod crashes;
+mod damage;
 pub(crate) mod disk;
 mod erasures;
 mod events;

@@ -40,6 +40,14 @@ impl Expiry {
         self.horizon_for(self.retention.shortest()).start()
     }
 
+    /// Returns the first hour that any app keeps. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn none_kept_before(&self) -> Hour {
+        let horizons = self.retention.0.values().map(|kept| self.horizon_for(*kept));
+        // The empty name stands for the apps that match no prefix.
+        horizons.fold(self.horizon(b""), Hour::min)
+    }
+
     fn horizon_for(&self, kept: Option<u32>) -> Hour {
         Hour(kept.map_or(0, |kept| self.now.0.saturating_sub(kept)))
     }

@@ -21,6 +21,10 @@ pub enum NodeRequest {
     MetricSenders = 133,
     /// A copy of retained events, for a repair.
     RetainedEvents = 134,
+    /// Whether a node is giving up retained events for lack of disk space.
+    DiskShortage = 135,
+    /// Whether a command would need a damaged file.
+    Rehearsal = 136,
 }
 
 impl NodeRequest {
@@ -35,6 +39,8 @@ impl NodeRequest {
             132 => Some(NodeRequest::Check),
             133 => Some(NodeRequest::MetricSenders),
             134 => Some(NodeRequest::RetainedEvents),
+            135 => Some(NodeRequest::DiskShortage),
+            136 => Some(NodeRequest::Rehearsal),
             _ => None,
         }
     }
@@ -47,7 +53,7 @@ mod tests {
     #[test]
     fn each_request_is_read_from_the_byte_that_it_writes() {
         for byte in 0..=u8::MAX {
-            let expected = matches!(byte, 1 | 128..=134).then_some(byte);
+            let expected = matches!(byte, 1 | 128..=136).then_some(byte);
             assert_eq!(NodeRequest::of(&[byte]).map(|request| request as u8), expected);
         }
     }

@@ -8,6 +8,7 @@ use super::command::ScopedCommand;
 use super::moved::MovedCells;
 use super::tombstones::Tombstone;
 use super::walk::Walk;
+use super::write_off::WriteOff;
 use crate::error::{Error, damaged};
 use crate::read::Reader;
 use crate::rows::series::Series;
@@ -53,10 +54,10 @@ pub struct Erasing {
     bucket_hours: Range<Hour>,
     /// The segments at the checkpoint's base.
     cursors: Cursors,
-    /// The buckets that have erased cells.
-    erased_buckets: BTreeSet<Bucket>,
-    /// The change of the breakdowns' totals.
-    breakdowns: BreakdownTotals,
+    /// The checksum of the erased cells in each bucket that has any.
+    erased: BTreeMap<Bucket, Checksum>,
+    /// The damaged buckets that go as a whole; `None` unless the command is an expiry.
+    write_off: Option<WriteOff>,
     /// The cells of erased series, under their new keys.
     copies: BTreeMap<Bucket, Entries>,
     /// The same once all is read, as one run for each bucket.
@@ -83,6 +84,10 @@ impl Erasing {
             matches!(scoped.series, Some(ErasedSeries::ExpiredInstances { revision }) if revision < last.revision);
         let erases = command.erases(last).is_some() && !is_outdated;
         let walk = (erases || matches!(*command, Command::Count(_))).then(Walk::default);
+        let write_off = match command.selection() {
+            Selection::Expired(expiry) if erases && scoped.series.is_none() => Some(WriteOff::new(expiry, inner)),
+            _ => None,
+        };
         let (last_app, found, revision_floor, digest, quarantined) = Default::default();
         Erasing {
             offset: offset.0,
@@ -96,8 +101,8 @@ impl Erasing {
             buckets: BTreeSet::new(),
             bucket_hours: Range::default(),
             cursors: Cursors::new(Arc::clone(inner.segments.buckets())),
-            erased_buckets: BTreeSet::new(),
-            breakdowns: BreakdownTotals::default(),
+            erased: BTreeMap::new(),
+            write_off,
             found,
             reported: Erased::default(),
             revision_floor,
@@ -112,7 +117,7 @@ impl Erasing {
         let mut read = 0;
         while read < STEP_ROLLUPS {
             if let Some(&bucket) = self.buckets.first() {
-                match self.read_bucket(reader, bucket) {
+                match self.read_or_write_off(reader, bucket) {
                     // That passes, whereas an error would stop the node.
                     Err(Error::Rows(error)) if has_too_many_files(&error) => break,
                     rollups => read += rollups?,
@@ -120,7 +125,7 @@ impl Erasing {
                 self.buckets.pop_first();
                 continue;
             }
-            let Some(walk) = &mut self.walk else { return self.make_run(reader) };
+            let Some(walk) = &mut self.walk else { return self.step_after_walk(reader) };
             let next = walk.next(self.scoped.command.selection(), |prefix, after| {
                 Ok(reader.apps_where(prefix, after, 1, |_| true)?.apps.pop().map(|found| found.app))
             });
@@ -163,6 +168,26 @@ impl Erasing {
         }
     }
 
+    /// Like [`Erasing::read_bucket`], but a damaged bucket is no error if it expires as a whole.
+    fn read_or_write_off(&mut self, reader: &Reader, bucket: Bucket) -> Result<usize, Error> {
+        if self.write_off.as_ref().is_some_and(|write_off| write_off.buckets().contains_key(&bucket)) {
+            return Ok(0);
+        }
+        self.read_bucket(reader, bucket).or_else(|error| {
+            let write_off = self.write_off.as_mut().filter(|_| reader.shared.is_file_damage(&error));
+            if write_off.is_some_and(|write_off| write_off.add(bucket)) { Ok(0) } else { Err(error) }
+        })
+    }
+
+    /// Does some of the work that needs all selected cells to be read. Returns whether there was any left.
+    fn step_after_walk(&mut self, reader: &Reader) -> Result<bool, Error> {
+        match self.write_off.as_mut().map(|write_off| write_off.step(&reader.shared)) {
+            None => self.make_run(reader),
+            Some(Err(Error::Rows(error))) if has_too_many_files(&error) => Ok(true),
+            Some(stepped) => stepped,
+        }
+    }
+
     /// Reads the erased cells of `bucket_app` in a bucket. Returns how much work that was, in rollups. An error changes nothing.
     fn read_bucket(&mut self, reader: &Reader, bucket: Bucket) -> Result<usize, Error> {
         let app = self.bucket_app.clone().expect("buckets are those of an app's hours");
@@ -191,8 +216,7 @@ impl Erasing {
                 }
                 self.count(&app, moved.finish());
             }
-            self.breakdowns.remove(bucket, erased);
-            self.erased_buckets.insert(bucket);
+            *self.erased.entry(bucket).or_default() += erased;
         }
         Ok(APP_ROLLUPS + bytes / ROLLUP_BYTES)
     }
@@ -279,9 +303,17 @@ impl Erasing {
         }
         inner.summary.rows_digest ^= self.digest;
         let tombstone = Arc::new(tombstone);
-        self.erased_buckets.iter().for_each(|bucket| inner.segments.erase(*bucket, &tombstone));
+        self.erased.keys().for_each(|bucket| inner.segments.erase(*bucket, &tombstone));
+        let mut removed = self.erased;
+        for (bucket, checksum) in self.write_off.iter().flat_map(WriteOff::buckets) {
+            // This replaces what was read before the damage was found.
+            removed.insert(*bucket, *checksum);
+            inner.segments.remove(*bucket);
+        }
         if let Some(totals) = &mut inner.summary.breakdowns {
-            totals.apply(&self.breakdowns);
+            let mut change = BreakdownTotals::default();
+            removed.into_iter().for_each(|(bucket, checksum)| change.remove(bucket, checksum));
+            totals.apply(&change);
             self.moved.add_to(&mut inner.segments, totals);
         }
         inner.tombstones.0.push(tombstone);

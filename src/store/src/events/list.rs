@@ -33,6 +33,8 @@ pub struct EventList {
     /// The outdated rows, by the number of their file.
     changed: BTreeMap<u64, Option<Arc<EventFile>>>,
     pub retirement: Retirement<EventFile>,
+    /// The last page that this node has [given up](super::shortage). The list keeps such pages until a mark expires them.
+    pub given_up: Option<Span>,
 }
 
 /// What a flush has to make durable.

@@ -12,7 +12,7 @@
 //! - No rollup depends on these files. A page that cannot be read is *lost*: it keeps its place, so that readers see the gap, until it
 //!   is copied from another replica or expires.
 //!
-//! Reading order: `page`, `file`, `list`, `publish`, `read`, `rewrite`, `transfer`.
+//! Reading order: `page`, `file`, `list`, `publish`, `read`, `rewrite`, `shortage`, `transfer`.
 
 pub(crate) mod file;
 pub(crate) mod list;
@@ -20,7 +20,9 @@ pub(crate) mod page;
 pub(crate) mod publish;
 mod read;
 mod rewrite;
+mod shortage;
 pub(crate) mod transfer;
 
 pub use read::{expiry, mark, read, usage};
 pub use rewrite::{Peers, damage, repair};
+pub use shortage::{give_up_oldest_file, give_up_queued, missing_mark, oldest_file_ms};

@@ -2,6 +2,7 @@
 
 use super::list::Pages;
 use super::page::erase;
+use super::shortage::readable;
 use crate::error::Error;
 use crate::segments::file::Files;
 use crate::state::{Condition, PartitionState};
@@ -19,9 +20,9 @@ pub fn mark(state: &PartitionState) -> RetentionMark {
 
 /// Returns how many events a replica keeps; `None` if retention is off.
 pub fn usage(state: &PartitionState) -> Option<EventUsage> {
-    let mark = mark(state);
-    let pages = state.shared.lock().events.pages().clone();
-    mark.is_on.then(|| usage_of(mark, &pages))
+    let inner = state.shared.lock();
+    let mark = readable(&inner);
+    mark.is_on.then(|| usage_of(mark, inner.events.pages()))
 }
 
 /// Returns a mark that expires the pages from before `since_ms` and those beyond `bytes_max`; `None` if there are none.
@@ -42,7 +43,7 @@ pub fn expiry(state: &PartitionState, since_ms: u64, bytes_max: u64) -> Option<R
 /// confirmed it already.
 pub fn read(state: &PartitionState, selection: EventSelection) -> Result<Result<EventRun, EventGap>, Error> {
     let inner = state.shared.lock();
-    let mark = inner.summary.retained.mark;
+    let mark = readable(&inner);
     if inner.condition != Condition::Sound {
         return Err(Error::Closed);
     }
@@ -124,5 +125,6 @@ fn fill(
 }
 
 fn usage_of(mark: RetentionMark, pages: &Pages) -> EventUsage {
-    EventUsage { since_ms: mark.first_ms, bytes: pages.files.iter().map(|file| file.bytes()).sum() }
+    let kept = pages.files.iter().filter(|file| file.end() > mark.first);
+    EventUsage { since_ms: mark.first_ms, bytes: kept.map(|file| file.bytes()).sum() }
 }

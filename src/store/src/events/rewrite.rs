@@ -5,6 +5,7 @@
 use super::file::{EventFile, Writer};
 use super::page::{self, EventPage};
 use super::read::mark;
+use super::shortage::readable;
 use crate::delete::tombstones::Tombstone;
 use crate::error::Error;
 use crate::state::{Condition, PartitionState};
@@ -72,9 +73,14 @@ async fn copy(peers: &impl Peers, mut offsets: Range<u64>, end: u64) -> Option<E
 }
 
 fn damaged_files(state: &PartitionState) -> Vec<(Arc<EventFile>, String)> {
-    let listed = Arc::clone(&state.shared.lock().events.pages().files);
+    let (listed, first) = {
+        let inner = state.shared.lock();
+        (Arc::clone(&inner.events.pages().files), readable(&inner).first)
+    };
+    // A file that was given up is missing on purpose.
     listed
         .iter()
+        .filter(|file| file.end() > first)
         .filter_map(|file| state.shared.event_files.damage_of(file.number).map(|what| (Arc::clone(file), what)))
         .collect()
 }

@@ -120,9 +120,14 @@ impl SegmentList {
     /// Drops the buckets of one kind for the hours before `first`.
     pub fn expire(&mut self, kind: fn(Hour) -> Bucket, first: Hour) {
         while let Some((&bucket, _)) = self.buckets.range(kind(Hour(0))..kind(first)).next() {
-            let expired = self.change(bucket, std::mem::take);
-            self.retirement.retire(files_of(expired));
+            self.remove(bucket);
         }
+    }
+
+    /// Drops all segments of a bucket.
+    pub fn remove(&mut self, bucket: Bucket) {
+        let removed = self.change(bucket, std::mem::take);
+        self.retirement.retire(files_of(removed));
     }
 
     /// Replaces some segments by the result of merging them. It gets the tombstones that have been attached to them since.

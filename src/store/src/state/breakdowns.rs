@@ -55,6 +55,15 @@ impl BreakdownTotals {
         }
     }
 
+    /// Returns the checksum that a bucket is part of. All days share one.
+    pub fn total(&self, bucket: Bucket) -> Checksum {
+        match bucket {
+            Bucket::Day(_) => self.routes,
+            Bucket::Minutes(hour) => self.minutes.get(&hour).copied().unwrap_or_default(),
+            Bucket::Exemplars(_) => Checksum::default(),
+        }
+    }
+
     /// Applies a change.
     pub fn apply(&mut self, change: &BreakdownTotals) {
         self.routes += change.routes;

@@ -103,7 +103,8 @@ pub(crate) struct Shared {
 pub(crate) enum Condition {
     /// The state is complete and may be used.
     Sound,
-    /// Applying an entry failed, maybe after half of its changes. The node stops, and nobody may use the state.
+    /// Applying an entry failed, maybe after half of its changes, and nobody may use the state. The node stops, unless the cause was a
+    /// damaged file.
     Broken,
     /// The partition was removed or opened again: the rows no longer belong to this state.
     Closed,
@@ -419,9 +420,14 @@ impl Shared {
     /// Stops the node if an error says that a row of `generation` is damaged. A damaged segment file only fails the work that needs it,
     /// until the node has repaired it.
     pub fn report(&self, generation: Generation, error: &Error) {
-        if !matches!(error, Error::Damaged { what, .. } if self.files.damage().contains(what)) {
+        if !self.is_file_damage(error) {
             self.stop_if_damaged(generation, error);
         }
+    }
+
+    /// Returns whether an error says that a segment file is damaged.
+    pub fn is_file_damage(&self, error: &Error) -> bool {
+        matches!(error, Error::Damaged { what, .. } if self.files.damage().contains(what))
     }
 
     /// Like [`Shared::report`], for work without which the replica cannot continue. Any damage stops the node.

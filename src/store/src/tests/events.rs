@@ -268,6 +268,36 @@ async fn damage_costs_no_rollup_stops_no_snapshot_or_erasure_and_is_repaired() {
 }
 
 #[tokio::test]
+async fn giving_up_events_frees_space_without_a_write_and_leaves_no_silent_gap() {
+    let mut world = World::flushed(0..100).await;
+    world.send(100..110);
+    let replica = &world.replicas[0];
+    let before = files(replica).len();
+    assert!(!events::give_up_queued(&replica.state), "older events go first");
+    assert!(events::give_up_oldest_file(&replica.state).await.unwrap() > 0);
+    assert_eq!(files(replica).len(), before - 1);
+    let left = all(replica);
+    assert!(left[0] > 0 && left == Vec::from_iter(left[0]..110), "{left:?}");
+    let mark = events::missing_mark(&replica.state).unwrap();
+    assert!(matches!(values(replica, EventStart::Position(mark.first - 1)), Err(EventGap::Expired(_))));
+    replica.state.check_stored().await.unwrap();
+    assert!(events::damage(&replica.state).is_empty(), "a repair would fill the disk again");
+
+    let mut restarted = Replica::of(replica.disk.after(Crash::Kill), replica.state.clone());
+    restarted.restart(Crash::Kill);
+    assert!(matches!(values(&restarted, EventStart::Earliest), Err(EventGap::Damaged(_))));
+
+    world.mark(mark);
+    world.log.feed(&restarted);
+    for replica in world.replicas.iter().chain([&restarted]) {
+        assert_eq!((all(replica), events::missing_mark(&replica.state)), (left.clone(), None));
+    }
+    let replica = &world.replicas[0];
+    while events::give_up_oldest_file(&replica.state).await.unwrap() > 0 {}
+    assert!(events::give_up_queued(&replica.state) && all(replica).is_empty());
+}
+
+#[tokio::test]
 async fn the_layouts_are_stable() {
     let [replica, _] = World::flushed(0..3).await.replicas;
     let shared = &replica.state.shared;

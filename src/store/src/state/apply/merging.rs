@@ -35,7 +35,7 @@ impl Shared {
     ) -> Result<Begun, format::Error> {
         let runs = CheckpointRuns::new(&checkpoint)?;
         let mut inner = self.lock();
-        let is_applied = inner.applies(position.offset, checkpoint.head());
+        let is_applied = inner.condition != Condition::Broken && inner.applies(position.offset, checkpoint.head());
         inner.push(TailEntry { position, bytes, kind: TailKind::Other });
         if !is_applied {
             return Ok(Begun::Done(CheckpointResult::Skipped.encode()));
@@ -123,6 +123,14 @@ impl Merging {
     fn try_step(&mut self) -> Result<Option<Bytes>, Error> {
         if let Some(erasing) = &mut self.erasing {
             let read = erasing.step(&PartitionState { shared: Arc::clone(&self.shared) }.reader());
+            if let Err(error) = &read
+                && self.shared.is_file_damage(error)
+            {
+                // Only this replica's own aggregator gets the response. The checkpoint is applied when the replica has been rebuilt.
+                tracing::error!(%error, "cannot apply a command without a damaged file; closing the replica");
+                self.shared.lock().condition = Condition::Broken;
+                return Ok(Some(CheckpointResult::Skipped.encode()));
+            }
             if read.inspect_err(|error| self.shared.stop_if_damaged(self.generation, error))? {
                 return Ok(None);
             }

@@ -1,0 +1,30 @@
+//! Reads what a command would read, before the command is appended.
+//!
+//! A replica cannot skip a command in its log. If that needs a damaged file, the replica has to be rebuilt, and without another copy the
+//! partition stays closed. So the leader looks first, while the command can still be rejected.
+
+use super::command::ScopedCommand;
+use super::erase::Erasing;
+use crate::state::PartitionState;
+use cluster_base::Offset;
+use hourmark_model::domain::ErasedSeries;
+use hourmark_model::format::Command;
+use std::sync::Arc;
+
+/// Describes a damaged file that a command would need at the moment, if there is one. Changes no stored data.
+pub async fn needed_damage(state: &PartitionState, command: Command, series: Option<ErasedSeries>) -> Option<String> {
+    // The offset only names the outcome, which a rehearsal does not store.
+    let mut erasing = Erasing::new(Offset(0), Arc::new(ScopedCommand { command, series }), &state.shared.lock());
+    loop {
+        let reader = state.reader();
+        let step = move || (erasing.step(&reader), erasing);
+        let stepped;
+        (stepped, erasing) = state.shared.environment.tasks.background(step).await;
+        match stepped {
+            Ok(true) => {}
+            Ok(false) => return None,
+            // Other errors pass, or stop the node whether or not the command follows.
+            Err(error) => return state.shared.is_file_damage(&error).then(|| error.to_string()),
+        }
+    }
+}
