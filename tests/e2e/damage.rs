@@ -164,6 +164,53 @@ fn a_single_node_loses_only_the_minutes_of_a_damaged_file_and_nothing_if_it_is_p
 }
 
 #[test]
+fn a_single_node_rejects_an_erasure_that_needs_a_damaged_file_and_lets_the_file_expire() {
+    let mut cluster = single(FLAGS);
+    Sample::load(&cluster);
+    flip(&segments(&cluster, 0)[1]);
+    let node = &cluster.nodes[0];
+    let rejected = request(&node.http, "DELETE", "/v1/apps/shop", &[], b"").unwrap();
+    assert!(rejected.status == 503 && rejected.body["detail"].to_string().contains("damaged file"), "{rejected:?}");
+    assert_eq!(node.query("/v1/apps/shop/summary")["count"], 90);
+
+    node.run(0, "settings --retention 1d --yes");
+    eventually("the expiry", || segments(&cluster, 0).is_empty().then_some(()));
+    cluster.nodes[0].signal("TERM");
+    cluster.nodes[0].start();
+    assert_eq!(verify(&cluster.nodes[0]).0, 0);
+}
+
+#[test]
+fn a_follower_that_needs_a_damaged_file_for_an_erasure_is_rebuilt_while_its_node_runs() {
+    let cluster = three_with(FLAGS);
+    let sample = Sample::load(&cluster);
+    let view = cluster.nodes[0].query("/v1/cluster");
+    let is_follower =
+        |node: &usize| cluster.nodes[*node].query("/v1/cluster")["node_id"] != view["partitions"][0]["leader"];
+    let follower = (0..3).find(is_follower).unwrap();
+    flip(&segments(&cluster, follower)[0]);
+    let [from, to] = [0, 3600].map(|second| Timestamp::from_second(sample.first_second + second).unwrap());
+    let path = format!("/v1/apps/shop?from={from}&to={to}");
+    eventually("the erasure", || {
+        request(&cluster.nodes[0].http, "DELETE", &path, &[], b"").filter(|response| response.status == 200)
+    });
+    wait_for_repair(&cluster.nodes[follower]);
+    assert_eq!(cluster.nodes[follower].query("/v1/apps/shop/summary?route=/cart")["count"], 60);
+}
+
+#[test]
+fn lowering_the_factor_never_keeps_only_a_damaged_copy() {
+    let cluster = three_with(FLAGS);
+    let sample = Sample::load(&cluster);
+    // A factor of 1 leaves the only partition on the first node. The last assertion checks that.
+    flip(&segments(&cluster, 0)[1]);
+    cluster.nodes[0].run(0, "settings --replication-factor 1 --yes");
+    eventually("the other copies are gone", || (1..3).all(|node| segments(&cluster, node).is_empty()).then_some(()));
+    assert_eq!(sample.counts(&cluster.nodes[0]), [5, 5, 5]);
+    assert_eq!(cluster.nodes[0].metric("store_rebuilds_total"), Some(1.0));
+}
+
+#[test]
 fn a_partition_that_lacks_another_file_on_each_node_fails_verify_and_is_saved_whole() {
     let mut cluster = three_with(FLAGS);
     let sample = Sample::load(&cluster);

@@ -1,5 +1,5 @@
 //! A consumer that follows its cursors gets each counted and unerased event once, in the order of its app. It gets `410` only if it has
-//! fallen behind the retention.
+//! fallen behind the retention, or after a disk has been full.
 //!
 //! Source: docs/guides/events.md.
 
@@ -22,14 +22,35 @@ pub struct Retained {
     pub sent_at: Instant,
 }
 
-/// Checks that the lines are the expected events. If the read `is_from_earliest`, each app may lack its first ones, once they have expired.
-pub fn replayed_once(expected: &[Retained], lines: &[Value], is_from_earliest: bool) -> Result<(), Violation> {
+/// Which events may have expired.
+#[derive(Clone, Copy)]
+pub enum Expirable {
+    /// None, because the read began at a cursor that was accepted.
+    Nothing,
+    /// Those that are older than the retention.
+    Old,
+    /// Any, the oldest first, because a node has been short of disk space.
+    Any,
+}
+
+impl Expirable {
+    fn includes(self, sent_at: Instant) -> bool {
+        match self {
+            Expirable::Nothing => false,
+            Expirable::Old => sent_at.elapsed() + ARRIVAL_SLACK >= EVENT_RETENTION,
+            Expirable::Any => true,
+        }
+    }
+}
+
+/// Checks that the lines are the expected events. Each app may lack its first ones, if they are `expirable`.
+pub fn replayed_once(expected: &[Retained], lines: &[Value], expirable: Expirable) -> Result<(), Violation> {
     let apps =
         BTreeSet::from_iter(expected.iter().map(|event| &event.line).chain(lines).map(|line| line["app_id"].as_str()));
     for app in apps {
         let found = Vec::from_iter(lines.iter().filter(|line| line["app_id"].as_str() == app));
         let of_app = Vec::from_iter(expected.iter().filter(|event| event.line["app_id"].as_str() == app));
-        let expirable = of_app.iter().take_while(|event| is_from_earliest && may_have_expired(event.sent_at)).count();
+        let expirable = of_app.iter().take_while(|event| expirable.includes(event.sent_at)).count();
         let wanted = Vec::from_iter(
             of_app.iter().skip(expirable.min(of_app.len().saturating_sub(found.len()))).map(|event| &event.line),
         );
@@ -44,13 +65,9 @@ pub fn replayed_once(expected: &[Retained], lines: &[Value], is_from_earliest: b
 }
 
 /// Checks the `410` for a cursor that had all events at this time.
-pub fn expiry_justified(caught_up_at: Instant, response: &Value) -> Result<(), Violation> {
-    if may_have_expired(caught_up_at) {
+pub fn expiry_justified(caught_up_at: Instant, expirable: Expirable, response: &Value) -> Result<(), Violation> {
+    if expirable.includes(caught_up_at) {
         return Ok(());
     }
     Err(Violation::new("replayed-once", format!("a cursor has expired after {:?}: {response}", caught_up_at.elapsed())))
-}
-
-fn may_have_expired(since: Instant) -> bool {
-    since.elapsed() + ARRIVAL_SLACK >= EVENT_RETENTION
 }

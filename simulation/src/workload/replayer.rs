@@ -4,7 +4,7 @@
 use super::actor::{Actor, may_try_again};
 use crate::answer::hour_text;
 use crate::coverage;
-use crate::invariants::{EVENT_RETENTION, Retained, Violation, expiry_justified, replayed_once};
+use crate::invariants::{EVENT_RETENTION, Expirable, Retained, Violation, expiry_justified, replayed_once};
 use crate::oracle::{REPLAYED_PREFIX, hour_of};
 use rand::RngExt;
 use serde_json::{Value, json};
@@ -137,8 +137,13 @@ impl Replayer {
             }
         }
         let passed = self.events.partition_point(|event| event.sent_at < from.at);
-        replayed_once(&self.events[passed..], &lines, from.cursor.is_none())?;
+        let expirable = if from.cursor.is_none() { self.expirable() } else { Expirable::Nothing };
+        replayed_once(&self.events[passed..], &lines, expirable)?;
         Ok(Some(Position { cursor, at }))
+    }
+
+    fn expirable(&self) -> Expirable {
+        if self.actor.shared.has_filled_disk.get() { Expirable::Any } else { Expirable::Old }
     }
 
     /// Returns the lines, the next cursor and whether there are more; `None` after a justified `410`.
@@ -161,7 +166,7 @@ impl Replayer {
                 }
                 Ok(answer) if answer.status == 410 => {
                     coverage::reached("cursor_expired");
-                    return expiry_justified(caught_up_at, &answer.body).map(|()| None);
+                    return expiry_justified(caught_up_at, self.expirable(), &answer.body).map(|()| None);
                 }
                 Ok(answer) if !may_try_again(answer.status) => {
                     return Err(Violation::new(

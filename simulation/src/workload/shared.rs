@@ -63,6 +63,8 @@ pub struct Shared {
     pub has_ended: Cell<bool>,
     /// Set when all faults have ended.
     pub faults_are_over: Cell<bool>,
+    /// Set when the disk of a node has become full, which makes the cluster give up retained events.
+    pub has_filled_disk: Cell<bool>,
     /// Clients that have not finished yet, and the operator while it carries an order out.
     pub running: Cell<u64>,
     /// Requests that were answered only after a retry.
@@ -121,6 +123,7 @@ impl Shared {
             has_begun: Cell::new(false),
             has_ended: Cell::new(false),
             faults_are_over: Cell::new(false),
+            has_filled_disk: Cell::new(false),
             running: Cell::new(0),
             retried: Cell::new(0),
             takeovers: Cell::new(0),

@@ -132,6 +132,7 @@ impl World {
             Fault::FullDisk { ms, .. } => {
                 let disk = self.node(node).hardware.disk.clone();
                 disk.set_capacity(Some(disk.used_bytes()));
+                self.shared.has_filled_disk.set(true);
                 self.later(ms, FollowUp::FreeDisk(node));
             }
             Fault::HangDisk { ms, .. } => {

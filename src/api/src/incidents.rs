@@ -262,7 +262,7 @@ pub struct NotificationHealth {
 /// Something that keeps incidents from being found.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct DetectionWarning {
-    /// `partitions_unchecked`, `apps_unchecked`, `checks_failing`, `minutes_off`, `unstable`, `overdue`, `grace_period` or
+    /// `partitions_unchecked`, `apps_unchecked`, `checks_failing`, `minutes_off`, `unstable`, `disk_short`, `overdue`, `grace_period` or
     /// `minutes_lost`. Later releases may add values.
     pub kind: String,
     /// What is affected, in English. The wording may change.

@@ -92,7 +92,7 @@ impl Round {
             return Round::default();
         }
         let is_off = notices.contains(&Notice::MinutesOff);
-        let mut watch = known.watch.after(at, notices);
+        let mut watch = known.watch.after(at, [notices, known.node_notices.clone()].concat());
         if known.is_restored {
             watch.note_outage(at);
         }

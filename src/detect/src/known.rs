@@ -2,6 +2,7 @@
 
 use crate::history::{DAY_MINUTES, Now, WEEK_DAYS};
 use crate::incident::{Closure, Criterion, Ending, Finding, Incident, Subject};
+use crate::notice::Notice;
 use crate::objective::Objective;
 use crate::tuning::LATER_MINUTES;
 use crate::watch::Watch;
@@ -22,6 +23,8 @@ pub struct Known {
     pub has_receivers: bool,
     /// Whether the cluster comes from a backup, and its operator has not yet said that the senders use it.
     pub is_restored: bool,
+    /// What is wrong with the nodes at the moment. Only the evaluator asks them.
+    pub node_notices: Vec<Notice>,
 }
 
 impl Known {
@@ -32,7 +35,13 @@ impl Known {
             ..incident.clone()
         };
         let incidents = self.incidents.iter().filter(|incident| incident.opened <= time).map(as_it_was).collect();
-        Known { incidents, objectives: self.objectives.clone(), watch: self.watch.clone(), ..*self }
+        Known {
+            incidents,
+            objectives: self.objectives.clone(),
+            watch: self.watch.clone(),
+            node_notices: Vec::new(),
+            ..*self
+        }
     }
 
     /// Returns the minute in which an app last recovered; 0 if it never did.

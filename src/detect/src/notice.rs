@@ -24,7 +24,7 @@ pub struct Unchecked {
     pub apps: BTreeSet<AppId>,
 }
 
-/// Why some or all apps cannot be judged.
+/// Why some or all apps cannot be judged, or what else is wrong with the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Notice {
     /// These partitions do not respond.
@@ -56,6 +56,8 @@ pub enum Notice {
     },
     /// The cluster has had several outages in a row.
     Unstable,
+    /// The nodes with these names delete retained events early, because their disks are almost full.
+    DiskShort(Vec<String>),
 }
 
 impl Notice {
@@ -78,6 +80,7 @@ impl Notice {
             Notice::MinutesOff => "minutes_off",
             Notice::NoTelemetry { .. } => "no_telemetry",
             Notice::Unstable => "unstable",
+            Notice::DiskShort(_) => "disk_short",
         }
     }
 
@@ -112,6 +115,7 @@ impl Notice {
                 "Checks have resumed, and events that are missing from that time open no incidents."
             }
             Notice::Failing | Notice::Unstable => "Run `hourmark status`, and read the logs of the nodes.",
+            Notice::DiskShort(_) => "Enlarge the disk, or lower `hourmark settings --event-disk-max`.",
             Notice::MinutesOff => "Run `hourmark settings --minute-retention 8d`.",
             Notice::NoTelemetry { .. } => {
                 "Check what they share: a collector, an API key, a gateway, the network, or a setting that renames apps."
@@ -139,6 +143,13 @@ impl fmt::Display for Notice {
             Notice::NoTelemetry { stopped, steady, names } => {
                 write!(f, "{stopped} of {steady} apps stopped sending events at the same time")?;
                 if names.is_empty() { Ok(()) } else { write!(f, ", including {}", listed("app", names, names.len())) }
+            }
+            Notice::DiskShort(nodes) => {
+                write!(
+                    f,
+                    "the oldest retained events are deleted early to keep space free on {}",
+                    listed("node", nodes, nodes.len())
+                )
             }
             Notice::Unstable => {
                 f.write_str("the cluster keeps having short outages, so no app is checked for missing traffic")

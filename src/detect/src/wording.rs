@@ -167,6 +167,7 @@ fn notice_summary(notice: &Notice, start: Minute, closure: Option<Closure>) -> S
         Notice::NoTelemetry { .. } => ("Telemetry", "missing", None),
         Notice::Interrupted { until } => ("Hourmark", "unavailable", Some(*until)),
         Notice::Partitions(_) | Notice::Apps { .. } => ("Hourmark", "unable to check some apps", None),
+        Notice::DiskShort(_) => ("Hourmark", "short of disk space", None),
         Notice::Unstable => ("Hourmark", "unstable", None),
         Notice::Failing | Notice::MinutesOff => ("Hourmark", "unable to check apps", None),
     };

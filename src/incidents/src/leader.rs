@@ -4,6 +4,7 @@ use crate::delivery::deliver;
 use crate::error::Error;
 use crate::handle::Incidents;
 use crate::state::State;
+use async_trait::async_trait;
 use cluster::planted;
 use hourmark_detect::{Evaluator, Known, Notice, ROUND_INTERVAL, RollupSource, Round, Watch};
 use hourmark_metrics::IncidentMetrics;
@@ -24,19 +25,26 @@ const ROUND_TIMEOUT: Duration = Duration::from_mins(1);
 /// The first rounds of a leader may fail while the cluster starts. If this round still fails, someone should know.
 const SETTLED_ROUND: u64 = 3;
 
-/// Returns what a round reads from; `None` while the cluster keeps no minutes.
-pub type OpenSource = Arc<dyn Fn() -> Option<Box<dyn RollupSource>> + Send + Sync>;
+/// What a round reads from.
+#[async_trait]
+pub trait RoundInputs: Send + Sync {
+    /// Returns the rollups; `None` while the cluster keeps no minutes.
+    fn rollups(&self) -> Option<Box<dyn RollupSource>>;
+
+    /// Asks the nodes what is wrong with them.
+    async fn node_notices(&self) -> Vec<Notice>;
+}
 
 /// A task that ends when this is dropped.
 struct Running(JoinHandle<()>);
 
 /// Starts the task that waits for this node to lead.
-pub fn start(incidents: Incidents, source: OpenSource, metrics: IncidentMetrics) {
+pub fn start(incidents: Incidents, inputs: Arc<dyn RoundInputs>, metrics: IncidentMetrics) {
     let tasks = incidents.environment.tasks.clone();
     tasks.spawn("incident supervisor", async move {
         loop {
             if is_leader(&incidents) {
-                lead(&incidents, &source, &metrics).await;
+                lead(&incidents, &inputs, &metrics).await;
                 show(&State::empty(), &metrics);
             }
             sleep(POLL_INTERVAL).await;
@@ -48,10 +56,10 @@ fn is_leader(incidents: &Incidents) -> bool {
     incidents.cluster.leads_metadata() && incidents.is_enabled()
 }
 
-async fn lead(incidents: &Incidents, source: &OpenSource, metrics: &IncidentMetrics) {
+async fn lead(incidents: &Incidents, inputs: &Arc<dyn RoundInputs>, metrics: &IncidentMetrics) {
     let tasks = &incidents.environment.tasks;
     let is_evaluating = Arc::new(AtomicBool::new(false));
-    let rounds = evaluate(incidents.clone(), source.clone(), metrics.clone(), is_evaluating.clone());
+    let rounds = evaluate(incidents.clone(), inputs.clone(), metrics.clone(), is_evaluating.clone());
     let _evaluator = Running(tasks.spawn("evaluator", rounds));
     let mut deliveries: BTreeMap<u64, Running> = BTreeMap::new();
     let mut seen = None;
@@ -72,12 +80,17 @@ async fn lead(incidents: &Incidents, source: &OpenSource, metrics: &IncidentMetr
     }
 }
 
-async fn evaluate(incidents: Incidents, open: OpenSource, metrics: IncidentMetrics, is_evaluating: Arc<AtomicBool>) {
+async fn evaluate(
+    incidents: Incidents,
+    inputs: Arc<dyn RoundInputs>,
+    metrics: IncidentMetrics,
+    is_evaluating: Arc<AtomicBool>,
+) {
     let mut evaluator = Evaluator::default();
     sleep(FIRST_ROUND_DELAY).await;
     for number in 1.. {
         let began = Instant::now();
-        let outcome = round(&incidents, &mut evaluator, &open).await;
+        let outcome = round(&incidents, &mut evaluator, &inputs).await;
         metrics.rounds.inc();
         metrics.round_seconds.observe(began.elapsed().as_secs_f64());
         let was_evaluating = is_evaluating.swap(outcome.is_ok(), Ordering::Relaxed);
@@ -94,11 +107,15 @@ async fn evaluate(incidents: Incidents, open: OpenSource, metrics: IncidentMetri
 }
 
 /// Checks the apps, and records the result. Fails if a partition or every app was skipped, which stops the heartbeats.
-async fn round(incidents: &Incidents, evaluator: &mut Evaluator, open: &OpenSource) -> Result<(), Error> {
+async fn round(incidents: &Incidents, evaluator: &mut Evaluator, inputs: &Arc<dyn RoundInputs>) -> Result<(), Error> {
+    let node_notices = inputs.node_notices().await;
     let at = incidents.now();
     let erasures = incidents.state().erasures();
-    let known = incidents.known();
-    let (mut round, failure) = match check(evaluator, open, at, &known).await {
+    let mut known = incidents.known();
+    if !node_notices.is_empty() {
+        Arc::make_mut(&mut known).node_notices = node_notices;
+    }
+    let (mut round, failure) = match check(evaluator, inputs, at, &known).await {
         Ok(round) => {
             let failure = round.unchecked.partitions.values().next().map(ToString::to_string);
             let is_blind = round.app_count == 0 && !round.unchecked.apps.is_empty();
@@ -135,11 +152,11 @@ async fn round(incidents: &Incidents, evaluator: &mut Evaluator, open: &OpenSour
 /// The error has the notice for receivers, and the reason for the log.
 async fn check(
     evaluator: &mut Evaluator,
-    open: &OpenSource,
+    inputs: &Arc<dyn RoundInputs>,
     at: EventTime,
     known: &Known,
 ) -> Result<Round, (Notice, String)> {
-    let source = open().ok_or_else(|| (Notice::MinutesOff, "the cluster keeps no minutes".to_owned()))?;
+    let source = inputs.rollups().ok_or_else(|| (Notice::MinutesOff, "the cluster keeps no minutes".to_owned()))?;
     match timeout(ROUND_TIMEOUT, evaluator.round(&*source, at, known)).await {
         Ok(round) => round.map_err(|error| (Notice::Failing, error.to_string())),
         Err(_) => Err((Notice::Failing, "the round timed out".to_owned())),

@@ -34,5 +34,5 @@ pub use declaration::Declaration;
 pub use error::Error;
 pub use examples::ReadExemplars;
 pub use handle::Incidents;
-pub use leader::{OpenSource, start};
+pub use leader::{RoundInputs, start};
 pub use state::{Apps, Policy, Recipient, State};

@@ -75,6 +75,7 @@ impl State {
             watch: self.watch(),
             has_receivers: self.receivers.values().any(Receiver::is_notified),
             is_restored: self.is_restored(now),
+            node_notices: Vec::new(),
         }
     }
 }

@@ -53,6 +53,8 @@ pub struct Metrics {
     pub aggregate: AggregateMetrics,
     /// The stored rollups of this node's replicas.
     pub store: StoreMetrics,
+    /// Bytes of retained events that this node has deleted early for lack of disk space.
+    pub events_given_up_bytes: Counter,
     /// Answering questions.
     pub query: QueryMetrics,
     /// Bytes that queries and their unread responses have reserved.
@@ -169,7 +171,13 @@ impl Metrics {
         let kafka = KafkaMetrics::register(registry.sub_registry_with_prefix("kafka"));
         let kafka_records = RecordMetrics::register(registry.sub_registry_with_prefix("kafka"));
         let aggregate = AggregateMetrics::register(registry.sub_registry_with_prefix("aggregate"));
-        let store = StoreMetrics::register(registry.sub_registry_with_prefix("store"));
+        let stored = registry.sub_registry_with_prefix("store");
+        let store = StoreMetrics::register(stored);
+        let events_given_up_bytes = byte_metric(
+            stored,
+            "events_given_up",
+            "Retained events that were deleted early, because the disk was almost full",
+        );
         let queries = registry.sub_registry_with_prefix("query");
         let query = QueryMetrics::register(queries);
         let query_memory_bytes =
@@ -186,6 +194,7 @@ impl Metrics {
             kafka_records,
             aggregate,
             store,
+            events_given_up_bytes,
             query,
             query_memory_bytes,
             incidents,

@@ -1,6 +1,7 @@
 //! Appends commands to the logs of partitions, and waits for their outcome.
 
 use super::outcomes::{self, OutcomeRequest};
+use super::rehearsal;
 use async_trait::async_trait;
 use cluster::environment::Environment;
 use cluster::{AppendError, Cluster, NodeId, Offset, PartitionId, Target};
@@ -44,6 +45,7 @@ pub struct Commands {
     /// Identifies this process in its commands, which are numbered apart from its entries of events.
     ingest_node: u128,
     sequences: BTreeMap<PartitionId, AtomicU64>,
+    rehearsals: AtomicU64,
 }
 
 impl Commands {
@@ -51,7 +53,14 @@ impl Commands {
     pub fn new(cluster: &Cluster, environment: &Environment, incidents: Incidents) -> Commands {
         let sequences = cluster.partitions().into_iter().map(|partition| (partition, AtomicU64::new(0))).collect();
         let ingest_node = environment.entropy.next_u128();
-        Commands { cluster: cluster.clone(), environment: environment.clone(), incidents, ingest_node, sequences }
+        Commands {
+            cluster: cluster.clone(),
+            environment: environment.clone(),
+            incidents,
+            ingest_node,
+            rehearsals: AtomicU64::new(0),
+            sequences,
+        }
     }
 
     /// Runs a command on one partition, for some series or for whole apps. The feature level must allow the command.
@@ -64,10 +73,12 @@ impl Commands {
     ) -> Result<Outcome, CommandError> {
         let erases = matches!(command, Command::Erase(_));
         let is_expiry = matches!(command.selection(), Selection::Expired(_));
+        let deadline = Instant::now() + APPEND_TIMEOUT + OUTCOME_TIMEOUT;
+        self.rehearse(partition, &command, series).await?;
         let Some((offset, is_repeat)) = self.append_unless_restored(partition, command, series, identity).await? else {
             return Ok(Outcome { is_repeat: true, ..Outcome::default() });
         };
-        let (request, deadline) = (OutcomeRequest { offset, is_durable: false }, Instant::now() + OUTCOME_TIMEOUT);
+        let request = OutcomeRequest { offset, is_durable: false };
         let erased = outcomes::fetch(&self.cluster, partition, Target::Leader, request, deadline).await;
         let erased = erased.ok_or_else(|| {
             CommandError::Unavailable(format!("partition {partition} has not finished the operation yet"))
@@ -83,6 +94,23 @@ impl Commands {
             outcome.pending_nodes.extend(self.pending_nodes(partition, offset).await);
         }
         Ok(outcome)
+    }
+
+    /// Fails if the leader would need a damaged file for the command. A retry succeeds once the file is repaired.
+    async fn rehearse(
+        &self,
+        partition: PartitionId,
+        command: &Command,
+        series: Option<&ErasedSeries>,
+    ) -> Result<(), CommandError> {
+        let id = (self.ingest_node, self.rehearsals.fetch_add(1, Ordering::Relaxed));
+        match rehearsal::damage_at_leader(&self.cluster, partition, id, command, series).await {
+            None => Ok(()),
+            Some(damage) => Err(CommandError::Unavailable(format!(
+                "the operation needs a damaged file, and has to wait for its repair: {damage}; see \"A file is damaged\" in the \
+                 runbook"
+            ))),
+        }
     }
 
     async fn give_to_all(
@@ -161,8 +189,11 @@ impl Commands {
             identities: vec![identity],
         };
         let entry = encode_command(&CommandEntry { envelope, command }, series);
-        let appended =
-            self.cluster.append(partition, entry, Instant::now() + APPEND_TIMEOUT).await.map_err(not_appended)?;
+        let appended = self
+            .cluster
+            .append_maintenance(partition, entry, Instant::now() + APPEND_TIMEOUT)
+            .await
+            .map_err(not_appended)?;
         if appended.answer == RESTORING_RESPONSE {
             return Err(CommandError::Unavailable(RESTORING_MESSAGE.to_owned()));
         }

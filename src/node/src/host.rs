@@ -1,16 +1,18 @@
 //! What the cluster needs from the product: state machines for partitions, and responses to other nodes.
 
 use super::brokers;
-use super::checks::Checks;
+use super::checks::{Checks, is_whole_at};
 use super::metric_senders::MetricSenders;
+use super::rehearsal::Rehearsals;
+use super::shortage::Shortage;
 use super::{outcomes, retained};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::environment::{Environment, is_exhausted};
-use cluster::{Host, KeySource, PartitionId, StateMachine};
+use cluster::{Cluster, Host, KeySource, NodeId, PartitionId, StateMachine};
 use hourmark_config::NodeConfig;
 use hourmark_metrics::{Metrics, StoreMetrics};
-use hourmark_model::format::NodeRequest;
+use hourmark_model::format::{LEVEL_0_3, NodeRequest};
 use hourmark_query::PartitionReader;
 use hourmark_recovery::Replicas;
 use hourmark_server::access::KeyGate;
@@ -43,6 +45,9 @@ pub struct ProductHost {
     sources: OnceLock<Arc<Supervisor>>,
     backups: OnceLock<Replicas>,
     checks: OnceLock<Checks>,
+    cluster: OnceLock<Cluster>,
+    rehearsals: Rehearsals,
+    pub shortage: Shortage,
     pub metric_senders: MetricSenders,
 }
 
@@ -71,6 +76,9 @@ impl ProductHost {
             sources: OnceLock::new(),
             backups: OnceLock::new(),
             checks: OnceLock::new(),
+            cluster: OnceLock::new(),
+            rehearsals: Rehearsals::default(),
+            shortage: Shortage::default(),
             metric_senders: MetricSenders::default(),
         }
     }
@@ -121,8 +129,9 @@ impl ProductHost {
         self.backups.get_or_init(|| replicas);
     }
 
-    /// Checks this node's files for other nodes from now on.
-    pub fn serve_checks(&self, checks: Checks) {
+    /// Checks this node's files for other nodes from now on, and asks them to check theirs before a replica is dropped.
+    pub fn serve_checks(&self, checks: Checks, cluster: &Cluster) {
+        self.cluster.get_or_init(|| cluster.clone());
         self.checks.get_or_init(|| checks);
     }
 
@@ -149,6 +158,12 @@ impl Host for ProductHost {
 
     fn starting(&self, what: &str) {
         self.starting.waits_for(what);
+    }
+
+    async fn is_whole(&self, partition: PartitionId, node: NodeId) -> bool {
+        let Some(cluster) = self.cluster.get() else { return false };
+        // Some older nodes cannot check their files, and replacing one of them must not wait for the upgrade.
+        cluster.feature_level() < LEVEL_0_3 || is_whole_at(cluster, node, partition).await == Some(true)
     }
 
     fn follow_keys(&self, keys: Arc<dyn KeySource>) {
@@ -183,6 +198,11 @@ impl Host for ProductHost {
             },
             Some(NodeRequest::Check) => match self.checks.get() {
                 Some(checks) => checks.serve(&request).await,
+                None => Bytes::new(),
+            },
+            Some(NodeRequest::DiskShortage) => self.shortage.serve(),
+            Some(NodeRequest::Rehearsal) => match self.store.get() {
+                Some(store) => self.rehearsals.serve(store, &self.environment.tasks, partition, &request).await,
                 None => Bytes::new(),
             },
             Some(NodeRequest::MetricSenders) => self.metric_senders.serve(),

@@ -1,10 +1,12 @@
 //! Connects incidents with queries: the evaluator reads rollups, and `/v1/attention` reads the recorded incidents.
 
+use super::shortage::Shortage;
+use async_trait::async_trait;
 use cluster::Cluster;
 use cluster::environment::Environment;
 use hourmark_config::Config;
-use hourmark_detect::RollupSource;
-use hourmark_incidents::{Incidents, OpenSource, ReadExemplars};
+use hourmark_detect::{Notice, RollupSource};
+use hourmark_incidents::{Incidents, ReadExemplars, RoundInputs};
 use hourmark_metrics::Metrics;
 use hourmark_query::Query;
 use hourmark_query::request::Consistency;
@@ -24,10 +26,25 @@ pub fn start(
         Incidents::new(environment, cluster, &format!("{scheme}://{http_address}"), exemplars_of(query.clone()));
     let recorded = incidents.clone();
     let query = query.with_incidents(Arc::new(move || recorded.known()));
-    let rollups = query.clone();
-    let source: OpenSource = Arc::new(move || Some(Box::new(rollups.detection_source()?) as Box<dyn RollupSource>));
-    hourmark_incidents::start(incidents.clone(), source, metrics.incidents.clone());
+    let inputs = Arc::new(Inputs { query: query.clone(), cluster: cluster.clone() });
+    hourmark_incidents::start(incidents.clone(), inputs, metrics.incidents.clone());
     (incidents, query)
+}
+
+struct Inputs {
+    query: Query,
+    cluster: Cluster,
+}
+
+#[async_trait]
+impl RoundInputs for Inputs {
+    fn rollups(&self) -> Option<Box<dyn RollupSource>> {
+        Some(Box::new(self.query.detection_source()?))
+    }
+
+    async fn node_notices(&self) -> Vec<Notice> {
+        Vec::from_iter(Shortage::notice(&self.cluster).await)
+    }
 }
 
 fn exemplars_of(query: Query) -> ReadExemplars {

@@ -3,7 +3,7 @@
 //! The ingest, aggregate, store and query crates do not depend on each other. Each declares what it needs as a trait, and this crate
 //! implements those traits.
 //!
-//! To pass a new setting to its part, extend the `…_config` and `…_settings` functions in this file.
+//! To pass a new setting to its part, extend `configuration.rs` or the `start_…` function of that part.
 
 mod admin;
 mod append;
@@ -12,6 +12,7 @@ mod brokers;
 mod certificates;
 mod checks;
 mod commands;
+mod configuration;
 mod erasing;
 mod exposure;
 mod freshness;
@@ -24,12 +25,15 @@ mod notice;
 mod otlp;
 mod outcomes;
 mod partition;
+mod peers;
 #[cfg(feature = "planted-bugs")]
 mod planted;
 mod reads;
+mod rehearsal;
 mod repair;
 mod retained;
 mod setting_changes;
+mod shortage;
 mod templates;
 
 pub use certificates::ReadFile;
@@ -42,10 +46,11 @@ use append::ClusterAppend;
 use apps::ClusterApps;
 use certificates::Files;
 use checks::Checks;
+use cluster::Cluster;
 use cluster::environment::Environment;
 use cluster::tls::Tls;
-use cluster::{Cluster, log::LogConfig};
 use commands::Commands;
+use configuration::{cluster_config, ingest_settings};
 use erasing::ErasureTasks;
 use exposure::Exposure;
 use futures::future::BoxFuture;
@@ -71,6 +76,7 @@ use kafka::{Kafka, OpenError};
 use partition::LedPartition;
 use reads::{ClusterPartitions, OpenReads, StoreReads};
 use setting_changes::StoredSettings;
+use shortage::DiskWatch;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -239,7 +245,7 @@ impl Node {
         let aggregation = start_aggregation(config, environment, &cluster, &store, settings, &metrics).await?;
         housekeeping::start(environment, &cluster, &store, &aggregation);
         freshness::start(environment, &cluster, &store);
-        retained::start(environment, &cluster, &store);
+        start_retention(config, environment, &cluster, &store, &host, &metrics);
 
         // Reads come before writes, which ask them whether an app is new.
         let open = OpenReads { cluster: cluster.clone(), aggregation: aggregation.clone(), store: store.clone() };
@@ -443,9 +449,29 @@ async fn start_aggregation(
         .map_err(|error| Error::Failed(format!("cannot start aggregation: {error}")))
 }
 
+fn start_retention(
+    config: &Config,
+    environment: &Environment,
+    cluster: &Cluster,
+    store: &Store,
+    host: &ProductHost,
+    metrics: &Metrics,
+) {
+    retained::start(environment, cluster, store);
+    let watch = DiskWatch {
+        environment: environment.clone(),
+        cluster: cluster.clone(),
+        store: store.clone(),
+        shortage: host.shortage.clone(),
+        metrics: metrics.clone(),
+        segment_bytes: config.segment_bytes as u64,
+    };
+    watch.start();
+}
+
 fn start_checks(environment: &Environment, cluster: &Cluster, store: &Store, host: &ProductHost) -> Checks {
     let checks = Checks::start(environment, cluster, store);
-    host.serve_checks(checks.clone());
+    host.serve_checks(checks.clone(), cluster);
     repair::start(environment, cluster, store);
     checks
 }
@@ -476,39 +502,6 @@ fn start_erasing(
     commands
 }
 
-fn cluster_config(node_config: &NodeConfig, http_address: &str, tls: Option<Tls>) -> cluster::Config {
-    let NodeConfig { base: ref config, feature_level, .. } = *node_config;
-    let is_named = !config.node_name.is_empty();
-    cluster::Config {
-        build: cluster::Build { version: env!("CARGO_PKG_VERSION").to_owned(), feature_level },
-        node_name: if is_named { config.node_name.clone() } else { config.first_name() },
-        keeps_name: !is_named,
-        http_address: http_address.to_owned(),
-        cluster_address: config.cluster_addr.clone(),
-        advertised_address: Some(config.advertise_cluster_addr.clone()).filter(|address| !address.is_empty()),
-        tls,
-        join_token: config.join_token.clone(),
-        founding_wait: config.founding_wait,
-        join: config.join.clone(),
-        is_restored: config.is_restored,
-        wait_for_all: config.wait_for_all.unwrap_or_default(),
-        partitions: config.partitions,
-        replication_factor: u8::try_from(config.replication_factor).unwrap_or(u8::MAX),
-        settings: ClusterSettings::of(config).encode_at(feature_level),
-        replace_after: config.replace_after,
-        heartbeat_interval: config.heartbeat_interval,
-        election_timeout_min: config.election_timeout_min,
-        election_timeout_max: config.election_timeout_max,
-        log: LogConfig {
-            segment_bytes: config.segment_bytes as u64,
-            bytes_max: config.log_bytes_max as u64,
-            ..LogConfig::default()
-        },
-        store_directory: Some(hourmark_store::DIRECTORY.into()),
-        ..cluster::Config::default()
-    }
-}
-
 #[cfg(not(feature = "planted-bugs"))]
 fn append(append: ClusterAppend, _: &Environment) -> Arc<dyn EventLog> {
     Arc::new(append)
@@ -527,17 +520,6 @@ fn partitions(cluster: &Cluster) -> Arc<dyn hourmark_query::Partitions> {
 #[cfg(feature = "planted-bugs")]
 fn partitions(cluster: &Cluster) -> Arc<dyn hourmark_query::Partitions> {
     planted::leaders(ClusterPartitions(cluster.clone()))
-}
-
-fn ingest_settings(config: &Config) -> hourmark_ingest::Settings {
-    hourmark_ingest::Settings {
-        body_bytes_max: config.body_bytes_max,
-        in_flight_bytes_max: config.inflight_bytes_max as u64,
-        deadline: config.request_deadline,
-        future_max: config.max_future,
-        age_max: config.event_age_max,
-        ..hourmark_ingest::Settings::default()
-    }
 }
 
 fn recovery_error(error: hourmark_recovery::Error) -> Error {

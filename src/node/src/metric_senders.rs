@@ -1,17 +1,16 @@
 //! Remembers which services have recently sent metrics to this node, and tells other nodes. Nothing is stored.
 
+use super::peers;
 use bytes::Bytes;
+use cluster::Cluster;
 use cluster::environment::lock;
-use cluster::{Cluster, Target};
-use futures::future::join_all;
-use hourmark_model::format::codec::{self, Reader};
+use hourmark_model::format::codec;
 use hourmark_model::format::{LEVEL_0_3, NodeRequest};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::Instant;
 
-const LAYOUT: &str = "senders of metrics";
 const VERSION: u8 = NodeRequest::MetricSenders as u8;
 const _: () = assert!(VERSION != hourmark_query::MESSAGE_VERSION);
 
@@ -44,16 +43,12 @@ impl MetricSenders {
 
     /// Returns the apps of this node, and of the nodes with a replica that respond before the deadline.
     pub async fn of_cluster(&self, cluster: &Cluster, deadline: Instant) -> BTreeSet<String> {
-        let mut holders = BTreeMap::new();
-        for partition in cluster.partitions() {
-            holders.extend(cluster.holders(partition).into_iter().map(|node| (node, partition)));
+        let mut apps = BTreeSet::from_iter(self.recent());
+        if cluster.feature_level() >= LEVEL_0_3 {
+            let responses = peers::ask_holders::<Vec<String>>(cluster, NodeRequest::MetricSenders, deadline).await;
+            apps.extend(responses.into_values().flatten());
         }
-        holders.retain(|node, _| cluster.is_alive(*node) && cluster.feature_level() >= LEVEL_0_3);
-        let requests = holders.into_iter().map(|(node, partition)| async move {
-            let response = cluster.call(partition, Target::Node(node), codec::seal_value(VERSION, &()), deadline).await;
-            codec::open(LAYOUT, VERSION, &response.ok()?).and_then(Reader::last_value::<Vec<String>>).ok()
-        });
-        join_all(requests).await.into_iter().flatten().flatten().chain(self.recent()).collect()
+        apps
     }
 
     fn recent(&self) -> Vec<String> {

@@ -1,12 +1,13 @@
 //! Rebuilds replicas in which a check or another read has found damaged files, while the node keeps running.
 //!
 //! A replica is given up only when a whole copy is known to exist. Until then it keeps serving, because it may be the best one left.
+//! The exception is a replica that needs a damaged file to apply its log, and so cannot serve anyway.
 
 use super::checks::is_whole_at;
 use cluster::environment::{Backoff, Environment};
 use cluster::{Cluster, NodeId, PartitionId};
 use futures::future::join_all;
-use hourmark_store::{PartitionState, Store, damaged_files, mark_suspect};
+use hourmark_store::{PartitionState, Store, damaged_files, is_stuck, mark_suspect};
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -15,8 +16,9 @@ use tokio::time::sleep;
 const PAUSE_MIN: Duration = Duration::from_secs(2);
 const PAUSE_MAX: Duration = Duration::from_mins(10);
 
-/// Starts the task.
+/// Starts the tasks.
 pub fn start(environment: &Environment, cluster: &Cluster, store: &Store) {
+    environment.tasks.spawn("stuck replicas", reopen_stuck(cluster.clone(), store.clone()));
     let (cluster, store) = (cluster.clone(), store.clone());
     environment.tasks.spawn("repair", async move {
         loop {
@@ -32,6 +34,21 @@ pub fn start(environment: &Environment, cluster: &Cluster, store: &Store) {
     });
 }
 
+async fn reopen_stuck(cluster: Cluster, store: Store) {
+    loop {
+        sleep(PAUSE_MIN).await;
+        for state in store.partitions().into_iter().filter(is_stuck) {
+            reopen(&cluster, &state).await;
+        }
+    }
+}
+
+/// Has a replica checked and opened again. If it is damaged, it stays closed until it is rebuilt or its files are put back.
+async fn reopen(cluster: &Cluster, state: &PartitionState) {
+    mark_suspect(state).await;
+    cluster.reopen_replica(state.id()).await;
+}
+
 fn damaged_replicas(store: &Store) -> Vec<PartitionState> {
     store.partitions().into_iter().filter(|state| damaged_files(state) > 0).collect()
 }
@@ -40,8 +57,7 @@ async fn repair(cluster: &Cluster, state: &PartitionState) {
     let partition = state.id();
     if cluster.has_whole_log(partition) || may_copy_from_peer(cluster, partition).await {
         tracing::warn!(%partition, "repairing a replica with damaged files");
-        mark_suspect(state).await;
-        cluster.reopen_replica(partition).await;
+        reopen(cluster, state).await;
     }
 }
 

@@ -52,8 +52,9 @@ pub async fn serve(store: &Store, tasks: &Tasks, partition: PartitionId, request
     tasks.blocking(read).await
 }
 
-async fn append(cluster: &Cluster, partition: PartitionId, mark: RetentionMark) -> Result<(), AppendError> {
-    cluster.append(partition, mark.encode(), Instant::now() + TIMEOUT).await.map(drop)
+/// Appends a mark, also if the leader's disk is full.
+pub async fn append(cluster: &Cluster, partition: PartitionId, mark: RetentionMark) -> Result<(), AppendError> {
+    cluster.append_maintenance(partition, mark.encode(), Instant::now() + TIMEOUT).await.map(drop)
 }
 
 async fn mark_led_partitions(cluster: Cluster, store: Store, settings: CurrentSettings) {

@@ -53,7 +53,7 @@ pub struct Arguments {
     connection: Connection,
     #[command(flatten)]
     output: Output,
-    /// Exit with code 1 if a node is down or does not respond over HTTP, if a replica is missing or behind, if a
+    /// Exit with code 1 if a node is down, has a full disk or does not respond over HTTP, if a replica is missing or behind, if a
     /// source is retrying or stopped, if the nodes' Kafka mappings differ, or if the checks for incidents keep failing
     #[arg(long)]
     check: bool,
@@ -74,6 +74,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
     let (own_views, sources, notifications) =
         join3(own_views(&client, &view), sources(&client, &view), notifications(&client, &view)).await;
     let mut status = Status::new(&view, &own_views).with_sources(sources).with_notifications(notifications);
+    status.problems.extend(unready_nodes(&client, &view, &own_views).await);
     if let Err(error) = status.add_records(&client, &view, &own_views).await {
         status.problems.push(format!("cannot get the counts of Kafka records: {error}"));
     }
@@ -118,6 +119,24 @@ async fn own_views(client: &Client, view: &ClusterView) -> BTreeMap<u64, Cluster
         [node.id, 0].contains(&own.node_id).then_some((node.id, own))
     });
     join_all(views).await.into_iter().flatten().collect()
+}
+
+/// Describes the nodes that respond, but fail their readiness check: for example, because of a full disk or a closed partition.
+async fn unready_nodes(client: &Client, view: &ClusterView, own_views: &BTreeMap<u64, ClusterView>) -> Vec<String> {
+    // A partition without a leader makes nodes unready too, and has its own error.
+    if cluster_view::led(view) < view.partitions.len() {
+        return Vec::new();
+    }
+    let names = &NodeNames::of(view);
+    let checks = view.nodes.iter().filter(|node| own_views.contains_key(&node.id)).map(|node| async move {
+        match client.of_node(&node.http_addr, &view.security).ok()?.download("/readyz", NODE_TIMEOUT).await {
+            Err(hourmark_client::Error::Unavailable { last, .. }) => {
+                Some(format!("{} is not ready: {last}", names.name_and_number(node.id)))
+            }
+            _ => None,
+        }
+    });
+    join_all(checks).await.into_iter().flatten().collect()
 }
 
 /// Returns the state of the sources. A cluster below their feature level has none, and may not know the route.
