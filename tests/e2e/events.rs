@@ -166,6 +166,42 @@ fn an_archive_resumes_exactly_once_and_never_cuts_another_file() {
 }
 
 #[test]
+fn a_cursor_is_rejected_after_a_return_to_a_copy_that_reuses_its_offsets() {
+    let mut cluster = retaining(single(&[&QUICK[..], &["--partitions", "1"][..]].concat()));
+    let [data, copy] = ["n1", "copy"].map(|name| cluster.directory.path().join(name));
+    let node = &mut cluster.nodes[0];
+    let read = |node: &Node, cursor: &str| {
+        let path = format!("/v1/events?cursor={cursor}");
+        eventually("a page", || node.get(&path).filter(|response| response.status != 503))
+    };
+    let before_copy = cursor(node);
+    node.signal("TERM");
+    assert!(Command::new("cp").arg("-a").args([&data, &copy]).status().unwrap().success());
+    node.start();
+    for number in 0..3 {
+        node.post_surely("lost", number, &events("shop", 2 * number..2 * number + 2));
+    }
+    assert_eq!(numbers(&node.run(0, "events")).len(), 6);
+    let followed = read(node, &before_copy).header("hourmark-next").unwrap().to_owned();
+    let latest = cursor(node);
+    assert_eq!([read(node, &followed).status, read(node, &latest).status], [200, 200]);
+
+    node.signal("KILL");
+    fs::remove_dir_all(&data).unwrap();
+    fs::rename(&copy, &data).unwrap();
+    node.start();
+    // The log must grow beyond the cursors, because a position after its end is rejected anyway.
+    for number in 0..20 {
+        node.post_surely("kept", number, &events("shop", 10 + 2 * number..12 + 2 * number));
+    }
+    assert_eq!(numbers(&node.run(0, "events")), Vec::from_iter(10..50));
+    for lost in [followed, latest] {
+        assert_eq!(read(node, &lost).refusal(), (410, "cursor_expired"));
+    }
+    assert_eq!(numbers(read(node, &before_copy).body.as_str().unwrap()), Vec::from_iter(10..50));
+}
+
+#[test]
 fn lost_files_are_repaired_and_erased_events_leave_every_disk() {
     let cluster = retaining(three_with(&QUICK));
     let nodes = &cluster.nodes;

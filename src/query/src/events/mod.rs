@@ -1,6 +1,9 @@
 //! Reads retained events: merges the entries of all partitions by their arrival time, a page at a time. See decision 37.
 //!
 //! A page has whole entries and does not depend on the filter, so its cursor is known before its first line is written.
+//!
+//! After a return to copied data directories, the log reuses offsets. A cursor therefore also has a time by which all entries before its
+//! positions had arrived. If a partition has a later entry there, the consumer has never seen that entry, and the cursor is rejected.
 
 mod cursor;
 mod lines;
@@ -91,6 +94,8 @@ struct Lane {
     /// What follows `fetched`. It has no entries of its own.
     rest: EventRun,
     until: u64,
+    /// When the last entry that was taken arrived; 0 if none was taken.
+    taken_ms: u64,
 }
 
 impl Query {
@@ -98,6 +103,15 @@ impl Query {
     pub async fn events(&self, request: PageRequest) -> Result<MergedPage, PageError> {
         let began = Instant::now();
         let mut lanes = self.open_lanes(&request.start, request.until.as_ref()).await?;
+        let known_ms = match &request.start {
+            Start::Cursor(cursor) => cursor.passed_ms,
+            Start::From(_) => None,
+        };
+        if let Some(time_ms) = known_ms
+            && self.skips_entries_after(&lanes, time_ms).await?
+        {
+            return Err(PageError::Gap(EventGap::Foreign));
+        }
         while lanes.iter().all(|lane| lane.arrival_ms().is_none()) {
             let least = if lanes.iter().any(Lane::has_more) { CHECKPOINT_WAIT } else { Duration::ZERO };
             if began.elapsed() >= request.wait.max(least) {
@@ -108,7 +122,9 @@ impl Query {
         }
         self.admit(&Consistency::Linearizable, Instant::now() + self.settings().read_timeout).await?;
         let batches = self.merge_lanes(&mut lanes).await?;
-        Ok(MergedPage { batches, next: self.cursor_of(&lanes), has_more: lanes.iter().any(Lane::has_more) })
+        let passed_ms = self.passed_ms(&lanes, known_ms).await;
+        let next = Cursor { passed_ms, ..self.cursor_of(&lanes) };
+        Ok(MergedPage { batches, next, has_more: lanes.iter().any(Lane::has_more) })
     }
 
     /// Returns how far back the events of all partitions reach.
@@ -146,7 +162,7 @@ impl Query {
             };
             let until = until.map_or(Ok(u64::MAX), position_in)?;
             let rest = self.read_run(partition, EventSelection { start, bytes_max: 0 }).await?;
-            Ok(Lane { partition, fetched: VecDeque::new(), rest, until })
+            Ok(Lane { partition, fetched: VecDeque::new(), rest, until, taken_ms: 0 })
         };
         try_join_all(self.all_partitions().into_iter().map(open)).await
     }
@@ -163,6 +179,7 @@ impl Query {
         {
             if let Some(entry) = lane.fetched.pop_front() {
                 bytes += entry.bytes();
+                lane.taken_ms = entry.arrival_ms;
                 batches.extend(entry.batches);
                 continue;
             }
@@ -180,6 +197,34 @@ impl Query {
         Ok(batches)
     }
 
+    /// Returns a time by which all entries before the lanes' positions had arrived. `known_ms` is such a time for the start of the page.
+    async fn passed_ms(&self, lanes: &[Lane], known_ms: Option<u64>) -> Option<u64> {
+        // A partition cannot be asked about a time before the start of its retained events.
+        let seen_ms = lanes.iter().map(|lane| lane.taken_ms.max(lane.rest.usage.since_ms)).max().unwrap_or(0);
+        if let Some(known_ms) = known_ms {
+            return Some(known_ms.max(seen_ms));
+        }
+        // The clock of another node may be ahead of this one. The cursor then gets its time with a later page.
+        let time_ms = self.conditions().now().0.max(seen_ms);
+        matches!(self.skips_entries_after(lanes, time_ms).await, Ok(false)).then_some(time_ms)
+    }
+
+    /// Returns whether any lane has an entry before its position that arrived after this time.
+    async fn skips_entries_after(&self, lanes: &[Lane], time_ms: u64) -> Result<bool, PageError> {
+        let checks: Vec<_> = lanes.iter().map(|lane| self.skips_entry_after(lane, time_ms)).collect();
+        Ok(try_join_all(checks).await?.contains(&true))
+    }
+
+    async fn skips_entry_after(&self, lane: &Lane, time_ms: u64) -> Result<bool, PageError> {
+        let start = EventStart::Time(time_ms.saturating_add(1));
+        match self.read_run(lane.partition, EventSelection { start, bytes_max: 0 }).await {
+            Ok(later) => Ok(later.next < lane.position()),
+            // Damage must stop only the consumers that need the damaged events.
+            Err(PageError::Gap(EventGap::Damaged(_))) => Ok(false),
+            Err(error) => Err(error),
+        }
+    }
+
     async fn read_run(&self, partition: PartitionId, selection: EventSelection) -> Result<EventRun, PageError> {
         match self
             .call_leader(partition, LeaderRequest::Events(selection), Instant::now() + self.settings().read_timeout)
@@ -193,7 +238,7 @@ impl Query {
     fn cursor_of(&self, lanes: &[Lane]) -> Cursor {
         let mut positions = Token::default();
         lanes.iter().for_each(|lane| positions.add(lane.partition, Offset(lane.position())));
-        Cursor { cluster_id: self.conditions().cluster_id(), positions }
+        Cursor { cluster_id: self.conditions().cluster_id(), positions, passed_ms: None }
     }
 }
 
