@@ -1,5 +1,6 @@
 //! `hourmark apply`. No app has an incident, so no receiver is contacted.
 
+use crate::support::terminal::answer_in_terminal;
 use crate::support::{Node, binary, single};
 use std::process::Command;
 
@@ -28,6 +29,7 @@ below_ms = 0.5
 name = "Logs"
 url = "https://example.com/{app}"
 "#;
+const NOTHING: &str = "templates = []";
 const SMTP: &str = "smtp://me:canary@127.0.0.1:1";
 
 /// Returns stdout followed by stderr.
@@ -53,6 +55,17 @@ fn apply(node: &Node, code: i32, text: &str, flags: &[&str]) -> String {
     told
 }
 
+/// Prunes everything, and returns what the terminal shows.
+fn prune_in_terminal(node: &Node, code: i32, typed: &str, flags: &[&str]) -> String {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(file.path(), NOTHING).unwrap();
+    let mut command = Command::new(binary());
+    command.args(["apply", "--prune", "--server", &node.http]).arg(file.path()).args(flags);
+    let (status, shown) = answer_in_terminal(command, typed);
+    assert_eq!(status.code(), Some(code), "{shown}");
+    shown
+}
+
 fn lists(node: &Node) -> [String; 4] {
     ["notify", "slo", "link", "template"].map(|noun| node.run(0, &format!("{noun} list -o json")))
 }
@@ -76,8 +89,20 @@ fn a_file_is_applied_once_and_its_export_gives_another_cluster_equal_lists() {
     apply(other, 0, &exported, &[]);
     assert_eq!(lists(other), lists(node));
     assert!(apply(node, 0, &FILE.replace("RECEIVER_TEAM_URL", "ROTATED"), &[]).contains("with another URL or secret"));
-    apply(node, 0, "", &["--prune"]);
+
+    let full = lists(node);
+    for text in ["", "\n# Nothing.\n"] {
+        assert!(apply(node, 2, text, &["--prune", "--yes"]).contains("the file is empty"));
+    }
+    assert!(prune_in_terminal(node, 1, "\n", &[]).contains("This will remove 5 items"));
+    assert_eq!(lists(node), full);
+    apply(node, 0, NOTHING, &["--prune"]);
     assert_eq!(lists(node), empty);
+    for (typed, flags) in [("y\n", &[][..]), ("n\n", &["--yes"][..])] {
+        apply(other, 0, FILE, &[]);
+        prune_in_terminal(other, 0, typed, flags);
+        assert_eq!(lists(other), empty);
+    }
 }
 
 #[test]

@@ -81,6 +81,14 @@ impl File {
         Ok(file)
     }
 
+    /// Fails if the file has only blank lines and comments. A failed `--export > FILE` leaves an empty file.
+    pub fn check_not_empty(&self) -> Result<(), Failure> {
+        if self.text.lines().map(str::trim).all(|line| line.is_empty() || line.starts_with('#')) {
+            return Err(self.error(None, "the file is empty: to remove everything, write `templates = []` into it"));
+        }
+        Ok(())
+    }
+
     /// Returns all but the templates, with the secrets filled in.
     pub fn request(&self) -> Result<AlertingRequest, Failure> {
         let mut request = AlertingRequest::default();

@@ -5,7 +5,7 @@ mod file;
 
 use super::template;
 use crate::alert_targets::{Target, warn_of_unmatched};
-use crate::confirm::{counted, new_key};
+use crate::confirm::{counted, new_key, require_yes};
 use file::File;
 use hourmark_api::{AlertingRequest, AlertingResponse, Difference, TemplatesChange, TemplatesResponse};
 use hourmark_client::{Client, RejectedParameter, post_checked};
@@ -15,6 +15,7 @@ use hourmark_console::output::{self, json};
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
 use std::collections::BTreeSet;
+use std::io::{self, IsTerminal as _};
 use std::path::PathBuf;
 
 /// Set receivers, objectives, links and route templates from a file
@@ -45,6 +46,10 @@ pub struct Arguments {
     #[arg(long)]
     dry_run: bool,
 
+    /// Skip the confirmation prompt that --prune shows in a terminal
+    #[arg(short, long)]
+    yes: bool,
+
     /// Print the cluster's current state as such a file, with variables in place of the secrets
     #[arg(long, conflicts_with_all = ["file", "prune", "dry_run"])]
     export: bool,
@@ -65,6 +70,9 @@ pub fn run(arguments: &Arguments) -> Outcome {
 }
 
 async fn apply(client: &Client, file: &File, arguments: &Arguments) -> Outcome {
+    if arguments.prune {
+        file.check_not_empty()?;
+    }
     let request = AlertingRequest { prune: arguments.prune, dry_run: true, ..file.request()? };
     let stored: TemplatesResponse = client.ask("/v1/templates", DEFAULT_TIMEOUT).await?;
     let kept = if arguments.prune { BTreeSet::new() } else { stored.templates.clone() };
@@ -85,6 +93,11 @@ async fn apply(client: &Client, file: &File, arguments: &Arguments) -> Outcome {
     if changes.is_empty() || arguments.dry_run {
         tell(if changes.is_empty() { "no changes" } else { "dry run: nothing was changed" });
         return Ok(());
+    }
+    let removed = changes.iter().filter(|one| one.after.is_none()).count();
+    // Scripts have no terminal, and must keep working without --yes.
+    if removed > 0 && !arguments.yes && io::stdin().is_terminal() {
+        require_yes(&format!("This will remove {}. Continue?", counted(removed as u64, "item")))?;
     }
     let request = AlertingRequest { dry_run: false, ..request };
     let unresolved = post(client, file, &request).await?.unresolved_alerts;
