@@ -122,6 +122,9 @@ fn promql_has_calls_by_target() {
     }
     let targets = node.query("/api/v1/label/target/values?match[]=hourmark_calls_total");
     assert_eq!(targets["data"], json!(["api.bank.example", "lb-7.example", "{ip}"]));
+    let selector = "match[]=hourmark_calls_total{target='{ip}'}";
+    assert_eq!(node.query(&format!("/api/v1/label/app_id/values?{selector}"))["data"], json!(["cron"]));
+    assert_eq!(node.query(&format!("/api/v1/series?{selector}"))["data"][0]["app_id"], "cron");
 }
 
 #[test]

@@ -12,6 +12,12 @@ pub enum Error {
     /// The cluster has this many of these, which is the limit.
     #[error("the cluster has reached its limit of {0} {1}: remove unused {1}")]
     TooMany(usize, &'static str),
+    /// The apps of a scoped key have this many objectives, which is their share.
+    #[error(
+        "the apps of this API key have {0} objectives, and the remaining places are kept for other apps: remove unused \
+         objectives, or use a key for all apps"
+    )]
+    ShareUsed(usize),
     /// Some nodes would not understand it.
     #[error("this operation requires feature level {0}: run `hourmark status` to find the nodes that need an upgrade")]
     FeatureLevel(u16),

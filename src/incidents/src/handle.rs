@@ -183,6 +183,15 @@ impl Incidents {
         self.try_change(&|state| state.set_objective(objective)).await
     }
 
+    /// Like [`Incidents::set_objective`] for a key with a scope. Fails with [`Error::ShareUsed`] if too few places are left for others.
+    pub async fn set_scoped_objective(
+        &self,
+        objective: &Objective,
+        is_in_scope: &(dyn Fn(&ObjectiveTarget) -> bool + Sync),
+    ) -> Result<(), Error> {
+        self.try_change(&|state| state.set_scoped_objective(objective, is_in_scope)).await
+    }
+
     /// Removes an objective.
     pub async fn remove_objective(&self, target: &ObjectiveTarget) -> Result<(), Error> {
         let key = objective_key(target);

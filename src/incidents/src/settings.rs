@@ -92,6 +92,20 @@ impl State {
         Ok(())
     }
 
+    /// Sets an objective for a key with a scope, which gets at most half of the places that other apps have left.
+    pub(crate) fn set_scoped_objective(
+        &mut self,
+        objective: &Objective,
+        is_in_scope: impl Fn(&ObjectiveTarget) -> bool,
+    ) -> Result<(), Error> {
+        let own = self.objectives.values().filter(|stored| is_in_scope(&stored.target)).count();
+        let free = OBJECTIVES_MAX.saturating_sub(self.objectives.len());
+        if (1..=own).contains(&free) && !self.objectives.contains_key(&objective_key(&objective.target)) {
+            return Err(Error::ShareUsed(own));
+        }
+        self.set_objective(objective)
+    }
+
     pub(crate) fn set_link(&mut self, name: &str, url: &str) -> Result<(), Error> {
         check_room(&self.links, name, LINKS_MAX, "links")?;
         self.links.put(name, url.to_owned());

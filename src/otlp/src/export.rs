@@ -6,7 +6,7 @@
 
 use crate::namespaces::Namespaces;
 use crate::protocol::Encoding;
-use crate::response::PartialSuccess;
+use crate::response::{PartialSuccess, dropped_calls};
 use crate::rules::Rules;
 use crate::traces::{Remarks, read_with_remarks};
 use crate::{json, protobuf};
@@ -14,6 +14,7 @@ use bytes::Bytes;
 use hourmark_ingest::intake::{Content, Declared, Sent, catching_panics};
 use hourmark_ingest::{BodyHash, Error, Intake, Permit, Source, Submission};
 use hourmark_readers::{Encoding as Compression, Sink};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 /// Only smaller exports wait for others. SDKs send a full batch of 512 spans immediately, and more may be waiting behind it.
@@ -58,11 +59,23 @@ pub async fn export(
     let receipt = intake.submit(submission, permit).await?;
     let Remarks { ignored, services, .. } = std::mem::take(&mut *traces.remarks());
     let mut response = PartialSuccess::of(&receipt.rejections);
+    if let Some(warning) = dropped_calls(&receipt.rejections) {
+        log_dropped_calls(warning);
+    }
     if let Some(warning) = namespaces.observe(services) {
         tracing::warn!("{warning}");
         response.warn(warning);
     }
     Ok(Exported { response, ignored })
+}
+
+/// Logs the 1st, 2nd, 4th, 8th such request and so on, because many senders never show the response.
+fn log_dropped_calls(warning: &str) {
+    static REQUESTS: AtomicU64 = AtomicU64::new(0);
+    let requests = REQUESTS.fetch_add(1, Ordering::Relaxed) + 1;
+    if requests.is_power_of_two() {
+        tracing::warn!(requests, "{warning}");
+    }
 }
 
 struct Traces {

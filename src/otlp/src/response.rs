@@ -2,7 +2,7 @@
 
 use crate::protocol::Encoding;
 use crate::wire::{bytes_field, varint_field};
-use hourmark_ingest::intake::DETAILS_DROPPED;
+use hourmark_ingest::intake::{CALLS_DROPPED, DETAILS_DROPPED, TOO_MANY_CALLERS};
 use hourmark_readers::{Field, Reason, Rejections};
 use serde_json::json;
 
@@ -19,12 +19,18 @@ pub struct PartialSuccess {
 }
 
 impl PartialSuccess {
-    /// SDKs log the message, so it explains only the first rejection, or that routes or weights were lost.
+    /// SDKs log the message, so it explains only the first rejection, or that routes, weights or calls were lost.
     pub(crate) fn of(rejections: &Rejections) -> PartialSuccess {
         let is_loss = |warning: &&String| *warning == DETAILS_DROPPED || warning.starts_with(UNWEIGHTED);
         let message = match rejections.listed.first() {
             Some((span, reason)) => format!("span {span} of the request was rejected: {}", explain(*reason)),
-            None => rejections.warnings.iter().rfind(is_loss).cloned().unwrap_or_default(),
+            None => rejections
+                .warnings
+                .iter()
+                .rfind(is_loss)
+                .or_else(|| dropped_calls(rejections))
+                .cloned()
+                .unwrap_or_default(),
         };
         PartialSuccess { rejected_spans: rejections.count, message }
     }
@@ -51,6 +57,11 @@ impl PartialSuccess {
             }
         }
     }
+}
+
+/// Returns the warning that calls were not stored, if there is one.
+pub(crate) fn dropped_calls(rejections: &Rejections) -> Option<&String> {
+    rejections.warnings.iter().find(|warning| [TOO_MANY_CALLERS, CALLS_DROPPED].contains(&warning.as_str()))
 }
 
 /// Says in the terms of spans what [`Reason`] says in those of the native format.

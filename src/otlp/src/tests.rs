@@ -3,6 +3,7 @@
 use crate::wire::{bytes_field, varint_field};
 use crate::{AppTemplate, Code, Encoding, Malformed, PartialSuccess, Rules, Status, grpc, read_traces};
 use bytes::Bytes;
+use hourmark_ingest::intake::{CALLS_DROPPED, TOO_MANY_CALLERS};
 use hourmark_model::domain::OutcomeKind;
 use hourmark_model::format::{Batch, BatchBuilder};
 use hourmark_readers::{Batches, Field, Reason, Rejections, Sink};
@@ -329,6 +330,15 @@ fn a_grpc_body_has_exactly_one_message() {
     assert!(unframe(b"\x01\0\0\0\0").unwrap().is_compressed);
     for body in [&b""[..], b"\x02\0\0\0\0", b"\0\xff\xff\xff\xffa", b"\0\0\0\0\0\0\0\0\0\0"] {
         assert_eq!(unframe(body), Err(Malformed::Frame), "{body:?}");
+    }
+}
+
+#[test]
+fn a_response_says_that_calls_were_dropped() {
+    for warning in [TOO_MANY_CALLERS, CALLS_DROPPED] {
+        let rejections = Rejections { warnings: vec![warning.to_owned()], ..Rejections::default() };
+        let response = String::from_utf8(PartialSuccess::of(&rejections).encode(Encoding::Json)).unwrap();
+        assert!(response.contains(warning), "{response}");
     }
 }
 

@@ -273,6 +273,21 @@ fn settings_are_bounded() {
 }
 
 #[test]
+fn a_scoped_key_leaves_room_for_the_objectives_of_others() {
+    let mut state = State::empty();
+    let mut set = |prefix: &str, number: usize| {
+        let target = ObjectiveTarget { app: format!("{prefix}{number}"), is_prefix: false, route: None };
+        let objective = Objective { target, percent: 99.0, below: None };
+        state.set_scoped_objective(&objective, |target| target.app.starts_with(prefix))
+    };
+    for (prefix, share) in [("shop-", 250), ("mail-", 125)] {
+        assert!((0..share).all(|number| set(prefix, number).is_ok()));
+        assert_eq!(set(prefix, share), Err(Error::ShareUsed(share)));
+        assert_eq!(set(prefix, 0), Ok(()), "an objective can still be replaced");
+    }
+}
+
+#[test]
 fn erased_names_leave_the_records_and_their_incidents_are_still_closed() {
     let mut stored = Stored::new();
     let label = Label::new("tenant", "acme").unwrap();

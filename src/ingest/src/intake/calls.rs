@@ -8,15 +8,21 @@ use bytes::Bytes;
 use cluster_base::environment::lock;
 use hourmark_model::domain::{EventTime, Hour, ProducerId, Sequence};
 use hourmark_readers::{Format, Sink, calls};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// `apps_max` counts only apps with requests, so other callers need a limit of their own. [`TOO_MANY_CALLERS`] names it.
-const CALLERS_MAX: usize = 10_000;
+/// `apps_max` counts only apps with requests, so other callers need a limit of their own. One key gets at most half of the places that
+/// the others have left. [`TOO_MANY_CALLERS`] names that half.
+const CALLERS_MAX: usize = 20_000;
 
-pub(super) const TOO_MANY_CALLERS: &str = "some calls are not stored: this node has had calls of 10,000 apps without requests today; \
-                                           remove IDs from the names of your apps";
+/// The warning or error for a request with the calls of an app that gets no place among the callers.
+pub const TOO_MANY_CALLERS: &str = "some calls are not stored: this node has had calls of too many apps without requests today \
+                                    (at most 10,000 for one API key); remove IDs from the names of your apps";
+
+/// The warning for a request that fits into its batches only without its calls.
+pub const CALLS_DROPPED: &str =
+    "the calls in this request are not stored, because it is too large: send fewer spans at a time";
 
 const CALLS_OFF: &str = "this cluster does not store calls: upgrade all nodes, and run `hourmark settings --calls on`";
 
@@ -25,6 +31,8 @@ const CALLS_OFF: &str = "this cluster does not store calls: upgrade all nodes, a
 pub(super) struct Callers {
     day: Hour,
     hashes: BTreeSet<u64>,
+    /// How many of them each key has added, by its name. Requests without a key share the empty name.
+    counts: BTreeMap<String, usize>,
 }
 
 struct JsonCalls(Bytes);
@@ -45,19 +53,27 @@ impl Intake {
 }
 
 impl Shared {
-    pub(super) fn has_room_for_caller(&self, app: &str) -> bool {
+    pub(super) fn has_room_for_caller(&self, app: &str, key: &str) -> bool {
         let has_requests = self.log.known_apps().is_some_and(|known| known.unknown([app].into_iter()).is_empty());
-        has_requests || lock(&self.callers).admit(app, EventTime(self.environment.clock.now_ms()).hour().day())
+        has_requests || lock(&self.callers).admit(app, key, EventTime(self.environment.clock.now_ms()).hour().day())
     }
 }
 
 impl Callers {
-    fn admit(&mut self, app: &str, day: Hour) -> bool {
+    fn admit(&mut self, app: &str, key: &str, day: Hour) -> bool {
         if day != self.day {
-            *self = Callers { day, hashes: BTreeSet::new() };
+            *self = Callers { day, ..Callers::default() };
         }
         let hash = xxh3_64(app.as_bytes());
-        self.hashes.contains(&hash) || (self.hashes.len() < CALLERS_MAX && self.hashes.insert(hash))
+        if self.hashes.contains(&hash) {
+            return true;
+        }
+        let count = self.counts.entry(key.to_owned()).or_default();
+        if *count >= CALLERS_MAX - self.hashes.len() {
+            return false;
+        }
+        *count += 1;
+        self.hashes.insert(hash)
     }
 }
 
@@ -84,13 +100,24 @@ impl Source for JsonCalls {
 mod tests {
     use super::*;
 
+    /// Returns how many new callers a key gets admitted.
+    fn fill(callers: &mut Callers, key: &str) -> usize {
+        (0..CALLERS_MAX).take_while(|number| callers.admit(&format!("{key}{number}"), key, Hour(0))).count()
+    }
+
     #[test]
     fn callers_keep_their_place_and_further_ones_wait_for_the_next_day() {
         let mut callers = Callers::default();
-        assert!((0..CALLERS_MAX).all(|number| callers.admit(&number.to_string(), Hour(0))));
+        assert_eq!(fill(&mut callers, ""), 10_000);
         assert_eq!(
-            [("7", 0), ("new", 0), ("new", 24)].map(|(app, day)| callers.admit(app, Hour(day))),
+            [("7", 0), ("new", 0), ("new", 24)].map(|(app, day)| callers.admit(app, "", Hour(day))),
             [true, false, true]
         );
+    }
+
+    #[test]
+    fn a_key_leaves_room_for_the_callers_of_other_keys() {
+        let mut callers = Callers::default();
+        assert_eq!(["a", "b", "c"].map(|key| fill(&mut callers, key)), [10_000, 5000, 2500]);
     }
 }

@@ -1,6 +1,6 @@
 //! Reads the events of a source into a request. If the request is too large with all that it has, less of it is kept.
 
-use super::calls::TOO_MANY_CALLERS;
+use super::calls::{CALLS_DROPPED, TOO_MANY_CALLERS};
 use super::naming::{self, Naming};
 use super::source::{BodyHash, Content, Hashing, Source};
 use super::{DETAILS_DROPPED, Error, Shared, WEIGHTS_UNSUPPORTED};
@@ -10,9 +10,6 @@ use cluster_base::PartitionId;
 use hourmark_model::domain::TimeLimits;
 use hourmark_readers::{Expired, Sink};
 use std::cell::Cell;
-
-const CALLS_DROPPED: &str =
-    "the calls in this request are not stored, because it is too large: send fewer spans at a time";
 
 /// A request, the hash of its body, and how its apps are named.
 type Read = (Request, u64, Naming);
@@ -122,7 +119,8 @@ impl Reading<'_> {
         if self.permit.allowance().scope().is_some_and(|scope| !scope.has(app)) {
             return self.source.content() == Content::Calls;
         }
-        let has_room = self.shared.has_room_for_caller(app);
+        let key = self.permit.allowance().key_name().unwrap_or_default();
+        let has_room = self.shared.has_room_for_caller(app, key);
         self.lacks_room.set(self.lacks_room.get() || !has_room);
         has_room
     }

@@ -99,7 +99,15 @@ pub async fn set_objective(
     check_scope(&caller, &apps)?;
     let percent = objective.percent;
     audit.begin(&format!("set an objective of {} to {percent}%", audited(&apps)), false).await?;
-    incidents.set_objective(&objective).await?;
+    if let Some(scope) = caller.0.scope() {
+        let is_in_scope = |target: &ObjectiveTarget| match target.is_prefix {
+            true => scope.has_all_with(&target.app),
+            false => scope.has(&target.app),
+        };
+        incidents.set_scoped_objective(&objective, &is_in_scope).await?;
+    } else {
+        incidents.set_objective(&objective).await?;
+    }
     Ok(list(&incidents, &caller))
 }
 

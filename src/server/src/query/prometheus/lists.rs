@@ -6,7 +6,7 @@
 use super::ApiRequest;
 use futures::TryStreamExt as _;
 use hourmark_auth::Scope;
-use hourmark_model::domain::{EventTime, Resolution};
+use hourmark_model::domain::{EventTime, Resolution, owner_of};
 use hourmark_query::error::Error;
 use hourmark_query::promql::{
     APP, LISTED_MAX, Labels, OUTCOME, PromqlError, ROUTE, Requests, SELECTORS_MAX, STATUS, Selector, check_regexes,
@@ -183,7 +183,7 @@ impl<T: Ord, F: Fn(&[Labels], &str) -> Vec<T>> Collection<T, F> {
             if self.entries.len() <= self.entries_max && apps.has(found.app.as_str()) {
                 let series = requests.listed(found);
                 if !series.is_empty() {
-                    self.entries.extend((self.entries_of)(&series, found.app.as_str()));
+                    self.entries.extend((self.entries_of)(&series, owner_of(found.app.as_str())));
                 }
             }
         }
