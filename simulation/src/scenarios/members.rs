@@ -91,6 +91,8 @@ pub(super) fn log_reverts(seed: u64) -> Plan {
     let mut random = random(seed);
     let mut plan = Plan::new("log-reverts", seed, 36_000);
     plan.partitions = 8;
+    // At this level, a leader drops a replica without checking the others first. On these slow disks, the check would outlast each drain.
+    plan.first_level = Some(10);
     plan.load = Load { deduplicates: true, careless: 0, pause_ms: 400, events_max: 10, ..Load::default() };
     // The node that joins last is not a voter of the metadata group, so each order changes only the partitions.
     let who = Who::Node(4);
@@ -111,7 +113,8 @@ pub(super) fn log_reverts(seed: u64) -> Plan {
             plan = plan.at(at_ms + 3500, Fault::PowerCut { who, down_ms: 1500 });
         }
     }
-    plan
+    // This upgrades the nodes that have not restarted yet.
+    plan.at(35_900, Fault::PowerCutAll { down_ms: 500 })
 }
 
 pub(super) fn node_removed(seed: u64) -> Plan {
