@@ -17,7 +17,9 @@ def builds(path):
     for message in map(json.loads, Path(path).read_text().splitlines()):
         if message["reason"] == "compiler-artifact" and not message["profile"]["test"]:
             target = message["package_id"], message["target"]["name"]
-            found[target].add((tuple(message["features"]), tuple(message["filenames"])))
+            # Cargo links what a command was asked for into the profile's directory, under a name without the hash.
+            hashed = frozenset(file.with_suffix("") for file in map(Path, message["filenames"]) if file.parent.name != "debug")
+            found[target].add((tuple(message["features"]), hashed))
     return found
 
 
