@@ -18,7 +18,8 @@
 //!
 //! **Full disk.** The next segment is created before it is needed. When that fails, at most half of the current segment is in use:
 //! the other half is room for what was already proposed, and for what other leaders replicate to this node. From then on
-//! [`Log::accepts_appends`] is false, and leaders ask it before they *propose*. In addition, leaders and followers reserve room
+//! [`Log::accepts_appends`] is false, and leaders propose only checkpoints, maintenance entries and metadata.
+//! In addition, leaders and followers reserve room
 //! with [`GroupLog::admit`] before they hand entries to Raft. An append that finds no room all the same, because the segment was
 //! full before the failure was known, waits until there is space, and its group with it. Votes, truncations and purges have a
 //! reserve of their own, and wait only when that is used up as well. Purging ends the shortage: it frees segments, which are used
