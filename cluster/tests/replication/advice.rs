@@ -34,24 +34,3 @@ fn advice_to_start_over_keeps_the_old_data_directory() {
         assert!(!has_any(&STARTS_OVER) || line.contains(KEEP), "{line}");
     }
 }
-
-#[test]
-fn a_single_node_that_lost_all_stores_or_part_of_each_does_not_start() {
-    let mut place = crate::support::Place::new(&[]);
-    place.configure = |config| config.partitions = 1;
-    let node = place.start();
-    (0..10).for_each(|number| drop(node.append(0, number).unwrap()));
-    node.toy(0).flush();
-    let store = place.store_path().join("partition-0");
-    let older = std::fs::read(&store).unwrap();
-    (10..300).for_each(|number| drop(node.append(0, number).unwrap()));
-    crate::flush_and_purge(&node, 0);
-    node.kill();
-
-    std::fs::remove_file(&store).unwrap();
-    let refused = place.start_error();
-    assert!(matches!(refused, cluster::Error::StoreLost { partition: cluster::PartitionId(0) }), "{refused:?}");
-    std::fs::write(&store, older).unwrap();
-    let refused = place.start_error();
-    assert!(matches!(refused, cluster::Error::StoreLost { partition: cluster::PartitionId(0) }), "{refused:?}");
-}

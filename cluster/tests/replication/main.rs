@@ -10,6 +10,7 @@ mod founding;
 mod incarnations;
 mod leaving;
 mod levels;
+mod lost_store;
 mod ports;
 mod slow;
 mod space;
