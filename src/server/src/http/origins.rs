@@ -20,6 +20,10 @@ const ANSWER_HEADERS: &str = "etag, retry-after, hourmark-next, hourmark-as-of, 
 /// How long a browser may remember the answer to a preflight request, in seconds.
 const PREFLIGHT_SECONDS: &str = "600";
 
+/// By default, nginx sends the node's address as `Host`, and its variable `$host` lacks the port.
+const PROXY_ADVICE: &str = "; if this is the dashboard behind a proxy, the proxy must forward the Host header \
+                            with its port (nginx: proxy_set_header Host $http_host)";
+
 /// The origins whose pages may ask and send events, in lower case; `*` stands for all.
 #[derive(Debug, Clone, Default)]
 pub struct Origins(pub Vec<String>);
@@ -38,12 +42,10 @@ impl Origins {
         if matches!(head.method, Method::GET | Method::HEAD) || is_own_page(head, &origin, &self.0) {
             return None;
         }
+        let host = head.headers.get(header::HOST);
+        let is_same_host = host.is_some_and(|host| origin.strip_prefix("http://").is_some_and(|name| host == name));
         let why = match (self.allowed(head), &head.method) {
-            _ if head
-                .headers
-                .get(header::HOST)
-                .is_some_and(|host| origin.strip_prefix("http://").is_some_and(|name| host == name)) =>
-            {
+            _ if is_same_host => {
                 "a host name cannot be verified without TLS; use HTTPS or an IP address, or add this origin to --cors-origins on the nodes"
             }
             (None, _) => "to let this origin query and send events, add it to --cors-origins on the nodes",
@@ -51,7 +53,10 @@ impl Origins {
             (Some(_), &Method::POST) if is_query_or_write(head) => return None,
             (Some(_), _) => "pages of other origins can only query and send events",
         };
-        let detail = format!("cross-origin request from {origin} rejected: {why}");
+        // Without TLS, the node's own page looks like a foreign one if a proxy has replaced `Host`.
+        let may_be_own = !is_same_host && origin.starts_with("http://") && !head.headers.contains_key("sec-fetch-site");
+        let advice = if may_be_own { PROXY_ADVICE } else { "" };
+        let detail = format!("cross-origin request from {origin} rejected: {why}{advice}");
         Some(Problem::new(StatusCode::FORBIDDEN, "foreign_origin", detail).into_response())
     }
 
@@ -99,13 +104,36 @@ mod tests {
     use super::*;
     use axum::http::Request;
 
-    /// The status that a request gets instead of reaching its handler.
-    fn intercepted(allowed: &str, request: &str, headers: &[(&str, &str)]) -> Option<u16> {
+    /// The response that a request gets instead of reaching its handler.
+    fn response(allowed: &str, request: &str, headers: &[(&str, &str)]) -> Option<Response> {
         let (method, path) = request.split_once(' ').unwrap();
         let request = Request::builder().method(method).uri(path);
         let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
         let (head, ()) = request.body(()).unwrap().into_parts();
-        Origins(vec![allowed.to_owned()]).intercept(&head).map(|answer| answer.status().as_u16())
+        Origins(vec![allowed.to_owned()]).intercept(&head)
+    }
+
+    fn intercepted(allowed: &str, request: &str, headers: &[(&str, &str)]) -> Option<u16> {
+        response(allowed, request, headers).map(|response| response.status().as_u16())
+    }
+
+    #[tokio::test]
+    async fn the_error_names_the_host_header_if_a_proxy_may_have_replaced_it() {
+        let page = "http://proxy.test:8080";
+        for (allowed, headers, names_header) in [
+            (page, [("origin", page), ("host", "10.0.0.5:3600")], true),
+            (page, [("origin", page), ("host", "proxy.test")], true),
+            ("https://good.test", [("origin", page), ("host", "10.0.0.5:3600")], true),
+            ("https://good.test", [("origin", page), ("host", "proxy.test:8080")], false),
+            (page, [("origin", page), ("sec-fetch-site", "cross-site")], false),
+            (page, [("origin", "https://other.test"), ("host", "10.0.0.5:3600")], false),
+        ] {
+            let body = response(allowed, "PUT /v1/mutes", &headers).unwrap().into_body();
+            let body = axum::body::to_bytes(body, usize::MAX).await.unwrap();
+            let text = String::from_utf8_lossy(&body);
+            assert_eq!(text.contains("proxy_set_header Host $http_host"), names_header, "{headers:?}: {text}");
+        }
+        assert_eq!(intercepted(page, "PUT /v1/mutes", &[("origin", page), ("host", "proxy.test:8080")]), None);
     }
 
     #[test]
