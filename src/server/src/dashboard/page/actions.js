@@ -28,7 +28,7 @@ export async function perform(changed, success) {
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
     const advice = error.code === "not_allowed" ? " Sign in with a key from “hourmark key create NAME --can respond”." : "";
-    setNotice("action", sentence(error.message) + advice, "bad");
+    setNotice("action", sentence(error.message) + (error.needsSession ? " Sign in, then try again." : advice), "bad");
     scrollTo(0, 0);
   }
   dispatchEvent(new Event("changed"));

@@ -7,6 +7,7 @@ const RESPONSE_MS_MAX = 60_000;
 const KEY_ERROR_CODES = ["key_required", "unknown_key", "key_expired", "not_allowed"];
 /** With these statuses, no request gets through to the node, so the last results must stay. */
 const UNREACHED_STATUSES = [0, 401, 502, 504];
+const SESSION_EXPIRED = "your session has expired";
 
 /** An error response. The status is 0 if there was no response. */
 export class ApiError extends Error {
@@ -16,6 +17,8 @@ export class ApiError extends Error {
     this.status = status;
     this.code = code;
     this.needsKey = KEY_ERROR_CODES.includes(code);
+    /** The proxy in front of the node wants the user to sign in. */
+    this.needsSession = status === 401 && !this.needsKey;
     this.isTransient = status === 0 || status === 429 || status >= 500;
   }
 }
@@ -66,18 +69,21 @@ export async function request(path, params, init) {
   for (const [name, value] of Object.entries(params)) {
     if (value !== "" && value !== undefined) url.searchParams.set(name, String(value));
   }
-  // With `X-Requested-With`, the node's 401 does not open the browser's login dialog.
+  // With `X-Requested-With`, the node's 401 does not open the browser's login dialog, and a proxy can tell a query from a page load.
   const headers = new Headers({ Accept: "application/json", "X-Requested-With": "fetch", ...init.headers });
   if (session.key) headers.set("Authorization", `Bearer ${session.key}`);
   const signal = AbortSignal.any([AbortSignal.timeout(RESPONSE_MS_MAX), ...(init.signal ? [init.signal] : [])]);
-  const response = await fetch(url, { ...init, headers, signal }).catch(() => undefined);
+  const response = await fetch(url, { ...init, headers, signal, redirect: "manual" }).catch(() => undefined);
   init.signal?.throwIfAborted();
   if (!response) throw new ApiError(0, "", "the node is not responding");
+  // A node never redirects, but many proxies send every request without a session to their login form.
+  if (response.type === "opaqueredirect") throw new ApiError(401, "", SESSION_EXPIRED);
   // The header has whole seconds, so a small offset is only rounding.
   const offsetMs = Date.parse(response.headers.get("Date") ?? "") - Date.now();
   session.clockOffsetMs = Math.abs(offsetMs) > 3000 ? offsetMs : 0;
   if (response.ok) return response;
   const problem = await response.json().catch(() => undefined);
+  if (response.status === 401 && !KEY_ERROR_CODES.includes(problem?.code)) throw new ApiError(401, "", SESSION_EXPIRED);
   const detail = problem?.detail ?? `unexpected HTTP ${response.status} response; check your proxy`;
   throw new ApiError(response.status, problem?.code ?? "", problem?.errors?.[0] ? `${detail} (${problem.errors[0].message})` : detail);
 }

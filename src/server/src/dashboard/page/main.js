@@ -11,7 +11,7 @@ import { handleDrag } from "./upload.js";
 import { clusterView, fetchCluster, healthOf } from "./views/cluster.js";
 import { detailView } from "./views/detail.js";
 import { incidentView } from "./views/incident.js";
-import { loginForm } from "./views/login.js";
+import { loginForm, signInButton } from "./views/login.js";
 import { mapView } from "./views/map.js";
 import { overviewView } from "./views/overview.js";
 
@@ -115,13 +115,15 @@ function showLogin(error) {
 /** @param {ApiError} error */
 function showError(error) {
   const times = sourcesOf(currentState()).flatMap(({ isOptional, key }) => (isOptional ? [] : (results.get(key)?.at ?? [])));
-  if (error.isTransient && times.length) {
+  if ((error.isTransient || error.needsSession) && times.length) {
     return setNotice(
       "outage",
       `${sentence(error.message)} Showing data from ${moment(Math.floor(Math.min(...times) / MINUTE) * MINUTE)}.`,
       "bad",
+      error.needsSession && signInButton(),
     );
   }
+  if (error.needsSession) return showInstead(message("lock", "Your session has expired", signInButton()), "error");
   const title = error.code === "not_ready" ? "The node is starting" : error.isTransient ? "Data unavailable" : "Cannot show this view";
   const advice = error.isTransient
     ? h("p", {}, "The dashboard will retry automatically.")
@@ -174,7 +176,7 @@ async function refresh(reuseMs = 0) {
   if (signal.aborted) return;
   round = undefined;
   const errors = outcomes.flatMap(outcome => (outcome.status === "rejected" ? [outcome.reason] : []));
-  const error = errors.find(one => !(one instanceof ApiError) || one.needsKey) ?? errors[0];
+  const error = errors.find(one => !(one instanceof ApiError) || one.needsKey || one.needsSession) ?? errors[0];
   if (error?.needsKey) return showLogin(error);
   refreshTimer = setTimeout(() => document.hidden || refresh(), error ? RETRY_MS : pauseAfter(performance.now() - began));
   if (!error && shownSubject === "error") render();

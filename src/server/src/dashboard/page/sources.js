@@ -327,7 +327,7 @@ export function attentionSource(state) {
     isOptional: true,
     load(signal) {
       const loaded = query("v1/attention", params, signal).catch(error => {
-        if (!(error instanceof ApiError) || error.needsKey || error.status === 0) throw error;
+        if (!(error instanceof ApiError) || error.needsKey || error.needsSession || error.status === 0) throw error;
         return { at, app_count: 0, flagged_count: 0, apps: [], unavailable: `cannot check for problems: ${error.message}` };
       });
       attentionLoaded = Promise.allSettled([loaded]);

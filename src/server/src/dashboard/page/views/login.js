@@ -1,8 +1,13 @@
-// The form that asks for an API key.
+// Signing in: with an API key, or at the proxy in front of the node.
 
 import { storeKey, session } from "../api.js";
 import { h } from "../components/dom.js";
 import { message } from "../components/widgets.js";
+
+/** Only the proxy knows where its login form is. It redirects a reload there, and the browser keeps the URL's fragment. */
+export function signInButton() {
+  return h("button.button", { onclick: () => location.reload() }, "Sign in");
+}
 
 /** @param {string} reason why the last key was rejected @param {() => void} retry */
 export function loginForm(reason, retry) {
