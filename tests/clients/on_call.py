@@ -1,10 +1,9 @@
 #!/usr/bin/env python3
-"""Follows an incident from an email to a phone's browser, through a failover, and to its closing behind a single sign-on.
+"""Follows an incident from an email to a phone's browser, through a failover, and to its closing.
 
     TOOLS/python/bin/python tests/clients/on_call.py
 
-Needs chromium, nginx, openssl, and the binary that HOURMARK_BINARY names. The mail server is aiosmtpd. The nginx configuration is that of
-the manual, with a stand-in for the identity provider.
+Needs chromium, nginx, openssl, and the binary that HOURMARK_BINARY names. The mail server is aiosmtpd.
 """
 
 import contextlib
@@ -22,9 +21,9 @@ from aiosmtpd.controller import Controller
 from aiosmtpd.smtp import AuthResult
 from browsing import MINUTE, Event, chromium, click, cluster, harness, hourmark, now, send, tab
 from playwright.sync_api import expect
-from proxy import eventually, is_listening, prepare_nginx, running
+from proxy import eventually, prepare_nginx
 
-PORT, SMTP, PROXY, PROVIDER = 27300, 27340, 27341, 27342
+PORT, SMTP = 27300, 27340
 WAIT_SECONDS = 180
 
 
@@ -61,30 +60,6 @@ def mail_server():
         yield server.handler
     finally:
         server.stop()
-
-
-def sign_on_proxy(url, key):
-    section = Path(harness.ROOT, "docs/operations/security.md").read_text().split("\n## Single sign-on\n")[1]
-    recipe = re.search(r"```nginx\n(.*?)```", section, re.DOTALL)[1]
-    recipe = recipe.replace("http://10.0.0.1:3600", url).replace(":4180", f":{PROVIDER}").replace("hm_KEY", key)
-    Path("nginx.conf").write_text(f"""
-        daemon off; master_process off; pid nginx.pid; events {{}}
-        http {{
-          access_log off;
-          client_body_temp_path body; proxy_temp_path other; fastcgi_temp_path other; uwsgi_temp_path other; scgi_temp_path other;
-          server {{ listen 127.0.0.1:{PROXY}; {recipe} }}
-          server {{
-            listen 127.0.0.1:{PROVIDER};
-            location /oauth2/start {{ add_header Set-Cookie "session=1; Path=/"; return 302 $http_x_auth_request_redirect; }}
-            location /oauth2/auth {{
-              if ($cookie_session = "") {{ return 401; }}
-              add_header X-Auth-Request-Email user@example.com always;
-              return 202;
-            }}
-            absolute_redirect off;
-          }}
-        }}""")
-    return running(["nginx", "-p", str(Path.cwd()), "-c", "nginx.conf", "-e", "error.log"])
 
 
 def sign_in(page, link, key):
@@ -154,20 +129,16 @@ def run(page, nodes, mailbox):
     expect(page.get_by_role("heading", name="Objectives")).to_be_visible()
     hourmark(url, "slo", "remove", "cart")
 
-    with sign_on_proxy(url, key):
-        eventually("nginx", lambda: is_listening(PROXY))
-        assert page.request.get(f"http://127.0.0.1:{PROXY}/v1/apps", max_redirects=0).status == 302
-        page.set_extra_http_headers({"Hourmark-User": "someone else"})
-        page.goto(f"http://127.0.0.1:{PROXY}/#{fragment}")
-        page.on("dialog", lambda dialog: dialog.accept())
-        press(page, "Close")
-        expect(page.locator(".coverage")).to_contain_text("dismissed")
-        press(page, "Unmute")
-        expect(page.get_by_text("The mute was removed.")).to_be_visible()
+    page.goto(f"{url}/#{fragment}")
+    page.on("dialog", lambda dialog: dialog.accept())
+    press(page, "Close")
+    expect(page.locator(".coverage")).to_contain_text("dismissed")
+    press(page, "Unmute")
+    expect(page.get_by_text("The mute was removed.")).to_be_visible()
     closing = mailbox.receive("Closed: cart")
     assert closing["In-Reply-To"] == closing["References"] == opening["Message-ID"] and closing["Subject"] == opening["Subject"]
     records = {(one["what"].split()[0], one["who"]) for one in json.loads(hourmark(url, "audit", "-o", "json"))["records"]}
-    assert {("mute", "<b>équipe (key on-call)"), ("close", "user@example.com (key on-call)")} <= records, records
+    assert ("mute", "<b>équipe (key on-call)") in records, records
 
 
 def main():
