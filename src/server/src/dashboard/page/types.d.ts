@@ -239,6 +239,12 @@ interface NotificationHealth {
   muted: boolean;
   detection?: { detail: string }[];
 }
+/** `apps` has the busiest of the `count` apps. `receivers` counts only those that get incidents. */
+interface UncoveredApps {
+  apps: string[];
+  count: number;
+  receivers: number;
+}
 interface QuarantineResponse {
   entries: { partition: number; offset: number; events: number; bytes: number; reason: string }[];
 }
@@ -475,4 +481,5 @@ interface ClusterData {
   quarantined: { quarantine?: QuarantineResponse };
   kafka: { statuses?: SourceStatuses };
   notifications?: NotificationHealth;
+  uncovered?: UncoveredApps;
 }

@@ -2,9 +2,10 @@
 
 import { get, getOptional, unless } from "../api.js";
 import { h } from "../components/dom.js";
-import { bytes, compact, counted, moment, sentence, visibleName, whole } from "../components/format.js";
+import { MINUTE, bytes, compact, counted, moment, sentence, visibleName, whole } from "../components/format.js";
 import { amount, card, head, message, nameText, pageHeading, statusText, table, tile } from "../components/widgets.js";
 import { csvButton } from "../download.js";
+import { subjectLink } from "../state.js";
 
 /** Returns nothing if the API key is limited to some apps. @param {AbortSignal} signal */
 export async function fetchCluster(signal) {
@@ -161,8 +162,22 @@ function sourcesCard(sources, { nodes }) {
   return card("Kafka sources", null, table("Kafka sources", heads, rows), errors);
 }
 
-/** @param {NotificationHealth} health */
-function notificationsCard({ receivers, failing, muted, detection = [], open_incidents: open }) {
+/** @param {UncoveredApps} uncovered */
+function uncoveredRemark({ apps, count, receivers }) {
+  if (!receivers) return h("p.remark.warn", {}, "There are no receivers for incidents.");
+  if (!count) return h("p.remark", {}, "Every app with traffic in the last hour has a receiver.");
+  return h(
+    "p.remark.warn.uncovered",
+    {},
+    `No receiver covers ${counted(count, "app")} with traffic in the last hour: `,
+    apps.map((app, index) => [index > 0 && ", ", h("a", { href: subjectLink(app) }, nameText(app))]),
+    count > apps.length && ` and ${whole(count - apps.length)} more`,
+    ".",
+  );
+}
+
+/** @param {NotificationHealth} health @param {UncoveredApps | undefined} uncovered */
+function notificationsCard({ receivers, failing, muted, detection = [], open_incidents: open }, uncovered) {
   const heads = [head("Receiver", "name"), head("Failing since", "text"), head("Pending"), head("Error", "text")];
   const rows = failing.map(({ name, since, pending, error }) =>
     h(
@@ -181,6 +196,7 @@ function notificationsCard({ receivers, failing, muted, detection = [], open_inc
     h("p.remark", {}, `${counted(receivers, "receiver")}, ${counted(open, "open incident")}.`, advice),
     muted && h("p.remark.warn", {}, "All notifications are muted. To resume, run ", h("code", {}, "hourmark notify unmute --all"), "."),
     detection.map(({ detail }) => h("p.remark.warn", {}, sentence(visibleName(detail)))),
+    receivers > 0 && uncovered && uncoveredRemark(uncovered),
     failing.length > 0 && table("Failing receivers", heads, rows),
   );
 }
@@ -239,6 +255,13 @@ export const clusterView = {
     quarantined: { key: "quarantine", load: async signal => ({ quarantine: await unless(403, get("v1/quarantine", {}, signal)) }) },
     kafka: { key: "kafka", load: async signal => ({ statuses: await unless(403, get("v1/cluster/sources", {}, signal)) }) },
     notifications: { key: "notifications", isOptional: true, load: signal => getOptional("v1/notifications", {}, signal) },
+    // This query reads the last hour of all apps.
+    uncovered: {
+      key: "uncovered",
+      isOptional: true,
+      keepMs: MINUTE,
+      load: signal => getOptional("v1/notifications/uncovered", {}, signal),
+    },
   }),
 
   heading(_state, { status }) {
@@ -248,20 +271,19 @@ export const clusterView = {
     return pageHeading("Cluster", health && statusText(health.tone, health.text), download);
   },
 
-  content(_state, { status, quarantined, kafka, notifications }) {
+  content(_state, { status, quarantined, kafka, notifications, uncovered }) {
     if (!status) return null;
     const { cluster } = status;
     if (!cluster) {
-      return message(
-        "lock",
-        "This API key cannot view the cluster",
-        h("p", {}, "Sign in with a key that has read permission for all apps."),
-      );
+      return [
+        message("lock", "This API key cannot view the cluster", h("p", {}, "Sign in with a key that has read permission for all apps.")),
+        h("div.stack", {}, uncovered && card("Notifications", null, uncoveredRemark(uncovered))),
+      ];
     }
     return [
       clusterTiles(cluster),
       nodesCard(cluster),
-      h("div.stack", {}, notifications && notificationsCard(notifications)),
+      h("div.stack", {}, notifications && notificationsCard(notifications, uncovered)),
       partitionsCard(cluster),
       sourcesCard(kafka?.statuses?.sources ?? [], cluster),
       h("div.halves", {}, quarantined && quarantineCard(quarantined.quarantine), securityCard(cluster)),
