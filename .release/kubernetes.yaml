@@ -71,6 +71,8 @@ spec:
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
+          # This can put two pods into one zone permanently, because a volume stays in its zone. If you have machines in three zones,
+          # change it to DoNotSchedule before you first apply the manifest.
           whenUnsatisfiable: ScheduleAnyway
           labelSelector: {matchLabels: *labels}
       containers:
