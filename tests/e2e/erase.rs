@@ -368,3 +368,78 @@ fn an_incident_whose_events_have_expired_is_still_something_to_erase() {
         assert!(ran.status.code() == Some(code) && told.contains(message), "{told}");
     }
 }
+
+fn is_on_disk(directory: &Path, text: &str) -> bool {
+    Command::new("grep").args(["-rqsF", text]).arg(directory).status().unwrap().success()
+}
+
+#[test]
+fn a_name_that_no_rollup_of_requests_has_is_still_something_to_erase() {
+    let cluster = single(&["--write-out-interval", "1s"]);
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    node.run(0, "settings --event-retention 1h");
+    let time = (Timestamp::now() - 2.hours()).to_string();
+    let line = |route: &str, user: &str, message: Option<&str>| {
+        let line = json!({
+            "app_id": "crm", "timestamp": time, "response_time_ms": 1, "route": route, "labels": {"user": user},
+            "error": message.is_some(), "error_message": message,
+        });
+        format!("{line}\n")
+    };
+    // Letters, because numbers in a path would become `{id}`.
+    let name = |number: u32| String::from_iter(number.to_string().bytes().map(|digit| char::from(digit - b'0' + b'k')));
+    let filler: String = (0..3000).map(name).map(|name| line(&format!("GET {name}"), &name, None)).collect();
+    node.post_surely("p", 1, &filler);
+    node.query("/v1/apps/crm/summary");
+    node.post_surely("p", 2, &(line("GET k", "zelda", Some("no account")) + &line("GET yorick", "k", None)));
+    let call = |app, target| json!({"app_id": app, "target": target, "timestamp": time, "response_time_ms": 1});
+    let calls = format!("{}\n{}\n", call("crm", "ophelia.example"), call("acme-cron", "smtp"));
+    let headers = [("content-type", "application/x-ndjson")];
+    assert_eq!(request(&node.http, "POST", "/v1/calls", &headers, calls.as_bytes()).unwrap().status, 200);
+
+    let details = delete(node, "/v1/apps/crm?label=user:zelda&dry_run=true", "k").body;
+    assert_eq!([&details["events"], &details["details"]["matching_exemplars"]], [0, 1], "{details}");
+    assert_eq!(run(node, "erase crm --label user:misspelled").0, 3);
+    for (arguments, name, told) in [
+        (&["crm", "--label", "user:zelda"][..], "zelda", "1 exemplar, and 1 retained event"),
+        (&["crm", "--route", "GET yorick"], "yorick", "1 retained event"),
+        (&["crm", "--route", "ophelia.example"], "ophelia", "1 call, and 1 retained event"),
+        (&["--prefix", "acme-"], "acme-cron", "1 call, and 1 retained event"),
+    ] {
+        for (flag, verb) in [("--dry-run", "would erase"), ("--yes", "erased")] {
+            let ran = hourmark(&[&["erase", flag, "--server", &node.http], arguments].concat());
+            let stderr = String::from_utf8(ran.stderr).unwrap();
+            assert!(ran.status.success() && stderr.contains(&format!("{verb} {told}")), "{arguments:?}: {stderr}");
+        }
+        assert_eq!(hourmark(&[&["erase", "-n", "--server", &node.http], arguments].concat()).status.code(), Some(3));
+        eventually(name, || (!is_on_disk(cluster.directory.path(), name)).then_some(()));
+    }
+}
+
+#[test]
+fn turning_off_exemplars_or_retained_events_removes_messages_from_the_log() {
+    let cluster = three_with(&["--write-out-interval", "1s"]);
+    let node = &cluster.nodes[0];
+    cluster.nodes.iter().for_each(Node::wait_for_breakdowns);
+    let logs = || {
+        Vec::from_iter(
+            std::fs::read_dir(cluster.directory.path()).unwrap().map(|entry| entry.unwrap().path().join("log")),
+        )
+    };
+    let is_in_logs = || logs().iter().any(|log| is_on_disk(log, "hamlet"));
+    node.run(0, "settings --event-retention 1h");
+    for (sequence, off) in [(1, "--event-retention off"), (2, "--exemplar-disk-max off")] {
+        let line = json!({
+            "app_id": "shop", "timestamp": Timestamp::now().to_string(), "response_time_ms": 1, "error": true,
+            "error_message": "hamlet is away",
+        });
+        node.post_surely("p", sequence, &format!("{line}\n"));
+        assert!(is_in_logs());
+        node.run(0, &format!("settings {off} --yes"));
+        let is_scrubbed = |node: &Node| node.told().matches("has been scrubbed").count() as u64 >= sequence;
+        eventually("the scrubs", || cluster.nodes.iter().all(is_scrubbed).then_some(()));
+        eventually(off, || (!is_in_logs()).then_some(()));
+    }
+    eventually("no file has it", || (!is_on_disk(cluster.directory.path(), "hamlet")).then_some(()));
+}

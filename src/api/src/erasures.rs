@@ -1,6 +1,6 @@
 //! The requests and responses of the routes that erase. The command line uses the same types.
 
-use hourmark_model::domain::parse_duration;
+use hourmark_model::domain::{ErasedDetails, parse_duration};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use utoipa::ToSchema;
@@ -86,4 +86,7 @@ pub struct Erasure {
     /// The number of incidents that name the erased data.
     #[serde(default)]
     pub incidents: u64,
+    /// What else a dry run has found.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub details: Option<ErasedDetails>,
 }

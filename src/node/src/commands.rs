@@ -1,18 +1,19 @@
 //! Appends commands to the logs of partitions, and waits for their outcome.
 
 use super::outcomes::{self, OutcomeRequest};
-use super::rehearsal;
+use super::rehearsal::{self, Query, REHEARSAL_MAX, Verdict};
 use async_trait::async_trait;
 use cluster::environment::Environment;
 use cluster::{AppendError, Cluster, NodeId, Offset, PartitionId, Target};
-use futures::future::{join, join_all};
+use futures::future::{join, join_all, try_join_all};
 use hourmark_incidents::Incidents;
 use hourmark_model::domain::{
-    Coverage, DedupResult, DedupResults, ErasedSeries, Identity, ProducerId, SLOTS, Selection, Sequence, TimeLimits,
+    Coverage, DedupResult, DedupResults, ErasedDetails, ErasedSeries, Identity, ProducerId, SLOTS, Selection, Sequence,
+    TimeLimits,
 };
 use hourmark_model::format::{
-    Command, CommandEntry, Envelope, LEVEL_COMMANDS, LEVEL_LABELS, LEVEL_ROUTE_ERASURES, RESTORING_MESSAGE,
-    RESTORING_RESPONSE, encode_command,
+    Command, CommandEntry, Envelope, LEVEL_0_4, LEVEL_COMMANDS, LEVEL_LABELS, LEVEL_ROUTE_ERASURES, RESTORING_MESSAGE,
+    RESTORING_RESPONSE, Token, encode_command,
 };
 use hourmark_server::admin::{CommandError, CommandSender, Outcome};
 use hourmark_server::http;
@@ -36,6 +37,8 @@ const _: () = assert!(
     APPEND_TIMEOUT.as_secs() + OUTCOME_TIMEOUT.as_secs() + REPLICAS_TIMEOUT.as_secs() + 2 * INCIDENTS_TIMEOUT.as_secs()
         < http::REQUEST_TIMEOUT.as_secs()
 );
+// A dry run erases no incidents, and counts the details in that time.
+const _: () = assert!(REHEARSAL_MAX.as_secs() <= 2 * INCIDENTS_TIMEOUT.as_secs());
 
 /// Sends this node's commands to the partitions.
 pub struct Commands {
@@ -74,7 +77,10 @@ impl Commands {
         let erases = matches!(command, Command::Erase(_));
         let is_expiry = matches!(command.selection(), Selection::Expired(_));
         let deadline = Instant::now() + APPEND_TIMEOUT + OUTCOME_TIMEOUT;
-        self.rehearse(partition, &command, series).await?;
+        // Counting whole apps reads no segment.
+        if self.cluster.feature_level() >= LEVEL_0_4 && (erases || series.is_some()) {
+            self.rehearse(partition, Query::Damage(command.clone(), series.cloned())).await?;
+        }
         let Some((offset, is_repeat)) = self.append_unless_restored(partition, command, series, identity).await? else {
             return Ok(Outcome { is_repeat: true, ..Outcome::default() });
         };
@@ -96,17 +102,13 @@ impl Commands {
         Ok(outcome)
     }
 
-    /// Fails if the leader would need a damaged file for the command. A retry succeeds once the file is repaired.
-    async fn rehearse(
-        &self,
-        partition: PartitionId,
-        command: &Command,
-        series: Option<&ErasedSeries>,
-    ) -> Result<(), CommandError> {
+    /// Returns the details if the leader has counted any. Fails if it needs a damaged file; a retry succeeds once that is repaired.
+    async fn rehearse(&self, partition: PartitionId, query: Query) -> Result<Option<ErasedDetails>, CommandError> {
         let id = (self.ingest_node, self.rehearsals.fetch_add(1, Ordering::Relaxed));
-        match rehearsal::damage_at_leader(&self.cluster, partition, id, command, series).await {
-            None => Ok(()),
-            Some(damage) => Err(CommandError::Unavailable(format!(
+        match rehearsal::ask_leader(&self.cluster, partition, id, query).await {
+            Verdict::Counted(details) => Ok(Some(details)),
+            Verdict::Running | Verdict::Unknown => Ok(None),
+            Verdict::Damaged(damage) => Err(CommandError::Unavailable(format!(
                 "the operation needs a damaged file, and has to wait for its repair: {damage}; see \"A file is damaged\" in the \
                  runbook"
             ))),
@@ -189,11 +191,12 @@ impl Commands {
             identities: vec![identity],
         };
         let entry = encode_command(&CommandEntry { envelope, command }, series);
-        let appended = self
-            .cluster
-            .append_maintenance(partition, entry, Instant::now() + APPEND_TIMEOUT)
-            .await
-            .map_err(not_appended)?;
+        let deadline = Instant::now() + APPEND_TIMEOUT;
+        let appended = match cluster::planted::has("commands-need-room") {
+            true => self.cluster.append(partition, entry, deadline).await,
+            false => self.cluster.append_maintenance(partition, entry, deadline).await,
+        };
+        let appended = appended.map_err(not_appended)?;
         if appended.answer == RESTORING_RESPONSE {
             return Err(CommandError::Unavailable(RESTORING_MESSAGE.to_owned()));
         }
@@ -255,6 +258,25 @@ impl CommandSender for Commands {
         };
         feature_level::check(&self.cluster, level)?;
         self.give_to_all(command, series.as_ref(), key).await
+    }
+
+    async fn count_details(
+        &self,
+        selection: &Selection,
+        series: Option<&ErasedSeries>,
+        counted: &Token,
+    ) -> Result<Option<ErasedDetails>, CommandError> {
+        if self.cluster.feature_level() < LEVEL_0_4 {
+            return Ok(None);
+        }
+        let parts = self.split(selection).into_iter().map(|(partition, selection)| async move {
+            let query = Query::Details(selection, series.cloned(), counted.offset(partition).unwrap_or(Offset(0)));
+            let unknown = || CommandError::Unavailable(format!("partition {partition} has not finished counting yet"));
+            self.rehearse(partition, query).await?.ok_or_else(unknown)
+        });
+        let mut all = ErasedDetails::default();
+        try_join_all(parts).await?.into_iter().for_each(|details| all += details);
+        Ok(Some(all))
     }
 
     fn count_incidents(&self, selection: &Selection, series: Option<&ErasedSeries>) -> u64 {

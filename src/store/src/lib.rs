@@ -53,6 +53,7 @@ pub use check::{damaged_files, is_stuck};
 pub use dedup::{EDGE_SPAN, IDLE_HOURS};
 pub use delete::instances::days_with_instances;
 pub use delete::rehearsal::needed_damage;
+pub use delete::survey::survey;
 pub use error::Error;
 pub use export::{Exporter, SeriesLayout};
 pub use flush::{Backlog, Policy};

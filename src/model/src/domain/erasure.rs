@@ -108,3 +108,38 @@ impl AddAssign for Erased {
         self.events += other.events;
     }
 }
+
+/// What an erasure would remove besides the events in [`Erased`]. A name that exceeded a limit may be found only here.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ErasedDetails {
+    /// Outgoing calls.
+    pub calls: u64,
+    /// All exemplars of the selected apps and hours, because any of their messages may repeat an erased name.
+    pub exemplars: u64,
+    /// Those of the exemplars that have the erased route or label, or all of them if whole hours are erased.
+    pub matching_exemplars: u64,
+    /// Retained events and calls.
+    pub retained_events: u64,
+    /// Quarantined log entries.
+    pub quarantined_entries: u64,
+    /// Whether counting took too long, so that there may be more.
+    pub incomplete: bool,
+}
+
+impl ErasedDetails {
+    /// Returns whether it is certain that nothing has the selected name.
+    pub fn matches_nothing(&self) -> bool {
+        *self == ErasedDetails { exemplars: self.exemplars, ..ErasedDetails::default() }
+    }
+}
+
+impl AddAssign for ErasedDetails {
+    fn add_assign(&mut self, other: ErasedDetails) {
+        self.calls += other.calls;
+        self.exemplars += other.exemplars;
+        self.matching_exemplars += other.matching_exemplars;
+        self.retained_events += other.retained_events;
+        self.quarantined_entries += other.quarantined_entries;
+        self.incomplete |= other.incomplete;
+    }
+}

@@ -39,7 +39,7 @@ pub use calendar::{civil_from_days, days_from_civil, days_in_month, is_leap_year
 pub use companion::{COMPANION_SUFFIX, is_companion, owner_of};
 pub use coverage::{COVERAGE_PARTITIONS_MAX, Coverage};
 pub use distribution::{Estimate, table_quantiles};
-pub use erasure::{Erased, ErasedSeries, Selection};
+pub use erasure::{Erased, ErasedDetails, ErasedSeries, Selection};
 pub use event::{Details, Event, Weight};
 pub use event_settings::{EventRetention, EventSettings};
 pub use exemplar::{Best, Exemplar, ExemplarKind, Rank};

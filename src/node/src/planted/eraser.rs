@@ -2,8 +2,8 @@
 
 use async_trait::async_trait;
 use cluster::planted::has;
-use hourmark_model::domain::{ErasedSeries, Expiry, ProducerId, Retention, Selection};
-use hourmark_model::format::Command;
+use hourmark_model::domain::{ErasedDetails, ErasedSeries, Expiry, ProducerId, Retention, Selection};
+use hourmark_model::format::{Command, Token};
 use hourmark_server::admin::{CommandError, CommandSender, Outcome};
 use std::sync::Arc;
 
@@ -33,6 +33,15 @@ impl CommandSender for Forgetful {
             _ => {}
         }
         Ok(outcome)
+    }
+
+    async fn count_details(
+        &self,
+        selection: &Selection,
+        series: Option<&ErasedSeries>,
+        counted: &Token,
+    ) -> Result<Option<ErasedDetails>, CommandError> {
+        self.0.count_details(selection, series, counted).await
     }
 
     fn count_incidents(&self, selection: &Selection, series: Option<&ErasedSeries>) -> u64 {

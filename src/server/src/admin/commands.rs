@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use cluster::NodeId;
 use hourmark_api::CommandError;
-use hourmark_model::domain::{Erased, ErasedSeries, ProducerId, Selection};
+use hourmark_model::domain::{Erased, ErasedDetails, ErasedSeries, ProducerId, Selection};
 use hourmark_model::format::{Command, Token};
 use std::collections::BTreeSet;
 
@@ -18,6 +18,14 @@ pub trait CommandSender: Send + Sync + 'static {
         series: Option<ErasedSeries>,
         key: Option<ProducerId>,
     ) -> Result<Outcome, CommandError>;
+
+    /// Counts what the outcome of a dry run leaves out. `counted` is the token of that outcome. Returns `None` until all nodes can count.
+    async fn count_details(
+        &self,
+        selection: &Selection,
+        series: Option<&ErasedSeries>,
+        counted: &Token,
+    ) -> Result<Option<ErasedDetails>, CommandError>;
 
     /// Returns how many incidents an erasure would remove, as far as this node knows.
     fn count_incidents(&self, selection: &Selection, series: Option<&ErasedSeries>) -> u64;

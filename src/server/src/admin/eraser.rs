@@ -7,8 +7,10 @@ use super::settings::{MinuteChange, SettingsEdit, SettingsStore, SettingsView};
 use crate::http::Endpoints;
 use async_trait::async_trait;
 use hourmark_api::CommandError;
-use hourmark_model::domain::{ErasedSeries, Expiry, MinuteRetention, ProducerId, Retention, Selection, Window};
-use hourmark_model::format::Command;
+use hourmark_model::domain::{
+    ErasedDetails, ErasedSeries, Expiry, MinuteRetention, ProducerId, Retention, Selection, Window,
+};
+use hourmark_model::format::{Command, Token};
 use std::sync::Arc;
 
 /// Returns the routes that erase, and those of the settings.
@@ -73,6 +75,15 @@ impl CommandSender for Adapter {
             Some(_) => Err(CommandError::Unavailable("this node cannot erase routes or labels".to_owned())),
             None => self.0.give(command, key).await,
         }
+    }
+
+    async fn count_details(
+        &self,
+        _: &Selection,
+        _: Option<&ErasedSeries>,
+        _: &Token,
+    ) -> Result<Option<ErasedDetails>, CommandError> {
+        Ok(None)
     }
 
     fn count_incidents(&self, _: &Selection, _: Option<&ErasedSeries>) -> u64 {

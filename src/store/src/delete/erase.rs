@@ -20,7 +20,7 @@ use crate::state::recent_row::rollup_hash;
 use crate::state::{Inner, quarantine};
 use cluster_base::Offset;
 use cluster_base::environment::has_too_many_files;
-use hourmark_model::domain::{AppId, Erased, ErasedSeries, Expiry, Hour, Selection, is_companion};
+use hourmark_model::domain::{AppId, Erased, ErasedDetails, ErasedSeries, Expiry, Hour, Selection, is_companion};
 use hourmark_model::format::{Command, Quarantined};
 use hourmark_model::segment::{Bucket, Checksum, Checksummer, Entries, SeriesKey};
 use std::collections::{BTreeMap, BTreeSet};
@@ -250,6 +250,15 @@ impl Erasing {
             }
         }
         Ok(())
+    }
+
+    /// Returns what was found but is not in the outcome, once all is read.
+    pub fn unreported(&self) -> ErasedDetails {
+        ErasedDetails {
+            calls: self.found.events - self.reported.events,
+            quarantined_entries: self.quarantined.len() as u64,
+            ..ErasedDetails::default()
+        }
     }
 
     /// The expiry that holds from this command on, if it brings one.

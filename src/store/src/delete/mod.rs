@@ -6,6 +6,7 @@ pub mod instances;
 mod moved;
 pub mod rehearsal;
 pub mod remains;
+pub mod survey;
 pub mod sweep;
 pub mod tombstones;
 pub mod walk;

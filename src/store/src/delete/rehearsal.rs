@@ -5,6 +5,7 @@
 
 use super::command::ScopedCommand;
 use super::erase::Erasing;
+use crate::error::Error;
 use crate::state::PartitionState;
 use cluster_base::Offset;
 use hourmark_model::domain::ErasedSeries;
@@ -13,18 +14,22 @@ use std::sync::Arc;
 
 /// Describes a damaged file that a command would need at the moment, if there is one. Changes no stored data.
 pub async fn needed_damage(state: &PartitionState, command: Command, series: Option<ErasedSeries>) -> Option<String> {
+    // Other errors pass, or stop the node whether or not the command follows.
+    let error = rehearse(state, Arc::new(ScopedCommand { command, series })).await.err()?;
+    state.shared.is_file_damage(&error).then(|| error.to_string())
+}
+
+/// Runs a command up to the point where it would change the state.
+pub(super) async fn rehearse(state: &PartitionState, command: Arc<ScopedCommand>) -> Result<Erasing, Error> {
     // The offset only names the outcome, which a rehearsal does not store.
-    let mut erasing = Erasing::new(Offset(0), Arc::new(ScopedCommand { command, series }), &state.shared.lock());
+    let mut erasing = Erasing::new(Offset(0), command, &state.shared.lock());
     loop {
         let reader = state.reader();
         let step = move || (erasing.step(&reader), erasing);
-        let stepped;
-        (stepped, erasing) = state.shared.environment.tasks.background(step).await;
-        match stepped {
-            Ok(true) => {}
-            Ok(false) => return None,
-            // Other errors pass, or stop the node whether or not the command follows.
-            Err(error) => return state.shared.is_file_damage(&error).then(|| error.to_string()),
+        let has_more;
+        (has_more, erasing) = state.shared.environment.tasks.background(step).await;
+        if !has_more? {
+            return Ok(erasing);
         }
     }
 }

@@ -23,6 +23,7 @@ mod rewrite;
 mod shortage;
 pub(crate) mod transfer;
 
+pub(crate) use read::count_erased;
 pub use read::{expiry, mark, read, usage};
 pub use rewrite::{Peers, damage, repair};
 pub use shortage::{give_up_oldest_file, give_up_queued, missing_mark, oldest_file_ms};

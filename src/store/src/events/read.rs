@@ -1,8 +1,9 @@
 //! Reads retained events, and finds those that should expire.
 
 use super::list::Pages;
-use super::page::erase;
+use super::page::{decode, erase};
 use super::shortage::readable;
+use crate::delete::command::ScopedCommand;
 use crate::error::Error;
 use crate::segments::file::Files;
 use crate::state::{Condition, PartitionState};
@@ -70,6 +71,24 @@ pub fn read(state: &PartitionState, selection: EventSelection) -> Result<Result<
         erase(&mut run.entries, &tombstones.0);
     }
     Ok(Ok(run))
+}
+
+/// Counts the events that an erasure would remove or change in the first page at the offset `from` or later. Also returns the offset
+/// after that page, or `None` if there is no page. Blocks.
+pub fn count_erased(state: &PartitionState, from: u64, scoped: &ScopedCommand) -> Result<Option<(u64, u64)>, Error> {
+    let inner = state.shared.lock();
+    let from = from.max(readable(&inner).first);
+    let pages = inner.events.pages().clone();
+    let tombstones = inner.tombstones.clone();
+    drop(inner);
+
+    let Some(place) = pages.after(|span| span.end <= from).next() else { return Ok(None) };
+    let mut page = place.read(&state.shared.event_files)?;
+    page.entries.retain(|entry| entry.offset >= from);
+    erase(&mut page.entries, &tombstones.0);
+    let batches = page.entries.iter().flat_map(|entry| &entry.batches);
+    let counts = batches.map(|batch| decode(batch).count_erased(scoped.command.selection(), scoped.series.as_ref()));
+    Ok(Some((counts.sum::<usize>() as u64, page.span.end)))
 }
 
 /// The lowest offset and arrival time that a read returns.

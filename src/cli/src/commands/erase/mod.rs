@@ -14,6 +14,7 @@ use hourmark_console::output;
 use hourmark_console::output::{Format, Output, Table, json};
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
+use hourmark_model::domain::ErasedDetails;
 use hourmark_model::zone::Zone;
 use hourmark_send::Fields;
 use jiff::Timestamp;
@@ -28,7 +29,7 @@ const NAMED_MAX: usize = 20;
 /// Shows how much data would be erased and prompts for confirmation. All matching events that were acknowledged before
 /// the command are erased from every replica. Events sent afterwards are counted as usual.
 ///
-/// Only whole UTC hours can be erased. The exit code is 3 if no events match.
+/// Only whole UTC hours can be erased. The exit code is 3 if nothing matches.
 #[derive(Debug, clap::Args)]
 #[command(group = ArgGroup::new("apps").required(true), mut_args(hide_label_field), after_help = "\
 Examples:
@@ -115,11 +116,12 @@ async fn execute(arguments: &Arguments) -> Outcome {
     arguments.check_labels()?;
     let (requests, file_events) = arguments.requests(&client).await?;
     let expected = arguments.events.or(file_events).filter(|_| !arguments.force);
+    // Also with --yes, because only a dry run counts the details.
+    let mut found = send(&client, &requests, true, arguments).await?;
+    if let Some(events) = expected.filter(|events| ![0, *events].contains(&found.rollups.events)) {
+        return Err(Failure::new(Exit::Failed, not_the_files(events, found.rollups.events)));
+    }
     if confirmation.dry_run || !confirmation.yes || expected.is_some() {
-        let mut found = send(&client, &requests, true, arguments).await?;
-        if let Some(events) = expected.filter(|events| ![0, *events].contains(&found.rollups.events)) {
-            return Err(Failure::new(Exit::Failed, not_the_files(events, found.rollups.events)));
-        }
         arguments.name_apps(&client).await?;
         if confirmation.dry_run || is_empty(&found) {
             found.rollups.dry_run = confirmation.dry_run;
@@ -127,7 +129,8 @@ async fn execute(arguments: &Arguments) -> Outcome {
         }
         confirmation.prompt(&arguments.what(&found))?;
     }
-    arguments.show(&client, &send(&client, &requests, false, arguments).await?).await?;
+    let erased = Erasure { details: found.details, ..send(&client, &requests, false, arguments).await? };
+    arguments.show(&client, &erased).await?;
     if arguments.file.is_some() {
         tell("To import this file again, use `hourmark send` with --again.");
     }
@@ -135,7 +138,9 @@ async fn execute(arguments: &Arguments) -> Outcome {
 }
 
 fn is_empty(erasure: &Erasure) -> bool {
-    erasure.rollups.events == 0 && erasure.incidents == 0
+    erasure.rollups.events == 0
+        && erasure.incidents == 0
+        && erasure.details.is_none_or(|details| details.matches_nothing())
 }
 
 /// Frees the name `--label`, which [`Fields`] also has.
@@ -249,12 +254,20 @@ impl Arguments {
     }
 
     fn what(&self, found: &Erasure) -> String {
-        match (found.rollups.events, found.incidents) {
-            (_, 0) => self.what_of_rollups(&found.rollups),
-            (0, incidents) => counted(incidents, "incident"),
-            (_, incidents) => {
-                format!("{}, and {}", self.what_of_rollups(&found.rollups), counted(incidents, "incident"))
-            }
+        let details = found.details.unwrap_or_default();
+        let others = [
+            (found.incidents, "incident"),
+            (details.calls, "call"),
+            (details.exemplars, "exemplar"),
+            (details.retained_events, "retained event"),
+            (details.quarantined_entries, "quarantined request"),
+        ];
+        let mut parts = Vec::from_iter((found.rollups.events > 0).then(|| self.what_of_rollups(&found.rollups)));
+        parts.extend(others.into_iter().filter(|(count, _)| *count > 0).map(|(count, noun)| counted(count, noun)));
+        parts.extend(details.incomplete.then(|| "any matching data that could not be counted in time".to_owned()));
+        match parts.split_last() {
+            Some((last, earlier @ [_, ..])) => format!("{}, and {last}", earlier.join(", ")),
+            _ => parts.concat(),
         }
     }
 
@@ -300,6 +313,7 @@ async fn send(client: &Client, requests: &[Request], dry_run: bool, arguments: &
     let series = arguments.series().map_or(String::new(), |(name, text)| format!("&{name}={}", encode(text)));
     let mut all = EraseResponse { dry_run, ..EraseResponse::default() };
     let mut all_incidents = 0;
+    let mut all_details: Option<ErasedDetails> = None;
     for (number, request) in (1..).zip(requests) {
         if requests.len() > 1 {
             tell(format_args!("{} part {number} of {}", if dry_run { "counting" } else { "erasing" }, requests.len()));
@@ -308,10 +322,13 @@ async fn send(client: &Client, requests: &[Request], dry_run: bool, arguments: &
             Request::Ranges(ranges) => (Method::Post, format!("/v1/erase?dry_run={dry_run}"), json(ranges)),
             Request::Apps(query) => (Method::Delete, format!("/v1/apps?dry_run={dry_run}&{query}"), String::new()),
         };
-        let Erasure { rollups: response, incidents } = client
+        let Erasure { rollups: response, incidents, details } = client
             .change_once(method, &(path + &series), &body, &new_key(), arguments.confirmation.timeout.duration)
             .await?;
         all_incidents += incidents;
+        if let Some(details) = details {
+            *all_details.get_or_insert_default() += details;
+        }
         all.apps += response.apps;
         all.hours += response.hours;
         all.events += response.events;
@@ -320,7 +337,7 @@ async fn send(client: &Client, requests: &[Request], dry_run: bool, arguments: &
     }
     all.pending_nodes.sort_unstable();
     all.pending_nodes.dedup();
-    Ok(Erasure { rollups: all, incidents: all_incidents })
+    Ok(Erasure { rollups: all, incidents: all_incidents, details: all_details })
 }
 
 #[cfg(test)]

@@ -10,25 +10,39 @@ impl Batch<'_> {
     /// nothing, and no bytes if no event is left. Not part of the stable interface.
     #[doc(hidden)]
     pub fn after_erasing(mut self, selection: &Selection, series: Option<&ErasedSeries>) -> Option<Bytes> {
-        let is_selected = |app: &str, time: EventTime| selection.contains(app, time.hour());
-        let apps = self.apps.iter().flat_map(|(app, count)| std::iter::repeat_n(*app, *count));
-        let events = apps.zip(self.times()).enumerate();
-        let selected =
-            Vec::from_iter(events.filter_map(|(index, (app, time))| is_selected(app, time).then_some(index)));
-        if selected.is_empty() || series.is_some_and(|series| !self.rename(&selected, series)) {
+        if self.match_erasure(selection, series) == 0 {
             return None;
         }
         self.is_changed = true;
-        let is_kept = |app: &str, time| series.is_some() || !is_selected(app, time);
+        let is_kept = |app: &str, time: EventTime| series.is_some() || !selection.contains(app, time.hour());
         let rest = self.name_and_split(&RouteTemplates::default(), RouteKind::Named, |_| 0, is_kept).pop();
         Some(rest.map(|(.., bytes)| bytes).unwrap_or_default())
     }
 
-    /// Renames the erased series in these events, and returns whether any had one.
-    fn rename(&mut self, events: &[usize], series: &ErasedSeries) -> bool {
+    /// Returns how many events [`Batch::after_erasing`] would remove or change. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn count_erased(mut self, selection: &Selection, series: Option<&ErasedSeries>) -> usize {
+        self.match_erasure(selection, series)
+    }
+
+    /// Returns how many events an erasure affects, and renames its `series` in them.
+    fn match_erasure(&mut self, selection: &Selection, series: Option<&ErasedSeries>) -> usize {
+        let apps = self.apps.iter().flat_map(|(app, count)| std::iter::repeat_n(*app, *count));
+        let events = apps.zip(self.times()).enumerate();
+        let selected = Vec::from_iter(
+            events.filter_map(|(index, (app, time))| selection.contains(app, time.hour()).then_some(index)),
+        );
+        match series {
+            Some(series) if !selected.is_empty() => self.rename(&selected, series),
+            _ => selected.len(),
+        }
+    }
+
+    /// Renames the erased series in these events, and returns how many had one.
+    fn rename(&mut self, events: &[usize], series: &ErasedSeries) -> usize {
         self.routes.push(Route::OTHER);
         let sets = self.label_table.add_renamed(series);
-        let mut has_renamed = false;
+        let mut renamed_events = 0;
         for &event in events {
             if let Some(detail) = self.details.get_mut(event)
                 && detail
@@ -42,13 +56,13 @@ impl Batch<'_> {
             } else {
                 continue;
             }
-            has_renamed = true;
+            renamed_events += 1;
             // The message may repeat what is erased.
             if let Some(annotation) = self.annotations.get_mut(event) {
                 annotation.drop_message();
             }
         }
-        has_renamed
+        renamed_events
     }
 }
 

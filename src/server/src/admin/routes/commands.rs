@@ -1,12 +1,12 @@
 //! What the routes that give commands share: how requests are read, and outcomes answered.
 
 use super::state::RETRY_AFTER;
-use crate::admin::commands::CommandSender;
+use crate::admin::commands::Outcome;
 use crate::http::{Problem, read_parameters};
 use axum::http::{HeaderMap, StatusCode, Uri};
 use hourmark_api::CommandError;
 use hourmark_api::EraseResponse;
-use hourmark_model::domain::{Erased, ErasedSeries, ProducerId, Selection};
+use hourmark_model::domain::{Erased, ProducerId, Selection};
 use hourmark_model::format::Command;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -38,19 +38,16 @@ pub fn key(headers: &HeaderMap) -> Result<Option<ProducerId>, Problem> {
         .ok_or_else(|| Problem::bad_parameter("Idempotency-Key", "must have 1 to 200 printable ASCII characters"))
 }
 
-/// Erases the selection or some series in it, or only counts it.
-pub async fn give(
-    sender: &dyn CommandSender,
-    selection: Selection,
-    series: Option<ErasedSeries>,
-    dry_run: bool,
-    key: Option<ProducerId>,
-) -> Result<EraseResponse, Problem> {
-    let command = if dry_run { Command::Count(selection) } else { Command::Erase(selection) };
-    let outcome = sender.give(command, series, key).await?;
+/// Returns the command that erases a selection, or only counts it.
+pub fn command(selection: Selection, dry_run: bool) -> Command {
+    if dry_run { Command::Count(selection) } else { Command::Erase(selection) }
+}
+
+/// Describes the outcome of that command.
+pub fn response(outcome: Outcome, dry_run: bool) -> EraseResponse {
     let Erased { apps, hours, events } = outcome.erased;
     let pending_nodes = outcome.pending_nodes.into_iter().map(|node| node.0).collect();
-    Ok(EraseResponse {
+    EraseResponse {
         apps,
         hours,
         events,
@@ -58,7 +55,7 @@ pub async fn give(
         repeated: outcome.is_repeat,
         token: outcome.token.to_string(),
         pending_nodes,
-    })
+    }
 }
 
 impl From<CommandError> for Problem {

@@ -1,6 +1,6 @@
 //! The routes that erase hours of apps.
 
-use super::commands::{self, give, key};
+use super::commands::{self, command, key, response};
 use super::settings;
 use crate::access::{Audit, Caller, hashed_name};
 use crate::admin::commands::CommandSender;
@@ -39,7 +39,28 @@ pub fn command_endpoints(sender: Arc<dyn CommandSender>, store: Arc<dyn Settings
     let text = "The number of incidents that name the data, and are erased with it. Absent when settings are changed.";
     let incidents = ObjectBuilder::new().schema_type(Type::Integer).description(Some(text));
     add_field(&mut openapi, "EraseAnswer", "incidents", incidents);
+    add_field(&mut openapi, "EraseAnswer", "details", details_schema());
     Endpoints { routes, openapi, shortcut: None }
+}
+
+fn details_schema() -> ObjectBuilder {
+    let text =
+        "What else would be erased. Present only in the dry run of an erasure, once all nodes run 0.4.0 or later.";
+    let fields = [
+        ("calls", Type::Integer, "The number of outgoing calls that `events` does not include."),
+        (
+            "exemplars",
+            Type::Integer,
+            "The number of exemplars. Erasing a route or a label removes all of its app and hours.",
+        ),
+        ("matching_exemplars", Type::Integer, "The number of those exemplars that have the erased route or label."),
+        ("retained_events", Type::Integer, "The number of retained events and calls."),
+        ("quarantined_entries", Type::Integer, "The number of quarantined log entries."),
+        ("incomplete", Type::Boolean, "Whether counting was stopped after eight seconds, so that there may be more."),
+    ];
+    fields.into_iter().fold(ObjectBuilder::new().description(Some(text)), |object, (name, kind, text)| {
+        object.property(name, ObjectBuilder::new().schema_type(kind).description(Some(text))).required(name)
+    })
 }
 
 #[derive(OpenApi)]
@@ -215,7 +236,9 @@ async fn erase(
     key: Option<ProducerId>,
 ) -> Result<Erasure, Problem> {
     let incidents = sender.count_incidents(&selection, series.as_ref());
-    Ok(Erasure { rollups: give(sender, selection, series, dry_run, key).await?, incidents })
+    let outcome = sender.give(command(selection.clone(), dry_run), series.clone(), key).await?;
+    let details = if dry_run { sender.count_details(&selection, series.as_ref(), &outcome.token).await? } else { None };
+    Ok(Erasure { rollups: response(outcome, dry_run), incidents, details })
 }
 
 /// A name and its hours, for the audit. No file may keep the name of what is erased whole, so that is given by its hash.

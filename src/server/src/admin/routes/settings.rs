@@ -1,6 +1,6 @@
 //! The routes of the settings that can change while a cluster runs.
 
-use super::commands::{self, DryRun, give, key};
+use super::commands::{self, DryRun, command, key, response};
 use crate::access::Audit;
 use crate::admin::commands::CommandSender;
 use crate::admin::settings::{EventChange, LabelChange, MinuteChange, SettingsEdit, SettingsStore, SettingsView};
@@ -14,7 +14,9 @@ use hourmark_model::domain::{
     AppId, EventRetention, EventSettings, MinuteRetention, Retention, Selection, format_bytes, format_duration,
     parse_bytes, parse_duration,
 };
+use hourmark_model::format::Command;
 use serde::Deserialize;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -106,15 +108,30 @@ pub(super) async fn change_settings(
         labels: label_change(&wanted)?,
         events: event_change(&wanted)?,
     };
-    let mut edited = edit.applied_to(parts.store.current());
+    let current = parts.store.current();
+    let must_scrub = !dry_run && turns_off_details(&edit.events, &current, wanted.revision);
+    let mut edited = edit.applied_to(current);
     audit.begin(&described(&wanted, &edited), dry_run).await?;
     if !dry_run {
         // Applying the edit again changes no value, but leaves out the parts that the client did not ask for.
         edited = edit.applied_to(parts.store.change(&edit, wanted.revision).await?);
     }
     let settings = written(&edited);
-    let expired = give(&*parts.sender, Selection::Expired(edited.expiry), None, dry_run, key).await?;
-    Ok(Json(AllSettingsUpdate { settings, expired }))
+    let outcome = parts.sender.give(command(Selection::Expired(edited.expiry), dry_run), None, key).await?;
+    if must_scrub {
+        // Every erasure makes all nodes replace their log files, which still have the messages and trace IDs. This one selects nothing.
+        parts.sender.give(Command::Erase(Selection::Named(BTreeMap::new())), None, None).await?;
+    }
+    Ok(Json(AllSettingsUpdate { settings, expired: response(outcome, dry_run) }))
+}
+
+/// Returns whether a change turns off exemplars or retained events, or may be the retry of a request that did.
+fn turns_off_details(change: &EventChange, current: &SettingsView, base: Option<u64>) -> bool {
+    let Some(events) = current.events else { return false };
+    let is_retry = base.is_some_and(|base| base < current.expiry.revision);
+    let ends_exemplars = change.exemplar_bytes_max == Some(0) && (events.exemplar_bytes_max > 0 || is_retry);
+    let ends_retention = change.period == Some(Duration::ZERO) && (events.retains_events() || is_retry);
+    ends_exemplars || ends_retention
 }
 
 /// Describes a change for the audit log.
