@@ -7,24 +7,35 @@
 
 use crate::log::Space;
 use crate::node::Node;
-use cluster_base::{Offset, PartitionId};
+use cluster_base::{NodeId, Offset, PartitionId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// Time between checks.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Once every [`LOOK_INTERVAL`]: decides which groups this node may stand for election in, purges the groups that are in the log's
+/// Once every [`LOOK_INTERVAL`]: decides which groups this node may lead and accept writes for, purges the groups that are in the log's
 /// way, and drops transfers that other nodes have given up.
 pub async fn run(node: Arc<Node>) {
     loop {
         tokio::time::sleep(LOOK_INTERVAL).await;
         let is_full = node.context.log.space() == Space::Full;
+        let reports = node.reports.fresh(node.config().alive_timeout);
         for replica in node.replicas() {
             let voters = replica.view().all_voters();
             let may_lead = !is_full || !voters.iter().any(|voter| *voter != node.id() && node.has_space(*voter));
             replica.inner.group.set_may_lead(may_lead);
+
+            let is_full_peer = |voter: &&NodeId| {
+                **voter != node.id() && reports.get(*voter).is_some_and(|report| !report.accepts_appends)
+            };
+            let full_peers = voters.iter().filter(is_full_peer).count();
+            replica
+                .inner
+                .lacks_quorum_with_room
+                .store(full_peers > 0 && 2 * full_peers >= voters.len(), Ordering::Relaxed);
         }
         for purge in node.context.log.needed_purges() {
             if let Some(replica) = node.replica_of(purge.group) {

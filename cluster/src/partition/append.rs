@@ -6,6 +6,7 @@ use crate::log::Space;
 use crate::raft::{WriteError, Written};
 use bytes::Bytes;
 use cluster_base::{LIVE_BYTES_MAX, NodeId, Offset, Term};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until, timeout_at};
@@ -40,7 +41,7 @@ pub enum AppendError {
     /// The leader's state machine does not admit the payload, see [`crate::StateMachine::admits`]; nothing was appended.
     #[error("the leader rejected the write")]
     NotAdmitted,
-    /// The leader's disk is full; nothing was appended. Reads go on; try again when there is space.
+    /// The leader's disk is full, or those of half of the replicas are; nothing was appended. Reads go on; try again when there is space.
     #[error("the leader's disk is full")]
     DiskFull,
 }
@@ -89,7 +90,8 @@ impl Replica {
         let priority = if payload.len() > LIVE_BYTES_MAX { Priority::Bulk } else { priority };
         loop {
             let has_room = match context.log.space() {
-                Space::Ok => true,
+                // The followers' reserves are needed for the same, and they cannot tell one entry from another.
+                Space::Ok => may_use_reserve || !self.inner.lacks_quorum_with_room.load(Ordering::Relaxed),
                 Space::Low => may_use_reserve,
                 Space::Full => false,
             };

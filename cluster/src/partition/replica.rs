@@ -58,6 +58,8 @@ pub(crate) struct Inner {
     /// The log should be purged up to here as soon as the state is durable, including entries that would otherwise be kept.
     needed_purge: Mutex<Option<Offset>>,
     is_closing: AtomicBool,
+    /// Whether so many voters have reported full disks that every commit needs one of them.
+    pub(crate) lacks_quorum_with_room: AtomicBool,
     tasks: Mutex<Vec<JoinHandle<()>>>,
 }
 
@@ -91,6 +93,7 @@ impl Replica {
             reader: watch::Sender::default(),
             needed_purge: Mutex::default(),
             is_closing: AtomicBool::new(false),
+            lacks_quorum_with_room: AtomicBool::new(false),
             tasks: Mutex::default(),
         });
         let tasks = &context.environment.tasks;

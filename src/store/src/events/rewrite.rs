@@ -88,7 +88,9 @@ fn damaged_files(state: &PartitionState) -> Vec<(Arc<EventFile>, String)> {
 impl PartitionState {
     /// Reads all files from the disk, so that [`damage`] is complete.
     pub(crate) async fn check_events(&self) -> Result<(), Error> {
-        let mut offsets = 0..self.applied().map_or(0, |applied| applied.next().0);
+        // The files that were given up are missing on purpose.
+        let first = readable(&self.shared.lock()).first;
+        let mut offsets = first..self.applied().map_or(0, |applied| applied.next().0);
         while let Some(file) = self.next_event_file(&offsets)? {
             let files = self.shared.event_files.clone();
             let number = file.number;
