@@ -260,7 +260,7 @@ impl Client {
     }
 
     /// Whether the answer blames the node's disk, and that disk has failed recently.
-    fn is_about_disk(&self, host: &str, answer: &Answer) -> bool {
+    pub fn is_about_disk(&self, host: &str, answer: &Answer) -> bool {
         answer.body["code"] == "internal"
             && self.faulty_disks.borrow().get(host).is_some_and(|until| time::now() <= *until)
     }

@@ -111,6 +111,17 @@ fn a_restored_cluster_counts_each_event_once() {
 }
 
 #[test]
+fn neither_full_disks_nor_damaged_files_leave_a_cluster_stuck() {
+    assert_reaches("disks-stay-full", &["erased_on_full_disk", "writes_resumed"]);
+    assert_reaches("files-stay-damaged", &["served_beside_damage", "damaged_file_put_back"]);
+}
+
+#[test]
+fn an_erased_name_is_counted_in_every_store_and_leaves_it() {
+    assert_reaches("forgetting", &["name_outside_rollups"]);
+}
+
+#[test]
 fn a_connected_majority_serves_during_lasting_faults() {
     let ran = simulate(&["--scenario", "liveness", "--seed", "1..4"]);
     assert!(ran.status.success(), "{}{}", text(&ran.stdout), text(&ran.stderr));

@@ -8,8 +8,8 @@ use super::quantiles::quantiles_bounded;
 use super::violation::Violation;
 use crate::client::Client;
 use crate::oracle::{
-    ANNOTATED_PREFIX, COPY_PREFIX, ERASED_PREFIX, Key, Ledger, Markers, OUTAGE_PREFIX, REPLAYED_PREFIX, SHARED_PREFIX,
-    TRACED_PREFIX,
+    ANNOTATED_PREFIX, COPY_PREFIX, ERASED_PREFIX, FORGOTTEN_PREFIX, JANITOR_PREFIX, Key, Ledger, Markers,
+    OUTAGE_PREFIX, REPLAYED_PREFIX, SHARED_PREFIX, TRACED_PREFIX,
 };
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,7 +18,16 @@ use std::collections::{BTreeMap, BTreeSet};
 /// `may_miss`, for runs in which entries are quarantined.
 pub async fn counted_once(client: &Client, host: &str, ledger: &Ledger, may_miss: bool) -> Result<u64, Violation> {
     let mut found = BTreeMap::new();
-    let others = [ANNOTATED_PREFIX, REPLAYED_PREFIX, TRACED_PREFIX, ERASED_PREFIX, COPY_PREFIX, OUTAGE_PREFIX];
+    let others = [
+        ANNOTATED_PREFIX,
+        REPLAYED_PREFIX,
+        TRACED_PREFIX,
+        ERASED_PREFIX,
+        COPY_PREFIX,
+        OUTAGE_PREFIX,
+        FORGOTTEN_PREFIX,
+        JANITOR_PREFIX,
+    ];
     let is_in_ledger = |app: &String| !others.iter().any(|prefix| app.starts_with(*prefix));
     for app in apps(client, host).await?.into_iter().filter(is_in_ledger) {
         if !ledger.apps().contains(app.as_str()) {

@@ -6,12 +6,14 @@ mod calls_apart;
 mod conserved;
 mod counted_once;
 mod erased;
+mod erased_everywhere;
 mod exact;
 mod exemplars_exact;
 mod failure_announced;
 mod fresh_reads;
 mod groups;
 mod healthy_unannounced;
+mod keeps_serving;
 mod kept_out;
 mod labels_add_up;
 mod leader_complete;
@@ -29,6 +31,7 @@ mod replayed_once;
 mod replicas_identical;
 mod routes_add_up;
 mod serves_again;
+mod space_recovers;
 mod took_effect;
 mod violation;
 mod watch;
@@ -39,10 +42,12 @@ pub use calls_apart::{Traced, calls_apart, host_of};
 pub use conserved::conserved;
 pub use counted_once::counted_once;
 pub use erased::{check_erased, check_left};
+pub use erased_everywhere::{is_forgotten, was_counted};
 pub use exemplars_exact::{Annotated, exemplars_exact};
 pub use failure_announced::failure_announced;
 pub use fresh_reads::{Floor, fresh_local, fresh_marked, fresh_shared};
 pub use healthy_unannounced::healthy_unannounced;
+pub use keeps_serving::{exited_with_healthy_partition, keeps_serving};
 pub use kept_out::kept_out;
 pub use labels_add_up::{LabelRankings, labels_add_up};
 pub use majority_serves::{SETTLED_WITHIN, leaders_stay, majority_serves};
@@ -54,6 +59,7 @@ pub use replayed_once::{EVENT_RETENTION, Expirable, Retained, expiry_justified, 
 pub use replicas_identical::{Digests, replicas_identical};
 pub use routes_add_up::routes_add_up;
 pub use serves_again::serves_again;
+pub use space_recovers::space_recovers;
 pub use took_effect::took_effect;
 pub use violation::Violation;
 pub use watch::{DataFault, Watch};
@@ -77,6 +83,7 @@ pub const INVARIANTS: &[(&str, &str)] = &[
     ("monotone", "docs/reference/guarantees.md, Reads; docs/internals/architecture.md, The one invariant"),
     ("receipts-stable", "docs/reference/guarantees.md, Exactly once"),
     ("erased-exactly", "docs/guides/deleting-data.md"),
+    ("erased-everywhere", "docs/guides/deleting-data.md"),
     ("took-effect", "docs/reference/guarantees.md, Administrative commands"),
     ("notified", "docs/reference/guarantees.md, Notifications"),
     ("failure-announced", "docs/reference/guarantees.md, Notifications"),
@@ -96,4 +103,6 @@ pub const INVARIANTS: &[(&str, &str)] = &[
     ("serves-again", "docs/reference/guarantees.md, Failures"),
     ("majority-serves", "docs/reference/guarantees.md, Failures"),
     ("writes-go-on", "docs/reference/guarantees.md, Failures"),
+    ("space-recovers", "docs/operations/runbook.md, A disk is full"),
+    ("keeps-serving", "docs/operations/runbook.md, A file is damaged"),
 ];

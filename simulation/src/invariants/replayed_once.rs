@@ -1,9 +1,10 @@
 //! A consumer that follows its cursors gets each counted and unerased event once, in the order of its app. It gets `410` only if it has
-//! fallen behind the retention, or after a disk has been full.
+//! fallen behind the retention, or if a disk has been full since it last caught up.
 //!
 //! Source: docs/guides/events.md.
 
 use super::violation::Violation;
+use crate::kernel::time;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,6 +14,9 @@ use tokio::time::Instant;
 pub const EVENT_RETENTION: Duration = Duration::from_secs(35);
 /// By how much an event's arrival time may precede its place in the log: the deadline of its request, and the error of a node's clock.
 const ARRIVAL_SLACK: Duration = Duration::from_secs(12);
+
+/// How long a node may still act on its last measurement of a full disk.
+const GIVING_UP_MAX: Duration = Duration::from_secs(2);
 
 /// An acknowledged event that is not erased.
 pub struct Retained {
@@ -27,19 +31,19 @@ pub struct Retained {
 pub enum Expirable {
     /// None, because the read began at a cursor that was accepted.
     Nothing,
-    /// Those that are older than the retention.
-    Old,
-    /// Any, the oldest first, because a node has been short of disk space.
-    Any,
+    /// Those that were sent at least this long ago.
+    OlderThan(Duration),
 }
 
 impl Expirable {
+    /// Returns those that are older than the retention, and those that were sent before a full disk had room again.
+    pub fn after(disks_full_until: Option<Duration>) -> Expirable {
+        let given_up = disks_full_until.map_or(Duration::MAX, |until| time::now().saturating_sub(until));
+        Expirable::OlderThan(given_up.saturating_sub(GIVING_UP_MAX).min(EVENT_RETENTION - ARRIVAL_SLACK))
+    }
+
     fn includes(self, sent_at: Instant) -> bool {
-        match self {
-            Expirable::Nothing => false,
-            Expirable::Old => sent_at.elapsed() + ARRIVAL_SLACK >= EVENT_RETENTION,
-            Expirable::Any => true,
-        }
+        matches!(self, Expirable::OlderThan(age) if sent_at.elapsed() >= age)
     }
 }
 

@@ -32,6 +32,12 @@ pub const TRACED_PREFIX: &str = "traced-";
 /// The apps of the replayer begin with this. They are not in the ledger.
 pub const REPLAYED_PREFIX: &str = "replayed-";
 
+/// The prefix of the apps whose names are erased from every store.
+pub const FORGOTTEN_PREFIX: &str = "forgotten-";
+
+/// The prefix of the apps with which the janitor tries the cluster. Their events are sent without an identity, and are not checked.
+pub const JANITOR_PREFIX: &str = "janitor-";
+
 /// The apps of the on-call client begin with this. They are not in the ledger.
 pub const OUTAGE_PREFIX: &str = "outage-";
 

@@ -46,6 +46,15 @@ fn with_failing_leaders(name: &'static str, seed: u64, load: Load) -> Plan {
         .at(random.random_range(28_000..32_000), Fault::PowerCutAll { down_ms: 500 })
 }
 
+pub(super) fn forgetting(seed: u64) -> Plan {
+    let mut random = random(seed);
+    let mut plan = Plan::new("forgetting", seed, 30_000);
+    plan.load =
+        Load { forgets: true, replays: true, rest_ms: 1500, producers: 1, careless: 0, readers: 0, ..Load::default() };
+    plan.at(random.random_range(5000..10_000), Fault::Kill { who: leader(&mut random), down_ms: 4000 })
+        .at(random.random_range(18_000..22_000), Fault::PowerCutAll { down_ms: 500 })
+}
+
 pub(super) fn replay(seed: u64) -> Plan {
     let mut random = random(seed);
     let mut plan = Plan::new("replay", seed, 55_000);

@@ -1,7 +1,7 @@
 //! Disks that are full, slow, or wrong.
 
 use super::draw::{leader, random};
-use crate::schedule::{Fault, Place, Plan, Who};
+use crate::schedule::{Fault, Load, Place, Plan, Who};
 use rand::RngExt;
 
 pub(super) fn disk_full(seed: u64) -> Plan {
@@ -11,6 +11,27 @@ pub(super) fn disk_full(seed: u64) -> Plan {
     plan.load.events_max = 200;
     plan.at(3000, Fault::FullDisk { who: leader(&mut random), ms: 25_000 })
         .at(40_000, Fault::FullDisk { who: Who::Node(random.random_range(1..=3)), ms: 25_000 })
+}
+
+pub(super) fn disks_stay_full(seed: u64) -> Plan {
+    let mut random = random(seed);
+    let mut plan = Plan::new("disks-stay-full", seed, 25_000);
+    plan.nodes = if seed.is_multiple_of(2) { 1 } else { 3 };
+    plan.load = Load { replays: true, rest_ms: 2000, producers: 1, careless: 0, ..Load::default() };
+    plan.world.segment_kib = 1024;
+    let at_ms = random.random_range(10_000..20_000);
+    (1..=plan.nodes).fold(plan, |plan, node| plan.at(at_ms, Fault::FillDisk { who: Who::Node(node) }))
+}
+
+pub(super) fn files_stay_damaged(seed: u64) -> Plan {
+    let mut random = random(seed);
+    let mut plan = Plan::new("files-stay-damaged", seed, 40_000);
+    plan.nodes = if seed.is_multiple_of(2) { 1 } else { 3 };
+    // Erasures purge the log, from which a node could otherwise repair its files.
+    plan.load = Load { erases: true, audits: true, producers: 1, careless: 0, ..Load::default() };
+    plan.world.write_out_ms = 1000;
+    plan.at(15_000, Fault::DamageEverywhere { partition: 0, draw: random.random_range(0..u64::MAX) })
+        .at(30_000, Fault::Kill { who: leader(&mut random), down_ms: 1000 })
 }
 
 pub(super) fn fsync_fails(seed: u64) -> Plan {

@@ -166,6 +166,16 @@ pub const SCENARIOS: &[Scenario] = &[
         plan: disks::disk_full,
     },
     Scenario {
+        name: "disks-stay-full",
+        about: "all disks stay full; an erasure must be accepted, and writes must resume once there is room",
+        plan: disks::disks_stay_full,
+    },
+    Scenario {
+        name: "files-stay-damaged",
+        about: "a partition is damaged on every node; the other partitions must be served until its files are put back",
+        plan: disks::files_stay_damaged,
+    },
+    Scenario {
         name: "fsync-fails",
         about: "an fsync fails; the node must stop without losing acknowledged events",
         plan: disks::fsync_fails,
@@ -331,6 +341,11 @@ pub const SCENARIOS: &[Scenario] = &[
         name: "replay",
         about: "consumers resume while events are retried, erased and expired, and while leaders fail",
         plan: aggregators::replay,
+    },
+    Scenario {
+        name: "forgetting",
+        about: "names in rollups, calls, exemplars and retained events are counted and erased while leaders fail",
+        plan: aggregators::forgetting,
     },
     Scenario { name: "lone-node", about: "a single-node cluster repeatedly loses power", plan: processes::lone_node },
 ];

@@ -50,6 +50,10 @@ impl Plan {
                 "on_call cannot be combined with minute_disk_kib, clock_jump, poison_entry or a skew_ms above 5000",
             ),
             (!self.load.live_apps || self.load.on_call, "live_apps requires on_call"),
+            (
+                !self.has_janitor() || self.allows_janitor(),
+                "fill_disk and damage_everywhere cannot be combined with backup, liveness, on_call, impatient, flip_bit, clone or nodes that leave",
+            ),
             // The simulated operator makes no join tokens.
             (!self.world.certificates || self.creates_together, "certificates requires creates_together"),
             (
@@ -74,6 +78,7 @@ impl Plan {
                 "apps must be at most 1000, and events_max at most 4000",
             ),
             ((20..=DAY_MS).contains(&self.load.pause_ms), "pause_ms must be 20 to 86400000"),
+            (self.load.rest_ms <= DAY_MS, "rest_ms must be at most 86400000"),
             (
                 !self.load.erases || self.began_ms >= MONTH_MS + 15 * DAY_MS,
                 "erases requires began_ms to be on or after 2026-11-16",
@@ -159,6 +164,13 @@ impl Plan {
         self.load.minute_disk_kib.is_none() && self.world.skew_ms <= 5000 && !self.steps.iter().any(hides_events)
     }
 
+    /// Whether everything else in the plan can wait for the janitor.
+    pub(super) fn allows_janitor(&self) -> bool {
+        let has_deadlines = self.backup.is_some() || self.liveness.is_some() || self.load.on_call;
+        let loses_copies = self.has(|fault| matches!(fault, Fault::FlipBit { .. } | Fault::Clone { .. }));
+        !has_deadlines && !loses_copies && !self.load.impatient && !self.has_operator()
+    }
+
     fn allows_impatient(&self) -> bool {
         let is_poisoned = self.steps.iter().any(|step| step.fault == Fault::PoisonEntry);
         let keeps_nodes = !self.has_operator() && self.nodes_in_the_end() == self.nodes;
@@ -214,6 +226,8 @@ impl Plan {
             Fault::CutLink { to, .. } | Fault::DelayLink { to, .. } => (1..=self.nodes_in_the_end()).contains(&to),
             Fault::Loss { permille, .. } => permille <= 1000,
             Fault::RestartLoop { times, .. } => times <= 1000,
+            Fault::DamageEverywhere { partition, .. } => partition < self.partitions && self.partitions > 1,
+            Fault::SetFactor { factor } => (1..=7).contains(&factor),
             Fault::BadCertificate { .. } if !self.world.certificates && !self.certifies_all_before(step.at_ms) => {
                 return Err("bad_certificate requires that all nodes have a valid certificate first");
             }

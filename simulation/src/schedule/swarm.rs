@@ -3,6 +3,7 @@
 //! With all kinds in one run, faults would hide each other and a cluster would rarely get far; a few kinds at a time reach
 //! more states. Source: Groce et al., "Swarm Testing", ISSTA 2012.
 
+use super::features::add_features;
 use super::{BEGAN_MS, Backup, Conditions, Fault, Load, MONTH_MS, Operation, Origin, Place, Plan, Role, Step, Who};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -130,6 +131,7 @@ pub fn plan(seed: u64) -> Plan {
     if plan.allows_on_call() && random.random_bool(ON_CALL) {
         add_on_call(random, &mut plan);
     }
+    add_features(random, &mut plan);
 
     assert!(plan.steps.iter().all(|step| step.at_ms < plan.load_ms), "seed {seed} has a fault after the load");
     plan.sorted()
@@ -307,6 +309,8 @@ fn load(random: &mut StdRng, load_ms: u64) -> Load {
         annotates: false,
         replays: false,
         traces: false,
+        forgets: false,
+        rest_ms: 0,
         producers: random.random_range(1..=3),
         deduplicates: false,
         exporters: 0,
@@ -419,7 +423,7 @@ mod tests {
             names
                 .extend(plan.steps.iter().map(|step| format!("{:?}", step.fault).split(' ').next().map(str::to_owned)));
         }
-        assert_eq!(names.len(), 35, "{names:?}");
+        assert_eq!(names.len(), 38, "{names:?}");
     }
 
     #[test]

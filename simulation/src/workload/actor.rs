@@ -11,6 +11,7 @@ use rand::{RngExt, SeedableRng};
 use serde_json::Value;
 use std::rc::Rc;
 use std::time::Duration;
+use tokio::time::Instant;
 
 /// One request in so many starts a burst.
 const BURST_ONE_IN: u32 = 100;
@@ -59,6 +60,14 @@ impl Actor {
         tokio::time::sleep(Duration::from_millis(pause)).await;
     }
 
+    /// Waits between two rounds, unless the load ends first.
+    pub async fn rest(&mut self) {
+        let until = Instant::now() + Duration::from_millis(self.shared.plan.load.rest_ms);
+        while Instant::now() < until && !self.shared.has_ended.get() {
+            self.back_off().await;
+        }
+    }
+
     /// Sends a request to one node after the other until it is answered.
     pub async fn request(
         &mut self,
@@ -73,7 +82,7 @@ impl Actor {
                 Ok(answer) if answer.status == 200 || answer.body["code"] == "all_lines_rejected" => {
                     return Ok(answer.body);
                 }
-                Ok(answer) if !may_try_again(answer.status) => {
+                Ok(answer) if !may_try_again(answer.status) && !self.client.is_about_disk(&host, &answer) => {
                     let detail = format!("{method} {path} returned {} {}", answer.status, answer.body);
                     return Err(Violation::new("receipts-stable", detail));
                 }

@@ -1,12 +1,12 @@
 //! A client that sends events with trace IDs and messages to its own apps, and erases them. It waits for each response, so it always knows
 //! their exemplars.
 
-use super::actor::Actor;
+use super::actor::{Actor, may_try_again};
 use crate::answer::hour_text;
 use crate::invariants::{Annotated, Violation, exemplars_exact};
 use crate::oracle::{ANNOTATED_PREFIX, hour_of};
 use rand::RngExt;
-use serde_json::json;
+use serde_json::{Value, json};
 
 const APPS: usize = 3;
 const KINDS: [&str; 2] = ["slowest", "failed"];
@@ -33,8 +33,6 @@ pub(super) async fn run(actor: Actor) {
 
 impl Annotator {
     async fn work(&mut self) -> Result<(), Violation> {
-        // A node drops annotations until it has learned the feature level, which this query needs too.
-        self.check_each_node(0, "").await?;
         while !self.actor.shared.has_ended.get() {
             let app = self.actor.random.random_range(0..APPS);
             self.send(app).await?;
@@ -45,6 +43,7 @@ impl Annotator {
                 exemplars_exact(&self.events[app], kind, &self.actor.request("GET", &path(app, kind), &[], "").await?)?;
             }
             self.actor.pause().await;
+            self.actor.rest().await;
         }
         while !self.actor.shared.faults_are_over.get() {
             self.actor.back_off().await;
@@ -56,18 +55,30 @@ impl Annotator {
         Ok(())
     }
 
-    async fn check_each_node(&self, app: usize, parameters: &str) -> Result<(), Violation> {
+    async fn check_each_node(&mut self, app: usize, parameters: &str) -> Result<(), Violation> {
         for host in self.actor.shared.hosts() {
             for kind in KINDS {
-                let response = self.actor.client.settled(&host, &(path(app, kind) + parameters)).await;
-                exemplars_exact(
-                    &self.events[app],
-                    kind,
-                    &response.map_err(|why| Violation::new("serves-again", why))?,
-                )?;
+                if let Some(response) = self.get_locally(&host, &(path(app, kind) + parameters)).await? {
+                    exemplars_exact(&self.events[app], kind, &response)?;
+                }
             }
         }
         Ok(())
+    }
+
+    /// Returns `None` if the node has no replica of the app, or has left the cluster. The judge limits how long this may take.
+    async fn get_locally(&mut self, host: &str, path: &str) -> Result<Option<Value>, Violation> {
+        while self.actor.shared.hosts().iter().any(|member| member == host) {
+            match self.actor.client.get(host, path).await {
+                Ok(answer) if answer.status == 200 => return Ok(Some(answer.body)),
+                Ok(answer) if answer.body["detail"].to_string().contains("has no replica") => break,
+                Ok(answer) if !may_try_again(answer.status) && !self.actor.client.is_about_disk(host, &answer) => {
+                    return Err(Violation::new("fresh-reads", format!("GET {host}{path} returned {}", answer.body)));
+                }
+                _ => self.actor.back_off().await,
+            }
+        }
+        Ok(None)
     }
 
     /// Returns the token of the write.

@@ -157,7 +157,7 @@ fn check(actor: &Actor, host: &str, app: &str, audit: &Audit, bounds: &Bounds) -
 async fn limit_minutes(actor: &mut Actor) -> bool {
     let host = actor.any_host();
     let settings = json!({"retention": "forever", "retention_by_prefix": {}, "window": "1h"});
-    let body = actor.shared.with_minute_limits(settings).to_string();
+    let body = actor.shared.with_limits(settings).to_string();
     let sent = actor.client.send(&host, "PUT", "/v1/settings", &[("content-type", "application/json")], body).await;
     let Ok(answer) = sent else { return false };
     // A node that has not yet learned of an earlier attempt reports a conflict.

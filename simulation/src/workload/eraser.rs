@@ -183,12 +183,13 @@ impl Eraser {
         let window = if self.revision % 3 == 2 { "1h" } else { "15m" };
         let settings =
             json!({"retention": "forever", "window": window, "retention_by_prefix": rules, "revision": self.revision});
-        let settings = self.actor.shared.with_minute_limits(settings);
+        let settings = self.actor.shared.with_limits(settings);
         let answer = self
             .actor
             .request("PUT", "/v1/settings", &[("content-type", "application/json")], &settings.to_string())
             .await?;
         self.revision += 1;
+        self.actor.shared.retains_events.set(self.actor.shared.plan.load.replays);
         let old = self.old_key().1;
         let gone: Vec<_> = self.left.extract_if(.., |key, _| expires && key.1 == old).collect();
         if let Some((key, _)) = gone.first() {

@@ -8,7 +8,9 @@ mod careless;
 mod command;
 mod eraser;
 mod exporter;
+mod forgetter;
 mod impatient;
+mod janitor;
 mod judge;
 mod kafka_producer;
 mod keyholder;
@@ -71,13 +73,13 @@ pub fn clients(shared: &Rc<Shared>) -> LocalBoxFuture<'static, turmoil::Result> 
 
     // The judge and the operator outlast the load, so they do not count as running clients.
     let judge = judge::run(actor("judge"));
-    let operator = match shared.plan.has_operator() {
+    let operator = match shared.plan.has_operator() || shared.plan.sets_factor() {
         true => operator::run(actor("operator")).boxed_local(),
         false => pending().boxed_local(),
     };
 
     // These clients each exercise one feature, if the plan has it.
-    if load.erases && !shared.may_miss {
+    if shared.has_eraser() {
         running.push(Box::pin(eraser::run(actor("eraser"))));
     }
     if load.keys {
@@ -111,6 +113,12 @@ pub fn clients(shared: &Rc<Shared>) -> LocalBoxFuture<'static, turmoil::Result> 
     }
     if load.replays {
         running.push(Box::pin(replayer::run(actor("replayer"))));
+    }
+    if load.forgets {
+        running.push(Box::pin(forgetter::run(actor("forgetter"))));
+    }
+    if shared.plan.has_janitor() {
+        running.push(Box::pin(janitor::run(actor("janitor"))));
     }
 
     // Run all of them in one task. The operator and the brokers never finish, and `biased` fixes the order of polling.

@@ -1,4 +1,4 @@
-//! The operator: drains and removes nodes through the public HTTP API.
+//! The operator: drains and removes nodes, and changes the replication factor, through the public HTTP API.
 
 use super::actor::{Actor, mark_outcome, may_try_again};
 use super::shared::Order;
@@ -55,6 +55,14 @@ async fn carry_out(actor: &mut Actor, order: Order) {
             let Some(id) = id_of(actor, number).await else { return };
             send_order(actor, "DELETE", &format!("/v1/nodes/{id}?force=true")).await;
             coverage::reached("node_forced_away");
+        }
+        Order::SetFactor(factor) => {
+            if send_order(actor, "PUT", &format!("/v1/replication?factor={factor}")).await == 200 {
+                coverage::reached("replication_factor_changed");
+                if actor.shared.plan.world.zones > 0 && actor.shared.retains_events.get() {
+                    coverage::reached("factor_changed_in_zones");
+                }
+            }
         }
     }
 }

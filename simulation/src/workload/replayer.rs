@@ -4,7 +4,7 @@
 use super::actor::{Actor, may_try_again};
 use crate::answer::hour_text;
 use crate::coverage;
-use crate::invariants::{EVENT_RETENTION, Expirable, Retained, Violation, expiry_justified, replayed_once};
+use crate::invariants::{Expirable, Retained, Violation, expiry_justified, replayed_once};
 use crate::oracle::{REPLAYED_PREFIX, hour_of};
 use rand::RngExt;
 use serde_json::{Value, json};
@@ -41,10 +41,7 @@ pub(super) async fn run(actor: Actor) {
 impl Replayer {
     async fn work(&mut self) -> Result<(), Violation> {
         let earliest = Position { cursor: None, at: Instant::now() };
-        let settings = json!({"retention": "forever", "retention_by_prefix": {}, "event_retention": format!("{}s", EVENT_RETENTION.as_secs())});
-        self.actor
-            .request("PUT", "/v1/settings", &[("content-type", "application/json")], &settings.to_string())
-            .await?;
+        self.retain_events().await?;
         let mut positions = vec![earliest];
         while !self.actor.shared.has_ended.get() || !self.actor.shared.faults_are_over.get() {
             for _ in 0..self.actor.random.random_range(1..6) {
@@ -58,9 +55,23 @@ impl Replayer {
             for place in [positions.len() - 1, self.actor.random.random_range(0..positions.len())] {
                 positions.extend(self.consume(positions[place].clone()).await?);
             }
+            self.actor.rest().await;
         }
         for position in positions.into_iter().step_by(3) {
             self.consume(position).await?;
+        }
+        Ok(())
+    }
+
+    async fn retain_events(&mut self) -> Result<(), Violation> {
+        let shared = self.actor.shared.clone();
+        if !shared.has_eraser() {
+            let settings = shared.with_limits(json!({"retention": "forever", "retention_by_prefix": {}})).to_string();
+            self.actor.request("PUT", "/v1/settings", &[("content-type", "application/json")], &settings).await?;
+            shared.retains_events.set(true);
+        }
+        while !shared.retains_events.get() {
+            self.actor.back_off().await;
         }
         Ok(())
     }
@@ -143,7 +154,7 @@ impl Replayer {
     }
 
     fn expirable(&self) -> Expirable {
-        if self.actor.shared.has_filled_disk.get() { Expirable::Any } else { Expirable::Old }
+        Expirable::after(self.actor.shared.disks_full_until.get())
     }
 
     /// Returns the lines, the next cursor and whether there are more; `None` after a justified `410`.
@@ -168,7 +179,7 @@ impl Replayer {
                     coverage::reached("cursor_expired");
                     return expiry_justified(caught_up_at, self.expirable(), &answer.body).map(|()| None);
                 }
-                Ok(answer) if !may_try_again(answer.status) => {
+                Ok(answer) if !may_try_again(answer.status) && !self.actor.client.is_about_disk(&host, &answer) => {
                     return Err(Violation::new(
                         "replayed-once",
                         format!("GET {path} returned {} {}", answer.status, answer.body),

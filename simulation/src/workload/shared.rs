@@ -2,13 +2,14 @@
 
 use crate::client::{Client, FaultyDisks};
 use crate::environment::SimulatedDisk;
-use crate::invariants::{Violation, writes_go_on};
+use crate::invariants::{EVENT_RETENTION, Violation, writes_go_on};
 use crate::kafka::Topic;
 use crate::kernel::time;
 use crate::node_start::node_name;
 use crate::oracle::{Account, Key, Ledger, Markers};
 use crate::procedure::RunProcedure;
 use crate::schedule::{Fault, Load, Plan};
+use crate::world::LastingFaults;
 use crate::{timeline, trace};
 use bytes::Bytes;
 use serde_json::Value;
@@ -28,6 +29,8 @@ pub enum Order {
     Remove(u64),
     /// Remove a lost node by force.
     ForceAway(u64),
+    /// Change the replication factor.
+    SetFactor(u8),
 }
 
 /// An acknowledged request that its client can send again.
@@ -63,8 +66,12 @@ pub struct Shared {
     pub has_ended: Cell<bool>,
     /// Set when all faults have ended.
     pub faults_are_over: Cell<bool>,
-    /// Set when the disk of a node has become full, which makes the cluster give up retained events.
-    pub has_filled_disk: Cell<bool>,
+    /// Until when any disk was or will be full, which makes the cluster give up retained events.
+    pub disks_full_until: Cell<Option<Duration>>,
+    /// The faults that the janitor ends.
+    pub lasting: RefCell<LastingFaults>,
+    /// Set when the cluster has confirmed that it retains events.
+    pub retains_events: Cell<bool>,
     /// Clients that have not finished yet, and the operator while it carries an order out.
     pub running: Cell<u64>,
     /// Requests that were answered only after a retry.
@@ -123,7 +130,9 @@ impl Shared {
             has_begun: Cell::new(false),
             has_ended: Cell::new(false),
             faults_are_over: Cell::new(false),
-            has_filled_disk: Cell::new(false),
+            disks_full_until: Cell::new(None),
+            lasting: RefCell::default(),
+            retains_events: Cell::new(false),
             running: Cell::new(0),
             retried: Cell::new(0),
             takeovers: Cell::new(0),
@@ -157,6 +166,17 @@ impl Shared {
             timeline::mark("clients", "violation", || violation.to_string());
             self.violation.borrow_mut().get_or_insert(violation);
         }
+    }
+
+    /// Tells the clients that all faults have ended, and that they are to stop.
+    pub fn end_load(&self) {
+        self.has_ended.set(true);
+        self.faults_are_over.set(true);
+    }
+
+    /// Whether the eraser runs. It expects that no other client changes the settings.
+    pub fn has_eraser(&self) -> bool {
+        self.plan.load.erases && !self.may_miss
     }
 
     /// Keeps an acknowledged request, if a restore may need it.
@@ -198,8 +218,11 @@ impl Shared {
         self.plan.began_ms + u64::try_from(time::now().as_millis()).unwrap_or(0)
     }
 
-    /// Adds the limits on minutes to the body of `PUT /v1/settings`: the defaults until those of the plan are due.
-    pub fn with_minute_limits(&self, mut settings: Value) -> Value {
+    /// Adds the retention of events to the body of `PUT /v1/settings`, and the limits on minutes: the defaults until those of the plan are due.
+    pub fn with_limits(&self, mut settings: Value) -> Value {
+        if self.plan.load.replays {
+            settings["event_retention"] = format!("{}s", EVENT_RETENTION.as_secs()).into();
+        }
         let load = if self.are_minute_limits_due.get() { self.plan.load.clone() } else { Load::default() };
         settings["minute_retention"] = format!("{}h", load.minute_hours()).into();
         settings["minute_disk_max"] = load.minute_disk_kib.map_or("2GiB".to_owned(), |kib| format!("{kib}KiB")).into();

@@ -29,10 +29,6 @@ pub(super) async fn run(actor: Actor) {
 
 impl Tracer {
     async fn work(&mut self) -> Result<(), Violation> {
-        // A node drops calls until it has learned the feature level, which this query needs too.
-        for host in self.actor.shared.hosts() {
-            self.actor.client.settled(&host, "/v1/calls").await.map_err(|why| Violation::new("serves-again", why))?;
-        }
         while !self.actor.shared.has_ended.get() {
             self.send().await?;
             if self.actor.random.random_bool(0.06) {
@@ -43,6 +39,7 @@ impl Tracer {
             let calls = self.list("calls?last=24h&").await?;
             calls_apart(&self.expected, self.has_erased, [&top, &apps, &calls])?;
             self.actor.pause().await;
+            self.actor.rest().await;
         }
         Ok(())
     }

@@ -1,6 +1,7 @@
 //! Applies faults.
 
 use super::follow_up::FollowUp;
+use super::lasting::NEVER;
 use super::node::{Node, RESTART_MS};
 use super::{EXCUSED_FOR, World};
 use crate::environment::{Cut, DiskFault, SimulatedDisk};
@@ -63,6 +64,7 @@ impl World {
             | Fault::FailWrites { .. }
             | Fault::FailSync { .. }
             | Fault::FullDisk { .. }
+            | Fault::FillDisk { .. }
             | Fault::HangDisk { .. }
             | Fault::SlowDisk { .. } => self.inject_disk(fault, node),
             Fault::OldCopy { after_ms, down_ms, .. } | Fault::OldSnapshot { after_ms, down_ms, .. } => {
@@ -73,6 +75,8 @@ impl World {
             }
             Fault::Clone { .. } => self.clone_node(node),
             Fault::FlipBit { place, draw, down_ms, .. } => self.flip_bit(node, place, draw, down_ms),
+            Fault::DamageEverywhere { partition, draw } => self.damage_everywhere(partition, draw),
+            Fault::SetFactor { factor } => self.order(Order::SetFactor(factor)),
             Fault::ClockJump { by_ms, ms, .. } => {
                 self.node(node).set_clock(by_ms);
                 self.later(ms, FollowUp::RestoreClock(node));
@@ -130,10 +134,12 @@ impl World {
             Fault::FailWrites { count, .. } => self.fail_disk(node, DiskFault::Writes(count)),
             Fault::FailSync { .. } => self.fail_disk(node, DiskFault::Syncs(1)),
             Fault::FullDisk { ms, .. } => {
-                let disk = self.node(node).hardware.disk.clone();
-                disk.set_capacity(Some(disk.used_bytes()));
-                self.shared.has_filled_disk.set(true);
+                self.fill_disk(node, time::now() + Duration::from_millis(ms));
                 self.later(ms, FollowUp::FreeDisk(node));
+            }
+            Fault::FillDisk { .. } => {
+                let capacity = self.fill_disk(node, NEVER);
+                self.shared.lasting.borrow_mut().capacities.insert(node_name(node), capacity);
             }
             Fault::HangDisk { ms, .. } => {
                 self.node(node).hardware.pace.hold(true);
@@ -144,6 +150,26 @@ impl World {
                 self.later(ms, FollowUp::RestoreDiskSpeed(node));
             }
             _ => unreachable!("{fault:?} is of another kind"),
+        }
+    }
+
+    /// Returns the disk's new capacity.
+    fn fill_disk(&mut self, node: u64, until: Duration) -> u64 {
+        let disk = self.node(node).hardware.disk.clone();
+        disk.set_capacity(Some(disk.used_bytes()));
+        self.shared.disks_full_until.update(|known| known.max(Some(until)));
+        disk.used_bytes()
+    }
+
+    fn damage_everywhere(&mut self, partition: u16, draw: u64) {
+        for number in 1..=self.shared.nodes.get() {
+            let (host, disk) = (node_name(number), self.node(number).hardware.disk.clone());
+            if self.shared.lasting.borrow_mut().damage(&host, &disk, partition, draw) {
+                self.watch.borrow_mut().bit_flipped(&host);
+                // The node finds the same damage again at each attempt to open the partition.
+                self.node(number).damaged_partitions_max = usize::MAX;
+                self.shared.faulty_disks.borrow_mut().insert(host, NEVER);
+            }
         }
     }
 

@@ -101,7 +101,7 @@ impl World {
                 let name = self.node(node).name.clone();
                 timeline::mark(&name, "resume", String::new);
             }
-            FollowUp::FreeDisk(node) => self.node(node).hardware.disk.set_capacity(None),
+            FollowUp::FreeDisk(node) => self.free_disk(node),
             FollowUp::ReleaseDisk(node) => self.node(node).hardware.pace.hold(false),
             FollowUp::RestoreDiskSpeed(node) => self.node(node).hardware.pace.set_extra_ms(0),
             FollowUp::WakeAggregators(node) => self.node(node).hardware.aggregator_tasks.hang(false),

@@ -3,12 +3,13 @@
 mod certificates;
 mod faults;
 mod follow_up;
+mod lasting;
 mod node;
 
 use crate::environment::SimulatedDisk;
-use crate::invariants::{DataFault, Violation, Watch};
+use crate::invariants::{DataFault, Violation, Watch, exited_with_healthy_partition};
 use crate::kernel::{Ended, Quality, SharedNetwork, time};
-use crate::node_start::StartNode;
+use crate::node_start::{StartNode, node_name};
 use crate::oracle::hour_of;
 use crate::procedure::RunProcedure;
 use crate::schedule::{Fault, Plan, Role, Who};
@@ -16,6 +17,7 @@ use crate::workload::{self, Order, Shared};
 use crate::{coverage, logging, observe, timeline, trace};
 use certificates::Issuer;
 use follow_up::FollowUp;
+pub use lasting::LastingFaults;
 use node::{Node, RESTART_MS};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -170,13 +172,13 @@ impl World {
             coverage::reached("delivery_interrupted");
             self.inject(&fault);
         }
-        if age_ms >= self.plan.load_ms && self.next_step >= self.plan.steps.len() && !self.shared.faults_are_over.get()
-        {
+        let have_faults_ended = self.shared.faults_are_over.get() || self.shared.lasting.borrow().is_janitors_turn;
+        if age_ms >= self.plan.load_ms && self.next_step >= self.plan.steps.len() && !have_faults_ended {
             self.end_faults();
         }
     }
 
-    /// Ends all faults and starts all nodes that are down.
+    /// Ends all faults but the lasting ones, and starts all nodes that are down.
     fn end_faults(&mut self) {
         trace::line(format_args!("all faults have ended; clients send no new requests"));
         timeline::mark("faults", "end", || "all faults have ended; clients send no new requests".to_owned());
@@ -188,6 +190,7 @@ impl World {
         let lost = self.shared.lost.borrow().clone();
         for number in 1..=self.shared.nodes.get() {
             self.node(number).heal();
+            self.free_disk(number);
             if !self.node(number).machine.is_on() && !lost.contains(&number) {
                 self.start(number);
             }
@@ -195,8 +198,17 @@ impl World {
         if hour_of(self.plan.began_ms) != hour_of(self.plan.began_ms + self.now_ms()) {
             coverage::reached("hour_crossed");
         }
-        self.shared.has_ended.set(true);
-        self.shared.faults_are_over.set(true);
+        if self.plan.has_janitor() {
+            self.shared.lasting.borrow_mut().is_janitors_turn = true;
+        } else {
+            self.shared.end_load();
+        }
+    }
+
+    /// Gives a node's disk room again, unless it stays full.
+    fn free_disk(&mut self, number: u64) {
+        let capacity = self.shared.lasting.borrow().capacities.get(&node_name(number)).copied();
+        self.node(number).hardware.disk.set_capacity(capacity);
     }
 
     /// Destroys all nodes with their disks, and starts the cluster for the restore on the same hosts.
@@ -298,11 +310,14 @@ impl World {
             coverage::reached("old_copy_refused");
             return self.lose(number);
         }
+        let has_lasting_damage = self.shared.lasting.borrow().is_damaged(&name);
         let node = self.node(number);
         let has_disk_failed = node.hardware.disk.take_failed(EXCUSED_FOR);
         let was_stopped = std::mem::take(&mut node.is_stopping);
         // A flipped bit outlasts an exit that has another reason.
-        if !was_stopped && !has_disk_failed && !node.take_excuse() {
+        if !was_stopped && !has_disk_failed && has_lasting_damage {
+            self.shared.report(Err(exited_with_healthy_partition(&name, ended)));
+        } else if !was_stopped && !has_disk_failed && !node.take_excuse() {
             self.shared.report(Err(Violation::new("stays-up", format!("{name} exited: {ended:?}"))));
         }
         let down_ms = self.take_down_ms(number);
@@ -324,7 +339,7 @@ impl World {
 
     /// Gives the operator an order. A plan without one loses nothing but refused clones, which are no members and need no removing.
     fn order(&self, order: Order) {
-        if self.shared.plan.has_operator() {
+        if self.shared.plan.has_operator() || matches!(order, Order::SetFactor(_)) {
             self.shared.orders.borrow_mut().push_back(order);
         }
     }
@@ -333,6 +348,8 @@ impl World {
         if self.gone.contains(&number) {
             return;
         }
+        let is_full = self.shared.lasting.borrow().capacities.contains_key(&node_name(number));
+        self.shared.lasting.borrow_mut().has_started_full |= is_full;
         let (plan, network) = (self.plan.clone(), self.network.clone());
         let (watch, start) = (self.watch.clone(), self.start.clone());
         self.node(number).start(&plan, &network, &watch, &start);

@@ -4,7 +4,7 @@
 //! The exception is a replica that needs a damaged file to apply its log, and so cannot serve anyway.
 
 use super::checks::is_whole_at;
-use cluster::environment::{Backoff, Environment};
+use cluster::environment::{Backoff, Environment, Tasks};
 use cluster::{Cluster, NodeId, PartitionId};
 use futures::future::join_all;
 use hourmark_store::{PartitionState, Store, damaged_files, is_stuck, mark_suspect};
@@ -19,14 +19,14 @@ const PAUSE_MAX: Duration = Duration::from_mins(10);
 /// Starts the tasks.
 pub fn start(environment: &Environment, cluster: &Cluster, store: &Store) {
     environment.tasks.spawn("stuck replicas", reopen_stuck(cluster.clone(), store.clone()));
-    let (cluster, store) = (cluster.clone(), store.clone());
+    let (cluster, store, tasks) = (cluster.clone(), store.clone(), environment.tasks.clone());
     environment.tasks.spawn("repair", async move {
         loop {
             sleep(PAUSE_MIN).await;
             let mut pauses = Backoff::new(PAUSE_MIN, PAUSE_MAX);
             while let damaged @ [_, ..] = &damaged_replicas(&store)[..] {
                 for state in damaged {
-                    repair(&cluster, state).await;
+                    repair(&cluster, &tasks, state).await;
                 }
                 sleep(pauses.next_wait()).await;
             }
@@ -53,11 +53,13 @@ fn damaged_replicas(store: &Store) -> Vec<PartitionState> {
     store.partitions().into_iter().filter(|state| damaged_files(state) > 0).collect()
 }
 
-async fn repair(cluster: &Cluster, state: &PartitionState) {
+async fn repair(cluster: &Cluster, tasks: &Tasks, state: &PartitionState) {
     let partition = state.id();
     if cluster.has_whole_log(partition) || may_copy_from_peer(cluster, partition).await {
         tracing::warn!(%partition, "repairing a replica with damaged files");
         reopen(cluster, state).await;
+    } else if cluster::planted::has("damage-stops-node") {
+        tasks.fail(format!("partition {partition} is damaged"));
     }
 }
 
