@@ -78,6 +78,10 @@ pub struct NewReceiver {
     pub secret: Option<String>,
     /// Notifies only about the apps whose name starts with this.
     pub prefix: Option<String>,
+    /// Notifies only about these apps: up to 100 names, or prefixes that end with `*`. Use it instead of `prefix`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(example = json!(["checkout", "shop-*"]))]
+    pub apps: Option<Vec<String>>,
     /// The dashboard's address in links. The default is the advertised HTTP address of the sending node.
     pub dashboard_url: Option<String>,
     /// Whether its notifications quote an error message and link a trace. The default is false.
@@ -166,8 +170,11 @@ pub struct ReceiverStatus {
     pub kind: ReceiverKind,
     /// The host of its URL.
     pub host: String,
-    /// It is notified about the apps whose name starts with this. Empty for all apps.
+    /// It is notified about the apps whose name starts with this. Empty for all apps. With `apps`, it is what their names have in common.
     pub prefix: String,
+    /// Its app names, and its prefixes with `*`. Present only if `prefix` does not describe them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub apps: Vec<String>,
     /// Whether its notifications quote an error message and link a trace. The default is false.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub exemplars: bool,
@@ -208,6 +215,21 @@ pub struct ReceiverTest {
     pub delivered: bool,
     /// Why it was not delivered, otherwise null.
     pub error: Option<String>,
+    /// What else to check, because the service may still drop a message that it has accepted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub note: Option<String>,
+}
+
+/// The apps with events in the current or the previous hour whose incidents reach no receiver.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct UncoveredApps {
+    /// The first 100 of them, sorted by name.
+    pub apps: Vec<String>,
+    /// How many there are.
+    pub count: u64,
+    /// The number of receivers that get incidents.
+    pub receivers: u64,
 }
 
 /// A request to mute notifications. It has either `app_id` or `prefix`.

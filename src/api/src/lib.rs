@@ -30,7 +30,7 @@ pub use erasures::{AppRange, EraseRequest, EraseResponse, Erasure, FOREVER, RANG
 pub use incidents::{
     AlertingRequest, AlertingResponse, CreatedReceiver, DetectionWarning, Difference, ErrorBudget, FailingReceiver,
     IncidentList, Link, LinkList, Mute, MuteList, NewMute, NewReceiver, NotificationHealth, ObjectiveDefinition,
-    ObjectiveList, ObjectiveStatus, ReceiverKind, ReceiverList, ReceiverStatus, ReceiverTest, Severity,
+    ObjectiveList, ObjectiveStatus, ReceiverKind, ReceiverList, ReceiverStatus, ReceiverTest, Severity, UncoveredApps,
 };
 pub use otlp::{MetricsOnlyResponse, OtlpChange, OtlpResponse, SpanPatterns};
 pub use records::{ProducerRecords, SourcePreview, SourceRecords};

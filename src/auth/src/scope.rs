@@ -21,7 +21,8 @@ pub struct Pattern {
 pub struct Scope(Vec<Pattern>);
 
 impl Pattern {
-    fn parse(text: &str) -> Result<Pattern, String> {
+    /// Reads a name, or a prefix that ends with `*`.
+    pub fn parse(text: &str) -> Result<Pattern, String> {
         let prefix = text.strip_suffix('*');
         let name = prefix.unwrap_or(text);
         if name.contains('*') {

@@ -1,9 +1,10 @@
 //! Warns about objectives, receivers and mutes that match nothing, or that a change would disconnect. They all select stored names.
 
+use crate::confirm::counted;
 use crate::queries::client::with_query;
 use crate::queries::flags::{Parameters, describe_apps};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use hourmark_api::{Mute, ObjectiveDefinition, ObjectiveList, ReceiverList};
+use hourmark_api::{Mute, NewReceiver, ObjectiveDefinition, ObjectiveList, ReceiverList, UncoveredApps};
 use hourmark_client::{Client, Error};
 use hourmark_console::process::tell;
 use hourmark_detect::NOTICE_APP;
@@ -13,8 +14,11 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// A cluster has up to 720 targets, and each needs a query.
+/// A cluster can have thousands of targets, and each needs a query.
 const QUERIES_AT_ONCE: usize = 4;
+
+/// How many apps a warning names.
+const NAMED_MAX: usize = 20;
 
 /// A warning must not hold up a command for long, for example a mute during an outage.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(3);
@@ -36,8 +40,22 @@ impl Target {
         Target { description: target.description + &place, route, ..target }
     }
 
-    pub fn of_receiver(name: &str, prefix: &str) -> Target {
-        Target::new(&format!("receiver {name} for"), None, Some(prefix.to_owned()))
+    /// Returns one for each of a receiver's `apps`, or one for its prefix if it has no such list.
+    pub fn of_receiver(name: &str, prefix: &str, apps: &[String]) -> Vec<Target> {
+        let what = format!("receiver {name} for");
+        let of_pattern = |pattern: &String| match pattern.strip_suffix('*') {
+            Some(prefix) => Target::new(&what, None, Some(prefix.to_owned())),
+            None => Target::new(&what, Some(pattern.clone()), None),
+        };
+        match apps {
+            [] => vec![Target::new(&what, None, Some(prefix.to_owned()))],
+            _ => apps.iter().map(of_pattern).collect(),
+        }
+    }
+
+    pub fn of_new_receiver(receiver: &NewReceiver) -> Vec<Target> {
+        let NewReceiver { name, prefix, apps, .. } = receiver;
+        Target::of_receiver(name, prefix.as_deref().unwrap_or_default(), apps.as_deref().unwrap_or_default())
     }
 
     pub fn of_mute(app: Option<String>, prefix: Option<String>) -> Target {
@@ -45,7 +63,7 @@ impl Target {
     }
 
     pub fn all_of(list: &ReceiverList) -> impl Iterator<Item = Target> {
-        let receivers = list.receivers.iter().map(|receiver| Target::of_receiver(&receiver.name, &receiver.prefix));
+        let receivers = list.receivers.iter().flat_map(|one| Target::of_receiver(&one.name, &one.prefix, &one.apps));
         receivers.chain(list.mutes.iter().cloned().map(|Mute { app_id, prefix, .. }| Target::of_mute(app_id, prefix)))
     }
 
@@ -99,6 +117,23 @@ pub async fn warn_of_unmatched(client: &Client, targets: impl IntoIterator<Item 
             found.iter().for_each(|target| tell(format_args!("warning: {target} matches no events of the last hour")))
         }
         Err(error) => tell(format_args!("warning: cannot check for matching events: {error}")),
+    }
+}
+
+/// Warns about the apps with recent events whose incidents reach none of the receivers.
+pub async fn warn_of_uncovered(client: &Client) {
+    match list(client, "/v1/notifications/uncovered").await {
+        Ok(UncoveredApps { mut apps, count: count @ 1.., receivers: 1.. }) => {
+            apps.truncate(NAMED_MAX);
+            let more = if count > apps.len() as u64 { ", …" } else { "" };
+            tell(format_args!(
+                "warning: no receiver covers {} with traffic: {}{more}",
+                counted(count, "app"),
+                apps.join(", ")
+            ));
+        }
+        Ok(_) => {}
+        Err(error) => tell(format_args!("warning: cannot check which apps have no receiver: {error}")),
     }
 }
 

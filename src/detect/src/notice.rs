@@ -89,11 +89,11 @@ impl Notice {
         matches!(self, Notice::Partitions(_) | Notice::Failing | Notice::Unstable | Notice::NoTelemetry { .. })
     }
 
-    /// Returns what a message to the receiver of a prefix may say: it names only a few apps, and only the receiver's own.
-    pub fn for_prefix(&self, prefix: &str) -> Notice {
+    /// Returns what a message to a receiver may say: it names only a few apps, and only the receiver's own.
+    pub fn for_apps(&self, is_own: impl Fn(&str) -> bool) -> Notice {
         let mut notice = self.clone();
         if let Some(names) = notice.names_mut() {
-            names.retain(|name| name.as_str().starts_with(prefix));
+            names.retain(|name| is_own(name.as_str()));
             names.truncate(SHOWN_NAMES_MAX);
         }
         notice

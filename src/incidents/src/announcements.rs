@@ -5,28 +5,35 @@
 //!
 //! A receiver gets the closing of an incident or a page exactly if it got the opening.
 
+use crate::reminders::is_taken;
 use crate::state::{Receiver, State, Tracked};
 use hourmark_api::{ReceiverKind, Severity};
-use hourmark_detect::{Incident, IncidentId, Notice, Sign};
+use hourmark_detect::{Ending, Incident, IncidentId, Notice, Problem, Sign};
 use hourmark_model::domain::{AppId, EventTime};
 use hourmark_notify::{Event, Notification, Page};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The pending notifications of a receiver at which openings wait and escalations are dropped. Closings are still added, at most
-/// one for each open incident.
-pub const PENDING_MAX: u64 = 1000;
-
 impl State {
     /// Announces the open incidents that are new, or that a receiver has missed because it was new, muted or too far behind.
     pub(crate) fn announce_open(&mut self, now: EventTime) {
+        self.announce_missed(now);
         let rows = self.incidents.rows();
-        let mut pages: BTreeMap<IncidentId, Vec<&Tracked>> = BTreeMap::new();
-        for tracked in rows.values().filter(|tracked| tracked.incident.closure.is_none()) {
-            pages.entry(tracked.incident.page_id()).or_default().push(tracked);
-        }
-        for mut members in pages.into_values() {
-            members.sort_by(|one, other| one.incident.finding.by_precedence(&other.incident.finding));
+        for members in by_page(&rows).into_values() {
             self.announce(&members, now);
+        }
+    }
+
+    /// Announces what has changed during mutes that have ended.
+    fn announce_missed(&mut self, now: EventTime) {
+        let held_back = self.incidents.values().filter(|tracked| tracked.missed.is_some());
+        for mut tracked in held_back.cloned().collect::<Vec<_>>() {
+            if self.is_muted(tracked.incident.finding.app.as_str(), now) || self.is_commit_full() {
+                continue;
+            }
+            let is_escalation = tracked.missed.take() == Some(Event::Escalated);
+            tracked.incident.escalations += u32::from(is_escalation);
+            self.incidents.put(&tracked.incident.id.to_string(), tracked.clone());
+            if is_escalation { self.announce_escalation(&tracked) } else { self.announce_origin(&tracked, now) }
         }
     }
 
@@ -35,13 +42,10 @@ impl State {
         for (name, receiver) in self.receivers.rows().iter() {
             let mut known = Vec::new();
             let mut new = Vec::new();
-            for Tracked { incident, told } in members.iter().copied() {
+            for Tracked { incident, told, .. } in members.iter().copied() {
                 if told.contains(&receiver.id) {
                     known.push(incident);
-                } else if self.receivers[name].pending() < PENDING_MAX
-                    && !self.is_commit_full()
-                    && self.concerns(receiver, incident, now)
-                {
+                } else if self.concerns(receiver, incident, now) && self.has_room(name) && !self.is_commit_full() {
                     self.mark_told(incident.id, receiver);
                     if receiver.is_paged() { new.push(incident) } else { self.enqueue(name, Event::Opened, incident) }
                 }
@@ -54,29 +58,41 @@ impl State {
 
     /// A page closes with its last incident. `told` has the receivers that know of this one.
     pub(crate) fn announce_closing(&mut self, incident: &Incident, told: &BTreeSet<u64>, now: EventTime) {
+        let rows = self.incidents.rows();
+        let others = beside(&rows, incident);
         for (name, receiver) in self.receivers.rows().iter() {
             if !told.contains(&receiver.id) {
-                if receiver.pending() >= PENDING_MAX && self.concerns(receiver, incident, now) {
-                    self.receivers.update(name, |receiver| receiver.dropped += 1);
+                if self.concerns(receiver, incident, now) && !self.has_room(name) {
+                    self.count_dropped(name);
                 }
-            } else if !receiver.is_paged() {
+                continue;
+            }
+            if !receiver.is_paged() {
                 self.enqueue(name, Event::Closed, incident);
-            } else if self.told_beside(incident, receiver).next().is_none() {
-                let others = self.beside(incident).map(|tracked| &tracked.incident);
-                let closed = others.filter(|other| other.closure.is_some() && self.concerns(receiver, other, now));
-                let foremost = foremost(closed.chain([incident])).unwrap_or(incident).clone();
-                self.enqueue(name, Event::Closed, &foremost);
+                continue;
+            }
+            let closed = others.iter().map(|tracked| &tracked.incident).filter(|other| other.closure.is_some());
+            let closed = closed.filter(|other| self.concerns(receiver, other, now));
+            let foremost = foremost(closed.chain([incident])).unwrap_or(incident);
+            let open = Vec::from_iter(told_among(&others, receiver));
+            if open.is_empty() {
+                self.enqueue(name, Event::Closed, foremost);
+            } else if has_recovered(incident) && open.into_iter().all(is_burn) && self.has_room(name) {
+                // A budget can burn for half an hour after a fix, and people would wait for news that long.
+                self.enqueue(name, Event::Updated, foremost);
             }
         }
     }
 
     /// The incidents of a page usually get worse together, so only the first one to do so wakes anyone again.
-    pub(crate) fn announce_escalation(&mut self, Tracked { incident, told }: &Tracked) {
+    pub(crate) fn announce_escalation(&mut self, Tracked { incident, told, .. }: &Tracked) {
+        let rows = self.incidents.rows();
+        let others = beside(&rows, incident);
         for (name, receiver) in self.receivers.rows().iter().filter(|(_, receiver)| told.contains(&receiver.id)) {
-            if receiver.pending() >= PENDING_MAX {
-                self.receivers.update(name, |receiver| receiver.dropped += 1);
+            if !self.has_room(name) {
+                self.count_dropped(name);
             } else if !receiver.is_paged()
-                || self.told_beside(incident, receiver).all(|other| other.escalations < incident.escalations)
+                || told_among(&others, receiver).all(|other| other.escalations < incident.escalations)
             {
                 self.enqueue(name, Event::Escalated, incident);
             }
@@ -84,14 +100,12 @@ impl State {
     }
 
     /// Corrects the pages that this incident heads, because it has another origin.
-    pub(crate) fn announce_origin(&mut self, Tracked { incident, told }: &Tracked, now: EventTime) {
+    pub(crate) fn announce_origin(&mut self, Tracked { incident, told, .. }: &Tracked, now: EventTime) {
+        let rows = self.incidents.rows();
+        let others = beside(&rows, incident);
         for (name, receiver) in self.receivers.rows().iter().filter(|(_, receiver)| told.contains(&receiver.id)) {
-            let is_foremost = foremost(self.told_beside(incident, receiver).chain([incident])) == Some(incident);
-            if is_foremost
-                && receiver.is_paged()
-                && receiver.pending() < PENDING_MAX
-                && self.concerns(receiver, incident, now)
-            {
+            let is_foremost = foremost(told_among(&others, receiver).chain([incident])) == Some(incident);
+            if is_foremost && receiver.is_paged() && self.has_room(name) && self.concerns(receiver, incident, now) {
                 self.enqueue(name, Event::Updated, incident);
             }
         }
@@ -123,23 +137,30 @@ impl State {
     /// Returns the rest of a notification's page. It is not stored with the notification, so it is current and has no erased name.
     pub(crate) fn page_of(&self, notification: &Notification, receiver: &Receiver) -> Page {
         let Notification { event, incident, .. } = notification;
+        let mut own = beside(&self.incidents, incident);
+        own.retain(|other| receiver.recipient.covers(other.incident.finding.app.as_str()));
+        let all = || own.iter().map(|tracked| &tracked.incident);
         let mut others: Vec<&Incident> = match event {
-            Event::Closed => self.beside(incident).map(|tracked| &tracked.incident).collect(),
-            _ => self.told_beside(incident, receiver).collect(),
+            Event::Closed => all().collect(),
+            _ if incident.closure.is_some() => all().filter(|other| other.closure.is_some()).collect(),
+            _ => told_among(&own, receiver).collect(),
         };
-        others.retain(|other| other.finding.app.as_str().starts_with(&receiver.recipient.prefix));
         others.sort_by(|one, other| one.finding.by_precedence(&other.finding));
+        let by_age = |one: &&Incident, other: &&Incident| {
+            one.opened.cmp(&other.opened).then_with(|| one.finding.by_precedence(&other.finding))
+        };
+        let first = &all().chain([incident]).min_by(by_age).unwrap_or(incident).finding;
         let mut named = BTreeSet::from([&incident.finding.app]);
         Page {
             is_critical: is_critical(&others) || is_critical(&[incident]),
             others: others.iter().map(|other| &other.finding.app).filter(|app| named.insert(app)).cloned().collect(),
+            first: (first.app.clone(), first.problem),
         }
     }
 
     /// Returns whether a receiver should learn of an incident now. A notice concerns the receivers of the apps that it affects.
     pub(crate) fn concerns(&self, receiver: &Receiver, incident: &Incident, now: EventTime) -> bool {
-        let has_app =
-            |app: &AppId| app.as_str().starts_with(&receiver.recipient.prefix) && !self.is_muted(app.as_str(), now);
+        let has_app = |app: &AppId| receiver.recipient.covers(app.as_str()) && !self.is_muted(app.as_str(), now);
         receiver.is_notified()
             && (receiver.recipient.policy.severity_min == Severity::Warning || incident.finding.is_critical())
             && match incident.finding.notice() {
@@ -154,21 +175,44 @@ impl State {
     fn mark_told(&mut self, id: IncidentId, receiver: &Receiver) {
         let receivers = &self.receivers;
         self.incidents.update(&id.to_string(), |stored| {
-            stored.told.retain(|id| receivers.values().any(|other| other.id == *id));
+            // This bounds the IDs of removed receivers.
+            if stored.told.len() >= receivers.len() {
+                stored.told = &stored.told & &receivers.values().map(|other| other.id).collect();
+            }
             stored.told.insert(receiver.id);
         });
     }
+}
 
-    /// Returns the other incidents of its page.
-    fn beside(&self, incident: &Incident) -> impl Iterator<Item = &Tracked> {
-        let is_beside = |other: &Incident| other.page_id() == incident.page_id() && other.id != incident.id;
-        self.incidents.values().filter(move |tracked| is_beside(&tracked.incident))
+/// Returns the open incidents of each page, the foremost first.
+pub(crate) fn by_page(rows: &BTreeMap<String, Tracked>) -> BTreeMap<IncidentId, Vec<&Tracked>> {
+    let mut pages: BTreeMap<IncidentId, Vec<&Tracked>> = BTreeMap::new();
+    for tracked in rows.values().filter(|tracked| tracked.incident.closure.is_none()) {
+        pages.entry(tracked.incident.page_id()).or_default().push(tracked);
     }
+    for members in pages.values_mut() {
+        members.sort_by(|one, other| one.incident.finding.by_precedence(&other.incident.finding));
+    }
+    pages
+}
 
-    /// Returns those of them that are open, and that a paged receiver was told of.
-    fn told_beside(&self, incident: &Incident, receiver: &Receiver) -> impl Iterator<Item = &Incident> {
-        self.beside(incident).filter(|tracked| tracked.told.contains(&receiver.id)).map(|tracked| &tracked.incident)
-    }
+/// Returns the other incidents of its page.
+fn beside<'a>(rows: &'a BTreeMap<String, Tracked>, incident: &Incident) -> Vec<&'a Tracked> {
+    let is_beside = |other: &Incident| other.page_id() == incident.page_id() && other.id != incident.id;
+    rows.values().filter(|tracked| is_beside(&tracked.incident)).collect()
+}
+
+/// Returns those incidents that are open, and that a paged receiver was told of.
+pub(crate) fn told_among<'a>(members: &[&'a Tracked], receiver: &Receiver) -> impl Iterator<Item = &'a Incident> {
+    members.iter().filter(|tracked| tracked.told.contains(&receiver.id)).map(|tracked| &tracked.incident)
+}
+
+fn is_burn(incident: &Incident) -> bool {
+    incident.finding.problem == Problem::Burning
+}
+
+fn has_recovered(incident: &Incident) -> bool {
+    !is_burn(incident) && incident.closure.is_some_and(|closure| closure.ending == Ending::Recovered)
 }
 
 /// Returns what `new` incidents mean for a page that has the `known` ones, and which incident heads it then.
@@ -181,6 +225,10 @@ fn news<'a>(known: &[&'a Incident], new: &[&'a Incident]) -> Option<(Event, &'a 
         return Some((Event::Escalated, foremost(new.iter().copied().filter(|new| is_critical(&[new])))?));
     }
     let apps: BTreeSet<&AppId> = known.iter().map(|incident| &incident.finding.app).collect();
+    // Whoever has taken the page may not even be allowed to see the app that now turns out to be its origin.
+    if is_taken(known) && !apps.contains(&head.finding.app) && head.acknowledged.is_none() {
+        return Some((Event::Escalated, head));
+    }
     let has_new_app = new.iter().any(|incident| !apps.contains(&incident.finding.app));
     (has_new_app || head.id == first_new.id).then_some((Event::Updated, head))
 }

@@ -3,14 +3,13 @@
 use crate::state::{Apps, Mute, Receiver, Recipient, State, Tracked};
 use crate::table::Records;
 use hourmark_model::format::codec;
-use std::collections::BTreeSet;
 
 /// Returns the records without the URLs and secrets of receivers, and without the outbox and the history of deliveries.
 pub fn for_backup(records: &Records) -> Result<Records, codec::Error> {
     let state = State::decode(records)?;
     let mut kept = State::empty();
     for (key, tracked) in state.incidents.iter() {
-        kept.incidents.put(key, Tracked { incident: tracked.incident.clone(), told: BTreeSet::new() });
+        kept.incidents.put(key, Tracked::new(tracked.incident.clone()));
     }
     for (name, receiver) in state.receivers.iter() {
         let recipient = Recipient { destination: None, ..receiver.recipient.clone() };

@@ -69,12 +69,16 @@ impl State {
                 self.set_objective(objective)?;
             }
         }
-        for (name, recipient) in &wanted.receivers {
-            self.receivers.update(name, |stored| stored.recipient = recipient.clone());
-        }
         for (number, (name, recipient)) in (0..).zip(&wanted.receivers) {
+            if self.is_commit_full() {
+                return Ok(());
+            }
             self.begin_watch(now);
-            self.add_receiver(name, &Receiver::new(first_id.wrapping_add(number), recipient.clone()), now)?;
+            self.receivers.update(name, |stored| stored.recipient = recipient.clone());
+            self.insert_receiver(name, &Receiver::new(first_id.wrapping_add(number), recipient.clone()))?;
+        }
+        if !wanted.receivers.is_empty() {
+            self.announce_open(now);
         }
         Ok(())
     }
@@ -124,12 +128,16 @@ fn hidden_part(recipient: &Recipient) -> Option<Destination> {
 }
 
 fn describe_recipient(recipient: &Recipient) -> String {
-    let Recipient { kind, host, destination, prefix, dashboard_url, wants_exemplars, policy } = recipient;
+    let Recipient { kind, host, destination, apps: _, dashboard_url, wants_exemplars, policy } = recipient;
     let mut parts = vec![format!("{kind} at {host}")];
     if let Some(Destination::Email(mail)) = destination {
         parts.push(format!("from {} to {}", mail.from, mail.to.join(" and ")));
     }
-    parts.extend((!prefix.is_empty()).then(|| format!("prefix {prefix:?}")));
+    match (recipient.listed_apps(), recipient.prefix()) {
+        ([], "") => {}
+        ([], prefix) => parts.push(format!("prefix {prefix:?}")),
+        (listed, _) => parts.push(format!("apps {:?}", Vec::from_iter(listed.iter().map(Apps::pattern)))),
+    }
     parts.extend((!policy.severity_min.is_lowest()).then(|| format!("only {}", policy.severity_min)));
     parts
         .extend(policy.reminder_ms.map(|ms| format!("reminders every {}", format_duration(Duration::from_millis(ms)))));

@@ -3,7 +3,9 @@
 
 use crate::examples;
 use crate::handle::Incidents;
+use crate::mail::Mailing;
 use crate::outbox::PagerStep;
+use crate::recorder::Recorder;
 use crate::state::{Receiver, State};
 use crate::views::NO_DESTINATION;
 use cluster::environment::Backoff;
@@ -18,17 +20,25 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 /// The least time between two messages, which is Slack's rate limit.
-const PAUSE_MIN: Duration = Duration::from_secs(1);
+pub const PAUSE_MIN: Duration = Duration::from_secs(1);
 /// How late a receiver that has recovered may get its notifications.
-const PAUSE_MAX: Duration = Duration::from_mins(1);
+pub const PAUSE_MAX: Duration = Duration::from_mins(1);
 /// A wrong `Retry-After` must not silence a pager for long.
 const RETRY_AFTER_MAX: Duration = Duration::from_mins(15);
 
+/// What the tasks of all receivers share.
+#[derive(Clone)]
+pub struct Deliveries {
+    pub incidents: Incidents,
+    pub metrics: IncidentMetrics,
+    /// Whether the last round has succeeded.
+    pub is_evaluating: Arc<AtomicBool>,
+    pub recorder: Recorder,
+}
+
 /// The task of one receiver.
 struct Delivery {
-    incidents: Incidents,
-    metrics: IncidentMetrics,
-    is_evaluating: Arc<AtomicBool>,
+    shared: Deliveries,
     /// When the next heartbeat or repetition of the open incidents is due.
     repeat_at: Instant,
     /// How far a repetition has come that needs several messages.
@@ -39,52 +49,74 @@ struct Delivery {
     attempted_end: u64,
     /// The sequence numbers of the pages that were sent out of turn. A new leader sends them again.
     sent_early: BTreeSet<u64>,
+    mailing: Mailing,
 }
 
-/// Serves the receiver with this ID until it is removed. `is_evaluating` says whether the last round has succeeded.
-pub async fn deliver(incidents: Incidents, metrics: IncidentMetrics, is_evaluating: Arc<AtomicBool>, id: u64) {
-    let mut delivery = Delivery {
-        incidents,
-        metrics,
-        is_evaluating,
-        repeat_at: Instant::now(),
-        repeated: None,
-        reduced_batch_max: None,
-        attempted_end: 0,
-        sent_early: BTreeSet::new(),
-    };
-    let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
-    let mut pause = PAUSE_MIN;
-    loop {
-        // The first pause lets a new leader apply the last deliveries of the previous one.
-        sleep(pause).await;
-        let state = delivery.incidents.state();
-        let Some((name, receiver)) = state.receiver_by_id(id) else { return };
-        let Err(error) = delivery.step(&state, receiver).await else {
-            backoff.reset();
-            pause = PAUSE_MIN;
-            continue;
+impl Deliveries {
+    /// Serves the receiver with this name and ID until it is removed.
+    pub async fn serve(self, name: String, id: u64) {
+        let mut delivery = Delivery {
+            shared: self,
+            repeat_at: Instant::now(),
+            repeated: None,
+            reduced_batch_max: None,
+            attempted_end: 0,
+            sent_early: BTreeSet::new(),
+            mailing: Mailing::default(),
         };
-        if receiver.failure.is_none() {
-            tracing::warn!(receiver = %name, error = %error.message, "cannot deliver notifications");
+        let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
+        let mut pause = PAUSE_MIN;
+        loop {
+            // The first pause lets a new leader apply the last deliveries of the previous one.
+            sleep(pause).await;
+            let state = delivery.shared.incidents.state();
+            let Some(receiver) = state.receivers.get(&name).filter(|receiver| receiver.id == id) else { return };
+            let Err(error) = delivery.step(&state, receiver).await else {
+                backoff.reset();
+                pause = PAUSE_MIN;
+                continue;
+            };
+            if receiver.failure.is_none() {
+                tracing::warn!(receiver = %name, error = %error.message, "cannot deliver notifications");
+            }
+            pause = backoff.next_wait().max(error.retry_after.unwrap_or_default()).min(RETRY_AFTER_MAX);
         }
-        pause = backoff.next_wait().max(error.retry_after.unwrap_or_default()).min(RETRY_AFTER_MAX);
+    }
+
+    /// Adds the pages and the examples, which are not stored.
+    pub async fn complete(&self, receiver: &Receiver, batch: &mut [Notification]) {
+        let state = self.incidents.state();
+        for notification in batch.iter_mut().filter(|_| receiver.is_paged()) {
+            notification.page = Some(state.page_of(notification, receiver));
+        }
+        if receiver.recipient.wants_exemplars {
+            let links: Vec<String> = state.links.values().cloned().collect();
+            examples::add(batch, &self.incidents.exemplars, &links, self.incidents.now()).await;
+        }
+    }
+
+    /// Commits the outcome of a message. See [`State::record_attempt`].
+    pub async fn commit(&self, receiver: &Receiver, end: u64, outcome: &Result<(), SendError>) {
+        let (id, outcome, now) = (receiver.id, outcome.clone(), self.incidents.now());
+        self.recorder.record(move |state| state.record_attempt(id, end, &outcome, now)).await;
     }
 }
 
 impl Delivery {
     /// Sends at most one message.
     async fn step(&mut self, state: &State, receiver: &Receiver) -> Result<(), SendError> {
-        if state.is_restored(self.incidents.now()) {
+        if state.is_restored(self.shared.incidents.now()) {
             return Ok(());
         }
         let Some(destination) = &receiver.recipient.destination else {
             let outcome = Err(SendError { message: NO_DESTINATION.to_owned(), retry_after: None, is_rejected: false });
-            self.commit(receiver, 0, &outcome).await;
+            self.shared.commit(receiver, 0, &outcome).await;
             return outcome;
         };
-        if matches!(destination, Destination::PagerDuty { .. }) {
-            return self.page(state, receiver, destination).await;
+        match destination {
+            Destination::PagerDuty { .. } => return self.page(state, receiver, destination).await,
+            Destination::Email(mail) => return self.mailing.step(&self.shared, state, receiver, mail).await,
+            _ => {}
         }
         let mut batch = state.batch(receiver, self.reduced_batch_max.unwrap_or(destination.batch_max()));
         if matches!(destination, Destination::Webhook { .. }) && self.attempted_end > receiver.queue.start {
@@ -97,7 +129,7 @@ impl Delivery {
         let end = receiver.queue.start + batch.len() as u64;
         self.attempted_end = end;
         if planted::has("acknowledges-before-sending") {
-            self.commit(receiver, end, &Ok(())).await;
+            self.shared.commit(receiver, end, &Ok(())).await;
         }
         self.send(receiver, destination, &batch, end).await
     }
@@ -108,7 +140,8 @@ impl Delivery {
             None => return Ok(()),
             Some(PagerStep::Send(sequence)) => sequence,
             Some(PagerStep::DiscardBefore(end)) => {
-                self.persist(|state| _ = state.dequeue(receiver.id, end)).await;
+                let id = receiver.id;
+                self.shared.recorder.record(move |state| _ = state.dequeue(id, end)).await;
                 return Ok(());
             }
         };
@@ -125,13 +158,13 @@ impl Delivery {
     async fn repeat(&mut self, state: &State, receiver: &Receiver, destination: &Destination) -> Result<(), SendError> {
         let Some(interval) = destination.repeat_interval() else { return Ok(()) };
         let is_heartbeat = matches!(destination, Destination::Heartbeat { .. });
-        let is_evaluating = self.is_evaluating.load(Ordering::Relaxed);
+        let is_evaluating = self.shared.is_evaluating.load(Ordering::Relaxed);
         if Instant::now() < self.repeat_at || (is_heartbeat && !is_evaluating) {
             return Ok(());
         }
-        let batch = state.repeats(receiver, self.repeated, destination.batch_max(), self.incidents.now());
+        let batch = state.repeats(receiver, self.repeated, destination.batch_max(), self.shared.incidents.now());
         // A leader that is cut off does not step down, but its rounds fail. It must not repeat incidents that its successor has closed.
-        if !is_evaluating && !batch.is_empty() && !self.incidents.confirm_state().await {
+        if !is_evaluating && !batch.is_empty() && !self.shared.incidents.confirm_state().await {
             return Ok(());
         }
         if is_heartbeat || !batch.is_empty() {
@@ -153,34 +186,15 @@ impl Delivery {
         end: u64,
     ) -> Result<(), SendError> {
         let mut batch = batch.to_vec();
-        let state = self.incidents.state();
-        for notification in batch.iter_mut().filter(|_| receiver.is_paged()) {
-            notification.page = Some(state.page_of(notification, receiver));
-        }
-        if receiver.recipient.wants_exemplars {
-            let links: Vec<String> = state.links.values().cloned().collect();
-            examples::add(&mut batch, &self.incidents.exemplars, &links, self.incidents.now()).await;
-        }
-        let outcome = self.incidents.sender.send(destination, self.incidents.dashboard_url(receiver), &batch).await;
-        self.metrics.deliveries.inc();
-        self.metrics.deliveries_failed.inc_by(u64::from(outcome.is_err()));
+        self.shared.complete(receiver, &mut batch).await;
+        let outcome =
+            self.shared.incidents.sender.send(destination, self.shared.incidents.dashboard_url(receiver), &batch).await;
+        self.shared.metrics.deliveries.inc();
+        self.shared.metrics.deliveries_failed.inc_by(u64::from(outcome.is_err()));
         let smaller = smaller_batch(destination, batch.len(), &outcome);
         self.reduced_batch_max = smaller.or(self.reduced_batch_max);
-        self.commit(receiver, if smaller.is_some() { 0 } else { end }, &outcome).await;
+        self.shared.commit(receiver, if smaller.is_some() { 0 } else { end }, &outcome).await;
         outcome
-    }
-
-    async fn commit(&self, receiver: &Receiver, end: u64, outcome: &Result<(), SendError>) {
-        let now = self.incidents.now();
-        self.persist(|state| state.record_attempt(receiver.id, end, outcome, now)).await;
-    }
-
-    /// Retries for as long as this node leads, because giving up would send the batch again.
-    async fn persist(&self, transition: impl Fn(&mut State) + Send + Sync) {
-        while let Err(error) = self.incidents.change(&transition).await {
-            tracing::debug!(%error, "cannot record a delivery at the moment");
-            sleep(PAUSE_MIN).await;
-        }
     }
 }
 

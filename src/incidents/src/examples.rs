@@ -27,7 +27,9 @@ pub async fn add(batch: &mut [Notification], read: &ReadExemplars, links: &[Stri
     let mut open: Vec<_> = batch
         .iter_mut()
         .filter(|one| {
-            !matches!(one.event, Event::Closed | Event::Acknowledged) && one.incident.finding.notice().is_none()
+            one.incident.closure.is_none()
+                && one.event != Event::Acknowledged
+                && one.incident.finding.notice().is_none()
         })
         .collect();
     open.sort_by(|one, other| one.incident.finding.by_severity(&other.incident.finding));

@@ -155,14 +155,15 @@ impl Incidents {
     pub async fn test_receiver(&self, name: &str) -> Result<ReceiverTest, Error> {
         let receiver = self.state().receiver(name)?.clone();
         let Some(destination) = &receiver.recipient.destination else {
-            return Ok(ReceiverTest { delivered: false, error: Some(NO_DESTINATION.to_owned()) });
+            return Ok(ReceiverTest { delivered: false, error: Some(NO_DESTINATION.to_owned()), note: None });
         };
         let outcome = self.sender.test(destination, self.dashboard_url(&receiver)).await;
         // After a rejected message, no retry would clear the failure.
         if outcome.is_ok() && receiver.failure.is_some() && receiver.pending() == 0 {
             self.change(|state| state.record_attempt(receiver.id, 0, &outcome, self.now())).await?;
         }
-        Ok(ReceiverTest { delivered: outcome.is_ok(), error: outcome.err().map(|error| error.message) })
+        let note = destination.test_note().filter(|_| outcome.is_ok()).map(str::to_owned);
+        Ok(ReceiverTest { delivered: outcome.is_ok(), error: outcome.err().map(|error| error.message), note })
     }
 
     /// Adds or replaces a mute. Without `until`, it lasts until it is removed.
@@ -250,7 +251,7 @@ impl Incidents {
         while Instant::now() < deadline {
             let base = self.decoded();
             let mut state = State { writes_bytes_max, ..base.state.clone() };
-            transition(&mut state)?;
+            state.advance(transition)?;
             let changes = state.changes();
             if changes.is_empty() {
                 return Ok(());

@@ -1,15 +1,16 @@
 //! Runs the evaluator and the deliveries while this node leads the metadata group.
 
-use crate::delivery::deliver;
+use crate::delivery::Deliveries;
 use crate::error::Error;
 use crate::handle::Incidents;
+use crate::recorder::Recorder;
 use crate::state::State;
 use async_trait::async_trait;
 use cluster::planted;
 use hourmark_detect::{Evaluator, Known, Notice, ROUND_INTERVAL, RollupSource, Round, Watch};
 use hourmark_metrics::IncidentMetrics;
 use hourmark_model::domain::EventTime;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -61,18 +62,20 @@ async fn lead(incidents: &Incidents, inputs: &Arc<dyn RoundInputs>, metrics: &In
     let is_evaluating = Arc::new(AtomicBool::new(false));
     let rounds = evaluate(incidents.clone(), inputs.clone(), metrics.clone(), is_evaluating.clone());
     let _evaluator = Running(tasks.spawn("evaluator", rounds));
+    let (recorder, recording) = Recorder::new(incidents.clone());
+    let _recorder = Running(tasks.spawn("delivery recorder", recording));
+    let shared = Deliveries { incidents: incidents.clone(), metrics: metrics.clone(), is_evaluating, recorder };
     let mut deliveries: BTreeMap<u64, Running> = BTreeMap::new();
     let mut seen = None;
     while is_leader(incidents) {
         let revision = incidents.cluster.records().0;
         if seen.replace(revision) != Some(revision) {
             let state = incidents.state();
-            deliveries.retain(|id, _| state.receiver_by_id(*id).is_some());
-            for receiver in state.receivers.values() {
-                deliveries.entry(receiver.id).or_insert_with(|| {
-                    let delivery = deliver(incidents.clone(), metrics.clone(), is_evaluating.clone(), receiver.id);
-                    Running(tasks.spawn("delivery", delivery))
-                });
+            let ids = BTreeSet::from_iter(state.receivers.values().map(|receiver| receiver.id));
+            deliveries.retain(|id, _| ids.contains(id));
+            for (name, receiver) in state.receivers.iter() {
+                let start = || Running(tasks.spawn("delivery", shared.clone().serve(name.clone(), receiver.id)));
+                deliveries.entry(receiver.id).or_insert_with(start);
             }
             show(&state, metrics);
         }

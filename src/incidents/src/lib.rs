@@ -8,6 +8,7 @@
 //! group evaluates and delivers. If two nodes believe that they lead, a notification may be sent twice, but none is lost.
 
 mod announcements;
+mod backlog;
 mod backup;
 mod declaration;
 mod delivery;
@@ -17,7 +18,9 @@ mod examples;
 mod handle;
 mod layout;
 mod leader;
+mod mail;
 mod outbox;
+mod recorder;
 mod reminders;
 mod row;
 mod settings;

@@ -1,10 +1,17 @@
 //! Each receiver's queue of notifications, and the outcomes of its deliveries. No I/O.
 
 use crate::state::{Failure, Receiver, State};
+use hourmark_api::ReceiverKind;
 use hourmark_detect::{FindingKind, Incident, IncidentId, Notice};
 use hourmark_model::domain::EventTime;
 use hourmark_notify::{ALERT_LIFETIME_MS, Event, Notification, SendError};
 use std::collections::BTreeSet;
+
+/// The pending notifications of a receiver at which its openings wait, and its escalations are dropped.
+pub const PENDING_MAX: u64 = 1000;
+/// From this many notifications of all receivers on, that limit is [`PENDING_MIN`]. They take about a third of the room for records.
+pub const OUTBOX_MAX: usize = 20_000;
+pub const PENDING_MIN: u64 = 20;
 
 /// As many as the largest message has, so that their removal fits into one commit.
 const DISCARDED_MAX: usize = 500;
@@ -24,8 +31,35 @@ impl State {
         self.receivers.iter().find(|(_, receiver)| receiver.id == id)
     }
 
-    /// Adds a notification to the queue of a receiver.
+    /// Returns whether a receiver can get further notifications. Closings are always added, at most one for each open incident.
+    pub(crate) fn has_room(&self, name: &str) -> bool {
+        let pending_max = if self.outbox.len() < OUTBOX_MAX { PENDING_MAX } else { PENDING_MIN };
+        self.receivers.get(name).is_some_and(|receiver| receiver.pending() < pending_max)
+    }
+
+    /// Counts a notification for which a receiver had no room.
+    pub(crate) fn count_dropped(&mut self, name: &str) {
+        if !self.is_commit_full() {
+            self.receivers.update(name, |receiver| receiver.dropped += 1);
+        }
+    }
+
+    /// Adds a notification to the queue of a receiver, in this commit or in the next ones.
     pub(crate) fn enqueue(&mut self, name: &str, event: Event, incident: &Incident) {
+        let Some(receiver) = self.receivers.get(name) else { return };
+        // PagerDuty can only take an update as a trigger, which opens a new alert if somebody has resolved the old one.
+        if event == Event::Updated && receiver.recipient.kind == ReceiverKind::PagerDuty {
+            return;
+        }
+        if self.is_commit_full() && self.has_level_0_4() {
+            self.postpone(receiver.id, Notification::new(event, incident.clone()));
+        } else {
+            self.push(name, event, incident);
+        }
+    }
+
+    /// Adds a notification to the queue of a receiver, however full the commit is.
+    pub(crate) fn push(&mut self, name: &str, event: Event, incident: &Incident) {
         let Some(receiver) = self.receivers.get(name) else { return };
         let notification = self.notification(receiver, event, incident);
         self.outbox.put(&receiver.outbox_key(receiver.queue.end), notification);
@@ -70,6 +104,9 @@ impl State {
     /// Chooses the next step for a pager, which takes one notification a second. Pages for open incidents come first, and a closed
     /// incident wakes nobody. `sent` has the sequence numbers that were sent out of turn.
     pub(crate) fn next_for_pager(&self, receiver: &Receiver, sent: &BTreeSet<u64>) -> Option<PagerStep> {
+        if receiver.pending() == 0 {
+            return None;
+        }
         let notification = |sequence: u64| &self.outbox[&receiver.outbox_key(sequence)];
         let is_page = |sequence: &u64| notification(*sequence).event != Event::Closed;
         let open: BTreeSet<IncidentId> = self.told(receiver).map(Incident::page_id).collect();
@@ -108,7 +145,7 @@ impl State {
             names.sort();
         }
         if let FindingKind::Notice(notice) = &mut incident.finding.kind {
-            *notice = notice.for_prefix(&receiver.recipient.prefix);
+            *notice = notice.for_apps(|app| receiver.recipient.covers(app));
         }
         Notification::new(event, incident)
     }

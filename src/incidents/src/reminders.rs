@@ -1,78 +1,92 @@
 //! Reminds receivers of open incidents, until someone acknowledges them. No I/O.
+//!
+//! A key may acknowledge only its own apps. So for people, a page is taken with its foremost incident, and not with any other.
 
-use crate::announcements::PENDING_MAX;
-use crate::state::{Receiver, State};
+use crate::announcements::{by_page, told_among};
+use crate::state::{Receiver, State, Tracked};
+use cluster::planted;
 use hourmark_detect::{Acknowledgement, Incident, IncidentId};
 use hourmark_model::domain::EventTime;
 use hourmark_notify::Event;
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 impl State {
-    /// Acknowledges those of some incidents that are open and not taken yet, and tells the people who were paged for them.
+    /// Acknowledges those of some incidents that are open and not taken yet, and tells the people whose page is taken by that.
     pub(crate) fn acknowledge(&mut self, ids: &[IncidentId], acknowledgement: &Acknowledgement) {
-        let mut taken = Vec::new();
+        let before = self.incidents.rows();
+        let mut page = None;
         for id in ids {
             if let Some(mut tracked) = self.find_open(*id)
                 && tracked.incident.acknowledged.is_none()
                 && !self.is_commit_full()
             {
+                page = Some(tracked.incident.page_id());
                 tracked.incident.acknowledged = Some(acknowledgement.clone());
-                self.incidents.put(&id.to_string(), tracked.clone());
-                taken.push(tracked);
+                self.incidents.put(&id.to_string(), tracked);
             }
         }
-        taken.sort_by(|one, other| one.incident.finding.by_precedence(&other.incident.finding));
-        for (name, receiver) in self.receivers.rows().iter() {
-            let foremost = taken.iter().find(|tracked| tracked.told.contains(&receiver.id));
-            if let Some(tracked) = foremost.filter(|_| receiver.is_paged() && receiver.pending() < PENDING_MAX) {
-                self.enqueue(name, Event::Acknowledged, &tracked.incident);
+        let Some(page) = page else { return };
+
+        let after = self.incidents.rows();
+        let [before, after] = [&before, &after].map(|rows| by_page(rows).remove(&page).unwrap_or_default());
+        for (name, receiver) in self.receivers.rows().iter().filter(|(_, receiver)| receiver.is_paged()) {
+            let [before, after] = [&before, &after].map(|members| Vec::from_iter(told_among(members, receiver)));
+            if !is_taken(&before) && is_taken(&after) && self.has_room(name) {
+                self.enqueue(name, Event::Acknowledged, after[0]);
             }
         }
     }
 
     /// Adds the reminders that fall between two rounds. They follow from the times of the incidents, so a failover changes nothing.
     pub(crate) fn remind(&mut self, between: &Range<EventTime>) {
-        // Reminders would pile up for a receiver that is down.
-        let is_stuck = |receiver: &Receiver| receiver.failure.is_some() && receiver.pending() > 0;
+        // Reminders would pile up for a receiver that is down. One full mailbox does not make it so.
+        let is_stuck =
+            |receiver: &Receiver| receiver.failure.is_some() && receiver.pending() > 0 && receiver.ahead.is_empty();
+        let rows = self.incidents.rows();
+        let pages = by_page(&rows);
         for (name, receiver) in self.receivers.rows().iter().filter(|(_, receiver)| !is_stuck(receiver)) {
-            for reminder in self.due_reminders(receiver, between) {
-                if self.receivers[name].pending() < PENDING_MAX && !self.is_commit_full() {
-                    self.enqueue(name, Event::Reminder, &reminder);
+            let Some(interval_ms) = receiver.recipient.policy.reminder_ms else { continue };
+            for members in pages.values() {
+                for reminder in self.due_reminders(receiver, members, interval_ms, between) {
+                    if self.has_room(name) && self.can_postpone() {
+                        self.enqueue(name, Event::Reminder, &reminder);
+                    }
                 }
             }
         }
     }
 
-    fn due_reminders(&self, receiver: &Receiver, between: &Range<EventTime>) -> Vec<Incident> {
-        let Some(interval_ms) = receiver.recipient.policy.reminder_ms else { return Vec::new() };
-        let mut pages: BTreeMap<IncidentId, Vec<&Incident>> = BTreeMap::new();
-        let own = self.incidents().filter(|incident| {
-            incident.finding.notice().is_some() || incident.finding.app.as_str().starts_with(&receiver.recipient.prefix)
-        });
-        // Whoever has taken a warning has not taken a critical incident that joins its page later.
-        let taken: BTreeSet<(IncidentId, bool)> = own
-            .filter(|incident| incident.acknowledged.is_some())
-            .map(|incident| (incident.page_id(), incident.finding.is_critical()))
-            .collect();
-        for incident in self.told(receiver).filter(|incident| incident.closure.is_none()) {
-            let is_taken = [true, incident.finding.is_critical()]
-                .iter()
-                .any(|is_critical| taken.contains(&(incident.page_id(), *is_critical)));
-            if !is_taken && self.concerns(receiver, incident, between.end) {
-                pages.entry(incident.page_id()).or_default().push(incident);
-            }
+    fn due_reminders(
+        &self,
+        receiver: &Receiver,
+        members: &[&Tracked],
+        interval_ms: u64,
+        between: &Range<EventTime>,
+    ) -> Vec<Incident> {
+        let mut waiting = Vec::from_iter(told_among(members, receiver));
+        if receiver.is_paged() && is_taken(&waiting) {
+            return Vec::new();
         }
-        let mut due = Vec::new();
-        for mut members in pages.into_values() {
-            let opened = members.iter().map(|incident| incident.opened).min().expect("a page has an incident");
-            let [last, number] = [between.start, between.end].map(|time| time.0.saturating_sub(opened.0) / interval_ms);
-            if number > last {
-                members.sort_by(|one, other| one.finding.by_precedence(&other.finding));
-                members.truncate(if receiver.is_paged() { 1 } else { usize::MAX });
-                due.extend(members.into_iter().map(|incident| Incident { reminder: Some(number), ..incident.clone() }));
-            }
+        waiting.retain(|incident| incident.acknowledged.is_none() && self.concerns(receiver, incident, between.end));
+        let Some(opened) = waiting.iter().map(|incident| incident.opened).min() else { return Vec::new() };
+        let [last, number] = [between.start, between.end].map(|time| time.0.saturating_sub(opened.0) / interval_ms);
+        if number <= last {
+            return Vec::new();
         }
-        due
+        waiting.truncate(if receiver.is_paged() { 1 } else { usize::MAX });
+        waiting.into_iter().map(|incident| Incident { reminder: Some(number), ..incident.clone() }).collect()
     }
+}
+
+/// Returns whether someone has taken a page with these open incidents, the foremost first.
+///
+/// Whoever has taken a warning has not taken a critical incident on its page.
+pub(crate) fn is_taken(members: &[&Incident]) -> bool {
+    if planted::has("acknowledges-whole-page") {
+        return members.iter().any(|incident| incident.acknowledged.is_some());
+    }
+    let is_settled = |incident: &&Incident| incident.acknowledged.is_some() || !incident.finding.is_critical();
+    members.first().is_some_and(|head| {
+        head.acknowledged.is_some() && (head.finding.is_critical() || members.iter().all(is_settled))
+    })
 }

@@ -5,9 +5,12 @@ use crate::state::{Apps, Mute, Receiver, State};
 use crate::table::Table;
 use hourmark_detect::{Objective, ObjectiveTarget};
 use hourmark_model::domain::{EventTime, Route};
+use hourmark_model::format::LEVEL_0_4;
 
-/// The notifications of all receivers about one incident have to fit into one commit.
-pub const RECEIVERS_MAX: usize = 20;
+/// Each receiver has a task and a connection on the leader, and each round compares it with the open incidents.
+pub const RECEIVERS_MAX: usize = 500;
+/// An older leader puts the notifications of all receivers about one incident into one commit.
+const OLD_RECEIVERS_MAX: usize = 20;
 /// Each round compares the unannounced incidents with all mutes.
 pub const MUTES_MAX: usize = 200;
 /// The evaluator checks each of them.
@@ -18,7 +21,17 @@ pub const LINKS_MAX: usize = 10;
 impl State {
     /// Adds a receiver, or replaces one that has lost its destination in a restore. Keeps an identical one, so that clients can retry.
     pub(crate) fn add_receiver(&mut self, name: &str, receiver: &Receiver, now: EventTime) -> Result<(), Error> {
+        self.insert_receiver(name, receiver)?;
+        self.announce_open(now);
+        Ok(())
+    }
+
+    /// Like [`State::add_receiver`], without announcing anything.
+    pub(crate) fn insert_receiver(&mut self, name: &str, receiver: &Receiver) -> Result<(), Error> {
         check_room(&self.receivers, name, RECEIVERS_MAX, "receivers")?;
+        if !self.has_level_0_4() && check_room(&self.receivers, name, OLD_RECEIVERS_MAX, "receivers").is_err() {
+            return Err(Error::FeatureLevel(LEVEL_0_4));
+        }
         match self.receivers.get(name) {
             Some(stored) if stored.recipient == receiver.recipient => {}
             Some(stored) if stored.recipient.destination.is_some() => {
@@ -26,7 +39,6 @@ impl State {
             }
             _ => self.receivers.put(name, receiver.clone()),
         }
-        self.announce_open(now);
         Ok(())
     }
 

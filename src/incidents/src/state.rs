@@ -2,16 +2,17 @@
 //!
 //! Each [`PlainRow`] is stored with postcard as it is, so its fields keep their order. The other rows are converted by `layout`.
 
+use crate::backlog::Backlog;
 use crate::row::PlainRow;
 use crate::table::{Records, Table, Writes};
 use bytes::Bytes;
 use hourmark_api::{ReceiverKind, Severity};
 use hourmark_detect::{Incident, Objective, Watch};
 use hourmark_model::domain::{EventTime, Hour};
-use hourmark_model::format::{FEATURE_LEVEL, LEVEL_0_3, LEVEL_INCIDENTS, codec};
-use hourmark_notify::{Destination, Notification};
+use hourmark_model::format::{FEATURE_LEVEL, LEVEL_0_3, LEVEL_0_4, LEVEL_INCIDENTS, codec};
+use hourmark_notify::{Destination, Event, Notification};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::Range;
 
@@ -29,6 +30,8 @@ pub struct State {
     pub(crate) receivers: Table<Receiver>,
     /// By [`Receiver::outbox_key`].
     pub(crate) outbox: Table<Notification>,
+    /// In the order of their keys.
+    pub(crate) backlog: Table<Backlog>,
     /// By target.
     pub(crate) objectives: Table<Objective>,
     /// By [`Apps::key`].
@@ -53,6 +56,8 @@ pub struct Tracked {
     pub incident: Incident,
     /// The IDs of the receivers whose outbox got the opening. After the closing, only those that need it repeated.
     pub told: BTreeSet<u64>,
+    /// What they would have been told if its app had not been muted: an escalation or an update.
+    pub missed: Option<Event>,
 }
 
 /// What an admin defines of a receiver.
@@ -64,8 +69,8 @@ pub struct Recipient {
     pub host: String,
     /// `None` after a restore, because backups have no secrets.
     pub destination: Option<Destination>,
-    /// The beginning of the names of its apps.
-    pub prefix: String,
+    /// Its apps; not empty.
+    pub apps: Vec<Apps>,
     /// `None` for the address of the sending node.
     pub dashboard_url: Option<String>,
     /// Whether its notifications quote an error and link a trace.
@@ -91,6 +96,8 @@ pub struct Receiver {
     pub recipient: Recipient,
     /// The sequence numbers of its notifications in the outbox. None is used twice.
     pub queue: Range<u64>,
+    /// For each email address that has got more than another one, the sequence number of its next notification.
+    pub ahead: BTreeMap<String, u64>,
     pub dropped: u64,
     pub last_delivery: Option<EventTime>,
     pub failure: Option<Failure>,
@@ -105,7 +112,7 @@ pub struct Failure {
 }
 
 /// One app, or all apps with a prefix.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Apps {
     /// The name, or its beginning.
     pub text: String,
@@ -140,6 +147,7 @@ impl State {
             incidents: Table::decode("incident/", records)?,
             receivers: Table::decode("receiver/", records)?,
             outbox: Table::decode("outbox/", records)?,
+            backlog: Table::decode("backlog/", records)?,
             objectives: Table::decode("objective/", records)?,
             mutes: Table::decode("mute/", records)?,
             links: Table::decode("link/", records)?,
@@ -167,6 +175,11 @@ impl State {
         self.level < LEVEL_0_3
     }
 
+    /// Returns whether all nodes can read what 0.4.0 has added to the records.
+    pub(crate) fn has_level_0_4(&self) -> bool {
+        self.level >= LEVEL_0_4
+    }
+
     /// Returns the records that have changed since decoding.
     pub(crate) fn changes(&self) -> Vec<(String, Option<Bytes>)> {
         self.writes().into_iter().flat_map(|writes| writes.records.clone()).collect()
@@ -174,15 +187,21 @@ impl State {
 
     /// Returns whether further steps have to wait for the next commit.
     pub(crate) fn is_commit_full(&self) -> bool {
-        self.writes().into_iter().map(|writes| writes.bytes).sum::<usize>() >= self.writes_bytes_max
+        self.written_bytes() >= self.writes_bytes_max
     }
 
-    fn writes(&self) -> [&Writes; 9] {
-        let State { incidents, receivers, outbox, objectives, mutes, links, counters, watch, traces, .. } = self;
+    pub(crate) fn written_bytes(&self) -> usize {
+        self.writes().into_iter().map(|writes| writes.bytes).sum()
+    }
+
+    fn writes(&self) -> [&Writes; 10] {
+        let State { incidents, receivers, outbox, backlog, objectives, mutes, links, counters, watch, traces, .. } =
+            self;
         [
             &incidents.writes,
             &receivers.writes,
             &outbox.writes,
+            &backlog.writes,
             &objectives.writes,
             &mutes.writes,
             &links.writes,
@@ -193,9 +212,36 @@ impl State {
     }
 }
 
+impl Tracked {
+    /// Returns an incident that nobody knows of.
+    pub fn new(incident: Incident) -> Tracked {
+        Tracked { incident, told: BTreeSet::new(), missed: None }
+    }
+}
+
 impl Recipient {
+    /// Returns whether this is one of its apps.
+    pub fn covers(&self, app: &str) -> bool {
+        self.apps.iter().any(|apps| apps.has(app))
+    }
+
+    /// Returns the longest beginning that all its apps have in common.
+    pub(crate) fn prefix(&self) -> &str {
+        let first = self.apps.first().map_or("", |apps| &apps.text);
+        let common = |apps: &Apps| first.bytes().zip(apps.text.bytes()).take_while(|(one, other)| one == other).count();
+        &first[..first.floor_char_boundary(self.apps.iter().map(common).min().unwrap_or(0))]
+    }
+
+    /// Returns its apps, unless [`Recipient::prefix`] describes them exactly.
+    pub(crate) fn listed_apps(&self) -> &[Apps] {
+        if let [Apps { is_prefix: true, .. }] = self.apps[..] { &[] } else { &self.apps }
+    }
+
     /// Returns the feature level at which all nodes can read it.
     pub(crate) fn level(&self) -> u16 {
+        if !self.listed_apps().is_empty() {
+            return LEVEL_0_4;
+        }
         let has_newer_kind = matches!(
             self.kind,
             ReceiverKind::Email | ReceiverKind::Teams | ReceiverKind::Discord | ReceiverKind::GoogleChat
@@ -207,7 +253,7 @@ impl Recipient {
 
 impl Receiver {
     pub fn new(id: u64, recipient: Recipient) -> Receiver {
-        Receiver { id, recipient, queue: 0..0, dropped: 0, last_delivery: None, failure: None }
+        Receiver { id, recipient, queue: 0..0, ahead: BTreeMap::new(), dropped: 0, last_delivery: None, failure: None }
     }
 
     /// Returns whether it gets any incidents.
@@ -231,7 +277,17 @@ impl Receiver {
 
 impl Apps {
     pub(crate) fn all() -> Apps {
-        Apps { text: String::new(), is_prefix: true }
+        Apps::with_prefix("")
+    }
+
+    /// Returns the apps whose names begin with this text.
+    pub fn with_prefix(text: &str) -> Apps {
+        Apps { text: text.to_owned(), is_prefix: true }
+    }
+
+    /// Returns them as users write them in a list: a prefix ends with `*`.
+    pub(crate) fn pattern(&self) -> String {
+        format!("{}{}", self.text, if self.is_prefix { "*" } else { "" })
     }
 
     pub(crate) fn has(&self, app: &str) -> bool {

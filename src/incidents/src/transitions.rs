@@ -2,10 +2,12 @@
 //!
 //! Each subject has at most one open incident, and a closed incident never changes.
 
-use crate::state::{Receiver, State, Tracked};
+use crate::state::{State, Tracked};
+use cluster::planted;
 use hourmark_api::ReceiverKind;
 use hourmark_detect::{Change, Closure, Ending, Finding, Incident, IncidentId};
 use hourmark_model::domain::{EventTime, MS_PER_HOUR, Minute};
+use hourmark_notify::Event;
 use std::collections::BTreeSet;
 
 /// Every node has all closed incidents in memory.
@@ -60,12 +62,12 @@ impl State {
         let Some(stored) = self.find_open(incident.id) else { return };
         let incident = &Incident { acknowledged: stored.incident.acknowledged, ..incident.clone() };
         self.announce_closing(incident, &stored.told, now);
-        let mut told = stored.told;
-        let is_alertmanager =
-            |(_, receiver): (&String, &Receiver)| receiver.recipient.kind == ReceiverKind::Alertmanager;
         // An older leader would repeat a closed incident forever.
-        told.retain(|id| !self.is_upgrading() && self.receiver_by_id(*id).is_some_and(is_alertmanager));
-        self.incidents.put(&incident.id.to_string(), Tracked { incident: incident.clone(), told });
+        let repeating =
+            self.receivers.values().filter(|receiver| receiver.recipient.kind == ReceiverKind::Alertmanager);
+        let told = repeating.map(|receiver| receiver.id).filter(|id| stored.told.contains(id) && !self.is_upgrading());
+        let tracked = Tracked { told: told.collect(), ..Tracked::new(incident.clone()) };
+        self.incidents.put(&incident.id.to_string(), tracked);
     }
 
     fn open(&mut self, incident: &Incident, now: EventTime) {
@@ -79,7 +81,7 @@ impl State {
         if self.incidents.contains_key(&key) || self.incidents().any(contradicts) {
             return;
         }
-        let tracked = Tracked { incident: incident.clone(), told: BTreeSet::new() };
+        let tracked = Tracked::new(incident.clone());
         self.incidents.put(&key, tracked.clone());
         // The incidents of one fault are announced together, after the last change of the round.
         if incident.finding.origin.is_none() && incident.page.is_none() {
@@ -95,12 +97,20 @@ impl State {
         let Some(stored) = self.find_open(incident.id) else { return };
         let is_repeat = stored.incident.announced_excess == incident.announced_excess
             && stored.incident.finding.scope == incident.finding.scope;
-        let is_announced = !is_repeat && !stored.told.is_empty() && !self.is_muted(incident.finding.app.as_str(), now);
+        let is_news = !is_repeat && !stored.told.is_empty();
+        let is_announced = is_news && !self.is_muted(incident.finding.app.as_str(), now);
         let escalations = stored.incident.escalations + u32::from(is_announced);
-        let tracked = self.replace(stored, Incident { escalations, ..incident.clone() }, now);
+        let missed =
+            if is_news { self.holding_back(Event::Escalated).filter(|_| !is_announced) } else { stored.missed };
+        let tracked = self.replace(Tracked { missed, ..stored }, Incident { escalations, ..incident.clone() }, now);
         if is_announced {
             self.announce_escalation(&tracked);
         }
+    }
+
+    /// Returns the event to announce after a mute, if all nodes can store it.
+    fn holding_back(&self, event: Event) -> Option<Event> {
+        (self.has_level_0_4() && !planted::has("forgets-muted-changes")).then_some(event)
     }
 
     fn revise(&mut self, incident: &Incident, now: EventTime) {
@@ -111,7 +121,11 @@ impl State {
         let place =
             |finding: &Finding| (finding.source().clone(), finding.origin.clone().and_then(|origin| origin.target));
         let has_new_origin = place(&stored.incident.finding) != place(&incident.finding);
-        let tracked = self.replace(stored, incident.clone(), now);
+        let is_missed = has_new_origin && !stored.told.is_empty() && self.is_muted(incident.finding.app.as_str(), now);
+        let missed = stored.missed.or(self.holding_back(Event::Updated).filter(|_| is_missed));
+        // A mute may have ended during the round.
+        let incident = Incident { escalations: stored.incident.escalations, ..incident.clone() };
+        let tracked = self.replace(Tracked { missed, ..stored }, incident, now);
         if has_new_origin {
             self.announce_origin(&tracked, now);
         }
@@ -130,7 +144,7 @@ impl State {
             let closure = Some(Closure { end: Minute::at(now), closed: now, ending: Ending::Superseded });
             self.announce_closing(&Incident { closure, ..stored.incident }, &paged, now);
         }
-        let tracked = Tracked { incident, told };
+        let tracked = Tracked { incident, told, missed: stored.missed };
         self.incidents.put(&tracked.incident.id.to_string(), tracked.clone());
         tracked
     }

@@ -1,7 +1,7 @@
 //! What the state shows to the HTTP API and to the evaluator. None of it has a secret.
 
 use crate::error::Error;
-use crate::state::{Receiver, State};
+use crate::state::{Apps, Receiver, Recipient, State};
 use hourmark_api::{FailingReceiver, Link, LinkList, Mute, NotificationHealth, ReceiverList, ReceiverStatus};
 use hourmark_detect::{Incident, IncidentId, Known, Objective};
 use hourmark_model::domain::{EventTime, format_duration};
@@ -31,6 +31,11 @@ impl State {
     pub fn receivers(&self, now: EventTime) -> ReceiverList {
         let receivers = self.receivers.iter().map(|(name, receiver)| status(name, receiver)).collect();
         ReceiverList { receivers, mutes: self.mutes(now), unresolved_alerts: None }
+    }
+
+    /// Returns the definitions of the receivers that get incidents.
+    pub fn notified_recipients(&self) -> impl Iterator<Item = &Recipient> {
+        self.receivers.values().filter(|receiver| receiver.is_notified()).map(|receiver| &receiver.recipient)
     }
 
     /// Returns the active mutes.
@@ -91,7 +96,8 @@ pub fn status(name: &str, receiver: &Receiver) -> ReceiverStatus {
         name: name.to_owned(),
         kind: recipient.kind,
         host: recipient.host.clone(),
-        prefix: recipient.prefix.clone(),
+        prefix: recipient.prefix().to_owned(),
+        apps: recipient.listed_apps().iter().map(Apps::pattern).collect(),
         exemplars: recipient.wants_exemplars,
         dashboard_url: recipient.dashboard_url.clone(),
         min_severity: recipient.policy.severity_min,

@@ -97,6 +97,13 @@ impl Destination {
             .then_some(Duration::from_secs(60))
     }
 
+    /// Returns what a successful test does not prove.
+    pub fn test_note(&self) -> Option<&'static str> {
+        let note =
+            "Teams accepts a message before its workflow runs, so check that the message has appeared in the channel";
+        matches!(self, Destination::Teams { .. }).then_some(note)
+    }
+
     pub(crate) fn url(&self) -> &str {
         match self {
             Destination::Webhook { url, .. }

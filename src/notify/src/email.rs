@@ -8,7 +8,6 @@ use crate::error::SendError;
 use crate::http::{CONNECT_TIMEOUT, explain_tls};
 use crate::notification::{Entry, Event};
 use cluster_base::environment::Environment;
-use lettre::Message;
 use lettre::message::Mailbox;
 use lettre::message::SinglePart;
 use lettre::message::header::{HeaderName, HeaderValue};
@@ -16,10 +15,11 @@ use lettre::transport::smtp::authentication::{Credentials, DEFAULT_MECHANISMS};
 use lettre::transport::smtp::client::{AsyncSmtpConnection, TlsParameters};
 use lettre::transport::smtp::extension::{ClientId, MailParameter};
 use lettre::transport::smtp::{self, SMTP_PORT, SUBMISSION_PORT, SUBMISSIONS_PORT, commands};
+use lettre::{Address, Message};
 use percent_encoding::percent_decode_str;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 
 /// A longer list belongs into a mailing list.
 const RECIPIENTS_MAX: usize = 20;
@@ -27,8 +27,6 @@ const RECIPIENTS_MAX: usize = 20;
 const TEXT_BYTES_MAX: usize = 320;
 /// The message has been accepted by then.
 const QUIT_TIMEOUT: Duration = Duration::from_secs(1);
-/// The only reply that is certainly about the message, and not about a setting that someone can fix.
-const MESSAGE_TOO_LARGE: u16 = 552;
 
 /// An SMTP server, and the addresses of its messages. It is stored with postcard.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,6 +39,17 @@ pub struct Mail {
     pub from: String,
     /// The recipients.
     pub to: Vec<String>,
+}
+
+/// A recipient that the server has not accepted.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Refusal {
+    /// As in [`Mail::to`].
+    pub address: String,
+    /// For an operator.
+    pub message: String,
+    /// Whether the server says that a retry is useless.
+    pub is_permanent: bool,
 }
 
 struct Server {
@@ -69,43 +78,50 @@ impl Mail {
         self.to.iter().chain([&self.from]).try_for_each(|address| mailbox(address).map(drop))
     }
 
-    /// Sends a message for each entry, within `limit`.
+    /// Sends a message to those of `to` that the server accepts, and returns the others.
+    ///
+    /// The server must be ready for the content within `ready_limit`, and must have confirmed it within `limit`.
     pub(crate) async fn send(
         &self,
         environment: &Environment,
-        entries: &[Entry],
+        message: &Message,
+        to: &[String],
+        ready_limit: Duration,
         limit: Duration,
-    ) -> Result<(), SendError> {
-        let deliver = async {
-            let mut connection = self.server()?.connect(environment).await?;
-            for entry in entries {
-                let message = self.message(entry, environment.entropy.next_u64())?;
-                transfer(&mut connection, &message, entry.event == Event::Test).await?;
-            }
-            Ok::<_, SendError>(connection)
+    ) -> Result<Vec<Refusal>, SendError> {
+        let deadline = Instant::now() + limit;
+        let too_late = |limit: Duration| format!("no response within {} seconds", limit.as_secs());
+        let prepare = async {
+            let from = mailbox(&self.from)?.email;
+            let mut connection = self.server()?.connect(environment, &greeting(&from)).await?;
+            let refusals = announce(&mut connection, from, to).await?;
+            Ok::<_, SendError>((connection, refusals))
         };
-        let mut connection = timeout(limit, Box::pin(deliver))
-            .await
-            .map_err(|_| format!("no response within {} seconds", limit.as_secs()))??;
+        let (mut connection, refusals) =
+            timeout(ready_limit, Box::pin(prepare)).await.map_err(|_| too_late(ready_limit))??;
+        if refusals.len() < to.len() {
+            timeout_at(deadline, transfer(&mut connection, message)).await.map_err(|_| too_late(limit))??;
+        }
         let _ = timeout(QUIT_TIMEOUT, connection.quit()).await;
-        Ok(())
+        Ok(refusals)
     }
 
     /// Some programs thread by `References`, and others only if the subject stays the same.
-    pub(crate) fn message(&self, entry: &Entry, random: u64) -> Result<Message, String> {
+    pub(crate) fn message(&self, entry: &Entry, serial: u64) -> Result<Message, String> {
         let from = mailbox(&self.from)?;
         let id = |name: &str| format!("<{name}.hourmark@{}>", from.email.domain());
         let page = &entry.view.page;
         let subject = match entry.event {
             Event::Test => "[Hourmark] Test".to_owned(),
-            _ => format!("[Hourmark] Incident in {} ({page})", entry.incident.finding.source()),
+            _ => format!("[Hourmark] {} ({page})", entry.topic()),
         };
-        let mut builder = Message::builder().from(from.clone());
+        // Amazon SES replaces the ID of a message, so the first one also has to refer to the thread.
+        let mut builder = Message::builder().from(from.clone()).references(id(page));
         // A page can open again with another incident, and mailboxes discard a repeated ID.
         builder = if matches!(entry.event, Event::Opened | Event::Test) && entry.view.id == *page {
             builder.message_id(Some(id(page)))
         } else {
-            builder.message_id(Some(id(&format!("{page}.{random:016x}")))).in_reply_to(id(page)).references(id(page))
+            builder.message_id(Some(id(&format!("{page}.{serial:016x}")))).in_reply_to(id(page))
         };
         for address in &self.to {
             builder = builder.to(mailbox(address)?);
@@ -149,20 +165,19 @@ impl Mail {
 
 impl Server {
     /// Connects to a checked address instead of the name, because a second lookup could return another address.
-    async fn connect(self, environment: &Environment) -> Result<AsyncSmtpConnection, SendError> {
+    async fn connect(self, environment: &Environment, hello: &ClientId) -> Result<AsyncSmtpConnection, SendError> {
         let resolved = environment.network.resolve(&format!("{}:{}", self.host, self.port)).await;
         let addresses = resolved.map_err(|error| format!("cannot connect: {error}"))?.unwrap_or_default();
         addresses.iter().try_for_each(|resolved| address::check(resolved.ip()))?;
         let name = self.host.trim_matches(['[', ']']).to_owned();
         let tls =
             environment.tasks.blocking(|| TlsParameters::new(name)).await.map_err(|error| failure("TLS", &error))?;
-        let hello = ClientId::default();
         let at_once = (self.security == Security::Tls).then(|| tls.clone());
         let connected =
-            AsyncSmtpConnection::connect_tokio1(&addresses[..], Some(CONNECT_TIMEOUT), &hello, at_once, None).await;
+            AsyncSmtpConnection::connect_tokio1(&addresses[..], Some(CONNECT_TIMEOUT), hello, at_once, None).await;
         let mut connection = connected.map_err(|error| failure("the connection", &error))?;
         if self.security == Security::StartTls {
-            connection.starttls(tls, &hello).await.map_err(|error| failure("STARTTLS", &error))?;
+            connection.starttls(tls, hello).await.map_err(|error| failure("STARTTLS", &error))?;
         }
         if let Some(credentials) = &self.credentials {
             connection.auth(DEFAULT_MECHANISMS, credentials).await.map_err(|error| failure("the login", &error))?;
@@ -171,27 +186,42 @@ impl Server {
     }
 }
 
-/// One deleted mailbox must not silence a team, so a message goes to the recipients that remain. Only a test fails for each of them.
-async fn transfer(connection: &mut AsyncSmtpConnection, message: &Message, is_test: bool) -> Result<(), SendError> {
-    let envelope = message.envelope();
-    let is_ascii = envelope.to().iter().chain(envelope.from()).all(|address| address.to_string().is_ascii());
-    let sender = commands::Mail::new(
-        envelope.from().cloned(),
-        Vec::from_iter((!is_ascii).then_some(MailParameter::SmtpUtfEight)),
-    );
+/// Some relays, such as that of Google Workspace, close the connection if a client calls itself `[127.0.0.1]`.
+fn greeting(from: &Address) -> ClientId {
+    // A domain with other letters needs Punycode here, and an address literal is valid as it is.
+    let domain = url::Host::parse(from.domain()).map_or_else(|_| from.domain().to_owned(), |host| host.to_string());
+    ClientId::Domain(domain)
+}
+
+/// Names the sender and the recipients of the next message, and returns the recipients that the server has refused.
+async fn announce(
+    connection: &mut AsyncSmtpConnection,
+    from: Address,
+    to: &[String],
+) -> Result<Vec<Refusal>, SendError> {
+    let is_ascii = from.to_string().is_ascii()
+        && to.iter().flat_map(|text| mailbox(text)).all(|to| to.email.to_string().is_ascii());
+    let sender = commands::Mail::new(Some(from), Vec::from_iter((!is_ascii).then_some(MailParameter::SmtpUtfEight)));
     connection.command(sender).await.map_err(|error| failure("the sender", &error))?;
-    let mut remaining = envelope.to().len();
-    for address in envelope.to() {
-        if let Err(error) = connection.command(commands::Rcpt::new(address.clone(), Vec::new())).await {
-            remaining -= 1;
-            if is_test || remaining == 0 || !error.is_permanent() {
-                return Err(failure(&format!("the recipient {address}"), &error));
-            }
-            tracing::warn!(%address, "the SMTP server rejects a recipient, so only the others get notifications");
+    let mut refusals = Vec::new();
+    for text in to {
+        let address = mailbox(text)?.email;
+        let Err(error) = connection.command(commands::Rcpt::new(address.clone(), Vec::new())).await else { continue };
+        let failed = failure(&format!("the recipient {address}"), &error);
+        if error.status().is_none() {
+            return Err(failed);
         }
+        refusals.push(Refusal { address: text.clone(), message: failed.message, is_permanent: error.is_permanent() });
     }
+    Ok(refusals)
+}
+
+/// Only a permanent reply to the content counts as a rejection of this message. Earlier ones are about a setting that someone can fix.
+async fn transfer(connection: &mut AsyncSmtpConnection, message: &Message) -> Result<(), SendError> {
     connection.command(commands::Data).await.map_err(|error| failure("the message", &error))?;
-    connection.message(&message.formatted()).await.map(drop).map_err(|error| failure("the message", &error))
+    let rejection =
+        |error: smtp::Error| SendError { is_rejected: error.is_permanent(), ..failure("the message", &error) };
+    connection.message(&message.formatted()).await.map(drop).map_err(rejection)
 }
 
 fn mailbox(text: &str) -> Result<Mailbox, String> {
@@ -199,15 +229,25 @@ fn mailbox(text: &str) -> Result<Mailbox, String> {
     parsed.ok_or_else(|| format!("{text:?} is not an email address"))
 }
 
-/// Leaves out what the server has said, except for its code.
+/// Leaves out what the server has said, except for its codes.
 fn failure(what: &str, error: &smtp::Error) -> SendError {
     let text = error.to_string();
     let message = match error.status() {
-        Some(code) => format!("the SMTP server rejected {what} with code {code}"),
+        Some(code) => {
+            let enhanced = enhanced_code(&text).map(|code| format!(" ({code})")).unwrap_or_default();
+            format!("the SMTP server rejected {what} with code {code}{enhanced}")
+        }
         None if error.is_response() => "the server's response is not SMTP; check the scheme and the port".to_owned(),
         None if text.contains("corrupt message") => "the port does not begin with TLS; try smtp://".to_owned(),
         None if text.contains("certificate") => explain_tls(&text),
         None => text,
     };
-    SendError { is_rejected: error.status().map(u16::from) == Some(MESSAGE_TOO_LARGE), ..message.into() }
+    message.into()
+}
+
+/// Finds a code such as `5.7.139` (RFC 3463) at the start of a reply. lettre puts the reply after its own words and a colon.
+fn enhanced_code(error: &str) -> Option<&str> {
+    let code = error.split_once(": ")?.1.split_whitespace().next()?;
+    let is_number = |part: &str| (1..=3).contains(&part.len()) && part.bytes().all(|byte| byte.is_ascii_digit());
+    (code.split('.').count() == 3 && code.split('.').all(is_number)).then_some(code)
 }

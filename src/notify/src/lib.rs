@@ -24,7 +24,7 @@ mod webhook;
 
 pub use alertmanager::ALERT_LIFETIME_MS;
 pub use destination::Destination;
-pub use email::Mail;
+pub use email::{Mail, Refusal};
 pub use error::SendError;
 pub use example::Example;
 pub use notification::{Event, Notification, Page};

@@ -32,6 +32,8 @@ pub struct Page {
     pub others: Vec<AppId>,
     /// Whether any incident of the page should wake someone.
     pub is_critical: bool,
+    /// The app and the problem with which it began.
+    pub first: (AppId, Problem),
 }
 
 /// What has happened to an incident. It is stored with postcard, so variants keep their order.
@@ -46,7 +48,7 @@ pub enum Event {
     Closed,
     /// It was made up to test a receiver.
     Test,
-    /// Its page has more apps, or another origin. Programs never get this.
+    /// Its page has more apps or another origin, or it has recovered while a budget keeps its page open. Only chats and email get this.
     Updated,
     /// Someone has taken it. Programs never get this.
     Acknowledged,
@@ -100,6 +102,8 @@ impl Entry {
         } else if let Some(notice) = incident.finding.notice() {
             let is_of_cluster = !matches!(notice, Notice::NoTelemetry { .. });
             url += &format!("#{}{}", if is_of_cluster { "view=cluster&" } else { "" }, time_range(&incident, now));
+            // Discord merges the parts of a message that have the same link.
+            url += &format!("&notice={}", incident.id);
         } else {
             let app: String = byte_serialize(view.finding.app_id.as_bytes()).collect();
             url += &format!("#app={app}&{}&incident={}", time_range(&incident, now), incident.id);
@@ -124,7 +128,9 @@ impl Entry {
 
     /// Returns the summary, marked with the event.
     pub fn text(&self) -> String {
+        let has_recovered = self.event == Event::Updated && self.incident.closure.is_some();
         let mark = match self.event {
+            Event::Updated if has_recovered => "Recovered: ",
             Event::Opened | Event::Test => "",
             Event::Escalated => "Worse: ",
             Event::Closed => "Closed: ",
@@ -135,10 +141,30 @@ impl Entry {
                 self.incident.acknowledged.as_ref().map_or("someone", |taken| &taken.by)
             ),
         };
+        let end = if has_recovered { " The page stays open until the error budget stops burning." } else { "" };
         match &self.page {
-            Some(page) => format!("{mark}{}", page_summary(&self.incident, &page.others)),
+            Some(page) => format!("{mark}{}{end}", page_summary(&self.incident, &page.others)),
             None => format!("{mark}{}", self.view.finding.summary),
         }
+    }
+
+    /// Names the problem in a few words, which stay the same for all notifications of a page.
+    pub fn topic(&self) -> String {
+        let finding = &self.incident.finding;
+        if let Some(notice) = finding.notice() {
+            return format!("Notice: {}", notice.kind().replace('_', " "));
+        }
+        let (app, problem) =
+            self.page.as_ref().map_or((&finding.app, finding.problem), |page| (&page.first.0, page.first.1));
+        let what = match problem {
+            Problem::Failing => "errors",
+            Problem::Silent => "no traffic",
+            Problem::Rejecting => "rejected requests",
+            Problem::Slower => "slow responses",
+            Problem::Quieter => "less traffic",
+            Problem::Burning => "error budget burning",
+        };
+        format!("{app}: {what}")
     }
 }
 

@@ -44,7 +44,9 @@ pub fn events(routing_key: &str, entry: &Entry) -> Vec<Value> {
         trigger["links"] = example.trace_url.iter().map(|url| json!({"href": url, "text": "Trace"})).collect();
     }
     match entry.event {
-        Event::Opened | Event::Updated | Event::Reminder => vec![trigger],
+        Event::Opened | Event::Reminder => vec![trigger],
+        // An older leader may have queued it. A trigger would open a new alert if somebody has resolved the old one.
+        Event::Updated => Vec::new(),
         Event::Acknowledged => vec![action("acknowledge")],
         // PagerDuty only logs a second trigger of an open alert.
         Event::Escalated => vec![resolve, trigger],

@@ -1,6 +1,7 @@
 //! Sends notifications in the protocol of their destination, and classifies the response.
 
 use crate::destination::Destination;
+use crate::email::{Mail, Refusal};
 use crate::error::SendError;
 use crate::http::{Client, Request};
 use crate::notification::{Entry, Notification};
@@ -15,6 +16,8 @@ use url::Url;
 
 /// The longest wait that the Standard Webhooks specification recommends.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(30);
+/// A mail server may scan a message before it confirms it. Giving up too early would deliver it again.
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_mins(5);
 /// A test must fail before the command line gives up, after 15 seconds.
 const TEST_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -43,6 +46,21 @@ impl Sender {
         self.send_within(DELIVERY_TIMEOUT, destination, dashboard_url, notifications).await
     }
 
+    /// Makes one attempt to deliver an email to some of its recipients, and returns those that the server has refused.
+    ///
+    /// Attempts with the same `serial` have the same `Message-ID`.
+    pub async fn send_mail(
+        &self,
+        mail: &Mail,
+        to: &[String],
+        dashboard_url: &str,
+        notification: &Notification,
+        serial: u64,
+    ) -> Result<Vec<Refusal>, SendError> {
+        let message = mail.message(&Entry::new(notification, dashboard_url, self.now()), serial)?;
+        mail.send(&self.environment, &message, to, DELIVERY_TIMEOUT, CONFIRMATION_TIMEOUT).await
+    }
+
     /// Sends a test message. PagerDuty's alert is resolved by a second request, and Alertmanager's expires after a minute.
     pub async fn test(&self, destination: &Destination, dashboard_url: &str) -> Result<(), SendError> {
         self.send_within(TEST_TIMEOUT, destination, dashboard_url, &[Notification::test(self.now())]).await
@@ -57,7 +75,13 @@ impl Sender {
     ) -> Result<(), SendError> {
         let entries: Vec<Entry> = notifications.iter().map(|one| Entry::new(one, dashboard_url, self.now())).collect();
         if let Destination::Email(mail) = destination {
-            return mail.send(&self.environment, &entries, limit).await;
+            for entry in &entries {
+                let message = mail.message(entry, self.environment.entropy.next_u64())?;
+                if let Some(refusal) = mail.send(&self.environment, &message, &mail.to, limit, limit).await?.pop() {
+                    return Err(refusal.message.into());
+                }
+            }
+            return Ok(());
         }
         let (url, requests) = requests(destination, dashboard_url, &entries, self.now())?;
         for request in requests {

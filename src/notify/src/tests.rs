@@ -7,7 +7,7 @@ use crate::sender::Sender;
 use crate::webhook::new_secret;
 use async_trait::async_trait;
 use cluster_base::environment::{Clock, Environment, Listener, Network, Stream, WallClock};
-use hourmark_detect::{Closure, Ending, Group, Incident, Known, Round, Watch};
+use hourmark_detect::{Closure, Ending, Group, Incident, Known, Problem, Round, Watch};
 use hourmark_model::domain::{AppId, EventTime, Minute, Route};
 use serde_json::Value;
 use std::io;
@@ -287,6 +287,7 @@ async fn a_notice_has_the_fields_and_the_values_of_an_incident() {
         assert_eq!(notice.get(name).map(std::mem::discriminant), Some(std::mem::discriminant(value)), "{name}");
     }
     assert_eq!([&notice["app_id"], &notice["problem"], &notice["notice"]], ["(hourmark)", "silent", "interrupted"]);
+    assert!(notice["url"].as_str().unwrap().ends_with(notice["id"].as_str().unwrap()), "each notice has its own link");
     assert!(notice["summary"].as_str().unwrap().starts_with("Hourmark was unavailable from 09:50 to 10:00 UTC"));
 }
 
@@ -359,7 +360,8 @@ async fn a_storm_with_the_longest_texts_fits_into_one_message_of_each_chat() {
         trace_id: None,
         trace_url: Some(format!("{DASHBOARD}/{}", "a".repeat(1400))),
     };
-    let page = crate::Page { others: vec![AppId::new(&text).unwrap(); 9], is_critical: true };
+    let app = AppId::new(&text).unwrap();
+    let page = crate::Page { others: vec![app.clone(); 9], is_critical: true, first: (app, Problem::Failing) };
     let one = |number| Notification {
         example: Some(example.clone()),
         page: Some(page.clone()),
@@ -398,4 +400,18 @@ fn email_needs_tls_for_a_login_and_no_text_can_add_a_header() {
     let entry = crate::notification::Entry::new(&opened("=?utf-8?q?=0D=0ABcc:?=\u{2028}Bcc: c"), DASHBOARD, NOW);
     let headers = mail("smtp://host", "Team <b@example.com>").message(&entry, 0).unwrap().headers().to_string();
     assert!(headers.is_ascii() && !headers.contains("\nBcc") && !headers.contains("=?utf-8?q?=0D"), "{headers}");
+}
+
+#[test]
+fn an_update_is_no_event_for_pagerduty_and_says_if_the_errors_have_stopped() {
+    let mut update = Notification { event: Event::Updated, ..opened("shop") };
+    assert_eq!(
+        crate::pagerduty::events("key", &crate::notification::Entry::new(&update, DASHBOARD, NOW)),
+        [] as [Value; 0]
+    );
+    update.incident.closure = Some(Closure { end: Minute::at(NOW), closed: NOW, ending: Ending::Recovered });
+    let first = (AppId::new("shop").unwrap(), Problem::Failing);
+    update.page = Some(crate::Page { others: Vec::new(), is_critical: true, first });
+    let text = crate::notification::Entry::new(&update, DASHBOARD, NOW).text();
+    assert!(text.starts_with("Recovered: shop was failing") && text.ends_with("stops burning."), "{text}");
 }

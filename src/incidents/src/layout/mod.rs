@@ -7,9 +7,11 @@
 //! | 1 | 10 | an incident or a notification | `TrackedV1` or `NotificationV1` |
 //! | 2 | 19 | | version 1, and `IncidentV2` |
 //! | 4 | 19 | | version 2, and `IncidentV4` |
+//! | 6 | 20 | an incident | version 4, and the event that a mute has held back |
 //! | 1 | 10 | a receiver | `ReceiverV1` |
 //! | 3 | 19 | | version 1, and `ReceiverV3` |
 //! | 5 | 19 | | version 3, and `ReceiverV5` |
+//! | 7 | 20 | | version 5, and `ReceiverV7` |
 //!
 //! Postcard writes fields in their order, without names or lengths, so a frozen struct never changes. The conversions name every field,
 //! and have no `..`. A new field of a live struct therefore fails to compile until it is stored in a new version, or is left out on

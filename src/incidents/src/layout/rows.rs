@@ -13,21 +13,30 @@ use serde::de::DeserializeOwned;
 
 const WITH_READINGS: u8 = 2;
 const WITH_PAGING: u8 = 4;
+const WITH_MISSED_EVENT: u8 = 6;
 
 impl Row for Tracked {
     fn encode(&self) -> Bytes {
-        let Tracked { incident, told } = self.clone();
+        let Tracked { incident, told, missed } = self.clone();
         let StoredIncident { v1, v2, v4 } = incident.into();
-        encode_versions(&TrackedV1 { incident: v1, told }, &v2, &v4)
+        let row = TrackedV1 { incident: v1, told };
+        match missed {
+            Some(event) => codec::seal_value(WITH_MISSED_EVENT, &(row, v2, v4, event)),
+            None => encode_versions(&row, &v2, &v4),
+        }
     }
 
     fn decode(bytes: &[u8]) -> Result<Tracked, codec::Error> {
-        let (TrackedV1 { incident: v1, told }, v2, v4) = decode_versions(bytes)?;
-        Ok(Tracked { incident: StoredIncident { v1, v2, v4 }.into(), told })
+        let ((TrackedV1 { incident: v1, told }, v2, v4), missed) = match bytes.first() {
+            Some(&WITH_MISSED_EVENT) => open(WITH_MISSED_EVENT, bytes).map(|(row, event)| (row, Some(event)))?,
+            _ => (decode_versions(bytes)?, None),
+        };
+        Ok(Tracked { incident: StoredIncident { v1, v2, v4 }.into(), told, missed })
     }
 
     fn into_plain(mut self) -> Tracked {
         self.incident = plain(self.incident);
+        self.missed = None;
         self
     }
 }

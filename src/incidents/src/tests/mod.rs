@@ -1,11 +1,12 @@
 //! Runs the transitions through the stored bytes.
 
+mod mail;
+mod many_receivers;
 mod pages;
 mod reminders;
 
-use crate::announcements::PENDING_MAX;
 use crate::erasure::TRACES_MAX;
-use crate::outbox::PagerStep;
+use crate::outbox::{PENDING_MAX, PagerStep};
 use crate::settings::{LINKS_MAX, MUTES_MAX, OBJECTIVES_MAX, RECEIVERS_MAX};
 use crate::state::Receiver;
 use crate::table::Records;
@@ -20,6 +21,7 @@ use hourmark_model::domain::{AppId, ErasedSeries, EventTime, Hour, Label, Minute
 use hourmark_model::format::{codec, golden};
 use hourmark_notify::{ALERT_LIFETIME_MS, Destination, Event, SendError};
 use std::collections::BTreeSet;
+use std::convert::Infallible;
 
 const NOW: EventTime = EventTime(1_795_377_600_000);
 const LATER: EventTime = EventTime(NOW.0 + 600_000);
@@ -41,7 +43,10 @@ impl Stored {
     /// Returns the number of written records.
     fn change(&mut self, transition: impl Fn(&mut State)) -> usize {
         let mut state = self.state();
-        transition(&mut state);
+        let Ok(()) = state.advance(|state| {
+            transition(state);
+            Ok::<_, Infallible>(())
+        });
         let changes = state.changes();
         let sizes = changes.iter().map(|(key, value)| key.len() + value.as_ref().map_or(0, bytes::Bytes::len));
         assert!(sizes.sum::<usize>() < 512 << 10);
@@ -87,7 +92,7 @@ fn receiver(id: u64, prefix: &str) -> Receiver {
         kind: ReceiverKind::Slack,
         host: "127.0.0.1".to_owned(),
         destination: Some(Destination::Slack { url: "http://127.0.0.1/token".to_owned() }),
-        prefix: prefix.to_owned(),
+        apps: vec![Apps::with_prefix(prefix)],
         dashboard_url: None,
     };
     Receiver::new(id, recipient)

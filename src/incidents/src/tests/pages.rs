@@ -129,3 +129,59 @@ fn version_4_is_stable() {
     }
     golden::check("incident-records-v4", &codec::seal_value(1, &stored.0));
 }
+
+#[test]
+fn a_pager_gets_no_updates() {
+    let mut stored = Stored::new();
+    stored.add("pager", 2, ReceiverKind::PagerDuty);
+    open_all(&mut stored, &["checkout"]);
+    open_all(&mut stored, &["payments"]);
+    assert_eq!(stored.pending("ops"), ["Opened checkout", "Updated payments"]);
+    assert_eq!(stored.pending("pager"), ["Opened checkout"]);
+}
+
+#[test]
+fn people_are_told_when_the_errors_stop_although_a_budget_keeps_the_page_open() {
+    let mut stored = Stored::new();
+    let mut burn = member("gateway");
+    burn.finding.problem = Problem::Burning;
+    stored.round(&[Change::Opened(burn), Change::Opened(member("payments")), Change::Opened(member("checkout"))], NOW);
+    close(&mut stored, "payments");
+    assert_eq!(stored.pending("ops"), ["Opened payments"], "checkout still has errors");
+    close(&mut stored, "checkout");
+    assert_eq!(stored.pending("ops"), ["Opened payments", "Updated payments"]);
+    let state = stored.state();
+    let update = state.batch(&state.receivers["ops"], 2).remove(1);
+    assert!(update.incident.closure.is_some());
+    assert_eq!(state.page_of(&update, &state.receivers["ops"]).others, [AppId::new("checkout").unwrap()]);
+}
+
+#[test]
+fn what_has_changed_during_a_mute_is_announced_once_when_it_ends() {
+    let worse = Change::Escalated(Incident { announced_excess: 1000.0, ..member("payments") });
+    let mut elsewhere = member("payments");
+    elsewhere.finding.origin.as_mut().unwrap().target = Route::new("redis");
+    for (change, event, is_removed) in
+        [(&worse, "Escalated", true), (&worse, "Escalated", false), (&Change::Updated(elsewhere), "Updated", true)]
+    {
+        let mut stored = Stored::new();
+        open_all(&mut stored, &["payments"]);
+        stored.change(|state| state.mute(&Apps::all(), Some(LATER), NOW).unwrap());
+        stored.round(std::slice::from_ref(change), NOW);
+        assert_eq!(stored.pending("ops"), ["Opened payments"]);
+        if is_removed {
+            stored.change(|state| state.unmute(&Apps::all(), NOW));
+        } else {
+            golden::check("incident-records-v6", &codec::seal_value(1, &stored.0));
+        }
+        // The evaluator has not seen the announcement yet.
+        for _ in 0..2 {
+            stored.round(&[Change::Updated(change.incident().clone())], LATER);
+        }
+        assert_eq!(stored.pending("ops"), ["Opened payments".to_owned(), format!("{event} payments")]);
+        assert_eq!(
+            stored.state().incident(member("payments").id).unwrap().escalations,
+            u32::from(event == "Escalated")
+        );
+    }
+}

@@ -3,7 +3,7 @@
 use super::pages::{member, open_all};
 use super::{NOW, Stored, incident, receiver};
 use crate::{Apps, Policy};
-use hourmark_api::Severity;
+use hourmark_api::{ReceiverKind, Severity};
 use hourmark_detect::{Acknowledgement, Change, Problem, Watch};
 use hourmark_model::domain::EventTime;
 use hourmark_model::format::{codec, golden};
@@ -67,4 +67,44 @@ fn an_acknowledged_warning_does_not_silence_a_critical_incident_on_its_page() {
     slow.acknowledged = Some(Acknowledgement { by: "first".to_owned(), at: NOW.to_string() });
     rounds(&mut stored, &[0, 11], &[Change::Opened(slow), Change::Opened(member("checkout"))]);
     assert_eq!(stored.pending("team"), ["Opened checkout", "Reminder checkout"]);
+}
+
+fn acknowledge(stored: &mut Stored, app: &str) {
+    stored.change(|state| {
+        state.acknowledge(&[member(app).id], &Acknowledgement { by: app.to_owned(), at: NOW.to_string() })
+    });
+}
+
+#[test]
+fn acknowledging_a_caller_takes_only_the_pages_that_it_heads() {
+    let mut stored = with_policy();
+    stored.add("pager", 3, ReceiverKind::PagerDuty);
+    let mut hook = stored.state().receivers["team"].clone();
+    (hook.id, hook.recipient.kind) = (4, ReceiverKind::Webhook);
+    stored.change(|state| state.add_receiver("hook", &hook, NOW).unwrap());
+    stored.change(|state| state.add_receiver("shop", &receiver(5, "check"), NOW).unwrap());
+    open_all(&mut stored, &["checkout", "payments", "gateway"]);
+    acknowledge(&mut stored, "checkout");
+    rounds(&mut stored, &[0, 11], &[]);
+    assert_eq!(stored.pending("shop"), ["Opened checkout", "Acknowledged checkout"]);
+    assert_eq!(stored.pending("pager"), ["Opened payments"]);
+    assert_eq!(stored.pending("team"), ["Opened payments", "Reminder payments"]);
+    assert_eq!(stored.pending("hook")[3..], ["Reminder payments", "Reminder gateway"]);
+
+    acknowledge(&mut stored, "payments");
+    rounds(&mut stored, &[21], &[]);
+    assert_eq!(stored.pending("pager")[1..], ["Acknowledged payments"]);
+    assert_eq!(stored.pending("team")[2..], ["Acknowledged payments"]);
+    assert_eq!(stored.pending("hook")[5..], ["Reminder gateway"]);
+}
+
+#[test]
+fn an_origin_that_joins_the_taken_page_of_its_caller_wakes_someone() {
+    let mut stored = Stored::new();
+    stored.add("pager", 2, ReceiverKind::PagerDuty);
+    open_all(&mut stored, &["checkout"]);
+    acknowledge(&mut stored, "checkout");
+    open_all(&mut stored, &["gateway"]);
+    open_all(&mut stored, &["payments"]);
+    assert_eq!(stored.pending("pager"), ["Opened checkout", "Acknowledged checkout", "Escalated payments"]);
 }

@@ -6,7 +6,7 @@ use hourmark_auth::{Account, Right};
 use hourmark_backup::protocol;
 
 /// The roots of the query routes.
-const QUERIES: [&str; 17] = [
+const QUERIES: [&str; 18] = [
     "/v1/apps",
     "/v1/hours",
     "/v1/summary",
@@ -23,6 +23,7 @@ const QUERIES: [&str; 17] = [
     "/v1/objectives",
     "/v1/links",
     "/v1/mutes",
+    "/v1/notifications/uncovered",
     "/v1/otlp/metrics-only",
 ];
 

@@ -11,6 +11,9 @@ use hourmark_api::{AlertingRequest, AlertingResponse};
 use hourmark_incidents::{Declaration, Incidents};
 use std::collections::BTreeMap;
 
+/// Keeps the record of a declaration short.
+const AUDITED_RECEIVERS_MAX: usize = 20;
+
 /// Sets receivers, objectives and links together.
 ///
 /// If any item is invalid, nothing changes, and the error's `parameter` is a path such as `receivers.0.prefix`.
@@ -65,7 +68,10 @@ fn checked<T, K: Ord, V>(
 }
 
 fn described(wanted: &Declaration) -> String {
-    let receivers: Vec<String> = wanted.receivers.iter().map(|(name, one)| format!("{name} at {}", one.host)).collect();
+    let named =
+        wanted.receivers.iter().take(AUDITED_RECEIVERS_MAX).map(|(name, one)| format!("{name} at {}", one.host));
+    let more = wanted.receivers.len().saturating_sub(AUDITED_RECEIVERS_MAX);
+    let receivers: Vec<String> = named.chain((more > 0).then(|| format!("and {more} more"))).collect();
     let verb = if wanted.prunes { "keep only" } else { "set" };
     format!(
         "{verb} {} objectives, {} links and the receivers [{}]",

@@ -3,9 +3,14 @@
 use crate::access::{Caller, hashed_name};
 use crate::http::Problem;
 use axum::http::uri::Authority;
+use hourmark_auth::Pattern;
 use hourmark_incidents::Apps;
 use hourmark_model::domain::AppId;
 use serde::{Deserialize, Deserializer};
+use std::collections::BTreeSet;
+
+/// Every change of a receiver's queue writes its apps again.
+const RECEIVER_APPS_MAX: usize = 100;
 
 /// Enough for a URL that has a whole query of Grafana.
 const URL_BYTES_MAX: usize = 2048;
@@ -20,6 +25,27 @@ pub fn apps(app_id: Option<String>, prefix: Option<String>) -> Result<Apps, Prob
         (None, Some(text)) => Ok(Apps { text: checked_prefix(text)?, is_prefix: true }),
         _ => Err(Problem::bad_parameter("app_id", "exactly one of `app_id` and `prefix` is required")),
     }
+}
+
+/// Reads the `prefix` or the `apps` of a receiver. Without either, it has all apps.
+pub fn receiver_apps(prefix: Option<String>, patterns: Option<Vec<String>>) -> Result<Vec<Apps>, Problem> {
+    let Some(patterns) = patterns else {
+        return Ok(vec![Apps::with_prefix(&checked_prefix(prefix.unwrap_or_default())?)]);
+    };
+    if prefix.is_some() {
+        return Err(Problem::bad_parameter(
+            "apps",
+            "cannot be combined with `prefix`; add the prefix with a * at its end",
+        ));
+    }
+    if !(1..=RECEIVER_APPS_MAX).contains(&patterns.len()) {
+        let why = format!("must have 1 to {RECEIVER_APPS_MAX} app names or prefixes, such as checkout*");
+        return Err(Problem::bad_parameter("apps", why));
+    }
+    let parse = |text: &String| Pattern::parse(text).map(|Pattern { text, is_prefix }| Apps { text, is_prefix });
+    let apps: BTreeSet<Apps> =
+        patterns.iter().map(parse).collect::<Result<_, _>>().map_err(|why| Problem::bad_parameter("apps", why))?;
+    Ok(apps.into_iter().collect())
 }
 
 /// Fails unless the key covers all of some apps.

@@ -1,5 +1,6 @@
 //! The routes for incidents, objectives, receivers, mutes and links. Reads use this node's copy of the cluster's metadata.
 
+mod coverage;
 mod declaration;
 mod history;
 mod input;
@@ -32,6 +33,7 @@ pub fn endpoints(incidents: Incidents, query: Query) -> Endpoints {
         .route("/v1/receivers/{name}", delete(receivers::remove_receiver))
         .route("/v1/receivers/{name}/test", post(receivers::test_receiver))
         .route("/v1/notifications", get(receivers::notification_health))
+        .route("/v1/notifications/uncovered", get(coverage::uncovered_apps))
         .route("/v1/incidents/{id}/acknowledge", post(history::acknowledge_incident))
         .route("/v1/alerting", post(declaration::apply_alerting))
         .route("/v1/mutes", get(mutes::list_mutes).put(mutes::set_mute).delete(mutes::remove_mute))
@@ -46,7 +48,7 @@ pub fn endpoints(incidents: Incidents, query: Query) -> Endpoints {
         objectives::set_objective, objectives::remove_objective, receivers::list_receivers, receivers::add_receiver,
         receivers::remove_receiver, receivers::test_receiver, receivers::notification_health, mutes::set_mute,
         mutes::remove_mute, links::list_links, links::set_link, links::remove_link,
-        history::acknowledge_incident, mutes::list_mutes, declaration::apply_alerting),
+        history::acknowledge_incident, mutes::list_mutes, declaration::apply_alerting, coverage::uncovered_apps),
     tags((name = "incidents", description = "Incidents, objectives, notifications and links to other tools"))
 )]
 struct Api;

@@ -1,6 +1,6 @@
 //! `/v1/receivers` and `/v1/notifications`. Errors and audit records have no secret, and only the host of a URL.
 
-use super::input::{check_page_url, checked_prefix};
+use super::input::{check_page_url, receiver_apps};
 use crate::access::Audit;
 use crate::http::{Problem, read_json};
 use axum::Json;
@@ -115,9 +115,10 @@ fn checked_name(path: Name) -> Result<String, Problem> {
 
 /// Checks a new receiver, and returns it with its name.
 pub fn checked(given: NewReceiver) -> Result<(String, Recipient), Problem> {
-    let NewReceiver { name, kind, prefix, dashboard_url, exemplars, min_severity, remind_every, .. } = given.clone();
+    let NewReceiver { name, kind, prefix, apps, dashboard_url, exemplars, min_severity, remind_every, .. } =
+        given.clone();
     check_name(&name).map_err(|why| Problem::bad_parameter("name", why))?;
-    let prefix = checked_prefix(prefix.unwrap_or_default())?;
+    let apps = receiver_apps(prefix, apps)?;
     if let Some(url) = &dashboard_url {
         check_page_url("dashboard_url", url)?;
     }
@@ -131,7 +132,7 @@ pub fn checked(given: NewReceiver) -> Result<(String, Recipient), Problem> {
             kind,
             host,
             destination: Some(destination),
-            prefix,
+            apps,
             dashboard_url,
             wants_exemplars: exemplars,
             policy,

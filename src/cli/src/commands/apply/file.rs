@@ -10,7 +10,7 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use toml::de::DeTable;
 
-/// All the items that a cluster can have take less than half of this.
+/// 500 receivers with long lists of apps take about half of this.
 const FILE_BYTES_MAX: usize = 4 << 20;
 
 pub struct File {
@@ -36,6 +36,7 @@ struct Receiver {
     url: Option<Secret>,
     secret: Option<Secret>,
     prefix: Option<String>,
+    apps: Option<Vec<String>>,
     dashboard_url: Option<String>,
     #[serde(default)]
     exemplars: bool,
@@ -99,6 +100,7 @@ impl File {
                 url,
                 secret,
                 prefix,
+                apps,
                 dashboard_url,
                 exemplars,
                 min_severity,
@@ -120,6 +122,7 @@ impl File {
                 url,
                 secret,
                 prefix,
+                apps,
                 dashboard_url,
                 exemplars,
                 min_severity,

@@ -110,8 +110,7 @@ async fn apply(client: &Client, file: &File, arguments: &Arguments) -> Outcome {
         template::change(client, templates).await?;
     }
     tell(format_args!("applied {}", counted(changes.len() as u64, "change")));
-    let receivers =
-        request.receivers.iter().map(|one| Target::of_receiver(&one.name, one.prefix.as_deref().unwrap_or_default()));
+    let receivers = request.receivers.iter().flat_map(Target::of_new_receiver);
     warn_of_unmatched(client, receivers.chain(request.objectives.iter().map(Target::of_objective))).await;
     Ok(())
 }

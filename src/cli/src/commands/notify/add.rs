@@ -47,6 +47,9 @@ pub struct Arguments {
     /// Notify only about the apps whose name starts with this
     #[arg(long, value_name = "TEXT")]
     prefix: Option<String>,
+    /// Notify only about these apps: names, or prefixes that end with *. Separate them with commas, or repeat the flag
+    #[arg(long, value_name = "APPS", value_delimiter = ',', conflicts_with = "prefix")]
+    apps: Option<Vec<String>>,
     /// Address of the dashboard in links [default: the HTTP address of the sending node]
     #[arg(long, value_name = "URL")]
     dashboard_url: Option<String>,
@@ -101,17 +104,16 @@ impl Arguments {
         let mut request = self.request()?;
         let generated = (request.kind == ReceiverKind::Webhook && request.secret.is_none()).then(new_secret);
         request.secret = request.secret.or_else(|| generated.clone());
-        let request = json(&request);
         let client = self.connection.client()?;
         let _: CreatedReceiver =
-            client.change_once(Method::Post, "/v1/receivers", &request, &new_key(), DEFAULT_TIMEOUT).await?;
+            client.change_once(Method::Post, "/v1/receivers", &json(&request), &new_key(), DEFAULT_TIMEOUT).await?;
         let name = &self.name;
         tell(format_args!("added receiver {name}; run `hourmark notify test {name}` to check it"));
         if let Some(generated) = generated {
             tell("save its signing secret now, because it cannot be shown again");
             output::print(&(generated + "\n"))?;
         }
-        warn_of_unmatched(&client, [Target::of_receiver(name, self.prefix.as_deref().unwrap_or_default())]).await;
+        warn_of_unmatched(&client, Target::of_new_receiver(&request)).await;
         Ok(())
     }
 
@@ -128,6 +130,7 @@ impl Arguments {
             url,
             secret,
             prefix: self.prefix.clone(),
+            apps: self.apps.clone(),
             dashboard_url: self.dashboard_url.clone(),
             exemplars: self.exemplars,
             min_severity: self.min_severity,

@@ -3,7 +3,7 @@
 mod add;
 mod mute;
 
-use crate::alert_targets::{self, warn_of_unmatched};
+use crate::alert_targets::{self, warn_of_uncovered, warn_of_unmatched};
 use crate::confirm::counted;
 use crate::receiver_view;
 use hourmark_api::{ReceiverList, ReceiverStatus, ReceiverTest};
@@ -27,7 +27,7 @@ Examples:
   hourmark notify add team --slack @slack-url.txt
   hourmark notify test team
   # Page for the apps of the shop
-  hourmark notify add on-call --pagerduty @routing-key.txt --prefix shop-
+  hourmark notify add on-call --pagerduty @routing-key.txt --apps 'shop-*,checkout'
   # Call a webhook, and save the secret that signs its requests
   hourmark notify add bot --webhook https://bot.example.com/hook > secret.txt
   # Mute an app during maintenance
@@ -40,7 +40,7 @@ pub struct Arguments {
 #[derive(Debug, clap::Subcommand)]
 enum Action {
     Add(Box<add::Arguments>),
-    /// List the receivers and mutes, without secrets
+    /// List the receivers and mutes, without secrets, and the apps that no receiver covers
     List {
         #[command(flatten)]
         connection: Connection,
@@ -106,6 +106,7 @@ async fn list(client: &Client, format: Format) -> Outcome {
     }
     mute::tell_all(&list.mutes);
     warn_of_unmatched(client, alert_targets::Target::all_of(&list)).await;
+    warn_of_uncovered(client).await;
     Ok(())
 }
 
@@ -121,6 +122,7 @@ fn table(receivers: &[ReceiverStatus], text: fn(&str) -> String) -> Table {
         "last_delivery",
         "min_severity",
         "remind_every",
+        "apps",
     ]);
     table.rows.extend(receivers.iter().map(|receiver| {
         vec![
@@ -133,6 +135,7 @@ fn table(receivers: &[ReceiverStatus], text: fn(&str) -> String) -> Table {
             receiver.last_delivery.clone().unwrap_or_default(),
             receiver.min_severity.to_string(),
             receiver.remind_every.clone().unwrap_or_default(),
+            text(&receiver.apps.join(",")),
         ]
     }));
     table
@@ -151,6 +154,7 @@ impl Target {
             ));
         }
         tell(format_args!("delivered a test notification to {name}"));
+        test.note.into_iter().for_each(tell);
         Ok(())
     }
 

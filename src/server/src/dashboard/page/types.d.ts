@@ -239,7 +239,7 @@ interface NotificationHealth {
   muted: boolean;
   detection?: { detail: string }[];
 }
-/** `apps` has the busiest of the `count` apps. `receivers` counts only those that get incidents. */
+/** `apps` has the first of the `count` apps. `receivers` counts only those that get incidents. */
 interface UncoveredApps {
   apps: string[];
   count: number;

@@ -165,11 +165,11 @@ function sourcesCard(sources, { nodes }) {
 /** @param {UncoveredApps} uncovered */
 function uncoveredRemark({ apps, count, receivers }) {
   if (!receivers) return h("p.remark.warn", {}, "There are no receivers for incidents.");
-  if (!count) return h("p.remark", {}, "Every app with traffic in the last hour has a receiver.");
+  if (!count) return h("p.remark", {}, "Every app with recent traffic has a receiver.");
   return h(
     "p.remark.warn.uncovered",
     {},
-    `No receiver covers ${counted(count, "app")} with traffic in the last hour: `,
+    `No receiver covers ${counted(count, "app")} with recent traffic: `,
     apps.map((app, index) => [index > 0 && ", ", h("a", { href: subjectLink(app) }, nameText(app))]),
     count > apps.length && ` and ${whole(count - apps.length)} more`,
     ".",
