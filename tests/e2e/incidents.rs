@@ -237,3 +237,46 @@ fn status_names_the_app_that_has_filled_the_budget_for_minutes() {
     });
     eventually("the metric", || node.metric("node_evaluator_partitions_lacking_history").filter(|count| *count == 1.0));
 }
+
+#[test]
+fn a_receiver_has_a_list_of_apps_and_the_apps_without_a_receiver_are_named() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    let team = Webhook::start(StatusCode::OK);
+    let added = run(node, 0, &format!("notify add team --webhook {} --apps shop-*,cart --apps chekout", team.url));
+    assert!(added.contains(r#"receiver team for app "chekout" matches no events"#), "{added}");
+    for wrong in ["--apps a*b", "--apps cart --prefix shop-"] {
+        run(node, 2, &format!("notify add other --webhook {} {wrong}", team.url));
+    }
+
+    let failing = |app: &str| events(Timestamp::now() - 2.minutes(), 500).replace("cart", app);
+    let retired = events(Timestamp::now() - 5.hours(), 200).replace("cart", "retired");
+    node.post_surely("test", 1, &(["cart", "cart-2", "shop-web", "login"].map(failing).concat() + &retired));
+    let mut announced = Vec::new();
+    while announced.len() < 2 {
+        announced
+            .extend(team.next().1["incidents"].as_array().unwrap().iter().map(|entry| entry["app_id"].to_string()));
+    }
+    announced.sort();
+    assert_eq!(announced, [r#""cart""#, r#""shop-web""#]);
+
+    let listed = run(node, 0, "notify list -o csv");
+    assert!(
+        listed.contains("cart,chekout,shop-*")
+            && listed.contains("no receiver covers 2 apps with traffic: cart-2, login"),
+        "{listed}"
+    );
+    assert!(run(node, 0, "apply --export").contains(r#"apps = ["cart", "chekout", "shop-*"]"#));
+    let key = create(node, "key create login --can read --apps log*");
+    create(node, "key create operator --can admin");
+    let authorization = format!("Bearer {key}");
+    let own = crate::support::request(
+        &node.http,
+        "GET",
+        "/v1/notifications/uncovered",
+        &[("authorization", &authorization)],
+        b"",
+    );
+    assert_eq!(own.unwrap().body, json!({"apps": ["login"], "count": 1, "receivers": 1}));
+}

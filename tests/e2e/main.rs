@@ -12,6 +12,7 @@ mod clients;
 mod cluster;
 mod damage;
 mod dev;
+mod email;
 mod erase;
 mod events;
 mod exemplars;
