@@ -111,6 +111,8 @@ pub const SITUATIONS: &[Situation] = &[
     required("source_fenced", "a source's count is watched after a pause or a removal"),
     required("delivery_failed", "a receiver responds to a notification with an error"),
     optional("notice_delivered", "a receiver is told that apps could not be checked"),
+    optional("caller_acknowledged", "a team acknowledges its incident on a page whose origin it cannot see"),
+    optional("worse_during_mute", "an incident gets much worse while its app is muted"),
     required("delivery_repeated", "a receiver accepts the same notification again"),
     required("delivery_interrupted", "a fault hits the evaluator's node while a notification is in flight"),
     required("backup_interrupted", "a backup command is killed and repeated"),

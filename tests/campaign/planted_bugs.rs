@@ -84,6 +84,8 @@ const BUGS: &[(&str, &str, &str)] = &[
     ("home-by-partition", "upgrade-and-restore", "counted-once"),
     ("acknowledges-before-sending", "evaluator-lost", "notified"),
     ("one-partition-stops-detection", "pager", "failure-announced"),
+    ("acknowledges-whole-page", "pager", "kept-informed"),
+    ("forgets-muted-changes", "pager", "kept-informed"),
     ("ignores-own-outages", "pager", "healthy-unannounced"),
 ];
 

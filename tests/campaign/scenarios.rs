@@ -99,7 +99,7 @@ fn no_notification_is_lost_with_the_evaluator() {
 
 #[test]
 fn long_outages_hide_no_failure_and_page_for_no_healthy_app() {
-    assert_reaches("pager", &["notice_delivered"]);
+    assert_reaches("pager", &["notice_delivered", "caller_acknowledged", "worse_during_mute"]);
 }
 
 #[test]

@@ -9,7 +9,7 @@ use super::violation::Violation;
 use crate::client::Client;
 use crate::oracle::{
     ANNOTATED_PREFIX, COPY_PREFIX, ERASED_PREFIX, FORGOTTEN_PREFIX, JANITOR_PREFIX, Key, Ledger, Markers,
-    OUTAGE_PREFIX, REPLAYED_PREFIX, SHARED_PREFIX, TRACED_PREFIX,
+    OUTAGE_PREFIX, REPLAYED_PREFIX, SHARED_PREFIX, TEAM_PREFIX, TRACED_PREFIX,
 };
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,6 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub async fn counted_once(client: &Client, host: &str, ledger: &Ledger, may_miss: bool) -> Result<u64, Violation> {
     let mut found = BTreeMap::new();
     let others = [
+        TEAM_PREFIX,
         ANNOTATED_PREFIX,
         REPLAYED_PREFIX,
         TRACED_PREFIX,

@@ -14,6 +14,7 @@ mod fresh_reads;
 mod groups;
 mod healthy_unannounced;
 mod keeps_serving;
+mod kept_informed;
 mod kept_out;
 mod labels_add_up;
 mod leader_complete;
@@ -48,6 +49,7 @@ pub use failure_announced::failure_announced;
 pub use fresh_reads::{Floor, fresh_local, fresh_marked, fresh_shared};
 pub use healthy_unannounced::healthy_unannounced;
 pub use keeps_serving::{exited_with_healthy_partition, keeps_serving};
+pub use kept_informed::{pager_informed, webhook_informed};
 pub use kept_out::kept_out;
 pub use labels_add_up::{LabelRankings, labels_add_up};
 pub use majority_serves::{SETTLED_WITHIN, leaders_stay, majority_serves};
@@ -88,6 +90,7 @@ pub const INVARIANTS: &[(&str, &str)] = &[
     ("notified", "docs/reference/guarantees.md, Notifications"),
     ("failure-announced", "docs/reference/guarantees.md, Notifications"),
     ("healthy-unannounced", "docs/reference/guarantees.md, Notifications"),
+    ("kept-informed", "docs/reference/guarantees.md, Notifications"),
     ("kept-out", "docs/operations/security.md"),
     ("log-matching", "Ongaro and Ousterhout, Raft, ATC 2014, section 5.3"),
     ("leader-complete", "Raft, section 5.4"),

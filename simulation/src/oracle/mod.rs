@@ -41,6 +41,9 @@ pub const JANITOR_PREFIX: &str = "janitor-";
 /// The apps of the on-call client begin with this. They are not in the ledger.
 pub const OUTAGE_PREFIX: &str = "outage-";
 
+/// The prefix of the apps whose teams acknowledge and mute incidents.
+pub const TEAM_PREFIX: &str = "team-";
+
 /// What the apps begin with that producers write to.
 pub const SHARED_PREFIX: &str = "app-";
 

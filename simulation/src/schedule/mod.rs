@@ -116,7 +116,7 @@ pub struct Load {
     /// Whether one more client registers a webhook, and causes and ends outages of its own apps.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub on_call: bool,
-    /// Whether that client also has healthy and failing apps with live traffic. Requires `on_call`.
+    /// Whether that client also has healthy and failing apps with live traffic, and teams that acknowledge and mute. Requires `on_call`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub live_apps: bool,
     /// Whether one more client sends events with trace IDs and messages, erases them, and checks their exemplars.

@@ -26,6 +26,7 @@ mod restore;
 mod rude;
 mod shared;
 mod source_admin;
+mod teams;
 mod topic_writer;
 mod tracer;
 mod values;

@@ -6,10 +6,11 @@ use super::actor::{Actor, may_try_again};
 use super::live_apps;
 use super::producer::send_until_answered;
 use super::shared::Shared;
-use super::webhook::Webhook;
+use super::teams;
+use super::webhook::{ON_CALL_PATH, Webhook};
 use crate::invariants::{Incident, Violation, notified};
 use crate::oracle::OUTAGE_PREFIX;
-use futures::future::try_join;
+use futures::future::try_join3;
 use serde_json::json;
 use std::rc::Rc;
 use std::time::Duration;
@@ -75,7 +76,9 @@ impl OnCall {
         let shared = self.actor.shared.clone();
         let outages = outages(shared.now_ms(), shared.plan.load_ms);
         self.register().await?;
-        try_join(self.cause(outages, webhook), live_apps::run(&shared, webhook)).await.map(drop)
+        try_join3(self.cause(outages, webhook), live_apps::run(&shared, webhook), teams::run(&shared, webhook))
+            .await
+            .map(drop)
     }
 
     async fn cause(&mut self, mut outages: Vec<Outage>, webhook: &Webhook) -> Result<(), Violation> {
@@ -98,7 +101,8 @@ impl OnCall {
     }
 
     async fn register(&mut self) -> Result<(), Violation> {
-        let body = json!({"name": "simulated", "kind": "webhook", "url": Webhook::url(), "prefix": OUTAGE_PREFIX});
+        let body =
+            json!({"name": "simulated", "kind": "webhook", "url": Webhook::url(ON_CALL_PATH), "prefix": OUTAGE_PREFIX});
         let headers = [("content-type", "application/json")];
         loop {
             let host = self.actor.any_host();

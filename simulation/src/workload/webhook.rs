@@ -16,6 +16,7 @@ use hyper_util::rt::TokioIo;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use serde::Deserialize;
+use serde_json::Value;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -25,6 +26,9 @@ use tokio::time::sleep;
 use turmoil::net::{TcpListener, TcpStream};
 
 const PORT: u16 = 8080;
+
+/// The path of the on-call client's own receiver. Any other path stands for a further receiver.
+pub(super) const ON_CALL_PATH: &str = "/incidents";
 
 /// How the receiver treats a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -63,15 +67,22 @@ pub(super) struct Webhook {
     pub(super) received: RefCell<BTreeSet<Notification>>,
     /// The apps and the kinds of notices of all messages that it has read, even if it has not accepted them.
     pub(super) announced: RefCell<BTreeSet<String>>,
+    /// The path and the body of each message that a further receiver has accepted, in order.
+    pub(super) further: RefCell<Vec<(String, Value)>>,
 }
 
 impl Webhook {
     pub(super) fn new(shared: &Rc<Shared>) -> Webhook {
-        Webhook { shared: shared.clone(), received: RefCell::default(), announced: RefCell::default() }
+        Webhook {
+            shared: shared.clone(),
+            received: RefCell::default(),
+            announced: RefCell::default(),
+            further: RefCell::default(),
+        }
     }
 
-    pub(super) fn url() -> String {
-        format!("http://clients:{PORT}/incidents")
+    pub(super) fn url(path: &str) -> String {
+        format!("http://clients:{PORT}{path}")
     }
 
     /// Serves until it is dropped.
@@ -115,10 +126,15 @@ impl Webhook {
     }
 
     async fn respond(&self, request: Request<Incoming>, behavior: Behavior) -> hyper::Result<Response<Empty<Bytes>>> {
+        let path = request.uri().path().to_owned();
         let body = request.into_body().collect().await?.to_bytes();
-        let message: Message = serde_json::from_slice(&body).expect("nodes send the documented JSON");
-        let subjects = message.incidents.iter().map(|entry| entry.notice.as_ref().unwrap_or(&entry.app_id));
-        self.announced.borrow_mut().extend(subjects.cloned());
+        let body: Value = serde_json::from_slice(&body).expect("nodes send JSON");
+        let message =
+            (path == ON_CALL_PATH).then(|| Message::deserialize(&body).expect("nodes send the documented JSON"));
+        let entries = message.iter().flat_map(|message| &message.incidents);
+        self.announced
+            .borrow_mut()
+            .extend(entries.map(|entry| entry.notice.as_ref().unwrap_or(&entry.app_id)).cloned());
         self.shared.has_delivery_arrived.set(true);
         let mut response = Response::new(Empty::new());
         if behavior == Behavior::Failing {
@@ -129,7 +145,10 @@ impl Webhook {
         if behavior == Behavior::AcceptsLate {
             sleep(DELAY).await;
         }
-        self.accept(message);
+        match message {
+            Some(message) => self.accept(message),
+            None => self.further.borrow_mut().push((path, body)),
+        }
         if behavior == Behavior::RespondsLate {
             sleep(DELAY).await;
         }
