@@ -400,7 +400,8 @@ fn a_name_that_no_rollup_of_requests_has_is_still_something_to_erase() {
 
     let details = delete(node, "/v1/apps/crm?label=user:zelda&dry_run=true", "k").body;
     assert_eq!([&details["events"], &details["details"]["matching_exemplars"]], [0, 1], "{details}");
-    assert_eq!(run(node, "erase crm --label user:misspelled").0, 3);
+    let (code, told) = run(node, "erase crm --label user:misspelled --dry-run");
+    assert!(code == 3 && told.contains("would still erase 1 exemplar"), "{told}");
     for (arguments, name, told) in [
         (&["crm", "--label", "user:zelda"][..], "zelda", "1 exemplar, and 1 retained event"),
         (&["crm", "--route", "GET yorick"], "yorick", "1 retained event"),

@@ -253,3 +253,23 @@ fn damage_to_the_only_copy_is_reported_and_can_be_skipped() {
     });
     assert_eq!(numbers(&node.run(0, &format!("events --from {later}"))), [5, 6]);
 }
+
+#[test]
+fn the_dry_run_of_an_erasure_admits_that_it_cannot_read_a_damaged_file() {
+    let cluster = retaining(single(&QUICK));
+    let node = &cluster.nodes[0];
+    node.post_surely("test", 1, &events("shop", 0..30));
+    let directory = cluster.directory.path().join("n1/events");
+    eventually("the file", || is_in(&directory, "shop-route").then_some(()));
+    let is_incomplete = || {
+        let dry_run =
+            crate::support::request(&node.http, "DELETE", "/v1/apps/shop?route=/other&dry_run=true", &[], b"");
+        dry_run.unwrap().body["details"]["incomplete"] == true
+    };
+    assert!(!is_incomplete());
+    eventually("the damage", || {
+        fs::read_dir(&directory).unwrap().for_each(|file| fs::write(file.unwrap().path(), "damaged").unwrap());
+        is_incomplete().then_some(())
+    });
+    node.run(0, "erase shop --route /other --yes");
+}

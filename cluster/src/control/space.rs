@@ -7,7 +7,7 @@
 
 use crate::log::Space;
 use crate::node::Node;
-use cluster_base::{NodeId, Offset, PartitionId};
+use cluster_base::{Offset, PartitionId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -28,14 +28,11 @@ pub async fn run(node: Arc<Node>) {
             let may_lead = !is_full || !voters.iter().any(|voter| *voter != node.id() && node.has_space(*voter));
             replica.inner.group.set_may_lead(may_lead);
 
-            let is_full_peer = |voter: &&NodeId| {
-                **voter != node.id() && reports.get(*voter).is_some_and(|report| !report.accepts_appends)
-            };
-            let full_peers = voters.iter().filter(is_full_peer).count();
-            replica
-                .inner
-                .lacks_quorum_with_room
-                .store(full_peers > 0 && 2 * full_peers >= voters.len(), Ordering::Relaxed);
+            // A peer that has not reported lately can help with no commit either.
+            let peers = voters.iter().filter(|voter| **voter != node.id()).filter_map(|voter| reports.get(voter));
+            let (with_room, full): (Vec<_>, Vec<_>) = peers.partition(|report| report.accepts_appends);
+            let lacks_quorum = !full.is_empty() && 2 * (1 + with_room.len()) <= voters.len();
+            replica.inner.lacks_quorum_with_room.store(lacks_quorum, Ordering::Relaxed);
         }
         for purge in node.context.log.needed_purges() {
             if let Some(replica) = node.replica_of(purge.group) {

@@ -41,7 +41,7 @@ pub enum AppendError {
     /// The leader's state machine does not admit the payload, see [`crate::StateMachine::admits`]; nothing was appended.
     #[error("the leader rejected the write")]
     NotAdmitted,
-    /// The leader's disk is full, or those of half of the replicas are; nothing was appended. Reads go on; try again when there is space.
+    /// The leader's disk is full, or a commit would need a replica with a full disk; nothing was appended. Reads go on; try again when there is space.
     #[error("the leader's disk is full")]
     DiskFull,
 }

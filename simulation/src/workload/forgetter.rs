@@ -92,13 +92,7 @@ impl Forgetter {
             queries.push((format!("/v1/events?app_id={app}&from=earliest&outcome=error"), "/details/retained_events"));
         }
 
-        let dry_run = loop {
-            let dry_run = self.actor.request("DELETE", &format!("{erasure}&dry_run=true"), &[], "").await?;
-            // A slow disk can make it stop early, which it admits.
-            if dry_run["details"]["incomplete"] != true {
-                break dry_run;
-            }
-        };
+        let dry_run = self.actor.request("DELETE", &format!("{erasure}&dry_run=true"), &[], "").await?;
         for (path, field) in &queries {
             let response = self.get(path).await?;
             was_counted(name, &dry_run, field, &response)?;

@@ -90,7 +90,7 @@ pub enum AppendError {
     #[error("the events exceed the maximum size of a log entry")]
     TooLarge,
     /// The disk of the partition's leader is full. This attempt stored nothing; trying again later is safe.
-    #[error("the disk of the partition's leader is full, or those of half of its replicas are")]
+    #[error("the disk of the partition's leader is full, or that of a replica which its majority needs")]
     DiskFull,
     /// This node's clock is far ahead of that of the partition's leader. This attempt stored nothing; trying again later, or
     /// at another node, is safe.

@@ -27,7 +27,7 @@ pub async fn survey(
     }
     let scoped = Arc::new(ScopedCommand { command: Command::Count(selection), series });
     let finished = timeout_at(deadline, count(state, &scoped, &mut details)).await.ok().transpose()?;
-    Ok(ErasedDetails { incomplete: finished.is_none(), ..details })
+    Ok(ErasedDetails { incomplete: details.incomplete || finished.is_none(), ..details })
 }
 
 async fn count(state: &PartitionState, scoped: &Arc<ScopedCommand>, details: &mut ErasedDetails) -> Result<(), Error> {
@@ -49,7 +49,7 @@ async fn count(state: &PartitionState, scoped: &Arc<ScopedCommand>, details: &mu
         let Some((found, next)) = tasks.background(move || events::count_erased(&state, from, &scoped)).await? else {
             break;
         };
-        details.retained_events += found;
+        *details += found;
         from = next;
     }
     Ok(())

@@ -8,6 +8,7 @@ use crate::error::Error;
 use crate::segments::file::Files;
 use crate::state::{Condition, PartitionState};
 use cluster_base::planted;
+use hourmark_model::domain::ErasedDetails;
 use hourmark_model::format::RetentionMark;
 use hourmark_scan::{EventGap, EventRun, EventSelection, EventStart, EventUsage};
 
@@ -75,7 +76,11 @@ pub fn read(state: &PartitionState, selection: EventSelection) -> Result<Result<
 
 /// Counts the events that an erasure would remove or change in the first page at the offset `from` or later. Also returns the offset
 /// after that page, or `None` if there is no page. Blocks.
-pub fn count_erased(state: &PartitionState, from: u64, scoped: &ScopedCommand) -> Result<Option<(u64, u64)>, Error> {
+pub fn count_erased(
+    state: &PartitionState,
+    from: u64,
+    scoped: &ScopedCommand,
+) -> Result<Option<(ErasedDetails, u64)>, Error> {
     let inner = state.shared.lock();
     let from = from.max(readable(&inner).first);
     let pages = inner.events.pages().clone();
@@ -84,11 +89,14 @@ pub fn count_erased(state: &PartitionState, from: u64, scoped: &ScopedCommand) -
 
     let Some(place) = pages.after(|span| span.end <= from).next() else { return Ok(None) };
     let mut page = place.read(&state.shared.event_files)?;
+    // A repair may bring these events back.
+    let incomplete = page.is_lost();
     page.entries.retain(|entry| entry.offset >= from);
     erase(&mut page.entries, &tombstones.0);
     let batches = page.entries.iter().flat_map(|entry| &entry.batches);
     let counts = batches.map(|batch| decode(batch).count_erased(scoped.command.selection(), scoped.series.as_ref()));
-    Ok(Some((counts.sum::<usize>() as u64, page.span.end)))
+    let retained_events = counts.sum::<usize>() as u64;
+    Ok(Some((ErasedDetails { retained_events, incomplete, ..ErasedDetails::default() }, page.span.end)))
 }
 
 /// The lowest offset and arrival time that a read returns.

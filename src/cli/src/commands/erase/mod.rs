@@ -264,7 +264,7 @@ impl Arguments {
         ];
         let mut parts = Vec::from_iter((found.rollups.events > 0).then(|| self.what_of_rollups(&found.rollups)));
         parts.extend(others.into_iter().filter(|(count, _)| *count > 0).map(|(count, noun)| counted(count, noun)));
-        parts.extend(details.incomplete.then(|| "any matching data that could not be counted in time".to_owned()));
+        parts.extend(details.incomplete.then(|| "any matching data that could not be counted".to_owned()));
         match parts.split_last() {
             Some((last, earlier @ [_, ..])) => format!("{}, and {last}", earlier.join(", ")),
             _ => parts.concat(),
@@ -292,6 +292,16 @@ impl Arguments {
         }
         if is_empty(erasure) {
             tell_pending(client, response).await;
+            // Without --yes, an erasure that matches nothing is not sent.
+            if let Some(ErasedDetails { exemplars: count @ 1.., .. }) =
+                erasure.details.filter(|_| self.confirmation.yes || response.dry_run)
+            {
+                let verb = if response.dry_run { "with --yes, this would still erase" } else { "erased" };
+                tell(format_args!(
+                    "{verb} {} of these apps and hours, because any error message may have the name",
+                    counted(count, "exemplar")
+                ));
+            }
             let has_star = self.app.iter().chain(&self.prefix).any(|name| name.contains('*'));
             let hint = match self.series() {
                 _ if has_star => "; * is not a wildcard, so use --prefix without it",

@@ -211,7 +211,10 @@ impl Arguments {
         let message = match response.code.as_str() {
             "retention_off" => response.detail.clone(),
             "cursor_expired" => {
-                format!("{}\nTo accept the gap, pass --from earliest{files}.", response.detail)
+                format!(
+                    "{}\nTo accept the gap, pass --from earliest{files}. After a return to copied data directories, pass the time of that return instead.",
+                    response.detail
+                )
             }
             _ if response.status == 405 => format!("{} is too old to keep events: upgrade all nodes", response.server),
             _ => return failure(error),

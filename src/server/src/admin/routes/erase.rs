@@ -56,7 +56,11 @@ fn details_schema() -> ObjectBuilder {
         ("matching_exemplars", Type::Integer, "The number of those exemplars that have the erased route or label."),
         ("retained_events", Type::Integer, "The number of retained events and calls."),
         ("quarantined_entries", Type::Integer, "The number of quarantined log entries."),
-        ("incomplete", Type::Boolean, "Whether counting was stopped after eight seconds, so that there may be more."),
+        (
+            "incomplete",
+            Type::Boolean,
+            "Whether there may be more, because counting took over eight seconds or a file of events is damaged.",
+        ),
     ];
     fields.into_iter().fold(ObjectBuilder::new().description(Some(text)), |object, (name, kind, text)| {
         object.property(name, ObjectBuilder::new().schema_type(kind).description(Some(text))).required(name)
