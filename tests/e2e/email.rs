@@ -24,7 +24,7 @@ impl Attempt {
     }
 }
 
-/// Knows no `gone@`, has no room for `full@` while that flag is set, and filters the messages about the app `filtered`.
+/// Knows no `gone@`, hangs up for `closing@`, has no room for `full@` while that flag is set, and filters the messages about the app `filtered`.
 struct MailServer {
     port: u16,
     is_full: Arc<AtomicBool>,
@@ -59,6 +59,7 @@ fn converse(mut stream: &TcpStream, is_full: &AtomicBool, attempts: &Sender<Atte
                 greeting = line;
                 "250 hello"
             }
+            "RCPT" if line.contains("<closing@") => return stream.write_all(b"421 4.7.0 private\r\n"),
             "RCPT" if line.contains("<gone@") => "550 5.1.1 private",
             "RCPT" if line.contains("<full@") && is_full.load(Ordering::Relaxed) => "452 4.2.2 private",
             "RCPT" => {
@@ -123,6 +124,18 @@ fn a_full_or_deleted_mailbox_holds_up_no_other_and_a_full_one_catches_up() {
     eventually("an empty outbox", || (status()["pending"] == 0).then_some(()));
     let tested = hourmark(&["notify", "test", "mail", "--server", &node.http]);
     assert!(tested.status.code() == Some(1) && String::from_utf8_lossy(&tested.stderr).contains("gone@example.com"));
+}
+
+#[test]
+fn a_recipient_that_ends_the_session_holds_up_no_other() {
+    let server = MailServer::start();
+    let cluster = with_receiver(&server, &["accepted", "closing", "healthy"]);
+    fail(&cluster.nodes[0], 1, &["cart", "login"]);
+    assert_eq!([server.next().to, server.next().to], [["accepted", "healthy"]; 2]);
+    let error = eventually("the error", || {
+        cluster.nodes[0].query("/v1/receivers")["receivers"][0]["error"].as_str().map(str::to_owned)
+    });
+    assert!(error.contains("closing@example.com with code 421"), "{error}");
 }
 
 #[test]

@@ -17,18 +17,15 @@ pub fn webhook_informed(name: &str, entries: &[&Value], incident: &Value) -> Res
     knows_how_bad(name, &own, incident)
 }
 
-/// Checks what a pager knows. `events` are those that it has accepted, in order.
-pub fn pager_informed(events: &[&Value], incident: &Value) -> Result<(), Violation> {
+/// Checks what a pager knows, as long as nobody acknowledges an origin. `events` are those that it has accepted, in order.
+pub fn pager_informed(name: &str, events: &[&Value], incident: &Value) -> Result<(), Violation> {
     let of_page = Vec::from_iter(events.iter().copied().filter(|event| event["dedup_key"] == incident["page"]));
-    // Whoever has taken the origin of a fault has taken its consequences.
-    let is_consequence = incident["origin"]["app_id"].as_str().is_some_and(|origin| incident["app_id"] != origin);
-    match of_page.last().and_then(|event| event["event_action"].as_str()) {
-        Some("trigger") => {}
-        Some("acknowledge") if is_consequence => {}
-        last => return Err(violation("the pager", incident, &format!("has {last:?} as the last event of its page"))),
+    let last = of_page.last().and_then(|event| event["event_action"].as_str());
+    if last != Some("trigger") {
+        return Err(violation(name, incident, &format!("has {last:?} as the last event of its page")));
     }
     let details = of_page.iter().map(|event| &event["payload"]["custom_details"]);
-    knows_how_bad("the pager", &Vec::from_iter(details.filter(|details| details["id"] == incident["id"])), incident)
+    knows_how_bad(name, &Vec::from_iter(details.filter(|details| details["id"] == incident["id"])), incident)
 }
 
 fn knows_how_bad(name: &str, told: &[&Value], incident: &Value) -> Result<(), Violation> {

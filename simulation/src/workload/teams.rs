@@ -1,6 +1,6 @@
-//! Teams that share a cluster, each with its own receiver and a key for its own apps. A pager gets the incidents of all.
+//! Teams that share a cluster, each with its own receiver and a key for its own apps. Two pagers each cover the apps of several teams.
 //!
-//! `shop` fails because `payments` does, and its team acknowledges only its own incident. `cart` has some errors, is muted by its team,
+//! `shop` and `store` fail because `payments` does, and the team of `shop` acknowledges only its own incident. `cart` has some errors, is muted by its team,
 //! and gets much worse before the mute ends.
 
 use super::actor::{Actor, may_try_again};
@@ -24,6 +24,8 @@ const ACTOR: u64 = 97;
 const SHOP: &str = "team-shop";
 const CART: &str = "team-cart";
 const PAYMENTS: &str = "team-payments";
+const STORE: &str = "team-store";
+const PAGERS: [(&str, &[&str]); 2] = [("pager", &[SHOP, CART, PAYMENTS, STORE]), ("pager-of-callers", &[SHOP, STORE])];
 const WEBHOOKS: [(&str, &[&str]); 2] = [("shop", &[SHOP, CART]), ("payments", &[PAYMENTS])];
 
 const MINUTE_MS: u64 = 60_000;
@@ -86,10 +88,11 @@ impl Teams<'_> {
         let admin = self.actor.client.clone();
         let key = json!({"name": "shop", "can": ["respond"], "apps": [SHOP, CART], "secret_sha256": secret.hash().to_string()});
         self.change(&admin, "POST", "/v1/keys", &key).await?;
-        let url = Webhook::url("/pager");
-        let pager =
-            json!({"name": "pager", "kind": "pagerduty", "url": url, "secret": "k".repeat(32), "prefix": TEAM_PREFIX});
-        self.change(&admin, "POST", "/v1/receivers", &pager).await?;
+        for (name, apps) in PAGERS {
+            let url = Webhook::url(&format!("/{name}"));
+            let pager = json!({"name": name, "kind": "pagerduty", "url": url, "secret": "k".repeat(32), "apps": apps});
+            self.change(&admin, "POST", "/v1/receivers", &pager).await?;
+        }
         for (name, apps) in WEBHOOKS {
             let receiver =
                 json!({"name": name, "kind": "webhook", "url": Webhook::url(&format!("/{name}")), "apps": apps});
@@ -129,6 +132,7 @@ impl Teams<'_> {
         let key = self.shop.clone();
         if let (Some(shop), Some(payments)) = (of(SHOP), of(PAYMENTS))
             && shop["page"] == payments["page"]
+            && of(STORE).is_some_and(|store| store["page"] == shop["page"])
             && !self.has_acknowledged
         {
             let path = format!("/v1/incidents/{}/acknowledge", shop["id"].as_str().unwrap_or_default());
@@ -161,8 +165,11 @@ impl Teams<'_> {
         let at =
             |name: &str| Vec::from_iter(further.iter().filter(|(path, _)| path[1..] == *name).map(|(_, body)| body));
         for incident in open.iter().filter(|one| one["acknowledged"].is_null() && one["part_of"].is_null()) {
-            pager_informed(&at("pager"), incident)?;
-            for (name, _) in WEBHOOKS.iter().filter(|(_, apps)| apps.iter().any(|app| incident["app_id"] == *app)) {
+            let covers = |(_, apps): &&(&str, &[&str])| apps.iter().any(|app| incident["app_id"] == *app);
+            for (name, _) in PAGERS.iter().filter(covers) {
+                pager_informed(name, &at(name), incident)?;
+            }
+            for (name, _) in WEBHOOKS.iter().filter(covers) {
                 let entries = at(name).into_iter().flat_map(|body| body["incidents"].as_array()).flatten();
                 webhook_informed(name, &Vec::from_iter(entries), incident)?;
             }
@@ -205,10 +212,11 @@ impl Teams<'_> {
             let cart_fails = self.cart != Cart::Failing || number.is_multiple_of(12);
             events.push(event(CART, time_ms, if cart_fails { status } else { 200 }));
             if number.is_multiple_of(4) {
-                events.extend([SHOP, PAYMENTS].map(|app| event(app, time_ms, status)));
-                let mut call = event(SHOP, time_ms, status);
-                call["target"] = PAYMENTS.into();
-                calls.push(call);
+                events.extend([SHOP, STORE, PAYMENTS].map(|app| event(app, time_ms, status)));
+                for mut call in [SHOP, STORE].map(|app| event(app, time_ms, status)) {
+                    call["target"] = PAYMENTS.into();
+                    calls.push(call);
+                }
             }
         }
         (events, calls)

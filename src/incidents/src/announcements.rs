@@ -32,6 +32,7 @@ impl State {
             }
             let is_escalation = tracked.missed.take() == Some(Event::Escalated);
             tracked.incident.escalations += u32::from(is_escalation);
+            tracked.incident.acknowledged.take_if(|_| is_escalation);
             self.incidents.put(&tracked.incident.id.to_string(), tracked.clone());
             if is_escalation { self.announce_escalation(&tracked) } else { self.announce_origin(&tracked, now) }
         }
@@ -225,9 +226,13 @@ fn news<'a>(known: &[&'a Incident], new: &[&'a Incident]) -> Option<(Event, &'a 
         return Some((Event::Escalated, foremost(new.iter().copied().filter(|new| is_critical(&[new])))?));
     }
     let apps: BTreeSet<&AppId> = known.iter().map(|incident| &incident.finding.app).collect();
-    // Whoever has taken the page may not even be allowed to see the app that now turns out to be its origin.
-    if is_taken(known) && !apps.contains(&head.finding.app) && head.acknowledged.is_none() {
-        return Some((Event::Escalated, head));
+    let mut all = [known, new].concat();
+    all.sort_by(|one, other| one.finding.by_precedence(&other.finding));
+    // Whoever has taken the page may not even be allowed to see the app that has joined it.
+    if let Some(joined) =
+        new.iter().find(|new| !apps.contains(&new.finding.app)).filter(|_| is_taken(known) && !is_taken(&all))
+    {
+        return Some((Event::Escalated, joined));
     }
     let has_new_app = new.iter().any(|incident| !apps.contains(&incident.finding.app));
     (has_new_app || head.id == first_new.id).then_some((Event::Updated, head))

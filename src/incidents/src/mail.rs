@@ -92,7 +92,7 @@ impl Mailing {
         refusals: &[Refusal],
         was_delivered: bool,
     ) -> Progress {
-        let is_delivered = refusals.len() < to.len();
+        let is_delivered = to.iter().any(|address| refusals.iter().all(|refusal| refusal.address != *address));
         // A server that rejects everybody probably refuses to relay, which someone can fix.
         let is_final = |refusal: &Refusal| refusal.is_permanent && (is_delivered || was_delivered);
         for Refusal { address, .. } in refusals.iter().filter(|refusal| !is_final(refusal)) {

@@ -1,6 +1,6 @@
 //! Reminds receivers of open incidents, until someone acknowledges them. No I/O.
 //!
-//! A key may acknowledge only its own apps. So for people, a page is taken with its foremost incident, and not with any other.
+//! A key may acknowledge only its own apps. So for people, a page is taken only with its origin, or with all of its apps.
 
 use crate::announcements::{by_page, told_among};
 use crate::state::{Receiver, State, Tracked};
@@ -39,9 +39,12 @@ impl State {
 
     /// Adds the reminders that fall between two rounds. They follow from the times of the incidents, so a failover changes nothing.
     pub(crate) fn remind(&mut self, between: &Range<EventTime>) {
-        // Reminders would pile up for a receiver that is down. One full mailbox does not make it so.
-        let is_stuck =
-            |receiver: &Receiver| receiver.failure.is_some() && receiver.pending() > 0 && receiver.ahead.is_empty();
+        // Reminders would pile up for a receiver that is down. One refused email address does not make it so.
+        let is_stuck = |receiver: &Receiver| {
+            let is_served =
+                receiver.last_delivery.is_some_and(|last| last >= between.start) || !receiver.ahead.is_empty();
+            receiver.failure.is_some() && receiver.pending() > 0 && !is_served
+        };
         let rows = self.incidents.rows();
         let pages = by_page(&rows);
         for (name, receiver) in self.receivers.rows().iter().filter(|(_, receiver)| !is_stuck(receiver)) {
@@ -80,13 +83,17 @@ impl State {
 
 /// Returns whether someone has taken a page with these open incidents, the foremost first.
 ///
-/// Whoever has taken a warning has not taken a critical incident on its page.
+/// An acknowledgement extends to the other incidents of its app, and that of the origin to the whole page. Whoever has taken a warning has
+/// not taken a critical incident.
 pub(crate) fn is_taken(members: &[&Incident]) -> bool {
-    if planted::has("acknowledges-whole-page") {
-        return members.iter().any(|incident| incident.acknowledged.is_some());
+    let taken = Vec::from_iter(members.iter().filter(|incident| incident.acknowledged.is_some()));
+    if taken.is_empty() || planted::has("acknowledges-whole-page") {
+        return !taken.is_empty();
     }
-    let is_settled = |incident: &&Incident| incident.acknowledged.is_some() || !incident.finding.is_critical();
-    members.first().is_some_and(|head| {
-        head.acknowledged.is_some() && (head.finding.is_critical() || members.iter().all(is_settled))
-    })
+    let extends_to = |taken: &Incident, other: &Incident| {
+        let is_origin = taken.id == members[0].id && taken.finding.is_at_source();
+        (is_origin || taken.finding.app == other.finding.app)
+            && (taken.finding.is_critical() || !other.finding.is_critical())
+    };
+    members.iter().all(|other| taken.iter().any(|taken| extends_to(taken, other)))
 }

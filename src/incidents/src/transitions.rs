@@ -94,12 +94,14 @@ impl State {
     }
 
     fn escalate(&mut self, incident: &Incident, now: EventTime) {
-        let Some(stored) = self.find_open(incident.id) else { return };
+        let Some(mut stored) = self.find_open(incident.id) else { return };
         let is_repeat = stored.incident.announced_excess == incident.announced_excess
             && stored.incident.finding.scope == incident.finding.scope;
         let is_news = !is_repeat && !stored.told.is_empty();
         let is_announced = is_news && !self.is_muted(incident.finding.app.as_str(), now);
         let escalations = stored.incident.escalations + u32::from(is_announced);
+        // The escalation is a new alert, which someone has to take again.
+        stored.incident.acknowledged.take_if(|_| is_announced);
         let missed =
             if is_news { self.holding_back(Event::Escalated).filter(|_| !is_announced) } else { stored.missed };
         let tracked = self.replace(Tracked { missed, ..stored }, Incident { escalations, ..incident.clone() }, now);

@@ -18,8 +18,9 @@ use lettre::transport::smtp::{self, SMTP_PORT, SUBMISSION_PORT, SUBMISSIONS_PORT
 use lettre::{Address, Message};
 use percent_encoding::percent_decode_str;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::time::Duration;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::timeout;
 
 /// A longer list belongs into a mailing list.
 const RECIPIENTS_MAX: usize = 20;
@@ -27,6 +28,8 @@ const RECIPIENTS_MAX: usize = 20;
 const TEXT_BYTES_MAX: usize = 320;
 /// The message has been accepted by then.
 const QUIT_TIMEOUT: Duration = Duration::from_secs(1);
+/// The reply with which a server ends the session.
+const CLOSING_CONNECTION: u16 = 421;
 
 /// An SMTP server, and the addresses of its messages. It is stored with postcard.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -80,30 +83,49 @@ impl Mail {
 
     /// Sends a message to those of `to` that the server accepts, and returns the others.
     ///
-    /// The server must be ready for the content within `ready_limit`, and must have confirmed it within `limit`.
+    /// Each step before the content may take `step_limit`, and the server must have confirmed the message within `limit`.
     pub(crate) async fn send(
         &self,
         environment: &Environment,
         message: &Message,
         to: &[String],
-        ready_limit: Duration,
+        step_limit: Duration,
         limit: Duration,
     ) -> Result<Vec<Refusal>, SendError> {
-        let deadline = Instant::now() + limit;
-        let too_late = |limit: Duration| format!("no response within {} seconds", limit.as_secs());
-        let prepare = async {
-            let from = mailbox(&self.from)?.email;
-            let mut connection = self.server()?.connect(environment, &greeting(&from)).await?;
-            let refusals = announce(&mut connection, from, to).await?;
-            Ok::<_, SendError>((connection, refusals))
+        // An address may be listed twice.
+        let to = &Vec::from_iter(BTreeSet::from_iter(to.iter().cloned()));
+        let deliver = async {
+            let mut refusals = Vec::new();
+            // A recipient can end the session. The next session leaves it out.
+            while refusals.len() < to.len() {
+                let mut connection = within(step_limit, self.begin(environment)).await??;
+                if !name_recipients(&mut connection, to, &mut refusals, step_limit).await? {
+                    continue;
+                }
+                if refusals.len() < to.len() {
+                    transfer(&mut connection, message).await?;
+                }
+                return Ok((Some(connection), refusals));
+            }
+            Ok::<_, SendError>((None, refusals))
         };
-        let (mut connection, refusals) =
-            timeout(ready_limit, Box::pin(prepare)).await.map_err(|_| too_late(ready_limit))??;
-        if refusals.len() < to.len() {
-            timeout_at(deadline, transfer(&mut connection, message)).await.map_err(|_| too_late(limit))??;
+        let (connection, refusals) = within(limit, Box::pin(deliver)).await??;
+        if let Some(mut connection) = connection {
+            let _ = timeout(QUIT_TIMEOUT, connection.quit()).await;
         }
-        let _ = timeout(QUIT_TIMEOUT, connection.quit()).await;
         Ok(refusals)
+    }
+
+    /// Connects, and names the sender.
+    async fn begin(&self, environment: &Environment) -> Result<AsyncSmtpConnection, SendError> {
+        let from = mailbox(&self.from)?.email;
+        let mut connection = self.server()?.connect(environment, &greeting(&from)).await?;
+        let mut addresses = self.to.iter().chain([&self.from]).flat_map(|text| mailbox(text));
+        let is_ascii = addresses.all(|mailbox| mailbox.email.to_string().is_ascii());
+        let sender =
+            commands::Mail::new(Some(from), Vec::from_iter((!is_ascii).then_some(MailParameter::SmtpUtfEight)));
+        connection.command(sender).await.map_err(|error| failure("the sender", &error))?;
+        Ok(connection)
     }
 
     /// Some programs thread by `References`, and others only if the subject stays the same.
@@ -193,27 +215,35 @@ fn greeting(from: &Address) -> ClientId {
     ClientId::Domain(domain)
 }
 
-/// Names the sender and the recipients of the next message, and returns the recipients that the server has refused.
-async fn announce(
+/// Names those of `to` that are not among the `refusals` yet, and adds to these. Returns false if one of them has ended the session.
+async fn name_recipients(
     connection: &mut AsyncSmtpConnection,
-    from: Address,
     to: &[String],
-) -> Result<Vec<Refusal>, SendError> {
-    let is_ascii = from.to_string().is_ascii()
-        && to.iter().flat_map(|text| mailbox(text)).all(|to| to.email.to_string().is_ascii());
-    let sender = commands::Mail::new(Some(from), Vec::from_iter((!is_ascii).then_some(MailParameter::SmtpUtfEight)));
-    connection.command(sender).await.map_err(|error| failure("the sender", &error))?;
-    let mut refusals = Vec::new();
-    for text in to {
+    refusals: &mut Vec<Refusal>,
+    limit: Duration,
+) -> Result<bool, SendError> {
+    let waiting = Vec::from_iter(to.iter().filter(|text| refusals.iter().all(|refusal| refusal.address != **text)));
+    for text in waiting {
         let address = mailbox(text)?.email;
-        let Err(error) = connection.command(commands::Rcpt::new(address.clone(), Vec::new())).await else { continue };
-        let failed = failure(&format!("the recipient {address}"), &error);
-        if error.status().is_none() {
-            return Err(failed);
+        let what = format!("the recipient {address}");
+        let (message, code) = match within(limit, connection.command(commands::Rcpt::new(address, Vec::new()))).await {
+            Ok(Ok(_)) => continue,
+            Ok(Err(error)) if error.status().is_some() => {
+                (failure(&what, &error).message, error.status().map(u16::from))
+            }
+            Ok(Err(error)) => (format!("{what}: {}", failure(&what, &error).message), None),
+            Err(late) => (format!("{what}: {late}"), None),
+        };
+        refusals.push(Refusal { address: text.clone(), message, is_permanent: code >= Some(500) });
+        if code.is_none_or(|code| code == CLOSING_CONNECTION) {
+            return Ok(false);
         }
-        refusals.push(Refusal { address: text.clone(), message: failed.message, is_permanent: error.is_permanent() });
     }
-    Ok(refusals)
+    Ok(true)
+}
+
+async fn within<T>(limit: Duration, work: impl Future<Output = T>) -> Result<T, String> {
+    timeout(limit, work).await.map_err(|_| format!("no response within {} seconds", limit.as_secs()))
 }
 
 /// Only a permanent reply to the content counts as a rejection of this message. Earlier ones are about a setting that someone can fix.

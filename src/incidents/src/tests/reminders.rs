@@ -4,7 +4,7 @@ use super::pages::{member, open_all};
 use super::{NOW, Stored, incident, receiver};
 use crate::{Apps, Policy};
 use hourmark_api::{ReceiverKind, Severity};
-use hourmark_detect::{Acknowledgement, Change, Problem, Watch};
+use hourmark_detect::{Acknowledgement, Change, Incident, Problem, Watch};
 use hourmark_model::domain::EventTime;
 use hourmark_model::format::{codec, golden};
 
@@ -99,12 +99,49 @@ fn acknowledging_a_caller_takes_only_the_pages_that_it_heads() {
 }
 
 #[test]
-fn an_origin_that_joins_the_taken_page_of_its_caller_wakes_someone() {
-    let mut stored = Stored::new();
-    stored.add("pager", 2, ReceiverKind::PagerDuty);
-    open_all(&mut stored, &["checkout"]);
+fn an_app_that_joins_a_taken_page_wakes_someone_unless_the_origin_was_taken() {
+    for (taken, joining, news) in [
+        ("checkout", "payments", &["Escalated payments"][..]),
+        ("checkout", "gateway", &["Escalated gateway"]),
+        ("payments", "checkout", &[]),
+    ] {
+        let mut stored = Stored::new();
+        stored.add("pager", 2, ReceiverKind::PagerDuty);
+        open_all(&mut stored, &[taken]);
+        acknowledge(&mut stored, taken);
+        open_all(&mut stored, &[joining]);
+        assert_eq!(stored.pending("pager")[..2], ["Opened", "Acknowledged"].map(|event| format!("{event} {taken}")));
+        assert_eq!(stored.pending("pager")[2..], *news);
+    }
+}
+
+#[test]
+fn a_page_without_its_origin_is_taken_with_the_last_of_its_apps() {
+    let mut stored = with_policy();
+    open_all(&mut stored, &["checkout", "gateway"]);
     acknowledge(&mut stored, "checkout");
-    open_all(&mut stored, &["gateway"]);
-    open_all(&mut stored, &["payments"]);
-    assert_eq!(stored.pending("pager"), ["Opened checkout", "Acknowledged checkout", "Escalated payments"]);
+    rounds(&mut stored, &[0, 11], &[]);
+    acknowledge(&mut stored, "gateway");
+    rounds(&mut stored, &[21], &[]);
+    assert_eq!(stored.pending("team"), ["Opened checkout", "Reminder gateway", "Acknowledged checkout"]);
+}
+
+#[test]
+fn an_escalation_has_to_be_acknowledged_again() {
+    for is_muted in [false, true] {
+        let mut stored = with_policy();
+        open_all(&mut stored, &["payments"]);
+        acknowledge(&mut stored, "payments");
+        if is_muted {
+            stored.change(|state| state.mute(&Apps::all(), None, NOW).unwrap());
+        }
+        stored.round(&[Change::Escalated(Incident { announced_excess: 1000.0, ..member("payments") })], NOW);
+        stored.change(|state| state.unmute(&Apps::all(), NOW));
+        rounds(&mut stored, &[0, 11], &[]);
+        acknowledge(&mut stored, "payments");
+        assert_eq!(
+            stored.pending("team")[2..],
+            ["Escalated", "Reminder", "Acknowledged"].map(|event| format!("{event} payments"))
+        );
+    }
 }

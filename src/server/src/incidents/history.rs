@@ -137,7 +137,7 @@ pub async fn close_incident(
 
 /// Acknowledges an incident, and the other open incidents of its page that the key may read.
 ///
-/// They stay open, and their reminders stop. An earlier acknowledgement stays as it is. The header `Hourmark-User` can name the person.
+/// They stay open, and their reminders stop. An earlier acknowledgement stays until the incident escalates. The header `Hourmark-User` can name the person.
 #[utoipa::path(post, path = "/v1/incidents/{id}/acknowledge", tag = "incidents",
     params(("id" = String, Path, description = "The incident's ID")),
     responses(

@@ -129,7 +129,7 @@ fn table(receivers: &[ReceiverStatus], text: fn(&str) -> String) -> Table {
             receiver.name.clone(),
             receiver.kind.to_string(),
             text(&receiver.host),
-            text(&receiver.prefix),
+            text(if receiver.apps.is_empty() { &receiver.prefix } else { "" }),
             receiver.pending.to_string(),
             receiver.dropped.to_string(),
             receiver.last_delivery.clone().unwrap_or_default(),
