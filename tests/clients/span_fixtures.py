@@ -1,0 +1,97 @@
+"""Writes and compares the fixtures of record_spans.py."""
+
+import json
+import re
+from collections import Counter
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+Json = dict[str, Any]
+
+# Keeps a fixture small enough to review.
+FIXTURE_BYTES_MAX = 60_000
+# The directories of a source file in a stack trace. A library's file keeps its path within the package.
+DIRECTORIES = re.compile(r'(?:(?<=File ")|(?<=\()|(?<=at )|(?<=at async ))/(?:[^"\n]*/(?:site-packages|node_modules)/|[^"\n]*/)')
+# Celery names the sender of a task by its process ID and host.
+CELERY_SENDER = re.compile(r"^gen\d+@.*")
+
+
+def paths(directory: Path, library: str) -> tuple[Path, Path]:
+    """Returns the files of a library's spans and facts."""
+    return directory / f"{library}.json", directory / f"{library}.facts.json"
+
+
+def write(directory: Path, library: str, outputs: dict[str, Json]) -> None:
+    """Joins the outputs of a program's services into one export and one statement of facts."""
+    export = {"resourceSpans": [resource for output in outputs.values() for resource in output["export"]["resourceSpans"]]}
+    export = json.loads(json.dumps(export), object_hook=without_machine_names)
+    facts = {service: output["facts"] for service, output in outputs.items()}
+    spans_path, facts_path = paths(directory, library)
+    # Each resource, scope and span starts a line, for diffs and grep.
+    text = json.dumps(export, separators=(",", ":"))
+    for _, span in spans(export):
+        compact = json.dumps(span, separators=(",", ":"))
+        text = text.replace(compact, "\n" + compact)
+    spans_path.write_text(re.sub(r'(?=\{"(?:resource|scope)":)', "\n", text) + "\n")
+    facts_path.write_text(json.dumps(facts, indent=2, sort_keys=True) + "\n")
+
+    assert spans_path.stat().st_size <= FIXTURE_BYTES_MAX, f"{spans_path} exceeds {FIXTURE_BYTES_MAX} bytes"
+    for local in [Path.home(), Path(__file__).resolve().parent, directory]:
+        assert local == Path("/") or f"{local}/" not in text, f"{spans_path} contains the path {local}"
+    recorded = Counter((service, span["name"]) for service, span in spans(export))
+    for service in facts:
+        for name, overhead in facts[service]["overhead"].items():
+            found = recorded[service, name]
+            assert overhead["count"] in (None, found), f"{spans_path}: {service} has {found} spans {name!r}, but counted {overhead}"
+
+
+def differences(committed: Path, recorded: Path, library: str) -> list[str]:
+    """Describes how two recordings of a library differ in their facts and in the shapes of their spans."""
+    old_facts, old_shapes = read(committed, library)
+    new_facts, new_shapes = read(recorded, library)
+    lines = [f"{count} missing: {shape}" for shape, count in (old_shapes - new_shapes).items()]
+    lines += [f"{count} new: {shape}" for shape, count in (new_shapes - old_shapes).items()]
+    if old_facts != new_facts:
+        lines += [f"old facts: {old_facts}", f"new facts: {new_facts}"]
+    return lines
+
+
+def read(directory: Path, library: str) -> tuple[Json, Counter[str]]:
+    """Returns the facts, and the number of spans of each shape. A shape has no IDs, times or attribute values."""
+    export, facts = (json.loads(path.read_text()) for path in paths(directory, library))
+    names = {span["spanId"]: f"{service}: {span['name']}" for service, span in spans(export)}
+    shapes: Counter[str] = Counter()
+    for service, span in spans(export):
+        parent = span.get("parentSpanId")
+        shape = {
+            "span": names[span["spanId"]],
+            "kind": span["kind"],
+            "status": span.get("status", {}).get("code", 0),
+            "parent": names.get(parent, "(not recorded)") if parent else None,
+            "links": sorted(names.get(link["spanId"], "(not recorded)") for link in span.get("links", [])),
+            "events": [event["name"] for event in span.get("events", [])],
+            "attributes": sorted(attribute["key"] for attribute in span.get("attributes", [])),
+        }
+        # Timers repeat housekeeping, so its count depends on the speed of the machine.
+        if facts[service]["overhead"].get(span["name"], {}).get("role") == "housekeeping":
+            shapes[json.dumps(shape)] = 1
+        else:
+            shapes[json.dumps(shape)] += 1
+    return facts, shapes
+
+
+def spans(export: Json) -> Iterator[tuple[str, Json]]:
+    """Yields each span with the name of its service."""
+    for resource in export["resourceSpans"]:
+        attributes = {attribute["key"]: attribute["value"] for attribute in resource["resource"]["attributes"]}
+        for scope in resource["scopeSpans"]:
+            for span in scope["spans"]:
+                yield attributes["service.name"]["stringValue"], span
+
+
+def without_machine_names(fields: Json) -> Json:
+    for key in ["stringValue", "message"]:
+        if key in fields:
+            fields[key] = CELERY_SENDER.sub("gen1@host", DIRECTORIES.sub("", fields[key]))
+    return fields
