@@ -14,11 +14,14 @@ use hourmark_notify::{Event, Notification, Page};
 use std::collections::{BTreeMap, BTreeSet};
 
 impl State {
-    /// Announces the open incidents that are new, or that a receiver has missed because it was new, muted or too far behind.
+    /// Announces the open incidents that are new, or that a receiver has missed because it was new, muted or too far behind. The
+    /// worst page comes first.
     pub(crate) fn announce_open(&mut self, now: EventTime) {
         self.announce_missed(now);
         let rows = self.incidents.rows();
-        for members in by_page(&rows).into_values() {
+        let mut pages = Vec::from_iter(by_page(&rows).into_values());
+        pages.sort_by(|one, other| one[0].incident.finding.by_severity(&other[0].incident.finding));
+        for members in pages {
             self.announce(&members, now);
         }
     }

@@ -19,7 +19,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// The least time between two messages, which is Slack's rate limit.
+/// How often an idle receiver looks for notifications, and the first pause after a failure.
 pub const PAUSE_MIN: Duration = Duration::from_secs(1);
 /// How late a receiver that has recovered may get its notifications.
 pub const PAUSE_MAX: Duration = Duration::from_mins(1);
@@ -71,9 +71,12 @@ impl Deliveries {
             sleep(pause).await;
             let state = delivery.shared.incidents.state();
             let Some(receiver) = state.receivers.get(&name).filter(|receiver| receiver.id == id) else { return };
+            let began = Instant::now();
             let Err(error) = delivery.step(&state, receiver).await else {
                 backoff.reset();
-                pause = PAUSE_MIN;
+                let busy = receiver.recipient.destination.as_ref().filter(|_| receiver.pending() > 0);
+                pause =
+                    busy.map_or(PAUSE_MIN, |destination| destination.interval_min().saturating_sub(began.elapsed()));
                 continue;
             };
             if receiver.failure.is_none() {

@@ -101,7 +101,7 @@ impl State {
         closings
     }
 
-    /// Chooses the next step for a pager, which takes one notification a second. Pages for open incidents come first, and a closed
+    /// Chooses the next step for a pager, which takes one notification at a time. The worst open page comes first, and a closed
     /// incident wakes nobody. `sent` has the sequence numbers that were sent out of turn.
     pub(crate) fn next_for_pager(&self, receiver: &Receiver, sent: &BTreeSet<u64>) -> Option<PagerStep> {
         if receiver.pending() == 0 {
@@ -113,18 +113,28 @@ impl State {
         let is_open = |sequence: u64| open.contains(&notification(sequence).incident.page_id());
         let is_urgent = |sequence: &u64| is_page(sequence) && is_open(*sequence) && !sent.contains(sequence);
         let queue = || receiver.queue.clone();
-        // A page can open again, as when a mute ends. Its earlier closing must not come after that.
-        let closing_before = |urgent: u64| {
-            let page = notification(urgent).incident.page_id();
-            (receiver.queue.start..urgent)
-                .any(|earlier| !is_page(&earlier) && notification(earlier).incident.page_id() == page)
-        };
         if let Some(last) =
             queue().take(DISCARDED_MAX).take_while(|sequence| is_page(sequence) && !is_urgent(sequence)).last()
         {
             return Some(PagerStep::DiscardBefore(last + 1));
         }
-        queue().filter(is_urgent).find(|urgent| !closing_before(*urgent)).or(queue().next()).map(PagerStep::Send)
+
+        // A page can open again, as when a mute ends. Its earlier closing must not come after that.
+        let mut closing = BTreeSet::new();
+        let mut urgent = Vec::new();
+        for sequence in queue() {
+            let incident = &notification(sequence).incident;
+            if !is_page(&sequence) {
+                closing.insert(incident.page_id());
+            } else if is_urgent(&sequence) && !closing.contains(&incident.page_id()) {
+                urgent.push((sequence, incident));
+            }
+        }
+        let worst =
+            urgent.iter().map(|(_, incident)| incident).min_by(|one, other| one.finding.by_severity(&other.finding));
+        // The notifications of one page keep their order.
+        let first = worst.and_then(|worst| urgent.iter().find(|(_, incident)| incident.page_id() == worst.page_id()));
+        Some(PagerStep::Send(first.map_or(receiver.queue.start, |(sequence, _)| *sequence)))
     }
 
     /// Removes the pending notifications before the sequence number `end`, and returns how many there were.

@@ -17,12 +17,19 @@ pub const CLOSED_RETENTION_MS: u64 = 90 * 24 * MS_PER_HOUR;
 impl State {
     /// Applies the changes of a round, except for those that a newer state contradicts.
     pub(crate) fn apply(&mut self, changes: &[Change], now: EventTime) {
+        // The incidents of one fault are announced together, after the last change. The less severe openings after them wait too.
+        let mut has_waiting = false;
         for change in changes {
             if self.is_commit_full() {
                 return;
             }
             match change {
-                Change::Opened(incident) => self.open(incident, now),
+                Change::Opened(incident) => {
+                    has_waiting |= incident.finding.origin.is_some() || incident.page.is_some();
+                    if let Some(tracked) = self.open(incident).filter(|_| !has_waiting) {
+                        self.announce(&[&tracked], now);
+                    }
+                }
                 Change::Escalated(incident) => self.escalate(incident, now),
                 Change::Updated(incident) => self.revise(incident, now),
                 Change::Closed(incident) => self.close(incident, now),
@@ -70,7 +77,8 @@ impl State {
         self.incidents.put(&incident.id.to_string(), tracked);
     }
 
-    fn open(&mut self, incident: &Incident, now: EventTime) {
+    /// Stores a new incident, unless a newer state contradicts it.
+    fn open(&mut self, incident: &Incident) -> Option<Tracked> {
         let key = incident.id.to_string();
         // The evaluator cannot have known of a closing after the start of its round.
         let contradicts = |other: &Incident| {
@@ -79,14 +87,11 @@ impl State {
                 && other.finding.subject() == incident.finding.subject()
         };
         if self.incidents.contains_key(&key) || self.incidents().any(contradicts) {
-            return;
+            return None;
         }
         let tracked = Tracked::new(incident.clone());
         self.incidents.put(&key, tracked.clone());
-        // The incidents of one fault are announced together, after the last change of the round.
-        if incident.finding.origin.is_none() && incident.page.is_none() {
-            self.announce(&[&tracked], now);
-        }
+        Some(tracked)
     }
 
     pub(crate) fn open_parts(&self, id: IncidentId) -> impl Iterator<Item = &Incident> {

@@ -91,6 +91,24 @@ impl Destination {
         }
     }
 
+    /// Returns the least time from the start of one message to that of the next.
+    pub fn interval_min(&self) -> Duration {
+        match self {
+            // These have no general limit. A server that has one responds with an error, after which the sender backs off.
+            Destination::Webhook { .. } | Destination::Alertmanager { .. } | Destination::Email(_) => {
+                Duration::from_millis(100)
+            }
+            // An integration key may get 120 events a minute.
+            Destination::PagerDuty { .. } => Duration::from_millis(500),
+            // This is the limit of Slack and Google Chat. One message has all pending pages, so no chat needs more.
+            Destination::Teams { .. }
+            | Destination::Discord { .. }
+            | Destination::GoogleChat { .. }
+            | Destination::Slack { .. }
+            | Destination::Heartbeat { .. } => Duration::from_secs(1),
+        }
+    }
+
     /// Returns how often Alertmanager must get its open incidents again, or a heartbeat is due.
     pub fn repeat_interval(&self) -> Option<Duration> {
         matches!(self, Destination::Alertmanager { .. } | Destination::Heartbeat { .. })

@@ -185,3 +185,22 @@ fn what_has_changed_during_a_mute_is_announced_once_when_it_ends() {
         );
     }
 }
+
+#[test]
+fn the_worst_page_is_queued_first_and_overtakes_earlier_ones_at_a_pager() {
+    let with = |problem: Problem, mut incident: Incident| {
+        incident.finding.problem = problem;
+        Change::Opened(incident)
+    };
+    let mut stored = Stored::new();
+    stored.round(&[with(Problem::Rejecting, member("payments")), with(Problem::Slower, incident("a"))], NOW);
+    stored.round(&[with(Problem::Failing, incident("b"))], NOW);
+    assert_eq!(stored.pending("ops"), ["Opened payments", "Opened a", "Opened b"]);
+    let state = stored.state();
+    for (sent, next) in [(vec![], 2), (vec![2], 0), (vec![2, 1], 0)] {
+        assert_eq!(
+            state.next_for_pager(&state.receivers["ops"], &BTreeSet::from_iter(sent)),
+            Some(PagerStep::Send(next))
+        );
+    }
+}
