@@ -288,6 +288,13 @@ impl Cluster {
         self.node.call(partition, target, request, deadline).await
     }
 
+    /// Like [`Cluster::call`], at the node that last led the metadata group, and without retries. Its host gets the request for partition
+    /// 0, of which it may have no replica. Returns `None` without a response. Not part of the stable interface.
+    #[doc(hidden)]
+    pub async fn call_metadata_leader(&self, request: Bytes, deadline: Instant) -> Option<Bytes> {
+        self.node.call_metadata_leader(request, deadline).await
+    }
+
     /// This node's replica of a partition, if it has one that is open.
     pub fn replica(&self, partition: PartitionId) -> Option<Replica> {
         self.node.replica_of(partition.into())

@@ -312,6 +312,23 @@ impl Node {
         }
     }
 
+    /// Has a request served by the product at the leader of the metadata group, in one attempt.
+    pub async fn call_metadata_leader(&self, request: Bytes, deadline: Instant) -> Option<Bytes> {
+        let leader = self.leader_of(GroupId::METADATA)?;
+        if leader == self.id() {
+            return Some(self.host().serve(PartitionId(0), request).await);
+        }
+        let kind = message::CALL_METADATA_LEADER;
+        let request = Request { kind, group: GroupId::METADATA, header: Bytes::new(), body: vec![request] };
+        self.transport().call(leader, Lane::Control, request, deadline).await.ok()?.body.into_iter().next()
+    }
+
+    /// Serves what another node has sent with [`Node::call_metadata_leader`].
+    pub async fn serve_metadata_call(self: Arc<Self>, request: Request, reply: Reply) {
+        let payload = request.body.into_iter().next().unwrap_or_default();
+        reply.send(Response { header: Bytes::new(), body: vec![self.host().serve(PartitionId(0), payload).await] });
+    }
+
     async fn serve_here(&self, partition: PartitionId, target: Target, request: Bytes) -> Attempt<Bytes> {
         let Some(replica) = self.replica_of(partition.into()) else { return Attempt::Elsewhere(None) };
         if target == Target::Leader && replica.leading().is_none() {

@@ -135,6 +135,10 @@ fn calls_are_served_at_the_leader_and_locally_from_any_node() {
             let call = node.cluster.call(PartitionId(4), target, Bytes::from_static(b"ping"), deadline);
             assert_eq!(node.block_on(call).unwrap(), "4:ping");
         }
+        eventually("the metadata leader responds", || {
+            let response = node.block_on(node.cluster.call_metadata_leader(Bytes::from_static(b"ping"), deadline()));
+            if response.as_deref() == Some(b"0:ping") { Ok(()) } else { Err(response) }
+        });
     }
 }
 
