@@ -1,6 +1,6 @@
 //! Incidents and their notifications, objectives and links. Events are backdated, so the next round of the evaluator finds them.
 
-use crate::support::{HANG_GUARD, Node, eventually, hourmark, serve, single};
+use crate::support::{HANG_GUARD, Node, eventually, hourmark, serve, single, three};
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::routing::post;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
@@ -279,4 +279,37 @@ fn a_receiver_has_a_list_of_apps_and_the_apps_without_a_receiver_are_named() {
         b"",
     );
     assert_eq!(own.unwrap().body, json!({"apps": ["login"], "count": 1, "receivers": 1}));
+}
+
+#[test]
+fn each_node_of_a_large_cluster_lists_the_latest_round_within_the_scope_of_the_key() {
+    let cluster = three();
+    let first = &cluster.nodes[0];
+    first.wait_for_breakdowns();
+    let time = Timestamp::now() - 8.minutes();
+    let mut body = events(time, 500);
+    for (app, route) in (0..250).flat_map(|app| (0..100_u8).map(move |route| (app, route))) {
+        let route = format!("/{}{}", char::from(b'a' + route / 10), char::from(b'a' + route % 10));
+        let event = json!({"app_id": format!("app-{app}"), "timestamp": time.to_string(), "response_time_ms": 5, "route": route});
+        body += &format!("{event}\n");
+    }
+    first.post_surely("test", 1, &body);
+
+    for node in &cluster.nodes {
+        let list = eventually("the list of a round", || {
+            node.get("/v1/attention").filter(|list| list.body["latest_round"] == true && list.body["app_count"] == 251)
+        });
+        assert_eq!(list.body["apps"][0]["app_id"], "cart");
+    }
+    let checked =
+        eventually("a check", || first.get("/v1/attention?app_id=cart&at=now").filter(|list| list.status == 200));
+    assert!(checked.body["latest_round"].is_null() && checked.body["flagged_count"] == 1, "{}", checked.body);
+
+    let key = create(first, "key create team --can read --apps app-1*");
+    let list = eventually("the list of a round", || {
+        let list: Value =
+            serde_json::from_str(&run(first, 0, &format!("top --attention -o json --key {key}"))).unwrap();
+        (list["latest_round"] == true).then_some(list)
+    });
+    assert_eq!([&list["app_count"], &list["flagged_count"]], [111, 0]);
 }

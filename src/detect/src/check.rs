@@ -1,58 +1,52 @@
 //! Runs the steps of a check, and bounds its work.
 
+use crate::calls::BadCalls;
 use crate::history::{DAY_MINUTES, Now, WEEK_DAYS};
 use crate::incident::{Closure, Ending, Finding, Group, Incident, Problem};
 use crate::known::Known;
 use crate::notice::Unchecked;
-use crate::reader::{Reader, spans};
+use crate::reader::Reader;
 use crate::screen::{Screen, Suspicion};
-use crate::source::{Error, RollupSource, Selection};
+use crate::source::{Error, RollupSource, partitions_of};
+use crate::sweep::Sweep;
 use crate::tuning::{CURRENT_MINUTES, ESCALATION_FACTOR, YOUNG_MS};
+use crate::turns::{SPARE_WORK, Turns, Urgency};
 use crate::usual::RISES;
 use crate::watch::{DROP_AFTER_MS, SILENCE_AFTER_MS};
-use futures::StreamExt as _;
 use futures::future::join_all;
-use hourmark_model::domain::{AppId, EventTime, Hour, Minute, SketchConfig};
-use hourmark_scan::{AppFilter, RouteFilter, SeriesRollups};
-use std::collections::BTreeMap;
+use hourmark_model::domain::{AppId, EventTime, Minute};
+use hourmark_scan::AppFilter;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// How many apps are read at a time.
 const APPS_AT_ONCE: usize = 8;
 
-/// No further app is examined after this many findings. The next check goes on, because they are known by then.
-const FINDINGS_MAX: usize = 1000;
-
 /// The most suspicious routes of an app that are examined for one problem.
 const ROUTES_MAX: usize = 3;
 
-/// The work that each step may take with [`Effort::Bounded`]: about 25,000 routes, or 100 new findings.
-const STEP_WORK_MAX: usize = 200_000;
+/// The work of each step if someone waits for the check: about 30,000 routes, or 100 new findings.
+const REQUEST_WORK_MAX: usize = 200_000;
 
-/// The work that a round may spend on origins, which is enough for [`FINDINGS_MAX`] findings.
-const TRACE_WORK_MAX: usize = 2_000_000;
+/// The work of each step of a round that only keeps up: about 60,000 routes, or 1,000 open incidents.
+const ROUTINE_WORK_MAX: usize = 300_000;
 
-/// How much a check reads.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Effort {
-    /// It only looks for apps that fail most requests or have just stopped, and leaves open incidents as they are.
-    Outages,
-    /// Someone waits for its list, which also has bad calls. All apps are screened as a whole, and the other steps end early in a large cluster.
-    Bounded,
-    /// It reads everything.
-    Full,
-}
+/// The work of each step of a round that leads to new incidents: about 500 of them.
+const FINDING_WORK_MAX: usize = 1_500_000;
 
 /// The result of a check.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct Report {
-    /// How many apps were screened.
-    pub app_count: u64,
-    /// Whether any of them is sending events.
-    pub has_events: bool,
+    /// The apps that were checked.
+    pub apps: Vec<AppId>,
+    /// The apps that are sending events.
+    pub sending: Vec<AppId>,
     /// The incidents that were open, with their current numbers or their closure.
     pub followed: Vec<Incident>,
     /// The new findings. One may have the problem of an open incident, if that is young or has become much worse.
     pub findings: Vec<Finding>,
+    /// The failing and slow calls. They are listed, but open no incidents.
+    pub bad_calls: Vec<Finding>,
     /// What was skipped.
     pub unchecked: Unchecked,
     /// How many partitions the selected apps can be in.
@@ -61,123 +55,135 @@ pub struct Report {
     pub work: usize,
 }
 
+/// What the evaluator keeps between its rounds. It saves work and shares it fairly. Losing it changes no finding.
+#[derive(Default)]
+pub struct Cache {
+    /// [`Known::erasures`] at the start of the last round.
+    erasures: u64,
+    routes: Sweep,
+    calls: BadCalls,
+    following: Turns,
+    examination: Turns,
+    tracing: Turns,
+    /// The minute in which the objectives were last checked, if that took more than the spare work.
+    costly_objectives: Option<Minute>,
+}
+
+/// Who a check is for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Purpose {
+    /// Someone waits for its list, which can be about any time.
+    Request,
+    /// The evaluator records its result.
+    Round,
+}
+
 struct Check<'a> {
     reader: Reader<'a>,
     apps: &'a [AppFilter],
-    effort: Effort,
+    purpose: Purpose,
     screen: Screen,
 }
 
-/// The result of the screening.
-#[derive(Default)]
-struct Screened {
-    apps: Vec<AppId>,
-    /// The latest hour of each partition in which some app lacks minutes.
-    undivided: BTreeMap<u16, Option<Hour>>,
-    has_events: bool,
-    /// For each problem, the whole app comes first, and then its worst routes.
-    suspects: BTreeMap<AppId, Vec<Suspicion>>,
-}
-
-/// Checks some apps at a time. What cannot be read is skipped and reported, so it fails only for a time that has no week before it.
+/// Checks some apps at a time, without any state. All apps are screened as a whole, and the other steps end early in a large cluster.
+///
+/// What cannot be read is skipped and reported, so it fails only for a time that has no week before it.
 pub async fn check(
     source: &dyn RollupSource,
     apps: &[AppFilter],
     at: EventTime,
     known: &Known,
-    effort: Effort,
+) -> Result<Report, Error> {
+    run(source, apps, at, known, Purpose::Request, &mut Cache::default()).await
+}
+
+/// Runs a check that continues the earlier ones with the same cache and apps. It may be cancelled at any point.
+pub async fn run(
+    source: &dyn RollupSource,
+    apps: &[AppFilter],
+    at: EventTime,
+    known: &Known,
+    purpose: Purpose,
+    cache: &mut Cache,
 ) -> Result<Report, Error> {
     let now = Now(at);
     if now.ago((WEEK_DAYS + 1) * DAY_MINUTES) == 0 {
         return Err(Error::NoMinutes(at.hour()));
     }
-    let screen = if effort == Effort::Outages { Screen::for_outages(now) } else { Screen::for_all(now) };
-    let check = Check { reader: Reader::new(source, now, known), apps, effort, screen };
-    let reader = &check.reader;
-    let screened = check.screen_all().await;
-    for (partition, undivided) in screened.undivided {
-        if let Some(hour) = undivided {
-            reader.skip_apps_without_minutes(partition, apps, hour).await;
-        }
+    if std::mem::replace(&mut cache.erasures, known.erasures) != known.erasures {
+        cache.routes.forget_baselines();
+        cache.calls.forget_names();
     }
-    let mut followed = check.follow_all().await;
-    let mut findings = check.examine_all(screened.suspects, &followed).await;
-    if effort != Effort::Outages {
+    let check = Check { reader: Reader::new(source, now, known), apps, purpose, screen: Screen::new(now) };
+    let Check { reader, screen, .. } = &check;
+
+    let totals = reader.screen_totals(apps, screen).await;
+    for (partition, hour) in totals.undivided {
+        reader.skip_apps_without_minutes(partition, apps, hour).await;
+    }
+    cache.routes.advance(reader, screen, apps, &totals.versions, check.limit(ROUTINE_WORK_MAX)).await;
+    let suspects = with_worst_routes(totals.suspects, &cache.routes);
+
+    let mut followed = check.follow_all(&mut cache.following).await;
+    let mut findings = check.examine_all(&suspects, &followed, &mut cache.examination).await;
+    if cache.costly_objectives != Some(Minute::at(at)) {
+        let begun = reader.work();
         findings.extend(check.follow_budgets(&mut followed).await);
+        cache.costly_objectives = (reader.work() - begun > SPARE_WORK).then(|| Minute::at(at));
     }
-    match effort {
-        Effort::Bounded => {
-            findings.extend(reader.check_calls(apps, &check.screen, STEP_WORK_MAX).await);
-            reader.trace(&mut findings, &mut [], STEP_WORK_MAX).await;
+    let problems = followed.iter().map(|incident| &incident.finding).chain(&findings);
+    let listed: BTreeSet<AppId> = problems.map(|finding| finding.app.clone()).collect();
+    let mut new_calls = cache.calls.advance(reader, screen, apps, &listed, check.limit(ROUTINE_WORK_MAX)).await;
+
+    // Older nodes can store neither origins nor notices.
+    if purpose == Purpose::Request || !known.is_upgrading {
+        let new = findings.iter_mut().chain(&mut new_calls).collect();
+        let open = if purpose == Purpose::Round { followed.as_mut_slice() } else { &mut [] };
+        reader.trace(new, open, &mut cache.tracing, check.limit(FINDING_WORK_MAX)).await;
+    }
+    if purpose == Purpose::Round {
+        if !known.is_upgrading {
+            reader.notice_common_silence(apps, &mut findings).await;
         }
-        _ if known.is_upgrading => {}
-        Effort::Outages => reader.trace(&mut findings, &mut [], TRACE_WORK_MAX).await,
-        Effort::Full => reader.trace(&mut findings, &mut followed, TRACE_WORK_MAX).await,
-    }
-    if effort != Effort::Bounded && !known.is_upgrading {
-        reader.notice_common_silence(apps, &mut findings).await;
-    }
-    if effort == Effort::Full {
         check.name_remedies(&mut followed).await;
     }
+
     let unchecked = reader.unchecked().clone();
     Ok(Report {
-        app_count: screened.apps.iter().filter(|app| reader.is_checked(app)).count() as u64,
-        has_events: screened.has_events,
+        apps: totals.versions.into_keys().filter(|app| reader.is_checked(app)).collect(),
+        sending: totals.sending,
         followed,
         findings,
+        bad_calls: cache.calls.with(new_calls, at),
         unchecked,
-        partition_count: reader.partitions_of(apps).len(),
+        partition_count: partitions_of(source, apps).len(),
         work: reader.work(),
     })
 }
 
+/// Returns whether a check of these apps follows an incident.
+pub fn is_followed(incident: &Incident, apps: &[AppFilter]) -> bool {
+    incident.closure.is_none()
+        && incident.finding.notice().is_none()
+        && apps.iter().any(|apps| apps.has(incident.finding.app.as_str()))
+}
+
 impl Check<'_> {
-    /// Returns the work at which a step that begins now has to end.
-    fn work_max(&self) -> usize {
-        if self.effort == Effort::Bounded { self.reader.work() + STEP_WORK_MAX } else { usize::MAX }
+    /// Returns the work that a step may take, given what it may take in a round.
+    fn limit(&self, in_round: usize) -> usize {
+        if self.purpose == Purpose::Round { in_round } else { REQUEST_WORK_MAX }
     }
 
-    async fn screen_all(&self) -> Screened {
-        if self.effort != Effort::Outages {
-            let work_max = self.work_max();
-            let screened = self.screen_series(RouteFilter::Each, work_max).await;
-            if self.reader.work() < work_max {
-                return screened;
-            }
-        }
-        self.screen_series(RouteFilter::Merged, usize::MAX).await
-    }
-
-    async fn screen_series(&self, routes: RouteFilter, work_max: usize) -> Screened {
-        let selection = Selection { routes, ..Selection::new(self.apps.to_vec(), spans(&self.screen.periods)) };
-        let mut pages = self.reader.survey(selection);
-        let mut screened = Screened::default();
-        while self.reader.work() < work_max
-            && let Some((partition, page)) = pages.next().await
-        {
-            let undivided = screened.undivided.entry(partition).or_default();
-            *undivided = page.undivided.max(*undivided);
-            let screen = self.screen.clone();
-            screened = self.reader.compute(move |sketch| screened.with(&page.series, &screen, sketch)).await;
-        }
-        screened
-    }
-
-    async fn follow_all(&self) -> Vec<Incident> {
-        let is_selected = |incident: &&Incident| {
-            incident.closure.is_none()
-                && incident.finding.notice().is_none()
-                && self.apps.iter().any(|apps| apps.has(incident.finding.app.as_str()))
-        };
-        let mut open: Vec<Incident> = self.reader.known.incidents.iter().filter(is_selected).cloned().collect();
+    async fn follow_all(&self, turns: &mut Turns) -> Vec<Incident> {
+        let known = self.reader.known.incidents.iter();
+        let mut open: Vec<Incident> = known.filter(|incident| is_followed(incident, self.apps)).cloned().collect();
         open.sort_by(|one, other| one.finding.by_severity(&other.finding));
-        let work_max = self.work_max();
-        for chunk in open.chunks_mut(APPS_AT_ONCE) {
-            if self.effort == Effort::Outages || self.reader.work() >= work_max {
-                break;
-            }
-            let reads: Vec<_> = chunk.iter_mut().map(|incident| self.follow(incident)).collect();
+
+        let items = open.iter_mut().map(|incident| (incident.finding.app.clone(), Urgency::EachMinute, incident));
+        let mut queue =
+            turns.queue(items.collect(), self.reader.now.0, self.reader.work() + self.limit(ROUTINE_WORK_MAX));
+        while let Some(batch) = queue.next(self.reader.work(), APPS_AT_ONCE) {
+            let reads: Vec<_> = batch.into_iter().map(|incident| self.follow(incident)).collect();
             join_all(reads).await;
         }
         open
@@ -201,7 +207,7 @@ impl Check<'_> {
     }
 
     async fn name_remedies(&self, followed: &mut [Incident]) {
-        let work_max = self.reader.work() + STEP_WORK_MAX;
+        let work_max = self.reader.work() + ROUTINE_WORK_MAX;
         for incident in followed {
             if let Some(Closure { end, ending: Ending::Recovered, .. }) = incident.closure
                 && self.reader.work() < work_max
@@ -212,29 +218,36 @@ impl Check<'_> {
         }
     }
 
-    async fn examine_all(&self, suspects: BTreeMap<AppId, Vec<Suspicion>>, followed: &[Incident]) -> Vec<Finding> {
+    async fn examine_all(
+        &self,
+        suspects: &BTreeMap<AppId, Vec<Suspicion>>,
+        followed: &[Incident],
+        turns: &mut Turns,
+    ) -> Vec<Finding> {
         let mut by_app: BTreeMap<&AppId, Vec<&Incident>> = BTreeMap::new();
         followed.iter().for_each(|incident| by_app.entry(&incident.finding.app).or_default().push(incident));
+        let incidents_of = |app: &AppId| by_app.get(app).map(Vec::as_slice).unwrap_or_default();
+
+        // If the step ends early, it has seen the apps without an incident, and of those the worst.
         let mut suspects = Vec::from_iter(suspects);
-        // If the check ends early, it has seen the apps without an incident, and of those the most affected.
         suspects.sort_by_cached_key(|(app, suspicions)| {
-            let excesses =
-                suspicions.iter().filter(|suspicion| !suspicion.is_faint).map(|suspicion| suspicion.excess as u64);
-            (by_app.contains_key(app), std::cmp::Reverse(excesses.max()))
+            let severity =
+                |suspicion: &Suspicion| (suspicion.is_faint, suspicion.problem, Reverse(suspicion.excess as u64));
+            (by_app.contains_key(app), suspicions.iter().map(severity).min())
         });
-        let work_max = self.work_max();
+        let items = suspects.into_iter().filter_map(|(app, suspicions)| {
+            let urgency = suspicions.iter().filter_map(|suspicion| self.urgency(suspicion, incidents_of(app))).min()?;
+            Some((app.clone(), urgency, (app, suspicions)))
+        });
+
+        let mut queue =
+            turns.queue(items.collect(), self.reader.now.0, self.reader.work() + self.limit(FINDING_WORK_MAX));
         let mut findings = Vec::new();
-        for chunk in suspects.chunks(APPS_AT_ONCE) {
-            if findings.len() >= FINDINGS_MAX || self.reader.work() >= work_max {
-                break;
+        while let Some(batch) = queue.next(self.reader.work(), APPS_AT_ONCE) {
+            let mut reads = Vec::new();
+            for (app, suspicions) in batch {
+                reads.push(self.reader.attempt(app, self.examine_app(app, suspicions, incidents_of(app))));
             }
-            let reads: Vec<_> = chunk
-                .iter()
-                .map(|(app, suspicions)| {
-                    let followed = by_app.get(app).map(Vec::as_slice).unwrap_or_default();
-                    self.reader.attempt(app, self.examine_app(app, suspicions, followed))
-                })
-                .collect();
             findings.extend(join_all(reads).await.into_iter().flatten().flatten());
         }
         findings
@@ -253,12 +266,8 @@ impl Check<'_> {
         }
         let followed: Vec<&Incident> = followed.iter().copied().filter(|incident| incident.closure.is_none()).collect();
         for problem in Problem::ALL {
-            let incident = followed.iter().find(|incident| incident.finding.problem == problem);
-            let is_news = |suspicion: &&Suspicion| {
-                suspicion.problem == problem
-                    && self.has_evidence(suspicion)
-                    && incident.is_none_or(|incident| self.may_change(incident, suspicion))
-            };
+            let is_news =
+                |suspicion: &&Suspicion| suspicion.problem == problem && self.urgency(suspicion, &followed).is_some();
             let suspicions: Vec<&Suspicion> = suspicions.iter().filter(is_news).collect();
             let Some(finding) = self.confirm(app, &suspicions).await? else { continue };
             let is_covered =
@@ -283,21 +292,28 @@ impl Check<'_> {
     fn is_excused(&self, ms: u64) -> bool {
         let Reader { known, now, .. } = self.reader;
         // A query can be about a time before the backup.
-        (known.is_restored && self.effort != Effort::Bounded) || known.watch.had_outage(now.0, ms)
+        (known.is_restored && self.purpose == Purpose::Round) || known.watch.had_outage(now.0, ms)
     }
 
-    /// Returns whether a suspicion could add something to the incident that its problem has.
-    fn may_change(&self, incident: &Incident, suspicion: &Suspicion) -> bool {
-        let is_young = self.reader.now.0.0 < incident.opened.0 + YOUNG_MS;
-        let may_be_explained = is_young
-            && self.effort != Effort::Outages
-            && incident.finding.cause.is_none()
-            && suspicion.problem != Problem::Silent;
+    /// Returns how urgent it is to examine a suspicion; `None` if that could add nothing to the incidents of its app.
+    fn urgency(&self, suspicion: &Suspicion, incidents: &[&Incident]) -> Option<Urgency> {
+        if !self.has_evidence(suspicion) {
+            return None;
+        }
         let scope = suspicion.scope.as_ref();
-        may_be_explained
-            || incident.scope_erased.is_some()
-            || incident.lacks_other_traffic(scope)
-            || incident.is_exceeded_by(scope, suspicion.excess)
+        let covering = incidents.iter().find(|incident| {
+            incident.closure.is_none()
+                && incident.finding.problem == suspicion.problem
+                && incident.scope_erased.is_none()
+                && !incident.lacks_other_traffic(scope)
+                && !incident.is_exceeded_by(scope, suspicion.excess)
+        });
+        let Some(incident) = covering else {
+            return Some(if suspicion.is_outage { Urgency::Always } else { Urgency::EachMinute });
+        };
+        // The evidence for a cause grows, but nobody waits for it.
+        let is_young = self.reader.now.0.0 < incident.opened.0 + YOUNG_MS;
+        (is_young && incident.finding.cause.is_none() && suspicion.problem != Problem::Silent).then_some(Urgency::Spare)
     }
 
     /// Examines the suspicions about one problem: the whole app, then its routes, and then its labels.
@@ -310,7 +326,7 @@ impl Check<'_> {
             }
         }
         match suspicions.first() {
-            Some(first) if RISES.contains(&first.problem) && self.effort != Effort::Outages => {
+            Some(first) if RISES.contains(&first.problem) => {
                 self.reader.examine_labels(app, first.problem, &self.screen).await
             }
             _ => Ok(None),
@@ -337,11 +353,10 @@ impl Check<'_> {
             }
             incident.closure = ending.map(|ending| Closure { end: Minute(now.ago(0)), closed: now.0, ending });
         }
-        let work_max = self.work_max();
+        let work_max = self.reader.work() + self.limit(FINDING_WORK_MAX);
         let mut findings = Vec::new();
         for ((app, _), burn) in &burns {
-            if findings.len() < FINDINGS_MAX
-                && self.reader.work() < work_max
+            if self.reader.work() < work_max
                 && let Some(Some(finding)) = self.reader.attempt(app, self.reader.examine_burn(app, burn)).await
             {
                 findings.extend(self.reader.attempt(app, self.complete(finding)).await.flatten());
@@ -362,28 +377,16 @@ impl Check<'_> {
     }
 }
 
-impl Screened {
-    fn with(mut self, page: &[SeriesRollups], screen: &Screen, sketch: &SketchConfig) -> Screened {
-        for series in page {
-            self.apps.extend(series.route.is_none().then(|| series.app.clone()));
-            self.has_events |= screen.is_sending(series);
-            for suspicion in screen.suspicions(series, sketch) {
-                let problem = suspicion.problem;
-                let kept = self.suspects.entry(series.app.clone()).or_default();
-                kept.push(suspicion);
-                kept.sort_by(|one, other| {
-                    one.scope.is_some().cmp(&other.scope.is_some()).then(other.excess.total_cmp(&one.excess))
-                });
-                let surplus = (0..kept.len())
-                    .filter(|index| kept[*index].problem == problem && kept[*index].scope.is_some())
-                    .nth(ROUTES_MAX);
-                if let Some(index) = surplus {
-                    kept.remove(index);
-                }
-            }
-        }
-        self
+/// Adds the worst routes of each problem after the suspicions about their whole app.
+fn with_worst_routes(mut suspects: BTreeMap<AppId, Vec<Suspicion>>, routes: &Sweep) -> BTreeMap<AppId, Vec<Suspicion>> {
+    for (app, suspicions) in routes.suspects() {
+        let mut sorted = Vec::from_iter(suspicions);
+        sorted.sort_by(|one, other| one.problem.cmp(&other.problem).then(other.excess.total_cmp(&one.excess)));
+        let by_problem = sorted.chunk_by(|one, next| one.problem == next.problem);
+        let worst = by_problem.flat_map(|alike| alike.iter().take(ROUTES_MAX));
+        suspects.entry(app.clone()).or_default().extend(worst.map(|suspicion| (*suspicion).clone()));
     }
+    suspects
 }
 
 /// Returns whether a finding is only another side of a more severe one, as when an overloaded app is both failing and slow.

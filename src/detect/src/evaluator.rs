@@ -1,10 +1,11 @@
-//! Turns checks into changes of incidents, and paces them.
+//! Turns checks into changes of incidents.
 
 use crate::change::Change;
-use crate::check::{Effort, Report, check};
+use crate::check::{self, Cache, Purpose, Report};
 use crate::forgotten;
 use crate::incident::{Closure, Ending, Finding, Group, Incident};
 use crate::known::Known;
+use crate::latest::LatestRound;
 use crate::notice::{Notice, Unchecked};
 use crate::pages;
 use crate::source::{Error, RollupSource};
@@ -16,20 +17,13 @@ use hourmark_scan::AppFilter;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
-/// The work of full checks, for each round. After a larger check, some rounds only look for outages.
-const ROUND_WORK: usize = 100_000;
-
-/// However large the cluster is, it gets a full check every five minutes.
-const RESTS_MAX: usize = 14;
-
 /// Bounds the size of the records.
 const OPEN_MAX: usize = 10_000;
 
 /// Runs the rounds of a cluster. A new one can take over at any time, because all that matters is in [`Known`].
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct Evaluator {
-    /// The rounds until the next full check.
-    rests: usize,
+    cache: Cache,
 }
 
 /// The result of a round.
@@ -43,36 +37,27 @@ pub struct Round {
     pub unchecked: Unchecked,
     /// The record that replaces [`Known::watch`].
     pub watch: Watch,
+    /// What lists need of it; `None` if it has checked nothing.
+    pub latest: Option<LatestRound>,
 }
 
 impl Evaluator {
     /// Checks all apps.
     pub async fn round(&mut self, source: &dyn RollupSource, at: EventTime, known: &Known) -> Result<Round, Error> {
-        let effort = if self.rests == 0 { Effort::Full } else { Effort::Outages };
-        // If a full check fails or is cancelled, the next round still looks for outages.
-        self.rests = self.rests.checked_sub(1).unwrap_or(1);
         let all = [AppFilter { text: String::new(), is_prefix: true, part: String::new() }];
-        let report = Box::pin(check(source, &all, at, known, effort)).await?;
-        if effort == Effort::Full {
-            self.rests = (report.work / ROUND_WORK).min(RESTS_MAX);
-        }
-        let mut notices = Vec::new();
-        if effort != Effort::Full {
-            // Only a full check can tell that these are over.
-            let earlier = known.watch.current().map(|lapse| lapse.notice.clone());
-            notices.extend(earlier.filter(|notice| matches!(notice, Notice::Apps { .. } | Notice::Failing)));
-        }
-        notices.extend(Notice::of(&report.unchecked));
-        let is_idle = report.app_count == 0 && notices.is_empty() && !known.has_receivers;
+        let report = Box::pin(check::run(source, &all, at, known, Purpose::Round, &mut self.cache)).await?;
+        let notices = Notice::of(&report.unchecked);
+        let is_idle = report.apps.is_empty() && notices.is_empty() && !known.has_receivers;
         let mut round = Round {
-            app_count: report.app_count,
+            app_count: report.apps.len() as u64,
             unchecked: report.unchecked.clone(),
+            latest: Some(LatestRound::new(&report, at, known)),
             ..Round::of_notices(notices, at, known)
         };
         if is_idle {
             round.watch.checked = None;
         }
-        if effort == Effort::Full && !known.is_upgrading {
+        if !known.is_upgrading {
             forgotten::refresh(&mut round.watch.forgotten, source, at, &round.unchecked).await;
         }
         round.changes.extend(changes(report, known, at));
@@ -108,8 +93,8 @@ impl Round {
     }
 }
 
-/// Returns at most one change for each incident, so that applying the changes twice writes nothing.
-fn changes(report: Report, known: &Known, at: EventTime) -> Vec<Change> {
+/// Returns at most one change for each incident, so that applying the changes twice writes nothing. The worst opening is first.
+fn changes(mut report: Report, known: &Known, at: EventTime) -> Vec<Change> {
     let recorded: BTreeMap<_, _> = known.incidents.iter().map(|incident| (incident.id, incident)).collect();
     let mut followed: BTreeMap<_, _> = report
         .followed
@@ -119,6 +104,9 @@ fn changes(report: Report, known: &Known, at: EventTime) -> Vec<Change> {
     let closed = followed.values().filter(|incident| incident.closure.is_some());
     let mut changes: Vec<Change> = closed.cloned().map(Change::Closed).collect();
     let mut open_count = followed.len() - changes.len();
+    report
+        .findings
+        .sort_by(|one, other| other.notice().is_some().cmp(&one.notice().is_some()).then(one.by_severity(other)));
     for finding in report.findings {
         match followed.entry(finding.subject()) {
             Entry::Occupied(entry) if entry.get().closure.is_none() => {

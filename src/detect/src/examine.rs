@@ -5,7 +5,7 @@ use crate::history::{History, Timeline, merged};
 use crate::incident::{Criterion, Finding, Group, Numbers, Problem};
 use crate::reader::{Reader, select};
 use crate::rise::{self, Rise};
-use crate::screen::{Screen, Suspicion};
+use crate::screen::{Screen, Suspicion, recent_count};
 use crate::source::{Error, Selection};
 use crate::statistics::{Tally, highest};
 use crate::symptom::{Symptom, quantile_ms};
@@ -121,7 +121,7 @@ impl Reader<'_> {
                     .filter_map(|value| Some((value, screen.excess_of_value(problem, value, whole, sketch)?)));
                 let (value, excess) = highest(excesses, |(_, excess)| *excess)?;
                 // Of a bad instance and its region, the instance has the same excess in fewer requests.
-                let score = excess * excess / screen.recent_count(value);
+                let score = excess * excess / recent_count(value);
                 Some((Label { name, value: value.route.clone()? }, score))
             };
             suspects.extend(self.compute(worst).await);

@@ -23,6 +23,8 @@ pub struct Known {
     pub has_receivers: bool,
     /// Whether the cluster comes from a backup, and its operator has not yet said that the senders use it.
     pub is_restored: bool,
+    /// A number that grows after each erasure.
+    pub erasures: u64,
     /// What is wrong with the nodes at the moment. Only the evaluator asks them.
     pub node_notices: Vec<Notice>,
 }

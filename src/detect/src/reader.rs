@@ -4,13 +4,13 @@ use crate::history::{DAY_MINUTES, DAYS_AGO, Now, Timeline};
 use crate::incident::Group;
 use crate::known::Known;
 use crate::notice::Unchecked;
-use crate::source::{Edge, Error, RollupPage, RollupPages, RollupSource, Selection};
+use crate::source::{Edge, Error, RollupPage, RollupPages, RollupSource, Selection, partitions_of};
 use crate::tuning::HISTORY_MINUTES;
 use futures::channel::oneshot;
 use futures::{StreamExt as _, TryStreamExt as _};
 use hourmark_model::domain::{AppId, LabelName, Minute, Rollup, SketchConfig, is_companion};
 use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, SeriesRollups, Spans};
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -20,23 +20,35 @@ const SCAN_WORK: usize = 200;
 /// An edge needs the rollups and the links of a few hours.
 const EDGE_WORK: usize = 8;
 
+/// How many results are remembered. The steps for one app repeat a quarter of their scans, and several apps are read at a time.
+const REMEMBERED_MAX: usize = 64;
+
+/// The latest scans that have returned at most one series, the oldest first.
+type Remembered = VecDeque<(Selection, Vec<SeriesRollups>)>;
+
 pub struct Reader<'a> {
     source: &'a dyn RollupSource,
     pub now: Now,
     pub known: &'a Known,
     work: Arc<AtomicUsize>,
     unchecked: Arc<Mutex<Unchecked>>,
+    remembered: Arc<Mutex<Remembered>>,
 }
 
 /// Selects an app or a companion, or a part of it as if there were no other.
 pub fn select(app: &AppId, scope: Option<&Group>, periods: &[Range<u32>]) -> Selection {
-    let owner = AppFilter::named(&app.owner());
-    let whole = Selection::new(vec![if is_companion(app.as_str()) { owner.calls() } else { owner }], spans(periods));
+    let whole = Selection::new(vec![filter_of(app)], spans(periods));
     match scope {
         None => whole,
         Some(Group::Route(route)) => Selection { routes: RouteFilter::One(route.clone()), ..whole },
         Some(Group::Label(label)) => Selection { labels: LabelFilter::One(label.clone()), ..whole },
     }
+}
+
+/// Returns the filter for one app or companion.
+pub fn filter_of(app: &AppId) -> AppFilter {
+    let owner = AppFilter::named(&app.owner());
+    if is_companion(app.as_str()) { owner.calls() } else { owner }
 }
 
 /// Only the last period may be empty, as the running minute is at its start.
@@ -52,12 +64,18 @@ pub fn spans(periods: &[Range<u32>]) -> Spans {
 
 impl<'a> Reader<'a> {
     pub fn new(source: &'a dyn RollupSource, now: Now, known: &'a Known) -> Reader<'a> {
-        Reader { source, now, known, work: Arc::default(), unchecked: Arc::default() }
+        Reader { source, now, known, work: Arc::default(), unchecked: Arc::default(), remembered: Arc::default() }
     }
 
     /// Returns a reader for another time, whose work counts as this one's.
     pub fn at(&self, now: Now) -> Reader<'a> {
-        Reader { now, work: self.work.clone(), unchecked: self.unchecked.clone(), ..*self }
+        Reader {
+            now,
+            work: self.work.clone(),
+            unchecked: self.unchecked.clone(),
+            remembered: self.remembered.clone(),
+            ..*self
+        }
     }
 
     pub fn work(&self) -> usize {
@@ -78,10 +96,7 @@ impl<'a> Reader<'a> {
 
     /// Returns the partitions that can have any of these apps.
     pub fn partitions_of(&self, apps: &[AppFilter]) -> BTreeSet<u16> {
-        if apps.iter().any(|apps| apps.is_prefix) {
-            return self.source.partitions().into_iter().collect();
-        }
-        apps.iter().map(|app| self.source.partition_of(&app.text)).collect()
+        partitions_of(self.source, apps)
     }
 
     pub fn has_calls(&self) -> bool {
@@ -121,10 +136,28 @@ impl<'a> Reader<'a> {
 
     /// Returns all series of a selection of one app. Fails with [`Error::NoMinutes`] if any of its events would be missing.
     pub async fn series(&self, selection: Selection) -> Result<Vec<SeriesRollups>, Error> {
+        let earlier = self.remembered().iter().find(|(read, _)| *read == selection).map(|(_, series)| series.clone());
+        if let Some(series) = earlier {
+            return Ok(series);
+        }
+
         self.count_scan();
-        let pages = self.pages(self.source.partition_of(&selection.apps[0].text), selection).await?;
+        let pages = self.pages(self.source.partition_of(&selection.apps[0].text), selection.clone()).await?;
         let complete = |page: RollupPage| page.undivided.map_or(Ok(page.series), |hour| Err(Error::NoMinutes(hour)));
-        pages.map(|page| complete(page?)).try_concat().await
+        let series: Vec<SeriesRollups> = pages.map(|page| complete(page?)).try_concat().await?;
+
+        if series.len() <= 1 {
+            let mut remembered = self.remembered();
+            if remembered.len() == REMEMBERED_MAX {
+                remembered.pop_front();
+            }
+            remembered.push_back((selection, series.clone()));
+        }
+        Ok(series)
+    }
+
+    fn remembered(&self) -> MutexGuard<'_, Remembered> {
+        self.remembered.lock().expect("nothing panics while it holds the lock")
     }
 
     /// Returns the names of the labels that an app has in the hours of these minutes.

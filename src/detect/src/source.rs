@@ -5,6 +5,7 @@ use futures::stream::BoxStream;
 use hourmark_model::domain::{AppId, Hour, Route, SketchConfig};
 use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, SeriesRollups, Spans};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 /// Runs scans and computations.
@@ -16,7 +17,7 @@ pub trait RollupSource: Send + Sync {
     /// Returns the partition of an app.
     fn partition_of(&self, app: &str) -> u16;
 
-    /// Returns the series of a partition that have events.
+    /// Returns the series of a partition that have events. Those of one filter are ascending by app.
     async fn scan(&self, partition: u16, selection: Selection) -> Result<RollupPages, Error>;
 
     /// Returns whether the cluster stores calls.
@@ -62,10 +63,12 @@ pub struct RollupPage {
 }
 
 /// What a scan reads. Either `routes` or `labels` is `Merged`.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct Selection {
     /// The apps. None fits two of the filters.
     pub apps: Vec<AppFilter>,
+    /// Only the apps after this one.
+    pub after: Option<AppId>,
     /// Their routes.
     pub routes: RouteFilter,
     /// Their labels.
@@ -100,6 +103,14 @@ pub enum Error {
 impl Selection {
     /// Selects each app as a whole.
     pub(crate) fn new(apps: Vec<AppFilter>, periods: Spans) -> Selection {
-        Selection { apps, routes: RouteFilter::Merged, labels: LabelFilter::Merged, periods }
+        Selection { apps, after: None, routes: RouteFilter::Merged, labels: LabelFilter::Merged, periods }
     }
+}
+
+/// Returns the partitions that can have any of these apps.
+pub(crate) fn partitions_of(source: &dyn RollupSource, apps: &[AppFilter]) -> BTreeSet<u16> {
+    if apps.iter().any(|apps| apps.is_prefix) {
+        return source.partitions().into_iter().collect();
+    }
+    apps.iter().map(|app| source.partition_of(&app.text)).collect()
 }

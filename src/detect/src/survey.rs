@@ -84,7 +84,7 @@ impl Reader<'_> {
         Ok(counts)
     }
 
-    fn skip_partition(&self, partition: u16, error: Error) {
+    pub fn skip_partition(&self, partition: u16, error: Error) {
         self.unchecked().partitions.entry(partition).or_insert(error);
     }
 }

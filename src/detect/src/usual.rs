@@ -43,6 +43,15 @@ impl Level {
         Level { symptom: Symptom::Failed, usual, tolerated, trials: ASSUMED_SAMPLES }
     }
 
+    /// Returns the problem of a series that exceeds it.
+    pub fn problem(&self) -> Problem {
+        match self.symptom {
+            Symptom::Failed => Problem::Failing,
+            Symptom::Rejected => Problem::Rejecting,
+            Symptom::SlowerThan(_) => Problem::Slower,
+        }
+    }
+
     /// Returns the level for a route or a label.
     pub fn for_part(self) -> Level {
         let factor = if self.symptom == Symptom::Failed { PART_ERROR_FACTOR } else { PART_FACTOR };

@@ -11,7 +11,7 @@ use cluster::{AppendError, Cluster};
 use futures::future::join_all;
 use futures::{StreamExt as _, stream};
 use hourmark_api::{Link, ReceiverStatus, ReceiverTest};
-use hourmark_detect::{Acknowledgement, IncidentId, Known, Objective, ObjectiveTarget};
+use hourmark_detect::{Acknowledgement, IncidentId, Known, LatestRound, Objective, ObjectiveTarget};
 use hourmark_model::domain::{ErasedSeries, EventTime, Selection};
 use hourmark_model::format::{LEVEL_0_3, LEVEL_INCIDENTS};
 use hourmark_notify::{Destination, Sender};
@@ -38,6 +38,8 @@ pub struct Incidents {
     pub(crate) environment: Environment,
     pub(crate) sender: Sender,
     pub(crate) exemplars: ReadExemplars,
+    /// The last round that this node has recorded, while it leads.
+    pub(crate) latest_round: Arc<Mutex<Option<Arc<LatestRound>>>>,
     node_url: Arc<str>,
     cache: Arc<Mutex<Option<Arc<Decoded>>>>,
 }
@@ -57,6 +59,7 @@ impl Incidents {
             environment: environment.clone(),
             sender: Sender::new(environment),
             exemplars,
+            latest_round: Arc::default(),
             node_url: node_url.into(),
             cache: Arc::default(),
         }
@@ -71,6 +74,11 @@ impl Incidents {
     pub fn known(&self) -> Arc<Known> {
         let decoded = self.decoded();
         decoded.known.get_or_init(|| Arc::new(decoded.state.known(self.now()))).clone()
+    }
+
+    /// Returns the last round that this node has recorded, if it runs the evaluator.
+    pub fn latest_round(&self) -> Option<Arc<LatestRound>> {
+        lock(&self.latest_round).clone()
     }
 
     /// Returns the current time.

@@ -6,6 +6,7 @@ use crate::handle::Incidents;
 use crate::recorder::Recorder;
 use crate::state::State;
 use async_trait::async_trait;
+use cluster::environment::lock;
 use cluster::planted;
 use hourmark_detect::{Evaluator, Known, Notice, ROUND_INTERVAL, RollupSource, Round, Watch};
 use hourmark_metrics::IncidentMetrics;
@@ -46,6 +47,7 @@ pub fn start(incidents: Incidents, inputs: Arc<dyn RoundInputs>, metrics: Incide
         loop {
             if is_leader(&incidents) {
                 lead(&incidents, &inputs, &metrics).await;
+                *lock(&incidents.latest_round) = None;
                 show(&State::empty(), &metrics);
             }
             sleep(POLL_INTERVAL).await;
@@ -113,7 +115,6 @@ async fn evaluate(
 async fn round(incidents: &Incidents, evaluator: &mut Evaluator, inputs: &Arc<dyn RoundInputs>) -> Result<(), Error> {
     let node_notices = inputs.node_notices().await;
     let at = incidents.now();
-    let erasures = incidents.state().erasures();
     let mut known = incidents.known();
     if !node_notices.is_empty() {
         Arc::make_mut(&mut known).node_notices = node_notices;
@@ -138,10 +139,12 @@ async fn round(incidents: &Incidents, evaluator: &mut Evaluator, inputs: &Arc<dy
         if ![known.watch.checked, round.watch.checked].contains(&state.watch().checked) {
             return Err(Error::Unavailable("another node has recorded a round in the meantime".to_owned()));
         }
-        state.record_round(&round.changes, &round.watch, erasures, incidents.now());
+        state.record_round(&round.changes, &round.watch, known.erasures, incidents.now());
         Ok(())
     };
-    incidents.try_change(&record).await?;
+    let recorded = incidents.try_change(&record).await;
+    *lock(&incidents.latest_round) = round.latest.take().filter(|_| recorded.is_ok()).map(Arc::new);
+    recorded?;
     // The log leaves the apps out, because an erasure cannot remove them from it.
     for partition in round.watch.forgotten.keys().filter(|partition| !known.watch.forgotten.contains_key(partition)) {
         tracing::warn!(

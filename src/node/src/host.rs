@@ -11,9 +11,10 @@ use bytes::Bytes;
 use cluster::environment::{Environment, is_exhausted};
 use cluster::{Cluster, Host, KeySource, NodeId, PartitionId, StateMachine};
 use hourmark_config::NodeConfig;
+use hourmark_incidents::Incidents;
 use hourmark_metrics::{Metrics, StoreMetrics};
 use hourmark_model::format::{LEVEL_0_3, NodeRequest};
-use hourmark_query::PartitionReader;
+use hourmark_query::{PartitionReader, Query};
 use hourmark_recovery::Replicas;
 use hourmark_server::access::KeyGate;
 use hourmark_server::admin::Starting;
@@ -41,6 +42,7 @@ pub struct ProductHost {
     gate: KeyGate,
     store: OnceCell<Store>,
     led: OnceLock<PartitionReader>,
+    attention: OnceLock<(Query, Incidents)>,
     kafka_address: OnceLock<String>,
     sources: OnceLock<Arc<Supervisor>>,
     backups: OnceLock<Replicas>,
@@ -72,6 +74,7 @@ impl ProductHost {
             gate,
             store: OnceCell::new(),
             led: OnceLock::new(),
+            attention: OnceLock::new(),
             kafka_address: OnceLock::new(),
             sources: OnceLock::new(),
             backups: OnceLock::new(),
@@ -133,6 +136,11 @@ impl ProductHost {
     pub fn serve_checks(&self, checks: Checks, cluster: &Cluster) {
         self.cluster.get_or_init(|| cluster.clone());
         self.checks.get_or_init(|| checks);
+    }
+
+    /// Gives other nodes the attention list of this node's latest round from now on.
+    pub fn serve_attention(&self, query: Query, incidents: Incidents) {
+        self.attention.get_or_init(|| (query, incidents));
     }
 
     /// Starts to serve the queries of other nodes.
@@ -203,6 +211,10 @@ impl Host for ProductHost {
             Some(NodeRequest::DiskShortage) => self.shortage.serve(),
             Some(NodeRequest::Rehearsal) => match self.store.get() {
                 Some(store) => self.rehearsals.serve(store, &self.environment.tasks, partition, &request).await,
+                None => Bytes::new(),
+            },
+            Some(NodeRequest::Attention) => match self.attention.get() {
+                Some((query, incidents)) => query.serve_latest_attention(incidents.latest_round(), &request).await,
                 None => Bytes::new(),
             },
             Some(NodeRequest::MetricSenders) => self.metric_senders.serve(),

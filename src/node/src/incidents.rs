@@ -1,4 +1,4 @@
-//! Connects incidents with queries: the evaluator reads rollups, and `/v1/attention` reads the recorded incidents.
+//! Connects incidents with queries: the evaluator reads rollups, and `/v1/attention` reads its records and rounds.
 
 use super::shortage::Shortage;
 use async_trait::async_trait;
@@ -8,9 +8,16 @@ use hourmark_config::Config;
 use hourmark_detect::{Notice, RollupSource};
 use hourmark_incidents::{Incidents, ReadExemplars, RoundInputs};
 use hourmark_metrics::Metrics;
+use hourmark_model::format::LEVEL_0_4;
 use hourmark_query::Query;
+use hourmark_query::attention::AskEvaluator;
 use hourmark_query::request::Consistency;
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How long a request waits for the evaluator's list, before it runs a check of its own.
+const EVALUATOR_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Starts the evaluator and the deliveries. Returns the incidents, and the handle for queries that knows them.
 pub fn start(
@@ -25,7 +32,7 @@ pub fn start(
     let incidents =
         Incidents::new(environment, cluster, &format!("{scheme}://{http_address}"), exemplars_of(query.clone()));
     let recorded = incidents.clone();
-    let query = query.with_incidents(Arc::new(move || recorded.known()));
+    let query = query.with_incidents(Arc::new(move || recorded.known()), evaluator_of(cluster.clone()));
     let inputs = Arc::new(Inputs { query: query.clone(), cluster: cluster.clone() });
     hourmark_incidents::start(incidents.clone(), inputs, metrics.incidents.clone());
     (incidents, query)
@@ -45,6 +52,18 @@ impl RoundInputs for Inputs {
     async fn node_notices(&self) -> Vec<Notice> {
         Vec::from_iter(Shortage::notice(&self.cluster).await)
     }
+}
+
+fn evaluator_of(cluster: Cluster) -> AskEvaluator {
+    Arc::new(move |request| {
+        let cluster = cluster.clone();
+        Box::pin(async move {
+            if cluster.feature_level() < LEVEL_0_4 {
+                return None;
+            }
+            cluster.call_metadata_leader(request, Instant::now() + EVALUATOR_TIMEOUT).await
+        })
+    })
 }
 
 fn exemplars_of(query: Query) -> ReadExemplars {

@@ -251,6 +251,7 @@ impl Node {
         let open = OpenReads { cluster: cluster.clone(), aggregation: aggregation.clone(), store: store.clone() };
         let query = start_reads(config, environment, &host, open, settings, &current, &metrics);
         let (incidents, query) = incidents::start(config, environment, &cluster, &http_address, query, &metrics);
+        host.serve_attention(query.clone(), incidents.clone());
         let commands = start_erasing(config, environment, &cluster, &store, incidents.clone(), &metrics, &kafka);
 
         // Requests and Kafka sources write through one intake, so that they share its limits.

@@ -5,6 +5,7 @@ use super::limits::{Limits, Ticket};
 use super::request::Consistency;
 use super::settings::Settings;
 use super::state::HourRow;
+use crate::attention::AskEvaluator;
 use crate::cache::responses::ResponseCache;
 use crate::cache::rollups::RollupCache;
 use crate::cache::single_flight::SharedReads;
@@ -33,6 +34,7 @@ pub struct Query {
     ticket: Option<Arc<Ticket>>,
     /// Returns the incidents and objectives of the cluster.
     pub(crate) known: Arc<dyn Fn() -> Arc<Known> + Send + Sync>,
+    pub(crate) evaluator: Option<AskEvaluator>,
 }
 
 pub(crate) struct Inner {
@@ -86,13 +88,14 @@ impl Query {
             metrics: metrics.query.clone(),
             overload: metrics.overload.clone(),
         };
-        Query { inner: Arc::new(inner), ticket: None, known: Arc::new(Arc::default) }
+        Query { inner: Arc::new(inner), ticket: None, known: Arc::new(Arc::default), evaluator: None }
     }
 
-    /// Returns a handle whose list of apps that need attention includes the cluster's incidents and objectives.
+    /// Returns a handle whose list of apps that need attention includes the cluster's incidents and objectives, and can come from
+    /// the evaluator.
     #[must_use]
-    pub fn with_incidents(self, known: Arc<dyn Fn() -> Arc<Known> + Send + Sync>) -> Query {
-        Query { known, ..self }
+    pub fn with_incidents(self, known: Arc<dyn Fn() -> Arc<Known> + Send + Sync>, evaluator: AskEvaluator) -> Query {
+        Query { known, evaluator: Some(evaluator), ..self }
     }
 
     /// Returns a handle for one request with this API key. What the request reserves is released when all clones are dropped.

@@ -102,7 +102,7 @@ impl RollupSource for Memory {
         assert_valid(&selection);
         let mut page = Vec::new();
         for (id, app) in &self.apps {
-            if selection.apps.iter().any(|filter| filter.has(id.as_str())) {
+            if Some(id) > selection.after.as_ref() && selection.apps.iter().any(|filter| filter.has(id.as_str())) {
                 for (route, parts) in app.select(&selection) {
                     page.push(SeriesRollups {
                         app: id.clone(),

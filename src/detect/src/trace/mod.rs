@@ -15,6 +15,7 @@ use crate::source::Error;
 use crate::symptom::Symptom;
 use crate::traffic::before;
 use crate::tuning::{CLEAR, CURRENT_MINUTES, DEEPENING_MS, LASTING_MINUTES, TOLERATED_FRACTION, TRACED_MINUTES_MIN};
+use crate::turns::{Turns, Urgency};
 use graph::{Graph, Periods};
 use hourmark_model::domain::AppId;
 use shift::{Harm, Shift};
@@ -33,40 +34,54 @@ enum Occasion {
     Lasting,
 }
 
+impl Occasion {
+    fn urgency(self) -> Urgency {
+        match self {
+            Occasion::New => Urgency::Always,
+            Occasion::Young | Occasion::Orphaned => Urgency::EachMinute,
+            Occasion::Lasting => Urgency::Spare,
+        }
+    }
+}
+
 impl Reader<'_> {
     /// Gives findings their origins, and revises those of open incidents. What cannot be read within `work_max` stays as it is.
-    pub async fn trace(&self, findings: &mut [Finding], followed: &mut [Incident], work_max: usize) {
+    pub async fn trace(&self, new: Vec<&mut Finding>, followed: &mut [Incident], turns: &mut Turns, work_max: usize) {
         let open = followed.iter().filter(|incident| incident.closure.is_none()).map(|incident| &incident.finding);
         // A budget goes on burning for a while after the repair.
         let troubled: BTreeSet<AppId> =
             open.filter(|finding| finding.problem != Problem::Burning).map(|finding| finding.app.clone()).collect();
-        let mut due: Vec<_> = findings.iter_mut().map(|finding| (finding, Occasion::New)).collect();
+        let mut wanted: Vec<_> = new.into_iter().map(|finding| (finding, Occasion::New)).collect();
         for Incident { finding, opened, .. } in followed.iter_mut().filter(|incident| incident.closure.is_none()) {
             if self.now.0.0 < opened.0 + DEEPENING_MS {
-                due.push((finding, Occasion::Young));
+                wanted.push((finding, Occasion::Young));
             } else if !finding.is_at_source() && !troubled.contains(finding.source()) {
-                due.push((finding, Occasion::Orphaned));
+                wanted.push((finding, Occasion::Orphaned));
             } else if finding.origin.is_some() {
-                due.push((finding, Occasion::Lasting));
+                wanted.push((finding, Occasion::Lasting));
             }
         }
-        due.retain(|(finding, _)| !finding.is_slow_burn());
-        due.sort_by_key(|(_, occasion)| *occasion == Occasion::Lasting);
+        wanted.retain(|(finding, _)| !finding.is_slow_burn());
+
         // The graph needs all partitions, and a page must not wait for one that is down.
-        if due.is_empty() || !self.unchecked().partitions.is_empty() {
+        if wanted.is_empty() || !self.unchecked().partitions.is_empty() {
             return;
         }
         let Ok(edges) = self.edges().await else { return };
         let mut graph = Graph::new(self, &edges);
-        let work_end = self.work() + work_max;
-        for (finding, occasion) in due {
-            match self.revised_origin(&mut graph, finding, occasion).await {
-                Ok(Some(origin)) => finding.origin = Some(origin),
-                Ok(None) | Err(Error::NoMinutes(_)) => {}
-                Err(_) => return,
-            }
-            if self.work() >= work_end {
-                return;
+
+        let mut items = Vec::new();
+        for (finding, occasion) in wanted {
+            items.push((finding.app.clone(), occasion.urgency(), (finding, occasion)));
+        }
+        let mut queue = turns.queue(items, self.now.0, self.work() + work_max);
+        while let Some(batch) = queue.next(self.work(), 1) {
+            for (finding, occasion) in batch {
+                match self.revised_origin(&mut graph, finding, occasion).await {
+                    Ok(Some(origin)) => finding.origin = Some(origin),
+                    Ok(None) | Err(Error::NoMinutes(_)) => {}
+                    Err(_) => return,
+                }
             }
         }
     }

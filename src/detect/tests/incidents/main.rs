@@ -3,6 +3,7 @@
 #![cfg(test)]
 
 mod bursts;
+mod cache;
 #[path = "../../examples/accuracy/memory.rs"]
 mod memory;
 mod messages;

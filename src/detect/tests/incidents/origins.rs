@@ -2,7 +2,7 @@
 
 use super::{START, Shop};
 use futures::FutureExt as _;
-use hourmark_detect::{Effort, FindingView, Objective, ObjectiveTarget, check, rank};
+use hourmark_detect::{FindingView, Objective, ObjectiveTarget, check, rank};
 use hourmark_model::domain::{AppId, Minute, Outcome, ResponseTime, Route};
 use hourmark_scan::AppFilter;
 use std::collections::{BTreeMap, BTreeSet};
@@ -134,9 +134,10 @@ impl System {
 
     fn list(&self) -> Vec<FindingView> {
         let all = [AppFilter { text: String::new(), is_prefix: true, part: String::new() }];
-        let report = check(&self.shop.memory, &all, Minute(self.minute).start(), &self.shop.known, Effort::Bounded);
+        let report = check(&self.shop.memory, &all, Minute(self.minute).start(), &self.shop.known);
         let report = report.now_or_never().unwrap().unwrap();
-        let findings = report.followed.into_iter().map(|incident| incident.finding).chain(report.findings);
+        let findings =
+            report.followed.into_iter().map(|incident| incident.finding).chain(report.findings).chain(report.bad_calls);
         rank(findings.map(|finding| (finding, None)).collect()).iter().map(|(finding, _)| finding.into()).collect()
     }
 }

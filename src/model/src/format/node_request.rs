@@ -25,6 +25,8 @@ pub enum NodeRequest {
     DiskShortage = 135,
     /// Whether a command would need a damaged file.
     Rehearsal = 136,
+    /// The attention list of the evaluator's latest round.
+    Attention = 137,
 }
 
 impl NodeRequest {
@@ -41,6 +43,7 @@ impl NodeRequest {
             134 => Some(NodeRequest::RetainedEvents),
             135 => Some(NodeRequest::DiskShortage),
             136 => Some(NodeRequest::Rehearsal),
+            137 => Some(NodeRequest::Attention),
             _ => None,
         }
     }
@@ -53,7 +56,7 @@ mod tests {
     #[test]
     fn each_request_is_read_from_the_byte_that_it_writes() {
         for byte in 0..=u8::MAX {
-            let expected = matches!(byte, 1 | 128..=136).then_some(byte);
+            let expected = matches!(byte, 1 | 128..=137).then_some(byte);
             assert_eq!(NodeRequest::of(&[byte]).map(|request| request as u8), expected);
         }
     }

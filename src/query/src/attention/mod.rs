@@ -1,12 +1,15 @@
 //! Lists the apps that need attention: the open incidents, and what the detector finds beyond them.
 //!
-//! Each request runs a check, so the list has every acknowledged event, and also works for a time before the events were imported.
+//! A request can run a check of its own, so that the list has every acknowledged event, or is about a time before the events were
+//! imported. In a large cluster, that takes seconds, so the current list comes from the evaluator's latest round (`latest`).
 
+mod latest;
 mod response;
 mod source;
 #[cfg(test)]
 mod tests;
 
+pub use latest::AskEvaluator;
 pub use response::{AttentionApp, AttentionResponse, UncheckedApps};
 
 use crate::error::Error;
@@ -15,7 +18,7 @@ use crate::request::Consistency;
 use crate::response::AsOf;
 use crate::scan::SCAN_TIME_MAX;
 use hourmark_auth::Scope;
-use hourmark_detect::{Effort, Finding, IncidentId, Problem, RECENT_MINUTES, Report, check, rank};
+use hourmark_detect::{Finding, IncidentId, Problem, RECENT_MINUTES, Report, check, rank};
 use hourmark_model::domain::{EventTime, Minute};
 use hourmark_scan::AppFilter;
 use jiff::Timestamp;
@@ -26,7 +29,7 @@ use std::collections::BTreeMap;
 pub const APPS_MAX: usize = 1000;
 
 impl Query {
-    /// Returns at most `limit` of these apps that need attention at a time, and how current the replicas were if they were read.
+    /// Runs a check. Returns at most `limit` of these apps that need attention at a time, and how current the replicas were if they were read.
     ///
     /// An origin can be any app in `scope`.
     pub async fn attention(
@@ -54,10 +57,9 @@ impl Query {
         }
         let scans = Scans::new(self, consistency.clone());
         let known = (self.known)().at(at);
-        let checked =
-            tokio::time::timeout(SCAN_TIME_MAX, Box::pin(check(&scans, &apps, at, &known, Effort::Bounded))).await;
+        let checked = tokio::time::timeout(SCAN_TIME_MAX, Box::pin(check(&scans, &apps, at, &known))).await;
         match checked.map(|report| unless_failed(report?, consistency)) {
-            Ok(Ok(report)) if report.app_count == 0 && !report.unchecked.apps.is_empty() => {
+            Ok(Ok(report)) if report.apps.is_empty() && !report.unchecked.apps.is_empty() => {
                 let unchecked = UncheckedApps::of(&report.unchecked);
                 Ok((AttentionResponse { unchecked, ..unavailable(no_minutes).0 }, Vec::new()))
             }
@@ -74,7 +76,9 @@ impl Query {
 /// A local read fails for any partition, because its error says where to query instead.
 fn unless_failed(report: Report, consistency: &Consistency) -> Result<Report, hourmark_detect::Error> {
     let failed = &report.unchecked.partitions;
-    let is_empty = report.findings.is_empty() && report.followed.iter().all(|incident| incident.closure.is_some());
+    let is_empty = report.findings.is_empty()
+        && report.bad_calls.is_empty()
+        && report.followed.iter().all(|incident| incident.closure.is_some());
     match failed.values().next() {
         Some(error)
             if is_empty || failed.len() == report.partition_count || matches!(consistency, Consistency::Local(_)) =>
@@ -92,7 +96,7 @@ fn list(report: Report, scope: Option<&Scope>, at: EventTime, limit: usize) -> A
     let open = report.followed.into_iter().filter(|incident| incident.closure.is_none());
     let mut problems: Vec<(Finding, Option<IncidentId>)> =
         open.map(|incident| (incident.finding, Some(incident.id))).collect();
-    problems.extend(report.findings.into_iter().map(|finding| (finding, None)));
+    problems.extend(report.findings.into_iter().chain(report.bad_calls).map(|finding| (finding, None)));
     for (finding, _) in &mut problems {
         finding.conceal(|app| scope.is_some_and(|scope| !scope.has(app.as_str())));
     }
@@ -106,11 +110,12 @@ fn list(report: Report, scope: Option<&Scope>, at: EventTime, limit: usize) -> A
     AttentionResponse {
         at: to_second(at),
         // An app that has long been silent is in no period of the screening.
-        app_count: report.app_count.max(problems.len() as u64),
+        app_count: report.apps.len().max(problems.len()) as u64,
         flagged_count: problems.len() as u64,
-        all_silent: silent_count > 1 && !report.has_events,
+        all_silent: silent_count > 1 && report.sending.is_empty(),
         apps: problems.iter().take(limit).map(entry).collect(),
         unchecked: UncheckedApps::of(&report.unchecked),
+        latest_round: false,
         unavailable: None,
         as_of: None,
     }

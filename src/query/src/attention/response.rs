@@ -4,15 +4,18 @@ use crate::response::AsOf;
 use crate::response::body::{Csv, Tabular};
 use hourmark_detect::{Acknowledgement, FindingView, Notice, Numbers, Unchecked};
 use hourmark_table::{Cell, Milliseconds, Row, Value, with_reference};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// The apps that need attention.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct AttentionResponse {
     /// The time that the list describes, in UTC.
     #[schema(format = DateTime, example = "2026-11-22T20:20:31Z")]
     pub at: String,
+    /// True if the list comes from the latest round of checks, and otherwise absent. `at` is then up to a minute ago.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub latest_round: bool,
     /// The number of apps that were checked.
     pub app_count: u64,
     /// The number of apps that need attention, including those beyond `limit`.
@@ -37,7 +40,7 @@ pub struct AttentionResponse {
 }
 
 /// An app and its worst problem.
-#[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct AttentionApp {
     /// The problem.
     #[serde(flatten)]
@@ -51,7 +54,7 @@ pub struct AttentionApp {
 }
 
 /// The apps that could not be checked. Their open incidents are listed with their last known numbers.
-#[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct UncheckedApps {
     /// The partitions that did not respond. None of their apps was checked.
     pub partitions: Vec<u16>,

@@ -55,13 +55,14 @@ impl RollupSource for Scans {
     }
 
     async fn scan(&self, partition: u16, selection: Selection) -> Result<RollupPages, hourmark_detect::Error> {
-        let Selection { apps, routes, labels, periods } = selection;
+        let Selection { apps, after, routes, labels, periods } = selection;
         // Until an upgrade is complete, no event has labels.
         if periods.0.is_empty() || (labels != LabelFilter::Merged && !self.query.conditions().has_labels()) {
             return Ok(futures::stream::empty().boxed());
         }
         let scan = Scan { routes, labels, ..Scan::new(apps, periods, Reduction::Apps) };
-        let pages = self.query.partial_pages(PartitionId(partition), scan, &self.consistency).await.map_err(convert)?;
+        let pages =
+            self.query.partial_pages(PartitionId(partition), scan, after, &self.consistency).await.map_err(convert)?;
         let as_of = self.as_of.clone();
         let series = move |PartialPage { page: (page, at), undivided }| {
             let mut as_of = lock(&as_of);

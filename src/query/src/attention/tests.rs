@@ -3,9 +3,11 @@
 use super::*;
 use crate::Partitions as _;
 use crate::testing::{Fake, Leaders};
+use hourmark_detect::{Evaluator, Known};
 use hourmark_model::domain::{Details, Event, Hour, Outcome, ResponseTime, slot_of};
 use std::f64::consts::TAU;
 use std::ops::Range;
+use std::sync::Arc;
 
 /// 2026-11-22T20:00.
 const EVENING: u32 = 498_716 * 60;
@@ -227,5 +229,56 @@ async fn an_app_that_has_died_while_failing_is_listed_as_silent() {
     for failing_minutes in [2, 10] {
         let fake = with_incidents(EVENING..EVENING + failing_minutes);
         assert!(names(&check(&fake, EVENING + failing_minutes + 3).await).contains(&("cart", "silent")));
+    }
+}
+
+/// Runs a round that has taken `work`, and returns a query at another node `age_ms` later. `change` happens to the records in between.
+async fn after_round(fake: &mut Fake, work: usize, age_ms: u64, change: fn(&mut Known)) -> Query {
+    let at = Minute(EVENING + 3).start();
+    fake.now = EventTime(at.0 + age_ms);
+    let mut known = Known::default();
+    let source = fake.query().detection_source().unwrap();
+    let round = Evaluator::default().round(&source, at, &known).await.unwrap();
+    known.incidents.extend(round.changes.iter().map(|change| change.incident().clone()));
+    change(&mut known);
+    let mut latest = round.latest.unwrap();
+    latest.work = work;
+
+    let (known, latest) = (Arc::new(known), Arc::new(latest));
+    let leader = fake.query().with_incidents(Arc::new(move || known.clone()), Arc::new(|_| Box::pin(async { None })));
+    let ask: AskEvaluator = Arc::new(move |request| {
+        let (leader, latest) = (leader.clone(), latest.clone());
+        Box::pin(async move { Some(leader.serve_latest_attention(Some(latest), &request).await) })
+    });
+    fake.query().with_incidents(Arc::new(Arc::default), ask)
+}
+
+#[tokio::test]
+async fn the_list_of_a_round_equals_that_of_a_check_for_any_scope() {
+    let mut fake = with_incidents(EVENING..EVENING + 3);
+    let query = after_round(&mut fake, usize::MAX, 30_000, |_| {}).await;
+    for patterns in [&["*"][..], &["c*", "steady"], &["mail"], &["other"]] {
+        let scope = Scope::parse(&Vec::from_iter(patterns.iter().map(ToString::to_string))).unwrap();
+        let apps = crate::scan::filters(Some(&scope), "", "");
+        let mut listed = query.latest_attention(&apps, Some(&scope), 20).await.unwrap();
+        assert!(listed.apps.iter_mut().all(|entry| entry.id.take().is_some()), "{listed:?}");
+        let at = Minute(EVENING + 3).start();
+        let checked = query.attention(apps, Some(&scope), at, 20, &Consistency::Linearizable).await.unwrap().0;
+        assert_eq!(listed, AttentionResponse { latest_round: true, ..checked }, "{patterns:?}");
+    }
+}
+
+#[tokio::test]
+async fn the_list_of_a_round_follows_the_records_and_is_not_used_if_it_is_old_or_cheap() {
+    let mut fake = with_incidents(EVENING..EVENING + 3);
+    let all = crate::scan::filters(None, "", "");
+    let erase_cart: fn(&mut Known) = |known| {
+        known.incidents.retain(|incident| incident.finding.app.as_str() != "cart");
+        known.erasures += 1;
+    };
+    let listed = after_round(&mut fake, usize::MAX, 0, erase_cart).await.latest_attention(&all, None, 20).await;
+    assert_eq!(names(&listed.unwrap()), INCIDENTS[1..]);
+    for (work, age_ms) in [(usize::MAX, 61_000), (1000, 0)] {
+        assert_eq!(after_round(&mut fake, work, age_ms, |_| {}).await.latest_attention(&all, None, 20).await, None);
     }
 }

@@ -2,11 +2,11 @@
 
 use cluster_base::PartitionId;
 use hourmark_scan::StoredAt;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// How current this node's replica was when it was read.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct AsOf {
     /// The partition.
     pub partition: u16,

@@ -13,7 +13,7 @@ use crate::response::AsOf;
 use cluster_base::PartitionId;
 use futures::future::{BoxFuture, try_join_all};
 use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
-use hourmark_model::domain::{Hour, Minute, slot_of};
+use hourmark_model::domain::{AppId, Hour, Minute, slot_of};
 use hourmark_scan::{AppFilter, Cursor, LabelFilter, PageSelection, RouteFilter, SeriesSelection, Spans};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -105,16 +105,19 @@ impl Query {
         Ok(pages.map(|page| page?.complete()).boxed())
     }
 
-    /// Like [`Query::pages`], but reads only one partition, and continues after a page that lacks minutes.
+    /// Like [`Query::pages`], but reads only the apps of one partition that come after `after`, and continues after a page that lacks
+    /// minutes.
     pub(crate) async fn partial_pages(
         &self,
         partition: PartitionId,
         scan: Scan,
+        after: Option<AppId>,
         consistency: &Consistency,
     ) -> Result<BoxStream<'static, Result<PartialPage, Error>>, Error> {
         let reduction = scan.reduction.clone();
         let mut parts = self.parts(scan, consistency).await?;
         parts.retain(|part| part.partition == partition);
+        parts.iter_mut().for_each(|part| part.selection.series.after = after.clone().map(Cursor::after_app));
         Ok(self.read_parts(parts, reduction, consistency))
     }
 

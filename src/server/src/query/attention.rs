@@ -11,6 +11,7 @@ use axum::response::Response;
 use hourmark_query::attention::{APPS_MAX, AttentionResponse};
 use hourmark_query::request::time_range::TimeRange;
 use hourmark_query::request::{self, Consistency, ConsistencyName};
+use hourmark_query::response::AsOf;
 use serde::Deserialize;
 use utoipa::IntoParams;
 
@@ -29,7 +30,7 @@ pub struct AttentionParameters {
     /// Select only this app.
     pub app_id: Option<String>,
     /// Return the list as it was at this time. Accepts RFC 3339, `YYYY-MM-DDThh:mm`, or a relative time such as `-1h`.
-    /// The default is now, which also replaces a time in the future.
+    /// A time in the future is replaced by now.
     #[param(example = "2026-11-22T20:30")]
     pub at: Option<String>,
     /// The time zone of `at`, if that has no offset. Default: `UTC`.
@@ -38,7 +39,7 @@ pub struct AttentionParameters {
     /// The number of apps to return.
     #[param(value_type = Option<u32>, minimum = 1, maximum = 1000, default = 20)]
     pub limit: Option<String>,
-    /// The read consistency: `linearizable` (default) or `local`.
+    /// The read consistency of a check: `linearizable` (default) or `local`.
     #[param(value_type = Option<ConsistencyName>)]
     pub consistency: Option<String>,
     /// The `token` from the response to a write. With `consistency=local`, the query waits until the result includes
@@ -49,7 +50,8 @@ pub struct AttentionParameters {
 /// Lists the apps that need attention.
 ///
 /// The list has the open incidents, and problems that are not recorded yet. The last minutes of each app are compared with its
-/// earlier ones, and with the same time on earlier days.
+/// earlier ones, and with the same time on earlier days. In a large cluster, the list comes from the latest round of checks, unless the
+/// request has `at` or `consistency`.
 #[utoipa::path(
     get,
     path = "/v1/attention",
@@ -71,6 +73,12 @@ pub async fn attention(Limited(query): Limited, caller: Caller, uri: Uri, header
         let limit = request::parse_limit(given.limit.as_deref(), APPS_DEFAULT, APPS_MAX)?;
         let consistency = consistency(&query, given.consistency.as_deref(), given.after.as_deref())?;
         let apps = apps(&caller, given.app_id, given.prefix, given.contains)?;
+        if given.at.is_none()
+            && given.consistency.is_none()
+            && let Some(list) = query.latest_attention(&apps, caller.0.scope(), limit).await
+        {
+            return exchange.respond(exchange.encoding.write(&list), None::<&Vec<AsOf>>);
+        }
         let (list, as_of) = query
             .attention(apps, caller.0.scope(), at, limit, &consistency)
             .await

@@ -177,6 +177,7 @@ interface RouteMatch {
 }
 interface AttentionResponse {
   at: string;
+  latest_round?: boolean;
   app_count: number;
   flagged_count: number;
   all_silent?: boolean;

@@ -137,7 +137,9 @@ export function uncheckedNote(attention) {
 export function attentionCard(attention, { href, rows, moreHref, isLive }) {
   if (!attention) return attentionSection(h("p.calm", {}, icon("pulse"), "Checking for problems…"));
   if (attention.unavailable) return attentionSection(h("p.calm", {}, icon("pulse"), sentence(attention.unavailable)));
-  const when = isLive ? "now" : `at ${moment(Math.floor(Date.parse(attention.at) / MINUTE) * MINUTE)}`;
+  const at = Date.parse(attention.at);
+  const liveWhen = attention.latest_round ? `at ${timeOfDay(at)}` : "now";
+  const when = isLive ? liveWhen : `at ${moment(Math.floor(at / MINUTE) * MINUTE)}`;
   if (!attention.apps.length) {
     if (attention.unchecked) return attentionSection(uncheckedNote(attention), h("footer", {}, `No other app needs attention ${when}.`));
     if (!attention.app_count) return attentionSection(h("p.calm", {}, icon("pulse"), `No app has recent events to check ${when}.`));
