@@ -88,7 +88,8 @@ fn calls_are_exact_and_apart_from_requests_after_a_crash_a_retry_a_restore_and_a
     assert_eq!(post(copy, "/v1/traces", "", &body).status, 200);
     assert_eq!(edges(&copy.query("/v1/calls?app_id=cron")), json!([["cron", "{ip}", null, 20]]));
 
-    node.run(3, "erase --prefix cr --dry-run");
+    let found: serde_json::Value = serde_json::from_str(&node.run(0, "erase --prefix cr --dry-run -o json")).unwrap();
+    assert_eq!([&found["events"], &found["details"]["calls"]], [0, 20]);
     assert_eq!(request(&node.http, "DELETE", "/v1/apps?prefix=sh", &[], b"").unwrap().body["events"], 20);
     assert_eq!(edges(&node.query("/v1/calls")), json!([["cron", "{ip}", null, 20]]));
     node.run(0, "erase cron --yes");

@@ -126,6 +126,7 @@ fn no_operation_passes_without_a_key_that_is_meant_for_it() {
         "DELETE /v1/mutes",
         "GET /v1/mutes",
         "PUT /v1/mutes",
+        "GET /v1/notifications/uncovered",
         "GET /v1/objectives",
         "PUT /v1/objectives",
         "GET /v1/otlp/metrics-only",
