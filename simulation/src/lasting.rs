@@ -8,6 +8,12 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
+/// Stands for the end of a lasting fault until that is known.
+pub const NEVER: Duration = Duration::MAX;
+
+/// How long after a failed disk operation a node may end or respond with `500` because of it, in simulated time.
+pub const EXCUSED_FOR: Duration = Duration::from_secs(60);
+
 /// The lasting faults of a run, by host.
 #[derive(Default)]
 pub struct LastingFaults {
@@ -32,7 +38,7 @@ struct Flip {
 
 impl LastingFaults {
     /// Flips a bit in one of a node's segment files of the partition. Returns false if it has none.
-    pub(super) fn damage(&mut self, host: &str, disk: &SimulatedDisk, partition: u16, draw: u64) -> bool {
+    pub fn damage(&mut self, host: &str, disk: &SimulatedDisk, partition: u16, draw: u64) -> bool {
         let prefix = format!("segments/{partition}-");
         let mut files = disk.files();
         files.retain(|(path, bytes)| path.to_string_lossy().starts_with(&prefix) && !bytes.is_empty());
@@ -47,7 +53,7 @@ impl LastingFaults {
         true
     }
 
-    pub(super) fn is_damaged(&self, host: &str) -> bool {
+    pub fn is_damaged(&self, host: &str) -> bool {
         self.flips.contains_key(host)
     }
 
@@ -60,11 +66,8 @@ impl LastingFaults {
                 disk.flip_bit(&path, bit);
                 has_lasted = true;
             }
-            faulty_disks.borrow_mut().insert(host, time::now() + super::EXCUSED_FOR);
+            faulty_disks.borrow_mut().insert(host, time::now() + EXCUSED_FOR);
         }
         has_lasted
     }
 }
-
-/// Stands for the end of a lasting fault until that is known.
-pub const NEVER: Duration = Duration::MAX;

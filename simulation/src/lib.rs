@@ -8,6 +8,7 @@
 //! ```text
 //!   scenarios, schedule   build a plan: the environment, the load and the faults
 //!   world                 steps nodes and clients, and starts and ends faults
+//!   lasting               the faults that a client ends: full disks, and damage without a whole copy
 //!   kernel                machines and the network between them
 //!   environment           a node's network, disk, clock, random numbers and tasks
 //!   workload, client      the simulated clients
@@ -44,6 +45,7 @@ mod html;
 mod invariants;
 mod kafka;
 mod kernel;
+mod lasting;
 mod logging;
 mod node_start;
 mod observe;

@@ -1,7 +1,7 @@
 //! Faults that last for the rest of a run, and leave a random majority healthy.
 
 use super::draw::{leader, random};
-use crate::schedule::swarm::pick;
+use crate::schedule::pick;
 use crate::schedule::{Fault, Liveness, Plan, Who};
 use rand::RngExt;
 use rand::rngs::StdRng;

@@ -1,7 +1,6 @@
 //! Turns features on together in a [swarm](super::swarm) plan, and adds faults that last. Most bugs lie where two features meet.
 
-use super::swarm::pick;
-use super::{Fault, Load, Plan, Step, Who};
+use super::{Fault, Load, Plan, Step, Who, pick};
 use rand::RngExt;
 use rand::rngs::StdRng;
 

@@ -10,6 +10,8 @@ mod rules;
 pub mod swarm;
 
 pub use fault::{Fault, Flaw, Operation, Place, Role, Step, Who};
+use rand::RngExt as _;
+use rand::rngs::StdRng;
 use serde::{Deserialize, Serialize};
 
 /// Everything that decides a run.
@@ -385,3 +387,8 @@ pub const MONTH_MS: u64 = 1_793_491_200_000;
 
 /// The default of [`Plan::began_ms`]: 2026-11-22T20:00:00Z.
 pub const BEGAN_MS: u64 = MONTH_MS + (21 * 24 + 20) * 3_600_000;
+
+/// Draws one of the values.
+pub(crate) fn pick<T: Clone>(random: &mut StdRng, from: &[T]) -> T {
+    from[random.random_range(0..from.len())].clone()
+}

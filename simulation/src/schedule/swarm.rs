@@ -4,7 +4,9 @@
 //! more states. Source: Groce et al., "Swarm Testing", ISSTA 2012.
 
 use super::features::add_features;
-use super::{BEGAN_MS, Backup, Conditions, Fault, Load, MONTH_MS, Operation, Origin, Place, Plan, Role, Step, Who};
+use super::{
+    BEGAN_MS, Backup, Conditions, Fault, Load, MONTH_MS, Operation, Origin, Place, Plan, Role, Step, Who, pick,
+};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use std::ops::Range;
@@ -403,11 +405,6 @@ fn fault(random: &mut StdRng, kind: Kind, plan: &Plan) -> Option<Fault> {
         // The fault does not fit this plan; also for a kind that was forgotten above.
         _ => return None,
     })
-}
-
-/// Draws one of the values.
-pub(crate) fn pick<T: Clone>(random: &mut StdRng, from: &[T]) -> T {
-    from[random.random_range(0..from.len())].clone()
 }
 
 #[cfg(test)]

@@ -1,11 +1,11 @@
 //! Applies faults.
 
+use super::World;
 use super::follow_up::FollowUp;
-use super::lasting::NEVER;
 use super::node::{Node, RESTART_MS};
-use super::{EXCUSED_FOR, World};
 use crate::environment::{Cut, DiskFault, SimulatedDisk};
 use crate::kernel::{Quality, time};
+use crate::lasting::{EXCUSED_FOR, NEVER};
 use crate::node_start::node_name;
 use crate::schedule::{Fault, Operation, Place, Who};
 use crate::workload::Order;

@@ -3,12 +3,12 @@
 mod certificates;
 mod faults;
 mod follow_up;
-mod lasting;
 mod node;
 
 use crate::environment::SimulatedDisk;
 use crate::invariants::{DataFault, Violation, Watch, exited_with_healthy_partition};
 use crate::kernel::{Ended, Quality, SharedNetwork, time};
+use crate::lasting::EXCUSED_FOR;
 use crate::node_start::{StartNode, node_name};
 use crate::oracle::hour_of;
 use crate::procedure::RunProcedure;
@@ -17,7 +17,6 @@ use crate::workload::{self, Order, Shared};
 use crate::{coverage, logging, observe, timeline, trace};
 use certificates::Issuer;
 use follow_up::FollowUp;
-pub use lasting::LastingFaults;
 use node::{Node, RESTART_MS};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -27,9 +26,6 @@ use std::time::Duration;
 
 /// How much longer than its load a run may take, in simulated time. What takes longer will never end.
 const OVERTIME: Duration = Duration::from_secs(600);
-
-/// How long after a failed disk operation a node may end or respond with `500` because of it, in simulated time.
-const EXCUSED_FOR: Duration = Duration::from_secs(60);
 
 /// One run.
 pub struct World {

@@ -1,7 +1,6 @@
 //! What the screening needs of the earlier hours of a series. It is much smaller than their rollups, and is kept between rounds. Pure.
 
 use crate::incident::Problem;
-use crate::screen::RUNNING;
 use crate::tuning::REFERENCE_SAMPLES_MIN;
 use crate::usual::{Level, RISES, Reference, levels};
 use hourmark_model::domain::{Rollup, SketchConfig};
@@ -9,6 +8,9 @@ use hourmark_scan::SeriesRollups;
 
 /// The number of hours with which the periods of a screening begin: three of earlier days, and one of today.
 pub const HOURS: usize = 4;
+
+/// The place of the running minute, which is the last of the six periods after the hours.
+pub const RUNNING: usize = HOURS + 5;
 
 /// The default is that of a series without events in these hours.
 #[derive(Default)]

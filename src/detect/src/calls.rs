@@ -17,7 +17,7 @@ const KEPT_MS: u64 = 2 * MS_PER_MINUTE;
 #[derive(Default)]
 pub struct BadCalls {
     targets: Sweep,
-    turns: Turns,
+    turns: Turns<Key>,
     /// By caller, target and problem, each with the time of its examination.
     findings: BTreeMap<Key, (EventTime, Finding)>,
 }
@@ -57,7 +57,7 @@ impl BadCalls {
         let mut items = Vec::new();
         for (key, suspicion) in suspects {
             let urgency = if listed.contains(&key.0) { Urgency::Spare } else { Urgency::EachMinute };
-            items.push((key.0.clone(), urgency, (key, suspicion)));
+            items.push((key.clone(), urgency, (key, suspicion)));
         }
         let mut queue = self.turns.queue(items, reader.now.0, reader.work() + work_max);
         let mut findings = Vec::new();
@@ -82,6 +82,7 @@ impl BadCalls {
     pub fn forget_names(&mut self) {
         self.targets.forget_baselines();
         self.findings.clear();
+        self.turns = Turns::default();
     }
 }
 

@@ -2,7 +2,7 @@
 
 use crate::calls::BadCalls;
 use crate::history::{DAY_MINUTES, Now, WEEK_DAYS};
-use crate::incident::{Closure, Ending, Finding, Group, Incident, Problem};
+use crate::incident::{Closure, Ending, Finding, Group, Incident, IncidentId, Problem, Subject};
 use crate::known::Known;
 use crate::notice::Unchecked;
 use crate::reader::Reader;
@@ -62,9 +62,9 @@ pub struct Cache {
     erasures: u64,
     routes: Sweep,
     calls: BadCalls,
-    following: Turns,
-    examination: Turns,
-    tracing: Turns,
+    following: Turns<IncidentId>,
+    examination: Turns<AppId>,
+    tracing: Turns<Subject>,
     /// The minute in which the objectives were last checked, if that took more than the spare work.
     costly_objectives: Option<Minute>,
 }
@@ -174,12 +174,12 @@ impl Check<'_> {
         if self.purpose == Purpose::Round { in_round } else { REQUEST_WORK_MAX }
     }
 
-    async fn follow_all(&self, turns: &mut Turns) -> Vec<Incident> {
+    async fn follow_all(&self, turns: &mut Turns<IncidentId>) -> Vec<Incident> {
         let known = self.reader.known.incidents.iter();
         let mut open: Vec<Incident> = known.filter(|incident| is_followed(incident, self.apps)).cloned().collect();
         open.sort_by(|one, other| one.finding.by_severity(&other.finding));
 
-        let items = open.iter_mut().map(|incident| (incident.finding.app.clone(), Urgency::EachMinute, incident));
+        let items = open.iter_mut().map(|incident| (incident.id, Urgency::EachMinute, incident));
         let mut queue =
             turns.queue(items.collect(), self.reader.now.0, self.reader.work() + self.limit(ROUTINE_WORK_MAX));
         while let Some(batch) = queue.next(self.reader.work(), APPS_AT_ONCE) {
@@ -222,7 +222,7 @@ impl Check<'_> {
         &self,
         suspects: &BTreeMap<AppId, Vec<Suspicion>>,
         followed: &[Incident],
-        turns: &mut Turns,
+        turns: &mut Turns<AppId>,
     ) -> Vec<Finding> {
         let mut by_app: BTreeMap<&AppId, Vec<&Incident>> = BTreeMap::new();
         followed.iter().for_each(|incident| by_app.entry(&incident.finding.app).or_default().push(incident));

@@ -104,9 +104,7 @@ fn changes(mut report: Report, known: &Known, at: EventTime) -> Vec<Change> {
     let closed = followed.values().filter(|incident| incident.closure.is_some());
     let mut changes: Vec<Change> = closed.cloned().map(Change::Closed).collect();
     let mut open_count = followed.len() - changes.len();
-    report
-        .findings
-        .sort_by(|one, other| other.notice().is_some().cmp(&one.notice().is_some()).then(one.by_severity(other)));
+    report.findings.sort_by(Finding::by_urgency);
     for finding in report.findings {
         match followed.entry(finding.subject()) {
             Entry::Occupied(entry) if entry.get().closure.is_none() => {

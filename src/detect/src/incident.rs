@@ -455,6 +455,12 @@ impl Finding {
         key(self).cmp(&key(other)).then_with(|| self.by_severity(other))
     }
 
+    /// Orders what people are told. A critical notice comes first, because it says that other problems may go unreported.
+    pub fn by_urgency(&self, other: &Finding) -> Ordering {
+        let is_critical_notice = |finding: &Finding| finding.notice().is_some_and(Notice::is_critical);
+        is_critical_notice(other).cmp(&is_critical_notice(self)).then_with(|| self.by_severity(other))
+    }
+
     /// Orders by the problem, and then by the affected requests, the most severe first.
     pub fn by_severity(&self, other: &Finding) -> Ordering {
         self.problem

@@ -31,9 +31,7 @@ impl LatestRound {
     /// The incidents come from `known`, so whatever has happened to them since the round has taken effect.
     pub fn report(&self, source: &dyn RollupSource, apps: &[AppFilter], known: &Known) -> Report {
         let is_selected = |app: &AppId| apps.iter().any(|filter| filter.has(app.as_str()));
-        // After an erasure, only the records are certain to have no erased name.
-        let may_name = |app: &AppId| known.erasures == self.erasures && is_selected(app);
-        let followed = self.report.followed.iter().filter(|incident| may_name(&incident.finding.app));
+        let followed = self.report.followed.iter().filter(|incident| is_selected(&incident.finding.app));
         let followed: BTreeMap<IncidentId, &Incident> = followed.map(|incident| (incident.id, incident)).collect();
         let with_readings = |recorded: &Incident| {
             let mut incident = recorded.clone();
@@ -61,15 +59,15 @@ impl LatestRound {
                 .map(with_readings)
                 .collect(),
             findings: Vec::new(),
-            bad_calls: self.report.bad_calls.iter().filter(|finding| may_name(&finding.app)).cloned().collect(),
+            bad_calls: self.report.bad_calls.iter().filter(|finding| is_selected(&finding.app)).cloned().collect(),
             unchecked,
             partition_count: partitions.len(),
             work: 0,
         }
     }
 
-    /// Returns whether it can still be reported. After an erasure, it could neither name the apps that it has skipped nor hide them.
+    /// Returns whether it can still be reported. After an erasure, it may have erased names.
     pub fn is_reportable(&self, known: &Known) -> bool {
-        known.erasures == self.erasures || self.report.unchecked.apps.is_empty()
+        known.erasures == self.erasures
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! It applies the tests of the examination with half of the evidence. A wrong suspicion only costs time.
 
-use crate::baseline::{Baseline, HOURS, Volume};
+use crate::baseline::{Baseline, HOURS, RUNNING, Volume};
 use crate::history::{DAY_MINUTES, Now, WEEK_DAYS, hour_of};
 use crate::incident::{Group, Problem};
 use crate::statistics::{Tally, evidence_below, highest, suffixes};
@@ -19,10 +19,8 @@ use std::ops::Range;
 const HOURS_AGO: [u32; HOURS] = [WEEK_DAYS * DAY_MINUTES, 2 * DAY_MINUTES, DAY_MINUTES, WINDOW_MINUTES_MAX + 60];
 
 /// How many minutes ago the later periods begin.
-const STARTS_AGO: [u32; 6] = [WINDOW_MINUTES_MAX, RECENT_MINUTES, CURRENT_MINUTES, NEWEST_MINUTES, 1, 0];
-
-/// The place of the running minute, which is the last period.
-pub const RUNNING: usize = HOURS + STARTS_AGO.len() - 1;
+const STARTS_AGO: [u32; RUNNING + 1 - HOURS] =
+    [WINDOW_MINUTES_MAX, RECENT_MINUTES, CURRENT_MINUTES, NEWEST_MINUTES, 1, 0];
 
 /// The place of the period with which the last five minutes begin.
 const LAST_FIVE: usize = RUNNING - 3;

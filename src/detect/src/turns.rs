@@ -1,15 +1,15 @@
-//! Shares the work of a step among apps, so that the time of a round does not grow with the number of problems. Pure.
+//! Shares the work of a step among its apps or incidents, so that the time of a round does not grow with the number of problems. Pure.
 //!
-//! A step first serves the apps that are *due*, and then has a little *spare* work for the others. In both groups, the app that has
-//! waited longest comes first. In a small cluster, the spare work is enough for every app in every round.
+//! A step first serves the items that are *due*, and then has a little *spare* work for the others. In both groups, the item that has
+//! waited longest comes first. In a small cluster, the spare work is enough for every item in every round.
 
-use hourmark_model::domain::{AppId, EventTime, MS_PER_HOUR, Minute};
+use hourmark_model::domain::{EventTime, MS_PER_HOUR, Minute};
 use std::collections::{BTreeMap, VecDeque};
 
 /// The spare work of a step, in rollups. It is enough for about 150 scans.
 pub const SPARE_WORK: usize = 50_000;
 
-/// When an app is due.
+/// When an item is due.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Urgency {
     /// In every round, and before all others.
@@ -20,39 +20,44 @@ pub enum Urgency {
     Spare,
 }
 
-/// When each app has last had its turn in one step.
-#[derive(Default)]
-pub struct Turns(BTreeMap<AppId, EventTime>);
+/// When each item of one step has last had its turn. Items that shared a key could starve each other.
+pub struct Turns<K>(BTreeMap<K, EventTime>);
 
 /// The items of one step in one round.
-pub struct Queue<'a, T> {
-    turns: &'a mut Turns,
+pub struct Queue<'a, K, T> {
+    turns: &'a mut Turns<K>,
     now: EventTime,
-    due: VecDeque<(AppId, T)>,
-    spare: VecDeque<(AppId, T)>,
+    due: VecDeque<(K, T)>,
+    spare: VecDeque<(K, T)>,
     due_end: usize,
     /// `None` while there are due items.
     spare_end: Option<usize>,
 }
 
-impl Turns {
+impl<K> Default for Turns<K> {
+    fn default() -> Turns<K> {
+        Turns(BTreeMap::new())
+    }
+}
+
+impl<K: Ord> Turns<K> {
     /// Queues items. Those that have waited equally long keep their order. The due ones are served until the work reaches `due_end`.
-    pub fn queue<T>(&mut self, mut items: Vec<(AppId, Urgency, T)>, now: EventTime, due_end: usize) -> Queue<'_, T> {
+    pub fn queue<T>(&mut self, mut items: Vec<(K, Urgency, T)>, now: EventTime, due_end: usize) -> Queue<'_, K, T> {
         self.0.retain(|_, turn| turn.0.abs_diff(now.0) < MS_PER_HOUR);
-        items.sort_by_key(|(app, urgency, _)| (*urgency != Urgency::Always, self.0.get(app).copied()));
+        items.sort_by_key(|(key, urgency, _)| (*urgency != Urgency::Always, self.0.get(key).copied()));
 
         let mut due = VecDeque::new();
         let mut spare = VecDeque::new();
-        for (app, urgency, item) in items {
-            let has_had_turn = self.0.get(&app).is_some_and(|turn| Minute::at(*turn) == Minute::at(now));
+        for (key, urgency, item) in items {
+            let has_had_turn = self.0.get(&key).is_some_and(|turn| Minute::at(*turn) == Minute::at(now));
             let is_due = urgency == Urgency::Always || (urgency == Urgency::EachMinute && !has_had_turn);
-            if is_due { due.push_back((app, item)) } else { spare.push_back((app, item)) }
+            if is_due { due.push_back((key, item)) } else { spare.push_back((key, item)) }
         }
         Queue { turns: self, now, due, spare, due_end, spare_end: None }
     }
 }
 
-impl<T> Queue<'_, T> {
+impl<K: Ord, T> Queue<'_, K, T> {
     /// Returns up to `count` items whose turn it is; `None` if the step is over. `work` is that of the check so far.
     pub fn next(&mut self, work: usize, count: usize) -> Option<Vec<T>> {
         let (items, work_end) = if self.due.is_empty() {
@@ -63,8 +68,8 @@ impl<T> Queue<'_, T> {
         if items.is_empty() || work >= work_end {
             return None;
         }
-        let (apps, batch): (Vec<AppId>, Vec<T>) = items.drain(..count.min(items.len())).unzip();
-        self.turns.0.extend(apps.into_iter().map(|app| (app, self.now)));
+        let (keys, batch): (Vec<K>, Vec<T>) = items.drain(..count.min(items.len())).unzip();
+        self.turns.0.extend(keys.into_iter().map(|key| (key, self.now)));
         Some(batch)
     }
 }
@@ -74,8 +79,8 @@ mod tests {
     use super::*;
 
     /// Returns the apps that are served at a second, if each takes all the spare work, and the due ones may take three times that.
-    fn served(turns: &mut Turns, apps: &[(&'static str, Urgency)], second: u64) -> String {
-        let items = apps.iter().map(|(name, urgency)| (AppId::new(name).unwrap(), *urgency, *name)).collect();
+    fn served(turns: &mut Turns<&'static str>, apps: &[(&'static str, Urgency)], second: u64) -> String {
+        let items = apps.iter().map(|(name, urgency)| (*name, *urgency, *name)).collect();
         let mut queue = turns.queue(items, EventTime(second * 1000), 3 * SPARE_WORK);
         let mut served = String::new();
         while let Some(batch) = queue.next(served.len() * SPARE_WORK, 1) {

@@ -5,10 +5,10 @@
 //!
 //! A receiver gets the closing of an incident or a page exactly if it got the opening.
 
-use crate::reminders::is_taken;
 use crate::state::{Receiver, State, Tracked};
+use cluster::planted;
 use hourmark_api::{ReceiverKind, Severity};
-use hourmark_detect::{Ending, Incident, IncidentId, Notice, Problem, Sign};
+use hourmark_detect::{Ending, Finding, Incident, IncidentId, Notice, Problem, Sign};
 use hourmark_model::domain::{AppId, EventTime};
 use hourmark_notify::{Event, Notification, Page};
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,7 +20,7 @@ impl State {
         self.announce_missed(now);
         let rows = self.incidents.rows();
         let mut pages = Vec::from_iter(by_page(&rows).into_values());
-        pages.sort_by(|one, other| one[0].incident.finding.by_severity(&other[0].incident.finding));
+        pages.sort_by(|one, other| worst(one).by_urgency(worst(other)));
         for members in pages {
             self.announce(&members, now);
         }
@@ -200,6 +200,12 @@ pub(crate) fn by_page(rows: &BTreeMap<String, Tracked>) -> BTreeMap<IncidentId, 
     pages
 }
 
+/// Returns the finding that decides how urgent a page is. That need not be its origin's.
+fn worst<'a>(members: &[&'a Tracked]) -> &'a Finding {
+    let findings = members.iter().map(|tracked| &tracked.incident.finding);
+    findings.min_by(|one, other| one.by_urgency(other)).expect("a page has an incident")
+}
+
 /// Returns the other incidents of its page.
 fn beside<'a>(rows: &'a BTreeMap<String, Tracked>, incident: &Incident) -> Vec<&'a Tracked> {
     let is_beside = |other: &Incident| other.page_id() == incident.page_id() && other.id != incident.id;
@@ -209,6 +215,23 @@ fn beside<'a>(rows: &'a BTreeMap<String, Tracked>, incident: &Incident) -> Vec<&
 /// Returns those incidents that are open, and that a paged receiver was told of.
 pub(crate) fn told_among<'a>(members: &[&'a Tracked], receiver: &Receiver) -> impl Iterator<Item = &'a Incident> {
     members.iter().filter(|tracked| tracked.told.contains(&receiver.id)).map(|tracked| &tracked.incident)
+}
+
+/// Returns whether someone has taken a page with these open incidents, the foremost first.
+///
+/// An acknowledgement extends to the other incidents of its app, and that of the origin to the whole page. Whoever has taken a warning has
+/// not taken a critical incident.
+pub(crate) fn is_taken(members: &[&Incident]) -> bool {
+    let taken = Vec::from_iter(members.iter().filter(|incident| incident.acknowledged.is_some()));
+    if taken.is_empty() || planted::has("acknowledges-whole-page") {
+        return !taken.is_empty();
+    }
+    let extends_to = |taken: &Incident, other: &Incident| {
+        let is_origin = taken.id == members[0].id && taken.finding.is_at_source();
+        (is_origin || taken.finding.app == other.finding.app)
+            && (taken.finding.is_critical() || !other.finding.is_critical())
+    };
+    members.iter().all(|other| taken.iter().any(|taken| extends_to(taken, other)))
 }
 
 fn is_burn(incident: &Incident) -> bool {

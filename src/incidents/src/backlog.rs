@@ -4,17 +4,10 @@
 //! queues. Invariant: a transition starts with an empty backlog, so each receiver gets its notifications in order, and an erasure finds all.
 
 use crate::row::{PLAIN, Row, open};
-use crate::state::State;
+use crate::state::{Backlog, State};
 use bytes::Bytes;
 use hourmark_model::format::codec;
 use hourmark_notify::Notification;
-
-/// A notification, and the IDs of the receivers that lack it. It is stored as these IDs, and the bytes of the notification's row.
-#[derive(Clone, PartialEq)]
-pub struct Backlog {
-    receivers: Vec<u64>,
-    notification: Notification,
-}
 
 impl State {
     /// Works off the backlog, and then applies a transition if the commit has room left. Otherwise the caller commits, and repeats this.

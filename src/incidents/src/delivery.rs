@@ -1,40 +1,22 @@
 //! Sends the notifications of one receiver, at least once: a notification leaves the outbox only after it was sent. They are sent in
 //! order, except to a [pager](State::next_for_pager).
 
-use crate::examples;
-use crate::handle::Incidents;
+use crate::deliveries::{Deliveries, PAUSE_MAX, PAUSE_MIN};
 use crate::mail::Mailing;
 use crate::outbox::PagerStep;
-use crate::recorder::Recorder;
 use crate::state::{Receiver, State};
 use crate::views::NO_DESTINATION;
 use cluster::environment::Backoff;
 use cluster::planted;
 use hourmark_detect::IncidentId;
-use hourmark_metrics::IncidentMetrics;
 use hourmark_notify::{Destination, Notification, SendError};
 use std::collections::BTreeSet;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// How often an idle receiver looks for notifications, and the first pause after a failure.
-pub const PAUSE_MIN: Duration = Duration::from_secs(1);
-/// How late a receiver that has recovered may get its notifications.
-pub const PAUSE_MAX: Duration = Duration::from_mins(1);
 /// A wrong `Retry-After` must not silence a pager for long.
 const RETRY_AFTER_MAX: Duration = Duration::from_mins(15);
-
-/// What the tasks of all receivers share.
-#[derive(Clone)]
-pub struct Deliveries {
-    pub incidents: Incidents,
-    pub metrics: IncidentMetrics,
-    /// Whether the last round has succeeded.
-    pub is_evaluating: Arc<AtomicBool>,
-    pub recorder: Recorder,
-}
 
 /// The task of one receiver.
 struct Delivery {
@@ -84,24 +66,6 @@ impl Deliveries {
             }
             pause = backoff.next_wait().max(error.retry_after.unwrap_or_default()).min(RETRY_AFTER_MAX);
         }
-    }
-
-    /// Adds the pages and the examples, which are not stored.
-    pub async fn complete(&self, receiver: &Receiver, batch: &mut [Notification]) {
-        let state = self.incidents.state();
-        for notification in batch.iter_mut().filter(|_| receiver.is_paged()) {
-            notification.page = Some(state.page_of(notification, receiver));
-        }
-        if receiver.recipient.wants_exemplars {
-            let links: Vec<String> = state.links.values().cloned().collect();
-            examples::add(batch, &self.incidents.exemplars, &links, self.incidents.now()).await;
-        }
-    }
-
-    /// Commits the outcome of a message. See [`State::record_attempt`].
-    pub async fn commit(&self, receiver: &Receiver, end: u64, outcome: &Result<(), SendError>) {
-        let (id, outcome, now) = (receiver.id, outcome.clone(), self.incidents.now());
-        self.recorder.record(move |state| state.record_attempt(id, end, &outcome, now)).await;
     }
 }
 

@@ -1,6 +1,6 @@
 //! Runs the evaluator and the deliveries while this node leads the metadata group.
 
-use crate::delivery::Deliveries;
+use crate::deliveries::Deliveries;
 use crate::error::Error;
 use crate::handle::Incidents;
 use crate::recorder::Recorder;

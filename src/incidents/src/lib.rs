@@ -11,6 +11,7 @@ mod announcements;
 mod backlog;
 mod backup;
 mod declaration;
+mod deliveries;
 mod delivery;
 mod erasure;
 mod error;

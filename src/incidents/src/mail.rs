@@ -1,6 +1,6 @@
 //! Delivers the queue of an email receiver. SMTP has a result for each recipient, so each address moves through the queue at its own pace.
 
-use crate::delivery::{Deliveries, PAUSE_MAX, PAUSE_MIN};
+use crate::deliveries::{Deliveries, PAUSE_MAX, PAUSE_MIN};
 use crate::state::{Failure, Receiver, State};
 use cluster::environment::Backoff;
 use hourmark_model::domain::EventTime;

@@ -2,10 +2,10 @@
 
 use crate::state::{Failure, Receiver, State};
 use hourmark_api::ReceiverKind;
-use hourmark_detect::{FindingKind, Incident, IncidentId, Notice};
+use hourmark_detect::{Finding, FindingKind, Incident, IncidentId, Notice};
 use hourmark_model::domain::EventTime;
 use hourmark_notify::{ALERT_LIFETIME_MS, Event, Notification, SendError};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The pending notifications of a receiver at which its openings wait, and its escalations are dropped.
 pub const PENDING_MAX: u64 = 1000;
@@ -109,8 +109,12 @@ impl State {
         }
         let notification = |sequence: u64| &self.outbox[&receiver.outbox_key(sequence)];
         let is_page = |sequence: &u64| notification(*sequence).event != Event::Closed;
-        let open: BTreeSet<IncidentId> = self.told(receiver).map(Incident::page_id).collect();
-        let is_open = |sequence: u64| open.contains(&notification(sequence).incident.page_id());
+        let mut open = Vec::from_iter(self.told(receiver));
+        // The worst incident of each page is inserted last.
+        open.sort_by(|one, other| other.finding.by_urgency(&one.finding));
+        let open: BTreeMap<IncidentId, &Finding> =
+            open.into_iter().map(|told| (told.page_id(), &told.finding)).collect();
+        let is_open = |sequence: u64| open.contains_key(&notification(sequence).incident.page_id());
         let is_urgent = |sequence: &u64| is_page(sequence) && is_open(*sequence) && !sent.contains(sequence);
         let queue = || receiver.queue.clone();
         if let Some(last) =
@@ -119,22 +123,26 @@ impl State {
             return Some(PagerStep::DiscardBefore(last + 1));
         }
 
+        // Only the front of the queue makes room. So it gets every second turn in a long queue, or a worse page could not even enter.
+        let handled = receiver.queue.start + sent.len() as u64;
+        if receiver.pending() > PENDING_MAX / 2 && handled % 2 == 1 {
+            return Some(PagerStep::Send(receiver.queue.start));
+        }
+
         // A page can open again, as when a mute ends. Its earlier closing must not come after that.
         let mut closing = BTreeSet::new();
         let mut urgent = Vec::new();
         for sequence in queue() {
-            let incident = &notification(sequence).incident;
+            let page = notification(sequence).incident.page_id();
             if !is_page(&sequence) {
-                closing.insert(incident.page_id());
-            } else if is_urgent(&sequence) && !closing.contains(&incident.page_id()) {
-                urgent.push((sequence, incident));
+                closing.insert(page);
+            } else if is_urgent(&sequence) && !closing.contains(&page) {
+                urgent.push((sequence, open[&page]));
             }
         }
-        let worst =
-            urgent.iter().map(|(_, incident)| incident).min_by(|one, other| one.finding.by_severity(&other.finding));
-        // The notifications of one page keep their order.
-        let first = worst.and_then(|worst| urgent.iter().find(|(_, incident)| incident.page_id() == worst.page_id()));
-        Some(PagerStep::Send(first.map_or(receiver.queue.start, |(sequence, _)| *sequence)))
+        // Of equal ones, this takes the first, so the notifications of one page keep their order.
+        let worst = urgent.into_iter().min_by(|one, other| one.1.by_urgency(other.1));
+        Some(PagerStep::Send(worst.map_or(receiver.queue.start, |(sequence, _)| sequence)))
     }
 
     /// Removes the pending notifications before the sequence number `end`, and returns how many there were.

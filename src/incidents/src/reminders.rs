@@ -2,9 +2,8 @@
 //!
 //! A key may acknowledge only its own apps. So for people, a page is taken only with its origin, or with all of its apps.
 
-use crate::announcements::{by_page, told_among};
+use crate::announcements::{by_page, is_taken, told_among};
 use crate::state::{Receiver, State, Tracked};
-use cluster::planted;
 use hourmark_detect::{Acknowledgement, Incident, IncidentId};
 use hourmark_model::domain::EventTime;
 use hourmark_notify::Event;
@@ -79,21 +78,4 @@ impl State {
         waiting.truncate(if receiver.is_paged() { 1 } else { usize::MAX });
         waiting.into_iter().map(|incident| Incident { reminder: Some(number), ..incident.clone() }).collect()
     }
-}
-
-/// Returns whether someone has taken a page with these open incidents, the foremost first.
-///
-/// An acknowledgement extends to the other incidents of its app, and that of the origin to the whole page. Whoever has taken a warning has
-/// not taken a critical incident.
-pub(crate) fn is_taken(members: &[&Incident]) -> bool {
-    let taken = Vec::from_iter(members.iter().filter(|incident| incident.acknowledged.is_some()));
-    if taken.is_empty() || planted::has("acknowledges-whole-page") {
-        return !taken.is_empty();
-    }
-    let extends_to = |taken: &Incident, other: &Incident| {
-        let is_origin = taken.id == members[0].id && taken.finding.is_at_source();
-        (is_origin || taken.finding.app == other.finding.app)
-            && (taken.finding.is_critical() || !other.finding.is_critical())
-    };
-    members.iter().all(|other| taken.iter().any(|taken| extends_to(taken, other)))
 }

@@ -2,7 +2,6 @@
 //!
 //! Each [`PlainRow`] is stored with postcard as it is, so its fields keep their order. The other rows are converted by `layout`.
 
-use crate::backlog::Backlog;
 use crate::row::PlainRow;
 use crate::table::{Records, Table, Writes};
 use bytes::Bytes;
@@ -58,6 +57,13 @@ pub struct Tracked {
     pub told: BTreeSet<u64>,
     /// What they would have been told if its app had not been muted: an escalation or an update.
     pub missed: Option<Event>,
+}
+
+/// A notification, and the IDs of the receivers that lack it. It is stored as these IDs, and the bytes of the notification's row.
+#[derive(Clone, PartialEq)]
+pub struct Backlog {
+    pub receivers: Vec<u64>,
+    pub notification: Notification,
 }
 
 /// What an admin defines of a receiver.

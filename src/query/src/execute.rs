@@ -5,7 +5,6 @@ use super::limits::{Limits, Ticket};
 use super::request::Consistency;
 use super::settings::Settings;
 use super::state::HourRow;
-use crate::attention::AskEvaluator;
 use crate::cache::responses::ResponseCache;
 use crate::cache::rollups::RollupCache;
 use crate::cache::single_flight::SharedReads;
@@ -16,6 +15,7 @@ use crate::response::AsOf;
 use bytes::Bytes;
 use cluster_base::environment::Tasks;
 use cluster_base::{Offset, PartitionId};
+use futures::future::BoxFuture;
 use hourmark_detect::Known;
 use hourmark_metrics::{Metrics, Overload, QueryMetrics};
 use hourmark_model::domain::{AppId, Hour};
@@ -25,6 +25,9 @@ use tokio::time::Instant;
 
 /// The share of the cache's bytes that serialized responses get: a response takes a tenth of its rollup's bytes.
 const RESPONSES_SHARE: usize = 4;
+
+/// Sends a request to the node that runs the evaluator, which responds with [`Query::serve_latest_attention`].
+pub type AskEvaluator = Arc<dyn Fn(Bytes) -> BoxFuture<'static, Option<Bytes>> + Send + Sync>;
 
 /// Runs queries at this node. Cheap to clone.
 #[derive(Clone)]

@@ -65,7 +65,7 @@ mod summary;
 pub mod testing;
 pub mod versions;
 
-pub use execute::Query;
+pub use execute::{AskEvaluator, Query};
 pub use read::message::VERSION as MESSAGE_VERSION;
 pub use read::partitions::{CallError, Conditions, Partitions};
 pub use read::reader::{HoursPage, PartitionReader};

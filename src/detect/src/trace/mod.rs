@@ -8,7 +8,7 @@ mod shift;
 mod walk;
 
 use crate::history::{DAY_MINUTES, hour_of};
-use crate::incident::{Criterion, Finding, Incident, Problem};
+use crate::incident::{Criterion, Finding, Incident, Problem, Subject};
 use crate::origin::Origin;
 use crate::reader::Reader;
 use crate::source::Error;
@@ -46,7 +46,13 @@ impl Occasion {
 
 impl Reader<'_> {
     /// Gives findings their origins, and revises those of open incidents. What cannot be read within `work_max` stays as it is.
-    pub async fn trace(&self, new: Vec<&mut Finding>, followed: &mut [Incident], turns: &mut Turns, work_max: usize) {
+    pub async fn trace(
+        &self,
+        new: Vec<&mut Finding>,
+        followed: &mut [Incident],
+        turns: &mut Turns<Subject>,
+        work_max: usize,
+    ) {
         let open = followed.iter().filter(|incident| incident.closure.is_none()).map(|incident| &incident.finding);
         // A budget goes on burning for a while after the repair.
         let troubled: BTreeSet<AppId> =
@@ -72,7 +78,7 @@ impl Reader<'_> {
 
         let mut items = Vec::new();
         for (finding, occasion) in wanted {
-            items.push((finding.app.clone(), occasion.urgency(), (finding, occasion)));
+            items.push((finding.subject(), occasion.urgency(), (finding, occasion)));
         }
         let mut queue = turns.queue(items, self.now.0, self.work() + work_max);
         while let Some(batch) = queue.next(self.work(), 1) {

@@ -204,3 +204,25 @@ fn the_worst_page_is_queued_first_and_overtakes_earlier_ones_at_a_pager() {
         );
     }
 }
+
+#[test]
+fn a_page_is_as_urgent_as_its_worst_incident_and_a_long_queue_keeps_making_room() {
+    let with = |problem: Problem, mut incident: Incident| {
+        incident.finding.problem = problem;
+        Change::Opened(incident)
+    };
+    let mut stored = Stored::new();
+    stored.round(
+        &Vec::from_iter((0..600).map(|number| with(Problem::Silent, incident(&format!("app-{number:03}"))))),
+        NOW,
+    );
+    stored.round(&[with(Problem::Slower, member("payments")), with(Problem::Failing, member("checkout"))], NOW);
+    stored.round(&[with(Problem::Failing, incident("shop"))], NOW);
+    let state = stored.state();
+    for (sent, next) in [(vec![], 600), (vec![600], 0)] {
+        assert_eq!(
+            state.next_for_pager(&state.receivers["ops"], &BTreeSet::from_iter(sent)),
+            Some(PagerStep::Send(next))
+        );
+    }
+}

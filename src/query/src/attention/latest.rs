@@ -8,7 +8,6 @@ use super::{AttentionResponse, list, unless_failed};
 use crate::execute::Query;
 use crate::request::Consistency;
 use bytes::Bytes;
-use futures::future::BoxFuture;
 use hourmark_auth::Scope;
 use hourmark_detect::LatestRound;
 use hourmark_model::format::NodeRequest;
@@ -25,9 +24,6 @@ const AGE_MS_MAX: u64 = 60_000;
 
 /// A check with less work takes a fraction of a second. Each request then runs its own, and sees the events that were just sent.
 const ROUND_WORK_MIN: usize = 20_000;
-
-/// Sends a request to the node that runs the evaluator, which responds with [`Query::serve_latest_attention`].
-pub type AskEvaluator = Arc<dyn Fn(Bytes) -> BoxFuture<'static, Option<Bytes>> + Send + Sync>;
 
 #[derive(Serialize, Deserialize)]
 struct Request {

@@ -9,7 +9,6 @@ mod source;
 #[cfg(test)]
 mod tests;
 
-pub use latest::AskEvaluator;
 pub use response::{AttentionApp, AttentionResponse, UncheckedApps};
 
 use crate::error::Error;

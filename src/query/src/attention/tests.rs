@@ -246,7 +246,7 @@ async fn after_round(fake: &mut Fake, work: usize, age_ms: u64, change: fn(&mut 
 
     let (known, latest) = (Arc::new(known), Arc::new(latest));
     let leader = fake.query().with_incidents(Arc::new(move || known.clone()), Arc::new(|_| Box::pin(async { None })));
-    let ask: AskEvaluator = Arc::new(move |request| {
+    let ask: crate::AskEvaluator = Arc::new(move |request| {
         let (leader, latest) = (leader.clone(), latest.clone());
         Box::pin(async move { Some(leader.serve_latest_attention(Some(latest), &request).await) })
     });
@@ -269,15 +269,14 @@ async fn the_list_of_a_round_equals_that_of_a_check_for_any_scope() {
 }
 
 #[tokio::test]
-async fn the_list_of_a_round_follows_the_records_and_is_not_used_if_it_is_old_or_cheap() {
+async fn the_list_of_a_round_follows_the_records_and_is_not_used_if_it_is_outdated_or_cheap() {
     let mut fake = with_incidents(EVENING..EVENING + 3);
     let all = crate::scan::filters(None, "", "");
-    let erase_cart: fn(&mut Known) = |known| {
-        known.incidents.retain(|incident| incident.finding.app.as_str() != "cart");
-        known.erasures += 1;
-    };
-    let listed = after_round(&mut fake, usize::MAX, 0, erase_cart).await.latest_attention(&all, None, 20).await;
+    let close_cart: fn(&mut Known) = |known| known.incidents.retain(|incident| incident.finding.app.as_str() != "cart");
+    let listed = after_round(&mut fake, usize::MAX, 0, close_cart).await.latest_attention(&all, None, 20).await;
     assert_eq!(names(&listed.unwrap()), INCIDENTS[1..]);
+    let erased = after_round(&mut fake, usize::MAX, 0, |known| known.erasures += 1).await;
+    assert_eq!(erased.latest_attention(&all, None, 20).await, None);
     for (work, age_ms) in [(usize::MAX, 61_000), (1000, 0)] {
         assert_eq!(after_round(&mut fake, work, age_ms, |_| {}).await.latest_attention(&all, None, 20).await, None);
     }

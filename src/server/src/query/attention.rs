@@ -51,7 +51,7 @@ pub struct AttentionParameters {
 ///
 /// The list has the open incidents, and problems that are not recorded yet. The last minutes of each app are compared with its
 /// earlier ones, and with the same time on earlier days. In a large cluster, the list comes from the latest round of checks, unless the
-/// request has `at` or `consistency`.
+/// request has `at`, `consistency` or `after`.
 #[utoipa::path(
     get,
     path = "/v1/attention",
@@ -75,6 +75,7 @@ pub async fn attention(Limited(query): Limited, caller: Caller, uri: Uri, header
         let apps = apps(&caller, given.app_id, given.prefix, given.contains)?;
         if given.at.is_none()
             && given.consistency.is_none()
+            && given.after.is_none()
             && let Some(list) = query.latest_attention(&apps, caller.0.scope(), limit).await
         {
             return exchange.respond(exchange.encoding.write(&list), None::<&Vec<AsOf>>);
