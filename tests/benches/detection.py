@@ -12,6 +12,7 @@ The goals: each fault is found within four minutes, each request takes under a s
 """
 
 import argparse
+import collections
 import concurrent.futures
 import functools
 import io
@@ -85,11 +86,11 @@ def fault_of(incident: dict) -> str:
     number = int(incident["app_id"].removeprefix("svc-")) if incident["app_id"].startswith("svc-") else -1
     if number % 10 == 0 and incident["problem"] == "slower":
         return "database"
-    return {SLOW_APP: "slow_app", FAILING_APP: "failing_route"}.get(number, "other")
+    return {(SLOW_APP, "slower"): "slow_app", (FAILING_APP, "failing"): "failing_route"}.get((number, incident["problem"]), "other")
 
 
-def watch(cluster: harness.Cluster, fault_start: float, seconds: int) -> dict:
-    """Polls the incidents from the start of the faults on."""
+def watch(cluster: harness.Cluster, fault_start: float, seconds: int, apps: int) -> dict:
+    """Polls the incidents from the start of the faults on. Among many callers, a few are found early by chance, so half must be."""
     time.sleep(max(0, fault_start - time.time()))
     cpu_before = sum(cpu(node.process.pid) for node in cluster.nodes)
     found: dict[str, float] = {}
@@ -97,7 +98,10 @@ def watch(cluster: harness.Cluster, fault_start: float, seconds: int) -> dict:
     while time.time() < fault_start + seconds:
         time.sleep(2)
         incidents = json.loads(fetch(cluster.urls[2] + READS["incidents_ms"]))["incidents"]
-        for fault in {fault_of(incident) for incident in incidents} - found.keys():
+        counts = collections.Counter(fault_of(incident) for incident in incidents)
+        if counts["database"] < apps / 10 / 2:
+            del counts["database"]
+        for fault in counts.keys() - found.keys():
             found[fault] = time.time() - fault_start
             say(f"{fault}: found after {found[fault]:.0f} s; {len(incidents)} incidents")
     cores = (sum(cpu(node.process.pid) for node in cluster.nodes) - cpu_before) / (time.time() - fault_start)
@@ -115,7 +119,7 @@ def run(options: argparse.Namespace, phase: int) -> dict:
         stopped = threading.Event()
         writer = pool.submit(fleet.run_live, stopped)
         try:
-            figures = watch(cluster, fleet.fault_start, options.seconds)
+            figures = watch(cluster, fleet.fault_start, options.seconds, options.apps)
             figures |= {name: median_ms(functools.partial(fetch, cluster.urls[2] + path)) for name, path in READS.items()}
         finally:
             stopped.set()
