@@ -105,6 +105,19 @@ groups:
           summary: "{{ $labels.job }} rejects more than 1% of events as invalid"
           runbook: docs/operations/runbook.md#events-are-missing
 
+      # A series appears with its first rejection, which `increase` does not see.
+      - alert: HourmarkSpansLost
+        expr: |
+          sum by (job, cause) (
+            hourmark_otlp_exports_rejected_total{job="hourmark", retryable="false"}
+              unless hourmark_otlp_exports_rejected_total{job="hourmark"} offset 15m
+            or increase(hourmark_otlp_exports_rejected_total{job="hourmark", retryable="false"}[15m])
+          ) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} has rejected OTLP exports with {{ $labels.cause }}, and their senders do not retry"
+          runbook: docs/operations/runbook.md#spans-are-lost
+
       # A source moves between nodes, and only its current node reports it.
       - alert: HourmarkSourceNotRunning
         expr: max by (job, source) (hourmark_source_running{job="hourmark"} + hourmark_source_paused{job="hourmark"}) == 0

@@ -132,11 +132,12 @@ def failing_receivers_are_listed(page, url):
 
 
 def services_that_send_only_metrics_are_named(page, url):
-    page.route("**/v1/otlp/metrics-only", lambda route: route.fulfill(json={"apps": ["<b>mail</b>"]}))
+    page.route("**/v1/otlp/metrics-only", lambda route: route.fulfill(json={"apps": ["<b>mail</b>"], "apps_with_spans": ["jobs"]}))
     for view in (RANGE, "range=1h"):
         page.goto(f"{url}/#{view}")
         page.reload()
         expect(page.get_by_text("“<b>mail</b>” has sent metrics")).to_be_visible()
+        expect(page.get_by_text("“jobs” has sent spans, but no requests")).to_be_visible()
 
 
 def unchecked_apps_are_named(page, url):

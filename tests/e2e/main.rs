@@ -40,4 +40,5 @@ mod sources;
 mod streaming;
 mod support;
 mod upgrade;
+mod workers;
 mod zones;

@@ -1,4 +1,4 @@
-//! The cluster's settings for spans, and the services that send only metrics.
+//! The cluster's settings for spans, the services whose telemetry has no requests, and rejected exports.
 
 use crate::support::{Node, eventually, hourmark, request, single, three};
 use serde_json::{Value, json};
@@ -75,10 +75,37 @@ fn exclusions_and_sampling_rates_apply_on_every_node_and_a_retry_counts_once() {
             Some(200)
         );
     }
-    let listed = || nodes[2].query("/v1/otlp/metrics-only")["apps"].take();
-    eventually("another node lists the service", || (listed() == json!(["test/billing"])).then_some(()));
+    let is_listed = |metrics: &[&str], spans: &[&str]| {
+        (nodes[2].query("/v1/otlp/metrics-only") == json!({"apps": metrics, "apps_with_spans": spans})).then_some(())
+    };
+    eventually("another node lists the service", || is_listed(&["test/billing"], &[]));
+    let internal =
+        json!({"resourceSpans": [{"resource": resource("billing"), "scopeSpans": [{"spans": [{"kind": 1}]}]}]});
+    assert_eq!(post(&nodes[1], "/v1/traces", &internal), Some(200));
+    eventually("another node knows of its spans", || is_listed(&[], &["test/billing"]));
     export(&nodes[0], "billing", 0);
-    assert_eq!(listed(), json!([]));
+    assert!(is_listed(&[], &[]).is_some());
+}
+
+#[test]
+fn a_rejected_export_is_counted_and_logged_with_its_cause() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    for (path, media_type, cause) in [
+        ("/v1/traces", "application/json", "unreadable_body"),
+        ("/v1/traces", "text/plain", "unsupported_media_type"),
+        ("/v1/traces/v1/traces", "application/json", "not_found"),
+    ] {
+        for _ in 0..2 {
+            request(&node.http, "POST", path, &[("Content-Type", media_type)], b"[").unwrap();
+        }
+        let series = format!("otlp_exports_rejected_total{{cause=\"{cause}\",retryable=\"false\"}}");
+        assert_eq!(node.metric(&series), Some(2.0), "{cause}");
+        let is_warning = |line: &&str| line.contains("its spans are lost") && line.contains(cause);
+        let warnings = || node.told().lines().filter(is_warning).count();
+        assert_eq!(eventually("the warning", || Some(warnings()).filter(|count| *count > 0)), 1);
+    }
 }
 
 #[test]

@@ -22,6 +22,11 @@ pub struct SpanPatterns {
     /// Patterns for the start of the user agent. They are case-sensitive.
     #[schema(value_type = Vec<String>, example = json!(["kube-probe"]))]
     pub user_agents: BTreeSet<String>,
+    /// Patterns for the whole target of a call, or for its RPC method as `SERVICE/METHOD`. Responses omit an empty list.
+    #[schema(value_type = Vec<String>, example = json!(["shop.Stock/Watch"]))]
+    // Older clients and nodes reject a field that they do not know.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub targets: BTreeSet<String>,
 }
 
 /// A change of the settings for spans. Whatever it omits stays as it is.
@@ -47,11 +52,13 @@ pub struct OtlpResponse {
     pub pending_nodes: Vec<u64>,
 }
 
-/// The services that have sent metrics in the last 10 minutes, but have no events.
+/// The services that have sent telemetry in the last 10 minutes, but have no events.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
 pub struct MetricsOnlyResponse {
-    /// The apps that their spans would count for, sorted. At most 100 are listed.
+    /// The apps of those that have sent only metrics, sorted. At most 100 are listed.
     pub apps: Vec<String>,
+    /// The same for those that have sent spans, none of which was a request.
+    pub apps_with_spans: Vec<String>,
 }
 
 impl OtlpChange {
@@ -63,6 +70,8 @@ impl OtlpChange {
                 .map_err(|why| ("routes", why))?,
             excluded_user_agents: patterns(&current.excluded_user_agents - &include.user_agents, &exclude.user_agents)
                 .map_err(|why| ("user_agents", why))?,
+            excluded_targets: patterns(&current.excluded_targets - &include.targets, &exclude.targets)
+                .map_err(|why| ("targets", why))?,
             sampling_rates: self.rates(current.sampling_rates.clone()).map_err(|why| ("sampling_rates", why))?,
         })
     }
@@ -89,6 +98,7 @@ impl From<&OtlpSettings> for OtlpResponse {
             exclude: SpanPatterns {
                 routes: settings.excluded_routes.clone(),
                 user_agents: settings.excluded_user_agents.clone(),
+                targets: settings.excluded_targets.clone(),
             },
             sampling_rates: settings
                 .sampling_rates
@@ -108,7 +118,7 @@ fn patterns(mut kept: BTreeSet<String>, added: &BTreeSet<String>) -> Result<BTre
             ));
         }
         if pattern.trim_matches('*').is_empty() {
-            return Err(format!("{pattern:?} would exclude all requests"));
+            return Err(format!("{pattern:?} would exclude everything"));
         }
         kept.insert(pattern.clone());
     }

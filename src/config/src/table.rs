@@ -428,7 +428,8 @@ pub const SETTINGS: &[Setting] = &[
     },
     Setting {
         name: "body_bytes_max",
-        what: "Maximum size of a request body after decompression. Larger bodies are rejected with 413.",
+        what: "Maximum size of a request body after decompression. Larger bodies are rejected with 413. An OTLP export \
+               can be four times as large, up to half of `inflight_bytes_max`.",
         why: "The default holds about 190,000 events. Larger bodies are no faster and occupy memory for longer. The \
               minimum fits two lines of the maximum length.",
         empty_default: "",

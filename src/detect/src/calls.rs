@@ -6,7 +6,7 @@ use crate::screen::{Screen, Suspicion};
 use crate::source::Error;
 use crate::sweep::Sweep;
 use crate::turns::{Turns, Urgency};
-use hourmark_model::domain::{AppId, EventTime, MS_PER_MINUTE, Route};
+use hourmark_model::domain::{AppId, EventTime, MS_PER_MINUTE, OWN_APP_TARGET, Route};
 use hourmark_scan::AppFilter;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -47,7 +47,11 @@ impl BadCalls {
         let mut suspects: Vec<(Key, &Suspicion)> = Vec::new();
         for (companion, suspicions) in self.targets.suspects() {
             for bad in suspicions.iter().filter(|found| matches!(found.problem, Problem::Failing | Problem::Slower)) {
-                suspects.push(((companion.owner(), bad.scope.as_ref().map(Group::value).cloned(), bad.problem), bad));
+                let target = bad.scope.as_ref().map(Group::value);
+                // These calls are the sidecar's own requests.
+                if target.is_none_or(|target| target.as_str() != OWN_APP_TARGET) {
+                    suspects.push(((companion.owner(), target.cloned(), bad.problem), bad));
+                }
             }
         }
         suspects.sort_by(|one, other| other.1.excess.total_cmp(&one.1.excess));

@@ -39,6 +39,12 @@ const STEP_BYTES: usize = 64 * 1024;
 /// is checked. 16 MiB are enough for all compression levels but the last three.
 const ZSTD_WINDOW_LOG_MAX: u32 = 24;
 
+/// The start of Snappy's framing format. No valid block begins so.
+const SNAPPY_FRAMES_MAGIC: &[u8] = b"\xff\x06\0\0sNaPpY";
+
+/// Snappy's best case is 64 bytes from 3.
+const SNAPPY_RATIO_MAX: usize = 22;
+
 /// Decompresses a body. Stops at the first byte over `bytes_max`, whatever size the body claims to have.
 ///
 /// `permit` has reserved the compressed bytes, and has reserved the decompressed ones instead on return.
@@ -63,6 +69,41 @@ pub fn decompress(
     };
     permit.shrink(compressed.len());
     Ok(body)
+}
+
+/// Like [`decompress`] for Snappy. Senders use one name for both a single block and the framing format.
+pub fn decompress_snappy(compressed: Bytes, bytes_max: usize, permit: &mut Permit) -> Result<Bytes, DecompressError> {
+    let body = if compressed.is_empty() || compressed.starts_with(SNAPPY_FRAMES_MAGIC) {
+        collect(snap::read::FrameDecoder::new(&compressed[..]), bytes_max, permit)?
+    } else {
+        let mut body = Vec::new();
+        append_snappy_block(&compressed, &mut body, bytes_max, permit)?;
+        body.into()
+    };
+    permit.shrink(compressed.len());
+    Ok(body)
+}
+
+/// Decompresses a block of Snappy onto the end of `body`, which may grow to `bytes_max`, and reserves the new bytes in the budget.
+pub fn append_snappy_block(
+    block: &[u8],
+    body: &mut Vec<u8>,
+    bytes_max: usize,
+    permit: &mut Permit,
+) -> Result<(), DecompressError> {
+    let damaged = |error: snap::Error| DecompressError::Damaged(error.into());
+    let length = snap::raw::decompress_len(block).map_err(damaged)?;
+    let start = body.len();
+    if length > block.len().saturating_mul(SNAPPY_RATIO_MAX) {
+        return Err(damaged(snap::Error::Header));
+    }
+    if start + length > bytes_max {
+        return Err(DecompressError::TooLarge(bytes_max));
+    }
+    permit.grow(length)?;
+    body.resize(start + length, 0);
+    snap::raw::Decoder::new().decompress(block, &mut body[start..]).map_err(damaged)?;
+    Ok(())
 }
 
 /// Reads up to `bytes_max` bytes, and reserves them in the budget.

@@ -16,7 +16,7 @@
 
 use crate::codec::Malformed;
 use bytes::{Buf, Bytes};
-use hourmark_ingest::{DecompressError, Overloaded, Permit, collect, decompress};
+use hourmark_ingest::{DecompressError, Overloaded, Permit, append_snappy_block, collect, decompress};
 use hourmark_readers::Encoding;
 
 const HEADER_BYTES: usize = 61;
@@ -31,8 +31,6 @@ const CONTROL: i16 = 0x20;
 /// Java frames its Snappy blocks with a header of 16 bytes that begins so. librdkafka sends one bare block.
 const SNAPPY_MAGIC: &[u8] = b"\x82SNAPPY\0";
 const SNAPPY_HEADER_BYTES: usize = 16;
-/// Snappy's best case is 64 bytes from 3.
-const SNAPPY_RATIO_MAX: usize = 22;
 
 const CORRUPT: Malformed = Malformed("the records cannot be decompressed");
 const TRUNCATED: Malformed = Malformed("a record is incomplete");
@@ -265,20 +263,7 @@ fn take_bytes<'a>(rest: &mut &'a [u8]) -> Result<Option<&'a [u8]>, Malformed> {
 
 fn decompress_snappy(compressed: &[u8], bytes_max: usize, permit: &mut Permit) -> Result<Bytes, Error> {
     let mut records = Vec::new();
-    let mut append = |block: &[u8]| -> Result<(), Error> {
-        let length = snap::raw::decompress_len(block).map_err(|_| CORRUPT)?;
-        let start = records.len();
-        if length > block.len().saturating_mul(SNAPPY_RATIO_MAX) {
-            return Err(CORRUPT.into());
-        }
-        if start + length > bytes_max {
-            return Err(Error::TooLarge(bytes_max));
-        }
-        permit.grow(length)?;
-        records.resize(start + length, 0_u8);
-        snap::raw::Decoder::new().decompress(block, &mut records[start..]).map_err(|_| CORRUPT)?;
-        Ok(())
-    };
+    let mut append = |block: &[u8]| append_snappy_block(block, &mut records, bytes_max, permit);
     if compressed.starts_with(SNAPPY_MAGIC) {
         let mut rest = compressed.get(SNAPPY_HEADER_BYTES..).ok_or(CORRUPT)?;
         while !rest.is_empty() {

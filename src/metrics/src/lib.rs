@@ -13,6 +13,7 @@ mod incidents;
 mod kafka;
 mod otlp;
 mod overload;
+mod rejected_exports;
 mod rejections;
 
 pub use access::AccessMetrics;
@@ -24,6 +25,7 @@ pub use incidents::IncidentMetrics;
 pub use kafka::{KafkaMetrics, RecordMetrics};
 pub use otlp::OtlpMetrics;
 pub use overload::{Overload, Resource};
+pub use rejected_exports::{RejectedExport, RejectedExports};
 pub use rejections::RejectionCounts;
 
 use prometheus_client::encoding::text::encode;
@@ -44,6 +46,9 @@ pub struct Metrics {
     pub ingest: IngestMetrics,
     /// What OpenTelemetry exporters send besides requests.
     pub otlp: OtlpMetrics,
+    /// Exports of spans that got an error. Not part of the stable interface.
+    #[doc(hidden)]
+    pub rejected_exports: RejectedExports,
     /// The port for Kafka producers.
     pub kafka: KafkaMetrics,
     /// How Kafka records are read. Not part of the stable interface.
@@ -168,6 +173,7 @@ impl Metrics {
         let overload = Overload::default();
         let ingest = IngestMetrics::register(registry.sub_registry_with_prefix("ingest"));
         let otlp = OtlpMetrics::register(registry.sub_registry_with_prefix("otlp"));
+        let rejected_exports = RejectedExports::register(registry.sub_registry_with_prefix("otlp"));
         let kafka = KafkaMetrics::register(registry.sub_registry_with_prefix("kafka"));
         let kafka_records = RecordMetrics::register(registry.sub_registry_with_prefix("kafka"));
         let aggregate = AggregateMetrics::register(registry.sub_registry_with_prefix("aggregate"));
@@ -190,6 +196,7 @@ impl Metrics {
         Metrics {
             ingest,
             otlp,
+            rejected_exports,
             kafka,
             kafka_records,
             aggregate,

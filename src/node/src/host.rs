@@ -2,8 +2,8 @@
 
 use super::brokers;
 use super::checks::{Checks, is_whole_at};
-use super::metric_senders::MetricSenders;
 use super::rehearsal::Rehearsals;
+use super::senders::Senders;
 use super::shortage::Shortage;
 use super::{outcomes, retained};
 use async_trait::async_trait;
@@ -50,7 +50,8 @@ pub struct ProductHost {
     cluster: OnceLock<Cluster>,
     rehearsals: Rehearsals,
     pub shortage: Shortage,
-    pub metric_senders: MetricSenders,
+    pub metric_senders: Senders,
+    pub span_senders: Senders,
 }
 
 impl ProductHost {
@@ -82,7 +83,8 @@ impl ProductHost {
             cluster: OnceLock::new(),
             rehearsals: Rehearsals::default(),
             shortage: Shortage::default(),
-            metric_senders: MetricSenders::default(),
+            metric_senders: Senders::of_metrics(),
+            span_senders: Senders::of_spans(),
         }
     }
 
@@ -218,6 +220,7 @@ impl Host for ProductHost {
                 None => Bytes::new(),
             },
             Some(NodeRequest::MetricSenders) => self.metric_senders.serve(),
+            Some(NodeRequest::SpanSenders) => self.span_senders.serve(),
             Some(NodeRequest::RetainedEvents) => match self.store.get() {
                 Some(store) => retained::serve(store, &self.environment.tasks, partition, &request).await,
                 None => Bytes::new(),

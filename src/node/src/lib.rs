@@ -20,7 +20,6 @@ mod host;
 mod housekeeping;
 mod incidents;
 mod kafka;
-mod metric_senders;
 mod notice;
 mod otlp;
 mod outcomes;
@@ -32,6 +31,7 @@ mod reads;
 mod rehearsal;
 mod repair;
 mod retained;
+mod senders;
 mod setting_changes;
 mod shortage;
 mod templates;
@@ -260,7 +260,8 @@ impl Node {
             cluster: cluster.clone(),
             settings: current.clone(),
             rules: otlp::rules(&node_config.otlp).map_err(Error::Configuration)?,
-            senders: host.metric_senders.clone(),
+            metric_senders: host.metric_senders.clone(),
+            span_senders: host.span_senders.clone(),
             apps: apps.clone(),
             query: query.clone(),
         });
@@ -413,7 +414,8 @@ async fn start_http(
     let requests_max = ingest_settings(config).in_flight_requests_max.min(limits.connections_max as u64);
     gate.limit_requests_per_key(hourmark_ingest::key_share(requests_max));
     let guard = Guard { tls, origins: Origins(config.cors_origins.clone()), gate: Arc::new(gate.clone()) };
-    Ok((server.reporting_to(metrics.http.clone()).serve(starting.clone().routes(metrics.clone()), limits, guard), gate))
+    let server = server.reporting_to(metrics.http.clone()).reporting_exports_to(metrics.rejected_exports.clone());
+    Ok((server.serve(starting.clone().routes(metrics.clone()), limits, guard), gate))
 }
 
 async fn tls(files: Option<Files>, environment: &Environment, expiry: &Level) -> Result<Option<Tls>, Error> {

@@ -1,14 +1,15 @@
 //! Connects the routes of OTLP with the cluster's settings and apps.
 
-use super::metric_senders::MetricSenders;
+use super::senders::Senders;
 use super::setting_changes;
 use async_trait::async_trait;
 use cluster::Cluster;
+use futures::future::join;
 use futures::{StreamExt as _, stream};
-use hourmark_api::{OtlpChange, OtlpResponse};
+use hourmark_api::{MetricsOnlyResponse, OtlpChange, OtlpResponse};
 use hourmark_auth::{KnownApps, RequestQuota};
 use hourmark_config::OtlpConfig;
-use hourmark_model::format::LEVEL_0_3;
+use hourmark_model::format::{LEVEL_0_3, LEVEL_0_4};
 use hourmark_query::Query;
 use hourmark_server::admin::OtlpAdmin;
 use hourmark_server::http::Problem;
@@ -33,7 +34,8 @@ pub struct Otlp {
     pub settings: CurrentSettings,
     /// The rules of this node's configuration.
     pub rules: Rules,
-    pub senders: MetricSenders,
+    pub metric_senders: Senders,
+    pub span_senders: Senders,
     pub apps: KnownApps,
     pub query: Query,
 }
@@ -60,7 +62,11 @@ impl Host for Otlp {
     }
 
     fn note_metrics(&self, apps: BTreeSet<String>) {
-        self.senders.note(&self.apps.unknown(apps.iter().map(String::as_str)));
+        self.metric_senders.note(&self.apps.unknown(apps.iter().map(String::as_str)));
+    }
+
+    fn note_spans(&self, apps: BTreeSet<String>) {
+        self.span_senders.note(&self.apps.unknown(apps.iter().map(String::as_str)));
     }
 }
 
@@ -75,12 +81,22 @@ impl OtlpAdmin for Otlp {
             let otlp = change.applied_to(&settings.otlp).map_err(|(field, why)| Problem::bad_parameter(field, why))?;
             Ok(Settings { otlp: Arc::new(otlp), ..settings })
         };
-        let (settings, pending_nodes) = setting_changes::change(&self.cluster, &self.settings, LEVEL_0_3, edit).await?;
+        let level = if change.exclude.targets.is_empty() { LEVEL_0_3 } else { LEVEL_0_4 };
+        let (settings, pending_nodes) = setting_changes::change(&self.cluster, &self.settings, level, edit).await?;
         Ok(OtlpResponse { pending_nodes, ..OtlpResponse::from(&*settings.otlp) })
     }
 
-    async fn metrics_only(&self, key: &RequestQuota) -> Vec<String> {
-        let mut apps = self.senders.of_cluster(&self.cluster, Instant::now() + STEP_TIMEOUT).await;
+    async fn metrics_only(&self, key: &RequestQuota) -> MetricsOnlyResponse {
+        let (mut apps, apps_with_spans) =
+            join(self.without_events(&self.metric_senders, key), self.without_events(&self.span_senders, key)).await;
+        apps.retain(|app| !apps_with_spans.contains(app));
+        MetricsOnlyResponse { apps, apps_with_spans }
+    }
+}
+
+impl Otlp {
+    async fn without_events(&self, senders: &Senders, key: &RequestQuota) -> Vec<String> {
+        let mut apps = senders.of_cluster(&self.cluster, Instant::now() + STEP_TIMEOUT).await;
         apps.retain(|app| key.check_app(app).is_ok());
         let if_unknown = |app: String| async { (self.query.has_app(&app).await == Ok(false)).then_some(app) };
         let unknown = stream::iter(apps).map(if_unknown).buffered(LOOKUPS_AT_ONCE).filter_map(std::future::ready);

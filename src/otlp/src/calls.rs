@@ -1,22 +1,23 @@
 //! Turns the client and producer spans of an export into outgoing calls.
 //!
-//! A library that uses another one, such as a database driver over HTTP, has a client span within its own. Only the outer one counts,
-//! because it names the target best. It takes the link of the innermost one, whose ID the other side has received.
+//! - A library that uses another one, such as a database driver over HTTP, has a client span within its own. Only the outer one counts,
+//!   because it names the target best. It takes the link of the innermost one whose ID the other side can have received.
+//! - A call without a parent is background work, such as a poll or a stream, if its app has requests. No request has waited for it, so it
+//!   is left out. The calls of a script or a load generator are all the work that it does, and they count.
 
 use crate::protocol::Encoding;
+use crate::relatives::DEPTH_MAX;
 use crate::resource::{Resource, SelectedLabels};
 use crate::rules::Rules;
 use crate::span::Span;
-use hourmark_model::domain::{Details, Event, Outcome};
+use hourmark_model::domain::{Details, Event, OWN_APP_TARGET, Outcome, OutcomeKind};
 use hourmark_model::format::LabelSet;
 use hourmark_readers::Sink;
 use hourmark_readers::calls::Peer;
 use hourmark_readers::spans::SWITCHING_PROTOCOLS;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::rc::Rc;
-
-/// Deeper nesting gives no link. The limit also ends a cycle of parents.
-const DEPTH_MAX: usize = 4;
 
 /// The calls of one export.
 pub struct Calls<'r> {
@@ -36,13 +37,27 @@ struct Call {
     event: Event<'static>,
     labels: LabelSet,
     times_ns: Range<u64>,
-    link: Option<u64>,
+    own_link: Option<u64>,
     parent_link: Option<u64>,
-    is_database: bool,
-    /// Whether it is nested, or is a queue poll. A poll is listed only so that its own HTTP request is nested.
+    /// The link that the request which it causes has.
+    link: Option<u64>,
+    kind: Kind,
+    /// The stored name of its app, if it may be background work.
+    background_of: Option<String>,
+    /// Such a span is listed only so that the calls within it are nested.
     is_left_out: bool,
-    /// The index of a call that is nested in it.
+    has_nested: bool,
+    /// The index of the call that is nested in it, and has the link.
     inner: Option<usize>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Client,
+    RedisPush,
+    OtherDatabase,
+    Task,
+    OtherProducer,
 }
 
 impl Calls<'_> {
@@ -50,51 +65,84 @@ impl Calls<'_> {
         Calls { rules, encoding, calls: Vec::new(), targets: String::new(), target: String::new() }
     }
 
-    /// Adds a span if it is a valid call.
+    /// Adds a client or producer span if it is a valid call.
     pub fn add(&mut self, resource: &Resource<'_>, span: &Span<'_>, peer: &Peer<'_>, sink: &mut Sink<'_>) {
-        let Ok(response_time) = span.duration() else { return };
-        let request = span.attributes.request(span.name);
-        if request.status == Some(SWITCHING_PROTOCOLS)
-            || !(peer.is_poll() || peer.is_call(span.name, request.has_failed))
-        {
+        peer.write_target(&mut self.target);
+        let Some(mut call) = self.call(resource, span, sink) else { return };
+        let is_call = peer.is_call(span.name, call.event.details.outcome.kind() == Some(OutcomeKind::Error));
+        if !is_call && !peer.is_overhead(span.name) {
             return;
         }
-        peer.write_target(&mut self.target);
+        let is_excluded = self.rules.cluster.excluded_targets.iter().any(|pattern| peer.matches(pattern, &self.target));
+        call.is_left_out = !is_call || is_excluded;
+        call.kind = Kind::of(span, peer);
+        if !peer.may_begin_trace() {
+            call.background_of = span.parent_id.is_empty().then(|| resource.stored_app(self.rules));
+        } else if !span.is_producer {
+            // A client span that sends a batch links to the spans that have created its messages, which have their IDs.
+            call.link = span.lowest_link.or(call.link);
+        }
+        self.calls.push(call);
+    }
+
+    /// Adds the call with which a sidecar has passed a request on. It reports only one span for both.
+    pub fn add_own_app(&mut self, resource: &Resource<'_>, span: &Span<'_>, sink: &mut Sink<'_>) {
+        OWN_APP_TARGET.clone_into(&mut self.target);
+        let call = self.call(resource, span, sink);
+        self.calls.extend(call.map(|call| Call { parent_link: None, ..call }));
+    }
+
+    /// Gives `sink` the calls that count. The set has the stored names of the apps with requests in this export.
+    pub fn push_to(mut self, sink: &mut Sink<'_>, apps_with_requests: &BTreeSet<String>) {
+        self.find_nested();
+        self.find_transports_of_tasks();
+        for call in self.calls.iter().filter(|call| !call.is_left_out) {
+            if call.background_of.as_ref().is_some_and(|app| apps_with_requests.contains(app) || sink.knows_app(app)) {
+                continue;
+            }
+            let nested = std::iter::successors(Some(call), |outer| self.calls.get(outer.inner?));
+            let link = nested.take(DEPTH_MAX).last().and_then(|innermost| innermost.link);
+            let details = Details { route: &self.targets[call.target.clone()], ..call.event.details };
+            let event = Event { app_id: &call.app, details, ..call.event };
+            // The response to an export reports only rejected requests.
+            let _ = sink.push_call(&event, call.labels, link.filter(|_| !call.kind.is_database()));
+        }
+    }
+
+    /// Returns a span as a call to the current target.
+    fn call(&mut self, resource: &Resource<'_>, span: &Span<'_>, sink: &mut Sink<'_>) -> Option<Call> {
+        let response_time = span.duration().ok()?;
+        let request = span.attributes.request(span.name);
+        if request.status == Some(SWITCHING_PROTOCOLS) {
+            return None;
+        }
         self.targets.push_str(&self.target);
         let outcome =
             self.rules.error_statuses.apply(request.status, Outcome::new(request.status, Some(request.has_failed)));
         let weight = span.weight(resource, self.rules, response_time).unwrap_or_default();
         let details = Details { method: "", route: "", outcome, weight };
         let same_app = self.calls.last().map(|last| &last.app).filter(|app| ***app == resource.app);
-        self.calls.push(Call {
+        let own_link = span.link(span.span_id, self.encoding);
+        Some(Call {
             app: same_app.map_or_else(|| resource.app.as_str().into(), Rc::clone),
             target: self.targets.len() - self.target.len()..self.targets.len(),
             event: Event { app_id: "", time: span.time(), response_time, details },
             labels: resource.labels(&self.rules.labels, &SelectedLabels::default(), sink.label_sets()),
             times_ns: span.start_ns..span.end_ns,
-            link: span.link(span.span_id, self.encoding),
+            own_link,
             parent_link: span.link(span.parent_id, self.encoding),
-            is_database: peer.is_database(),
-            is_left_out: peer.is_poll(),
+            link: own_link,
+            kind: Kind::Client,
+            background_of: None,
+            is_left_out: false,
+            has_nested: false,
             inner: None,
-        });
-    }
-
-    /// Gives `sink` the calls that count.
-    pub fn push_to(mut self, sink: &mut Sink<'_>) {
-        self.find_nested();
-        for call in self.calls.iter().filter(|call| !call.is_left_out) {
-            let nested = std::iter::successors(Some(call), |outer| self.calls.get(outer.inner?));
-            let link = nested.take(DEPTH_MAX).last().and_then(|innermost| innermost.link).filter(|_| !call.is_database);
-            let details = Details { route: &self.targets[call.target.clone()], ..call.event.details };
-            // The response to an export reports only rejected requests.
-            let _ = sink.push_call(&Event { app_id: &call.app, details, ..call.event }, call.labels, link);
-        }
+        })
     }
 
     fn find_nested(&mut self) {
         let mut by_link: Vec<(u64, usize)> =
-            self.calls.iter().zip(0..).filter_map(|(call, index)| Some((call.link?, index))).collect();
+            self.calls.iter().zip(0..).filter_map(|(call, index)| Some((call.own_link?, index))).collect();
         by_link.sort_unstable();
         for index in 0..self.calls.len() {
             let call = &self.calls[index];
@@ -104,12 +152,65 @@ impl Calls<'_> {
                 continue;
             };
             let (_, parent) = by_link[found];
-            // A callback makes the next call a child of the last one. Clocks are coarse, so the middle of the child decides.
-            let is_within = self.calls[parent].times_ns.contains(&call.times_ns.start.midpoint(call.times_ns.end));
-            if is_within && parent != index && self.calls[parent].app == call.app {
+            // A callback makes the next call a child of the last one, so the times must agree too.
+            if parent != index && call.is_within(&self.calls[parent]) {
+                // A message has the ID of a producer span, whatever carries it.
+                let has_link =
+                    call.kind.is_producer() || (call.kind == Kind::Client && !self.calls[parent].kind.is_producer());
                 self.calls[index].is_left_out = true;
-                self.calls[parent].inner = Some(index);
+                self.calls[parent].has_nested = true;
+                if has_link {
+                    self.calls[parent].inner = Some(index);
+                }
             }
         }
+    }
+
+    /// With Celery's `send_task`, the producer span ends before the task is sent. The next `LPUSH` with the same parent is the same call,
+    /// and has its duration and its outcome.
+    fn find_transports_of_tasks(&mut self) {
+        let tasks = self.calls.iter().zip(0..).filter(|(call, _)| call.kind == Kind::Task && !call.has_nested);
+        let mut tasks: BTreeMap<(Option<u64>, u64), usize> =
+            tasks.map(|(task, index)| ((task.parent_link, task.times_ns.start), index)).collect();
+        for index in 0..self.calls.len() {
+            let push = &self.calls[index];
+            if push.kind == Kind::RedisPush
+                && let Some((&key, &task)) =
+                    tasks.range((push.parent_link, 0)..=(push.parent_link, push.times_ns.start)).next_back()
+                && self.calls[task].app == push.app
+            {
+                tasks.remove(&key);
+                self.calls[task].event = push.event;
+                self.calls[index].is_left_out = true;
+            }
+        }
+    }
+}
+
+impl Call {
+    /// Clocks are coarse, so the middle of the inner call decides.
+    fn is_within(&self, outer: &Call) -> bool {
+        self.app == outer.app && outer.times_ns.contains(&self.times_ns.start.midpoint(self.times_ns.end))
+    }
+}
+
+impl Kind {
+    fn of(span: &Span<'_>, peer: &Peer<'_>) -> Kind {
+        match (span.is_producer, peer.is_database()) {
+            (_, true) if span.name == "LPUSH" => Kind::RedisPush,
+            (_, true) => Kind::OtherDatabase,
+            (true, _) if peer.is_task() => Kind::Task,
+            (true, _) => Kind::OtherProducer,
+            (false, false) => Kind::Client,
+        }
+    }
+
+    /// A database reports no requests of its own.
+    fn is_database(self) -> bool {
+        matches!(self, Kind::RedisPush | Kind::OtherDatabase)
+    }
+
+    fn is_producer(self) -> bool {
+        matches!(self, Kind::Task | Kind::OtherProducer)
     }
 }

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use hourmark_ingest::intake::{Content, Declared, Sent, catching_panics};
 use hourmark_ingest::{BodyHash, Error, Intake, Permit, Source, Submission};
 use hourmark_readers::{Encoding as Compression, Sink};
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -28,6 +29,8 @@ pub struct Exported {
     pub response: PartialSuccess,
     /// The number of valid spans that did not become events.
     pub ignored: u64,
+    /// The apps that have spans in it, but no requests.
+    pub apps_without_requests: BTreeSet<String>,
 }
 
 /// Ingests an `ExportTraceServiceRequest`, and returns when its events are durable. `permit` must have reserved the bytes of `message`.
@@ -52,12 +55,13 @@ pub async fn export(
         Encoding::Protobuf => protobuf::first_app(body, &naming),
         Encoding::Json => json::first_app(body, &naming),
     };
-    let (sent, permit, identity) = intake.identify_with_home(sent, &options, permit, first_app).await?;
+    let bytes_max = intake.settings().export_bytes_max();
+    let (sent, permit, identity) = intake.identify_with_home(sent, &options, bytes_max, permit, first_app).await?;
     intake.metrics().bytes.inc_by(sent.bytes.len() as u64);
     let traces = Arc::new(Traces { message: sent.bytes, encoding, rules, remarks: Mutex::default() });
     let submission = Submission { source: traces.clone(), producer: Some(identity), is_strict: false };
     let receipt = intake.submit(submission, permit).await?;
-    let Remarks { ignored, services, .. } = std::mem::take(&mut *traces.remarks());
+    let Remarks { ignored, services, apps_without_requests, .. } = std::mem::take(&mut *traces.remarks());
     let mut response = PartialSuccess::of(&receipt.rejections);
     if let Some(warning) = dropped_calls(&receipt.rejections) {
         log_dropped_calls(warning);
@@ -66,7 +70,7 @@ pub async fn export(
         tracing::warn!("{warning}");
         response.warn(warning);
     }
-    Ok(Exported { response, ignored })
+    Ok(Exported { response, ignored, apps_without_requests })
 }
 
 /// Logs the 1st, 2nd, 4th, 8th such request and so on, because many senders never show the response.

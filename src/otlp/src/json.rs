@@ -1,9 +1,9 @@
 //! Decodes the spans that [`hourmark_readers::spans::json`] finds in an `ExportTraceServiceRequest`.
 
-use crate::protocol::Malformed;
+use crate::protocol::{Encoding, Malformed};
 use crate::resource::{Resource, ResourceBuilder, SelectedLabels};
 use crate::rules::Rules;
-use crate::span::{Detail, Span, Visitor, whole};
+use crate::span::{Detail, PRODUCER, Span, Visitor, link_of, whole};
 use hourmark_readers::LabelField;
 use hourmark_readers::spans::json::{self, OtlpSpan, checked_fields, fields};
 use hourmark_readers::spans::{Attributes, Kind, elements, scalar};
@@ -53,11 +53,12 @@ fn visit_span(
     resource: &Resource<'_>,
     visit: &mut Visitor<'_>,
 ) {
-    let [trace_id, span_id, parent_id] = found.ids.each_ref().map(|id| id.as_bytes());
+    let [trace_id, span_id, parent_id] = found.id_bytes();
     let [start_ns, end_ns] = found.times.map(|time| scalar(time).parse::<u64>().unwrap_or(0));
     // The span borrows the texts that had escapes.
     let mut pairs = Vec::new();
-    let kind = Kind::number_of(&found.kind).unwrap_or_default();
+    let kind = found.kind_number();
+    let failure = found.failure();
     let mut span = Span {
         kind: Kind::from_number(kind),
         trace_id,
@@ -70,7 +71,11 @@ fn visit_span(
         trace_state: &found.trace_state,
         attributes: Attributes::default(),
         labels: SelectedLabels::default(),
-        failure: found.failure(),
+        is_failed_operation: found.is_failed_operation(&failure),
+        failure,
+        is_producer: kind == PRODUCER,
+        is_parent_remote: None,
+        lowest_link: None,
         peer: detail.has_peer(kind).then(Box::default),
     };
     if (detail != Detail::Ids && span.is_request()) || span.peer.is_some() {
@@ -85,6 +90,11 @@ fn visit_span(
         if found.has_error_status() {
             span.attributes.set_failed();
         }
+        span.set_parent_remote(found.is_parent_remote());
+        elements(found.links, &mut |link| {
+            let [trace_id, span_id] = fields(link, ["traceId", "spanId"]).map(scalar);
+            span.add_link(link_of(trace_id.as_bytes(), span_id.as_bytes(), Encoding::Json));
+        });
     }
     for (key, value) in &pairs {
         match value {

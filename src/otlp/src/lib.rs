@@ -10,7 +10,6 @@
 //! What a span's attributes mean is decided in [`hourmark_readers::spans`], for this crate and for trace files.
 
 mod calls;
-mod causes;
 mod export;
 pub mod grpc;
 mod json;
@@ -18,6 +17,7 @@ mod metrics;
 mod namespaces;
 mod protobuf;
 mod protocol;
+mod relatives;
 mod resource;
 mod response;
 mod rules;

@@ -4,8 +4,6 @@ use crate::namespaces::SERVICES_MAX;
 use crate::protocol::Encoding;
 use crate::rules::Rules;
 use crate::{json, protobuf};
-use hourmark_model::domain::AppId;
-use hourmark_readers::spans::UNKNOWN_SERVICE;
 use std::collections::BTreeSet;
 
 /// Returns the apps that the spans of an export's services would count for. Resources without a service, such as hosts, are left out.
@@ -16,9 +14,8 @@ pub fn senders_of_metrics(body: &[u8], encoding: Encoding, rules: &Rules) -> BTr
     };
     let mut apps = BTreeSet::new();
     for_each_resource(body, rules, &mut |resource| {
-        if apps.len() < SERVICES_MAX && !resource.app.ends_with(UNKNOWN_SERVICE) && AppId::check(&resource.app).is_ok()
-        {
-            apps.insert(resource.stored_app(rules));
+        if apps.len() < SERVICES_MAX {
+            apps.extend(resource.named_app(rules));
         }
     });
     apps

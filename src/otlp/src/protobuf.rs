@@ -3,13 +3,13 @@
 //! The field numbers are those of `trace.proto`, `resource.proto` and `common.proto` in opentelemetry-proto 1.x. A field with an unexpected
 //! wire type counts as unknown.
 
-use crate::protocol::Malformed;
+use crate::protocol::{Encoding, Malformed};
 use crate::resource::{Resource, ResourceBuilder, SelectedLabels};
 use crate::rules::Rules;
-use crate::span::{Detail, Span, Visitor, whole};
+use crate::span::{Detail, PRODUCER, Span, Visitor, link_of, whole};
 use crate::wire::{Fields, Value};
 use hourmark_readers::LabelField;
-use hourmark_readers::spans::{Attributes, Kind, describe_failure};
+use hourmark_readers::spans::{Attributes, Kind, describe_failure, is_graphql, is_parent_remote};
 use std::borrow::Cow;
 
 const REQUEST_RESOURCE_SPANS: u64 = 1;
@@ -28,7 +28,11 @@ const SPAN_START: u64 = 7;
 const SPAN_END: u64 = 8;
 const SPAN_ATTRIBUTES: u64 = 9;
 const SPAN_EVENTS: u64 = 11;
+const SPAN_LINKS: u64 = 13;
 const SPAN_STATUS: u64 = 15;
+const SPAN_FLAGS: u64 = 16;
+const LINK_TRACE_ID: u64 = 1;
+const LINK_SPAN_ID: u64 = 2;
 const EVENT_NAME: u64 = 2;
 const EVENT_ATTRIBUTES: u64 = 3;
 const STATUS_MESSAGE: u64 = 2;
@@ -109,6 +113,10 @@ fn span<'a>(message: &'a [u8], detail: Detail, labels: &[LabelField]) -> Result<
         attributes: Attributes::default(),
         labels: SelectedLabels::default(),
         failure: String::new(),
+        is_failed_operation: false,
+        is_producer: false,
+        is_parent_remote: None,
+        lowest_link: None,
         peer: None,
     };
     let mut may_explain = false;
@@ -120,7 +128,8 @@ fn span<'a>(message: &'a [u8], detail: Detail, labels: &[LabelField]) -> Result<
             (SPAN_ID, Value::Bytes(id)) => span.span_id = id,
             (SPAN_PARENT_ID, Value::Bytes(id)) => span.parent_id = id,
             (SPAN_KIND, Value::Varint(number)) => kind = number,
-            // A status that has only its code is shorter.
+            // A status that has only its code takes two bytes.
+            (SPAN_STATUS, Value::Bytes([_, code])) => may_explain |= u64::from(*code) == STATUS_CODE_ERROR,
             (SPAN_EVENTS | SPAN_STATUS, Value::Bytes([_, _, _, ..])) => may_explain = true,
             _ => {}
         }
@@ -129,7 +138,9 @@ fn span<'a>(message: &'a [u8], detail: Detail, labels: &[LabelField]) -> Result<
     if may_explain {
         // A malformed event rejects no span.
         span.failure = read_failure(message).unwrap_or_default();
+        span.is_failed_operation = Kind::is_internal(kind) && is_failed_operation(message, &span.failure) == Ok(true);
     }
+    span.is_producer = kind == PRODUCER;
     if detail != Detail::Ids && span.is_request() {
         read_request(message, &mut span)?;
         if !labels.is_empty() {
@@ -148,6 +159,7 @@ fn span<'a>(message: &'a [u8], detail: Detail, labels: &[LabelField]) -> Result<
 /// A text that is not UTF-8 is left out: the request has happened all the same.
 fn read_request<'a>(message: &'a [u8], span: &mut Span<'a>) -> Result<(), Malformed> {
     span.span_number = <[u8; 8]>::try_from(span.span_id).map_or(0, u64::from_be_bytes);
+    let mut flags = 0;
     let mut fields = Fields(message);
     while let Some(field) = fields.read()? {
         match field {
@@ -156,11 +168,19 @@ fn read_request<'a>(message: &'a [u8], span: &mut Span<'a>) -> Result<(), Malfor
             (SPAN_NAME, Value::Bytes(text)) => span.name = str::from_utf8(text).unwrap_or_default(),
             (SPAN_START, Value::Fixed64(time)) => span.start_ns = time,
             (SPAN_END, Value::Fixed64(time)) => span.end_ns = time,
-            (SPAN_STATUS, Value::Bytes(status)) => read_status(status, &mut span.attributes)?,
+            (SPAN_STATUS, Value::Bytes(status)) if is_error(status)? => span.attributes.set_failed(),
+            // A malformed link rejects no span.
+            (SPAN_LINKS, Value::Bytes(link)) => span.add_link(read_link(link)),
+            (SPAN_FLAGS, Value::Fixed32(bits)) => flags = bits,
             _ => {}
         }
     }
+    span.set_parent_remote(is_parent_remote(flags));
     Ok(())
+}
+
+fn read_link(link: &[u8]) -> Option<u64> {
+    link_of(Fields(link).find(LINK_TRACE_ID).ok()??, Fields(link).find(LINK_SPAN_ID).ok()??, Encoding::Protobuf)
 }
 
 /// A separate pass, so that spans cost no more unless labels are selected. It fails only where [`read_request`] does.
@@ -201,14 +221,30 @@ fn read_failure(span: &[u8]) -> Result<String, Malformed> {
     Ok(describe_failure(&String::from_utf8_lossy(status), &kind.unwrap_or_default(), &message.unwrap_or_default()))
 }
 
-fn read_status(status: &[u8], attributes: &mut Attributes<'_>) -> Result<(), Malformed> {
-    let mut fields = Fields(status);
+/// Returns whether an internal span is a failed part of a GraphQL operation. `failure` is its message.
+#[cold]
+fn is_failed_operation(span: &[u8], failure: &str) -> Result<bool, Malformed> {
+    let mut has_failed = !failure.is_empty();
+    let mut is_operation = false;
+    let mut fields = Fields(span);
     while let Some(field) = fields.read()? {
-        if let (STATUS_CODE, Value::Varint(STATUS_CODE_ERROR)) = field {
-            attributes.set_failed();
+        match field {
+            (SPAN_STATUS, Value::Bytes(status)) => has_failed |= is_error(status)?,
+            (SPAN_NAME, Value::Bytes(name)) => is_operation |= is_graphql(name),
+            (SPAN_ATTRIBUTES, Value::Bytes(attribute)) => is_operation |= is_graphql(key_and_value(attribute)?.0),
+            _ => {}
         }
     }
-    Ok(())
+    Ok(has_failed && is_operation)
+}
+
+fn is_error(status: &[u8]) -> Result<bool, Malformed> {
+    let mut is_error = false;
+    let mut fields = Fields(status);
+    while let Some(field) = fields.read()? {
+        is_error |= matches!(field, (STATUS_CODE, Value::Varint(STATUS_CODE_ERROR)));
+    }
+    Ok(is_error)
 }
 
 #[inline]

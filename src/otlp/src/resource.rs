@@ -2,10 +2,10 @@
 
 use crate::namespaces::Service;
 use crate::rules::{AppBuilder, Rules};
-use hourmark_model::domain::{LabelName, SamplingRate, app_in_environment};
+use hourmark_model::domain::{AppId, LabelName, SamplingRate, app_in_environment};
 use hourmark_model::format::{LabelSet, LabelSets};
 use hourmark_readers::LabelField;
-use hourmark_readers::spans::{StandardLabels, bounded_label};
+use hourmark_readers::spans::{StandardLabels, UNKNOWN_SERVICE, bounded_label};
 use std::borrow::Cow;
 use std::cell::{Cell, OnceCell};
 
@@ -21,8 +21,9 @@ pub struct Resource<'a> {
     /// The set of the spans that have no labels of their own.
     set: OnceCell<LabelSet>,
     sampling_rate: OnceCell<Option<SamplingRate>>,
-    /// Until [`Resource::take_service`] is called.
-    namespace: Cell<Option<Cow<'a, str>>>,
+    namespace: Option<Cow<'a, str>>,
+    has_spans: Cell<bool>,
+    has_requests: Cell<bool>,
 }
 
 /// Collects the attributes of one resource.
@@ -37,10 +38,21 @@ pub struct ResourceBuilder<'r, 'a> {
 pub struct SelectedLabels<'a>(Vec<Cow<'a, str>>);
 
 impl Resource<'_> {
-    /// Returns its service if it has a namespace, but only on the first call.
+    /// Notes a span, and returns whether that is its first.
     #[inline]
-    pub fn take_service(&self) -> Option<Service> {
-        let namespace = self.namespace.take()?.into_owned();
+    pub fn is_first_span(&self) -> bool {
+        !self.has_spans.replace(true)
+    }
+
+    /// Notes a request, and returns whether that is its first.
+    #[inline]
+    pub fn is_first_request(&self) -> bool {
+        !self.has_requests.replace(true)
+    }
+
+    /// Returns its service if it has a namespace.
+    pub fn service(&self) -> Option<Service> {
+        let namespace = self.namespace.as_deref()?.to_owned();
         let environment = self.environment(&[]).unwrap_or_default();
         Some(Service { app: self.app.clone(), environment: environment.to_owned(), namespace })
     }
@@ -49,6 +61,11 @@ impl Resource<'_> {
     pub fn stored_app(&self, rules: &Rules) -> String {
         let environment = self.environment(&rules.labels).filter(|_| rules.splits_environments);
         app_in_environment(&self.app, environment, &mut String::new()).unwrap_or(&self.app).to_owned()
+    }
+
+    /// Like [`Resource::stored_app`], unless it has no valid name. A host, for example, has none.
+    pub fn named_app(&self, rules: &Rules) -> Option<String> {
+        (!self.app.ends_with(UNKNOWN_SERVICE) && AppId::check(&self.app).is_ok()).then(|| self.stored_app(rules))
     }
 
     /// Returns the rate that the cluster declares for it. All calls must pass the same `rules`.
@@ -89,7 +106,7 @@ impl<'r, 'a> ResourceBuilder<'r, 'a> {
 
     pub fn set(&mut self, key: &[u8], value: Cow<'a, str>) {
         if key == NAMESPACE && !value.is_empty() {
-            self.resource.namespace.set(Some(bounded_label(value.clone())));
+            self.resource.namespace = Some(bounded_label(value.clone()));
         }
         self.resource.standard.set(key, value.clone());
         self.resource.selected.set(self.fields, key, value.clone());

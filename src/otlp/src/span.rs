@@ -8,6 +8,10 @@ use hourmark_readers::calls::Peer;
 use hourmark_readers::spans::{Attributes, Kind};
 use hourmark_readers::{Field, Reason, sampling};
 
+/// The numbers of the kinds of spans that can be calls.
+const CLIENT: u64 = 3;
+pub const PRODUCER: u64 = 4;
+
 /// The fields of a span that matter. Absent ones are empty or 0.
 #[derive(Debug)]
 pub struct Span<'a> {
@@ -26,6 +30,12 @@ pub struct Span<'a> {
     pub labels: SelectedLabels<'a>,
     /// What its status or its first exception says.
     pub failure: String,
+    /// Whether it is a failed part of a GraphQL operation.
+    pub is_failed_operation: bool,
+    pub is_producer: bool,
+    pub is_parent_remote: Option<bool>,
+    /// The lowest [link](Link) among its span links. Only the lowest ones are stored, so it is the likeliest to find a match.
+    pub lowest_link: Option<u64>,
     /// Present for a readable client or producer span, with [`Detail::Calls`].
     pub peer: Option<Box<Peer<'a>>>,
 }
@@ -53,19 +63,38 @@ impl<'a> Span<'a> {
         }
     }
 
-    /// Returns the hash that links the span with this ID in its trace to a request that it has caused. It is the same in both encodings.
+    /// Returns the IDs of its trace, itself and its parent.
+    pub fn ids(&self) -> [&'a [u8]; 3] {
+        [self.trace_id, self.span_id, self.parent_id]
+    }
+
+    /// Returns the link of the span with this ID in its trace.
     #[inline]
     pub fn link(&self, id: &[u8], encoding: Encoding) -> Option<u64> {
-        let (trace, span) = match encoding {
-            Encoding::Protobuf => {
-                (u128::from_be_bytes(*self.trace_id.as_array()?), u64::from_be_bytes(*id.as_array()?))
-            }
-            Encoding::Json => (
-                u128::from_str_radix(str::from_utf8(self.trace_id).ok()?, 16).ok()?,
-                u64::from_str_radix(str::from_utf8(id).ok()?, 16).ok()?,
-            ),
-        };
-        Link::hash_of(trace, span)
+        link_of(self.trace_id, id, encoding)
+    }
+
+    /// Returns the link of the call that has caused this request. The parent of a consumer is often its own poll, and not the producer.
+    #[inline]
+    pub fn link_of_caller(&self, encoding: Encoding) -> Option<u64> {
+        let parent = self.link(self.parent_id, encoding);
+        if self.kind == Kind::Consumer && self.is_parent_remote != Some(true) {
+            self.lowest_link.or(parent)
+        } else {
+            parent.or(self.lowest_link)
+        }
+    }
+
+    pub fn add_link(&mut self, link: Option<u64>) {
+        self.lowest_link = self.lowest_link.into_iter().chain(link).min();
+    }
+
+    /// Must be called once its parent's ID is set.
+    pub fn set_parent_remote(&mut self, is_remote: Option<bool>) {
+        self.is_parent_remote = is_remote;
+        if !self.parent_id.is_empty() {
+            self.attributes.set_parent(is_remote);
+        }
     }
 
     pub fn duration(&self) -> Result<ResponseTime, Reason> {
@@ -112,14 +141,25 @@ pub enum Detail {
 impl Detail {
     /// Returns whether a span of the kind with this number gets a [`Span::peer`].
     pub fn has_peer(self, kind: u64) -> bool {
-        const CLIENT: u64 = 3;
-        const PRODUCER: u64 = 4;
         self == Detail::Calls && matches!(kind, CLIENT | PRODUCER)
     }
 }
 
 /// Receives the resource and the fields of each span in order, or `None` for a span that cannot be decoded.
 pub type Visitor<'v> = dyn FnMut(&Resource<'_>, Option<&Span<'_>>) + 'v;
+
+/// Returns the hash that links a span to a request that it has caused. It is the same in both encodings.
+#[inline]
+pub fn link_of(trace_id: &[u8], span_id: &[u8], encoding: Encoding) -> Option<u64> {
+    let (trace, span) = match encoding {
+        Encoding::Protobuf => (u128::from_be_bytes(*trace_id.as_array()?), u64::from_be_bytes(*span_id.as_array()?)),
+        Encoding::Json => (
+            u128::from_str_radix(str::from_utf8(trace_id).ok()?, 16).ok()?,
+            u64::from_str_radix(str::from_utf8(span_id).ok()?, 16).ok()?,
+        ),
+    };
+    Link::hash_of(trace, span)
+}
 
 /// Returns a double as an integer if it is one. JavaScript has no other type of number.
 pub fn whole(number: f64) -> Option<i64> {

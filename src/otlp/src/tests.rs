@@ -1,5 +1,8 @@
 //! Requests are written as JSON, converted to protobuf, and decoded in both encodings.
 
+mod causes;
+mod workers;
+
 use crate::wire::{bytes_field, varint_field};
 use crate::{AppTemplate, Code, Encoding, Malformed, PartialSuccess, Rules, Status, grpc, read_traces};
 use bytes::Bytes;
@@ -18,7 +21,7 @@ fn protobuf(message: &Value, is_reversed: bool) -> Vec<u8> {
     for (name, value) in message.as_object().unwrap() {
         let values = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
         let mut field: Vec<u8> = values.iter().flat_map(|value| protobuf_field(name, value, is_reversed)).collect();
-        field.extend([varint_field(99, u64::MAX), bytes_field(98, b"\xff"), b"\x85\x01abcd".to_vec()].concat());
+        field.extend([varint_field(99, u64::MAX), bytes_field(98, b"\xff"), b"\x8d\x01abcd".to_vec()].concat());
         fields.push(field);
     }
     if is_reversed {
@@ -42,6 +45,8 @@ fn protobuf_field(name: &str, value: &Value, is_reversed: bool) -> Vec<u8> {
         "status" => message(15),
         "traceId" => id(1),
         "spanId" => id(2),
+        "links" => message(13),
+        "flags" => [&b"\x85\x01"[..], &(value.as_u64().unwrap() as u32).to_le_bytes()].concat(),
         "parentSpanId" => id(4),
         "key" | "stringValue" => bytes_field(1, text.as_bytes()),
         "traceState" => bytes_field(3, text.as_bytes()),
@@ -139,7 +144,7 @@ impl Decoded {
 fn decode(body: &[u8], encoding: Encoding, rules: &Rules) -> Result<Decoded, Malformed> {
     let mut builder = BatchBuilder::default();
     let mut sink = Sink::unlimited(&mut builder);
-    sink.keep_calls(&|app| app == "caller");
+    sink.keep_calls(&|app| app.ends_with("caller"), &|app| app.starts_with("known"));
     let ignored = read_traces(body, encoding, rules, &mut sink)?;
     let (batches, rejections) = sink.finish();
     Ok(Decoded { batches, rejections, ignored })

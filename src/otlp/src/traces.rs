@@ -1,18 +1,16 @@
 //! Turns the spans of an export request into events. Pure: the same body and rules give the same events on every node.
 
 use crate::calls::Calls;
-use crate::causes::{Causes, Family};
 use crate::namespaces::{SERVICES_MAX, Service};
 use crate::protocol::{Encoding, Malformed};
+use crate::relatives::{Body, Relatives};
 use crate::resource::Resource;
 use crate::response::UNWEIGHTED;
 use crate::rules::Rules;
 use crate::span::{Detail, Span};
-use crate::{json, protobuf};
 use hourmark_model::domain::{Annotation, Details, Event, Outcome, OutcomeKind, RouteTemplates, Weight};
-use hourmark_readers::spans::{Nesting, SWITCHING_PROTOCOLS, is_excluded_as, is_excluded_by, is_queue_poll};
+use hourmark_readers::spans::{SWITCHING_PROTOCOLS, is_excluded_as, is_excluded_by, is_queue_poll};
 use hourmark_readers::{Reason, Sink};
-use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
 /// What a body has besides its events.
@@ -24,14 +22,16 @@ pub struct Remarks {
     pub ignored: u64,
     /// The resources that have events and a namespace.
     pub services: BTreeSet<Service>,
+    /// The stored names of the apps that have spans, but no events.
+    pub apps_without_requests: BTreeSet<String>,
 }
 
 /// Gives `sink` an event or a rejection for each span that is a request. Spans are numbered from 1, in the order of the body.
 ///
-/// Returns how many spans were ignored: those that are not requests, are [replaced](Nesting) by another span of this body, are queue
+/// Returns how many spans were ignored: those that are not requests, are replaced by another span of this body, are queue
 /// polls or WebSocket connections, or are excluded. After an error, `sink` is unchanged.
 ///
-/// Cost: two passes over the body, and eight bytes for each request. A third pass is needed if a descendant may explain a failure.
+/// Cost: two passes over the body, and 16 bytes for each request. Nested requests and failures can each take another pass.
 pub fn read_traces(body: &[u8], encoding: Encoding, rules: &Rules, sink: &mut Sink<'_>) -> Result<u64, Malformed> {
     read_with_remarks(body, encoding, rules, sink).map(|remarks| remarks.ignored)
 }
@@ -42,44 +42,25 @@ pub fn read_with_remarks(
     rules: &Rules,
     sink: &mut Sink<'_>,
 ) -> Result<Remarks, Malformed> {
-    let for_each_span = match encoding {
-        Encoding::Protobuf => protobuf::for_each_span,
-        Encoding::Json => json::for_each_span,
-    };
-    // A span is exported when it ends, so a parent usually follows its child.
-    let mut keys = Vec::new();
-    let mut has_failures = false;
-    for_each_span(body, rules, Detail::Ids, &mut |resource, span| {
-        has_failures |= span.is_some_and(|span| !span.failure.is_empty());
-        keys.extend(span.and_then(|span| nesting(&resource.app, span)?.replaces));
-    })?;
-    keys.sort_unstable();
-
-    let find_causes = || {
-        let mut family = Family::default();
-        if has_failures {
-            for_each_span(body, rules, Detail::Ids, &mut |resource, span| {
-                span.iter().for_each(|span| family.add(&resource.app, span))
-            })
-            .expect("the same pass has succeeded before");
-        }
-        family.causes()
-    };
+    let body = Body { bytes: body, encoding, rules };
     let mut mapper = Mapper {
         rules,
         encoding,
-        keys,
-        causes: LazyCell::new(&find_causes),
+        relatives: Relatives::find(body)?,
         trace_id: Vec::new(),
         route: String::new(),
         route_name: String::new(),
     };
+    let mut apps_with_requests = BTreeSet::new();
     let mut record = 0;
     let mut remarks = Remarks::default();
     let mut calls = Calls::new(rules, encoding);
     let detail = if sink.keeps_calls() { Detail::Calls } else { Detail::Requests };
-    for_each_span(body, rules, detail, &mut |resource, span| {
+    body.for_each_span(detail, &mut |resource, span| {
         record += 1;
+        if resource.is_first_span() && remarks.apps_without_requests.len() < SERVICES_MAX {
+            remarks.apps_without_requests.extend(resource.named_app(rules));
+        }
         if let Some(span) = span
             && let Some(peer) = &span.peer
         {
@@ -87,26 +68,28 @@ pub fn read_with_remarks(
         }
         match span.ok_or(Reason::InvalidRow).and_then(|span| mapper.push(record, resource, span, sink)) {
             Ok(Mapped::Pushed) => {
-                if let Some(service) = resource.take_service()
-                    && remarks.services.len() < SERVICES_MAX
-                {
-                    remarks.services.insert(service);
+                if let Some(span) = span.filter(|span| span.attributes.is_inbound_sidecar() && sink.keeps_calls()) {
+                    calls.add_own_app(resource, span, sink);
+                }
+                if resource.is_first_request() {
+                    apps_with_requests.insert(resource.stored_app(rules));
+                    let has_room = remarks.services.len() < SERVICES_MAX;
+                    remarks.services.extend(resource.service().filter(|_| has_room));
                 }
             }
             Ok(Mapped::Ignored) => remarks.ignored += 1,
             Err(reason) => sink.reject(record, reason, &resource.app),
         }
     })?;
-    calls.push_to(sink);
+    calls.push_to(sink, &apps_with_requests);
+    remarks.apps_without_requests.retain(|app| !apps_with_requests.contains(app));
     Ok(Remarks { spans: record, ..remarks })
 }
 
 struct Mapper<'r> {
     rules: &'r Rules,
-    /// The sorted keys that [replace](Nesting::replaces) spans.
-    keys: Vec<u64>,
     encoding: Encoding,
-    causes: LazyCell<Causes, &'r dyn Fn() -> Causes>,
+    relatives: Relatives<'r>,
     /// Buffers that all spans reuse.
     trace_id: Vec<u8>,
     route: String,
@@ -127,7 +110,10 @@ impl Mapper<'_> {
         sink: &mut Sink<'_>,
     ) -> Result<Mapped, Reason> {
         let app = resource.app.as_str();
-        if !span.is_request() || is_queue_poll(span.kind, span.name, &span.attributes) || self.is_replaced(app, span) {
+        if !span.is_request()
+            || is_queue_poll(span.kind, span.name, &span.attributes)
+            || self.relatives.is_replaced(app, span)
+        {
             return Ok(Mapped::Ignored);
         }
         let (request, route_kind) = span.attributes.request_and_kind(span.name);
@@ -155,13 +141,13 @@ impl Mapper<'_> {
             sink.warn(UNWEIGHTED, advice);
             Weight::ONE
         });
-        let outcome =
-            self.rules.error_statuses.apply(request.status, Outcome::new(request.status, Some(request.has_failed)));
+        let has_failed = request.has_failed || self.relatives.has_failed_operation(app, span);
+        let outcome = self.rules.error_statuses.apply(request.status, Outcome::new(request.status, Some(has_failed)));
         let details = Details { method: request.method, route, outcome, weight };
         sink.set_route_kind(route_kind);
         let labels = resource.labels(&self.rules.labels, &span.labels, sink.label_sets());
         let message = match outcome.kind() {
-            Some(OutcomeKind::Error) if span.failure.is_empty() => self.causes.of(app, span),
+            Some(OutcomeKind::Error) if span.failure.is_empty() => self.relatives.message(app, span),
             Some(OutcomeKind::Error) => &span.failure,
             _ => "",
         };
@@ -171,15 +157,9 @@ impl Mapper<'_> {
             &Event { app_id: app, time, response_time, details },
             labels,
             Annotation { trace_id: &self.trace_id, message },
-            span.link(span.parent_id, self.encoding),
+            self.relatives.link(app, span),
         );
         Ok(Mapped::Pushed)
-    }
-
-    fn is_replaced(&self, app: &str, span: &Span<'_>) -> bool {
-        nesting(app, span)
-            .and_then(|nesting| nesting.replaced_by)
-            .is_some_and(|key| self.keys.binary_search(&key).is_ok())
     }
 }
 
@@ -192,8 +172,4 @@ fn write_hex(id: &[u8], encoding: Encoding, text: &mut Vec<u8>) {
         Encoding::Json if id.iter().all(u8::is_ascii_hexdigit) => text.extend(id.iter().map(u8::to_ascii_lowercase)),
         Encoding::Json => {}
     }
-}
-
-fn nesting(app: &str, span: &Span<'_>) -> Option<Nesting> {
-    Nesting::of(span.kind, app, [span.trace_id, span.span_id, span.parent_id], &span.attributes)
 }

@@ -12,8 +12,7 @@ pub enum Value<'a> {
     Fixed64(u64),
     /// A string, bytes or a message.
     Bytes(&'a [u8]),
-    /// No field of this type is needed.
-    Fixed32,
+    Fixed32(u32),
 }
 
 /// The fields of one message that have not been read yet.
@@ -32,7 +31,7 @@ impl<'a> Fields<'a> {
             0 => Value::Varint(self.varint()?),
             1 => Value::Fixed64(u64::from_le_bytes(self.fixed()?)),
             2 => Value::Bytes(self.bytes()?),
-            5 => self.fixed::<4>().map(|_| Value::Fixed32)?,
+            5 => Value::Fixed32(u32::from_le_bytes(self.fixed()?)),
             // Types 3 and 4 are groups, which proto3 does not have.
             _ => return Err(Malformed::Protobuf),
         };

@@ -39,6 +39,12 @@ pub enum LeftOut {
     Repeated,
     /// The same for a failure. It has its own count, because an outage is when one of two programs stops logging.
     RepeatedFailure,
+    /// It is a consumer span within another span of the same service that processes messages.
+    NestedMessage,
+    /// It is the invocation of a function, and has a request within it.
+    Invocation,
+    /// It is a call to a database or a queue, in a span without a parent.
+    BackgroundCall,
 }
 
 impl LeftOut {
@@ -70,6 +76,9 @@ impl LeftOut {
             ),
             LeftOut::Transaction => ("transaction", "the requests within a transaction are counted instead"),
             LeftOut::NestedSpan => ("nested server span", "the outer span of the same service is the request"),
+            LeftOut::NestedMessage => ("nested consumer span", "the outer span of the same service is the request"),
+            LeftOut::Invocation => ("function invocation", "the request within the invocation is counted instead"),
+            LeftOut::BackgroundCall => ("background call", "a call to a database or a queue is not a request"),
             LeftOut::OutboundSidecar => {
                 ("outbound sidecar record", "the inbound record of the same request is counted instead")
             }

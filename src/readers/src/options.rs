@@ -174,7 +174,7 @@ impl fmt::Display for FieldFilter {
     }
 }
 
-fn matches_wildcards(pattern: &str, text: &str) -> bool {
+pub(crate) fn matches_wildcards(pattern: &str, text: &str) -> bool {
     let Some((start, last)) = pattern.rsplit_once('*') else { return pattern == text };
     after_wildcards(start, text).is_some_and(|rest| rest.ends_with(last))
 }

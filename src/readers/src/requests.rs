@@ -6,7 +6,7 @@
 //! | [`LeftOut::Message`] | it has no response time, in a log with messages, and is not a failed request |
 //! | [`LeftOut::Connection`] | a proxy has logged neither a method, a path nor a response |
 //! | [`LeftOut::OtherTimer`] | its logger is one of [`OTHER_TIMERS`] |
-//! | [`LeftOut::InnerSpan`], [`LeftOut::NestedSpan`], [`LeftOut::QueuePoll`] | see [`spans`](crate::spans) |
+//! | [`LeftOut::InnerSpan`] and the other kinds of spans | see [`spans`](crate::spans) |
 //! | [`LeftOut::Transaction`], [`LeftOut::SubResult`] | see [`jmeter_labels`](crate::formats::jmeter_labels) |
 //! | [`LeftOut::OutboundSidecar`] | the sidecar of the same app logs inbound requests |
 //! | [`LeftOut::WebSocket`] | status 101, or an upgrade without a status, unless a load test has measured the handshake |

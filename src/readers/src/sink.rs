@@ -32,6 +32,7 @@ pub struct Sink<'s> {
     annotations: AnnotationPolicy,
     /// Says whose calls are kept; `None` if nobody's are.
     admits_caller: Option<&'s dyn Fn(&str) -> bool>,
+    is_known: &'s dyn Fn(&str) -> bool,
     splits_environments: bool,
     has_renamed_apps: bool,
     /// Scratch memory for the name of an app with its environment.
@@ -64,6 +65,7 @@ impl<'s> Sink<'s> {
             keeps_labels: true,
             annotations: AnnotationPolicy::All,
             admits_caller: None,
+            is_known: &|_| false,
             splits_environments: false,
             has_renamed_apps: false,
             app_name: String::new(),
@@ -195,10 +197,18 @@ impl<'s> Sink<'s> {
         }
     }
 
-    /// Keeps the outgoing calls of the apps that `admits` accepts. Not part of the stable interface.
+    /// Keeps the outgoing calls of the apps that `admits` accepts. `is_known` accepts the apps that have had requests before. Not part of
+    /// the stable interface.
     #[doc(hidden)]
-    pub fn keep_calls(&mut self, admits: &'s dyn Fn(&str) -> bool) {
+    pub fn keep_calls(&mut self, admits: &'s dyn Fn(&str) -> bool, is_known: &'s dyn Fn(&str) -> bool) {
         self.admits_caller = Some(admits);
+        self.is_known = is_known;
+    }
+
+    /// Returns whether an app has had requests before, if calls are kept. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn knows_app(&self, app: &str) -> bool {
+        (self.is_known)(app)
     }
 
     /// Returns whether it keeps any calls. Not part of the stable interface.

@@ -3,13 +3,17 @@
 //! A reader skips the spans that are not requests, and gives the attributes of the others to [`Attributes`]. Both the current and
 //! the older names of OpenTelemetry's semantic conventions are known, as are the tags of OpenTracing and Zipkin.
 
+mod family;
 pub mod json;
+mod nesting;
+
+pub use family::{Causes, Family, is_graphql};
+pub use nesting::Nesting;
 
 /// The JSON scanner of the trace file readers, for protocols that carry the same documents.
 pub use crate::json::scalar;
 pub use crate::json_members::{elements, entries};
 
-use crate::left_out::LeftOut;
 use crate::options::{RoutePattern, after_wildcards, matches_route};
 use crate::outcome::{Status, Statuses, grpc_has_failed, grpc_number_has_failed, span_has_failed};
 use hourmark_model::domain::{
@@ -80,6 +84,12 @@ impl Kind {
         Some(number as u64)
     }
 
+    /// Returns whether the kind with this number in OTLP is internal or unspecified. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn is_internal(number: u64) -> bool {
+        number <= 1
+    }
+
     /// Returns whether such a span in a file is a request. All other spans are parts of requests, and would count them several times.
     ///
     /// The exception is a nested span: see [`server_key`].
@@ -98,50 +108,33 @@ pub fn server_key(service: &str, trace_id: &[u8], span_id: &[u8]) -> u64 {
     hasher.finish()
 }
 
-/// Links two spans of one service that describe the same request, so that only one of them counts.
+/// Returns whether a span only waits for messages or acknowledges them.
 ///
-/// Of two server spans, the outer one counts. Of two consumer spans, the inner one does, because the outer one receives the messages.
-#[derive(Debug, Clone, Copy)]
-pub struct Nesting {
-    /// The span replaces those that have this key as `replaced_by`.
-    pub replaces: Option<u64>,
-    /// The span is left out if another one has this key as `replaces`.
-    pub replaced_by: Option<u64>,
-    /// Why it is left out then.
-    pub reason: LeftOut,
-}
-
-impl Nesting {
-    /// Returns the keys of a span, from the IDs of its trace, itself and its parent. `replaces` does not depend on the attributes.
-    pub fn of(
-        kind: Kind,
-        service: &str,
-        [trace, own, parent]: [&[u8]; 3],
-        attributes: &Attributes<'_>,
-    ) -> Option<Nesting> {
-        if kind == Kind::Other || own.is_empty() {
-            return None;
-        }
-        let parent = (!parent.is_empty() && parent != own).then(|| server_key(service, trace, parent));
-        let own = server_key(service, trace, own);
-        Some(match kind {
-            Kind::Server => Nesting { replaces: Some(own), replaced_by: parent, reason: LeftOut::NestedSpan },
-            // Inverting the keys keeps them apart from those of server spans.
-            _ => Nesting {
-                replaces: parent.map(|key| !key),
-                replaced_by: attributes.operation.is_empty().then_some(!own),
-                reason: LeftOut::QueuePoll,
-            },
-        })
-    }
-}
-
-/// Returns whether a span only waits for messages. The instrumentation of confluent-kafka gives such a span nothing but a name.
+/// Some libraries, such as pika, run the handler of a message within its `receive` span. Such a span has the message's ID, or its producer
+/// as the parent. The instrumentation of confluent-kafka gives a poll nothing but a name.
 pub fn is_queue_poll(kind: Kind, name: &str, attributes: &Attributes<'_>) -> bool {
+    let has_message = attributes.has_message_id || (attributes.may_have_remote_parent && !attributes.is_empty_batch);
     match attributes.operation {
         "" => kind == Kind::Consumer && name == "recv" && attributes.destination.is_empty(),
-        operation => operation == "receive",
+        "receive" => kind != Kind::Consumer || !has_message,
+        operation => operation == "settle",
     }
+}
+
+/// Returns whether the flags of an OTLP span say that its parent is in another process; `None` if they do not say.
+pub fn is_parent_remote(flags: u32) -> Option<bool> {
+    const IS_KNOWN: u32 = 0x100;
+    const IS_REMOTE: u32 = 0x200;
+    (flags & IS_KNOWN != 0).then_some(flags & IS_REMOTE != 0)
+}
+
+/// Returns whether an attribute names the task that a worker runs, as `celery.task_name` and `messaging.sidekiq.job_class` do.
+#[inline]
+pub fn names_task(key: &[u8]) -> bool {
+    const ENDINGS: [&[u8]; 6] =
+        [b".task_name", b".task.name", b".job_name", b".job.name", b".job_class", b".job.class"];
+    // Zipkin's tags include those of the resource, and the name of a Kubernetes job differs for each run.
+    ENDINGS.iter().any(|ending| key.ends_with(ending)) && !key.starts_with(b"k8s.")
 }
 
 /// Returns whether the status code of a span, as a name or a number, means an error.
@@ -192,9 +185,15 @@ pub struct Attributes<'a> {
     destination_template: &'a str,
     destination: &'a str,
     operation: &'a str,
+    task: &'a str,
     user_agent: &'a str,
     status: Option<u64>,
     has_failed: bool,
+    has_message_id: bool,
+    is_empty_batch: bool,
+    may_have_remote_parent: bool,
+    is_invocation: bool,
+    is_inbound_sidecar: bool,
 }
 
 /// The optional fields of a span's event.
@@ -214,7 +213,10 @@ impl<'a> Attributes<'a> {
     /// Returns false for a key that the setters ignore, so that a reader need not decode its value.
     #[inline]
     pub fn may_read(key: &[u8]) -> bool {
-        matches!(key.first_chunk::<4>(), Some(b"http" | b"url." | b"rpc." | b"mess" | b"erro" | b"otel" | b"user"))
+        matches!(
+            key.first_chunk::<4>(),
+            Some(b"http" | b"url." | b"rpc." | b"mess" | b"erro" | b"otel" | b"user" | b"faas" | b"upst")
+        ) || names_task(key)
     }
 
     /// Reads an attribute that is a string or a boolean, or the text of a number.
@@ -231,6 +233,9 @@ impl<'a> Attributes<'a> {
             "messaging.destination.template" => self.destination_template = value,
             "messaging.destination.name" | "messaging.destination" => self.destination = value,
             "messaging.operation.type" | "messaging.operation" => self.operation = value,
+            "messaging.message.id" | "messaging.message_id" => self.has_message_id = !value.is_empty(),
+            "faas.invocation_id" | "faas.execution" | "faas.trigger" => self.is_invocation = true,
+            "upstream_cluster" | "upstream_cluster.name" => self.is_inbound_sidecar = value.starts_with("inbound|"),
             "error.type" => self.has_failed |= !value.is_empty(),
             // Zipkin's tag has the message, which may be empty.
             "error" => self.has_failed |= value != "false",
@@ -238,6 +243,7 @@ impl<'a> Attributes<'a> {
             "rpc.grpc.status_code" | "rpc.status_code" | "rpc.response.status_code" => {
                 self.has_failed |= grpc_has_failed(value.as_bytes()) == Some(true);
             }
+            _ if names_task(key.as_bytes()) => self.task = value,
             _ => {
                 if let Ok(number) = value.parse() {
                     self.set_number(key, number);
@@ -251,6 +257,8 @@ impl<'a> Attributes<'a> {
         match key {
             "http.response.status_code" | "http.status_code" => self.status = Some(value),
             "error.type" | "error" => self.has_failed = true,
+            "messaging.message.id" | "messaging.message_id" => self.has_message_id = true,
+            "messaging.batch.message_count" => self.is_empty_batch = value == 0,
             "rpc.grpc.status_code" | "rpc.status_code" | "rpc.response.status_code" => {
                 self.has_failed |= grpc_number_has_failed(value) == Some(true);
             }
@@ -261,6 +269,22 @@ impl<'a> Attributes<'a> {
     /// Records that the span's own status is Error.
     pub fn set_failed(&mut self) {
         self.has_failed = true;
+    }
+
+    /// Records that the span has a parent, and what [`is_parent_remote`] says about it. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn set_parent(&mut self, is_remote: Option<bool>) {
+        self.may_have_remote_parent = is_remote != Some(false);
+    }
+
+    /// Returns whether a mesh's sidecar has passed this request on to its app. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn is_inbound_sidecar(&self) -> bool {
+        self.is_inbound_sidecar
+    }
+
+    pub(crate) fn has_task(&self) -> bool {
+        !self.task.is_empty()
     }
 
     /// Returns the request of the span with this name. The name is the last choice for the route, because it may contain IDs.
@@ -287,7 +311,7 @@ impl<'a> Attributes<'a> {
         } else {
             // The name of an HTTP span begins with the method.
             method = "";
-            let template = first(&[self.rpc_method, self.destination_template]);
+            let template = first(&[self.rpc_method, self.task, self.destination_template]);
             kind = template.map_or(RouteKind::Raw, |_| RouteKind::Template);
             [template.or(first(&[self.destination])).unwrap_or(span_name), "", ""]
         };
@@ -395,6 +419,8 @@ mod tests {
             ("rpc.service=shop.Cart rpc.method=Add rpc.grpc.status_code=5", "|shop.Cart/Add|0|ok"),
             ("rpc.method=shop.Cart/Add rpc.status_code=UNAVAILABLE", "|shop.Cart/Add|0|error"),
             ("messaging.destination.name=orders error=", "|orders|0|error"),
+            ("messaging.destination=celery celery.task_name=mail.send", "|mail.send|0|ok"),
+            ("messaging.destination=default messaging.sidekiq.job_class=MailJob", "|MailJob|0|ok"),
             ("http.method=GET error=false", "|name|0|ok"),
         ] {
             let mut attributes = Attributes::default();

@@ -2,7 +2,8 @@
 //! hour. Version 2, from feature level 3 on, has a [`Window`] behind it. Version 3, from feature level 5 on, adds a [`MinuteRetention`];
 //! the earlier versions stand for its default. Version 4, from feature level 8 on, adds [`RouteTemplates`]. Version 5, from feature
 //! level 9 on, adds [`LabelSettings`]. The others need level 19: version 6 adds [`OtlpSettings`], version 7 adds [`EventSettings`] and
-//! [`Settings::is_handed_over`], and version 8 adds [`EventSettings::retention`].
+//! [`Settings::is_handed_over`], and version 8 adds [`EventSettings::retention`]. Version 9, from level 20 on, adds
+//! [`OtlpSettings::excluded_targets`].
 
 use crate::fixed::ClusterSettings;
 use bytes::Bytes;
@@ -16,6 +17,7 @@ use hourmark_model::format;
 use hourmark_model::format::{LEVEL_0_3, LEVEL_BREAKDOWNS, LEVEL_LABELS, LEVEL_SCANS, codec};
 use hourmark_model::segment::LEVEL_SEGMENTS;
 use hourmark_query::Conditions;
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
 const LAYOUT: &str = "settings";
@@ -26,7 +28,8 @@ const VERSION_WITH_TEMPLATES: u8 = 4;
 const VERSION_WITH_LABELS: u8 = 5;
 const VERSION_WITH_OTLP: u8 = 6;
 const VERSION_WITH_EVENTS: u8 = 7;
-const VERSION: u8 = 8;
+const VERSION_WITH_RETAINED_EVENTS: u8 = 8;
+const VERSION: u8 = 9;
 
 /// The settings of one revision.
 #[derive(Clone, Default)]
@@ -174,15 +177,17 @@ impl Conditions for CurrentSettings {
 /// Writes the settings in the oldest version that has them.
 pub fn encode(settings: &Settings) -> Bytes {
     let Settings { retention, window, minutes, templates, labels, otlp, events, is_handed_over } = settings;
+    let with_events = (retention, window, minutes, templates, labels, &**otlp, events, is_handed_over);
     match window {
-        _ if events.retention.is_some() => codec::seal_value(
-            VERSION,
-            &((retention, window, minutes, templates, labels, &**otlp, events, is_handed_over), events.retention),
-        ),
-        _ if *events != EventSettings::default() || *is_handed_over => codec::seal_value(
-            VERSION_WITH_EVENTS,
-            &(retention, window, minutes, templates, labels, &**otlp, events, is_handed_over),
-        ),
+        _ if !otlp.excluded_targets.is_empty() => {
+            codec::seal_value(VERSION, &(with_events, events.retention, &otlp.excluded_targets))
+        }
+        _ if events.retention.is_some() => {
+            codec::seal_value(VERSION_WITH_RETAINED_EVENTS, &(with_events, events.retention))
+        }
+        _ if *events != EventSettings::default() || *is_handed_over => {
+            codec::seal_value(VERSION_WITH_EVENTS, &with_events)
+        }
         _ if **otlp != OtlpSettings::default() => {
             codec::seal_value(VERSION_WITH_OTLP, &(retention, window, minutes, templates, labels, &**otlp))
         }
@@ -230,7 +235,11 @@ pub fn decode(bytes: &[u8]) -> Result<Settings, format::Error> {
             read = Settings { retention, window, minutes, templates, labels, otlp: Arc::new(otlp), ..read };
         }
         _ => {
-            let (earlier, kept) = if version.is_some() { (reader.last_value()?, None) } else { reader.last_value()? };
+            let (earlier, kept, excluded_targets) = match version {
+                Some(VERSION_WITH_EVENTS) => (reader.last_value()?, None, BTreeSet::new()),
+                Some(_) => reader.last_value().map(|(earlier, kept)| (earlier, kept, BTreeSet::new()))?,
+                None => reader.last_value()?,
+            };
             let (retention, window, minutes, templates, labels, otlp, events, is_handed_over) = earlier;
             let events = EventSettings { retention: kept, ..events };
             read = Settings {
@@ -239,7 +248,7 @@ pub fn decode(bytes: &[u8]) -> Result<Settings, format::Error> {
                 minutes,
                 templates,
                 labels,
-                otlp: Arc::new(otlp),
+                otlp: Arc::new(OtlpSettings { excluded_targets, ..otlp }),
                 events,
                 is_handed_over,
             };
@@ -265,13 +274,17 @@ mod tests {
             excluded_routes: ["/health*".to_owned()].into(),
             excluded_user_agents: ["kube-probe".to_owned()].into(),
             sampling_rates: [("shop-*".to_owned(), SamplingRate::new(0.1).unwrap())].into(),
+            ..OtlpSettings::default()
         });
+        let with_targets =
+            Arc::new(OtlpSettings { excluded_targets: ["redis *".to_owned()].into(), ..(*otlp).clone() });
         for (name, settings) in [
             ("changeable-settings-v1", hours.clone()),
             ("changeable-settings-v2", Settings { window: Window::Quarter, ..hours.clone() }),
             ("changeable-settings-v3", Settings { window: Window::Quarter, minutes, ..hours.clone() }),
             ("changeable-settings-v4", Settings { templates, ..hours.clone() }),
             ("changeable-settings-v5", Settings { labels, ..hours.clone() }),
+            ("changeable-settings-v9", Settings { otlp: with_targets, ..hours.clone() }),
             ("changeable-settings-v6", Settings { otlp, ..hours.clone() }),
             (
                 "changeable-settings-v7",

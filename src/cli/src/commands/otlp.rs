@@ -11,7 +11,7 @@ use hourmark_model::domain::SamplingRate;
 
 const PATH: &str = "/v1/otlp/settings";
 
-/// Leave out probes, and declare sampling rates for spans
+/// Leave out probes and streams, and declare sampling rates for spans
 ///
 /// These settings apply to the spans that any node receives over OTLP from then on. They need no restart.
 #[derive(Debug, clap::Args)]
@@ -19,6 +19,9 @@ const PATH: &str = "/v1/otlp/settings";
 Examples:
   # Leave out the probes of Kubernetes, and a health check
   hourmark otlp exclude --user-agent kube-probe --route '/health*'
+
+  # Leave out the calls of a gRPC stream
+  hourmark otlp exclude --target shop.Stock/Watch
 
   # Count each span of some apps as ten requests
   hourmark otlp sampling 10% --app 'shop-*'")]
@@ -51,11 +54,14 @@ enum Action {
 #[derive(Debug, clap::Args)]
 struct Selection {
     /// A route, such as '/health*' or 'GET /ping'. Can be repeated
-    #[arg(long, value_name = "PATTERN", required_unless_present = "user_agent")]
+    #[arg(long, value_name = "PATTERN", required_unless_present_any = ["user_agent", "target"])]
     route: Vec<String>,
     /// The start of a user agent, such as kube-probe. A * matches any text. Can be repeated
     #[arg(long, value_name = "PATTERN")]
     user_agent: Vec<String>,
+    /// The target of outgoing calls, such as 'redis *', or an RPC method such as shop.Stock/Watch. Can be repeated
+    #[arg(long, value_name = "PATTERN")]
+    target: Vec<String>,
     #[command(flatten)]
     common: Common,
 }
@@ -100,6 +106,7 @@ impl Selection {
         SpanPatterns {
             routes: self.route.iter().cloned().collect(),
             user_agents: self.user_agent.iter().cloned().collect(),
+            targets: self.target.iter().cloned().collect(),
         }
     }
 }
@@ -117,11 +124,12 @@ fn parse_rate(text: &str) -> Result<Rate, &'static str> {
 fn check_removals(change: &OtlpChange, current: &OtlpResponse) -> Outcome {
     let routes = change.include.routes.difference(&current.exclude.routes);
     let user_agents = change.include.user_agents.difference(&current.exclude.user_agents);
+    let targets = change.include.targets.difference(&current.exclude.targets);
     let rates = change
         .sampling_rates
         .iter()
         .filter(|(apps, rate)| rate.is_none() && !current.sampling_rates.contains_key(*apps));
-    match routes.chain(user_agents).chain(rates.map(|(apps, _)| apps)).next() {
+    match routes.chain(user_agents).chain(targets).chain(rates.map(|(apps, _)| apps)).next() {
         Some(unknown) => {
             Err(Failure::new(Exit::NotFound, format!("no setting for {unknown:?}; run `hourmark otlp list`")))
         }
@@ -131,7 +139,8 @@ fn check_removals(change: &OtlpChange, current: &OtlpResponse) -> Outcome {
 
 fn show(settings: &OtlpResponse, format: Format) -> Outcome {
     let mut table = Table::new(["kind", "pattern", "effect"]);
-    for (kind, patterns) in [("route", &settings.exclude.routes), ("user agent", &settings.exclude.user_agents)] {
+    let SpanPatterns { routes, user_agents, targets } = &settings.exclude;
+    for (kind, patterns) in [("route", routes), ("user agent", user_agents), ("target", targets)] {
         table.rows.extend(patterns.iter().map(|pattern| vec![kind.to_owned(), pattern.clone(), "excluded".to_owned()]));
     }
     for (apps, rate) in &settings.sampling_rates {

@@ -5,7 +5,7 @@ use crate::incident::Group;
 use crate::reader::{Reader, select};
 use crate::source::{Edge, Error, Selection};
 use crate::tuning::NEWEST_MINUTES;
-use hourmark_model::domain::{AppId, Rollup, Route};
+use hourmark_model::domain::{AppId, OWN_APP_TARGET, Rollup, Route};
 use hourmark_scan::RouteFilter;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -66,6 +66,9 @@ impl<'a> Graph<'a> {
         let targets = Selection { routes: RouteFilter::Each, ..periods.select(&app.companion(), None) };
         let calls =
             self.shifts(targets, periods).await?.into_iter().filter_map(|(target, calls)| Some((target?, calls)));
+        // The calls of a sidecar to its app explain all of its requests. If the app sends no spans, they would hide the other targets.
+        let calls =
+            calls.filter(|(target, _)| target.as_str() != OWN_APP_TARGET || !self.callees(app, target).is_empty());
         let node = Arc::new(Node { app: app.clone(), requests, calls: calls.collect() });
         self.nodes.insert(key, node.clone());
         Ok(node)

@@ -30,7 +30,7 @@ impl Intake {
         options: &str,
         permit: Permit,
     ) -> Result<(Sent, Permit, (ProducerId, Sequence)), Error> {
-        self.identify_with_home(sent, options, permit, first_app_id).await
+        self.identify_with_home(sent, options, self.settings().body_bytes_max, permit, first_app_id).await
     }
 
     /// Like [`Intake::identify_by_body`]. `first_app` gets the uncompressed body, and may depend only on that and on `options`. Not part
@@ -40,6 +40,7 @@ impl Intake {
         &self,
         mut sent: Sent,
         options: &str,
+        bytes_max: usize,
         mut permit: Permit,
         first_app: impl FnOnce(&[u8]) -> Option<String> + Send + 'static,
     ) -> Result<(Sent, Permit, (ProducerId, Sequence)), Error> {
@@ -47,7 +48,6 @@ impl Intake {
             return Err(Error::Unsupported("some nodes are too old to deduplicate it".to_owned()));
         }
         let seed = xxh3_64_with_seed(options.as_bytes(), type_number(sent.declared));
-        let bytes_max = self.settings().body_bytes_max;
         let is_quick = sent.encoding == Encoding::Identity && sent.bytes.len() <= INLINE_BYTES_MAX;
         let identify = move |permit: &mut Permit| {
             let encoding = std::mem::replace(&mut sent.encoding, Encoding::Identity);

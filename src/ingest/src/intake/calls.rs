@@ -53,9 +53,14 @@ impl Intake {
 }
 
 impl Shared {
+    /// Returns whether this node knows that an app has requests.
+    pub(super) fn has_requests(&self, app: &str) -> bool {
+        self.log.known_apps().is_some_and(|known| known.unknown([app].into_iter()).is_empty())
+    }
+
     pub(super) fn has_room_for_caller(&self, app: &str, key: &str) -> bool {
-        let has_requests = self.log.known_apps().is_some_and(|known| known.unknown([app].into_iter()).is_empty());
-        has_requests || lock(&self.callers).admit(app, key, EventTime(self.environment.clock.now_ms()).hour().day())
+        self.has_requests(app)
+            || lock(&self.callers).admit(app, key, EventTime(self.environment.clock.now_ms()).hour().day())
     }
 }
 

@@ -84,6 +84,7 @@ impl Reading<'_> {
         let expiry = log.expiry();
         let partition_of = partition_of(self.slots);
         let admits_caller = |app: &str| self.admits_caller(app);
+        let has_requests = |app: &str| self.shared.has_requests(app);
         self.shared.builders.with(|builder| {
             builder.set_retained(log.retains_events());
             let mut sink =
@@ -93,7 +94,7 @@ impl Reading<'_> {
                 sink.drop_details();
             }
             if kept.calls {
-                sink.keep_calls(&admits_caller);
+                sink.keep_calls(&admits_caller, &has_requests);
             }
             sink.restrict_annotations(log.annotation_policy());
             if !log.stores_labels() {

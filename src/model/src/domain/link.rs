@@ -9,6 +9,9 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 /// How many links are kept for each route or target and five minutes.
 pub const LINKS_KEPT: usize = 4;
 
+/// The target of the calls with which a sidecar passes requests on. It is shown only if links prove which app that is.
+pub const OWN_APP_TARGET: &str = "(own app)";
+
 /// The link of one event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Link {

@@ -53,7 +53,7 @@ pub use label::{
     LabelValue, VERSIONS_MAX,
 };
 pub use label_settings::{LabelSettings, app_in_environment};
-pub use link::{LINKS_KEPT, Link};
+pub use link::{LINKS_KEPT, Link, OWN_APP_TARGET};
 pub use minute::{MINUTES, MS_PER_MINUTE, Minute, MinuteRetention, Resolution};
 pub use otlp_settings::{OtlpSettings, SamplingRate};
 pub use outcome::{Outcome, OutcomeKind, STATUS_MAX};

@@ -16,6 +16,9 @@ pub struct OtlpSettings {
     pub excluded_user_agents: BTreeSet<String>,
     /// By the name of an app, or by a prefix that is followed by `*`.
     pub sampling_rates: BTreeMap<String, SamplingRate>,
+    /// Patterns for the targets of calls. The layout of the settings has them in a place of their own.
+    #[serde(skip)]
+    pub excluded_targets: BTreeSet<String>,
 }
 
 /// The fraction of an app's requests that have a span.

@@ -27,6 +27,8 @@ pub enum NodeRequest {
     Rehearsal = 136,
     /// The attention list of the evaluator's latest round.
     Attention = 137,
+    /// The apps that have sent spans without a request to a node.
+    SpanSenders = 138,
 }
 
 impl NodeRequest {
@@ -44,6 +46,7 @@ impl NodeRequest {
             135 => Some(NodeRequest::DiskShortage),
             136 => Some(NodeRequest::Rehearsal),
             137 => Some(NodeRequest::Attention),
+            138 => Some(NodeRequest::SpanSenders),
             _ => None,
         }
     }
@@ -56,7 +59,7 @@ mod tests {
     #[test]
     fn each_request_is_read_from_the_byte_that_it_writes() {
         for byte in 0..=u8::MAX {
-            let expected = matches!(byte, 1 | 128..=137).then_some(byte);
+            let expected = matches!(byte, 1 | 128..=138).then_some(byte);
             assert_eq!(NodeRequest::of(&[byte]).map(|request| request as u8), expected);
         }
     }

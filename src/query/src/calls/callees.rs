@@ -11,7 +11,7 @@ use crate::read::replica::ReadError;
 use crate::request::Consistency;
 use crate::scan::filters;
 use cluster_base::PartitionId;
-use hourmark_model::domain::{AppId, Hour, Route};
+use hourmark_model::domain::{AppId, Hour, Route, owner_of};
 use hourmark_scan::{AppFilter, LinkPage, LinkSelection};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -53,6 +53,18 @@ impl Callees {
         number.into_iter().flat_map(|number| &self.targets[*number].apps).cloned().collect()
     }
 
+    /// Returns the apps that the same target of a caller's sidecar leads to. Istio names the sidecar of `web` as `web.NAMESPACE`.
+    ///
+    /// The sidecar's span is between the call and the request, so no link joins those two.
+    pub fn of_sidecar(&self, companion: &AppId, target: &Route) -> Vec<AppId> {
+        let Ok(prefix) = AppId::new(&sidecar_prefix(companion.owner().as_str())) else { return Vec::new() };
+        let later = self.numbers.range((prefix.clone(), None)..);
+        let of_sidecars = later.take_while(|((app, _), _)| app.as_str().starts_with(prefix.as_str()));
+        let same = of_sidecars.filter(|((_, name), _)| name.as_ref() == Some(target));
+        let apps: BTreeSet<&AppId> = same.flat_map(|(_, number)| &self.targets[*number].apps).collect();
+        apps.into_iter().cloned().collect()
+    }
+
     /// Adds the links of the targets that are worth another attempt to `wanted`, each with the number of its target.
     fn add_calls(&mut self, hour: Hour, page: LinkPage, wanted: &mut Vec<(u64, usize)>) {
         for (companion, name, hashes) in page.series {
@@ -85,6 +97,10 @@ impl Query {
         hours: Range<Hour>,
         consistency: &Consistency,
     ) -> Result<Callees, Error> {
+        let sidecars = companions.iter().filter(|filter| !filter.is_prefix).map(|filter| {
+            AppFilter { text: sidecar_prefix(owner_of(&filter.text)), is_prefix: true, part: String::new() }.calls()
+        });
+        let companions: Vec<AppFilter> = companions.iter().cloned().chain(sidecars).collect();
         let first = Hour(hours.start.0.saturating_sub(HOURS_BEFORE));
         let mut next = hours.end.0.checked_sub(1).map(Hour);
         let mut callees = Callees::default();
@@ -95,7 +111,7 @@ impl Query {
                 callees.add_calls(hour, page, &mut wanted);
                 self.reserve(wanted.len() * LINK_BYTES)
             };
-            next = self.read_links(companions, hour, consistency, add_calls).await?;
+            next = self.read_links(&companions, hour, consistency, add_calls).await?;
             if !wanted.is_empty() {
                 let wanted = self.compute(|| unambiguous(wanted)).await;
                 let add_requests = |page| {
@@ -151,6 +167,10 @@ impl Query {
             }
         }
     }
+}
+
+fn sidecar_prefix(app: &str) -> String {
+    format!("{app}.")
 }
 
 /// Sorts links, and drops those of several targets. They come from senders that repeat their IDs, and prove nothing.

@@ -115,7 +115,7 @@ impl Listing {
     fn entry(&self, series: &SeriesRollups) -> Option<Calls> {
         let (target, rollup) = series.route.as_ref().zip(series.of(0))?;
         let caller = series.app.owner();
-        let mut apps = self.resolver.apps(&series.app, target);
+        let mut apps = self.resolver.apps(&series.app, target)?;
         let is_one_app = apps.len() == 1;
         apps.retain(|app| self.selection.scope.has(app.as_str()));
         let requests = self.resolver.requests.get(&caller).map(|count| *count as f64);

@@ -1,4 +1,4 @@
-//! Says which apps a target leads to: those that links have proven, or else the one that it spells out.
+//! Says which apps a target leads to: those that links have proven, or else the one that it spells out, or else those of its sidecar.
 
 use super::callees::{Callees, spelled_app};
 use crate::error::Error;
@@ -9,7 +9,7 @@ use crate::scan::{Scan, filters};
 use futures::TryStreamExt as _;
 use hourmark_auth::Scope;
 use hourmark_detect::Edge;
-use hourmark_model::domain::{AppId, Hour, Minute, Route};
+use hourmark_model::domain::{AppId, Hour, Minute, OWN_APP_TARGET, Route};
 use hourmark_scan::{AppFilter, RouteFilter, Spans};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -74,10 +74,8 @@ impl Query {
         let resolver = self.resolver(&companions, &Scope::all(), periods, consistency).await?;
         let resolve = move || {
             targets.sort_unstable();
-            let edges = targets.into_iter().map(|(_, companion, target)| Edge {
-                caller: companion.owner(),
-                apps: resolver.apps(&companion, &target),
-                target,
+            let edges = targets.into_iter().filter_map(|(_, companion, target)| {
+                Some(Edge { caller: companion.owner(), apps: resolver.apps(&companion, &target)?, target })
             });
             edges.collect()
         };
@@ -90,13 +88,17 @@ impl Resolver {
         self.requests.len() * APP_BYTES
     }
 
-    /// Returns the apps behind a target, which can be outside of the scope.
-    pub fn apps(&self, companion: &AppId, target: &Route) -> Vec<AppId> {
-        let mut apps = self.callees.of(companion, target);
-        if apps.is_empty() {
-            apps.extend(self.app_by_name(&companion.owner(), target.as_str()));
+    /// Returns the apps behind a target, which can be outside of the scope; `None` for a target that is not shown.
+    pub fn apps(&self, companion: &AppId, target: &Route) -> Option<Vec<AppId>> {
+        let apps = self.callees.of(companion, target);
+        match apps[..] {
+            [] if target.as_str() == OWN_APP_TARGET => None,
+            [] => Some(match self.app_by_name(&companion.owner(), target.as_str()) {
+                Some(app) => vec![app],
+                None => self.callees.of_sidecar(companion, target),
+            }),
+            _ => Some(apps),
         }
-        apps
     }
 
     /// Returns the app in the caller's environment that has requests and exactly the target's name, unless its namespace has another.

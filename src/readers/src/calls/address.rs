@@ -55,6 +55,18 @@ impl<'a> Address<'a> {
         }
     }
 
+    /// Appends a space and the host of a server that keeps its address, such as a database. Loopback addresses tell no two apart.
+    pub fn push_server_to(self, name: &mut String) {
+        match self.ip() {
+            Some(ip) if !ip.is_loopback() => write!(name, " {ip}").expect("a string accepts any text"),
+            None if self.is_named() => {
+                name.push(' ');
+                Address { port: None, ..self }.push_to(name);
+            }
+            _ => {}
+        }
+    }
+
     fn ip(self) -> Option<IpAddr> {
         let is_possible = self.host.starts_with(|first: char| first.is_ascii_digit()) || self.host.contains(':');
         is_possible.then(|| self.host.parse::<IpAddr>().ok())?.map(|ip| ip.to_canonical())

@@ -1,6 +1,7 @@
-//! Names the target of a client or producer span. The old and the stable semantic conventions give the same name.
+//! Decides whether a client or producer span is a call, and names its target. The old and the stable semantic conventions give the same name.
 
 use super::address::Address;
+use crate::options::matches_wildcards;
 use hourmark_model::domain::{ROUTE_BYTES_MAX, Route, redact};
 
 /// The target of a call whose span has no usable address.
@@ -13,6 +14,37 @@ const RENAMED_DATABASES: [(&str, &str); 5] = [
     ("sap.hana", "hanadb"),
     ("h2database", "h2"),
     ("firebirdsql", "firebird"),
+];
+
+/// The operations of messaging that wait for messages or acknowledge them.
+const QUEUE_OVERHEAD: [&str; 6] = ["receive", "poll", "settle", "ack", "nack", "modack"];
+
+/// The same for the APIs of SQS and Pub/Sub, whose spans often have only the name of the method.
+const QUEUE_API_OVERHEAD: [&str; 9] = [
+    "ReceiveMessage",
+    "DeleteMessage",
+    "DeleteMessageBatch",
+    "ChangeMessageVisibility",
+    "ChangeMessageVisibilityBatch",
+    "Pull",
+    "StreamingPull",
+    "Acknowledge",
+    "ModifyAckDeadline",
+];
+
+/// The same for the commands of Redis.
+const REDIS_OVERHEAD: [&str; 11] = [
+    "BLPOP",
+    "BRPOP",
+    "BRPOPLPUSH",
+    "BLMOVE",
+    "BLMPOP",
+    "BZPOPMIN",
+    "BZPOPMAX",
+    "BZMPOP",
+    "XREAD",
+    "XREADGROUP",
+    "XACK",
 ];
 
 /// What the attributes of one span say about the other side.
@@ -29,8 +61,15 @@ pub struct Peer<'a> {
     addresses: [&'a str; 3],
     port: Option<u16>,
     is_http: bool,
+    /// The name of a database's operation, and its statement.
+    commands: [&'a str; 2],
+    /// The type and the name of a messaging operation.
+    operations: [&'a str; 2],
     is_temporary: bool,
-    is_poll: bool,
+    /// The same by the attribute's old name.
+    was_temporary: bool,
+    is_task: bool,
+    is_proxy: bool,
 }
 
 impl<'a> Peer<'a> {
@@ -39,7 +78,22 @@ impl<'a> Peer<'a> {
     pub fn may_read(key: &[u8]) -> bool {
         matches!(
             key.first_chunk::<4>(),
-            Some(b"serv" | b"peer" | b"db.s" | b"mess" | b"rpc." | b"net." | b"netw" | b"http" | b"url.")
+            Some(
+                b"serv"
+                    | b"peer"
+                    | b"db.s"
+                    | b"db.o"
+                    | b"db.q"
+                    | b"mess"
+                    | b"rpc."
+                    | b"net."
+                    | b"netw"
+                    | b"http"
+                    | b"url."
+                    | b"grpc"
+                    | b"upst"
+                    | b"cele"
+            )
         )
     }
 
@@ -56,12 +110,19 @@ impl<'a> Peer<'a> {
             "messaging.system" => self.broker = value,
             "messaging.destination.template" => self.destinations[0] = value,
             "messaging.destination.name" | "messaging.destination" => self.destinations[1] = value,
-            "messaging.destination.temporary" | "messaging.destination.anonymous" | "messaging.temp_destination" => {
+            "messaging.destination.temporary" | "messaging.destination.anonymous" => {
                 self.is_temporary |= value == "true"
             }
-            "messaging.operation.type" | "messaging.operation" => self.is_poll = value == "receive",
+            "messaging.temp_destination" => self.was_temporary = value == "true",
+            "messaging.operation.type" | "messaging.operation" => self.operations[0] = value,
+            "messaging.operation.name" => self.operations[1] = value,
+            "db.operation.name" | "db.operation" => self.commands[0] = value,
+            "db.query.text" | "db.statement" => self.commands[1] = value,
+            "celery.task_name" => self.is_task = true,
+            "upstream_cluster" | "upstream_cluster.name" => self.is_proxy = true,
             "rpc.service" => self.rpc_service = value,
-            "rpc.method" => self.rpc_method = value,
+            // Envoy uses the second name.
+            "rpc.method" | "grpc.path" => self.rpc_method = value,
             "server.address" | "net.peer.name" | "http.host" => self.addresses[0] = value,
             "url.full" | "http.url" if value.contains("://") && !value.starts_with("file:") => {
                 self.addresses[1] = value
@@ -85,16 +146,43 @@ impl<'a> Peer<'a> {
         !self.database.is_empty()
     }
 
-    /// Returns whether the span waits for messages.
-    pub fn is_poll(&self) -> bool {
-        self.is_poll
+    /// Returns whether the span sends a Celery task.
+    pub fn is_task(&self) -> bool {
+        self.is_task
     }
 
-    /// Returns whether the span with this name is a call, as opposed to the preparation of one, or to waiting for messages.
+    /// Returns whether the span needs no parent to be a call. A message begins work elsewhere, and a proxy calls on behalf of others.
+    pub fn may_begin_trace(&self) -> bool {
+        self.is_queue() || self.is_proxy
+    }
+
+    /// Returns whether the span with this name waits for messages or acknowledges them.
+    pub fn is_overhead(&self, span_name: &str) -> bool {
+        if matches!(self.database, "redis" | "valkey") {
+            // Some libraries put a prefix before the command in the name of the span.
+            let commands = self.commands.into_iter().filter_map(|text| text.split_ascii_whitespace().next());
+            let mut words = commands.chain(span_name.split([' ', '-', '.']).take(2));
+            return words.any(|word| REDIS_OVERHEAD.iter().any(|command| command.eq_ignore_ascii_case(word)));
+        }
+        let (service, method) = self.rpc();
+        let is_queue_api = || {
+            self.is_queue()
+                || service.starts_with("google.pubsub.")
+                || ["sqs", "AmazonSQS"].iter().any(|name| name.eq_ignore_ascii_case(service))
+        };
+        self.operations.iter().any(|operation| QUEUE_OVERHEAD.contains(operation))
+            || (QUEUE_API_OVERHEAD.contains(&method) && is_queue_api())
+    }
+
+    /// Returns whether the span with this name is a call, as opposed to the preparation of one, or to [overhead](Peer::is_overhead).
     pub fn is_call(&self, span_name: &str, has_failed: bool) -> bool {
         let has_any = |texts: &[&str]| texts.iter().any(|text| !text.is_empty());
-        if self.is_http || has_any(&[self.rpc_service, self.rpc_method, self.broker]) || has_any(&self.destinations) {
-            return !self.is_poll;
+        // Another span sends the message that this one creates.
+        if self.operations.contains(&"create") || self.is_overhead(span_name) {
+            return false;
+        }
+        if self.is_http || has_any(&[self.rpc_service, self.rpc_method]) || self.is_queue() {
+            return true;
         }
         let last_word = span_name.rsplit(['.', '-', ' ']).next().unwrap_or_default();
         let is_preparation = span_name.starts_with("dns.")
@@ -113,18 +201,15 @@ impl<'a> Peer<'a> {
     /// Replaces `name` by that of the target, which is a valid route.
     pub fn write_target(&self, name: &mut String) {
         name.clear();
-        let rpc_service =
-            self.rpc_method.rsplit_once('/').map_or(self.rpc_service, |(service, _)| service.trim_start_matches('/'));
+        let (rpc_service, _) = self.rpc();
         let destination = self.destinations.into_iter().find(|text| !text.is_empty());
         if self.is_database() {
             self.push_database(name);
         } else if !self.service.is_empty() {
             push_service(self.service, name);
-        } else if !self.broker.is_empty() || destination.is_some() {
+        } else if self.is_queue() {
             name.push_str(if self.broker.is_empty() { "queue" } else { self.broker });
-            if let Some(destination) = destination
-                .filter(|text| !self.is_temporary && !text.starts_with("amq.gen-") && !text.starts_with("_INBOX."))
-            {
+            if let Some(destination) = destination.filter(|destination| !self.is_temporary(destination)) {
                 name.extend([" ", &without_ids(destination)]);
             }
         } else if !rpc_service.is_empty() {
@@ -139,16 +224,36 @@ impl<'a> Peer<'a> {
         }
     }
 
+    /// Returns whether a pattern matches the name of its target, or its RPC method as `SERVICE/METHOD`.
+    pub fn matches(&self, pattern: &str, target: &str) -> bool {
+        let (service, method) = self.rpc();
+        let is_method = || !method.is_empty() && matches_wildcards(pattern, &[service, "/", method].concat());
+        matches_wildcards(pattern, target) || (pattern.contains('/') && is_method())
+    }
+
+    fn is_queue(&self) -> bool {
+        !self.broker.is_empty() || self.destinations.iter().any(|text| !text.is_empty())
+    }
+
+    /// The instrumentations of pika and aio-pika mark all queues as temporary, with the old attribute.
+    fn is_temporary(&self, destination: &str) -> bool {
+        self.is_temporary
+            || (self.was_temporary && self.broker != "rabbitmq")
+            || ["amq.gen-", "amq.rabbitmq.reply-to", "_INBOX."].iter().any(|prefix| destination.starts_with(prefix))
+    }
+
+    /// Returns the service and the method of a remote procedure call.
+    fn rpc(&self) -> (&'a str, &'a str) {
+        let (service, method) = self.rpc_method.rsplit_once('/').unwrap_or((self.rpc_service, self.rpc_method));
+        (service.trim_start_matches('/'), method)
+    }
+
     /// The name of the database itself is left out, because there can be one for each customer.
     fn push_database(&self, name: &mut String) {
         let renamed = RENAMED_DATABASES.iter().find(|(stable, _)| *stable == self.database).map(|(_, old)| *old);
         name.extend(renamed.or_else(|| self.database.rsplit('.').next()));
-        if let Some(mut address) =
-            Address::parse(self.service).or_else(|| self.address()).filter(|address| address.is_named())
-        {
-            address.port = None;
-            name.push(' ');
-            address.push_to(name);
+        if let Some(address) = Address::parse(self.service).or_else(|| self.address()) {
+            address.push_server_to(name);
         }
     }
 
@@ -211,7 +316,12 @@ mod tests {
             ("db.system=mssql net.peer.name=db net.peer.port=1433", "mssql db"),
             ("db.system.name=microsoft.sql_server server.address=db;password=a", "mssql db"),
             ("db.system.name=aws.dynamodb rpc.service=DynamoDB", "dynamodb"),
-            ("db.system=postgresql net.peer.name=10.0.0.1", "postgresql"),
+            ("db.system=postgresql net.peer.name=10.0.0.1 net.peer.port=5432", "postgresql 10.0.0.1"),
+            ("db.system.name=postgresql server.address=FD00::7", "postgresql fd00::7"),
+            ("db.system=postgresql net.peer.name=127.0.0.1", "postgresql"),
+            ("messaging.system=rabbitmq messaging.destination=a messaging.temp_destination=true", "rabbitmq a"),
+            ("messaging.system=rabbitmq messaging.destination=amq.gen-Jz", "rabbitmq"),
+            ("grpc.path=/shop.Cart/Add http.url=http://cart:9000/shop.Cart/Add", "shop.Cart"),
             ("db.system=postgresql net.peer.name=/run/postgresql", "postgresql"),
             ("messaging.system=kafka messaging.destination=orders server.address=broker-2", "kafka orders"),
             ("messaging.system=mqtt messaging.destination.name=users/12345/inbox", "mqtt users/{id}/inbox"),
@@ -239,6 +349,17 @@ mod tests {
             ("tcp.connect", "server.address=db", false, false),
             ("pg-pool.connect", "db.system=postgresql", false, true),
             ("poll", "messaging.system=kafka messaging.operation.type=receive", false, false),
+            ("orders create", "messaging.system=gcp_pubsub messaging.operation=create", false, false),
+            ("orders publish", "messaging.system=gcp_pubsub messaging.operation=publish", true, true),
+            ("orders modack", "messaging.system=gcp_pubsub messaging.operation.name=modack", false, false),
+            ("complete", "messaging.system=servicebus messaging.operation.type=settle", false, false),
+            ("Sqs.ReceiveMessage", "rpc.service=Sqs rpc.method=ReceiveMessage", false, false),
+            ("pull", "rpc.method=google.pubsub.v1.Subscriber/StreamingPull", false, false),
+            ("pull", "rpc.service=shop.Images rpc.method=Pull", true, true),
+            ("redis-BZPOPMIN", "db.system=redis", false, false),
+            ("command", "db.system.name=valkey db.operation.name=xreadgroup", false, false),
+            ("command", "db.system=redis db.statement=BRPOP", false, false),
+            ("RPOP", "db.system=redis", true, true),
             ("work", "", false, false),
             ("shop.Chat.Connect", "rpc.service=shop.Chat", true, true),
             ("POST", "http.url=http://bank", true, true),

@@ -2,7 +2,7 @@
 //!
 //! Callers decide which spans are requests and how numbers are read, because files and requests have different rules for both.
 
-use super::{describe_failure, is_error_status};
+use super::{Kind, describe_failure, is_error_status, is_graphql, is_parent_remote};
 use crate::json::scalar;
 use crate::json_members::{elements, entries};
 use std::borrow::Cow;
@@ -22,6 +22,9 @@ pub struct OtlpSpan<'a> {
     pub times: [&'a str; 2],
     /// The list for [`for_each_attribute`].
     pub attributes: &'a str,
+    /// The list of its links to other spans.
+    pub links: &'a str,
+    flags: &'a str,
     status: &'a str,
     events: &'a str,
 }
@@ -35,6 +38,31 @@ impl<'a> OtlpSpan<'a> {
     /// Returns whether the span's own status is Error.
     pub fn has_error_status(&self) -> bool {
         is_error_status(&scalar(fields(self.status, ["code"])[0]))
+    }
+
+    /// See [`is_parent_remote`].
+    pub fn is_parent_remote(&self) -> Option<bool> {
+        is_parent_remote(scalar(self.flags).parse().ok()?)
+    }
+
+    /// Returns whether it is a failed part of a GraphQL operation that its service runs. `failure` is its [message](Self::failure).
+    pub fn is_failed_operation(&self, failure: &str) -> bool {
+        if (failure.is_empty() && !self.has_error_status()) || !Kind::is_internal(self.kind_number()) {
+            return false;
+        }
+        let mut is_found = is_graphql(self.name.as_bytes());
+        for_each_attribute(self.attributes, |key, _| is_found |= is_graphql(key.as_bytes()));
+        is_found
+    }
+
+    /// Returns the number of its kind in OTLP.
+    pub fn kind_number(&self) -> u64 {
+        Kind::number_of(&self.kind).unwrap_or_default()
+    }
+
+    /// Returns [`OtlpSpan::ids`] as bytes.
+    pub fn id_bytes(&self) -> [&[u8]; 3] {
+        self.ids.each_ref().map(|id| id.as_bytes())
     }
 
     /// Returns what its status and its first exception say; empty if they say nothing.
@@ -66,10 +94,12 @@ impl<'a> OtlpSpan<'a> {
             "attributes",
             "status",
             "events",
+            "links",
+            "flags",
         ];
-        let [texts @ .., start, end, attributes, status, events] = checked_fields(object, names)?;
+        let [texts @ .., start, end, attributes, status, events, links, flags] = checked_fields(object, names)?;
         let [name, kind, trace_state, ids @ ..] = texts.map(scalar);
-        Some(OtlpSpan { name, kind, ids, trace_state, times: [start, end], attributes, status, events })
+        Some(OtlpSpan { name, kind, ids, trace_state, times: [start, end], attributes, links, flags, status, events })
     }
 }
 

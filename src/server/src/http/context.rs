@@ -9,6 +9,7 @@ use super::routes::Routes;
 use axum::http::HeaderValue;
 use cluster::environment::Environment;
 use hourmark_limits::Workers;
+use hourmark_metrics::RejectedExports;
 use std::sync::{Arc, RwLock};
 use tokio::sync::watch;
 
@@ -23,6 +24,7 @@ pub struct Context {
     pub compressors: Workers,
     pub stopped: watch::Receiver<bool>,
     pub dates: Dates,
+    pub rejected_exports: RejectedExports,
 }
 
 impl Context {

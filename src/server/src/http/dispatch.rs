@@ -6,7 +6,7 @@ use super::context::Context;
 use super::drain::SharedBody;
 use super::error::Problem;
 use super::kind::{is_ingest, is_query_or_write};
-use super::otlp::{Periodic, Transport, translate_error};
+use super::otlp::{Periodic, Transport, is_export, report_error, translate_error};
 use axum::body::Body;
 use axum::http::request::Parts;
 use axum::http::{Method, Request, Response, StatusCode, Version, header};
@@ -43,6 +43,7 @@ pub fn answer(
     // An operator's request runs to its end, so that the audit log gets its outcome. With HTTP/2, hyper drops a request that is reset.
     let ends_with_client = head.version != Version::HTTP_2 && is_query_or_write(&head);
     let otlp = Transport::of(&head.uri, &head.headers);
+    let is_export = is_export(&head.method, &head.uri);
     if otlp.is_some() && link.idle_since().is_some_and(|since| since.elapsed() >= Periodic::PAUSE_MIN) {
         head.extensions.insert(Periodic);
     }
@@ -69,6 +70,9 @@ pub fn answer(
             && response.status() != StatusCode::REQUEST_TIMEOUT
         {
             body.drain(drain_bytes_max, context.limits.drain_timeout).await;
+        }
+        if is_export {
+            report_error(&context.rejected_exports, &response, &link.peer.address);
         }
         response = translate_error(otlp, response);
         context.origins.mark(response.headers_mut(), origin);
@@ -142,7 +146,11 @@ fn panicked() -> Response<Body> {
 pub fn busy(context: &Context, request: &Request<Incoming>) -> Response<Body> {
     let problem = Problem::unavailable("this node has reached its connection limit", Duration::from_secs(1));
     let otlp = Transport::of(request.uri(), request.headers());
-    with_date(translate_error(otlp, problem.into_response()), context)
+    let response = problem.into_response();
+    if is_export(request.method(), request.uri()) {
+        report_error(&context.rejected_exports, &response, "");
+    }
+    with_date(translate_error(otlp, response), context)
 }
 
 /// Sets `Date` from the node's own clock; hyper would read the operating system's.

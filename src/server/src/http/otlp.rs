@@ -6,13 +6,14 @@ use super::error::Problem;
 use super::gate::{Gate, Peer};
 use super::routes::Routes;
 use axum::body::Body;
-use axum::http::{HeaderMap, HeaderValue, Request, Response, StatusCode, Uri, header};
+use axum::http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Uri, header};
 use axum::response::IntoResponse;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{FutureExt, stream};
+use hourmark_metrics::{RejectedExport, RejectedExports};
 use hourmark_otlp::{Code, Encoding, PartialSuccess, Signal, Status, grpc};
 use hourmark_readers::look_up;
 use http_body_util::StreamBody;
@@ -79,6 +80,20 @@ impl Transport {
     }
 }
 
+/// Returns whether a request is meant to export spans. An endpoint that already has the path makes SDKs send it twice.
+pub fn is_export(method: &Method, uri: &Uri) -> bool {
+    method == Method::POST
+        && (uri.path().ends_with(Signal::Traces.http_path()) || uri.path() == Signal::Traces.grpc_path())
+}
+
+/// Reports the response to an export if it is an error.
+pub fn report_error(exports: &RejectedExports, response: &Response<Body>, client: &str) {
+    if let Some(problem) = response.extensions().get::<Problem>() {
+        let is_retryable = status_of(problem).retry_after_seconds.is_some();
+        exports.report(RejectedExport { cause: &problem.code, detail: &problem.detail, client, is_retryable });
+    }
+}
+
 /// Converts the error response to an OTLP request, and keeps its other headers. Returns any other response unchanged.
 pub fn translate_error(transport: Option<Transport>, mut response: Response<Body>) -> Response<Body> {
     let Some(transport) = transport else { return response };
@@ -124,7 +139,7 @@ fn status_of(problem: &Problem) -> Status {
 
 fn add_grpc_headers(headers: &mut HeaderMap) {
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(GRPC_MEDIA_TYPE));
-    headers.insert("grpc-accept-encoding", HeaderValue::from_static("gzip,zstd"));
+    headers.insert("grpc-accept-encoding", HeaderValue::from_static("gzip,zstd,snappy"));
 }
 
 fn add_grpc_status(headers: &mut HeaderMap, status: &Status) {

@@ -20,7 +20,7 @@ use cluster::environment::{Environment, Listener, write_lock};
 use cluster::listener::{Connection, Dropped, Encryption, Port, Protocol};
 use cluster::tls::Tls;
 use hourmark_limits::Workers;
-use hourmark_metrics::{HttpMetrics, Resource};
+use hourmark_metrics::{HttpMetrics, RejectedExports, Resource};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
@@ -49,6 +49,7 @@ pub struct BoundServer {
     otlp_listeners: Vec<Box<dyn Listener>>,
     address: String,
     metrics: HttpMetrics,
+    rejected_exports: RejectedExports,
 }
 
 impl BoundServer {
@@ -62,6 +63,7 @@ impl BoundServer {
             otlp_listeners: Vec::new(),
             address,
             metrics: HttpMetrics::default(),
+            rejected_exports: RejectedExports::default(),
         })
     }
 
@@ -74,6 +76,12 @@ impl BoundServer {
     /// Makes the server report its connections in `metrics`.
     pub fn reporting_to(self, metrics: HttpMetrics) -> BoundServer {
         BoundServer { metrics, ..self }
+    }
+
+    /// Makes the server report the exports of spans that get an error. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn reporting_exports_to(self, rejected_exports: RejectedExports) -> BoundServer {
+        BoundServer { rejected_exports, ..self }
     }
 
     /// The address that is being listened on, with the real port.
@@ -116,6 +124,7 @@ impl BoundServer {
                 connections: open_connections.clone(),
                 stopped: stopped.clone(),
                 dates: Dates::default(),
+                rejected_exports: self.rejected_exports.clone(),
             });
             tasks.spawn("http accept", port.run(tasks.clone(), "http connection", context));
         };

@@ -20,6 +20,9 @@ const OVERLOADED: &str = "overloaded";
 pub const RETRY_IS_SAFE: &str =
     "it is safe to retry with the same Hourmark-Producer and Hourmark-Sequence, or if the request has deduplicate=true";
 
+/// The advice for a body that is too large.
+pub const SPLIT_THE_BODY: &str = "split the body into several requests";
+
 /// When to retry at an overloaded node, or if a partition has no leader.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// When to retry if the leader's disk is full: another node may lead a moment later.
@@ -49,9 +52,9 @@ pub fn stalled(after: Duration) -> Problem {
     Problem::new(StatusCode::REQUEST_TIMEOUT, "request_timeout", detail)
 }
 
-/// The refusal of a body beyond a limit of its size.
+/// The error for a body beyond a limit of its size.
 pub fn too_large(detail: String) -> Problem {
-    Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "too_large", format!("{detail}: split the body into several requests"))
+    Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "too_large", format!("{detail}: {SPLIT_THE_BODY}"))
 }
 
 /// The refusal of a request that exceeds the budget of the node or of its key.

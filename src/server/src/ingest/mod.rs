@@ -153,8 +153,9 @@ async fn accept(
     if let Some(query) = deduplicate.filter(|_| producer.is_none()) {
         let fixed_app = options.as_ref().and_then(|options| options.mapping.fixed_app.clone());
         let first_app = |body: &[u8]| fixed_app.or_else(|| hourmark_ingest::intake::first_app_id(body));
+        let bytes_max = intake.settings().body_bytes_max;
         let identity;
-        (sent, permit, identity) = Box::pin(intake.identify_with_home(sent, &query, permit, first_app))
+        (sent, permit, identity) = Box::pin(intake.identify_with_home(sent, &query, bytes_max, permit, first_app))
             .await
             .map_err(errors::deduplication)?;
         producer = Some(identity);

@@ -10,12 +10,12 @@ use crate::http::otlp::{Periodic, Transport};
 use crate::http::{Endpoints, Problem};
 use axum::Router;
 use axum::extract::{Request, State};
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::Response;
 use axum::routing::post;
 use bytes::Bytes;
 use hourmark_ingest::intake::catching_panics;
-use hourmark_ingest::{Error, Intake, Permit, decompress};
+use hourmark_ingest::{Error, Intake, Permit, decompress, decompress_snappy};
 use hourmark_metrics::OtlpMetrics;
 pub use hourmark_otlp::Rules;
 use hourmark_otlp::{AppTemplate, Encoding, Exported, Namespaces, PartialSuccess, Signal, grpc, senders_of_metrics};
@@ -31,6 +31,9 @@ const APP_HEADER: &str = "Hourmark-App";
 /// The header that says whether spans have weights.
 const WEIGHTS_HEADER: &str = "Hourmark-Weights";
 
+/// The names of Snappy. The released type of compressions cannot get another variant.
+const SNAPPY_NAMES: [&str; 2] = ["snappy", "x-snappy-framed"];
+
 /// When to retry a request that needs an upgrade of the cluster.
 const RETRY_AFTER_UPGRADE: Duration = Duration::from_secs(5);
 
@@ -41,6 +44,9 @@ pub trait Host: Send + Sync + 'static {
 
     /// Notes that the services of these apps have sent metrics.
     fn note_metrics(&self, apps: BTreeSet<String>);
+
+    /// Notes that the services of these apps have sent spans, none of which was a request.
+    fn note_spans(&self, apps: BTreeSet<String>);
 }
 
 /// The routes of this module.
@@ -109,9 +115,13 @@ async fn export_traces(
     request: Request,
 ) -> Result<Response, Problem> {
     let transport = transport(&request)?;
-    let outcome = accept(&receiver, transport, request).await;
+    let outcome = accept(&receiver, transport, request).await.map_err(advise_exporter);
     errors::count_request(&receiver.intake, &key, outcome.as_ref().err());
-    let Exported { response, ignored } = outcome?;
+    let Exported { response, ignored, mut apps_without_requests } = outcome?;
+    apps_without_requests.retain(|app| key.check_app(app).is_ok());
+    if !apps_without_requests.is_empty() {
+        receiver.host.note_spans(apps_without_requests);
+    }
     receiver.metrics.spans_ignored.inc_by(ignored);
     Ok(transport.success(&response))
 }
@@ -176,7 +186,7 @@ async fn read_senders(
 ) -> Result<BTreeSet<String>, Problem> {
     let Caller(key) = Caller::of(request.extensions());
     let Received { rules, encoding, compression, message, permit } = receive(receiver, transport, request).await?;
-    let bytes_max = receiver.intake.settings().body_bytes_max;
+    let bytes_max = receiver.intake.settings().export_bytes_max();
     let read = move |permit: &mut Permit| {
         let message = decompress(message, compression, bytes_max, permit)?;
         catching_panics(|| Ok(senders_of_metrics(&message, encoding, &rules)))
@@ -195,19 +205,38 @@ async fn receive(receiver: &Receiver, transport: Transport, request: Request) ->
     let rules = Rules { app: app_template(&head.headers)?, weights, is_periodic, ..defaults };
     let Caller(quota) = Caller::of(&head.extensions);
     let mut permit = intake.admit().map_err(errors::overloaded)?.within(quota);
-    let body = receive::body(intake, headers::length(&head.headers), body, &mut permit).await?;
-    let (encoding, compression, message) = match transport {
-        Transport::Http(encoding) => (encoding, headers::encoding(&head.headers)?, body),
+    let bytes_max = intake.settings().export_bytes_max();
+    let body = receive::body_within(intake, bytes_max, headers::length(&head.headers), body, &mut permit).await?;
+    let (encoding, name, mut message) = match transport {
+        Transport::Http(encoding) => {
+            (encoding, compression_name(&head.headers, header::CONTENT_ENCODING.as_str()), body)
+        }
         Transport::Grpc => {
             let message = grpc::unframe(&body).map_err(|error| rejection(Error::Unread(error.to_string())))?;
             // Otherwise the compressed bytes would outlive their reservation.
             drop(body);
-            let compression =
-                if message.is_compressed { grpc_compression(&head.headers)? } else { Compression::Identity };
-            (Encoding::Protobuf, compression, message.bytes)
+            let name =
+                if message.is_compressed { compression_name(&head.headers, "grpc-encoding") } else { String::new() };
+            (Encoding::Protobuf, name, message.bytes)
         }
     };
+    let compression = if SNAPPY_NAMES.contains(&name.as_str()) {
+        let decompress = move |permit: &mut Permit| Ok(decompress_snappy(message, bytes_max, permit)?);
+        (message, permit) = intake.prepare(permit, decompress).await.map_err(rejection)?;
+        Compression::Identity
+    } else {
+        Compression::named(&name).ok_or_else(|| {
+            let detail = "unsupported compression: use gzip, zstd or snappy, or send the spans uncompressed";
+            Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "unsupported_encoding", detail)
+        })?
+    };
     Ok(Received { rules, encoding, compression, message, permit })
+}
+
+/// Returns the values of a header in lower case. Several values are the name of no compression.
+fn compression_name(headers: &HeaderMap, name: &str) -> String {
+    let values = headers.get_all(name).iter().map(|value| String::from_utf8_lossy(value.as_bytes()));
+    values.collect::<Vec<_>>().join(",").trim().to_ascii_lowercase()
 }
 
 fn app_template(headers: &HeaderMap) -> Result<AppTemplate, Problem> {
@@ -223,22 +252,20 @@ fn weights(headers: &HeaderMap) -> Result<Option<bool>, Problem> {
     parsed.map(Some).ok_or_else(|| Problem::bad_parameter(WEIGHTS_HEADER, "must be true or false"))
 }
 
-fn grpc_compression(headers: &HeaderMap) -> Result<Compression, Problem> {
-    headers.get("grpc-encoding").and_then(|name| Compression::named(name.to_str().ok()?)).ok_or_else(|| {
-        let detail = "unsupported grpc-encoding: use either gzip or zstd, or send the message uncompressed";
-        Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "unsupported_encoding", detail)
-    })
-}
-
-/// Like [`errors::rejection`], except that an exporter needs no headers to retry, and should keep its spans during an upgrade.
+/// Like [`errors::rejection`], except that an exporter should keep its spans during an upgrade.
 fn rejection(error: Error) -> Problem {
     // The decoder reports nothing as unsupported, so that error is about weights or deduplication.
     if !matches!(error, Error::Unsupported(_)) {
-        let problem = errors::rejection(error);
-        let detail = problem.detail.replace(errors::RETRY_IS_SAFE, "it is safe to send the same body again");
-        return Problem { detail: detail.into(), ..problem };
+        return errors::rejection(error);
     }
     let detail = "some nodes are too old for these spans, and nothing was stored: run `hourmark status` to find the \
                   nodes that need an upgrade";
     Problem::unavailable(detail, RETRY_AFTER_UPGRADE)
+}
+
+/// Replaces the advice for Hourmark's own clients.
+fn advise_exporter(problem: Problem) -> Problem {
+    let smaller = "send fewer spans at a time (send_batch_max_size in a Collector), or raise body_bytes_max";
+    let detail = problem.detail.replace(errors::RETRY_IS_SAFE, "it is safe to send the same body again");
+    Problem { detail: detail.replace(errors::SPLIT_THE_BODY, smaller).into(), ..problem }
 }

@@ -17,27 +17,31 @@ const COPIED_BYTES_MAX: usize = 1024;
 /// How long a client may pause while it sends a body. Meanwhile its request takes a part of the budget from others.
 pub const STALL_MAX: Duration = Duration::from_secs(15);
 
-/// Reserves the bytes of a body in the budget, if they are within the limit.
-fn reserve(intake: &Intake, bytes: usize, permit: &mut Permit) -> Result<(), Problem> {
-    let bytes_max = intake.settings().body_bytes_max;
-    if bytes > bytes_max {
-        return Err(errors::too_large(format!("the body has {bytes} bytes, but the limit is {bytes_max}")));
-    }
-    permit.grow(bytes).map_err(errors::overloaded)
+/// Receives a body, and reserves each piece in the budget. `length`: its `Content-Length`.
+pub fn body(
+    intake: &Intake,
+    length: Option<usize>,
+    body: Body,
+    permit: &mut Permit,
+) -> impl Future<Output = Result<Bytes, Problem>> {
+    body_within(intake, intake.settings().body_bytes_max, length, body, permit)
 }
 
-/// Receives a body, and reserves each piece in the budget. `length`: its `Content-Length`.
-pub async fn body(
+/// Like [`body`], with another limit.
+pub async fn body_within(
     intake: &Intake,
+    bytes_max: usize,
     length: Option<usize>,
     mut body: Body,
     permit: &mut Permit,
 ) -> Result<Bytes, Problem> {
-    let bytes_max = intake.settings().body_bytes_max;
     if let Some(bytes) = length {
-        reserve(intake, bytes, permit)?;
-        // Refuses early what would not fit. The reservation is not kept: a client that announces a large body and sends it slowly must not
+        if bytes > bytes_max {
+            return Err(errors::too_large(format!("the body has {bytes} bytes, but the limit is {bytes_max}")));
+        }
+        // Rejects early what would not fit. The reservation is not kept: a client that announces a large body and sends it slowly must not
         // block others.
+        permit.grow(bytes).map_err(errors::overloaded)?;
         permit.shrink(bytes);
     }
     let mut collected = intake.buffers().take(length);

@@ -16,7 +16,7 @@ use crate::options::{FieldFilter, Options};
 use crate::outcome::Statuses;
 use crate::stages::{HELD_BYTES_MAX, Stage, invalid};
 use crate::{LeftOut, json};
-use queue::{NESTED_FIELD, POLL_FIELD, Queue};
+use queue::{LEFT_OUT_FIELDS, Queue};
 use span::Names;
 use std::io;
 
@@ -129,10 +129,7 @@ impl Document {
         let (Names { app, name, time, value }, unit) = self.names();
         let (optional, left_out) = match self {
             Document::Har => (&har::OPTIONAL_FIELDS[..], &[(har::WEBSOCKET_FIELD, LeftOut::WebSocket)][..]),
-            _ => (
-                &span::OPTIONAL_FIELDS[..],
-                &[(NESTED_FIELD, LeftOut::NestedSpan), (POLL_FIELD, LeftOut::QueuePoll)][..],
-            ),
+            _ => (&span::OPTIONAL_FIELDS[..], &LEFT_OUT_FIELDS[..]),
         };
         let mut options = options.clone();
         let mapping = &mut options.mapping;

@@ -6,9 +6,14 @@ use crate::left_out::LeftOut;
 use crate::spans::Nesting;
 use std::collections::{BTreeSet, VecDeque};
 
-/// The fields that mark the lines of spans that are left out.
-pub const NESTED_FIELD: &str = "span.is_nested";
-pub const POLL_FIELD: &str = "span.is_poll";
+/// The fields that mark the lines of spans that are left out. The first two are those of release 0.3.0.
+pub const LEFT_OUT_FIELDS: [(&str, LeftOut); 5] = [
+    ("span.is_nested", LeftOut::NestedSpan),
+    ("span.is_poll", LeftOut::QueuePoll),
+    ("span.is_nested_message", LeftOut::NestedMessage),
+    ("span.is_invocation", LeftOut::Invocation),
+    ("span.is_background_call", LeftOut::BackgroundCall),
+];
 
 /// How far a parent may be from its child, in requests. SDKs export batches of 512 spans, and the collector's have 8,192.
 const DISTANCE_MAX: usize = 10_000;
@@ -18,32 +23,29 @@ const BYTES_MAX: usize = 16 << 20;
 pub struct Queue {
     lines: VecDeque<(Vec<u8>, Option<Nesting>)>,
     bytes: usize,
-    /// The latest keys that [replace](Nesting::replaces) spans, and their order.
-    keys: BTreeSet<u64>,
+    /// The latest [marks](Nesting::marks), and their order.
+    marks: BTreeSet<u64>,
     order: VecDeque<u64>,
 }
 
 impl Queue {
     /// Adds a line without its end, and writes those that need not wait any longer. With `nesting`, the line must be an object.
     pub fn push(&mut self, line: Vec<u8>, nesting: Option<Nesting>, out: &mut Vec<u8>) {
-        if let Some(key) = nesting.and_then(|nesting| nesting.replaces)
-            && self.keys.insert(key)
-        {
-            self.order.push_back(key);
-        }
+        self.order.extend(nesting.into_iter().flat_map(Nesting::marks).filter(|mark| self.marks.insert(*mark)));
         self.bytes += line.len();
         self.lines.push_back((line, nesting));
         while let Some((_, nesting)) = self.lines.front() {
-            let is_decided = nesting.and_then(|nesting| nesting.replaced_by).is_none_or(|key| self.keys.contains(&key));
+            let is_decided =
+                nesting.is_none_or(|nesting| nesting.left_out(|_| true).is_none() || self.left_out(nesting).is_some());
             if !is_decided && self.lines.len() <= DISTANCE_MAX && self.bytes <= BYTES_MAX {
                 break;
             }
             self.write_first(out);
         }
-        if self.order.len() > 2 * DISTANCE_MAX
+        while self.order.len() > 2 * DISTANCE_MAX * Nesting::MARKS_MAX
             && let Some(oldest) = self.order.pop_front()
         {
-            self.keys.remove(&oldest);
+            self.marks.remove(&oldest);
         }
     }
 
@@ -58,17 +60,29 @@ impl Queue {
         }
     }
 
+    fn left_out(&self, nesting: Nesting) -> Option<LeftOut> {
+        nesting.left_out(|mark| self.marks.contains(&mark))
+    }
+
     fn write_first(&mut self, out: &mut Vec<u8>) {
         let Some((line, nesting)) = self.lines.pop_front() else { return };
         self.bytes -= line.len();
         out.extend_from_slice(&line);
-        if let Some(Nesting { replaced_by: Some(key), reason, .. }) = nesting
-            && self.keys.contains(&key)
-        {
-            let field = if reason == LeftOut::QueuePoll { POLL_FIELD } else { NESTED_FIELD };
-            out.pop();
-            out.extend_from_slice(format!(",\"{field}\":true}}").as_bytes());
+        if let Some(reason) = nesting.and_then(|nesting| self.left_out(nesting)) {
+            leave_out(out, reason);
         }
         out.push(b'\n');
     }
+}
+
+/// Returns the one of [`LEFT_OUT_FIELDS`] that gives this reason.
+pub fn field_of(reason: LeftOut) -> &'static str {
+    LEFT_OUT_FIELDS.iter().find(|(_, known)| *known == reason).expect("spans are left out only for these reasons").0
+}
+
+/// Adds a field to the line of a span. A tab after it keeps a newer field from counting towards the line's length.
+pub fn leave_out(line: &mut Vec<u8>, reason: LeftOut) {
+    let tab = if LEFT_OUT_FIELDS[..2].iter().any(|(_, old)| *old == reason) { "" } else { "\t" };
+    line.pop();
+    line.extend_from_slice(format!(",\"{}\":true{tab}}}", field_of(reason)).as_bytes());
 }

@@ -1,7 +1,8 @@
 //! A span of any format, and the line that is written for it.
 
-use super::queue::{NESTED_FIELD, POLL_FIELD, Queue};
+use super::queue::{LEFT_OUT_FIELDS, Queue, field_of, leave_out};
 use crate::json::scalar;
+use crate::left_out::LeftOut;
 use crate::optional::OptionalField;
 use crate::spans::{Attributes, Kind, Nesting, StandardLabels, UNKNOWN_SERVICE, is_queue_poll};
 use crate::stages::{HELD_BYTES_MAX, put_json_string};
@@ -49,6 +50,10 @@ pub struct Service {
 }
 
 impl Service {
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
     pub fn new(name: Option<&str>, attributes: &[(Cow<'_, str>, Cow<'_, str>)]) -> Service {
         let mut standard = StandardLabels::default();
         for (key, value) in attributes {
@@ -70,6 +75,8 @@ pub struct Span<'a> {
     pub kind: Kind,
     /// The IDs of the trace, the span and its parent; empty if unknown.
     pub ids: [&'a str; 3],
+    /// See [`crate::spans::is_parent_remote`].
+    pub is_parent_remote: Option<bool>,
     /// In the unit of the format, like `duration`.
     pub start: Option<i128>,
     pub duration: Option<i128>,
@@ -92,6 +99,12 @@ impl Span<'_> {
         }
     }
 
+    /// Other root spans count, because those of a load generator are its requests.
+    fn is_background_call(&self) -> bool {
+        let names_system = |key: &str| matches!(key, "db.system" | "db.system.name" | "messaging.system");
+        self.kind == Kind::Other && self.attributes.iter().any(|(key, _)| names_system(key))
+    }
+
     /// Adds its line to the queue.
     pub fn write(&self, names: Names, queue: &mut Queue, out: &mut Vec<u8>) {
         if out.len() > HELD_BYTES_MAX {
@@ -104,30 +117,39 @@ impl Span<'_> {
         if self.has_error_status {
             attributes.set_failed();
         }
+        if !self.ids[2].is_empty() {
+            attributes.set_parent(self.is_parent_remote);
+        }
         let (request, route_kind) = attributes.request_and_kind(&self.name);
         let number = |number: Option<i128>| number.map_or(String::new(), |number| number.to_string());
         let [route, method, status, error, labels, trace_id, message] = OPTIONAL_FIELDS.map(|(_, name)| name);
-        let own: [(&str, &str); 8] = [
+        let route_name = request.route.concat();
+        let template = (route_kind == RouteKind::Template).then_some((TEMPLATE_FIELD, "true"));
+        // Release 0.3.0 had the queue as the route of a task, which may have been shorter.
+        let is_route_counted = !attributes.has_task();
+        let routes = [(route, route_name.as_str())].into_iter().chain(template);
+        let own: [(&str, &str); 7] = [
             (names.app, &self.service.name),
             (names.name, &self.name),
             (names.time, &number(self.start)),
             (names.value, &number(self.duration)),
-            (route, &request.route.concat()),
             (method, request.method),
             (status, &number(request.status.map(i128::from))),
             (error, if request.has_failed { "true" } else { "false" }),
         ];
         let weight = self.weight.map(|weight| weight.get().to_string());
         let weight = weight.as_deref().map(|weight| (WEIGHT_FIELD, weight));
-        let template = (route_kind == RouteKind::Template).then_some((TEMPLATE_FIELD, "true"));
-        let poll = is_queue_poll(self.kind, &self.name, &attributes).then_some((POLL_FIELD, "true"));
+        let is_poll = is_queue_poll(self.kind, &self.name, &attributes);
+        let poll = is_poll.then(|| (field_of(LeftOut::QueuePoll), "true"));
         let others = self.attributes.iter().map(|(key, value)| (&**key, &**value));
         let others = others.filter(|(key, _)| {
-            ![NESTED_FIELD, POLL_FIELD, TEMPLATE_FIELD, WEIGHT_FIELD, labels].contains(key)
+            ![route, TEMPLATE_FIELD, WEIGHT_FIELD, labels].contains(key)
                 && own.iter().all(|(name, _)| name != key)
+                && LEFT_OUT_FIELDS.iter().all(|(name, _)| name != key)
         });
         let mut line = Vec::with_capacity(512);
-        put_object(&mut line, own.into_iter().chain(weight).chain(template).chain(poll).chain(others));
+        let counted = own.into_iter().chain(routes.clone().filter(|_| is_route_counted));
+        put_object(&mut line, counted.chain(weight).chain(poll).chain(others));
         if !self.service.labels.is_empty() {
             line.pop();
             line.push(b',');
@@ -136,15 +158,19 @@ impl Span<'_> {
             line.extend_from_slice(&self.service.labels);
             line.push(b'}');
         }
-        // The length of the rest of a line decides where an import is cut, and must stay the same in all releases.
+        // The length of the rest of a line decides where an import is cut, and must not grow in a later release.
         line.pop();
-        for (name, value) in [(trace_id, self.ids[0]), (message, self.message())] {
+        let uncounted = [(trace_id, self.ids[0]), (message, self.message())];
+        for (name, value) in uncounted.into_iter().chain(routes.filter(|_| !is_route_counted)) {
             line.extend_from_slice(b"\t,");
             put_json_string(&mut line, name);
             line.push(b':');
             put_json_string(&mut line, &value[..value.ceil_char_boundary(ANNOTATION_BYTES_MAX)]);
         }
         line.extend_from_slice(b"\t}");
+        if !is_poll && self.is_background_call() {
+            leave_out(&mut line, LeftOut::BackgroundCall);
+        }
         queue.push(line, Nesting::of(self.kind, &self.service.name, self.ids.map(str::as_bytes), &attributes), out);
     }
 }

@@ -5,8 +5,8 @@ use super::span::{Names, Pairs, Service, Span, text_of};
 use crate::json::scalar;
 use crate::json_members::{elements, entries};
 use crate::sampling;
-use crate::spans::Kind;
 use crate::spans::json::{OtlpSpan, fields, for_each_attribute, for_each_span};
+use crate::spans::{Causes, Family, Kind};
 use hourmark_model::domain::{EventTime, NS_PER_MS, ResponseTime};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -54,11 +54,28 @@ fn otlp_resource(resource: &str, scope_lists: [&str; 2], queue: &mut Queue, out:
     let name = attributes.iter().rfind(|(key, _)| key == "service.name").map(|(_, name)| &**name);
     let service = Service::new(name, &attributes);
     for scopes in scope_lists {
-        for_each_span(scopes, |span| otlp_span(&span.unwrap_or_default(), &service, queue, out));
+        let causes = failed_operations(scopes, service.name());
+        for_each_span(scopes, |span| otlp_span(&span.unwrap_or_default(), &service, &causes, queue, out));
     }
 }
 
-fn otlp_span(found: &OtlpSpan<'_>, service: &Service, queue: &mut Queue, out: &mut Vec<u8>) {
+/// Finds the requests in which a GraphQL operation has failed. That takes another pass, so other services are spared it.
+fn failed_operations(scopes: &str, service: &str) -> Causes {
+    let mut family = Family::default();
+    if memchr::memmem::find(scopes.as_bytes(), b"\"graphql.").is_some() {
+        for_each_span(scopes, |span| {
+            let span = span.unwrap_or_default();
+            let failure = span.failure();
+            family.add(service, span.id_bytes(), &failure);
+            if span.is_failed_operation(&failure) {
+                family.add_failed_operation(service, span.id_bytes());
+            }
+        });
+    }
+    family.causes()
+}
+
+fn otlp_span(found: &OtlpSpan<'_>, service: &Service, causes: &Causes, queue: &mut Queue, out: &mut Vec<u8>) {
     let kind = Kind::from_name(&found.kind);
     let ids @ [_, _, parent] = found.ids.each_ref().map(|id| &**id);
     if !kind.is_request(!parent.is_empty()) {
@@ -70,7 +87,11 @@ fn otlp_span(found: &OtlpSpan<'_>, service: &Service, queue: &mut Queue, out: &m
         let start = EventTime(start as u64 / NS_PER_MS);
         sampling::weight(&found.trace_state, found.number(), start, ResponseTime(duration as u64))
     });
-    let has_error_status = found.has_error_status();
+    let has_error_status = found.has_error_status() || causes.has_failed_operation(service.name(), found.id_bytes());
+    let mut failure = found.failure();
+    if failure.is_empty() {
+        failure.push_str(causes.message(service.name(), found.id_bytes()));
+    }
     let attributes = otlp_attributes(found.attributes);
     let span = Span {
         service,
@@ -81,7 +102,8 @@ fn otlp_span(found: &OtlpSpan<'_>, service: &Service, queue: &mut Queue, out: &m
         duration,
         weight,
         has_error_status,
-        failure: found.failure(),
+        failure,
+        is_parent_remote: found.is_parent_remote(),
         attributes,
     };
     span.write(OTLP, queue, out);
@@ -130,6 +152,7 @@ fn zipkin_span(span: &str, queue: &mut Queue, out: &mut Vec<u8>) -> bool {
         ids: [&scalar(trace), &scalar(own), parent],
         start: time(start),
         duration: integer(duration),
+        is_parent_remote: None,
         has_error_status: false,
         failure: String::new(),
         weight: None,
@@ -195,6 +218,7 @@ fn jaeger_span(span: &str, services: &BTreeMap<String, Service>, queue: &mut Que
         ids: [&scalar(trace), &scalar(own), &scalar(parent)],
         start: time(start),
         duration: integer(duration),
+        is_parent_remote: None,
         has_error_status: false,
         failure: String::new(),
         weight: None,

@@ -1,4 +1,4 @@
-//! The routes of the cluster's settings for spans, and of the services that send only metrics.
+//! The routes of the cluster's settings for spans, and of the services whose telemetry has no requests.
 
 use crate::access::{Audit, Caller};
 use crate::http::{Endpoints, Problem, read_json};
@@ -23,8 +23,8 @@ pub trait OtlpAdmin: Send + Sync + 'static {
     /// Changes them, and waits a little for all nodes to use the result.
     async fn change(&self, change: &OtlpChange) -> Result<OtlpResponse, Problem>;
 
-    /// Returns [`MetricsOnlyResponse::apps`], within the scope of a key.
-    async fn metrics_only(&self, key: &RequestQuota) -> Vec<String>;
+    /// Returns the services without events, within the scope of a key.
+    async fn metrics_only(&self, key: &RequestQuota) -> MetricsOnlyResponse;
 }
 
 /// The routes below `/v1/otlp`.
@@ -70,7 +70,8 @@ async fn change_otlp_settings(
     }
     let change: OtlpChange =
         serde_json::from_value(fields.into()).map_err(|error| Problem::bad_parameter("body", error))?;
-    let [added, removed] = [&change.exclude, &change.include].map(|spans| spans.routes.len() + spans.user_agents.len());
+    let [added, removed] = [&change.exclude, &change.include]
+        .map(|spans| spans.routes.len() + spans.user_agents.len() + spans.targets.len());
     let rates = change.sampling_rates.len();
     audit
         .begin(
@@ -81,10 +82,10 @@ async fn change_otlp_settings(
     admin.change(&change).await.map(Json)
 }
 
-/// Lists the services that send only metrics, which are discarded.
+/// Lists the services that send only metrics, or only spans that are not requests.
 #[utoipa::path(get, path = "/v1/otlp/metrics-only", tag = "otlp", responses(
     (status = 200, description = "The services, without those of nodes or partitions that do not respond", body = MetricsOnlyResponse)
 ))]
 async fn metrics_only(State(admin): State<Arc<dyn OtlpAdmin>>, Caller(key): Caller) -> Json<MetricsOnlyResponse> {
-    Json(MetricsOnlyResponse { apps: admin.metrics_only(&key).await })
+    Json(admin.metrics_only(&key).await)
 }

@@ -475,7 +475,7 @@ interface OverviewData {
   usual?: Usual;
   incidents?: IncidentList;
   matches?: RouteMatch[];
-  metricsOnly?: { apps: string[] };
+  metricsOnly?: { apps: string[]; apps_with_spans?: string[] };
 }
 interface ClusterData {
   status: { cluster?: ClusterResponse };

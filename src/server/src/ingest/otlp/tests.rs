@@ -40,6 +40,8 @@ impl Host for Rules {
     }
 
     fn note_metrics(&self, _: BTreeSet<String>) {}
+
+    fn note_spans(&self, _: BTreeSet<String>) {}
 }
 
 impl Node {
@@ -109,6 +111,16 @@ fn gzip(body: &[u8]) -> Vec<u8> {
     encoder.finish().unwrap()
 }
 
+fn snappy_block(body: &[u8]) -> Vec<u8> {
+    snap::raw::Encoder::new().compress_vec(body).unwrap()
+}
+
+fn snappy_frames(body: &[u8]) -> Vec<u8> {
+    let mut encoder = snap::write::FrameEncoder::new(Vec::new());
+    encoder.write_all(body).unwrap();
+    encoder.into_inner().unwrap()
+}
+
 fn compressed_frame(message: &[u8]) -> Vec<u8> {
     let mut frame = grpc::frame(&gzip(message));
     frame[0] = 1;
@@ -119,9 +131,14 @@ fn compressed_frame(message: &[u8]) -> Vec<u8> {
 async fn a_body_counts_once_over_any_transport_and_compression() {
     let (log, node) = start();
     let body = request("");
-    for (headers, body) in [(vec![PROTOBUF], body.clone()), (vec![PROTOBUF, ("content-encoding", "gzip")], gzip(&body))]
-    {
-        let seen = node.post("/v1/traces", &headers, body).await;
+    for (encoding, body) in [
+        ("", body.clone()),
+        ("gzip", gzip(&body)),
+        ("snappy", snappy_block(&body)),
+        ("Snappy", snappy_frames(&body)),
+        ("x-snappy-framed", snappy_frames(&body)),
+    ] {
+        let seen = node.post("/v1/traces", &[PROTOBUF, ("content-encoding", encoding)], body).await;
         assert_eq!((seen.status, seen.body.len()), (200, 0), "{seen:?}");
         assert_eq!(seen.headers["content-type"], PROTOBUF.1);
     }
@@ -131,7 +148,17 @@ async fn a_body_counts_once_over_any_transport_and_compression() {
         assert_eq!(seen.body, grpc::frame(b""));
     }
     assert_eq!(log.events(), [(("unknown_service".to_owned(), NOON_MS, 5_000_000), 1)].into());
-    assert_eq!((node.metrics.ingest.requests.get(), node.metrics.ingest.duplicate.get()), (4, 3));
+    assert_eq!((node.metrics.ingest.requests.get(), node.metrics.ingest.duplicate.get()), (7, 6));
+}
+
+#[tokio::test]
+async fn an_export_can_be_four_times_as_large_as_other_bodies() {
+    let (log, node) = start();
+    let padded = |bytes: usize| [request(""), b"\x10\0".repeat(bytes / 2)].concat();
+    assert_eq!(node.export(padded(39_000)).await.status, 200);
+    let seen = node.export(padded(40_000)).await;
+    assert!(seen.status == 413 && String::from_utf8_lossy(&seen.body).contains("send_batch_max_size"), "{seen:?}");
+    assert_eq!(log.events().len(), 1);
 }
 
 #[tokio::test]
@@ -206,14 +233,21 @@ async fn metrics_and_logs_are_acknowledged_and_counted() {
 #[tokio::test]
 async fn a_request_that_can_never_succeed_is_not_retryable() {
     let (log, node) = start();
-    let large = vec![0; 20_000];
-    for (encoding, body, status) in [("", vec![0x0a, 9], 400), ("gzip", gzip(&large), 413), ("br", vec![], 415)] {
+    let large = vec![0; 40_001];
+    for (encoding, body, status) in [
+        ("", vec![0x0a, 9], 400),
+        ("gzip", gzip(&large), 413),
+        ("snappy", snappy_block(&large), 413),
+        ("snappy", snappy_frames(&large), 413),
+        ("snappy", vec![9, 9], 400),
+        ("br", vec![], 415),
+    ] {
         let seen = node.post("/v1/traces", &[PROTOBUF, ("content-encoding", encoding)], body).await;
         assert_eq!((seen.status, seen.body[0]), (status, 0x08), "{seen:?}");
         assert!(!seen.headers.contains_key("retry-after"));
     }
     for (encoding, body, code) in
-        [("gzip", request(""), "3"), ("gzip", compressed_frame(&large), "3"), ("snappy", compressed_frame(b""), "12")]
+        [("gzip", request(""), "3"), ("gzip", compressed_frame(&large), "3"), ("lz4", compressed_frame(b""), "12")]
     {
         let seen = node.post(Signal::Traces.grpc_path(), &[GRPC, ("grpc-encoding", encoding)], body).await;
         assert_eq!((seen.status, seen.body.len()), (200, 0));

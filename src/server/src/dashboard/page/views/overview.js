@@ -23,18 +23,20 @@ import { emptyRange } from "./empty.js";
 const FINDING_ROWS = 5;
 const METRICS_ONLY_NAMES = 5;
 
-/** @param {string[]} apps */
-function metricsOnlyNotice(apps) {
+const ONLY_METRICS = "metrics, which Hourmark discards, but no requests. Check that traces are exported too (OTEL_TRACES_EXPORTER=otlp).";
+const ONLY_OTHER_SPANS =
+  "spans, but no requests. Only server and consumer spans count: install the instrumentation of the web framework or the queue, " +
+  "and check “hourmark otlp list”.";
+
+/**
+ * @param {string[]} apps
+ * @param {string} what What they have sent, and what to do.
+ */
+function withoutRequestsNotice(apps, what) {
   if (!apps.length) return undefined;
   const names = apps.slice(0, METRICS_ONLY_NAMES).map(app => `“${visibleName(app)}”`);
   if (apps.length > names.length) names.push("others");
-  return h(
-    "p.notice.warn",
-    {},
-    icon("alert"),
-    `${new Intl.ListFormat("en").format(names)} ${apps.length === 1 ? "has" : "have"} sent metrics, which Hourmark discards, but no requests. ` +
-      "Check that traces are exported too (OTEL_TRACES_EXPORTER=otlp).",
-  );
+  return h("p.notice.warn", {}, icon("alert"), `${new Intl.ListFormat("en").format(names)} ${apps.length === 1 ? "has" : "have"} sent ${what}`);
 }
 
 /** @type {View<OverviewData>} */
@@ -60,7 +62,8 @@ export const overviewView = {
     ),
     environmentBar(state, environments),
     muteNotices(mutes),
-    !state.wall && metricsOnlyNotice(metricsOnly?.apps ?? []),
+    !state.wall && withoutRequestsNotice(metricsOnly?.apps ?? [], ONLY_METRICS),
+    !state.wall && withoutRequestsNotice(metricsOnly?.apps_with_spans ?? [], ONLY_OTHER_SPANS),
   ],
 
   content(state, { attention, ranking, series, usual, incidents, matches }) {

@@ -1,18 +1,15 @@
-//! Remembers which services have recently sent metrics to this node, and tells other nodes. Nothing is stored.
+//! Remembers which services have recently sent telemetry without requests to this node, and tells other nodes. Nothing is stored.
 
 use super::peers;
 use bytes::Bytes;
 use cluster::Cluster;
 use cluster::environment::lock;
 use hourmark_model::format::codec;
-use hourmark_model::format::{LEVEL_0_3, NodeRequest};
+use hourmark_model::format::{LEVEL_0_3, LEVEL_0_4, NodeRequest};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::Instant;
-
-const VERSION: u8 = NodeRequest::MetricSenders as u8;
-const _: () = assert!(VERSION != hourmark_query::MESSAGE_VERSION);
 
 /// SDKs export their metrics every minute, and a load balancer spreads the exports over the nodes.
 const REMEMBERED_FOR: Duration = Duration::from_mins(10);
@@ -20,13 +17,26 @@ const REMEMBERED_FOR: Duration = Duration::from_mins(10);
 /// Bounds the memory and the response.
 const APPS_MAX: usize = 2000;
 
-/// When each app has last sent metrics. Cheap to clone.
-#[derive(Clone, Default)]
-pub struct MetricSenders(Arc<Mutex<BTreeMap<String, Instant>>>);
+/// When each app has last sent one kind of telemetry. Cheap to clone.
+#[derive(Clone)]
+pub struct Senders {
+    request: NodeRequest,
+    /// The feature level from which nodes know the request.
+    level: u16,
+    seen: Arc<Mutex<BTreeMap<String, Instant>>>,
+}
 
-impl MetricSenders {
+impl Senders {
+    pub fn of_metrics() -> Senders {
+        Senders { request: NodeRequest::MetricSenders, level: LEVEL_0_3, seen: Arc::default() }
+    }
+
+    pub fn of_spans() -> Senders {
+        Senders { request: NodeRequest::SpanSenders, level: LEVEL_0_4, seen: Arc::default() }
+    }
+
     pub fn note(&self, apps: &[&str]) {
-        let mut seen = lock(&self.0);
+        let mut seen = lock(&self.seen);
         if seen.len() + apps.len() > APPS_MAX {
             seen.retain(|_, time| time.elapsed() < REMEMBERED_FOR);
         }
@@ -38,21 +48,21 @@ impl MetricSenders {
     }
 
     pub fn serve(&self) -> Bytes {
-        codec::seal_value(VERSION, &self.recent())
+        codec::seal_value(self.request as u8, &self.recent())
     }
 
     /// Returns the apps of this node, and of the nodes with a replica that respond before the deadline.
     pub async fn of_cluster(&self, cluster: &Cluster, deadline: Instant) -> BTreeSet<String> {
         let mut apps = BTreeSet::from_iter(self.recent());
-        if cluster.feature_level() >= LEVEL_0_3 {
-            let responses = peers::ask_holders::<Vec<String>>(cluster, NodeRequest::MetricSenders, deadline).await;
+        if cluster.feature_level() >= self.level {
+            let responses = peers::ask_holders::<Vec<String>>(cluster, self.request, deadline).await;
             apps.extend(responses.into_values().flatten());
         }
         apps
     }
 
     fn recent(&self) -> Vec<String> {
-        let mut seen = lock(&self.0);
+        let mut seen = lock(&self.seen);
         seen.retain(|_, time| time.elapsed() < REMEMBERED_FOR);
         seen.keys().cloned().collect()
     }

@@ -1,0 +1,143 @@
+//! What the other spans of an export say about a request: whether it counts, who has caused it, and whether and why it has failed.
+//!
+//! A span is exported when it ends, so a parent usually follows its child. One quick pass therefore comes before the events are made. Two
+//! further passes are needed only if requests are nested, and if a descendant may explain a failure.
+
+use crate::protocol::{Encoding, Malformed};
+use crate::resource::Resource;
+use crate::rules::Rules;
+use crate::span::{Detail, Span, Visitor};
+use crate::{json, protobuf};
+use hourmark_readers::spans::{Causes, Family, Nesting};
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Deeper nesting gives no link. The limit also ends a cycle of parents.
+pub const DEPTH_MAX: usize = 4;
+
+/// The body of an export request, and how it is read.
+#[derive(Clone, Copy)]
+pub struct Body<'b> {
+    pub bytes: &'b [u8],
+    pub encoding: Encoding,
+    pub rules: &'b Rules,
+}
+
+/// The relations among the spans of one body.
+pub struct Relatives<'b> {
+    body: Body<'b>,
+    /// The [marks](Nesting::marks) of all requests; empty if none is the parent of another.
+    marks: BTreeSet<u64>,
+    /// The requests that are the parent of another one, by their keys.
+    outer: BTreeMap<u64, Outer>,
+    has_messages: bool,
+    has_failed_operations: bool,
+    causes: OnceCell<Causes>,
+}
+
+#[derive(Default)]
+struct Outer {
+    parent: Option<u64>,
+    link: Option<u64>,
+    has_span_links: bool,
+}
+
+impl Body<'_> {
+    /// Calls `visit` for each span. Whether it fails does not depend on `detail`.
+    pub fn for_each_span(self, detail: Detail, visit: &mut Visitor<'_>) -> Result<(), Malformed> {
+        match self.encoding {
+            Encoding::Protobuf => protobuf::for_each_span(self.bytes, self.rules, detail, visit),
+            Encoding::Json => json::for_each_span(self.bytes, self.rules, detail, visit),
+        }
+    }
+
+    fn for_each_valid_span(self, detail: Detail, mut visit: impl FnMut(&str, &Span<'_>)) -> Result<(), Malformed> {
+        self.for_each_span(detail, &mut |resource: &Resource<'_>, span| {
+            span.into_iter().for_each(|span| visit(&resource.app, span))
+        })
+    }
+}
+
+impl<'b> Relatives<'b> {
+    pub fn find(body: Body<'b>) -> Result<Relatives<'b>, Malformed> {
+        let mut found = Relatives {
+            body,
+            marks: BTreeSet::new(),
+            outer: BTreeMap::new(),
+            has_messages: false,
+            has_failed_operations: false,
+            causes: OnceCell::new(),
+        };
+        let mut requests = Vec::new();
+        let mut parents = Vec::new();
+        body.for_each_valid_span(Detail::Ids, |app, span| {
+            found.has_messages |= !span.failure.is_empty();
+            found.has_failed_operations |= span.is_failed_operation;
+            if let Some(nesting) = nesting(app, span) {
+                requests.push(nesting.own);
+                parents.extend(nesting.parent);
+            }
+        })?;
+        requests.sort_unstable();
+        let outer = parents.into_iter().filter(|parent| requests.binary_search(parent).is_ok());
+        found.outer = outer.map(|key| (key, Outer::default())).collect();
+        if !found.outer.is_empty() {
+            body.for_each_valid_span(Detail::Requests, |app, span| found.add_request(app, span))?;
+        }
+        Ok(found)
+    }
+
+    /// Returns whether another span counts for the same work.
+    pub fn is_replaced(&self, app: &str, span: &Span<'_>) -> bool {
+        !self.outer.is_empty()
+            && nesting(app, span).and_then(|nesting| nesting.left_out(|mark| self.marks.contains(&mark))).is_some()
+    }
+
+    /// Returns the link of the call that has caused a request. A nested request without span links has that of the outer one.
+    pub fn link(&self, app: &str, span: &Span<'_>) -> Option<u64> {
+        let own = span.link_of_caller(self.body.encoding);
+        if self.outer.is_empty() || span.lowest_link.is_some() {
+            return own;
+        }
+        let parent = nesting(app, span).and_then(|nesting| self.outer.get(&nesting.parent?));
+        let next = |inner: &&Outer| self.outer.get(&inner.parent.filter(|_| !inner.has_span_links)?);
+        std::iter::successors(parent, next).take(DEPTH_MAX).last().map_or(own, |outermost| outermost.link)
+    }
+
+    /// Returns whether a GraphQL operation has failed within a request.
+    pub fn has_failed_operation(&self, app: &str, span: &Span<'_>) -> bool {
+        self.has_failed_operations && self.causes().has_failed_operation(app, span.ids())
+    }
+
+    /// Returns the error message of a request's nearest descendant that has one.
+    pub fn message(&self, app: &str, span: &Span<'_>) -> &str {
+        if self.has_messages { self.causes().message(app, span.ids()) } else { "" }
+    }
+
+    fn add_request(&mut self, app: &str, span: &Span<'_>) {
+        let Some(nesting) = nesting(app, span) else { return };
+        self.marks.extend(nesting.marks());
+        if let Some(outer) = self.outer.get_mut(&nesting.own) {
+            let link = span.link_of_caller(self.body.encoding);
+            *outer = Outer { parent: nesting.parent, link, has_span_links: span.lowest_link.is_some() };
+        }
+    }
+
+    fn causes(&self) -> &Causes {
+        self.causes.get_or_init(|| {
+            let mut family = Family::default();
+            let add = |app: &str, span: &Span<'_>| {
+                family.add(app, span.ids(), &span.failure);
+                if span.is_failed_operation {
+                    family.add_failed_operation(app, span.ids());
+                }
+            };
+            self.body.for_each_valid_span(Detail::Ids, add).expect("the same pass has succeeded before");
+            family.causes()
+        })
+    }
+}
+
+fn nesting(app: &str, span: &Span<'_>) -> Option<Nesting> {
+    Nesting::of(span.kind, app, span.ids(), &span.attributes)
+}

@@ -1,0 +1,117 @@
+//! Which spans of workers count, and what links them to their producers.
+
+use super::{Decoded, read, resource, span};
+use crate::Rules;
+use hourmark_model::domain::Link;
+use hourmark_model::format::Batch;
+use serde_json::{Value, json};
+
+const TRACE_ID: u128 = 0x0af7_6519_16cd_43dd_8448_eb21_1c80_319c;
+const IS_LOCAL: u64 = 0x100;
+const IS_REMOTE: u64 = 0x300;
+
+/// A span with a kind, a parent unless that is 0, flags and links.
+fn child(id: u64, (kind, parent, flags, links): (u64, u64, u64, &[u64]), pairs: &Value) -> Value {
+    let parent = if parent == 0 { String::new() } else { format!("{parent:016x}") };
+    let link = |id: &u64| json!({"traceId": format!("{TRACE_ID:032x}"), "spanId": format!("{id:016x}")});
+    let links = Value::from_iter(links.iter().map(link));
+    span(id, pairs, &json!({"kind": kind, "parentSpanId": parent, "flags": flags, "links": links}))
+}
+
+fn of(service: &str, spans: &[Value]) -> Decoded {
+    read(&[resource(&json!({"service.name": service}), spans)], &Rules::default())
+}
+
+fn link(id: u64) -> Option<u64> {
+    Link::hash_of(TRACE_ID, id)
+}
+
+/// Returns the link of the only event.
+fn only_link(decoded: &Decoded) -> Option<u64> {
+    assert_eq!(decoded.names().len(), 1, "{:?}", decoded.names());
+    Batch::decode(&decoded.batches[0].2).unwrap().link(0)
+}
+
+#[test]
+fn a_receive_span_is_a_request_only_if_it_has_a_message() {
+    for (parent, flags, key, value, is_request) in [
+        (0, 0, "messaging.system", json!("rabbitmq"), false),
+        (9, IS_LOCAL, "messaging.system", json!("rabbitmq"), false),
+        (9, 0, "messaging.batch.message_count", json!(0), false),
+        (9, IS_REMOTE, "messaging.system", json!("rabbitmq"), true),
+        (9, 0, "messaging.system", json!("rabbitmq"), true),
+        (0, 0, "messaging.message.id", json!("m1"), true),
+    ] {
+        let receive = child(1, (5, parent, flags, &[]), &json!({"messaging.operation": "receive", key: value}));
+        assert_eq!(of("worker", &[receive]).names().len(), usize::from(is_request), "{parent} {flags} {key}");
+    }
+}
+
+#[test]
+fn a_request_has_the_link_of_its_producer_whatever_is_around_it() {
+    let [receive, process] = ["receive", "process"].map(|name| json!({"messaging.operation": name}));
+    let invocation = json!({"faas.invocation_id": "a"});
+    for (spans, expected) in [
+        (vec![child(1, (5, 8, IS_REMOTE, &[9]), &process)], link(8)),
+        (vec![child(1, (5, 8, IS_LOCAL, &[9]), &process)], link(9)),
+        (vec![child(1, (5, 0, 0, &[7, 8, 9]), &process)], link(7).min(link(8)).min(link(9))),
+        (vec![child(1, (5, 2, IS_LOCAL, &[]), &process), child(2, (5, 8, IS_REMOTE, &[]), &receive)], link(8)),
+        (vec![child(1, (5, 2, IS_LOCAL, &[9]), &process), child(2, (5, 0, 0, &[]), &receive)], link(9)),
+        (vec![child(2, (2, 8, IS_REMOTE, &[]), &invocation), child(1, (2, 2, IS_LOCAL, &[]), &json!({}))], link(8)),
+    ] {
+        assert_eq!(only_link(&of("worker", &spans)), expected, "{spans:?}");
+    }
+}
+
+#[test]
+fn a_message_is_one_call_with_the_link_that_its_consumer_has() {
+    let operation = |name: &str| json!({"messaging.system": "queue", "messaging.operation": name});
+    let producer = child(1, (4, 9, 0, &[]), &operation("publish"));
+    for (spans, expected) in [
+        (vec![producer.clone(), child(2, (3, 1, 0, &[]), &json!({"db.system": "redis"}))], link(1)),
+        (vec![producer.clone(), child(2, (3, 1, 0, &[]), &json!({"http.url": "http://queue"}))], link(1)),
+        (vec![producer, child(2, (4, 1, 0, &[]), &operation("publish"))], link(2)),
+        (
+            vec![child(1, (4, 9, 0, &[]), &operation("create")), child(2, (3, 0, 0, &[1]), &operation("publish"))],
+            link(1),
+        ),
+    ] {
+        assert_eq!(only_link(&of("caller", &spans)), expected, "{spans:?}");
+    }
+}
+
+#[test]
+fn a_call_without_a_parent_counts_only_if_its_app_has_no_requests_or_it_begins_work() {
+    let calls = [
+        child(1, (3, 0, 0, &[]), &json!({"rpc.method": "Config/Watch"})),
+        child(2, (3, 9, 0, &[]), &json!({"rpc.method": "Cart/Add"})),
+        child(3, (4, 0, 0, &[]), &json!({"messaging.system": "kafka"})),
+        child(4, (3, 0, 0, &[]), &json!({"http.url": "http://bank", "upstream_cluster": "outbound|80||bank"})),
+    ];
+    let has_stream = |decoded: Decoded| {
+        let targets: Vec<_> = decoded.names().into_iter().filter(|name| name.contains('\x1f')).collect();
+        let has_stream = targets.iter().any(|name| name.contains("Config"));
+        assert_eq!(targets.len(), 3 + usize::from(has_stream), "{targets:?}");
+        has_stream
+    };
+    assert!(has_stream(of("caller", &calls)));
+    assert!(!has_stream(of("known-caller", &calls)));
+    assert!(!has_stream(of("caller", &[&calls[..], &[child(9, (2, 0, 0, &[]), &json!({}))]].concat())));
+}
+
+#[test]
+fn only_a_failure_of_graphql_fails_the_request_around_it() {
+    for (kind, key, expected) in
+        [(1, "graphql.field.name", "error"), (1, "code.function", "ok"), (3, "graphql.document", "ok")]
+    {
+        let failed = span(
+            3,
+            &json!({key: "a"}),
+            &json!({"kind": kind, "parentSpanId": format!("{:016x}", 2), "status": {"code": 2}}),
+        );
+        let around = [child(1, (2, 0, 0, &[]), &json!({"http.route": "/a"})), child(2, (1, 1, 0, &[]), &json!({}))];
+        let other = child(4, (2, 0, 0, &[]), &json!({"http.route": "/b"}));
+        let decoded = of("shop", &[&around[..], &[failed, other]].concat());
+        assert_eq!(decoded.names(), [format!("shop|/a|0|{expected}"), "shop|/b|0|ok".to_owned()]);
+    }
+}

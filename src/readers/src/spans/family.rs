@@ -1,0 +1,85 @@
+//! Explains a request by its descendants in the same export.
+//!
+//! Express records an exception only on the handler's span. A GraphQL server responds with status 200 if an operation has failed, and only
+//! the span of the operation or of a resolver shows the failure.
+
+use super::server_key;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::rc::Rc;
+
+/// More than is kept of a message. Many requests can share one, and each of them hashes it.
+const MESSAGE_BYTES_MAX: usize = 2048;
+
+/// The parents and failures of an export's spans. Nothing passes to another app, whose readers may not see it.
+#[derive(Default)]
+pub struct Family {
+    parents: BTreeMap<u64, u64>,
+    /// The parent and the message of each failed span.
+    failures: VecDeque<(u64, Rc<str>)>,
+    parents_of_failed_operations: Vec<u64>,
+}
+
+/// What the descendants of each span say about it.
+#[derive(Default)]
+pub struct Causes {
+    messages: BTreeMap<u64, Rc<str>>,
+    failed: BTreeSet<u64>,
+}
+
+/// Returns whether the name of a span, or the key of one of its attributes, belongs to GraphQL.
+pub fn is_graphql(name_or_key: &[u8]) -> bool {
+    name_or_key.starts_with(b"graphql.")
+}
+
+impl Family {
+    /// Adds a span, with the IDs of its trace, itself and its parent. `failure` is empty unless it has a message.
+    pub fn add(&mut self, app: &str, [trace, own, parent]: [&[u8]; 3], failure: &str) {
+        if parent.is_empty() {
+            return;
+        }
+        let parent = server_key(app, trace, parent);
+        self.parents.insert(server_key(app, trace, own), parent);
+        if !failure.is_empty() {
+            // Spans are exported as they end. Earlier failures were more likely handled, so the last one goes first.
+            self.failures.push_front((parent, failure[..failure.ceil_char_boundary(MESSAGE_BYTES_MAX)].into()));
+        }
+    }
+
+    /// Records that a span is a failed part of a GraphQL operation, which fails its request.
+    pub fn add_failed_operation(&mut self, app: &str, [trace, _, parent]: [&[u8]; 3]) {
+        self.parents_of_failed_operations.push(server_key(app, trace, parent));
+    }
+
+    /// Passes the failures upward, breadth first. Each span is visited once, even if the parents form a cycle.
+    pub fn causes(mut self) -> Causes {
+        let mut causes = Causes::default();
+        while let Some((span, message)) = self.failures.pop_front() {
+            if let Entry::Vacant(entry) = causes.messages.entry(span) {
+                entry.insert(message.clone());
+                self.failures.extend(self.parents.get(&span).map(|parent| (*parent, message)));
+            }
+        }
+        while let Some(span) = self.parents_of_failed_operations.pop() {
+            if causes.failed.insert(span) {
+                self.parents_of_failed_operations.extend(self.parents.get(&span));
+            }
+        }
+        causes
+    }
+}
+
+impl Causes {
+    /// Returns the message of a span's nearest descendant that has one.
+    pub fn message(&self, app: &str, [trace, own, _]: [&[u8]; 3]) -> &str {
+        if self.messages.is_empty() {
+            return "";
+        }
+        self.messages.get(&server_key(app, trace, own)).map_or("", |message| message)
+    }
+
+    /// Returns whether a GraphQL operation has failed within a span.
+    pub fn has_failed_operation(&self, app: &str, [trace, own, _]: [&[u8]; 3]) -> bool {
+        !self.failed.is_empty() && self.failed.contains(&server_key(app, trace, own))
+    }
+}

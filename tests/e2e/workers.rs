@@ -1,0 +1,151 @@
+//! The requests, calls and links that a node makes of the spans of workers, queues and meshes.
+
+use crate::support::{Node, eventually, hourmark, request, single};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+fn path(name: &str) -> PathBuf {
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests").join(name)
+}
+
+fn documents(name: &str) -> Vec<Value> {
+    let text = std::fs::read_to_string(path(name)).unwrap();
+    serde_json::Deserializer::from_str(&text).into_iter().map(Result::unwrap).collect()
+}
+
+fn spans(export: &mut Value) -> impl Iterator<Item = &mut Value> {
+    let resources = export["resourceSpans"].as_array_mut().unwrap().iter_mut();
+    let scopes = resources.flat_map(|resource| resource["scopeSpans"].as_array_mut().unwrap());
+    scopes.flat_map(|scope| scope["spans"].as_array_mut().unwrap())
+}
+
+/// Posts the exports of a file as the apps `PREFIX/SERVICE`. Links expire, so the spans are moved to half an hour ago.
+fn export(node: &Node, name: &str, prefix: &str) {
+    let time = |value: &Value| value.as_str().map_or_else(|| value.as_u64().unwrap(), |text| text.parse().unwrap());
+    let mut exports = documents(name);
+    let first = exports.iter_mut().flat_map(spans).map(|span| time(&span["startTimeUnixNano"])).min().unwrap();
+    let start = (SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs() / 1800 - 1) * 1800 * 1_000_000_000;
+    let template = format!("{prefix}/{{service.name}}");
+    let headers = [("Content-Type", "application/json"), ("Hourmark-App", &template)];
+    for mut export in exports {
+        for span in spans(&mut export) {
+            for field in ["startTimeUnixNano", "endTimeUnixNano"] {
+                span[field] = (time(&span[field]) - first + start).to_string().into();
+            }
+        }
+        let post = || request(&node.http, "POST", "/v1/traces", &headers, export.to_string().as_bytes());
+        let response = eventually("the export is accepted", || post().filter(|response| response.status != 503));
+        assert_eq!((response.status, response.body), (200, json!({})), "{name}");
+    }
+}
+
+/// The count and the failures of some statistics or facts.
+fn counts(entry: &Value) -> [u64; 2] {
+    [&entry["count"], entry.get("failed").unwrap_or(&entry["error_count"])].map(|number| number.as_u64().unwrap())
+}
+
+fn total<'a>(entries: impl IntoIterator<Item = &'a Value>) -> [u64; 2] {
+    entries.into_iter().map(counts).fold([0; 2], |sum, next| [sum[0] + next[0], sum[1] + next[1]])
+}
+
+fn routes(node: &Node, app: &str) -> BTreeMap<String, [u64; 2]> {
+    let top = node.query(&format!("/v1/top?last=3h&group_by=route&app_id={app}"));
+    let groups = top["routes"].as_array().unwrap_or_else(|| panic!("{top}"));
+    groups.iter().map(|group| (group["route"].as_str().unwrap().to_owned(), counts(group))).collect()
+}
+
+fn calls(node: &Node, app: &str) -> Vec<Value> {
+    node.query(&format!("/v1/calls?last=3h&app_id={app}"))["calls"].as_array().unwrap().clone()
+}
+
+/// The target, the count and the called apps of each of an app's calls, sorted.
+fn described_calls(node: &Node, app: &str) -> Vec<String> {
+    let describe = |call: &Value| format!("{} {} {}", call["target"], call["count"], call["app_ids"]).replace('"', "");
+    sorted(calls(node, app).iter().map(describe))
+}
+
+fn sorted<T: Ord>(items: impl IntoIterator<Item = T>) -> Vec<T> {
+    let mut items = Vec::from_iter(items);
+    items.sort();
+    items
+}
+
+#[test]
+fn each_recorded_library_gives_the_requests_and_calls_that_its_program_made() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    // No attribute marks the server's side of a stream.
+    node.run(0, "otlp exclude --route shop.Stock/Watch");
+    for library in ["celery", "pika", "kafka", "sqs", "grpc", "graphql"] {
+        export(node, &format!("spans/{library}.json"), library);
+        for (service, facts) in documents(&format!("spans/{library}.facts.json"))[0].as_object().unwrap() {
+            let app = format!("{library}/{service}");
+            let [work, made, consumed] = ["work", "calls", "consumed"].map(|name| facts[name].as_object().unwrap());
+            let expected = match library {
+                "graphql" => [("POST /graphql".to_owned(), total(work.values()))].into(),
+                _ => work.iter().map(|(name, entry)| (name.clone(), counts(entry))).collect(),
+            };
+            assert_eq!(routes(node, &app), expected, "{app}");
+            assert_eq!(sorted(calls(node, &app).iter().map(counts)), sorted(made.values().map(counts)), "{app}");
+            let callers = node.query(&format!("/v1/calls?last=3h&callee={app}"));
+            assert_eq!(callers["calls"].as_array().unwrap().len(), consumed.len(), "{app}: {callers}");
+        }
+    }
+}
+
+#[test]
+fn a_report_has_the_same_requests_as_a_node() {
+    for library in ["celery", "pika", "kafka", "sqs", "graphql"] {
+        let facts = documents(&format!("spans/{library}.facts.json")).remove(0);
+        let work =
+            facts.as_object().unwrap().values().flat_map(|service| service["work"].as_object().unwrap().values());
+        let output = hourmark(&["report", "-o", "json", path(&format!("spans/{library}.json")).to_str().unwrap()]);
+        let report: Value = serde_json::from_slice(&output.stdout).unwrap();
+        assert_eq!(counts(&report["total"]), total(work), "{library}");
+    }
+}
+
+#[test]
+fn each_unit_of_work_is_one_request() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    for (case, service, expected) in [
+        ("125-handler-in-a-receive-span", "billing", vec![("invoices", [4, 1])]),
+        ("126-tasks-share-a-queue", "worker", vec![("mail.send", [3, 0]), ("report.build", [1, 1])]),
+        ("127-spans-within-an-invocation", "shop", vec![("GET /cart", [4, 1])]),
+        ("127-spans-within-an-invocation", "mailer", vec![("jobs", [2, 0])]),
+        ("131-graphql-error-with-status-200", "shop", vec![("POST /graphql", [4, 1])]),
+    ] {
+        let prefix = format!("{}-{service}", &case[..3]);
+        export(node, &format!("formats/cases/{case}.json"), &prefix);
+        let expected = expected.into_iter().map(|(route, counts)| (route.to_owned(), counts)).collect();
+        assert_eq!(routes(node, &format!("{prefix}/{service}")), expected, "{case}");
+    }
+}
+
+#[test]
+fn calls_lead_through_span_links_and_sidecars_and_leave_out_waits_and_excluded_targets() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    export(node, "spans/cases/128-consumer-with-a-link.json", "a");
+    export(node, "spans/cases/129-waiting-counts-as-a-call.json", "a");
+    export(node, "spans/cases/130-call-through-sidecars.json", "a");
+    assert_eq!(described_calls(node, "a/orders"), ["kafka placed 12 [a/billing]"]);
+    assert_eq!(described_calls(node, "a/shop"), ["aws.sqs jobs 4 []", "redis cache 4 []"]);
+    assert_eq!(described_calls(node, "a/web"), ["cart-svc:8080 12 [a/cart.shop]"]);
+    assert_eq!(described_calls(node, "a/cart.shop"), ["(own app) 12 [a/cart]"]);
+
+    node.run(0, "otlp exclude --target redis* --target shop.Stock/Reserve");
+    assert!(node.run(0, "otlp list").contains("shop.Stock/Reserve"));
+    export(node, "spans/cases/129-waiting-counts-as-a-call.json", "b");
+    export(node, "spans/grpc.json", "c");
+    assert_eq!(described_calls(node, "b/shop"), ["aws.sqs jobs 4 []"]);
+    assert_eq!(described_calls(node, "c/shop"), ["shop.Stock 4 [c/stock]"]);
+    node.run(0, "otlp include --target redis* --target shop.Stock/Reserve");
+    assert_eq!(node.query("/v1/otlp/settings")["exclude"], json!({"routes": [], "user_agents": []}));
+}
