@@ -4,7 +4,7 @@
     tests/benches/detection.py [--apps 3000] [--seconds 300] [--phase 0]
 
 Needs `pip install numpy polars`, and takes the binary from HOURMARK_BINARY. Each app has 20 routes and 40 requests a minute, and every
-tenth app calls one shared database. After 130 minutes of imported history and a minute of live traffic, three faults begin together: an
+tenth app calls one shared database. After 130 minutes of imported history and some live traffic, three faults begin together: an
 app becomes five times slower, one route of another app fails, and the database becomes slow. They begin `--phase` seconds after a full
 minute, and 20 seconds later in each further round. The dashboard's requests are timed while all incidents are open.
 
@@ -27,6 +27,7 @@ from history import memory_mib
 from side_by_side import Results, count, cpu, harness, say
 
 HISTORY_MINUTES = 130
+SETTLING_SECONDS_MAX = 900
 REQUESTS_PER_MINUTE = 40
 ROUTE_SHARES = [6 / 25] + [1 / 25] * 19
 SLOW_APP, FAILING_APP = 7, 13
@@ -89,6 +90,17 @@ def fault_of(incident: dict) -> str:
     return {(SLOW_APP, "slower"): "slow_app", (FAILING_APP, "failing"): "failing_route"}.get((number, incident["problem"]), "other")
 
 
+def settle(cluster: harness.Cluster, apps: int) -> None:
+    """Waits until the incidents that the import has caused are withdrawn. Until its events reach the present, an app looks silent."""
+    deadline = time.time() + SETTLING_SECONDS_MAX
+    while True:
+        time.sleep(20)
+        if len(json.loads(fetch(cluster.urls[2] + READS["incidents_ms"]))["incidents"]) <= apps / 200:
+            return
+        if time.time() > deadline:
+            raise SystemExit("the incidents of the import have not ended")
+
+
 def watch(cluster: harness.Cluster, fault_start: float, seconds: int, apps: int) -> dict:
     """Polls the incidents from the start of the faults on. Among many callers, a few are found early by chance, so half must be."""
     time.sleep(max(0, fault_start - time.time()))
@@ -115,10 +127,11 @@ def run(options: argparse.Namespace, phase: int) -> dict:
         say("importing the history")
         while time.time() - fleet.sent_until > 60:
             fleet.send(60)
-        fleet.fault_start = (time.time() - phase) // 60 * 60 + phase + 120
         stopped = threading.Event()
         writer = pool.submit(fleet.run_live, stopped)
         try:
+            settle(cluster, options.apps)
+            fleet.fault_start = (time.time() - phase) // 60 * 60 + phase + 60
             figures = watch(cluster, fleet.fault_start, options.seconds, options.apps)
             figures |= {name: median_ms(functools.partial(fetch, cluster.urls[2] + path)) for name, path in READS.items()}
         finally:
