@@ -14,6 +14,7 @@ use hourmark::domain::{Acceptance, AppId, EventTime, Hour, ResponseTime, SLOTS, 
 use hourmark::format::{Batch, BatchBuilder, Checkpoint, Entry, EventsEntry, Part, StoredRollup, Tally};
 use hourmark::ingest::{Format, Request};
 use hourmark::rollup::RecentRow;
+use hourmark_model::domain::redact;
 use std::hint::black_box;
 use std::time::Duration;
 
@@ -157,6 +158,17 @@ fn merge(rounds: u64) {
     }
 }
 
+/// Redacts as many bytes in each round as the other stages have events, in messages of 1,000 bytes that repeat one of the patterns.
+fn redact_messages(patterns: &[&str], rounds: u64) {
+    const MESSAGE_BYTES: usize = 1000;
+    let messages: Vec<String> = patterns.iter().map(|pattern| pattern.repeat(MESSAGE_BYTES / pattern.len())).collect();
+    for _ in 0..rounds {
+        for message in messages.iter().cycle().take(EVENTS / MESSAGE_BYTES) {
+            assert!(!black_box(redact(black_box(message))).is_empty());
+        }
+    }
+}
+
 fn main() {
     let mut arguments = std::env::args().skip(1);
     let (stage, rounds) = (arguments.next(), arguments.next().and_then(|rounds| rounds.parse().ok()));
@@ -170,13 +182,15 @@ fn main() {
         Some("decode") => decode(rounds),
         Some("fold") => fold(rounds),
         Some("merge") => merge(rounds),
+        Some("redact-english") => redact_messages(&["The bank did not answer in time, so we try again. "], rounds),
+        Some("redact-hostile") => redact_messages(&["-:", "数据库", "a='b' ", "/aB1xQ", "x7Kp2Qw9Lm4Zt8Rb "], rounds),
         Some("routes-aggregate") => routes::aggregate(rounds),
         Some("routes-merge") => routes::merge(rounds),
         Some("routes-flush") => routes::flush(rounds),
         Some("routes-scan") => routes::scan(rounds),
         _ => {
             eprintln!(
-                "stages parse|details|labels|encode|decode|fold|merge|routes-(aggregate|merge|flush|scan) [ROUNDS]"
+                "stages parse|details|labels|encode|decode|fold|merge|redact-(english|hostile)|routes-(aggregate|merge|flush|scan) [ROUNDS]"
             );
             return;
         }

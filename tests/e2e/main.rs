@@ -14,6 +14,7 @@ mod damage;
 mod dev;
 mod email;
 mod erase;
+mod error_messages;
 mod events;
 mod exemplars;
 mod exit_codes;

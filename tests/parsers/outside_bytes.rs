@@ -118,6 +118,11 @@ fn keys_and_certificates_are_refused_or_understood() {
 }
 
 #[test]
+fn an_error_message_becomes_a_short_and_stable_line() {
+    holds("messages", fuzz::messages::check);
+}
+
+#[test]
 fn an_otlp_export_is_rejected_whole_or_each_span_has_one_result() {
     holds("otlp", fuzz::otlp::check);
 }

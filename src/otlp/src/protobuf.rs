@@ -9,7 +9,7 @@ use crate::rules::Rules;
 use crate::span::{Detail, PRODUCER, Span, Visitor, link_of, whole};
 use crate::wire::{Fields, Value};
 use hourmark_readers::LabelField;
-use hourmark_readers::spans::{Attributes, Kind, describe_failure, is_graphql, is_parent_remote};
+use hourmark_readers::spans::{Attributes, Exception, Kind, is_graphql, is_parent_remote};
 use std::borrow::Cow;
 
 const REQUEST_RESOURCE_SPANS: u64 = 1;
@@ -210,15 +210,18 @@ fn read_failure(span: &[u8]) -> Result<String, Malformed> {
             exception = Fields(event);
         }
     }
-    let [mut kind, mut message] = [None, None];
+    let [mut kind, mut message, mut stack_trace] = [None, None, None];
     while let Some(attribute) = exception.find(EVENT_ATTRIBUTES)? {
         match key_and_value(attribute)? {
             (b"exception.type", value) => kind = text_of(value)?,
             (b"exception.message", value) => message = text_of(value)?,
+            (b"exception.stacktrace", value) => stack_trace = text_of(value)?,
             _ => {}
         }
     }
-    Ok(describe_failure(&String::from_utf8_lossy(status), &kind.unwrap_or_default(), &message.unwrap_or_default()))
+    let [kind, message, stack_trace] = [kind, message, stack_trace].map(Option::unwrap_or_default);
+    Ok(Exception { kind: &kind, message: &message, stack_trace: &stack_trace }
+        .describe(&String::from_utf8_lossy(status)))
 }
 
 /// Returns whether an internal span is a failed part of a GraphQL operation. `failure` is its message.

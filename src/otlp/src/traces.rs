@@ -147,16 +147,17 @@ impl Mapper<'_> {
         sink.set_route_kind(route_kind);
         let labels = resource.labels(&self.rules.labels, &span.labels, sink.label_sets());
         let message = match outcome.kind() {
-            Some(OutcomeKind::Error) if span.failure.is_empty() => self.relatives.message(app, span),
-            Some(OutcomeKind::Error) => &span.failure,
-            _ => "",
+            Some(OutcomeKind::Error) => {
+                span.attributes.error_message(&span.failure, || self.relatives.message(app, span))
+            }
+            _ => "".into(),
         };
         write_hex(span.trace_id, self.encoding, &mut self.trace_id);
         sink.push_linked(
             record,
             &Event { app_id: app, time, response_time, details },
             labels,
-            Annotation { trace_id: &self.trace_id, message },
+            Annotation { trace_id: &self.trace_id, message: &message },
             self.relatives.link(app, span),
         );
         Ok(Mapped::Pushed)

@@ -7,7 +7,7 @@ use crate::read::message::{LeaderRequest, LeaderResponse};
 use crate::request::Consistency;
 use crate::response::AsOf;
 use crate::response::body::{Csv, Tabular};
-use hourmark_model::domain::{Exemplar, OutcomeKind, ms_from_ns};
+use hourmark_model::domain::{Exemplar, OutcomeKind, error_group, ms_from_ns};
 use hourmark_scan::{ExemplarList, ExemplarSelection};
 use hourmark_table::{Cell, Milliseconds, Row, Times, Value};
 use serde::{Deserialize, Serialize};
@@ -53,6 +53,8 @@ pub struct ExemplarView {
     pub trace_id: Option<String>,
     /// Why it has failed, without credentials and IDs, or null.
     pub error_message: Option<String>,
+    /// The message with `#` for its IDs and numbers, apart from statuses and error codes, or null. Equal values mean the same error.
+    pub error_group: Option<String>,
     /// Its labels.
     pub labels: BTreeMap<String, String>,
 }
@@ -69,6 +71,7 @@ impl ExemplarView {
             error: exemplar.outcome.kind().map(|kind| kind == OutcomeKind::Error),
             trace_id: (!exemplar.trace_id.is_none()).then(|| exemplar.trace_id.to_string()),
             error_message: (!exemplar.message.is_empty()).then(|| exemplar.message.to_owned()),
+            error_group: (!exemplar.message.is_empty()).then(|| error_group(exemplar.message)),
             labels: exemplar.each_label().map(|(name, value)| (name.to_owned(), value.to_owned())).collect(),
         }
     }

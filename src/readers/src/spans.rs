@@ -3,10 +3,12 @@
 //! A reader skips the spans that are not requests, and gives the attributes of the others to [`Attributes`]. Both the current and
 //! the older names of OpenTelemetry's semantic conventions are known, as are the tags of OpenTracing and Zipkin.
 
+mod failure;
 mod family;
 pub mod json;
 mod nesting;
 
+pub use failure::{Exception, bounded_message};
 pub use family::{Causes, Family, is_graphql};
 pub use nesting::Nesting;
 
@@ -16,6 +18,7 @@ pub use crate::json_members::{elements, entries};
 
 use crate::options::{RoutePattern, after_wildcards, matches_route};
 use crate::outcome::{Status, Statuses, grpc_has_failed, grpc_number_has_failed, span_has_failed};
+use failure::is_generic;
 use hourmark_model::domain::{
     LabelName, LabelValue, OtlpSettings, ROUTE_BYTES_MAX, RouteKind, RouteTemplates, UNMATCHED,
 };
@@ -186,6 +189,8 @@ pub struct Attributes<'a> {
     destination: &'a str,
     operation: &'a str,
     task: &'a str,
+    error_type: &'a str,
+    exception: Exception<'a>,
     user_agent: &'a str,
     status: Option<u64>,
     has_failed: bool,
@@ -215,7 +220,7 @@ impl<'a> Attributes<'a> {
     pub fn may_read(key: &[u8]) -> bool {
         matches!(
             key.first_chunk::<4>(),
-            Some(b"http" | b"url." | b"rpc." | b"mess" | b"erro" | b"otel" | b"user" | b"faas" | b"upst")
+            Some(b"http" | b"url." | b"rpc." | b"mess" | b"erro" | b"otel" | b"user" | b"faas" | b"upst" | b"exce")
         ) || names_task(key)
     }
 
@@ -236,7 +241,13 @@ impl<'a> Attributes<'a> {
             "messaging.message.id" | "messaging.message_id" => self.has_message_id = !value.is_empty(),
             "faas.invocation_id" | "faas.execution" | "faas.trigger" => self.is_invocation = true,
             "upstream_cluster" | "upstream_cluster.name" => self.is_inbound_sidecar = value.starts_with("inbound|"),
-            "error.type" => self.has_failed |= !value.is_empty(),
+            "exception.type" => self.exception.kind = value,
+            "exception.message" => self.exception.message = value,
+            "exception.stacktrace" => self.exception.stack_trace = value,
+            "error.type" => {
+                self.error_type = value;
+                self.has_failed |= !value.is_empty();
+            }
             // Zipkin's tag has the message, which may be empty.
             "error" => self.has_failed |= value != "false",
             "otel.status_code" => self.has_failed |= is_error_status(value),
@@ -281,6 +292,25 @@ impl<'a> Attributes<'a> {
     #[doc(hidden)]
     pub fn is_inbound_sidecar(&self) -> bool {
         self.is_inbound_sidecar
+    }
+
+    /// Returns the error message of a failed span. `failure` is what its status and its events say. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn error_message<'m>(&self, failure: &'m str, of_descendant: impl FnOnce() -> &'m str) -> Cow<'m, str> {
+        if !self.exception.kind.is_empty() || !self.exception.message.is_empty() {
+            return self.exception.describe(failure).into();
+        }
+        if !is_generic(failure) {
+            return failure.into();
+        }
+        match of_descendant() {
+            // For an HTTP status, the type only repeats the number.
+            "" if !is_generic(self.error_type) && self.error_type != "_OTHER" => {
+                Exception { kind: self.error_type, ..Exception::default() }.describe(failure).into()
+            }
+            "" => failure.into(),
+            inner => inner.into(),
+        }
     }
 
     pub(crate) fn has_task(&self) -> bool {
@@ -369,18 +399,6 @@ fn is_uuid(text: &str) -> bool {
         && text.bytes().all(|byte| byte == b'-' || byte.is_ascii_hexdigit())
 }
 
-/// Returns the message of a span's status, unless the type and the message of its exception say the same and more.
-pub fn describe_failure(status: &str, kind: &str, message: &str) -> String {
-    let exception = if message.starts_with(kind) {
-        message.to_owned()
-    } else if message.is_empty() {
-        kind.to_owned()
-    } else {
-        format!("{kind}: {message}")
-    };
-    if exception.contains(status) { exception } else { status.to_owned() }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -403,6 +421,28 @@ mod tests {
                 labels.set(key.as_bytes(), value.into());
             }
             assert_eq!(labels.pairs().collect::<Vec<_>>(), expected);
+        }
+    }
+
+    #[test]
+    fn the_most_telling_text_is_the_message() {
+        let trace = "A: b\n\tat c\nCaused by: Inner: refused\n\tat d";
+        for (status, [kind, message, stack_trace], of_descendant, expected) in [
+            ("Internal Server Error", ["A", "b", ""], "c", "A: b"),
+            ("A: b", ["x.A", "b", ""], "", "x.A: b"),
+            ("cannot pay: b", ["", "b", ""], "", "cannot pay: b"),
+            ("cannot pay", ["A", "b", ""], "", "cannot pay\nCaused by: A: b"),
+            ("", ["A", "b", trace], "", "A: b\nCaused by: Inner: refused"),
+            ("", ["A", "b: refused", trace], "", "A: b: refused"),
+            ("cannot pay", ["", "", ""], "c", "cannot pay"),
+            ("HTTP 500", ["", "", ""], "c", "c"),
+            ("HTTP 500", ["", "", ""], "", "Timeout: HTTP 500"),
+            ("", ["", "", ""], "", "Timeout"),
+        ] {
+            let mut attributes = Attributes::default();
+            attributes.set_text("error.type", "Timeout");
+            let failure = Exception { kind, message, stack_trace }.describe(status);
+            assert_eq!(attributes.error_message(&failure, || of_descendant), expected);
         }
     }
 

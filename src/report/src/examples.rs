@@ -1,7 +1,7 @@
 //! The most frequent errors and the slowest requests of a run. Chunks are merged in their order, so threads change no result.
 
 use super::recorder::Sample;
-use hourmark_model::domain::{Annotation, Exemplar, OutcomeKind, ResponseTime, TraceId, redact};
+use hourmark_model::domain::{Annotation, Exemplar, OutcomeKind, ResponseTime, TraceId, error_group, redact};
 use hourmark_query::exemplars::ExemplarView;
 use serde::Serialize;
 use std::cmp::Reverse;
@@ -16,7 +16,7 @@ const PATTERNS_MAX: usize = 20_000;
 /// What a chunk, or a run so far, has.
 #[derive(Default)]
 pub struct Examples {
-    /// By the message without its digits.
+    /// By the [group](error_group) of the message.
     errors: BTreeMap<String, FrequentError>,
     /// The failures whose kind of message came after [`PATTERNS_MAX`] others.
     uncounted: u64,
@@ -26,7 +26,7 @@ pub struct Examples {
     slowest: Vec<(ResponseTime, ExemplarView)>,
 }
 
-/// The failures whose messages differ only in their digits.
+/// The failures whose messages are in one [group](error_group).
 #[derive(Clone, Serialize)]
 pub struct FrequentError {
     pub count: u64,
@@ -71,10 +71,7 @@ impl Examples {
             self.add_slow(sample.value, view());
         }
         if !message.is_empty() {
-            let pattern = self
-                .patterns
-                .entry(message.to_owned())
-                .or_insert_with(|| redact(message).replace(|letter: char| letter.is_ascii_digit(), ""));
+            let pattern = self.patterns.entry(message.to_owned()).or_insert_with(|| error_group(&redact(message)));
             let error =
                 self.errors.entry(pattern.clone()).or_insert_with(|| FrequentError { count: 0, example: view() });
             error.count += u64::from(sample.weight.get());

@@ -9,6 +9,7 @@ pub mod frames;
 pub mod kafka;
 pub mod lines;
 pub mod log;
+pub mod messages;
 pub mod otlp;
 pub mod readers;
 pub mod rollup;

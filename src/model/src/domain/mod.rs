@@ -64,7 +64,8 @@ pub use retention::{Expiry, Retention};
 pub use rfc3339::{fraction_ms, parse_rfc3339};
 pub use rollup::{EXACT_VALUES_MAX, Rollup, Values};
 pub use route::{
-    NOT_FOUND_ROUTES_MAX, ROUTE_BYTES_MAX, ROUTES_MAX, Route, RouteKind, RouteTemplates, UNMATCHED, Url, redact,
+    CAUSED_BY, MESSAGE_BYTES_MAX, NOT_FOUND_ROUTES_MAX, ROUTE_BYTES_MAX, ROUTES_MAX, Route, RouteKind, RouteTemplates,
+    UNMATCHED, Url, error_group, innermost_cause, redact,
 };
 pub use sketch::{BINS_MAX, RELATIVE_ACCURACY_DEFAULT, Sketch, SketchConfig, value_of_bin};
 pub use statistic::{Bounded, Statistic};

@@ -10,7 +10,7 @@ mod templates;
 mod tests;
 mod url;
 
-pub use redaction::redact;
+pub use redaction::{CAUSED_BY, MESSAGE_BYTES_MAX, error_group, innermost_cause, redact};
 pub use templates::RouteTemplates;
 pub use url::Url;
 

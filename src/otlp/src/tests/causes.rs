@@ -66,7 +66,10 @@ fn a_request_has_its_own_message_or_that_of_its_nearest_descendant_in_the_same_a
         read_traces(&body, encoding, &Rules::default(), &mut Sink::unlimited(&mut builder)).unwrap();
         let bytes = builder.finish();
         let batch = Batch::decode(&bytes).unwrap();
-        assert_eq!([0, 1, 2, 3].map(|event| batch.annotation(event).1), ["Error: no stock", "", "its own", "round"]);
+        assert_eq!(
+            [0, 1, 2, 3].map(|event| batch.annotation(event).1),
+            ["Error: no stock", "", "its own Caused by: Error: another", "round"]
+        );
         assert_eq!(batch.annotation(0).0.to_string(), "ab".repeat(16));
     }
 }

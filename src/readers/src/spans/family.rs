@@ -3,13 +3,11 @@
 //! Express records an exception only on the handler's span. A GraphQL server responds with status 200 if an operation has failed, and only
 //! the span of the operation or of a resolver shows the failure.
 
+use super::failure::{bounded_message, is_generic};
 use super::server_key;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
-
-/// More than is kept of a message. Many requests can share one, and each of them hashes it.
-const MESSAGE_BYTES_MAX: usize = 2048;
 
 /// The parents and failures of an export's spans. Nothing passes to another app, whose readers may not see it.
 #[derive(Default)]
@@ -40,9 +38,9 @@ impl Family {
         }
         let parent = server_key(app, trace, parent);
         self.parents.insert(server_key(app, trace, own), parent);
-        if !failure.is_empty() {
+        if !is_generic(failure) {
             // Spans are exported as they end. Earlier failures were more likely handled, so the last one goes first.
-            self.failures.push_front((parent, failure[..failure.ceil_char_boundary(MESSAGE_BYTES_MAX)].into()));
+            self.failures.push_front((parent, bounded_message(failure).into()));
         }
     }
 

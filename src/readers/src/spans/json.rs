@@ -2,7 +2,7 @@
 //!
 //! Callers decide which spans are requests and how numbers are read, because files and requests have different rules for both.
 
-use super::{Kind, describe_failure, is_error_status, is_graphql, is_parent_remote};
+use super::{Exception, Kind, is_error_status, is_graphql, is_parent_remote};
 use crate::json::scalar;
 use crate::json_members::{elements, entries};
 use std::borrow::Cow;
@@ -72,13 +72,16 @@ impl<'a> OtlpSpan<'a> {
             let [name, attributes] = fields(event, ["name", "attributes"]);
             exception = exception.or((name == "\"exception\"").then_some(attributes));
         });
-        let [mut kind, mut message] = [""; 2];
+        let [mut kind, mut message, mut stack_trace] = [""; 3];
         for_each_attribute(exception.unwrap_or_default(), |key, [text, ..]| match &*key {
             "exception.type" => kind = text,
             "exception.message" => message = text,
+            "exception.stacktrace" => stack_trace = text,
             _ => {}
         });
-        describe_failure(&scalar(fields(self.status, ["message"])[0]), &scalar(kind), &scalar(message))
+        let [status, kind, message, stack_trace] =
+            [fields(self.status, ["message"])[0], kind, message, stack_trace].map(scalar);
+        Exception { kind: &kind, message: &message, stack_trace: &stack_trace }.describe(&status)
     }
 
     fn parse(object: &'a str) -> Option<OtlpSpan<'a>> {

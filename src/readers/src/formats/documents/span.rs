@@ -4,7 +4,7 @@ use super::queue::{LEFT_OUT_FIELDS, Queue, field_of, leave_out};
 use crate::json::scalar;
 use crate::left_out::LeftOut;
 use crate::optional::OptionalField;
-use crate::spans::{Attributes, Kind, Nesting, StandardLabels, UNKNOWN_SERVICE, is_queue_poll};
+use crate::spans::{Attributes, Kind, Nesting, StandardLabels, UNKNOWN_SERVICE, bounded_message, is_queue_poll};
 use crate::stages::{HELD_BYTES_MAX, put_json_string};
 use hourmark_model::domain::{APP_ID_BYTES_MAX, RouteKind, Weight};
 use std::borrow::Cow;
@@ -20,8 +20,8 @@ pub const OPTIONAL_FIELDS: [(OptionalField, &str); 7] = [
     (OptionalField::ErrorMessage, "span.error_message"),
 ];
 
-/// More than is kept of a message, and too little to make a line too long.
-const ANNOTATION_BYTES_MAX: usize = 2048;
+/// Longer than any trace ID, and too short to make a line too long.
+const TRACE_ID_BYTES_MAX: usize = 256;
 
 /// The field with the weight of a sampled span. Users pass it as `--weight-field`.
 pub const WEIGHT_FIELD: &str = "tracestate";
@@ -83,6 +83,8 @@ pub struct Span<'a> {
     pub has_error_status: bool,
     /// What its status or its events say about a failure.
     pub failure: String,
+    /// What those of its nearest descendant say, if that is known.
+    pub failure_of_descendant: &'a str,
     /// The weight that its `tracestate` implies, if it is sampled.
     pub weight: Option<Weight>,
     pub attributes: Pairs<'a>,
@@ -160,12 +162,15 @@ impl Span<'_> {
         }
         // The length of the rest of a line decides where an import is cut, and must not grow in a later release.
         line.pop();
-        let uncounted = [(trace_id, self.ids[0]), (message, self.message())];
+        let error_message = attributes.error_message(self.message(), || self.failure_of_descendant);
+        let id = &self.ids[0][..self.ids[0].ceil_char_boundary(TRACE_ID_BYTES_MAX)];
+        let error_message = bounded_message(&error_message);
+        let uncounted = [(trace_id, id), (message, &*error_message)];
         for (name, value) in uncounted.into_iter().chain(routes.filter(|_| !is_route_counted)) {
             line.extend_from_slice(b"\t,");
             put_json_string(&mut line, name);
             line.push(b':');
-            put_json_string(&mut line, &value[..value.ceil_char_boundary(ANNOTATION_BYTES_MAX)]);
+            put_json_string(&mut line, value);
         }
         line.extend_from_slice(b"\t}");
         if !is_poll && self.is_background_call() {

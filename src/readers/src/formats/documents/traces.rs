@@ -88,10 +88,6 @@ fn otlp_span(found: &OtlpSpan<'_>, service: &Service, causes: &Causes, queue: &m
         sampling::weight(&found.trace_state, found.number(), start, ResponseTime(duration as u64))
     });
     let has_error_status = found.has_error_status() || causes.has_failed_operation(service.name(), found.id_bytes());
-    let mut failure = found.failure();
-    if failure.is_empty() {
-        failure.push_str(causes.message(service.name(), found.id_bytes()));
-    }
     let attributes = otlp_attributes(found.attributes);
     let span = Span {
         service,
@@ -102,7 +98,8 @@ fn otlp_span(found: &OtlpSpan<'_>, service: &Service, causes: &Causes, queue: &m
         duration,
         weight,
         has_error_status,
-        failure,
+        failure: found.failure(),
+        failure_of_descendant: causes.message(service.name(), found.id_bytes()),
         is_parent_remote: found.is_parent_remote(),
         attributes,
     };
@@ -155,6 +152,7 @@ fn zipkin_span(span: &str, queue: &mut Queue, out: &mut Vec<u8>) -> bool {
         is_parent_remote: None,
         has_error_status: false,
         failure: String::new(),
+        failure_of_descendant: "",
         weight: None,
         attributes,
     };
@@ -221,6 +219,7 @@ fn jaeger_span(span: &str, services: &BTreeMap<String, Service>, queue: &mut Que
         is_parent_remote: None,
         has_error_status: false,
         failure: String::new(),
+        failure_of_descendant: "",
         weight: None,
         attributes,
     };

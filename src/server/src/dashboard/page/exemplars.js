@@ -19,12 +19,12 @@ export function exemplarsSource(state, kind) {
   return { key: ["exemplars", params], isOptional: true, load: signal => ifAvailable(query("v1/exemplars", params, signal)) };
 }
 
-/** Groups the messages that differ only in their digits. Failures without a message come last. @param {Exemplar[]} failures */
+/** Groups the messages of the same error. Failures without a message come last. @param {Exemplar[]} failures */
 function similarGroups(failures) {
   /** @type {Map<string, Exemplar[]>} */
   const groups = new Map();
   for (const failure of failures) {
-    const pattern = (failure.error_message ?? "").replace(/\d+/g, "#");
+    const pattern = failure.error_group ?? "";
     groups.set(pattern, [...(groups.get(pattern) ?? []), failure]);
   }
   return [...groups.values()].toSorted(([one], [other]) => Number(!one.error_message) - Number(!other.error_message));

@@ -149,6 +149,7 @@ interface Exemplar {
   status: number | null;
   trace_id: string | null;
   error_message: string | null;
+  error_group: string | null;
   labels: Record<string, string>;
 }
 interface ExemplarList {
