@@ -1,4 +1,4 @@
-//! Finds the exceptions in the stack traces of Java, .NET, Node.js and Python.
+//! Finds the exceptions in the stack traces of Java, .NET, Node.js and Python, and the frames in those of PHP and Ruby too.
 
 use std::borrow::Cow;
 
@@ -17,7 +17,7 @@ pub fn innermost_cause(trace: &str) -> Option<&str> {
         return Some(python_exception(&trace[..end]));
     }
     // The causes of Java's suppressed exceptions are indented.
-    let (_, cause) = trace.rsplit_once("\nCaused by: ").or_else(|| trace.rsplit_once(" ---> "))?;
+    let (_, cause) = ["\nCaused by: ", " ---> ", " [cause]: "].iter().find_map(|start| trace.rsplit_once(start))?;
     let length = cause.split_inclusive('\n').take_while(|line| !is_frame(line)).map(str::len).sum();
     Some(cause[..length].trim())
 }
@@ -52,5 +52,7 @@ fn is_frame(line: &str) -> bool {
     let text = line.trim_ascii_start();
     // Jackson writes the position in its input as ` at [Source: …`.
     let is_call = text.starts_with("at ") && !text.starts_with("at [");
-    text.len() < line.len() && (is_call || text.starts_with("... ") || text.starts_with("--- End of"))
+    let is_indented = text.len() < line.len();
+    (is_indented && (is_call || text.starts_with("... ") || text.starts_with("--- End of")))
+        || ["Stack trace:", "#0 ", "\tfrom "].iter().any(|start| line.starts_with(start))
 }

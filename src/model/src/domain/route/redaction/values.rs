@@ -12,12 +12,17 @@ use super::{ends_with_any, is_any, is_word_byte, run, starts_with};
 const VALUE: &str = "?";
 
 /// The values without quotes. Each has the start of a word, and the possible texts after the value. Without any of these, it has no end.
-const FORMS: [(&str, &[&str]); 13] = [
+const FORMS: [(&str, &[&str]); 16] = [
     // PostgreSQL, SQL Server and MongoDB.
     ("row contains ", &[]),
     ("LINE 1: ", &["\n"]),
     ("key value is ", &[]),
     ("dup key: ", &[]),
+    // MySQL and Doctrine.
+    ("IDENTIFIED BY ", &[]),
+    ("with params [", &["]:"]),
+    // Ruby's JSON parser.
+    ("token at ", &[]),
     // Pydantic, jsonschema and dateutil.
     ("input_value=", &[", input_type="]),
     ("On instance", &[]),
@@ -39,7 +44,7 @@ const AFTER_KEY: [&str; 3] = [") already exists", ") is ", ") conflicts with"];
 const ENCLOSED: [(&str, &str); 2] = [("', ", " is not valid JSON"), ("Cannot convert ", " to a BigInt")];
 
 /// A quoted text after one of these words is a value.
-const BEFORE_VALUE: [&str; 17] = [
+const BEFORE_VALUE: [&str; 18] = [
     "converting",
     "data",
     "entry",
@@ -53,6 +58,7 @@ const BEFORE_VALUE: [&str; 17] = [
     "received",
     "string",
     "text",
+    "time",
     "token",
     "value",
     "values",
@@ -73,18 +79,24 @@ const AFTER_VALUE: [&str; 9] = [
 ];
 
 /// A quoted text after a word with one of these endings is a name or a message, even after a colon or in a statement.
-const BEFORE_NAME: [&str; 27] = [
+const BEFORE_NAME: [&str; 33] = [
+    "argument",
+    "arguments",
+    "cause",
     "code",
     "column",
     "constraint",
+    "desc",
     "description",
     "detail",
+    "details",
     "error",
     "errors",
     "exception",
     "expected",
     "failed",
     "field",
+    "fields",
     "host",
     "index",
     "message",
@@ -106,6 +118,9 @@ const BEFORE_NAME: [&str; 27] = [
 /// The longest text between a name and its value, as in `\": [`.
 const SEPARATOR_BYTES_MAX: usize = 5;
 
+/// Python quotes the types of operands.
+const TYPE_NAMES: [&str; 8] = ["NoneType", "bool", "bytes", "dict", "float", "int", "list", "str"];
+
 /// How much of a statement has been seen.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Sql {
@@ -126,6 +141,8 @@ struct Scanner<'t, 'o> {
     /// For each kind of quote, the end of the last quoted text that has stayed.
     quoted_until: [usize; QUOTES.len()],
     sql: Sql,
+    /// Such a command has its password right after `-p`.
+    is_mysql_command: bool,
 }
 
 /// Appends a text without its values and secrets.
@@ -135,7 +152,15 @@ pub fn remove(text: &str, out: &mut String) {
         Some((start, after))
     });
     let text = enclosed.map_or(text, |(start, _)| &text[..start]);
-    let mut scanner = Scanner { text, out, written: 0, word: ("", 0), quoted_until: [0; QUOTES.len()], sql: Sql::None };
+    let mut scanner = Scanner {
+        text,
+        out,
+        written: 0,
+        word: ("", 0),
+        quoted_until: [0; QUOTES.len()],
+        sql: Sql::None,
+        is_mysql_command: false,
+    };
     let mut at = 0;
     while let Some(byte) = text.as_bytes().get(at) {
         at = match byte {
@@ -171,6 +196,14 @@ impl Scanner<'_, '_> {
         }
         if let Some((from, to)) = secrets::after(word, &self.text[end..]) {
             return self.replace(end + from, end + to, SECRET);
+        }
+        self.is_mysql_command |= word.starts_with("mysql");
+        if self.is_mysql_command && word.starts_with("-p") {
+            return self.replace(
+                start + "-p".len(),
+                start + run(rest, |byte| byte != b' ' && byte != b'\n').len(),
+                SECRET,
+            );
         }
         if self.ends_with_values(start, word) { self.replace(end + 1, self.text.len(), " ?") } else { end }
     }
@@ -224,10 +257,15 @@ impl Scanner<'_, '_> {
         };
         let is_location = content.starts_with('/') || is_url(content);
         let is_key = after.starts_with(':') && between.contains(['{', ',']);
-        // Validators list the messages of each field, as in `'email': ['must be an address']`.
-        let is_lower_case = |word: &&str| word.starts_with(char::is_lowercase);
-        let is_listed_message = between.ends_with('[') && content.split(' ').filter(is_lower_case).nth(1).is_some();
-        if content.len() <= 1 || is_location || is_key || is_listed_message {
+        // Validators list the messages of each field, as in `'email': ['must be an address']`, and clients quote those of servers.
+        let words_min = if between.ends_with('[') { 2 } else { 3 };
+        let mut lower_case_words = content.split(' ').filter(|word| word.starts_with(char::is_lowercase));
+        let is_message = self.sql < Sql::Statement
+            && between.contains([':', '=', '['])
+            && lower_case_words.nth(words_min - 1).is_some();
+        let is_constant =
+            content.contains('_') && content.bytes().all(|byte| byte.is_ascii_uppercase() || byte == b'_');
+        if content.len() <= 1 || is_location || is_key || is_message || is_constant || TYPE_NAMES.contains(&content) {
             return false;
         }
         if AFTER_VALUE.iter().any(|text| starts_with(after, text)) {
@@ -239,6 +277,8 @@ impl Scanner<'_, '_> {
         }
         (between.is_empty() && !word.is_empty())
             || between.contains([':', '='])
+            // It follows a value in a list.
+            || (word.is_empty() && between == ", ")
             || (is_adjacent && is_any(word, &BEFORE_VALUE))
             || (self.sql >= Sql::Statement && QUOTES[quote.0].0.ends_with('\''))
             // Mongoose has the value in parentheses after the name.
