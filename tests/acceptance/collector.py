@@ -60,7 +60,8 @@ def export(app: str, draw: random.Random) -> bytes:
         status = 500 if number % FAILING_EVERY == 0 else 200
         values = {"http.route": "/cart", "http.response.status_code": status, "body": draw.randbytes(64).hex() * (SPAN_BYTES // 128)}
         times = fixed64(7, time.time_ns() - 5_000_000) + fixed64(8, time.time_ns())
-        spans.append(field(2, field(1, draw.randbytes(16)) + field(2, draw.randbytes(8)) + field(6, KIND_SERVER) + times + attributes(9, values)))
+        ids = field(1, draw.randbytes(16)) + field(2, draw.randbytes(8))
+        spans.append(field(2, ids + field(6, KIND_SERVER) + times + attributes(9, values)))
     return field(1, field(1, attributes(1, {"service.name": app})) + field(2, b"".join(spans)))
 
 

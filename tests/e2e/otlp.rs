@@ -96,9 +96,17 @@ fn a_rejected_export_is_counted_and_logged_with_its_cause() {
         ("/v1/traces", "application/json", "unreadable_body"),
         ("/v1/traces", "text/plain", "unsupported_media_type"),
         ("/v1/traces/v1/traces", "application/json", "not_found"),
+        ("/", "application/json", "method_not_allowed"),
     ] {
         for _ in 0..2 {
-            request(&node.http, "POST", path, &[("Content-Type", media_type)], b"[").unwrap();
+            request(
+                &node.http,
+                "POST",
+                path,
+                &[("Content-Type", media_type), ("User-Agent", "OTel-OTLP-Exporter-Python/1")],
+                b"[",
+            )
+            .unwrap();
         }
         let series = format!("otlp_exports_rejected_total{{cause=\"{cause}\",retryable=\"false\"}}");
         assert_eq!(node.metric(&series), Some(2.0), "{cause}");

@@ -3,7 +3,7 @@
 //! - A library that uses another one, such as a database driver over HTTP, has a client span within its own. Only the outer one counts,
 //!   because it names the target best. It takes the link of the innermost one whose ID the other side can have received.
 //! - A call without a parent is background work, such as a poll or a stream, if its app has requests. No request has waited for it, so it
-//!   is left out. The calls of a script or a load generator are all the work that it does, and they count.
+//!   is left out, unless it sends a message. The calls of a script or a load generator are all the work that it does, and they count.
 
 use crate::protocol::Encoding;
 use crate::relatives::DEPTH_MAX;
@@ -69,18 +69,21 @@ impl Calls<'_> {
     pub fn add(&mut self, resource: &Resource<'_>, span: &Span<'_>, peer: &Peer<'_>, sink: &mut Sink<'_>) {
         peer.write_target(&mut self.target);
         let Some(mut call) = self.call(resource, span, sink) else { return };
-        let is_call = peer.is_call(span.name, call.event.details.outcome.kind() == Some(OutcomeKind::Error));
-        if !is_call && !peer.is_overhead(span.name) {
+        // The name of a producer span may end with that of its queue, which says nothing about the operation.
+        let name = if span.is_producer { "" } else { span.name };
+        let is_call = peer.is_call(name, call.event.details.outcome.kind() == Some(OutcomeKind::Error));
+        if !is_call && !peer.is_overhead(name) {
             return;
         }
         let is_excluded = self.rules.cluster.excluded_targets.iter().any(|pattern| peer.matches(pattern, &self.target));
         call.is_left_out = !is_call || is_excluded;
         call.kind = Kind::of(span, peer);
-        if !peer.may_begin_trace() {
-            call.background_of = span.parent_id.is_empty().then(|| resource.stored_app(self.rules));
-        } else if !span.is_producer {
-            // A client span that sends a batch links to the spans that have created its messages, which have their IDs.
-            call.link = span.lowest_link.or(call.link);
+        let has_parent = !span.parent_id.is_empty();
+        if span.is_producer || peer.sends_messages() {
+            // A span that sends a batch links to the spans that have created its messages, which have their IDs.
+            call.link = span.lowest_link.filter(|_| !span.is_producer || !has_parent).or(call.link);
+        } else if !has_parent && !peer.is_proxy() {
+            call.background_of = Some(resource.stored_app(self.rules));
         }
         self.calls.push(call);
     }

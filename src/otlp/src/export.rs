@@ -63,8 +63,13 @@ pub async fn export(
     let receipt = intake.submit(submission, permit).await?;
     let Remarks { ignored, services, apps_without_requests, .. } = std::mem::take(&mut *traces.remarks());
     let mut response = PartialSuccess::of(&receipt.rejections);
+    if receipt.rejections.count > 0 {
+        static WITH_REJECTED_SPANS: AtomicU64 = AtomicU64::new(0);
+        log_sparingly(&WITH_REJECTED_SPANS, response.message());
+    }
     if let Some(warning) = dropped_calls(&receipt.rejections) {
-        log_dropped_calls(warning);
+        static WITH_DROPPED_CALLS: AtomicU64 = AtomicU64::new(0);
+        log_sparingly(&WITH_DROPPED_CALLS, warning);
     }
     if let Some(warning) = namespaces.observe(services) {
         tracing::warn!("{warning}");
@@ -74,9 +79,8 @@ pub async fn export(
 }
 
 /// Logs the 1st, 2nd, 4th, 8th such request and so on, because many senders never show the response.
-fn log_dropped_calls(warning: &str) {
-    static REQUESTS: AtomicU64 = AtomicU64::new(0);
-    let requests = REQUESTS.fetch_add(1, Ordering::Relaxed) + 1;
+fn log_sparingly(requests: &AtomicU64, warning: &str) {
+    let requests = requests.fetch_add(1, Ordering::Relaxed) + 1;
     if requests.is_power_of_two() {
         tracing::warn!(requests, "{warning}");
     }

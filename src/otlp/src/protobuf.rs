@@ -138,7 +138,7 @@ fn span<'a>(message: &'a [u8], detail: Detail, labels: &[LabelField]) -> Result<
     if may_explain {
         // A malformed event rejects no span.
         span.failure = read_failure(message).unwrap_or_default();
-        span.is_failed_operation = Kind::is_internal(kind) && is_failed_operation(message, &span.failure) == Ok(true);
+        span.is_failed_operation = Kind::is_own_work(kind) && is_failed_operation(message, &span.failure) == Ok(true);
     }
     span.is_producer = kind == PRODUCER;
     if detail != Detail::Ids && span.is_request() {
@@ -224,7 +224,7 @@ fn read_failure(span: &[u8]) -> Result<String, Malformed> {
         .describe(&String::from_utf8_lossy(status)))
 }
 
-/// Returns whether an internal span is a failed part of a GraphQL operation. `failure` is its message.
+/// Returns whether an internal or server span is a failed part of a GraphQL operation. `failure` is its message.
 #[cold]
 fn is_failed_operation(span: &[u8], failure: &str) -> Result<bool, Malformed> {
     let mut has_failed = !failure.is_empty();

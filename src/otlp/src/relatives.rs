@@ -8,9 +8,9 @@ use crate::resource::Resource;
 use crate::rules::Rules;
 use crate::span::{Detail, Span, Visitor};
 use crate::{json, protobuf};
-use hourmark_readers::spans::{Causes, Family, Nesting};
+use hourmark_readers::spans::{Causes, Family, Marks, Nesting};
 use std::cell::OnceCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// Deeper nesting gives no link. The limit also ends a cycle of parents.
 pub const DEPTH_MAX: usize = 4;
@@ -26,8 +26,8 @@ pub struct Body<'b> {
 /// The relations among the spans of one body.
 pub struct Relatives<'b> {
     body: Body<'b>,
-    /// The [marks](Nesting::marks) of all requests; empty if none is the parent of another.
-    marks: BTreeSet<u64>,
+    /// The marks of all requests; empty if none is the parent of another.
+    marks: Marks,
     /// The requests that are the parent of another one, by their keys.
     outer: BTreeMap<u64, Outer>,
     has_messages: bool,
@@ -62,7 +62,7 @@ impl<'b> Relatives<'b> {
     pub fn find(body: Body<'b>) -> Result<Relatives<'b>, Malformed> {
         let mut found = Relatives {
             body,
-            marks: BTreeSet::new(),
+            marks: Marks::default(),
             outer: BTreeMap::new(),
             has_messages: false,
             has_failed_operations: false,
@@ -73,9 +73,9 @@ impl<'b> Relatives<'b> {
         body.for_each_valid_span(Detail::Ids, |app, span| {
             found.has_messages |= !span.failure.is_empty();
             found.has_failed_operations |= span.is_failed_operation;
-            if let Some(nesting) = nesting(app, span) {
-                requests.push(nesting.own);
-                parents.extend(nesting.parent);
+            if let Some((own, parent)) = Nesting::keys(span.kind, app, span.ids()) {
+                requests.push(own);
+                parents.extend(parent);
             }
         })?;
         requests.sort_unstable();
@@ -89,8 +89,7 @@ impl<'b> Relatives<'b> {
 
     /// Returns whether another span counts for the same work.
     pub fn is_replaced(&self, app: &str, span: &Span<'_>) -> bool {
-        !self.outer.is_empty()
-            && nesting(app, span).and_then(|nesting| nesting.left_out(|mark| self.marks.contains(&mark))).is_some()
+        !self.outer.is_empty() && nesting(app, span).and_then(|nesting| self.marks.left_out(nesting)).is_some()
     }
 
     /// Returns the link of the call that has caused a request. A nested request without span links has that of the outer one.
@@ -104,9 +103,11 @@ impl<'b> Relatives<'b> {
         std::iter::successors(parent, next).take(DEPTH_MAX).last().map_or(own, |outermost| outermost.link)
     }
 
-    /// Returns whether a GraphQL operation has failed within a request.
-    pub fn has_failed_operation(&self, app: &str, span: &Span<'_>) -> bool {
-        self.has_failed_operations && self.causes().has_failed_operation(app, span.ids())
+    /// Returns whether a GraphQL operation has failed within a request, or a span that the request replaces has.
+    pub fn show_failure(&self, app: &str, span: &Span<'_>) -> bool {
+        (self.has_failed_operations && self.causes().has_failed_operation(app, span.ids()))
+            || (!self.outer.is_empty()
+                && nesting(app, span).is_some_and(|nesting| self.marks.replaces_failure(nesting)))
     }
 
     /// Returns the error message of a request's nearest descendant that has one.
@@ -116,7 +117,7 @@ impl<'b> Relatives<'b> {
 
     fn add_request(&mut self, app: &str, span: &Span<'_>) {
         let Some(nesting) = nesting(app, span) else { return };
-        self.marks.extend(nesting.marks());
+        self.marks.add(nesting, |_| ());
         if let Some(outer) = self.outer.get_mut(&nesting.own) {
             let link = span.link_of_caller(self.body.encoding);
             *outer = Outer { parent: nesting.parent, link, has_span_links: span.lowest_link.is_some() };
@@ -139,5 +140,6 @@ impl<'b> Relatives<'b> {
 }
 
 fn nesting(app: &str, span: &Span<'_>) -> Option<Nesting> {
-    Nesting::of(span.kind, app, span.ids(), &span.attributes)
+    let keys = Nesting::keys(span.kind, app, span.ids())?;
+    Some(Nesting::new(keys, span.kind, span.name, &span.attributes, [span.start_ns, span.end_ns]))
 }

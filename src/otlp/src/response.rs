@@ -35,6 +35,10 @@ impl PartialSuccess {
         PartialSuccess { rejected_spans: rejections.count, message }
     }
 
+    pub(crate) fn message(&self) -> &str {
+        &self.message
+    }
+
     /// Adds a warning, unless it has a message about a loss.
     pub(crate) fn warn(&mut self, warning: String) {
         if self.message.is_empty() {

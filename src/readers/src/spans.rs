@@ -10,7 +10,7 @@ mod nesting;
 
 pub use failure::{Exception, bounded_message};
 pub use family::{Causes, Family, is_graphql};
-pub use nesting::Nesting;
+pub use nesting::{Marks, Nesting};
 
 /// The JSON scanner of the trace file readers, for protocols that carry the same documents.
 pub use crate::json::scalar;
@@ -87,10 +87,10 @@ impl Kind {
         Some(number as u64)
     }
 
-    /// Returns whether the kind with this number in OTLP is internal or unspecified. Not part of the stable interface.
+    /// Returns whether the kind with this number in OTLP is unspecified, internal or server. Not part of the stable interface.
     #[doc(hidden)]
-    pub fn is_internal(number: u64) -> bool {
-        number <= 1
+    pub fn is_own_work(number: u64) -> bool {
+        number <= 2
     }
 
     /// Returns whether such a span in a file is a request. All other spans are parts of requests, and would count them several times.
@@ -116,7 +116,9 @@ pub fn server_key(service: &str, trace_id: &[u8], span_id: &[u8]) -> u64 {
 /// Some libraries, such as pika, run the handler of a message within its `receive` span. Such a span has the message's ID, or its producer
 /// as the parent. The instrumentation of confluent-kafka gives a poll nothing but a name.
 pub fn is_queue_poll(kind: Kind, name: &str, attributes: &Attributes<'_>) -> bool {
-    let has_message = attributes.has_message_id || (attributes.may_have_remote_parent && !attributes.is_empty_batch);
+    // Older SDKs do not say where a parent is. RabbitMQ pushes its messages, so few of its consumers poll.
+    let has_producer = attributes.parent.is_some_and(|is_remote| is_remote.unwrap_or(attributes.is_rabbitmq));
+    let has_message = attributes.has_message_id || (has_producer && !attributes.is_empty_batch);
     match attributes.operation {
         "" => kind == Kind::Consumer && name == "recv" && attributes.destination.is_empty(),
         "receive" => kind != Kind::Consumer || !has_message,
@@ -196,7 +198,9 @@ pub struct Attributes<'a> {
     has_failed: bool,
     has_message_id: bool,
     is_empty_batch: bool,
-    may_have_remote_parent: bool,
+    is_rabbitmq: bool,
+    /// Whether it has a parent, and whether that is in another process.
+    parent: Option<Option<bool>>,
     is_invocation: bool,
     is_inbound_sidecar: bool,
 }
@@ -239,6 +243,7 @@ impl<'a> Attributes<'a> {
             "messaging.destination.name" | "messaging.destination" => self.destination = value,
             "messaging.operation.type" | "messaging.operation" => self.operation = value,
             "messaging.message.id" | "messaging.message_id" => self.has_message_id = !value.is_empty(),
+            "messaging.system" => self.is_rabbitmq = value == "rabbitmq",
             "faas.invocation_id" | "faas.execution" | "faas.trigger" => self.is_invocation = true,
             "upstream_cluster" | "upstream_cluster.name" => self.is_inbound_sidecar = value.starts_with("inbound|"),
             "exception.type" => self.exception.kind = value,
@@ -285,7 +290,7 @@ impl<'a> Attributes<'a> {
     /// Records that the span has a parent, and what [`is_parent_remote`] says about it. Not part of the stable interface.
     #[doc(hidden)]
     pub fn set_parent(&mut self, is_remote: Option<bool>) {
-        self.may_have_remote_parent = is_remote != Some(false);
+        self.parent = Some(is_remote);
     }
 
     /// Returns whether a mesh's sidecar has passed this request on to its app. Not part of the stable interface.
@@ -304,8 +309,9 @@ impl<'a> Attributes<'a> {
             return failure.into();
         }
         match of_descendant() {
+            inner if !is_generic(inner) => inner.into(),
             // For an HTTP status, the type only repeats the number.
-            "" if !is_generic(self.error_type) && self.error_type != "_OTHER" => {
+            _ if !is_generic(self.error_type) && self.error_type != "_OTHER" => {
                 Exception { kind: self.error_type, ..Exception::default() }.describe(failure).into()
             }
             "" => failure.into(),
@@ -313,8 +319,14 @@ impl<'a> Attributes<'a> {
         }
     }
 
-    pub(crate) fn has_task(&self) -> bool {
-        !self.task.is_empty()
+    /// Returns whether its route may differ from the one that release 0.3.0 gave it.
+    pub(crate) fn has_new_route(&self) -> bool {
+        !self.task.is_empty() || (self.is_message() && [self.path, self.url, self.rpc_method] != [""; 3])
+    }
+
+    /// The span of a message can also have the URL and the method of the poll that has fetched it.
+    fn is_message(&self) -> bool {
+        self.operation == "process" && !self.destination.is_empty()
     }
 
     /// Returns the request of the span with this name. The name is the last choice for the route, because it may contain IDs.
@@ -330,6 +342,10 @@ impl<'a> Attributes<'a> {
         let mut method = if self.method == "_OTHER" { "" } else { self.method };
         let route = if !self.route.is_empty() {
             [self.route, "", ""]
+        } else if self.is_message() && self.task.is_empty() && self.destination_template.is_empty() {
+            method = "";
+            kind = RouteKind::Raw;
+            [self.destination, "", ""]
         } else if self.status == Some(404) {
             method = "";
             [UNMATCHED, "", ""]
@@ -461,6 +477,10 @@ mod tests {
             ("messaging.destination.name=orders error=", "|orders|0|error"),
             ("messaging.destination=celery celery.task_name=mail.send", "|mail.send|0|ok"),
             ("messaging.destination=default messaging.sidekiq.job_class=MailJob", "|MailJob|0|ok"),
+            (
+                "messaging.operation=process messaging.destination=jobs url.full=http://sqs/ http.method=POST",
+                "|jobs|0|ok",
+            ),
             ("http.method=GET error=false", "|name|0|ok"),
         ] {
             let mut attributes = Attributes::default();

@@ -3,8 +3,10 @@
 use super::{Decoded, read, resource, span};
 use crate::Rules;
 use hourmark_model::domain::Link;
-use hourmark_model::format::Batch;
+use hourmark_model::format::{Batch, BatchBuilder};
+use hourmark_readers::{Options, Sink};
 use serde_json::{Value, json};
+use std::io::Read as _;
 
 const TRACE_ID: u128 = 0x0af7_6519_16cd_43dd_8448_eb21_1c80_319c;
 const IS_LOCAL: u64 = 0x100;
@@ -22,6 +24,19 @@ fn of(service: &str, spans: &[Value]) -> Decoded {
     read(&[resource(&json!({"service.name": service}), spans)], &Rules::default())
 }
 
+fn of_file(service: &str, spans: &[Value]) -> Decoded {
+    let export = json!({"resourceSpans": [resource(&json!({"service.name": service}), spans)]});
+    let text = export.to_string().replace("resourceAttributes", "attributes");
+    let plan = Options::default().recognise(text.as_bytes(), true).unwrap();
+    let mut lines = Vec::new();
+    plan.lines(text.as_bytes()).read_to_end(&mut lines).unwrap();
+    let mut builder = BatchBuilder::default();
+    let mut sink = Sink::unlimited(&mut builder);
+    plan.layout.read(&lines, &mut sink);
+    let (batches, rejections) = sink.finish();
+    Decoded { batches, rejections, ignored: 0 }
+}
+
 fn link(id: u64) -> Option<u64> {
     Link::hash_of(TRACE_ID, id)
 }
@@ -37,13 +52,49 @@ fn a_receive_span_is_a_request_only_if_it_has_a_message() {
     for (parent, flags, key, value, is_request) in [
         (0, 0, "messaging.system", json!("rabbitmq"), false),
         (9, IS_LOCAL, "messaging.system", json!("rabbitmq"), false),
-        (9, 0, "messaging.batch.message_count", json!(0), false),
+        (9, IS_REMOTE, "messaging.batch.message_count", json!(0), false),
+        (9, 0, "messaging.system", json!("aws_sqs"), false),
         (9, IS_REMOTE, "messaging.system", json!("rabbitmq"), true),
         (9, 0, "messaging.system", json!("rabbitmq"), true),
         (0, 0, "messaging.message.id", json!("m1"), true),
     ] {
         let receive = child(1, (5, parent, flags, &[]), &json!({"messaging.operation": "receive", key: value}));
         assert_eq!(of("worker", &[receive]).names().len(), usize::from(is_request), "{parent} {flags} {key}");
+    }
+}
+
+#[test]
+fn nested_spans_lose_no_work_and_no_failure_in_an_export_or_in_a_file() {
+    let operation = |name: &str| json!({"messaging.operation": name, "messaging.destination": "jobs"});
+    let invocation = child(1, (2, 0, 0, &[]), &json!({"faas.invocation_id": "a"}));
+    let batch = child(1, (5, 0, 0, &[]), &operation("process"));
+    let message = child(2, (5, 1, IS_LOCAL, &[]), &operation("process"));
+    let with = |span: &Value, field: &str, value: Value| {
+        let mut span = span.clone();
+        span[field] = value;
+        span
+    };
+    let failed = |span: &Value| with(span, "status", json!({"code": 2}));
+    let resolver = child(2, (2, 1, IS_LOCAL, &[]), &json!({"gql.resolver.field": "a"}));
+    for (spans, expected) in [
+        ([invocation.clone(), child(2, (5, 1, IS_LOCAL, &[]), &operation("receive"))], vec!["work|0|ok"]),
+        ([failed(&invocation), message.clone()], vec!["jobs|0|error"]),
+        ([batch.clone(), failed(&message)], vec!["jobs|0|error"]),
+        (
+            [batch.clone(), failed(&with(&message, "startTimeUnixNano", batch["endTimeUnixNano"].clone()))],
+            vec!["jobs|0|error", "jobs|0|ok"],
+        ),
+        ([child(1, (2, 0, 0, &[]), &json!({})), failed(&resolver)], vec!["work|0|error"]),
+    ] {
+        for spans in [spans.clone(), [spans[1].clone(), spans[0].clone()]] {
+            let decoded = of("worker", &spans);
+            assert_eq!(
+                decoded.names(),
+                Vec::from_iter(expected.iter().map(|event| format!("worker|{event}"))),
+                "{spans:?}"
+            );
+            assert_eq!(of_file("worker", &spans).names(), decoded.names(), "{spans:?}");
+        }
     }
 }
 
@@ -70,6 +121,7 @@ fn a_message_is_one_call_with_the_link_that_its_consumer_has() {
     for (spans, expected) in [
         (vec![producer.clone(), child(2, (3, 1, 0, &[]), &json!({"db.system": "redis"}))], link(1)),
         (vec![producer.clone(), child(2, (3, 1, 0, &[]), &json!({"http.url": "http://queue"}))], link(1)),
+        (vec![child(1, (4, 9, 0, &[]), &operation("create")), child(2, (4, 0, 0, &[1]), &operation("send"))], link(1)),
         (vec![producer, child(2, (4, 1, 0, &[]), &operation("publish"))], link(2)),
         (
             vec![child(1, (4, 9, 0, &[]), &operation("create")), child(2, (3, 0, 0, &[1]), &operation("publish"))],
@@ -101,9 +153,12 @@ fn a_call_without_a_parent_counts_only_if_its_app_has_no_requests_or_it_begins_w
 
 #[test]
 fn only_a_failure_of_graphql_fails_the_request_around_it() {
-    for (kind, key, expected) in
-        [(1, "graphql.field.name", "error"), (1, "code.function", "ok"), (3, "graphql.document", "ok")]
-    {
+    for (kind, key, expected) in [
+        (1, "graphql.field.name", "error"),
+        (1, "gql.resolver.field", "error"),
+        (1, "code.function", "ok"),
+        (3, "graphql.document", "ok"),
+    ] {
         let failed = span(
             3,
             &json!({key: "a"}),

@@ -17,7 +17,7 @@ const RENAMED_DATABASES: [(&str, &str); 5] = [
 ];
 
 /// The operations of messaging that wait for messages or acknowledge them.
-const QUEUE_OVERHEAD: [&str; 6] = ["receive", "poll", "settle", "ack", "nack", "modack"];
+const QUEUE_OVERHEAD: [&str; 8] = ["receive", "poll", "settle", "ack", "nack", "modack", "reject", "commit"];
 
 /// The same for the APIs of SQS and Pub/Sub, whose spans often have only the name of the method.
 const QUEUE_API_OVERHEAD: [&str; 9] = [
@@ -127,7 +127,9 @@ impl<'a> Peer<'a> {
             "url.full" | "http.url" if value.contains("://") && !value.starts_with("file:") => {
                 self.addresses[1] = value
             }
-            "network.peer.address" | "net.sock.peer.addr" | "net.peer.ip" => self.addresses[2] = value,
+            "network.peer.address" | "server.socket.address" | "net.sock.peer.addr" | "net.peer.ip" => {
+                self.addresses[2] = value
+            }
             "server.port" | "net.peer.port" => self.port = value.parse().ok(),
             "url.full" | "http.url" | "http.request.method" | "http.method" => self.is_http = true,
             _ => {}
@@ -151,9 +153,16 @@ impl<'a> Peer<'a> {
         self.is_task
     }
 
-    /// Returns whether the span needs no parent to be a call. A message begins work elsewhere, and a proxy calls on behalf of others.
-    pub fn may_begin_trace(&self) -> bool {
-        self.is_queue() || self.is_proxy
+    /// Returns whether a proxy has made the call on behalf of another program.
+    pub fn is_proxy(&self) -> bool {
+        self.is_proxy
+    }
+
+    /// Returns whether a client span sends messages.
+    pub fn sends_messages(&self) -> bool {
+        let (_, method) = self.rpc();
+        self.operations.iter().any(|operation| matches!(*operation, "send" | "publish"))
+            || (self.is_queue() && (method.starts_with("Send") || method.starts_with("Publish")))
     }
 
     /// Returns whether the span with this name waits for messages or acknowledges them.
@@ -162,7 +171,10 @@ impl<'a> Peer<'a> {
             // Some libraries put a prefix before the command in the name of the span.
             let commands = self.commands.into_iter().filter_map(|text| text.split_ascii_whitespace().next());
             let mut words = commands.chain(span_name.split([' ', '-', '.']).take(2));
-            return words.any(|word| REDIS_OVERHEAD.iter().any(|command| command.eq_ignore_ascii_case(word)));
+            // A read of a stream blocks only with this option, which most libraries hide among the other arguments.
+            let is_immediate = self.commands[1].contains(" STREAMS ") && !self.commands[1].contains(" BLOCK ");
+            return words.any(|word| REDIS_OVERHEAD.iter().any(|command| command.eq_ignore_ascii_case(word)))
+                && !is_immediate;
         }
         let (service, method) = self.rpc();
         let is_queue_api = || {
@@ -170,7 +182,10 @@ impl<'a> Peer<'a> {
                 || service.starts_with("google.pubsub.")
                 || ["sqs", "AmazonSQS"].iter().any(|name| name.eq_ignore_ascii_case(service))
         };
-        self.operations.iter().any(|operation| QUEUE_OVERHEAD.contains(operation))
+        // Without an operation, the name ends with one, as in `basic.ack`.
+        let is_unnamed = self.is_queue() && self.operations == [""; 2];
+        let last_word = span_name.rsplit([' ', '.']).next().filter(|_| is_unnamed);
+        self.operations.into_iter().chain(last_word).any(|operation| QUEUE_OVERHEAD.contains(&operation))
             || (QUEUE_API_OVERHEAD.contains(&method) && is_queue_api())
     }
 
@@ -359,6 +374,8 @@ mod tests {
             ("redis-BZPOPMIN", "db.system=redis", false, false),
             ("command", "db.system.name=valkey db.operation.name=xreadgroup", false, false),
             ("command", "db.system=redis db.statement=BRPOP", false, false),
+            ("basic.ack", "messaging.system=rabbitmq", false, false),
+            ("send orders.commit", "messaging.system=kafka messaging.operation.name=send", true, true),
             ("RPOP", "db.system=redis", true, true),
             ("work", "", false, false),
             ("shop.Chat.Connect", "rpc.service=shop.Chat", true, true),

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 const SHARED_BYTES_MAX: usize = 2048;
 
 /// A status that has only these words and numbers says no more than that the request has failed.
-const GENERIC_WORDS: [&str; 18] = [
+const GENERIC_WORDS: [&str; 19] = [
     "an",
     "bad",
     "code",
@@ -23,6 +23,7 @@ const GENERIC_WORDS: [&str; 18] = [
     "server",
     "service",
     "status",
+    "timeout",
     "unavailable",
     "unknown",
     "with",

@@ -13,8 +13,8 @@ use std::rc::Rc;
 #[derive(Default)]
 pub struct Family {
     parents: BTreeMap<u64, u64>,
-    /// The parent and the message of each failed span.
-    failures: VecDeque<(u64, Rc<str>)>,
+    /// The parent and the message of each failed span, with the generic messages apart.
+    failures: [VecDeque<(u64, Rc<str>)>; 2],
     parents_of_failed_operations: Vec<u64>,
 }
 
@@ -27,7 +27,7 @@ pub struct Causes {
 
 /// Returns whether the name of a span, or the key of one of its attributes, belongs to GraphQL.
 pub fn is_graphql(name_or_key: &[u8]) -> bool {
-    name_or_key.starts_with(b"graphql.")
+    name_or_key.starts_with(b"graphql.") || name_or_key.starts_with(b"gql.")
 }
 
 impl Family {
@@ -38,9 +38,9 @@ impl Family {
         }
         let parent = server_key(app, trace, parent);
         self.parents.insert(server_key(app, trace, own), parent);
-        if !is_generic(failure) {
+        if !failure.is_empty() {
             // Spans are exported as they end. Earlier failures were more likely handled, so the last one goes first.
-            self.failures.push_front((parent, bounded_message(failure).into()));
+            self.failures[usize::from(is_generic(failure))].push_front((parent, bounded_message(failure).into()));
         }
     }
 
@@ -52,10 +52,12 @@ impl Family {
     /// Passes the failures upward, breadth first. Each span is visited once, even if the parents form a cycle.
     pub fn causes(mut self) -> Causes {
         let mut causes = Causes::default();
-        while let Some((span, message)) = self.failures.pop_front() {
-            if let Entry::Vacant(entry) = causes.messages.entry(span) {
-                entry.insert(message.clone());
-                self.failures.extend(self.parents.get(&span).map(|parent| (*parent, message)));
+        for mut failures in self.failures {
+            while let Some((span, message)) = failures.pop_front() {
+                if let Entry::Vacant(entry) = causes.messages.entry(span) {
+                    entry.insert(message.clone());
+                    failures.extend(self.parents.get(&span).map(|parent| (*parent, message)));
+                }
             }
         }
         while let Some(span) = self.parents_of_failed_operations.pop() {
@@ -68,7 +70,7 @@ impl Family {
 }
 
 impl Causes {
-    /// Returns the message of a span's nearest descendant that has one.
+    /// Returns the message of a span's nearest descendant that has one. A generic message is the last choice.
     pub fn message(&self, app: &str, [trace, own, _]: [&[u8]; 3]) -> &str {
         if self.messages.is_empty() {
             return "";

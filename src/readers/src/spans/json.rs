@@ -47,7 +47,7 @@ impl<'a> OtlpSpan<'a> {
 
     /// Returns whether it is a failed part of a GraphQL operation that its service runs. `failure` is its [message](Self::failure).
     pub fn is_failed_operation(&self, failure: &str) -> bool {
-        if (failure.is_empty() && !self.has_error_status()) || !Kind::is_internal(self.kind_number()) {
+        if (failure.is_empty() && !self.has_error_status()) || !Kind::is_own_work(self.kind_number()) {
             return false;
         }
         let mut is_found = is_graphql(self.name.as_bytes());

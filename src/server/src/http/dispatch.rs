@@ -43,7 +43,7 @@ pub fn answer(
     // An operator's request runs to its end, so that the audit log gets its outcome. With HTTP/2, hyper drops a request that is reset.
     let ends_with_client = head.version != Version::HTTP_2 && is_query_or_write(&head);
     let otlp = Transport::of(&head.uri, &head.headers);
-    let is_export = is_export(&head.method, &head.uri);
+    let is_export = is_export(&head.method, &head.uri, &head.headers);
     if otlp.is_some() && link.idle_since().is_some_and(|since| since.elapsed() >= Periodic::PAUSE_MIN) {
         head.extensions.insert(Periodic);
     }
@@ -147,7 +147,7 @@ pub fn busy(context: &Context, request: &Request<Incoming>) -> Response<Body> {
     let problem = Problem::unavailable("this node has reached its connection limit", Duration::from_secs(1));
     let otlp = Transport::of(request.uri(), request.headers());
     let response = problem.into_response();
-    if is_export(request.method(), request.uri()) {
+    if is_export(request.method(), request.uri(), request.headers()) {
         report_error(&context.rejected_exports, &response, "");
     }
     with_date(translate_error(otlp, response), context)

@@ -80,10 +80,14 @@ impl Transport {
     }
 }
 
-/// Returns whether a request is meant to export spans. An endpoint that already has the path makes SDKs send it twice.
-pub fn is_export(method: &Method, uri: &Uri) -> bool {
+/// Returns whether a request is meant to export spans. With a wrong endpoint, an SDK sends the path twice or not at all.
+pub fn is_export(method: &Method, uri: &Uri, headers: &HeaderMap) -> bool {
+    let is_of_sdk = || headers.get(header::USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"OTel-OTLP-"));
+    let path = uri.path().trim_end_matches('/');
     method == Method::POST
-        && (uri.path().ends_with(Signal::Traces.http_path()) || uri.path() == Signal::Traces.grpc_path())
+        && (path.ends_with(Signal::Traces.http_path())
+            || path == Signal::Traces.grpc_path()
+            || (path.is_empty() && is_of_sdk()))
 }
 
 /// Reports the response to an export if it is an error.

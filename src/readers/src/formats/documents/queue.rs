@@ -3,8 +3,8 @@
 //! A span is exported when it ends, so a parent usually comes after its child, and sometimes in a later batch.
 
 use crate::left_out::LeftOut;
-use crate::spans::Nesting;
-use std::collections::{BTreeSet, VecDeque};
+use crate::spans::{Marks, Nesting};
+use std::collections::VecDeque;
 
 /// The fields that mark the lines of spans that are left out. The first two are those of release 0.3.0.
 pub const LEFT_OUT_FIELDS: [(&str, LeftOut); 5] = [
@@ -15,6 +15,9 @@ pub const LEFT_OUT_FIELDS: [(&str, LeftOut); 5] = [
     ("span.is_background_call", LeftOut::BackgroundCall),
 ];
 
+/// The field that says whether a span has failed.
+pub const ERROR_FIELD: &str = "span.error";
+
 /// How far a parent may be from its child, in requests. SDKs export batches of 512 spans, and the collector's have 8,192.
 const DISTANCE_MAX: usize = 10_000;
 const BYTES_MAX: usize = 16 << 20;
@@ -23,29 +26,31 @@ const BYTES_MAX: usize = 16 << 20;
 pub struct Queue {
     lines: VecDeque<(Vec<u8>, Option<Nesting>)>,
     bytes: usize,
-    /// The latest [marks](Nesting::marks), and their order.
-    marks: BTreeSet<u64>,
+    /// The latest marks, and their order.
+    marks: Marks,
     order: VecDeque<u64>,
 }
 
 impl Queue {
     /// Adds a line without its end, and writes those that need not wait any longer. With `nesting`, the line must be an object.
     pub fn push(&mut self, line: Vec<u8>, nesting: Option<Nesting>, out: &mut Vec<u8>) {
-        self.order.extend(nesting.into_iter().flat_map(Nesting::marks).filter(|mark| self.marks.insert(*mark)));
+        if let Some(nesting) = nesting {
+            self.marks.add(nesting, |mark| self.order.push_back(mark));
+        }
         self.bytes += line.len();
         self.lines.push_back((line, nesting));
         while let Some((_, nesting)) = self.lines.front() {
             let is_decided =
-                nesting.is_none_or(|nesting| nesting.left_out(|_| true).is_none() || self.left_out(nesting).is_some());
+                nesting.is_none_or(|nesting| nesting.is_independent() || self.marks.left_out(nesting).is_some());
             if !is_decided && self.lines.len() <= DISTANCE_MAX && self.bytes <= BYTES_MAX {
                 break;
             }
             self.write_first(out);
         }
-        while self.order.len() > 2 * DISTANCE_MAX * Nesting::MARKS_MAX
+        while self.order.len() > 2 * DISTANCE_MAX * Marks::OF_SPAN_MAX
             && let Some(oldest) = self.order.pop_front()
         {
-            self.marks.remove(&oldest);
+            self.marks.remove(oldest);
         }
     }
 
@@ -60,18 +65,25 @@ impl Queue {
         }
     }
 
-    fn left_out(&self, nesting: Nesting) -> Option<LeftOut> {
-        nesting.left_out(|mark| self.marks.contains(&mark))
-    }
-
     fn write_first(&mut self, out: &mut Vec<u8>) {
-        let Some((line, nesting)) = self.lines.pop_front() else { return };
+        let Some((mut line, nesting)) = self.lines.pop_front() else { return };
         self.bytes -= line.len();
+        if nesting.is_some_and(|nesting| self.marks.replaces_failure(nesting)) {
+            set_failed(&mut line);
+        }
         out.extend_from_slice(&line);
-        if let Some(reason) = nesting.and_then(|nesting| self.left_out(nesting)) {
+        if let Some(reason) = nesting.and_then(|nesting| self.marks.left_out(nesting)) {
             leave_out(out, reason);
         }
         out.push(b'\n');
+    }
+}
+
+/// The quotes within the values of a line are escaped, so only the field itself can match.
+fn set_failed(line: &mut Vec<u8>) {
+    let [old, new] = ["false", "true"].map(|value| format!(",\"{ERROR_FIELD}\":\"{value}\""));
+    if let Some(start) = memchr::memmem::find(line, old.as_bytes()) {
+        line.splice(start..start + old.len(), new.bytes());
     }
 }
 

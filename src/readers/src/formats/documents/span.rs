@@ -1,6 +1,6 @@
 //! A span of any format, and the line that is written for it.
 
-use super::queue::{LEFT_OUT_FIELDS, Queue, field_of, leave_out};
+use super::queue::{ERROR_FIELD, LEFT_OUT_FIELDS, Queue, field_of, leave_out};
 use crate::json::scalar;
 use crate::left_out::LeftOut;
 use crate::optional::OptionalField;
@@ -14,7 +14,7 @@ pub const OPTIONAL_FIELDS: [(OptionalField, &str); 7] = [
     (OptionalField::Route, "span.route"),
     (OptionalField::Method, "span.method"),
     (OptionalField::Status, "span.status"),
-    (OptionalField::Error, "span.error"),
+    (OptionalField::Error, ERROR_FIELD),
     (OptionalField::Labels, "span.labels"),
     (OptionalField::TraceId, "span.trace_id"),
     (OptionalField::ErrorMessage, "span.error_message"),
@@ -127,8 +127,8 @@ impl Span<'_> {
         let [route, method, status, error, labels, trace_id, message] = OPTIONAL_FIELDS.map(|(_, name)| name);
         let route_name = request.route.concat();
         let template = (route_kind == RouteKind::Template).then_some((TEMPLATE_FIELD, "true"));
-        // Release 0.3.0 had the queue as the route of a task, which may have been shorter.
-        let is_route_counted = !attributes.has_task();
+        // The route of release 0.3.0 may have been shorter.
+        let is_route_counted = !attributes.has_new_route();
         let routes = [(route, route_name.as_str())].into_iter().chain(template);
         let own: [(&str, &str); 7] = [
             (names.app, &self.service.name),
@@ -176,7 +176,10 @@ impl Span<'_> {
         if !is_poll && self.is_background_call() {
             leave_out(&mut line, LeftOut::BackgroundCall);
         }
-        queue.push(line, Nesting::of(self.kind, &self.service.name, self.ids.map(str::as_bytes), &attributes), out);
+        let start = self.start.unwrap_or_default();
+        let times = [start, start.saturating_add(self.duration.unwrap_or_default())].map(|time| time as u64);
+        let keys = Nesting::keys(self.kind, &self.service.name, self.ids.map(str::as_bytes));
+        queue.push(line, keys.map(|keys| Nesting::new(keys, self.kind, &self.name, &attributes, times)), out);
     }
 }
 

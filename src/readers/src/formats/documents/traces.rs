@@ -62,7 +62,8 @@ fn otlp_resource(resource: &str, scope_lists: [&str; 2], queue: &mut Queue, out:
 /// Finds the requests in which a GraphQL operation has failed. That takes another pass, so other services are spared it.
 fn failed_operations(scopes: &str, service: &str) -> Causes {
     let mut family = Family::default();
-    if memchr::memmem::find(scopes.as_bytes(), b"\"graphql.").is_some() {
+    if ["\"graphql.", "\"gql."].iter().any(|start| memchr::memmem::find(scopes.as_bytes(), start.as_bytes()).is_some())
+    {
         for_each_span(scopes, |span| {
             let span = span.unwrap_or_default();
             let failure = span.failure();
