@@ -382,7 +382,12 @@ fn check_exemplars_and_events(node: &Node, directory: &Path) {
     let responses: BTreeMap<String, Value> = serde_json::from_str(&read("directory-answers.json")).unwrap();
     assert!(responses.len() > 10);
     for (path, expected) in &responses {
-        assert_eq!(node.query(path), *expected, "{path}");
+        let mut response = node.query(path);
+        // This field is newer than the fixture.
+        for exemplar in response.get_mut("exemplars").and_then(Value::as_array_mut).into_iter().flatten() {
+            assert!(exemplar.as_object_mut().unwrap().remove("error_group").is_some(), "{path}");
+        }
+        assert_eq!(response, *expected, "{path}");
     }
     assert_eq!(retained_events(node, &[]), by_app(&read("events.ndjson")));
 

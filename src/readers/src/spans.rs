@@ -311,7 +311,7 @@ impl<'a> Attributes<'a> {
         match of_descendant() {
             inner if !is_generic(inner) => inner.into(),
             // For an HTTP status, the type only repeats the number.
-            _ if !is_generic(self.error_type) && self.error_type != "_OTHER" => {
+            _ if self.error_type.contains(char::is_alphabetic) && self.error_type != "_OTHER" => {
                 Exception { kind: self.error_type, ..Exception::default() }.describe(failure).into()
             }
             "" => failure.into(),

@@ -11,7 +11,7 @@ use hourmark_model::domain::SamplingRate;
 
 const PATH: &str = "/v1/otlp/settings";
 
-/// Leave out probes and streams, and declare sampling rates for spans
+/// Leave out spans such as probes, and declare sampling rates
 ///
 /// These settings apply to the spans that any node receives over OTLP from then on. They need no restart.
 #[derive(Debug, clap::Args)]

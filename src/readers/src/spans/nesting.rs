@@ -4,7 +4,7 @@
 //! |---|---|---|---|
 //! | The invocation of a function | Any | The inner one, which has the route and the status | Yes |
 //! | A consumer span that does not process messages itself | Consumer | The inner one | Yes |
-//! | A consumer span that does, such as that of a batch | Consumer, which begins before the outer one ends | The outer one | Yes |
+//! | A consumer span that does, such as that of a batch | Another such span, which begins before the outer one ends | The outer one | Yes |
 //! | Any other server span | Server | The outer one | No, because it has the response that the client got |
 //!
 //! The spans may come in any order. So each span first leaves *marks*, and later looks for those that concern it.
@@ -107,7 +107,7 @@ impl Marks {
         }
         if let Some(parent) = span.parent {
             add(Mark::HasChild(span.kind), parent, start);
-            if span.has_failed && span.kind == Kind::Consumer {
+            if span.has_failed && span.kind == Kind::Consumer && span.role == Role::Work {
                 add(Mark::HasFailedMessage, parent, start);
             }
         }
@@ -125,7 +125,7 @@ impl Marks {
             (Role::Poll, _) => None,
             (_, Some(_)) if span.kind == Kind::Server => Some(LeftOut::NestedSpan),
             // A context that leaks makes each message a child of the one before.
-            (_, Some(outer_end)) if span.times[0] < outer_end => Some(LeftOut::NestedMessage),
+            (Role::Work, Some(outer_end)) if span.times[0] < outer_end => Some(LeftOut::NestedMessage),
             (Role::Invocation, _) if has_child(Kind::Server) || has_child(Kind::Consumer) => Some(LeftOut::Invocation),
             (Role::Receipt, _) if has_child(Kind::Consumer) => Some(LeftOut::QueuePoll),
             _ => None,
