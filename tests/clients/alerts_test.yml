@@ -301,19 +301,29 @@ tests:
           - {labels: '{alertname="HourmarkWritesRejected", job="hourmark"}', value: 1}
           - {labels: '{alertname="HourmarkInvalidEvents", job="hourmark"}', value: 1}
 
-  - name: one lost export is reported, but old and retryable ones are not
+  - name: one lost export is reported, also if it is the first with its cause
     interval: 1m
     input_series:
       - {series: 'up{job="hourmark", instance="a"}', values: 1x30}
-      - {series: 'hourmark_otlp_exports_rejected_total{job="hourmark", cause="too_large", retryable="false"}', values: 0x24 1x5}
-      - {series: 'hourmark_otlp_exports_rejected_total{job="hourmark", cause="unknown_key", retryable="false"}', values: _x25 1x5}
-      - {series: 'hourmark_otlp_exports_rejected_total{job="hourmark", cause="not_found", retryable="false"}', values: 5x30}
-      - {series: 'hourmark_otlp_exports_rejected_total{job="hourmark", cause="overloaded", retryable="true"}', values: 0+1x30}
+      - {series: 'hourmark_otlp_exports_rejected_total{job="hourmark", instance="a", cause="too_large", retryable="false"}', values: 0x24 1x5}
+      - {series: 'hourmark_otlp_exports_rejected_total{job="hourmark", instance="a", cause="unknown_key", retryable="false"}', values: _x25 1x5}
     promql_expr_test:
       - expr: *fired
         eval_time: 30m
         exp_samples:
-          - {labels: '{alertname="HourmarkSpansLost", job="hourmark"}', value: 2}
+          - {labels: '{alertname="HourmarkSpansLost", job="hourmark", cause="too_large"}', value: 1}
+          - {labels: '{alertname="HourmarkSpansLost", job="hourmark", cause="unknown_key"}', value: 1}
+
+  - name: exports that are retried are quiet
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hourmark", instance="a"}', values: 1x30}
+      - {series: 'hourmark_otlp_exports_rejected_total{job="hourmark", instance="a", cause="too_large", retryable="false"}', values: 0x30}
+      - {series: 'hourmark_otlp_exports_rejected_total{job="hourmark", instance="a", cause="overloaded", retryable="true"}', values: 0+1x30}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 30m
+        exp_samples: []
 
   - name: rare rejections and a burst are quiet
     interval: 1m
