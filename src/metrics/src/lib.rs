@@ -15,6 +15,7 @@ mod otlp;
 mod overload;
 mod rejected_exports;
 mod rejections;
+mod tally;
 
 pub use access::AccessMetrics;
 pub use exposition::Exposition;

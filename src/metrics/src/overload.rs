@@ -1,5 +1,6 @@
 //! Reports requests that were rejected or delayed because a shared resource was used up: always in a counter, and sparingly in the log.
 
+use crate::tally::Tally;
 use cluster_base::environment::lock;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _};
@@ -8,7 +9,6 @@ use prometheus_client::metrics::counter::ConstCounter;
 use std::fmt;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use tokio::time::Instant;
 
 /// Time between two warnings about one resource. Clients decide how often an overload happens, and must not flood the log.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
@@ -43,24 +43,10 @@ const _: () = assert!(Resource::WriteMemory as usize + 1 == NAMES.len());
 #[derive(Debug, Clone, Default)]
 pub struct Overload(Arc<Mutex<[Tally; NAMES.len()]>>);
 
-#[derive(Debug, Clone, Copy, Default)]
-struct Tally {
-    count: u64,
-    warned_at: Option<Instant>,
-}
-
 impl Overload {
     /// Reports that a request with this API key was rejected or delayed for lack of `resource`.
     pub fn report(&self, resource: Resource, key: Option<&str>) {
-        let mut tallies = lock(&self.0);
-        let tally = &mut tallies[resource as usize];
-        tally.count += 1;
-        if tally.warned_at.is_some_and(|at| at.elapsed() < WARNING_INTERVAL) {
-            return;
-        }
-        tally.warned_at = Some(Instant::now());
-        let total = tally.count;
-        drop(tallies);
+        let Some(total) = lock(&self.0)[resource as usize].add(WARNING_INTERVAL) else { return };
         let resource = NAMES[resource as usize];
         tracing::warn!(resource, key, total, "a resource is used up, so requests are being rejected or delayed");
     }

@@ -1,5 +1,6 @@
 //! Reports the exports of spans that got an error: always in a counter, and sparingly in the log. Few senders show the response.
 
+use crate::tally::Tally;
 use cluster_base::environment::lock;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _};
@@ -10,7 +11,6 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use tokio::time::Instant;
 
 /// Time between two warnings with one cause. Clients decide how often they are rejected, and must not flood the log.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
@@ -32,12 +32,6 @@ pub struct RejectedExport<'a> {
 #[derive(Debug, Clone, Default)]
 pub struct RejectedExports(Arc<Mutex<BTreeMap<(String, bool), Tally>>>);
 
-#[derive(Debug, Default)]
-struct Tally {
-    count: u64,
-    warned_at: Option<Instant>,
-}
-
 impl RejectedExports {
     pub(crate) fn register(registry: &mut Registry) -> RejectedExports {
         let exports = RejectedExports::default();
@@ -50,15 +44,10 @@ impl RejectedExports {
     /// Counts an export, and logs it unless another one with its cause was logged recently.
     pub fn report(&self, export: RejectedExport<'_>) {
         let RejectedExport { cause, detail, client, is_retryable } = export;
-        let mut tallies = lock(&self.0);
-        let tally = tallies.entry((cause.to_owned(), is_retryable)).or_default();
-        tally.count += 1;
-        if tally.warned_at.is_some_and(|at| at.elapsed() < WARNING_INTERVAL) {
+        let Some(total) = lock(&self.0).entry((cause.to_owned(), is_retryable)).or_default().add(WARNING_INTERVAL)
+        else {
             return;
-        }
-        tally.warned_at = Some(Instant::now());
-        let total = tally.count;
-        drop(tallies);
+        };
         let result = if is_retryable { "its sender may retry" } else { "its spans are lost" };
         tracing::warn!(cause, detail, client, total, "an OTLP export was rejected, and {result}");
     }

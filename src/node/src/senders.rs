@@ -11,6 +11,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::Instant;
 
+const _: () = assert!(NodeRequest::MetricSenders as u8 != hourmark_query::MESSAGE_VERSION);
+const _: () = assert!(NodeRequest::SpanSenders as u8 != hourmark_query::MESSAGE_VERSION);
+
 /// SDKs export their metrics every minute, and a load balancer spreads the exports over the nodes.
 const REMEMBERED_FOR: Duration = Duration::from_mins(10);
 

@@ -104,7 +104,7 @@ impl<'b> Relatives<'b> {
     }
 
     /// Returns whether a GraphQL operation has failed within a request, or a span that the request replaces has.
-    pub fn show_failure(&self, app: &str, span: &Span<'_>) -> bool {
+    pub fn has_failed_relative(&self, app: &str, span: &Span<'_>) -> bool {
         (self.has_failed_operations && self.causes().has_failed_operation(app, span.ids()))
             || (!self.outer.is_empty()
                 && nesting(app, span).is_some_and(|nesting| self.marks.replaces_failure(nesting)))

@@ -141,7 +141,7 @@ impl Mapper<'_> {
             sink.warn(UNWEIGHTED, advice);
             Weight::ONE
         });
-        let has_failed = request.has_failed || self.relatives.show_failure(app, span);
+        let has_failed = request.has_failed || self.relatives.has_failed_relative(app, span);
         let outcome = self.rules.error_statuses.apply(request.status, Outcome::new(request.status, Some(has_failed)));
         let details = Details { method: request.method, route, outcome, weight };
         sink.set_route_kind(route_kind);

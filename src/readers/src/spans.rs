@@ -6,10 +6,12 @@
 mod failure;
 mod family;
 pub mod json;
+mod labels;
 mod nesting;
 
 pub use failure::{Exception, bounded_message};
 pub use family::{Causes, Family, is_graphql};
+pub use labels::{StandardLabels, bounded_label};
 pub use nesting::{Marks, Nesting};
 
 /// The JSON scanner of the trace file readers, for protocols that carry the same documents.
@@ -19,9 +21,7 @@ pub use crate::json_members::{elements, entries};
 use crate::options::{RoutePattern, after_wildcards, matches_route};
 use crate::outcome::{Status, Statuses, grpc_has_failed, grpc_number_has_failed, span_has_failed};
 use failure::is_generic;
-use hourmark_model::domain::{
-    LabelName, LabelValue, OtlpSettings, ROUTE_BYTES_MAX, RouteKind, RouteTemplates, UNMATCHED,
-};
+use hourmark_model::domain::{OtlpSettings, RouteKind, RouteTemplates, UNMATCHED};
 use std::borrow::Cow;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
@@ -33,19 +33,6 @@ pub const SWITCHING_PROTOCOLS: u64 = 101;
 
 /// The names of the kinds of spans, in the order of their numbers in OTLP.
 const KIND_NAMES: [&str; 6] = ["unspecified", "internal", "server", "client", "producer", "consumer"];
-
-/// The resource attributes that give the standard labels.
-const LABEL_KEYS: [&str; 9] = [
-    "service.version",
-    "faas.version",
-    "service.instance.id",
-    "k8s.pod.name",
-    "faas.instance",
-    "host.name",
-    "cloud.region",
-    "deployment.environment.name",
-    "deployment.environment",
-];
 
 /// The kind of a span, as far as it matters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -117,7 +104,7 @@ pub fn server_key(service: &str, trace_id: &[u8], span_id: &[u8]) -> u64 {
 /// as the parent. The instrumentation of confluent-kafka gives a poll nothing but a name.
 pub fn is_queue_poll(kind: Kind, name: &str, attributes: &Attributes<'_>) -> bool {
     // Older SDKs do not say where a parent is. RabbitMQ pushes its messages, so few of its consumers poll.
-    let has_producer = attributes.parent.is_some_and(|is_remote| is_remote.unwrap_or(attributes.is_rabbitmq));
+    let has_producer = attributes.has_parent && attributes.is_parent_remote.unwrap_or(attributes.is_rabbitmq);
     let has_message = attributes.has_message_id || (has_producer && !attributes.is_empty_batch);
     match attributes.operation {
         "" => kind == Kind::Consumer && name == "recv" && attributes.destination.is_empty(),
@@ -199,8 +186,8 @@ pub struct Attributes<'a> {
     has_message_id: bool,
     is_empty_batch: bool,
     is_rabbitmq: bool,
-    /// Whether it has a parent, and whether that is in another process.
-    parent: Option<Option<bool>>,
+    has_parent: bool,
+    is_parent_remote: Option<bool>,
     is_invocation: bool,
     is_inbound_sidecar: bool,
 }
@@ -290,7 +277,8 @@ impl<'a> Attributes<'a> {
     /// Records that the span has a parent, and what [`is_parent_remote`] says about it. Not part of the stable interface.
     #[doc(hidden)]
     pub fn set_parent(&mut self, is_remote: Option<bool>) {
-        self.parent = Some(is_remote);
+        self.has_parent = true;
+        self.is_parent_remote = is_remote;
     }
 
     /// Returns whether a mesh's sidecar has passed this request on to its app. Not part of the stable interface.
@@ -367,78 +355,9 @@ impl<'a> Attributes<'a> {
     }
 }
 
-/// What the attributes of a resource say about its version, instance, region and environment.
-#[derive(Debug, Default)]
-pub struct StandardLabels<'a>([Cow<'a, str>; LABEL_KEYS.len()]);
-
-impl<'a> StandardLabels<'a> {
-    /// Returns false for a key that [`StandardLabels::set`] ignores.
-    pub fn needs(key: &[u8]) -> bool {
-        LABEL_KEYS.iter().any(|known| known.as_bytes() == key)
-    }
-
-    /// Reads an attribute.
-    pub fn set(&mut self, key: &[u8], value: Cow<'a, str>) {
-        if let Some(index) = LABEL_KEYS.iter().position(|known| known.as_bytes() == key) {
-            self.0[index] = bounded_label(value);
-        }
-    }
-
-    /// Returns the name and the value of each label that the resource has.
-    pub fn pairs(&self) -> impl Iterator<Item = (&str, &str)> {
-        let [version, revision, id, pod, sandbox, host, region, environment, old_environment] =
-            self.0.each_ref().map(|value| &**value);
-        // The conventions recommend that SDKs generate a random UUID for each process. It tells nobody where to look.
-        let instances = match is_uuid(id) {
-            // All instances of Cloud Run have this host name.
-            true if host == "localhost" => [pod, sandbox, id, host],
-            true => [pod, sandbox, host, id],
-            false => [id, pod, sandbox, host],
-        };
-        let pairs = [
-            (LabelName::VERSION, if version.is_empty() { revision } else { version }),
-            (LabelName::INSTANCE, instances.into_iter().find(|value| !value.is_empty()).unwrap_or_default()),
-            (LabelName::REGION, region),
-            (LabelName::ENVIRONMENT, if environment.is_empty() { old_environment } else { environment }),
-        ];
-        pairs.into_iter().filter(|(_, value)| !value.is_empty())
-    }
-}
-
-/// Replaces a value that is too long for a label with `(other)`, before it is copied for each span of a resource.
-pub fn bounded_label(value: Cow<'_, str>) -> Cow<'_, str> {
-    if value.len() > ROUTE_BYTES_MAX { Cow::Borrowed(LabelValue::OTHER) } else { value }
-}
-
-fn is_uuid(text: &str) -> bool {
-    text.split('-').map(str::len).eq([8, 4, 4, 4, 12])
-        && text.bytes().all(|byte| byte == b'-' || byte.is_ascii_hexdigit())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn serverless_platforms_have_instances_and_versions() {
-        let uuid = "627cc493-f310-47de-96bd-71410b7dec09";
-        for (given, expected) in [
-            (
-                "host.name=localhost faas.instance=00bf4b faas.version=shop-00007",
-                vec![("version", "shop-00007"), ("instance", "00bf4b")],
-            ),
-            ("host.name=localhost faas.version=7 service.version=1.5", vec![("version", "1.5"), ("instance", uuid)]),
-            ("host.name=169.254.8.1 faas.instance=stream", vec![("instance", "stream")]),
-        ] {
-            let mut labels = StandardLabels::default();
-            for (key, value) in
-                given.split(' ').filter_map(|pair| pair.split_once('=')).chain([("service.instance.id", uuid)])
-            {
-                labels.set(key.as_bytes(), value.into());
-            }
-            assert_eq!(labels.pairs().collect::<Vec<_>>(), expected);
-        }
-    }
 
     #[test]
     fn the_most_telling_text_is_the_message() {

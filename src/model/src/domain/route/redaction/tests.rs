@@ -50,6 +50,7 @@ fn secrets_go_and_a_second_pass_changes_nothing() {
         ("Get \"https://api.example.com/users/4711?key=abc\": EOF", "Get \"https://api.example.com/users/{id}\": EOF"),
         ("dial shop:hunter2@tcp(db)", "dial {id}(db)"),
         ("jörg.b@example.com exists, as does a%40example.org.", "{id} exists, as does {id}."),
+        ("Key (email)=(jörg.b@example.com) already exists.", "Key (email)=(?) already exists."),
         ("Server=db;Password=hun;ter failed", "Server=db;Password={secret} failed"),
         (r#"{"password": "two \" words", "api_key":"x","n":1}"#, r#"{"password": {secret}, "api_key":{secret},"n":1}"#),
         (r#"{\"secret\":\"two words\"}"#, r#"{\"secret\":{secret}}"#),

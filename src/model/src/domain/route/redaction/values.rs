@@ -11,7 +11,7 @@ use super::{ends_with_any, is_any, is_word_byte, run, starts_with};
 /// What stands for a value.
 const VALUE: &str = "?";
 
-/// The values without quotes. Each has the start of a word, and the possible texts after the value. Without any of these, it has no end.
+/// The text before a value without quotes, and the texts that can end that value. If none of them follows, the rest is removed.
 const FORMS: [(&str, &[&str]); 16] = [
     // PostgreSQL, SQL Server and MongoDB.
     ("row contains ", &[]),
@@ -33,7 +33,7 @@ const FORMS: [(&str, &[&str]); 16] = [
     ("Source: (", &["; line: "]),
     ("UUID string: ", &["\n"]),
     ("enum constant ", &["\n"]),
-    // The end of a private key has no marker that a cut could not remove.
+    // A private key, which may be cut off before its end marker.
     ("-----BEGIN", &[]),
 ];
 

@@ -1,0 +1,84 @@
+//! Tells calls from the spans that only prepare one, wait for messages or acknowledge them.
+
+use super::Peer;
+
+/// The operations of messaging that wait for messages or acknowledge them.
+const QUEUE_OVERHEAD: [&str; 8] = ["receive", "poll", "settle", "ack", "nack", "modack", "reject", "commit"];
+
+/// The same for the APIs of SQS and Pub/Sub, whose spans often have only the name of the method.
+const QUEUE_API_OVERHEAD: [&str; 9] = [
+    "ReceiveMessage",
+    "DeleteMessage",
+    "DeleteMessageBatch",
+    "ChangeMessageVisibility",
+    "ChangeMessageVisibilityBatch",
+    "Pull",
+    "StreamingPull",
+    "Acknowledge",
+    "ModifyAckDeadline",
+];
+
+/// The same for the commands of Redis.
+const REDIS_OVERHEAD: [&str; 11] = [
+    "BLPOP",
+    "BRPOP",
+    "BRPOPLPUSH",
+    "BLMOVE",
+    "BLMPOP",
+    "BZPOPMIN",
+    "BZPOPMAX",
+    "BZMPOP",
+    "XREAD",
+    "XREADGROUP",
+    "XACK",
+];
+
+impl Peer<'_> {
+    /// Returns whether the span with this name waits for messages or acknowledges them.
+    pub fn is_overhead(&self, span_name: &str) -> bool {
+        if matches!(self.database, "redis" | "valkey") {
+            // Some libraries put a prefix before the command in the name of the span.
+            let commands = self.commands.into_iter().filter_map(|text| text.split_ascii_whitespace().next());
+            let mut words = commands.chain(span_name.split([' ', '-', '.']).take(2));
+            // A read of a stream blocks only with this option, which most libraries hide among the other arguments.
+            let is_immediate = self.commands[1].contains(" STREAMS ") && !self.commands[1].contains(" BLOCK ");
+            return words.any(|word| REDIS_OVERHEAD.iter().any(|command| command.eq_ignore_ascii_case(word)))
+                && !is_immediate;
+        }
+        let (service, method) = self.rpc();
+        let is_queue_api = || {
+            self.is_queue()
+                || service.starts_with("google.pubsub.")
+                || ["sqs", "AmazonSQS"].iter().any(|name| name.eq_ignore_ascii_case(service))
+        };
+        // Without an operation, the name ends with one, as in `basic.ack`.
+        let is_unnamed = self.is_queue() && self.operations == [""; 2];
+        let last_word = span_name.rsplit([' ', '.']).next().filter(|_| is_unnamed);
+        self.operations.into_iter().chain(last_word).any(|operation| QUEUE_OVERHEAD.contains(&operation))
+            || (QUEUE_API_OVERHEAD.contains(&method) && is_queue_api())
+    }
+
+    /// Returns whether the span with this name is a call, as opposed to the preparation of one, or to [overhead](Peer::is_overhead).
+    pub fn is_call(&self, span_name: &str, has_failed: bool) -> bool {
+        let has_any = |texts: &[&str]| texts.iter().any(|text| !text.is_empty());
+        // Another span sends the message that this one creates.
+        if self.operations.contains(&"create") || self.is_overhead(span_name) {
+            return false;
+        }
+        if self.is_http || has_any(&[self.rpc_service, self.rpc_method]) || self.is_queue() {
+            return true;
+        }
+        let last_word = span_name.rsplit(['.', '-', ' ']).next().unwrap_or_default();
+        let is_preparation = span_name.starts_with("dns.")
+            || span_name == "sql.rows"
+            || ["connect", "dial", "acquire", "getConnection", "reset_session"]
+                .iter()
+                .any(|word| word.eq_ignore_ascii_case(last_word));
+        // When a database is down, the failed connection is the only span.
+        if is_preparation {
+            has_failed && self.is_database()
+        } else {
+            has_any(&[self.service, self.database]) || has_any(&self.addresses)
+        }
+    }
+}
