@@ -51,6 +51,33 @@ def a_fault_is_one_row_and_has_its_own_view(page, url):
     expect(page.get_by_role("heading", name="Incident not found")).to_be_visible()
 
 
+def a_shared_database_is_one_row_under_its_own_name(page, url):
+    def finding(app, caller, target, **more):
+        origin = {"app_id": caller, "target": target, "shared": target is not None}
+        return {"app_id": app, "problem": "failing", "since": iso(DEPLOY), "route": None, "detail": "9% errors", "origin": origin, **more}
+
+    load = "It gets 2.4 times its usual requests."
+    apps = [finding("orders", "orders", "<b>db"), finding("stock", "stock", "<b>db"), finding("web", "stock", "<b>db")]
+    apps += [finding("cart", "cart", "redis"), finding("login", "login", "redis"), finding("mail", "mail", None, load_detail=load)]
+    attention = {"at": iso(END), "app_count": 6, "flagged_count": 6, "apps": apps}
+    page.route(re.compile("/v1/attention"), lambda route: route.fulfill(json=attention))
+    page.goto(f"{url}/#{RANGE}")
+    page.reload()
+    expect(page.locator(".findings .app")).to_have_text(["<b>db", "redis", "mail"])
+    expect(page.locator(".findings li")).to_contain_text(["orders: 9% errors. Also affected: stock, web", "Also affected: login", load])
+
+
+def operations_are_beneath_their_target(page, url):
+    numbers = {"count": 8, "error_rate": 0, "median_ms": 4, "quantiles": [{"value_ms": 9}], "calls_per_request": 2, "ms_per_request": 7}
+    shared = {**numbers, "caller": "orders", "app_id": None, "app_ids": []}
+    operations = [{**numbers, "operation": "SELECT <b>orders", "count": 5}]
+    calls = [{**shared, "target": "db", "operations": operations, "more_operations": True}, {**shared, "target": "redis"}]
+    page.route(re.compile(r"/v1/calls\?.*app_id"), lambda route: route.fulfill(json={"calls": calls}))
+    page.goto(f"{url}/#app=orders&{RANGE}")
+    page.reload()
+    expect(table(page, "Calls").locator("tbody tr")).to_contain_text(["db8", "SELECT <b>orders5", "There are more", "redis8"])
+
+
 def a_flood_of_401s_is_no_improvement(page, url):
     usual = [Event("login", END - MINUTE - DAY, 100, 200)] * 1000
     send(url, usual + [Event("login", END - MINUTE, 2, 401)] * 270 + [Event("login", END - MINUTE, 100, 200)] * 30)
@@ -167,6 +194,8 @@ def pages_work_without_the_routes_for_incidents(page, url):
 TESTS = [
     a_past_incident_leads_to_its_cause,
     a_fault_is_one_row_and_has_its_own_view,
+    a_shared_database_is_one_row_under_its_own_name,
+    operations_are_beneath_their_target,
     a_flood_of_401s_is_no_improvement,
     an_app_has_its_objectives_and_links,
     the_search_finds_routes,

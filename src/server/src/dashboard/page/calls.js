@@ -44,11 +44,11 @@ function callerName({ caller, target, app_id: app }) {
   return [appLink(caller), app === null && h("span.unit", {}, " all calls to ", nameText(target), ", which also leads to other apps")];
 }
 
-/** @param {Calls} calls @param {Child} name */
-function callsRow(calls, name) {
+/** @param {CallStatistics} calls @param {Child} name @param {"operation" | ""} kind */
+function callsRow(calls, name, kind = "") {
   const { calls_per_request: perRequest, ms_per_request: ms } = calls;
   return h(
-    "tr",
+    `tr.${kind}`,
     {},
     h("th.wraps", { scope: "row" }, name),
     h("td.number", {}, compact(calls.count)),
@@ -60,6 +60,18 @@ function callsRow(calls, name) {
   );
 }
 
+/** Returns the row of a target, and those of its operations. @param {Calls} calls */
+function targetRows(calls) {
+  const { target, operations = [] } = calls;
+  const owner = () => h("span.spoken", {}, nameText(target), ": ");
+  const rest = `These ${operations.length} operations take the most time. There are more.`;
+  return [
+    callsRow(calls, calleeName(calls)),
+    operations.map(one => callsRow(one, [owner(), h("code", {}, nameText(one.operation))], "operation")),
+    calls.more_operations && h("tr.operation", {}, h("td.wraps", { colspan: 7 }, h("span.unit", {}, rest))),
+  ];
+}
+
 /** @param {State} state @param {"Calls" | "Callers"} title @param {CallList | undefined} list */
 function callsCard(state, title, list) {
   if (!list?.calls.length) return null;
@@ -68,7 +80,7 @@ function callsCard(state, title, list) {
     [head(isOutgoing ? "Target" : "Caller", ""), head("Calls"), head("Errors"), head("p50", "number.wide"), head("p95")],
     ["Calls per request", "Time per request"].map(label => head(label, "number.wide")),
   ];
-  const rows = list.calls.map(calls => callsRow(calls, isOutgoing ? calleeName(calls) : callerName(calls)));
+  const rows = list.calls.map(calls => (isOutgoing ? targetRows(calls) : callsRow(calls, callerName(calls))));
   const map = h("a", { href: subjectLink("", "", { view: "map", around: state.app, search: "" }) }, "Show on the map");
   const rest = list.truncated && h("p.remark", {}, "To list the rest, run ", h("code", {}, "hourmark calls"), ".");
   return card(title, map, h("div.calls", {}, table(title, heads, rows)), rest);

@@ -95,6 +95,12 @@ interface CompareResponse {
   total: VersionRow;
   routes: VersionRow[];
 }
+interface Origin {
+  app_id: string;
+  target: string | null;
+  shared?: boolean;
+  operation?: string;
+}
 interface Finding {
   app_id: string;
   problem: string;
@@ -108,8 +114,9 @@ interface Finding {
   detail?: string;
   notice?: string;
   id?: string | null;
-  origin?: { app_id: string; target: string | null } | null;
+  origin?: Origin | null;
   origin_detail?: string;
+  load_detail?: string;
   acknowledged?: { by: string; at: string };
   via?: string[];
   target?: string;
@@ -156,13 +163,18 @@ interface ExemplarList {
   exemplars: Exemplar[];
   error_messages: boolean;
 }
-interface Calls extends Statistics {
+interface CallStatistics extends Statistics {
+  calls_per_request: number | null;
+  ms_per_request: number | null;
+}
+interface Calls extends CallStatistics {
   caller: string;
   target: string;
   app_id: string | null;
   app_ids: string[];
-  calls_per_request: number | null;
-  ms_per_request: number | null;
+  shared_as?: string;
+  operations?: (CallStatistics & { operation: string })[];
+  more_operations?: boolean;
 }
 interface CallList extends RangeResponse {
   calls: Calls[];

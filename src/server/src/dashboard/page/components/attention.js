@@ -53,35 +53,70 @@ function explanation({ app_id: app, route, cause, deploy, on_all_routes: isOnAll
   ];
 }
 
+/** @param {string} app @param {SubjectHref} href */
+export function appAnchor(app, href) {
+  return h("a", { href: href(app, "", { label: "" }) }, nameText(app));
+}
+
+/** @param {string[]} apps @param {SubjectHref} href @returns {Child} */
+export function appAnchors(apps, href) {
+  const names = apps.slice(0, AFFECTED_SHOWN).map((app, index) => [index > 0 && ", ", appAnchor(app, href)]);
+  return [names, apps.length > names.length && ` and ${whole(apps.length - names.length)} more`];
+}
+
+/** @param {Finding} finding */
+function acknowledgement({ acknowledged }) {
+  return acknowledged && ["Acknowledged by ", nameText(acknowledged.by), ". "];
+}
+
+/** @param {Finding[]} others @param {SubjectHref} href */
+function alsoAffected(others, href) {
+  return others.length > 0 && ["Also affected: ", appAnchors(others.map(other => other.app_id), href)];
+}
+
 /** Names the origin, and the other apps that suffer from it. @param {Finding} finding @param {Finding[]} others @param {SubjectHref} href */
-function spread({ app_id: app, origin, origin_detail: detail, target, acknowledged }, others, href) {
-  const anchor = (/** @type {string} */ name) => h("a", { href: href(name, "", { label: "" }) }, nameText(name));
+function spread(finding, others, href) {
+  const { app_id: app, origin, origin_detail: detail, load_detail: load, target } = finding;
   const isElsewhere = origin && origin.app_id !== app;
-  const names = others.slice(0, AFFECTED_SHOWN).map((other, index) => [index > 0 && ", ", anchor(other.app_id)]);
   const parts = [
-    acknowledged && ["Acknowledged by ", nameText(acknowledged.by), ". "],
+    acknowledgement(finding),
     target && ["Only its calls to ", nameText(target), ". "],
-    isElsewhere && ["Origin: ", anchor(origin.app_id), ". "],
+    load && `${visibleName(load)} `,
+    origin?.shared && ["Origin: ", nameText(origin.target ?? ""), ", which several apps share. "],
+    isElsewhere && !origin.shared && ["Origin: ", appAnchor(origin.app_id, href), ". "],
     detail && !target && (isElsewhere || origin?.target) && `${sentence(visibleName(detail))} `,
-    names.length > 0 && ["Also affected: ", names, others.length > names.length && ` and ${whole(others.length - names.length)} more`],
+    alsoAffected(others, href),
   ];
   return parts.some(Boolean) && h("span.spread", {}, parts);
 }
 
-/** Groups the findings that have one origin. The server has put the origin's own first. @param {Finding[]} findings */
+/**
+ * Groups the findings that have one origin. The server has put the origin's own first, and those of a shared target next to each other.
+ * @param {Finding[]} findings
+ */
 function byOrigin(findings) {
   /** @type {Map<unknown, Finding[]>} */
   const groups = new Map();
-  for (const finding of findings) {
-    const key = finding.origin?.app_id ?? finding;
+  /** @type {unknown} */
+  let key;
+  for (const [index, finding] of findings.entries()) {
+    const { origin } = finding;
+    const before = findings[index - 1]?.origin;
+    if (!origin?.shared) key = origin?.app_id ?? finding;
+    else if (!before?.shared || before.target !== origin.target) key = finding;
     groups.set(key, [...(groups.get(key) ?? []), finding]);
   }
   return [...groups.values()];
 }
 
+/** @param {Finding[]} group @param {Child} when @param {SubjectHref} href */
+function whenAndDetails(group, when, href) {
+  const id = group.find(one => one.id)?.id;
+  return h("p.since", {}, when, id && h("a", { href: href("", "", { incident: id, from: "", to: "" }) }, "Details"));
+}
+
 /** @param {Finding} finding @param {Child} when @param {SubjectHref} href @param {Finding[]} others with the same origin */
 export function findingRow(finding, when, href, others = []) {
-  const recorded = [finding, ...others].find(one => one.id);
   const { app_id: app, detail = "" } = finding;
   // The page of the cause shows a higher rate. If the cause is a label, the detail already says "overall".
   const isDiluted = finding.cause?.label === "route" && !finding.of_route && ["failing", "rejecting"].includes(finding.problem);
@@ -98,7 +133,28 @@ export function findingRow(finding, when, href, others = []) {
       explanation(finding, href),
       spread(finding, others, href),
     ),
-    h("p.since", {}, when, recorded?.id && h("a", { href: href("", "", { incident: recorded.id, from: "", to: "" }) }, "Details")),
+    whenAndDetails([finding, ...others], when, href),
+  );
+}
+
+/** The row of a target that several apps have trouble with. @param {Finding[]} group @param {Child} when @param {SubjectHref} href */
+function sharedRow(group, when, href) {
+  const [first, ...others] = group;
+  const { origin, origin_detail: calls, detail = "" } = first;
+  const own = [appAnchor(first.app_id, href), first.target && " (only these calls)", `: ${visibleName(detail)}. `];
+  return h(
+    `li.${problemOf(first).tone}`,
+    {},
+    problemChip(first),
+    h("a.app", { href: href("", "", { view: "map", search: "" }) }, nameText(origin?.target ?? "")),
+    h(
+      "p.evidence",
+      {},
+      h("b", {}, calls ? visibleName(calls) : "several apps have trouble with it"),
+      calls && origin && h("span", {}, " (from ", nameText(origin.app_id), ")"),
+      h("span.spread", {}, acknowledgement(first), own, alsoAffected(others, href)),
+    ),
+    whenAndDetails(group, when, href),
   );
 }
 
@@ -112,11 +168,13 @@ function sinceText(finding, at) {
 
 /** @param {Finding[]} findings @param {string} at @param {SubjectHref} href */
 export function findingList(findings, at, href) {
-  return h(
-    "ul.findings",
-    {},
-    byOrigin(findings).map(([first, ...others]) => findingRow(first, sinceText(first, Date.parse(at)), href, others)),
-  );
+  const rows = byOrigin(findings).map(group => {
+    const [first, ...others] = group;
+    const when = sinceText(first, Date.parse(at));
+    const isShared = first.origin?.shared && others.some(other => other.app_id !== first.app_id);
+    return isShared ? sharedRow(group, when, href) : findingRow(first, when, href, others);
+  });
+  return h("ul.findings", {}, rows);
 }
 
 /** An empty section is hidden, and keeps the elements after it in place when a problem appears. @param {Child[]} body */
