@@ -78,6 +78,32 @@ def operations_are_beneath_their_target(page, url):
     expect(table(page, "Calls").locator("tbody tr")).to_contain_text(["db8", "SELECT <b>orders5", "There are more", "redis8"])
 
 
+def a_headline_says_what_it_covers_and_leads_to_the_same_number(page, url):
+    finding = {"app_id": "orders", "problem": "failing", "since": iso(DEPLOY), "route": "/pay", "of_route": True, "detail": "50% errors"}
+    finding["cause"] = {"label": "instance", "value": ODD_POD}
+    attention = {"at": iso(END), "app_count": 1, "flagged_count": 1, "apps": [finding]}
+    page.route(re.compile("/v1/attention"), lambda route: route.fulfill(json=attention))
+    page.goto(f"{url}/#app=orders&{RANGE}")
+    page.reload()
+    expect(page.get_by_text("Measured on /pay, with every instance, over the last 5 minutes at most.")).to_be_visible()
+    expect(page.locator(".scope")).to_have_text(re.compile(f"All routes · .*{iso(START)[11:16]} – {iso(END)[11:16]}"))
+    expect(tile(page, "Error rate")).to_have_text("12.2%")
+    click(page, "Show these requests")
+    expect(tile(page, "Error rate")).to_have_text("50%")
+
+
+def the_future_is_not_part_of_an_incident(page, url):
+    incident = {"app_id": "orders", "problem": "failing", "since": iso(DEPLOY), "until": None, "route": None}
+    page.route(re.compile("/v1/incidents"), lambda route: route.fulfill(json={"incidents": [incident], "truncated": False}))
+    page.goto(f"{url}/#app=orders&from={iso(END - MINUTE)}&to={iso(END + DAY)}")
+    page.reload()
+    loaded(page)
+    chart(page, "Rate").press("Home")
+    expect(chart(page, "Rate")).to_have_attribute("aria-valuetext", re.compile("Failing orders$"))
+    chart(page, "Rate").press("End")
+    expect(chart(page, "Rate")).to_have_attribute("aria-valuetext", re.compile("Requests 0$"))
+
+
 def a_flood_of_401s_is_no_improvement(page, url):
     usual = [Event("login", END - MINUTE - DAY, 100, 200)] * 1000
     send(url, usual + [Event("login", END - MINUTE, 2, 401)] * 270 + [Event("login", END - MINUTE, 100, 200)] * 30)
@@ -196,6 +222,8 @@ TESTS = [
     a_fault_is_one_row_and_has_its_own_view,
     a_shared_database_is_one_row_under_its_own_name,
     operations_are_beneath_their_target,
+    a_headline_says_what_it_covers_and_leads_to_the_same_number,
+    the_future_is_not_part_of_an_incident,
     a_flood_of_401s_is_no_improvement,
     an_app_has_its_objectives_and_links,
     the_search_finds_routes,

@@ -131,6 +131,11 @@ export function coverage(state, response, series) {
   ];
 }
 
+/** Heads the numbers of the whole time range, which differ from those of a current problem. @param {State} state @param {Child} subject */
+export function scopeHeading(state, subject) {
+  return h("h2.scope", {}, subject, " · ", state.from ? spanText(selectedSpan(state)) : `last ${RANGES[rangeName(state)].words}`);
+}
+
 /** @param {State} state @param {Timeline | undefined} timeline @returns {ChartOptions} */
 export function chartOptions(state, timeline) {
   return {

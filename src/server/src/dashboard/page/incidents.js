@@ -39,7 +39,9 @@ export function incidentBands(state, attention, list) {
     recorded.some(one => one.app_id === app_id && one.problem === problem && incidentSpan(one).to > Date.parse(since));
   const unrecorded = attention?.apps.filter(finding => !isRecorded(finding)) ?? [];
   return findingsInView(state, [...unrecorded, ...recorded]).map(finding => ({
-    ...incidentSpan(finding),
+    from: incidentSpan(finding).from,
+    // The range of a notification's link may reach into the future.
+    to: Math.min(incidentSpan(finding).to, serverNow()),
     label: problemOf(finding).label,
     value: shortName(finding.app_id),
   }));

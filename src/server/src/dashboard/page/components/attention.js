@@ -4,6 +4,8 @@ import { h } from "./dom.js";
 import { DAY, MINUTE, counted, elapsed, moment, sentence, shortName, timeOfDay, visibleName, whole } from "./format.js";
 import { icon, nameText } from "./widgets.js";
 
+/** The current value of a problem covers at most this time. */
+export const MEASURED_MS = 5 * MINUTE;
 const AFFECTED_SHOWN = 8;
 
 /** @type {Record<string, {label: string, tone: Tone, sign: Parameters<typeof icon>[0]}>} */
@@ -31,6 +33,15 @@ export function problemChip(finding) {
 /** Returns the most severe finding of each app or route. @param {"app_id" | "route"} field @param {Finding[]} findings the worst first */
 export function findingsBy(field, findings = []) {
   return new Map(findings.toReversed().map(finding => [finding[field] ?? "", finding]));
+}
+
+/** Says which requests and which time `detail` covers. @param {Finding & {until?: string | null}} finding @returns {Child} */
+export function measurement({ app_id: app, problem, route, of_route: isOfRoute, cause, target, until, notice }) {
+  if (notice || problem === "burning") return null;
+  const subject = target ? ["the calls to ", nameText(target)] : isOfRoute && route ? nameText(route) : ["all routes of ", nameText(app)];
+  const breadth = cause && cause.label !== "route" && [", with every ", nameText(cause.label)];
+  const time = until ? "in the worst minutes" : problem === "silent" ? "since the silence began" : "over the last 5 minutes at most";
+  return ["Measured on ", subject, breadth, `, ${time}.`];
 }
 
 /** @param {string} words @param {string} address @param {string} name */
@@ -214,7 +225,7 @@ export function attentionCard(attention, { href, rows, moreHref, isLive }) {
       "header",
       {},
       h("h2", {}, "Needs attention"),
-      h("p.unit", {}, `${whole(attention.flagged_count)} of ${counted(attention.app_count, "app")} ${when}`),
+      h("p.unit", {}, `${whole(attention.flagged_count)} of ${counted(attention.app_count, "app")} ${when} · numbers of the last minutes`),
     ),
     uncheckedNote(attention),
     attention.all_silent &&

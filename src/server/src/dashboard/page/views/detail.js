@@ -2,17 +2,17 @@
 
 import { muteMenu, muteNotices, mutesSource } from "../actions.js";
 import { callCards, callsSource } from "../calls.js";
-import { attentionSection, findingList, findingsBy, uncheckedNote } from "../components/attention.js";
+import { MEASURED_MS, attentionSection, findingList, findingsBy, measurement, uncheckedNote } from "../components/attention.js";
 import { percentileLegend, redCharts } from "../components/charts.js";
 import { heatmap, histogram } from "../components/distribution.js";
 import { h } from "../components/dom.js";
-import { durationText } from "../components/format.js";
+import { MINUTE, durationText } from "../components/format.js";
 import { statusCards } from "../components/outcomes.js";
 import { splitCharts } from "../components/split.js";
 import { statisticTiles } from "../components/statistics.js";
 import { averageRate } from "../components/timeline.js";
 import { card, nameText, pageHeading, placeholder } from "../components/widgets.js";
-import { chartOptions, coverage, scaleToggle, timeControls } from "../controls.js";
+import { chartOptions, coverage, scaleToggle, scopeHeading, timeControls } from "../controls.js";
 import { csvButton, fetchCsv } from "../download.js";
 import { exemplarCards, exemplarsSource } from "../exemplars.js";
 import { findingsInView, incidentBands, incidentsSource, pastIncidentsCard } from "../incidents.js";
@@ -21,7 +21,7 @@ import { filterBar, labelCards, mixedEnvironmentsNotice } from "../labels.js";
 import { linkBar, linksSource } from "../links.js";
 import { objectiveCards, objectiveOf, objectivesSource } from "../objectives.js";
 import { attentionSource, rankingSource, seriesSource, summarySource, usualSource } from "../sources.js";
-import { canGroupBy, comparisonOf, link, subjectLink } from "../state.js";
+import { absoluteRange, canGroupBy, comparisonOf, link, selectedSpan, subjectLink } from "../state.js";
 import { COMPARISONS, rankingCard, rankingCsv } from "../table.js";
 import { versionsCard } from "../versions.js";
 import { emptyRange } from "./empty.js";
@@ -39,6 +39,22 @@ function breadcrumbs({ app, route }) {
 /** @param {State} state */
 function downloadName({ app, route, label }) {
   return `${app} ${route} ${label}`.trim();
+}
+
+/** @param {State} state @returns {Child} */
+function selectionName({ route, label }) {
+  return [route ? nameText(route) : "All routes", label && [" · ", nameText(label.replace(":", " "))]];
+}
+
+/** Says what the numbers of a problem cover, and links to tiles that cover the same. @param {State} state @param {Finding} finding */
+function measurementFooter(state, finding) {
+  const text = measurement(finding);
+  const { to } = selectedSpan(state);
+  // A problem usually begins within its first minute, and the last minute is still running.
+  const from = Math.min(Math.max(Date.parse(finding.since) + MINUTE, to - MEASURED_MS), to - 2 * MINUTE);
+  const href = subjectLink(state.app, (finding.of_route && finding.route) || "", { label: "", ...absoluteRange({ from, to }) });
+  const isChartable = !finding.target && finding.problem !== "silent";
+  return text && h("footer", {}, h("span", {}, text), isChartable && h("a", { href }, "Show these requests"));
 }
 
 /** @param {State} state */
@@ -92,8 +108,8 @@ export const detailView = {
 
   content(state, { attention, totals, series, routes, curves, usual, labels, versions, incidents, objectives, ...others }) {
     const findings = findingsInView(state, attention?.apps);
-    const scope = (state.route || state.label) && h("footer", {}, "These numbers cover the last minutes. The tiles cover the time range.");
-    const list = attention && findings.length > 0 && [findingList(findings, attention.at, subjectLink), scope];
+    const [worst] = findings;
+    const list = attention && worst && [findingList(findings, attention.at, subjectLink), measurementFooter(state, worst)];
     const problem = attentionSection(uncheckedNote(attention), list);
     if (totals?.latest) return [problem, emptyRange(state, totals.latest), pastIncidentsCard(state, incidents), callCards(state, others)];
     const summary = totals?.summary;
@@ -104,6 +120,7 @@ export const detailView = {
     const routesCsv = routes && csvButton("Download routes as CSV", `${downloadName(state)} routes`, () => rankingCsv(routes));
     return [
       problem,
+      scopeHeading(state, selectionName(state)),
       summary ? statisticTiles(summary, rate, COMPARISONS[comparisonOf(state)]) : h("dl.tiles.pending"),
       timeCharts(state, { series, curves }, options),
       h("div.halves", {}, exemplarCards(state, others)),

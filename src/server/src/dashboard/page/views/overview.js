@@ -9,7 +9,7 @@ import { compact, throughput, visibleName } from "../components/format.js";
 import { errorRateText, rateBadge } from "../components/statistics.js";
 import { averageRate } from "../components/timeline.js";
 import { amount, icon, pageHeading } from "../components/widgets.js";
-import { chartOptions, coverage, scaleToggle, timeControls } from "../controls.js";
+import { chartOptions, coverage, scaleToggle, scopeHeading, timeControls } from "../controls.js";
 import { csvButton } from "../download.js";
 import { incidentBands, incidentsSource, pastIncidentsCard } from "../incidents.js";
 import { environmentsSource } from "../label-sources.js";
@@ -89,6 +89,7 @@ export const overviewView = {
     return [
       routes,
       problems,
+      scopeHeading(state, state.search || state.env ? "These apps together" : "All apps together"),
       redCharts(series?.timeline, options, asides),
       past,
       rankingCard(state, ranking, findingsBy("app_id", attention?.apps)),
