@@ -45,10 +45,34 @@ def a_fault_is_one_row_and_has_its_own_view(page, url):
     expect(page.locator(".findings li")).to_have_text([re.compile("orders.*Also affected: web")])
     click(page, "Details")
     expect(page.locator(".chain bdi")).to_have_text(["web", "cart", "orders", "<b>db"])
-    expect(page.locator(".history bdi")).to_have_text(["orders: version 1.10 deployed", "orders: failing", "web: failing"])
+    expect(page.locator(".history p")).to_have_text(["Version 1.10 deployed: orders", "Failing: orders, web"])
     expect(chart(page, "Errors")).to_be_visible()
     page.get_by_role("link", name="Details").last.click()
     expect(page.get_by_role("heading", name="Incident not found")).to_be_visible()
+
+
+def an_incident_shows_its_own_error_the_blamed_calls_and_what_people_did(page, url):
+    shared = {"app_id": "billing", "status": 500, "route": "/bill"}
+    repaired = {**shared, "timestamp": START, "response_time_ms": 900, "error_message": "signing key has expired"}
+    current = {**shared, "timestamp": DEPLOY + MINUTE, "response_time_ms": 7, "error_message": "<b>refused", "trace_id": "a1"}
+    assert page.request.post(f"{url}/v1/events", data=[repaired, current]).ok
+    call = {"app_id": "billing", "target": "vault", "response_time_ms": 4}
+    calls = [{**call, "timestamp": START, "error": False}, {**call, "timestamp": END - 1, "error": True}]
+    assert page.request.post(f"{url}/v1/calls", data=calls).ok
+    incident = {"id": "c" * 16, "app_id": "billing", "problem": "failing", "since": iso(DEPLOY), "route": "/bill", "of_route": True}
+    incident |= {"until": iso(END), "ending": "dismissed", "origin": {"app_id": "billing", "target": "vault"}}
+    incident["acknowledged"] = {"by": "<b>Ann", "at": iso(DEPLOY + 3 * MINUTE)}
+    incident["notified"] = [{"at": iso(DEPLOY + MINUTE), "event": "opened"}, {"at": iso(END), "event": "closed"}]
+    page.route(re.compile("/v1/incidents/c"), lambda route: route.fulfill(json=incident))
+    page.goto(f"{url}/#incident={incident['id']}&{RANGE}")
+    expect(page.get_by_role("region", name="What broke").locator(".error-text")).to_have_text("<b>refused")
+    expect(page.get_by_role("heading", level=2)).to_contain_text(["What broke", "Why", "Who is affected", "Timeline"])
+    expect(chart(page, "Errors: /bill of billing")).to_be_visible()
+    expect(chart(page, "Errors: calls from billing to vault")).to_have_attribute("aria-valuetext", re.compile("Error rate 100%"))
+    expect(page.get_by_role("list", name="Slowest requests").locator("b")).to_have_text(["7 ms"])
+    expect(page.get_by_text("signing key")).to_have_count(0)
+    history = ["Failing: billing", "new incident", "Acknowledged by <b>Ann", "Closed by an operator", "end of the incident"]
+    expect(page.locator(".history p")).to_contain_text(history)
 
 
 def a_shared_database_is_one_row_under_its_own_name(page, url):
@@ -220,6 +244,7 @@ def pages_work_without_the_routes_for_incidents(page, url):
 TESTS = [
     a_past_incident_leads_to_its_cause,
     a_fault_is_one_row_and_has_its_own_view,
+    an_incident_shows_its_own_error_the_blamed_calls_and_what_people_did,
     a_shared_database_is_one_row_under_its_own_name,
     operations_are_beneath_their_target,
     a_headline_says_what_it_covers_and_leads_to_the_same_number,

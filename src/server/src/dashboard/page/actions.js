@@ -52,11 +52,14 @@ function muteNotice({ app_id: app, prefix, until }) {
   );
 }
 
+/** @param {Mute} mute @param {string} app */
+export function covers(mute, app) {
+  return mute.prefix === null ? app === mute.app_id : app.startsWith(mute.prefix);
+}
+
 /** Shows the mutes that cover any of some apps, or all mutes. @param {MuteList | undefined} list @param {string[]} [apps] */
 export function muteNotices(list, apps) {
-  const covers = (/** @type {Mute} */ mute) =>
-    !apps || apps.some(app => (mute.prefix === null ? app === mute.app_id : app.startsWith(mute.prefix)));
-  const mutes = list?.mutes.filter(covers) ?? [];
+  const mutes = list?.mutes.filter(mute => !apps || apps.some(app => covers(mute, app))) ?? [];
   const rest =
     mutes.length > MUTES_SHOWN &&
     h("details", {}, h("summary", {}, counted(mutes.length - MUTES_SHOWN, "more mute")), mutes.slice(MUTES_SHOWN).map(muteNotice));
@@ -97,7 +100,7 @@ export function incidentActions(members) {
   if (!open.length) return null;
   const name = h("input.control", {
     "aria-label": "Your name",
-    placeholder: "Your name (optional)",
+    placeholder: "Your name",
     maxlength: 64,
     value: userName,
     oninput: ({ target }) => {

@@ -20,7 +20,7 @@ export function exemplarsSource(state, kind) {
 }
 
 /** Groups the messages of the same error. Failures without a message come last. @param {Exemplar[]} failures */
-function similarGroups(failures) {
+export function similarGroups(failures) {
   /** @type {Map<string, Exemplar[]>} */
   const groups = new Map();
   for (const failure of failures) {
@@ -30,19 +30,19 @@ function similarGroups(failures) {
   return [...groups.values()].toSorted(([one], [other]) => Number(!one.error_message) - Number(!other.error_message));
 }
 
-/** @param {ExemplarList} list @param {(request: Exemplar) => Child} line */
-function failuresCard(list, line) {
+/** @param {ExemplarList} list @param {(request: Exemplar) => Child} line @param {Child} scope */
+function failuresCard(list, line, scope) {
   const groups = similarGroups(list.exemplars);
   const items = groups.slice(0, MESSAGES_SHOWN).map(all => [errorText(all[0].error_message), all.slice(0, EXAMPLES_OF_MESSAGE).map(line)]);
   const remark = list.error_messages
     ? groups.length > items.length && ["For more messages, select a route or a shorter range, or run ", h("code", {}, "hourmark exemplars")]
     : ["To store error messages, run ", h("code", {}, "hourmark settings --error-messages on")];
-  const aside = h("span.unit", {}, "Samples, newest first");
+  const aside = h("span.unit", {}, scope ?? "Samples, newest first");
   return card("Example failures", aside, requestList("Example failures", items), remark && h("p.remark", {}, remark, "."));
 }
 
-/** @param {State} state @param {Partial<DetailData>} data */
-export function exemplarCards(state, { failed, slowest, links }) {
+/** @param {State} state @param {Partial<DetailData>} data @param {Child} [scope] says whose requests these are */
+export function exemplarCards(state, { failed, slowest, links }, scope) {
   const line = (/** @type {Exemplar} */ request) => {
     const names = [request.route, request.labels.instance].map(name => name && nameText(name));
     return requestLine(request, names, traceLink(state, links, request));
@@ -50,9 +50,9 @@ export function exemplarCards(state, { failed, slowest, links }) {
   const slow = slowest?.exemplars ?? [];
   const isUnlinked = links && slow.some(request => request.trace_id && !traceLink(state, links, request));
   const advice = isUnlinked && h("p.remark", {}, "To open traces, run ", h("code", {}, "hourmark link set Trace 'URL/{trace_id}'"), ".");
-  const scope = h("span.unit", {}, "With a trace or a message");
+  const aside = h("span.unit", {}, scope ?? "With a trace or a message");
   return [
-    failed && failed.exemplars.length > 0 && failuresCard(failed, line),
-    slow.length > 0 && card("Slowest requests", scope, requestList("Slowest requests", slow.map(line)), advice),
+    failed && failed.exemplars.length > 0 && failuresCard(failed, line, scope),
+    slow.length > 0 && card("Slowest requests", aside, requestList("Slowest requests", slow.map(line)), advice),
   ];
 }

@@ -115,6 +115,11 @@ async function readTimeline(state, wanted, extra, signal) {
   return { timeline: timelineOf(isHourly ? await read(step) : first, STEPS[step], serverNow()), isHourly, params: paramsFor(step) };
 }
 
+/** `selection` overrides the state's. @param {State} state @param {Params} selection @param {AbortSignal} signal */
+export async function readSeries(state, selection, signal) {
+  return (await readTimeline(state, chartStep(state, false), selection, signal)).timeline;
+}
+
 /** @param {State} state @returns {Source<SeriesResult>} */
 export function seriesSource(state) {
   const selection = selectionParams(state);

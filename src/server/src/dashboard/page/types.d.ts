@@ -124,6 +124,7 @@ interface Finding {
 interface Incident extends Finding {
   page?: string;
   recovered_after?: Finding["deploy"];
+  notified?: { at: string; event: string }[];
   until: string | null;
   ending: string | null;
 }
@@ -291,8 +292,11 @@ interface Usual {
   shiftMs: number;
   name: string;
 }
+type ChartKind = "Rate" | "Errors" | "Duration";
 /** What the time charts of a view share. */
 interface ChartOptions {
+  /** Replaces the name that screen readers announce. */
+  title?: string;
   isLog?: boolean;
   bands?: Band[];
   usual?: Usual;
@@ -449,14 +453,35 @@ interface DetailData {
   calls?: CallList;
   callers?: CallList;
 }
-/** An incident, which is absent if it was not found, with all incidents of its page and the data of its origin. */
+/** An incident, which is absent if it was not found, with all incidents of its page. `evidence` arrives later, and never for a notice. */
 interface Fault {
   incident?: Incident;
   members: Incident[];
-  series?: (SeriesResult | undefined)[];
-  versions?: VersionsResult;
+  evidence?: Evidence;
+}
+/** A part is absent if its query failed. */
+interface Evidence {
+  /** The requests that the incident's numbers describe. */
+  symptom?: Timeline;
+  /** The calls to the origin, or the requests with the label that is the cause. */
+  blamed?: { name: string; timeline: Timeline };
+  /** All requests of the origin's app, to which `deploys` belong too. */
+  origin?: Timeline;
+  deploys?: Deploy[];
   failed?: ExemplarList;
   slowest?: ExemplarList;
+}
+/** What the cards of an incident share. */
+interface Story extends Fault {
+  incident: Incident;
+  href: SubjectHref;
+  optionsFor: (app: string, timeline: Timeline) => ChartOptions;
+}
+interface HistoryEntry {
+  at: number;
+  text: string;
+  tone: Tone;
+  apps: string[];
 }
 interface IncidentData {
   mutes?: MuteList;

@@ -50,7 +50,7 @@ function culprit(words, address, name) {
 }
 
 /** Says where a problem is, and which deploy came before it. @param {Finding} finding @param {SubjectHref} href */
-function explanation({ app_id: app, route, cause, deploy, on_all_routes: isOnAllRoutes }, href) {
+export function explanation({ app_id: app, route, cause, deploy, on_all_routes: isOnAllRoutes }, href) {
   const label = cause?.label === "route" ? undefined : cause;
   const isDeployNamed = label?.label === "version" && label.value === deploy?.version;
   const how = deploy?.rollback ? "returned in a rollback" : "deployed";

@@ -1,7 +1,7 @@
 // The charts of rate, errors and duration over time.
 
 import { h } from "./dom.js";
-import { durationText, percent, spanText, throughput, whole } from "./format.js";
+import { durationText, percent, spanText, throughput, visibleName, whole } from "./format.js";
 import { chart } from "./plot.js";
 import { PERCENTILES } from "./statistics.js";
 import { rejectionRate } from "./statuses.js";
@@ -72,7 +72,7 @@ function rateChart(timeline, options) {
   return chart({
     ...timeAxis(timeline, options),
     isLog: false,
-    label: "Rate",
+    label: options.title ?? "Rate",
     series: [{ label: "Rate", color: "accent", shape: "area", values: values.map(value => value && value * factor) }, ...usual],
     format: value => throughput(value / factor, largest).join(""),
     describe: index => {
@@ -101,7 +101,7 @@ function errorChart(timeline, options) {
   return chart({
     ...timeAxis(timeline, options),
     isLog: false,
-    label: "Errors",
+    label: options.title ?? "Errors",
     series: [{ label: "Error rate", color: "errors", shape: "area", values }, ...others],
     format: percent,
     // Without a minimum, a single failure would look like an outage.
@@ -129,7 +129,7 @@ function durationChart(timeline, options) {
   series.push(...usualLines(timeline, options.usual, "p95", "p95", ({ point }) => point && PERCENTILES.p95.of(point)));
   return chart({
     ...timeAxis(timeline, options),
-    label: "Duration",
+    label: options.title ?? "Duration",
     series,
     format: durationText,
     describe: index => ({
@@ -143,6 +143,19 @@ export function percentileLegend() {
   return Object.keys(PERCENTILES).map(name => legendEntry(name, name));
 }
 
+/** @param {Timeline} timeline */
+function errorLegend(timeline) {
+  return hasRejections(timeline) && [legendEntry("amber", "4xx"), legendEntry("errors", "errors")];
+}
+
+/** @param {ChartKind} kind @param {string} subject @param {Timeline} timeline @param {ChartOptions} options */
+export function singleChart(kind, subject, timeline, options) {
+  const title = `${kind}: ${visibleName(subject)}`;
+  const legend = { Rate: null, Errors: errorLegend(timeline), Duration: percentileLegend() }[kind];
+  const draw = { Rate: rateChart, Errors: errorChart, Duration: durationChart }[kind];
+  return h("figure", {}, h("figcaption", {}, h("span", {}, title), h("span.aside", {}, legend)), draw(timeline, { ...options, title }));
+}
+
 /**
  * @param {Timeline | undefined} timeline absent while it is loading
  * @param {ChartOptions} given
@@ -152,12 +165,11 @@ export function redCharts(timeline, given, asides) {
   // A period before the first event would look like a usual rate of zero.
   const usual = given.usual?.timeline.steps.some(step => step.point) ? given.usual : undefined;
   const options = { ...given, usual };
-  const errorLegend = timeline && hasRejections(timeline) && [legendEntry("amber", "4xx"), legendEntry("errors", "errors")];
   return h(
     "div.charts",
     {},
     card("Rate", asides.rate, timeline ? rateChart(timeline, options) : placeholder()),
-    card("Errors", [errorLegend, asides.errors], timeline ? errorChart(timeline, options) : placeholder()),
+    card("Errors", [timeline && errorLegend(timeline), asides.errors], timeline ? errorChart(timeline, options) : placeholder()),
     card("Duration", [percentileLegend(), asides.duration], timeline ? durationChart(timeline, options) : placeholder()),
     usual && h("p.lines", {}, h("span.legend", {}, `Dashed lines: rate, error rate and p95, ${usual.name}`)),
   );

@@ -57,6 +57,11 @@ export function totalCount(parts) {
   return parts.reduce((sum, part) => sum + part.count, 0);
 }
 
+/** Returns the share of failures, or 0 without events. @param {Statistics[]} parts */
+export function errorShare(parts) {
+  return parts.reduce((sum, part) => sum + (part.error_count ?? 0), 0) / (totalCount(parts) || 1);
+}
+
 /** @param {Load[]} loads */
 export function isDense(loads) {
   return loads.length > 0 && totalCount(loads) >= DENSE_COUNT * loads.length;

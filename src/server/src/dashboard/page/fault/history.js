@@ -1,0 +1,94 @@
+// The timeline of a fault: its deploys, its problems, the notifications, and what people did.
+
+import { covers } from "../actions.js";
+import { problemOf } from "../components/attention.js";
+import { h } from "../components/dom.js";
+import { MINUTE, dayName, moment, timeOfDay } from "../components/format.js";
+import { card, nameText } from "../components/widgets.js";
+
+/** @type {Record<string, string>} */
+const NOTIFICATIONS = {
+  opened: "new incident",
+  updated: "update",
+  escalated: "escalation",
+  reminder: "reminder",
+  acknowledged: "acknowledgement",
+  closed: "end of the incident",
+};
+/** @type {Record<string, string>} */
+const ENDINGS = {
+  recovered: "Recovered",
+  dismissed: "Closed by an operator",
+  superseded: "Replaced by a larger incident",
+  withdrawn: "Withdrawn, because the events arrived late",
+  expired: "Expired",
+};
+const ENTRY_APPS_MAX = 8;
+
+/** @param {Incident[]} members @param {MuteList | undefined} mutes */
+export function timelineCard(members, mutes) {
+  const entries = mergedEntries(members.flatMap(entriesOf));
+  const rows = entries.map(({ at, text, tone, apps }, index) => {
+    const isNewDay = index === 0 || dayName(at) !== dayName(entries[index - 1].at);
+    const minute = Math.floor(at / MINUTE) * MINUTE;
+    const time = h("time", { datetime: new Date(at).toISOString() }, isNewDay ? moment(minute) : timeOfDay(minute));
+    return entryRow(time, tone, text, apps);
+  });
+  return card("Timeline", null, h("ol.history", { "aria-label": "Timeline" }, rows, muteRows(members, mutes)));
+}
+
+/** @param {Child} time @param {Tone} tone @param {string} text @param {string[]} apps */
+function entryRow(time, tone, text, apps) {
+  const names = apps.slice(0, ENTRY_APPS_MAX).map((app, index) => [index > 0 ? ", " : ": ", nameText(app)]);
+  const rest = apps.length > names.length && ` and ${apps.length - names.length} more`;
+  return h(`li.${tone}`, {}, time, h("p", {}, nameText(text), names, rest));
+}
+
+/** @param {string} time @param {string} text @param {Tone} tone @param {string[]} apps @returns {HistoryEntry} */
+function entryAt(time, text, tone = "plain", apps = []) {
+  return { at: Date.parse(time), text, tone, apps };
+}
+
+/** @param {Incident} member @returns {HistoryEntry[]} */
+function entriesOf(member) {
+  const { app_id: app, deploy, recovered_after: remedy, acknowledged, notified = [], since, until, ending } = member;
+  const { label, tone } = problemOf(member);
+  const deploys = [deploy, remedy].flatMap(one =>
+    one ? [entryAt(one.first_seen, `Version ${one.version} ${one.rollback ? "returned in a rollback" : "deployed"}`, "plain", [app])] : [],
+  );
+  const end = `${ENDINGS[ending ?? ""] ?? ending} (${label.toLowerCase()})`;
+  return [
+    ...deploys,
+    entryAt(since, label, tone, [app]),
+    ...(acknowledged ? [entryAt(acknowledged.at, `Acknowledged by ${acknowledged.by}`)] : []),
+    ...(until ? [entryAt(until, end, ending === "recovered" ? "good" : "plain", [app])] : []),
+    ...notified.map(({ at, event }) => entryAt(at, `Notification queued: ${NOTIFICATIONS[event] ?? event}`)),
+  ];
+}
+
+/** Joins the entries that have the same text in the same minute, and sorts them by time. @param {HistoryEntry[]} entries */
+function mergedEntries(entries) {
+  /** @type {Map<string, HistoryEntry>} */
+  const merged = new Map();
+  for (const entry of entries) {
+    const key = `${Math.floor(entry.at / MINUTE)} ${entry.text}`;
+    const earlier = merged.get(key);
+    merged.set(key, earlier ? { ...earlier, apps: [...new Set([...earlier.apps, ...entry.apps])] } : entry);
+  }
+  return [...merged.values()].toSorted((one, other) => one.at - other.at);
+}
+
+/**
+ * A mute does not record when it began, so it is listed while it silences an open incident.
+ * @param {Incident[]} members @param {MuteList | undefined} list
+ */
+function muteRows(members, list) {
+  const open = [...new Set(members.filter(member => !member.until).map(member => member.app_id))];
+  const entries = (list?.mutes ?? []).map(mute => ({
+    at: 0,
+    text: mute.until ? `Muted until ${moment(Math.floor(Date.parse(mute.until) / MINUTE) * MINUTE)}` : "Muted",
+    tone: /** @type {Tone} */ ("plain"),
+    apps: open.filter(app => covers(mute, app)),
+  }));
+  return mergedEntries(entries).map(({ text, tone, apps }) => apps.length > 0 && entryRow(h("span", {}, "Now"), tone, text, apps));
+}

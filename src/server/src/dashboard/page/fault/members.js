@@ -1,0 +1,35 @@
+// Finds the roles of the incidents of one fault: which is at the origin, which has the error message, and whose calls are blamed.
+
+/** Returns the apps from an incident's own to its origin. @param {Incident} incident */
+export function chainOf({ app_id: app, via = [], origin }) {
+  return [...new Set([app, ...via, origin?.app_id ?? app])];
+}
+
+/** Sorts incidents by their distance from the origin. @param {Incident[]} members */
+export function originFirst(members) {
+  return members.toSorted((one, other) => chainOf(one).length - chainOf(other).length);
+}
+
+/** Returns the longest chain of callers that leads to an incident's origin. @param {Incident} incident @param {Incident[]} members */
+export function longestChain(incident, members) {
+  // Missing traffic spreads downstream, so its chain does not follow the calls.
+  const callers = [incident, ...members].filter(
+    ({ origin, problem }) => origin?.app_id === incident.origin?.app_id && !["silent", "quieter"].includes(problem),
+  );
+  const longest = incident.origin && originFirst(callers).at(-1);
+  return longest ? chainOf(longest) : [incident.origin?.app_id ?? incident.app_id];
+}
+
+/** Returns the incident of the origin's own app, or else the given one. @param {Incident} incident @param {Incident[]} members */
+export function sourceOf(incident, members) {
+  const app = incident.origin?.app_id ?? incident.app_id;
+  return [incident, ...members].find(member => member.app_id === app && member.problem !== "burning") ?? incident;
+}
+
+/**
+ * Returns the failing incident that is nearest to the origin. A dead app reports no errors, but its caller does.
+ * @param {Incident[]} members
+ */
+export function witnessOf(members) {
+  return originFirst(members).find(member => member.problem === "failing");
+}

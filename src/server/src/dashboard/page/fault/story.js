@@ -1,0 +1,111 @@
+// The two cards at the top of an incident: what broke, and why. Each has a few sentences and the one chart that shows them.
+
+import { appAnchor, appAnchors, explanation, measurement, problemChip } from "../components/attention.js";
+import { singleChart } from "../components/charts.js";
+import { h } from "../components/dom.js";
+import { sentence, timeOfDay, visibleName } from "../components/format.js";
+import { errorText } from "../components/requests.js";
+import { errorShare, totalCount } from "../components/timeline.js";
+import { icon, nameText, placeholder } from "../components/widgets.js";
+import { similarGroups } from "../exemplars.js";
+import { incidentSpan } from "../incidents.js";
+import { longestChain, sourceOf, witnessOf } from "./members.js";
+
+/** @type {Record<string, ChartKind>} */
+const PROBLEM_CHARTS = { failing: "Errors", rejecting: "Errors", slower: "Duration", silent: "Rate", quieter: "Rate" };
+/** A lower share of errors is not what a chart of the incident should show. */
+const TELLING_ERROR_SHARE = 0.01;
+
+/** @param {Story} story */
+export function symptomCard({ incident, members, evidence, href, optionsFor }) {
+  const { app_id: app, route, of_route: isOfRoute, detail = "", notice } = incident;
+  const witness = witnessOf(members);
+  const groups = similarGroups(evidence?.failed?.exemplars ?? []).filter(([first]) => first.error_message);
+  const example = groups.toSorted((one, other) => other.length - one.length).at(0)?.[0];
+  const text = [
+    h("p.lead", {}, problemChip(incident), h("b", {}, notice ? sentence(visibleName(detail)) : visibleName(detail))),
+    !notice && h("p.evidence", {}, appAnchor(app, href), explanation({ ...incident, deploy: null }, href)),
+    !notice && h("p.unit", {}, measurement(incident)),
+    witness && example && h("div.quote", {}, errorText(example.error_message), h("p.unit", {}, "Example from ", nameText(witness.app_id))),
+  ];
+  if (notice) return storyCard("What broke", text);
+  const timeline = evidence?.symptom;
+  const kind = PROBLEM_CHARTS[incident.problem] ?? tellingChart(timeline, incident);
+  const name = `${isOfRoute && route ? route : "all routes"} of ${app}`;
+  const chart = timeline && singleChart(kind, name, timeline, optionsFor(app, timeline));
+  return storyCard("What broke", text, evidence ? chart : placeholder());
+}
+
+/** @param {Story} story */
+export function causeCard({ incident, members, evidence, href, optionsFor }) {
+  if (incident.notice) return null;
+  const source = sourceOf(incident, members);
+  const { app_id: app, cause, deploy, load_detail: load } = source;
+  const relatives = members.filter(member => member.origin?.app_id === incident.origin?.app_id);
+  const detail = !incident.until && [incident, ...relatives].find(member => member.origin_detail)?.origin_detail;
+  const label = cause && cause.label !== "route" && cause;
+  const labelAnchor = label && h("a", { href: href(app, "", { label: `${label.label}:${label.value}` }) }, nameText(label.value));
+  const how = deploy?.rollback ? " returned in a rollback at " : " was deployed at ";
+  const text = [
+    h("p.lead", {}, h("b", {}, originSentence(incident, href))),
+    incident.origin?.shared && h("p", {}, "Several apps have the same trouble with it: ", appAnchors(callersOf(members), href), "."),
+    detail && h("p", {}, sentence(visibleName(detail))),
+    load && !source.until && h("p", {}, nameText(app), ": ", visibleName(load)),
+    label && h("p", {}, "Only ", nameText(label.label), " ", labelAnchor, " of ", nameText(app), " has the problem."),
+    deploy && h("p", {}, "Version ", nameText(deploy.version), " of ", nameText(app), how, timeOfDay(Date.parse(deploy.first_seen)), "."),
+    chainList(incident, members, href),
+  ];
+  const { name, timeline } = evidence?.blamed ?? { name: `all routes of ${app}`, timeline: load ? evidence?.origin : undefined };
+  const chart = timeline && singleChart(load ? "Rate" : tellingChart(timeline, source), name, timeline, optionsFor(app, timeline));
+  return storyCard("Why", text, chart);
+}
+
+/** @param {string} title @param {Child} text @param {Child} [chart] */
+function storyCard(title, text, chart) {
+  return h("section.card.story", { "aria-label": title }, h("header", {}, h("h2", {}, title)), h("div.text", {}, text), chart);
+}
+
+/** @param {Incident} incident @param {SubjectHref} href @returns {Child} */
+function originSentence({ origin, until }, href) {
+  if (!origin) return "The calls do not show an origin";
+  const start = `The origin ${until ? "was" : "is"} `;
+  return [start, origin.target ? nameText(origin.target) : appAnchor(origin.app_id, href)];
+}
+
+/** @param {Incident[]} members */
+function callersOf(members) {
+  return [...new Set(members.flatMap(({ origin }) => (origin?.shared ? [origin.app_id] : [])))];
+}
+
+/** @param {Incident} incident @param {Incident[]} members @param {SubjectHref} href */
+function chainList(incident, members, href) {
+  const steps = longestChain(incident, members).map(app => appAnchor(app, href));
+  if (incident.origin?.target) steps.push(nameText(incident.origin.target));
+  const items = steps.map((step, index) => h("li", {}, index > 0 && icon("right"), h("div", {}, step)));
+  return steps.length > 1 && h("ol.chain", { "aria-label": "Chain of services" }, items);
+}
+
+/**
+ * Selects the chart that shows an incident: more errors, or half of the traffic missing, or else the duration.
+ * @param {Timeline | undefined} timeline @param {Incident} incident @returns {ChartKind}
+ */
+function tellingChart(timeline, incident) {
+  const { from, to } = incidentSpan(incident);
+  const steps = timeline?.steps ?? [];
+  const before = steps.filter(step => step.to <= from);
+  const during = steps.filter(step => step.to > from && step.from < to);
+  if (errorShare(pointsOf(during)) > Math.max(TELLING_ERROR_SHARE, 2 * errorShare(pointsOf(before)))) return "Errors";
+  // The step in which the traffic stops still has some, and the running step has only a part.
+  const later = during.slice(1).filter(step => !step.isRunning);
+  return !pointsOf(during).length || countPerStep(later) < countPerStep(before) / 2 ? "Rate" : "Duration";
+}
+
+/** @param {Step[]} steps */
+function pointsOf(steps) {
+  return steps.flatMap(step => step.point ?? []);
+}
+
+/** @param {Step[]} steps */
+function countPerStep(steps) {
+  return totalCount(pointsOf(steps)) / steps.length;
+}
