@@ -173,6 +173,44 @@ def the_map_leads_to_the_calls_of_an_app_and_shows_a_neighborhood_of_a_large_gra
     expect(page.locator(".graph bdi")).to_have_text(["job-999", "ledger", "<b>db"])
 
 
+def the_map_shows_the_last_minutes_and_the_origin(page, url):
+    end = START - DAY
+    hops = [("edge", "gateway"), ("gateway", "shop"), ("shop", "redis cache"), ("stock", "redis cache")]
+    calls = [
+        {"app_id": app, "target": target, "timestamp": at, "response_time_ms": 4, "error": "redis" in target and at >= end - 3 * MINUTE}
+        for app, target in hops
+        for at in range(end - 20 * MINUTE, end, MINUTE // 6)
+    ]
+    calls.append({"app_id": "stock", "target": "postgresql", "timestamp": end - 10 * MINUTE, "response_time_ms": 4})
+    assert page.request.post(f"{url}/v1/calls", data=calls).ok
+    send(url, [Event(app, end - MINUTE, 8, 500) for app in ("gateway", "shop")] * 4)
+    finding = {"app_id": "shop", "problem": "failing", "since": iso(end - 3 * MINUTE)}
+    finding["origin"] = {"app_id": "shop", "target": "redis cache"}
+    page.route(re.compile("/v1/attention"), lambda route: route.fulfill(json={"at": iso(end), "apps": [finding]}))
+    size = page.viewport_size
+    page.set_viewport_size({"width": 390, "height": 844})
+    page.goto(f"{url}/#view=map&tz=UTC&from={iso(end - 20 * MINUTE)}&to={iso(end)}")
+    origin = page.locator(".box", has_text="Origin")
+    expect(origin.locator("> *")).to_have_text(["redis cache", "12/min · avg 4 ms", "100% errors", "Origin"])
+    expect(origin).to_be_in_viewport(ratio=1)
+    expect(page.locator("a.box", has_text="shop").locator("small")).to_have_text(["2/min · avg 8 ms", "Failing · 100% errors"])
+    expect(page.get_by_label("stock calls redis cache, 6/min, 100% errors")).to_be_attached()
+    expect(page.get_by_label("stock calls postgresql, no calls")).to_be_attached()
+    expect(page.locator(".period")).to_contain_text(f"{iso(end - 2 * MINUTE)[11:16]} – {iso(end)[11:16]}")
+    page.set_viewport_size(size)
+
+
+def the_map_joins_what_the_node_says_is_shared_and_shows_queues(page, url):
+    shared = {"count": 1, "sum_ms": 4, "app_ids": [], "target": "postgresql"}
+    calls = [{**shared, "caller": caller, "shared_as": group} for caller, group in (("a", "one"), ("b", "one"), ("c", "two"))]
+    calls.append({**shared, "caller": "a", "target": "kafka orders", "app_ids": ["b"]})
+    page.route(re.compile("/v1/calls"), lambda route: route.fulfill(json={"calls": calls, "from": iso(START), "to": iso(END)}))
+    page.goto(f"{url}/#view=map&{RANGE}")
+    page.reload()
+    expect(page.locator(".graph .target bdi")).to_have_text(["kafka orders", "postgresql", "postgresql"])
+    expect(page.get_by_label("kafka orders feeds b")).to_be_attached()
+
+
 def failures_show_their_messages_as_text_and_link_their_traces(page, url):
     shared = {"app_id": "signing", "timestamp": END - MINUTE, "status": 500}
     messages = ["<b>key</b> 1 has expired", "<b>key</b> 22 has expired", "no stock"]
@@ -244,7 +282,6 @@ def pages_work_without_the_routes_for_incidents(page, url):
 TESTS = [
     a_past_incident_leads_to_its_cause,
     a_fault_is_one_row_and_has_its_own_view,
-    an_incident_shows_its_own_error_the_blamed_calls_and_what_people_did,
     a_shared_database_is_one_row_under_its_own_name,
     operations_are_beneath_their_target,
     a_headline_says_what_it_covers_and_leads_to_the_same_number,
@@ -254,6 +291,9 @@ TESTS = [
     the_search_finds_routes,
     failures_show_their_messages_as_text_and_link_their_traces,
     the_map_leads_to_the_calls_of_an_app_and_shows_a_neighborhood_of_a_large_graph,
+    the_map_shows_the_last_minutes_and_the_origin,
+    the_map_joins_what_the_node_says_is_shared_and_shows_queues,
+    an_incident_shows_its_own_error_the_blamed_calls_and_what_people_did,
     failing_receivers_are_listed,
     services_that_send_only_metrics_are_named,
     unchecked_apps_are_named,

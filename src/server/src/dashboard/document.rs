@@ -45,6 +45,7 @@ const COMPONENTS: &[&str] = &[
 const MODULES: &[&str] = &[
     include_str!("page/vendor/dagre.min.js"),
     include_str!("page/components/graph.js"),
+    include_str!("page/components/graph-picture.js"),
     include_str!("page/components/split.js"),
     include_str!("page/state.js"),
     include_str!("page/api.js"),
@@ -64,6 +65,7 @@ const MODULES: &[&str] = &[
     include_str!("page/links.js"),
     include_str!("page/exemplars.js"),
     include_str!("page/calls.js"),
+    include_str!("page/present.js"),
     include_str!("page/route-search.js"),
     include_str!("page/fault/members.js"),
     include_str!("page/fault/source.js"),

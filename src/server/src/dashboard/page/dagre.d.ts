@@ -1,4 +1,4 @@
-// The parts of dagre that the service map uses. A node's position is its center.
+// The parts of dagre that the service map uses. The position of a node or of an edge's label is its center.
 
 declare namespace dagre {
   type Size = Record<"width" | "height", number>;
@@ -9,7 +9,7 @@ declare namespace dagre {
     setEdge(from: string, to: string, options: object): Graph;
     graph(): Size;
     node(name: string): Size & Position;
-    edge(from: string, to: string): { points: Position[] };
+    edge(from: string, to: string): Position & { points: Position[] };
   }
   function layout(graph: Graph): void;
 }

@@ -488,21 +488,41 @@ interface IncidentData {
   fault: Fault;
   links?: LinkList;
 }
-/** An app, or a target that leads to none. */
+/** An app, a queue that leads to apps, or a target that leads to none. */
 interface MapNode {
   id: string;
   name: string;
-  isApp: boolean;
+  kind: "app" | "queue" | "target";
 }
 interface MapEdge {
   from: MapNode;
   to: MapNode;
   calls: Calls[];
 }
+/** `lines` are those of the edge's label. An idle edge has no recent calls. */
+interface EdgeLook {
+  tone: Tone;
+  lines: string[];
+  isIdle: boolean;
+}
+/** The last minutes of a time range, as they were known `at` this time. */
+interface Present {
+  attention: AttentionResponse;
+  calls: CallList;
+  top: TopResponse;
+  at: number;
+}
+/** The present, by the parts of a graph. `origins` has the worst finding of each node's ID, and `findings` that of each app. */
+interface MapHealth {
+  origins: Map<string, Finding>;
+  findings: Map<string, Finding>;
+  callsOf: (edge: MapEdge) => Statistics[];
+  requestsOf: (app: string) => Statistics[];
+  rateText: (parts: Statistics[], kind: "calls" | "requests") => string;
+}
 interface MapData {
   graph: CallList;
-  attention: AttentionResponse;
-  apps: TopResponse;
+  present: Present;
 }
 interface OverviewData {
   mutes?: MuteList;

@@ -4,8 +4,6 @@ import { h } from "./dom.js";
 import { DAY, MINUTE, counted, elapsed, moment, sentence, shortName, timeOfDay, visibleName, whole } from "./format.js";
 import { icon, nameText } from "./widgets.js";
 
-/** The current value of a problem covers at most this time. */
-export const MEASURED_MS = 5 * MINUTE;
 const AFFECTED_SHOWN = 8;
 
 /** @type {Record<string, {label: string, tone: Tone, sign: Parameters<typeof icon>[0]}>} */

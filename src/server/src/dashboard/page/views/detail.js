@@ -2,11 +2,11 @@
 
 import { muteMenu, muteNotices, mutesSource } from "../actions.js";
 import { callCards, callsSource } from "../calls.js";
-import { MEASURED_MS, attentionSection, findingList, findingsBy, measurement, uncheckedNote } from "../components/attention.js";
+import { attentionSection, findingList, findingsBy, measurement, uncheckedNote } from "../components/attention.js";
 import { percentileLegend, redCharts } from "../components/charts.js";
 import { heatmap, histogram } from "../components/distribution.js";
 import { h } from "../components/dom.js";
-import { MINUTE, durationText } from "../components/format.js";
+import { durationText } from "../components/format.js";
 import { statusCards } from "../components/outcomes.js";
 import { splitCharts } from "../components/split.js";
 import { statisticTiles } from "../components/statistics.js";
@@ -20,8 +20,9 @@ import { labelsSource, splitSource, versionsSource } from "../label-sources.js";
 import { filterBar, labelCards, mixedEnvironmentsNotice } from "../labels.js";
 import { linkBar, linksSource } from "../links.js";
 import { objectiveCards, objectiveOf, objectivesSource } from "../objectives.js";
+import { lastMinutes } from "../present.js";
 import { attentionSource, rankingSource, seriesSource, summarySource, usualSource } from "../sources.js";
-import { absoluteRange, canGroupBy, comparisonOf, link, selectedSpan, subjectLink } from "../state.js";
+import { absoluteRange, canGroupBy, comparisonOf, link, subjectLink } from "../state.js";
 import { COMPARISONS, rankingCard, rankingCsv } from "../table.js";
 import { versionsCard } from "../versions.js";
 import { emptyRange } from "./empty.js";
@@ -49,10 +50,8 @@ function selectionName({ route, label }) {
 /** Says what the numbers of a problem cover, and links to tiles that cover the same. @param {State} state @param {Finding} finding */
 function measurementFooter(state, finding) {
   const text = measurement(finding);
-  const { to } = selectedSpan(state);
-  // A problem usually begins within its first minute, and the last minute is still running.
-  const from = Math.min(Math.max(Date.parse(finding.since) + MINUTE, to - MEASURED_MS), to - 2 * MINUTE);
-  const href = subjectLink(state.app, (finding.of_route && finding.route) || "", { label: "", ...absoluteRange({ from, to }) });
+  const range = absoluteRange(lastMinutes(state, [finding]));
+  const href = subjectLink(state.app, (finding.of_route && finding.route) || "", { label: "", ...range });
   const isChartable = !finding.target && finding.problem !== "silent";
   return text && h("footer", {}, h("span", {}, text), isChartable && h("a", { href }, "Show these requests"));
 }

@@ -1,15 +1,16 @@
-// The service map: which apps call what, and how healthy they are.
+// The service map: which apps have called what in the time range, and how healthy they are at its end.
 
 import { query } from "../api.js";
 import { CALLS_KEEP_MS, callParams } from "../calls.js";
 import { findingsBy, problemOf, uncheckedNote } from "../components/attention.js";
 import { h } from "../components/dom.js";
-import { counted, durationText, percent, visibleName, whole } from "../components/format.js";
-import { appNode, edgesOf, graphPicture, neighborhood, nodesOf } from "../components/graph.js";
-import { totalCount } from "../components/timeline.js";
+import { counted, durationText, percent, spanOf, spanText, throughput, timeOfDay, visibleName, whole } from "../components/format.js";
+import { graphPicture } from "../components/graph-picture.js";
+import { appNode, edgesOf, neighborhood, nodesOf, originNode } from "../components/graph.js";
+import { errorShare, totalCount } from "../components/timeline.js";
 import { card, dropdown, message, nameText, pageHeading, placeholder } from "../components/widgets.js";
 import { coverage, timeControls } from "../controls.js";
-import { attentionSource } from "../sources.js";
+import { MAP_CALLS_MAX, presentSource } from "../present.js";
 import { go, prefixOf, subjectLink } from "../state.js";
 
 /** A larger graph is unreadable, so the map then shows the neighborhood of one app. */
@@ -19,50 +20,98 @@ const NEIGHBORHOOD_EDGES = 30;
 const PLAIN_TARGETS_MAX = 6;
 const FAILING_SHARE = 0.05;
 
+/** @param {MapEdge[]} edges @param {Present} present @returns {MapHealth} */
+function mapHealth(edges, { attention, calls, top, at }) {
+  const recent = new Map(calls.calls.map(one => [`${one.caller}\n${one.target}`, one]));
+  /** @type {Map<string, Finding>} */
+  const origins = new Map();
+  for (const finding of attention.apps) {
+    const node = finding.origin && originNode(finding.origin, edges);
+    if (node && !origins.has(node.id)) origins.set(node.id, finding);
+  }
+  const perSecond = (/** @type {Statistics[]} */ parts, /** @type {Period} */ period) =>
+    (1000 * totalCount(parts)) / Math.max(Math.min(spanOf(period).to, at) - spanOf(period).from, 1000);
+  const largest = Math.max(0, ...calls.calls.map(one => perSecond([one], calls)));
+  return {
+    origins,
+    findings: findingsBy("app_id", attention.apps),
+    callsOf: edge => edge.calls.flatMap(one => recent.get(`${one.caller}\n${one.target}`) ?? []),
+    requestsOf: app => top.apps.filter(row => row.app_id === app),
+    rateText: (parts, kind) => {
+      if (parts.length) return roughRate(perSecond(parts, kind === "calls" ? calls : top), largest);
+      // What a truncated response lacks is unknown.
+      return (kind === "calls" ? calls.truncated : top.app_count > top.apps.length) ? "" : `no ${kind}`;
+    },
+  };
+}
+
+/** A few minutes of traffic do not justify more than two digits. @param {number} perSecond @param {number} largest selects the unit */
+function roughRate(perSecond, largest) {
+  const factor = largest >= 1 ? 1 : 60;
+  return throughput(Number((perSecond * factor).toPrecision(2)) / factor, largest).join("");
+}
+
 /** @param {Statistics[]} parts */
-function failedShare(parts) {
-  return parts.reduce((sum, part) => sum + (part.error_count ?? 0), 0) / totalCount(parts);
-}
-
-/** @param {Statistics[]} parts @returns {Tone} */
-function failureTone(parts) {
-  return failedShare(parts) >= FAILING_SHARE ? "bad" : "plain";
+function isFailing(parts) {
+  return errorShare(parts) >= FAILING_SHARE;
 }
 
 /** @param {Statistics[]} parts */
-function healthText(parts) {
-  if (parts.length === 0) return "";
-  const average = durationText(parts.reduce((sum, part) => sum + part.sum_ms, 0) / totalCount(parts));
-  return failedShare(parts) > 0 ? `${average} · ${percent(failedShare(parts))} errors` : average;
+function errorsText(parts) {
+  const share = errorShare(parts);
+  return share > 0 && `${percent(share >= FAILING_SHARE && share < 0.99 ? Number(share.toFixed(2)) : share)} errors`;
 }
 
-/** Returns the edges that fit, the failing ones first. @param {MapEdge[]} edges */
-function withoutMinorTargets(edges) {
+/** Returns the edges that fit, those to an origin and the failing ones first. @param {MapEdge[]} edges @param {MapHealth} health */
+function withoutMinorTargets(edges, { origins, callsOf }) {
+  const weight = (/** @type {MapEdge} */ edge) => 2 * Number(origins.has(edge.to.id)) + Number(isFailing(callsOf(edge)));
   /** @type {Map<string, number>} */
   const seen = new Map();
   return edges
-    .toSorted((one, other) => Number(failureTone(other.calls) === "bad") - Number(failureTone(one.calls) === "bad"))
+    .toSorted((one, other) => weight(other) - weight(one))
     .filter(({ from, to }) => {
-      if (to.isApp) return true;
+      if (to.kind !== "target") return true;
       const earlier = seen.get(from.id) ?? 0;
       seen.set(from.id, earlier + 1);
       return earlier < PLAIN_TARGETS_MAX;
     });
 }
 
-/** @param {MapNode} node @param {MapEdge[]} edges */
-function targetBox({ id, name }, edges) {
-  const calls = edges.flatMap(edge => (edge.to.id === id ? edge.calls : []));
-  return h(`div.box.target.${failureTone(calls)}`, { title: visibleName(name) }, nameText(name), h("small", {}, healthText(calls)));
+/** @param {MapEdge} edge @param {MapHealth} health @returns {EdgeLook} */
+function edgeLook(edge, { callsOf, rateText }) {
+  if (edge.from.kind === "queue") return { tone: "plain", lines: [], isIdle: false };
+  const calls = callsOf(edge);
+  // The calls to a proxy are not counted by the app behind it.
+  const bound = edge.to.kind === "app" && calls.length > 0 && edge.calls.some(one => one.app_ids.length > 1) ? "≤ " : "";
+  const lines = [bound + rateText(calls, "calls"), isFailing(calls) && errorsText(calls)].flatMap(line => line || []);
+  return { tone: isFailing(calls) ? "bad" : "plain", lines, isIdle: !calls.length };
 }
 
-/** @param {string} name @param {boolean} isCenter @param {Partial<MapData>} data */
-function appBox(name, isCenter, { attention, apps }) {
-  const finding = findingsBy("app_id", attention?.apps).get(name);
-  const problem = finding && problemOf(finding);
-  const health = problem?.label ?? healthText(apps?.apps.filter(app => app.app_id === name) ?? []);
-  const attributes = { href: subjectLink(name), title: visibleName(name), "aria-current": isCenter && "true" };
-  return h(`a.box.${problem?.tone ?? "plain"}`, attributes, nameText(name), h("small", {}, health));
+/** @param {MapNode} node @param {MapEdge[]} edges also the hidden ones @param {MapHealth} health @param {string} center */
+function mapBox({ id, name, kind }, edges, health, center) {
+  const isApp = kind === "app";
+  const parts = isApp ? health.requestsOf(name) : edges.flatMap(edge => (edge.to.id === id ? health.callsOf(edge) : []));
+  const own = isApp ? health.findings.get(name) : undefined;
+  const cause = health.origins.get(id);
+  const finding = own ?? cause;
+  const tone = finding ? problemOf(finding).tone : !isApp && isFailing(parts) ? "bad" : "plain";
+  const average = parts.length > 0 && `avg ${durationText(parts.reduce((sum, part) => sum + part.sum_ms, 0) / totalCount(parts))}`;
+  const status = [own && problemOf(own).label, errorsText(parts)].filter(Boolean).join(" · ");
+  const content = [
+    nameText(name),
+    h("small", {}, [health.rateText(parts, isApp ? "requests" : "calls"), average].filter(Boolean).join(" · ")),
+    status && h("small.trouble", {}, status),
+    cause && h("span.badge", {}, "Origin"),
+  ];
+  const classes = `box.${tone}.${cause ? "origin" : ""}`;
+  if (!isApp) return h(`div.target.${classes}`, { title: visibleName(name) }, content);
+  return h(`a.${classes}`, { href: subjectLink(name), title: visibleName(name), "aria-current": name === center && "true" }, content);
+}
+
+/** @param {Present} present */
+function presentText({ calls, at }) {
+  const span = spanOf(calls);
+  return span.to > at ? `Numbers since ${timeOfDay(span.from)}` : `Numbers of ${spanText(span)}`;
 }
 
 /** @param {CallList} graph */
@@ -73,49 +122,46 @@ function noCalls({ enabled }) {
   return message("link", "No calls in this time range", h("p", {}, advice));
 }
 
-/** @param {State} state @param {CallList} graph @param {Partial<MapData>} data */
-function mapCard(state, graph, data) {
+/** @param {State} state @param {CallList} graph @param {Present} present */
+function mapCard(state, graph, present) {
   const all = edgesOf(graph.calls);
   if (all.length === 0) return noCalls(graph);
-  const edges = withoutMinorTargets(all);
-  const names = nodesOf(edges).flatMap(({ isApp, name }) => (isApp ? [name] : []));
+  const health = mapHealth(all, present);
+  const edges = withoutMinorTargets(all, health);
+  const names = nodesOf(edges).flatMap(({ kind, name }) => (kind === "app" ? [name] : []));
   const fits = edges.length <= MAP_EDGES_MAX;
-  const fallbacks = fits ? [] : [...(data.attention?.apps ?? []).map(finding => finding.app_id), names[0]];
-  const center = [state.around, ...fallbacks].find(name => names.includes(name)) ?? "";
+  const troubled = present.attention.apps.flatMap(({ origin, app_id: app }) => [origin?.app_id ?? app, app]);
+  const center = [state.around, ...(fits ? [] : [...troubled, names[0]])].find(name => names.includes(name)) ?? "";
   const shown = center ? neighborhood(edges, appNode(center), NEIGHBORHOOD_EDGES) : edges;
+  const nodes = new Map(nodesOf(shown).map(node => [node.id, node]));
+  const wanted = [appNode(state.around).id, ...health.origins.keys(), ...[...troubled, center].map(name => appNode(name).id)];
+  const focus = wanted.map(id => nodes.get(id)).find(Boolean);
   /** @type {[string, string][]} */
   const choices = [...(fits ? [""] : []), ...names.toSorted()].map(name => [name, name ? visibleName(name) : "All apps"]);
-  const box = (/** @type {MapNode} */ node) => (node.isApp ? appBox(node.name, node.name === center, data) : targetBox(node, shown));
   const extent =
     shown.length < all.length &&
     `Showing ${whole(shown.length)} of ${graph.truncated ? "more than " : ""}${whole(all.length)} dependencies. `;
+  const key = `A box covers all routes of its app, or all calls to its target. Red arrows have at least ${percent(FAILING_SHARE)} errors.`;
   return card(
     center ? "Neighborhood" : counted(names.length, "app"),
-    dropdown("Center the map on", choices, center, around => go({ around })),
-    graphPicture(shown, box, edge => failureTone(edge.calls)),
-    h(
-      "p.remark",
-      {},
-      extent,
-      `Boxes show a current problem, or the average duration. Red arrows have at least ${percent(FAILING_SHARE)} errors.`,
-    ),
-    uncheckedNote(data.attention),
+    [h("span.period", {}, presentText(present)), dropdown("Center the map on", choices, center, around => go({ around }))],
+    graphPicture(shown, node => mapBox(node, all, health, center), edge => edgeLook(edge, health), focus),
+    h("p.remark", {}, extent, key),
+    uncheckedNote(present.attention),
   );
 }
 
 /** @type {View<MapData>} */
 export const mapView = {
   sources(state) {
-    const calls = callParams(state, { prefix: prefixOf(state), limit: 10_000 });
-    const top = callParams(state, { prefix: prefixOf(state), limit: 1000, by: "count" });
+    const calls = callParams(state, { prefix: prefixOf(state), limit: MAP_CALLS_MAX });
     return {
       graph: { key: ["calls", calls], keepMs: CALLS_KEEP_MS, load: signal => query("v1/calls", calls, signal) },
-      apps: { key: ["apps of the map", top], keepMs: CALLS_KEEP_MS, load: signal => query("v1/top", top, signal) },
-      attention: attentionSource(state),
+      present: presentSource(state),
     };
   },
 
   heading: (state, { graph }) => pageHeading("Map", coverage(state, graph, undefined), timeControls(state)),
 
-  content: (state, data) => (data.graph ? mapCard(state, data.graph, data) : placeholder()),
+  content: (state, { graph, present }) => (graph && present ? mapCard(state, graph, present) : placeholder()),
 };

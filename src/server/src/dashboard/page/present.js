@@ -1,0 +1,47 @@
+// Loads the problems at the end of the time range, and the traffic of its last minutes. An average over the range would hide a new fault.
+
+import { query, serverNow, unless } from "./api.js";
+import { callParams } from "./calls.js";
+import { MINUTE } from "./components/format.js";
+import { attentionSource } from "./sources.js";
+import { absoluteRange, prefixOf, selectedSpan } from "./state.js";
+
+/** The current value of a problem covers at most this time. */
+const MEASURED_MS = 5 * MINUTE;
+/** Both queries read all apps, but only a few minutes. */
+const PRESENT_KEEP_MS = 10_000;
+export const MAP_CALLS_MAX = 10_000;
+
+/**
+ * Returns the last minutes of a range, but not those before a problem began.
+ * @param {State} state @param {Finding[]} findings @returns {Span}
+ */
+export function lastMinutes(state, findings) {
+  const range = selectedSpan(state);
+  const now = Math.ceil(serverNow() / MINUTE) * MINUTE;
+  const to = state.from ? Math.max(Math.min(range.to, now), range.from + MINUTE) : now;
+  // A problem usually begins within its first minute, and the last minute may have only just begun.
+  const start = Math.max(to - MEASURED_MS, ...findings.map(finding => Date.parse(finding.since) + MINUTE));
+  return { from: Math.max(Math.min(start, to - 2 * MINUTE), state.from ? range.from : 0), to };
+}
+
+/** @param {State} state @returns {Source<Present>} */
+export function presentSource(state) {
+  const problems = attentionSource(state);
+  return {
+    key: ["present", problems.key, state.from, state.to],
+    keepMs: PRESENT_KEEP_MS,
+    async load(signal) {
+      const attention = await problems.load(signal, () => undefined);
+      const read = (/** @type {State} */ period) =>
+        Promise.all([
+          query("v1/calls", callParams(period, { prefix: prefixOf(state), limit: MAP_CALLS_MAX }), signal),
+          query("v1/top", callParams(period, { prefix: prefixOf(state), limit: 1000, by: "count" }), signal),
+        ]);
+      const recent = { ...state, ...absoluteRange(lastMinutes(state, attention.apps)) };
+      // An old range may have no minutes.
+      const [calls, top] = (await unless(400, read(recent))) ?? (await read(state));
+      return { attention, calls, top, at: serverNow() };
+    },
+  };
+}
