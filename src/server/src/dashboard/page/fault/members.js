@@ -1,7 +1,7 @@
 // Finds the roles of the incidents of one fault: which is at the origin, which has the error message, and whose calls are blamed.
 
 /** Returns the apps from an incident's own to its origin. @param {Incident} incident */
-export function chainOf({ app_id: app, via = [], origin }) {
+function chainOf({ app_id: app, via = [], origin }) {
   return [...new Set([app, ...via, origin?.app_id ?? app])];
 }
 
@@ -10,14 +10,23 @@ export function originFirst(members) {
   return members.toSorted((one, other) => chainOf(one).length - chainOf(other).length);
 }
 
-/** Returns the longest chain of callers that leads to an incident's origin. @param {Incident} incident @param {Incident[]} members */
-export function longestChain(incident, members) {
+/**
+ * Returns the incident with the longest chain of callers to an incident's origin. Its chain, its `origin_detail` and the chart of the
+ * blamed calls describe the same calls.
+ * @param {Incident} incident @param {Incident[]} members
+ */
+export function farthestCaller(incident, members) {
   // Missing traffic spreads downstream, so its chain does not follow the calls.
   const callers = [incident, ...members].filter(
-    ({ origin, problem }) => origin?.app_id === incident.origin?.app_id && !["silent", "quieter"].includes(problem),
+    ({ origin, problem }) => origin && origin.app_id === incident.origin?.app_id && !["silent", "quieter"].includes(problem),
   );
-  const longest = incident.origin && originFirst(callers).at(-1);
-  return longest ? chainOf(longest) : [incident.origin?.app_id ?? incident.app_id];
+  return callers.toSorted((one, other) => chainOf(other).length - chainOf(one).length).at(0);
+}
+
+/** @param {Incident} incident @param {Incident[]} members */
+export function longestChain(incident, members) {
+  const caller = farthestCaller(incident, members);
+  return caller ? chainOf(caller) : [incident.origin?.app_id ?? incident.app_id];
 }
 
 /** Returns the incident of the origin's own app, or else the given one. @param {Incident} incident @param {Incident[]} members */

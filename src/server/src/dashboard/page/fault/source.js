@@ -53,8 +53,10 @@ async function readEvidence(around, incident, members, signal) {
     read(exemplarsSource({ ...around, app: of.app_id, route: of.route ?? "", ...pastRange(incidentSpan(of)) }, kind));
   const source = sourceOf(incident, members);
   const route = (incident.of_route && incident.route) || "";
+  // The usual few errors of a slow app would look like the cause.
+  const failing = witnessOf(members) ?? (source.problem === "slower" ? undefined : source);
   const [failed, slowest, versions, symptom, blamed, origin] = await Promise.all([
-    examples(witnessOf(members) ?? source, "failed"),
+    failing && examples(failing, "failed"),
     examples(source, "slowest"),
     read(versionsSource(around)),
     ifAvailable(readSeries(around, { app_id: incident.app_id, route }, signal)),

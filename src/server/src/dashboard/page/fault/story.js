@@ -9,7 +9,7 @@ import { errorShare, totalCount } from "../components/timeline.js";
 import { icon, nameText, placeholder } from "../components/widgets.js";
 import { similarGroups } from "../exemplars.js";
 import { incidentSpan } from "../incidents.js";
-import { longestChain, sourceOf, witnessOf } from "./members.js";
+import { farthestCaller, longestChain, sourceOf, witnessOf } from "./members.js";
 
 /** @type {Record<string, ChartKind>} */
 const PROBLEM_CHARTS = { failing: "Errors", rejecting: "Errors", slower: "Duration", silent: "Rate", quieter: "Rate" };
@@ -41,8 +41,8 @@ export function causeCard({ incident, members, evidence, href, optionsFor }) {
   if (incident.notice) return null;
   const source = sourceOf(incident, members);
   const { app_id: app, cause, deploy, load_detail: load } = source;
-  const relatives = members.filter(member => member.origin?.app_id === incident.origin?.app_id);
-  const detail = !incident.until && [incident, ...relatives].find(member => member.origin_detail)?.origin_detail;
+  const calling = incident.origin?.target && incident.origin_detail ? incident : farthestCaller(incident, members);
+  const detail = !incident.until && calling?.origin_detail;
   const label = cause && cause.label !== "route" && cause;
   const labelAnchor = label && h("a", { href: href(app, "", { label: `${label.label}:${label.value}` }) }, nameText(label.value));
   const how = deploy?.rollback ? " returned in a rollback at " : " was deployed at ";
@@ -56,7 +56,8 @@ export function causeCard({ incident, members, evidence, href, optionsFor }) {
     chainList(incident, members, href),
   ];
   const { name, timeline } = evidence?.blamed ?? { name: `all routes of ${app}`, timeline: load ? evidence?.origin : undefined };
-  const chart = timeline && singleChart(load ? "Rate" : tellingChart(timeline, source), name, timeline, optionsFor(app, timeline));
+  const kind = load && !incident.origin?.target ? "Rate" : tellingChart(timeline, source);
+  const chart = timeline && singleChart(kind, name, timeline, optionsFor(app, timeline));
   return storyCard("Why", text, chart);
 }
 
