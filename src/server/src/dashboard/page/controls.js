@@ -131,9 +131,12 @@ export function coverage(state, response, series) {
   ];
 }
 
-/** Heads the numbers of the whole time range, which differ from those of a current problem. @param {State} state @param {Child} subject */
-export function scopeHeading(state, subject) {
-  return h("h2.scope", {}, subject, " · ", state.from ? spanText(selectedSpan(state)) : `last ${RANGES[rangeName(state)].words}`);
+/**
+ * Heads the numbers of the whole time range, which differ from those of a current problem.
+ * @param {State} state @param {Child} subject @param {Span} span what the node has rounded the range to
+ */
+export function scopeHeading(state, subject, span = selectedSpan(state)) {
+  return h("h2.scope", {}, subject, " · ", state.from ? spanText(span) : `last ${RANGES[rangeName(state)].words}`);
 }
 
 /** @param {State} state @param {Timeline | undefined} timeline @returns {ChartOptions} */

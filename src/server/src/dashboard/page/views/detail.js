@@ -6,7 +6,7 @@ import { attentionSection, findingList, findingsBy, measurement, uncheckedNote }
 import { percentileLegend, redCharts } from "../components/charts.js";
 import { heatmap, histogram } from "../components/distribution.js";
 import { h } from "../components/dom.js";
-import { durationText } from "../components/format.js";
+import { durationText, spanOf } from "../components/format.js";
 import { statusCards } from "../components/outcomes.js";
 import { splitCharts } from "../components/split.js";
 import { statisticTiles } from "../components/statistics.js";
@@ -119,7 +119,7 @@ export const detailView = {
     const routesCsv = routes && csvButton("Download routes as CSV", `${downloadName(state)} routes`, () => rankingCsv(routes));
     return [
       problem,
-      scopeHeading(state, selectionName(state)),
+      scopeHeading(state, selectionName(state), summary && spanOf(summary)),
       summary ? statisticTiles(summary, rate, COMPARISONS[comparisonOf(state)]) : h("dl.tiles.pending"),
       timeCharts(state, { series, curves }, options),
       h("div.halves", {}, exemplarCards(state, others)),

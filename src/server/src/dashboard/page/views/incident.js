@@ -100,7 +100,7 @@ export const incidentView = {
       timelineCard(originFirst(members), mutes),
       h("div.halves", {}, exampleCards(around, story, links)),
       evidence?.origin && [
-        scopeHeading(around, ["All routes of ", appAnchor(around.app, story.href)]),
+        scopeHeading(around, ["All routes of ", appAnchor(around.app, story.href)], evidence.origin),
         redCharts(evidence.origin, story.optionsFor(around.app, evidence.origin), {}),
       ],
     ];

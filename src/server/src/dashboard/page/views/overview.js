@@ -5,7 +5,7 @@ import { getOptional } from "../api.js";
 import { attentionCard, findingsBy } from "../components/attention.js";
 import { redCharts } from "../components/charts.js";
 import { h } from "../components/dom.js";
-import { compact, throughput, visibleName } from "../components/format.js";
+import { compact, spanOf, throughput, visibleName } from "../components/format.js";
 import { errorRateText, rateBadge } from "../components/statistics.js";
 import { averageRate } from "../components/timeline.js";
 import { amount, icon, pageHeading } from "../components/widgets.js";
@@ -89,7 +89,7 @@ export const overviewView = {
     return [
       routes,
       problems,
-      scopeHeading(state, state.search || state.env ? "These apps together" : "All apps together"),
+      scopeHeading(state, state.search || state.env ? "These apps together" : "All apps together", ranking && spanOf(ranking.top)),
       redCharts(series?.timeline, options, asides),
       past,
       rankingCard(state, ranking, findingsBy("app_id", attention?.apps)),
