@@ -64,7 +64,7 @@ function callsRow(calls, name, kind = "") {
 function targetRows(calls) {
   const { target, operations = [] } = calls;
   const owner = () => h("span.spoken", {}, nameText(target), ": ");
-  const rest = `These ${operations.length} operations take the most time. There are more.`;
+  const rest = "There are more operations, with less total time.";
   return [
     callsRow(calls, calleeName(calls)),
     operations.map(one => callsRow(one, [owner(), h("code", {}, nameText(one.operation))], "operation")),

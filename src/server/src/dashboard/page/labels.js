@@ -69,7 +69,8 @@ export function mixedEnvironmentsNotice(state, labels) {
 export function labelCards(state, labels) {
   return (labels?.tables ?? []).map(({ name, ranking }) => {
     if (!ranking) return card(`By ${visibleName(name)}`, null, h("p.remark", {}, "This table is unavailable at the moment."));
-    const download = csvButton(`Download the ${visibleName(name)} table`, `${state.app} ${state.route} ${name}`, () => rankingCsv(ranking));
+    const file = `${state.app} ${state.route} ${name}`;
+    const download = csvButton(`Download the ${visibleName(name)} table as CSV`, file, () => rankingCsv(ranking));
     return labelCard(state, name, ranking, download);
   });
 }

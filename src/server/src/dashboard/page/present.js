@@ -2,7 +2,8 @@
 
 import { query, serverNow, unless } from "./api.js";
 import { callParams } from "./calls.js";
-import { MINUTE } from "./components/format.js";
+import { MINUTE, spanOf, spanText, timeOfDay } from "./components/format.js";
+import { totalCount } from "./components/timeline.js";
 import { attentionSource } from "./sources.js";
 import { absoluteRange, prefixOf, selectedSpan } from "./state.js";
 
@@ -44,4 +45,16 @@ export function presentSource(state) {
       return { attention, calls, top, at: serverNow() };
     },
   };
+}
+
+/** Returns the events per second, up to the time `at`. @param {Statistics[]} parts @param {Period} period @param {number} at */
+export function presentRate(parts, period, at) {
+  const { from, to } = spanOf(period);
+  return (1000 * totalCount(parts)) / Math.max(Math.min(to, at) - from, 1000);
+}
+
+/** Says which time the numbers cover. @param {Present} present */
+export function presentText({ calls, at }) {
+  const span = spanOf(calls);
+  return span.to > at && at - span.from <= MEASURED_MS ? `Numbers since ${timeOfDay(span.from)}` : `Numbers of ${spanText(span)}`;
 }

@@ -3,7 +3,7 @@
 import { byId, h } from "./dom.js";
 import { nodesOf } from "./graph.js";
 
-const NODE_SIZE = { width: 164, height: 58 };
+const NODE_SIZE = { width: 164, height: 64 };
 /** A label may have a second line, for which the distance between edges leaves room. */
 const LABEL_SIZE = { width: 68, height: 16 };
 const SPACING = { nodesep: 16, edgesep: 12, ranksep: 40, marginx: 16, marginy: 16 };

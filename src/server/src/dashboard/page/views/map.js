@@ -4,13 +4,13 @@ import { query } from "../api.js";
 import { CALLS_KEEP_MS, callParams } from "../calls.js";
 import { findingsBy, problemOf, uncheckedNote } from "../components/attention.js";
 import { h } from "../components/dom.js";
-import { counted, durationText, percent, spanOf, spanText, throughput, timeOfDay, visibleName, whole } from "../components/format.js";
+import { counted, durationText, percent, shortName, throughput, visibleName, whole } from "../components/format.js";
 import { graphPicture } from "../components/graph-picture.js";
 import { appNode, edgesOf, neighborhood, nodesOf, originNode } from "../components/graph.js";
 import { errorShare, totalCount } from "../components/timeline.js";
-import { card, dropdown, message, nameText, pageHeading, placeholder } from "../components/widgets.js";
+import { card, dropdown, message, pageHeading, placeholder } from "../components/widgets.js";
 import { coverage, timeControls } from "../controls.js";
-import { MAP_CALLS_MAX, presentSource } from "../present.js";
+import { MAP_CALLS_MAX, presentRate, presentSource, presentText } from "../present.js";
 import { go, prefixOf, subjectLink } from "../state.js";
 
 /** A larger graph is unreadable, so the map then shows the neighborhood of one app. */
@@ -29,16 +29,14 @@ function mapHealth(edges, { attention, calls, top, at }) {
     const node = finding.origin && originNode(finding.origin, edges);
     if (node && !origins.has(node.id)) origins.set(node.id, finding);
   }
-  const perSecond = (/** @type {Statistics[]} */ parts, /** @type {Period} */ period) =>
-    (1000 * totalCount(parts)) / Math.max(Math.min(spanOf(period).to, at) - spanOf(period).from, 1000);
-  const largest = Math.max(0, ...calls.calls.map(one => perSecond([one], calls)));
+  const largest = Math.max(0, ...calls.calls.map(one => presentRate([one], calls, at)));
   return {
     origins,
     findings: findingsBy("app_id", attention.apps),
     callsOf: edge => edge.calls.flatMap(one => recent.get(`${one.caller}\n${one.target}`) ?? []),
     requestsOf: app => top.apps.filter(row => row.app_id === app),
     rateText: (parts, kind) => {
-      if (parts.length) return roughRate(perSecond(parts, kind === "calls" ? calls : top), largest);
+      if (parts.length) return roughRate(presentRate(parts, kind === "calls" ? calls : top, at), largest);
       // What a truncated response lacks is unknown.
       return (kind === "calls" ? calls.truncated : top.app_count > top.apps.length) ? "" : `no ${kind}`;
     },
@@ -98,7 +96,7 @@ function mapBox({ id, name, kind }, edges, health, center) {
   const average = parts.length > 0 && `avg ${durationText(parts.reduce((sum, part) => sum + part.sum_ms, 0) / totalCount(parts))}`;
   const status = [own && problemOf(own).label, errorsText(parts)].filter(Boolean).join(" · ");
   const content = [
-    nameText(name),
+    h("bdi", {}, shortName(name)),
     h("small", {}, [health.rateText(parts, isApp ? "requests" : "calls"), average].filter(Boolean).join(" · ")),
     status && h("small.trouble", {}, status),
     cause && h("span.badge", {}, "Origin"),
@@ -106,12 +104,6 @@ function mapBox({ id, name, kind }, edges, health, center) {
   const classes = `box.${tone}.${cause ? "origin" : ""}`;
   if (!isApp) return h(`div.target.${classes}`, { title: visibleName(name) }, content);
   return h(`a.${classes}`, { href: subjectLink(name), title: visibleName(name), "aria-current": name === center && "true" }, content);
-}
-
-/** @param {Present} present */
-function presentText({ calls, at }) {
-  const span = spanOf(calls);
-  return span.to > at ? `Numbers since ${timeOfDay(span.from)}` : `Numbers of ${spanText(span)}`;
 }
 
 /** @param {CallList} graph */
