@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
 """Checks the types of the dashboard's scripts, and runs its tests in Chromium.
 
-    TOOLS/python/bin/python tests/clients/dashboard.py TOOLS
+    TOOLS/python/bin/python tests/clients/dashboard.py TOOLS [--layout]
 
 TOOLS is where `tests/clients/run install` has put Playwright, axe-core and TypeScript. Needs chromium, and the binary that HOURMARK_BINARY
-names.
+names. With --layout, only the test of dashboard_layout.py runs.
 """
 
 import subprocess
@@ -18,6 +18,7 @@ from pathlib import Path
 import dashboard_causes
 import dashboard_incidents
 import dashboard_labels
+import dashboard_layout
 import dashboard_outages
 import dashboard_report
 import dashboard_views
@@ -39,7 +40,13 @@ def run(browser: Browser, tests: Iterable[Callable[..., None]], *arguments: obje
             harness.say(f"{test.__name__}: passed in {time.monotonic() - began:.1f} s")
 
 
-def run_all(browser: Browser, tools: Path) -> None:
+def run_layout(browser: Browser, axe: str) -> None:
+    with cluster(1, PORT + 70) as single:
+        single.wait_highest_level()
+        run(browser, [dashboard_layout.every_view_fits_and_is_accessible], single.urls[0], axe)
+
+
+def run_behavior(browser: Browser, axe: str) -> None:
     with cluster(1, PORT + 60) as shop, ThreadPoolExecutor() as pool:
         # The outage tests mostly wait, so the history loads meanwhile.
         history = pool.submit(send, shop.urls[0], dashboard_incidents.events())
@@ -47,7 +54,6 @@ def run_all(browser: Browser, tools: Path) -> None:
             run(browser, dashboard_outages.TESTS, nodes)
         run(browser, dashboard_report.TESTS)
         history.result()
-        axe = (tools / "node_modules/axe-core/axe.min.js").read_text()
         accessibility = update_wrapper(partial(views_have_no_accessibility_violations, axe=axe), views_have_no_accessibility_violations)
         run(browser, [*dashboard_incidents.TESTS, accessibility], shop.urls[0])
         shop.wait_level(dashboard_causes.LEVEL)
@@ -60,9 +66,12 @@ def run_all(browser: Browser, tools: Path) -> None:
 
 def main() -> None:
     tools = Path(sys.argv[1])
+    axe = (tools / "node_modules/axe-core/axe.min.js").read_text()
     [project] = Path(harness.ROOT, "src").glob("**/dashboard/page/jsconfig.json")
     with subprocess.Popen([tools / "node_modules/.bin/tsc", "--project", project]) as types, chromium() as browser:
-        run_all(browser, tools)
+        run_layout(browser, axe)
+        if "--layout" not in sys.argv:
+            run_behavior(browser, axe)
     assert types.returncode == 0, "the scripts have type errors"
 
 
