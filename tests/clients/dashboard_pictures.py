@@ -41,9 +41,10 @@ def main() -> None:
             slower, failing = findings["slower"], findings["failing"]
             views: dict[str, tuple[dict[str, str], dict[str, Any]]] = {
                 "overview": ({}, {"height": 968}),
+                "map": ({"view": "map"}, {}),
                 "app": ({"app": slower["app_id"]}, {"height": 924}),
                 "route": ({"app": slower["app_id"], "route": slower["route"] or "", "scale": "log"}, {"height": 1040}),
-                "incident": ({"incident": failing["id"]}, {"height": 1100}),
+                "incident": ({"incident": failing["id"]}, {"height": 860}),
                 "phone-incident": ({"incident": failing["id"]}, {**PHONE, "width": 360, "height": 1400}),
                 "objective": ({"app": failing["app_id"], "range": "30m", "slo": "99.9", "below": "500"}, {"height": 1300}),
                 "deploy": ({"app": slower["app_id"], "split": "version"}, {"height": 1900}),
