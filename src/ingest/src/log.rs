@@ -42,6 +42,9 @@ pub trait EventLog: Send + Sync + 'static {
     /// Returns whether all replicas can store labels. If not, labels are dropped.
     fn stores_labels(&self) -> bool;
 
+    /// Returns whether all replicas can store the operations of calls. If not, calls are stored without them.
+    fn stores_operations(&self) -> bool;
+
     /// Returns which parts of annotations the cluster keeps.
     fn annotation_policy(&self) -> AnnotationPolicy;
 

@@ -110,6 +110,10 @@ impl EventLog for Adapter {
         false
     }
 
+    fn stores_operations(&self) -> bool {
+        false
+    }
+
     fn annotation_policy(&self) -> AnnotationPolicy {
         AnnotationPolicy::Nothing
     }

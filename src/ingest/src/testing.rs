@@ -240,6 +240,10 @@ impl EventLog for FakeLog {
         !self.lacks_labels.load(Ordering::Relaxed)
     }
 
+    fn stores_operations(&self) -> bool {
+        self.stores_labels()
+    }
+
     fn annotation_policy(&self) -> AnnotationPolicy {
         AnnotationPolicy::Nothing
     }

@@ -9,7 +9,7 @@ use hourmark_auth::KnownApps;
 use hourmark_ingest::{AppendError, BodyHomes, EventLog, Lane};
 use hourmark_model::domain::{AnnotationPolicy, Expiry, RouteTemplates};
 use hourmark_model::format::{
-    LEVEL_0_3, LEVEL_BODY_IDENTITIES, LEVEL_BREAKDOWNS, LEVEL_LABELS, RESTORING_MESSAGE, RESTORING_RESPONSE,
+    LEVEL_0_3, LEVEL_0_4, LEVEL_BODY_IDENTITIES, LEVEL_BREAKDOWNS, LEVEL_LABELS, RESTORING_MESSAGE, RESTORING_RESPONSE,
 };
 use hourmark_settings::ClusterSettings;
 use hourmark_settings::current_settings::{CurrentSettings, Settings};
@@ -90,6 +90,10 @@ impl EventLog for ClusterAppend {
 
     fn stores_labels(&self) -> bool {
         self.cluster.feature_level() >= LEVEL_LABELS
+    }
+
+    fn stores_operations(&self) -> bool {
+        self.cluster.feature_level() >= LEVEL_0_4
     }
 
     async fn append(

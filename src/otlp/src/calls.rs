@@ -24,15 +24,18 @@ pub struct Calls<'r> {
     rules: &'r Rules,
     encoding: Encoding,
     calls: Vec<Call>,
-    targets: String,
-    /// A buffer that all spans reuse.
+    /// The targets and the operations of all calls.
+    names: String,
+    /// Buffers that all spans reuse.
     target: String,
+    operation: String,
 }
 
 struct Call {
     app: Rc<str>,
-    /// Its place in [`Calls::targets`].
+    /// Their places in [`Calls::names`].
     target: Range<usize>,
+    operation: Range<usize>,
     /// It has neither an app nor a route.
     event: Event<'static>,
     labels: LabelSet,
@@ -62,12 +65,20 @@ enum Kind {
 
 impl Calls<'_> {
     pub fn new(rules: &Rules, encoding: Encoding) -> Calls<'_> {
-        Calls { rules, encoding, calls: Vec::new(), targets: String::new(), target: String::new() }
+        Calls {
+            rules,
+            encoding,
+            calls: Vec::new(),
+            names: String::new(),
+            target: String::new(),
+            operation: String::new(),
+        }
     }
 
     /// Adds a client or producer span if it is a valid call.
     pub fn add(&mut self, resource: &Resource<'_>, span: &Span<'_>, peer: &Peer<'_>, sink: &mut Sink<'_>) {
         peer.write_target(&mut self.target);
+        peer.write_operation(&mut self.operation);
         let Some(mut call) = self.call(resource, span, sink) else { return };
         // The name of a producer span may end with that of its queue, which says nothing about the operation.
         let name = if span.is_producer { "" } else { span.name };
@@ -91,6 +102,7 @@ impl Calls<'_> {
     /// Adds the call with which a sidecar has passed a request on. It reports only one span for both.
     pub fn add_own_app(&mut self, resource: &Resource<'_>, span: &Span<'_>, sink: &mut Sink<'_>) {
         OWN_APP_TARGET.clone_into(&mut self.target);
+        self.operation.clear();
         let call = self.call(resource, span, sink);
         self.calls.extend(call.map(|call| Call { parent_link: None, ..call }));
     }
@@ -105,21 +117,25 @@ impl Calls<'_> {
             }
             let nested = std::iter::successors(Some(call), |outer| self.calls.get(outer.inner?));
             let link = nested.take(DEPTH_MAX).last().and_then(|innermost| innermost.link);
-            let details = Details { route: &self.targets[call.target.clone()], ..call.event.details };
+            let [route, method] = [&call.target, &call.operation].map(|place| &self.names[place.clone()]);
+            let details = Details { route, method, ..call.event.details };
             let event = Event { app_id: &call.app, details, ..call.event };
             // The response to an export reports only rejected requests.
             let _ = sink.push_call(&event, call.labels, link.filter(|_| !call.kind.is_database()));
         }
     }
 
-    /// Returns a span as a call to the current target.
+    /// Returns a span as a call with the current target and operation.
     fn call(&mut self, resource: &Resource<'_>, span: &Span<'_>, sink: &mut Sink<'_>) -> Option<Call> {
         let response_time = span.duration().ok()?;
         let request = span.attributes.request(span.name);
         if request.status == Some(SWITCHING_PROTOCOLS) {
             return None;
         }
-        self.targets.push_str(&self.target);
+        let [target, operation] = [&self.target, &self.operation].map(|name| {
+            self.names.push_str(name);
+            self.names.len() - name.len()..self.names.len()
+        });
         let outcome =
             self.rules.error_statuses.apply(request.status, Outcome::new(request.status, Some(request.has_failed)));
         let weight = span.weight(resource, self.rules, response_time).unwrap_or_default();
@@ -128,7 +144,8 @@ impl Calls<'_> {
         let own_link = span.link(span.span_id, self.encoding);
         Some(Call {
             app: same_app.map_or_else(|| resource.app.as_str().into(), Rc::clone),
-            target: self.targets.len() - self.target.len()..self.targets.len(),
+            target,
+            operation,
             event: Event { app_id: "", time: span.time(), response_time, details },
             labels: resource.labels(&self.rules.labels, &SelectedLabels::default(), sink.label_sets()),
             times_ns: span.start_ns..span.end_ns,

@@ -12,8 +12,8 @@ use crate::reason::Reason;
 use crate::rejections::Rejections;
 use bytes::Bytes;
 use hourmark_model::domain::{
-    Annotation, AnnotationPolicy, AppId, COMPANION_SUFFIX, Details, Event, EventTime, LABEL_NAME_BYTES_MAX, Outcome,
-    ResponseTime, RouteKind, RouteTemplates, TimeLimits, Weight, app_in_environment,
+    Annotation, AnnotationPolicy, AppId, COMPANION_SUFFIX, Details, Event, EventTime, LABEL_NAME_BYTES_MAX, LabelName,
+    Outcome, ResponseTime, RouteKind, RouteTemplates, TimeLimits, Weight, app_in_environment,
 };
 use hourmark_model::format::{Batch, BatchBuilder, Detail, LabelSet, LabelSets};
 use std::collections::BTreeMap;
@@ -29,6 +29,7 @@ pub struct Sink<'s> {
     partition_of: &'s dyn Fn(&str) -> u16,
     keeps_details: bool,
     keeps_labels: bool,
+    keeps_operations: bool,
     annotations: AnnotationPolicy,
     /// Says whose calls are kept; `None` if nobody's are.
     admits_caller: Option<&'s dyn Fn(&str) -> bool>,
@@ -63,6 +64,7 @@ impl<'s> Sink<'s> {
             partition_of,
             keeps_details: true,
             keeps_labels: true,
+            keeps_operations: true,
             annotations: AnnotationPolicy::All,
             admits_caller: None,
             is_known: &|_| false,
@@ -115,6 +117,12 @@ impl<'s> Sink<'s> {
     #[doc(hidden)]
     pub fn drop_labels(&mut self) {
         self.keeps_labels = false;
+    }
+
+    /// Drops the operations of all calls. It must not have events yet. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn drop_operations(&mut self) {
+        self.keeps_operations = false;
     }
 
     /// Names apps `ENVIRONMENT/APP`, even if the labels are dropped. It must not have events yet. Not part of the stable interface.
@@ -217,8 +225,8 @@ impl<'s> Sink<'s> {
         self.admits_caller.is_some()
     }
 
-    /// Accepts an outgoing call, whose route is the final name of its target. Of the labels, only the environment matters. Not part of the
-    /// stable interface.
+    /// Accepts an outgoing call. Its route is the final name of its target, and its method is that of its operation, or empty. Of the
+    /// labels, only the environment matters. Not part of the stable interface.
     #[doc(hidden)]
     pub fn push_call(&mut self, call: &Event<'_>, labels: LabelSet, link: Option<u64>) -> Result<(), Reason> {
         let Event { app_id, time, response_time, details } = *call;
@@ -245,6 +253,11 @@ impl<'s> Sink<'s> {
         }
         self.builder.describe_last(&Details { method: "", route: "", ..details });
         self.builder.name_last(details.route);
+        if !details.method.is_empty() && self.keeps_operations && self.keeps_labels {
+            let number = |sets: &mut LabelSets| sets.number([(LabelName::OPERATION, details.method)]);
+            let operation = self.builder.label_sets().number_of_text(details.method.as_bytes(), number);
+            self.builder.label_last(operation);
+        }
         self.link_last(link);
         Ok(())
     }

@@ -40,12 +40,12 @@ impl LabelFilter {
         }
     }
 
-    /// Returns whether one scan can combine it with these routes.
+    /// Returns whether one scan can combine it with these routes. For `operation`, that holds only in a scan of calls.
     pub fn is_stored_with(&self, routes: &RouteFilter) -> bool {
         match (self, routes) {
             (LabelFilter::Merged, _) | (_, RouteFilter::Merged) => true,
             (LabelFilter::Each(_), RouteFilter::Each) => false,
-            _ => self.name().is_some_and(LabelName::is_version),
+            _ => self.name().is_some_and(|name| name.is_version() || name.as_str() == LabelName::OPERATION),
         }
     }
 

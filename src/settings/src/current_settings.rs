@@ -14,7 +14,7 @@ use hourmark_model::domain::{
     Window,
 };
 use hourmark_model::format;
-use hourmark_model::format::{LEVEL_0_3, LEVEL_BREAKDOWNS, LEVEL_LABELS, LEVEL_SCANS, codec};
+use hourmark_model::format::{LEVEL_0_3, LEVEL_0_4, LEVEL_BREAKDOWNS, LEVEL_LABELS, LEVEL_SCANS, codec};
 use hourmark_model::segment::LEVEL_SEGMENTS;
 use hourmark_query::Conditions;
 use std::collections::BTreeSet;
@@ -155,6 +155,10 @@ impl Conditions for CurrentSettings {
 
     fn has_labels(&self) -> bool {
         self.cluster.feature_level() >= LEVEL_LABELS
+    }
+
+    fn has_operations(&self) -> bool {
+        self.cluster.feature_level() >= LEVEL_0_4
     }
 
     fn splits_environments(&self) -> bool {

@@ -8,7 +8,9 @@ use super::open_apps::{self, OpenApp};
 use super::routes::RouteName;
 use super::series::{Admission, SeriesName};
 use super::watermark::Watermark;
-use hourmark_model::domain::{EventTime, Exemplar, Hour, Link, Minute, ResponseTime, SketchConfig, is_companion};
+use hourmark_model::domain::{
+    EventTime, Exemplar, Hour, LabelName, Link, Minute, ResponseTime, SketchConfig, is_companion,
+};
 use hourmark_model::format::{Batch, Detail, LabelSet, LabelTable};
 use std::ops::Range;
 
@@ -45,7 +47,8 @@ impl Pass<'_> {
         self.label_table.members(set).iter().map(|label| &self.labels[*label as usize])
     }
 
-    /// Adds an event to the series of its route and version. Returns about how many more bytes its cell takes in a checkpoint.
+    /// Adds an event to the series of its route, with its version or operation. Returns about how many more bytes its cell takes in a
+    /// checkpoint.
     #[inline(always)]
     pub fn add_to_route(&mut self, app: &mut OpenApp, event: Placed, admission: &mut Admission<'_>) -> usize {
         let series = if event.detail.route == 0 { 0 } else { self.series_of_route(app, event, admission) };
@@ -74,7 +77,8 @@ impl Pass<'_> {
             Some((known, series)) if known == context => return series,
             _ => self.routes[index],
         };
-        let label = self.labels_of(event.labels).rfind(|label| label.is_version());
+        let per_route = LabelName::per_route(app.id.as_str());
+        let label = self.labels_of(event.labels).rfind(|label| label.name == per_route);
         let series = app.by_route.series.number(&app.id, SeriesName { route: Some(&route), label }, hour, admission);
         self.last_series[index] = (!is_not_found).then_some((context, series));
         series

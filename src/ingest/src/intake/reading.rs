@@ -100,6 +100,9 @@ impl Reading<'_> {
             if !log.stores_labels() {
                 sink.drop_labels();
             }
+            if !log.stores_operations() {
+                sink.drop_operations();
+            }
             if Naming::of(self.limits) == Naming::ByEnvironment {
                 sink.split_environments();
             }

@@ -1,7 +1,9 @@
 //! Labels, such as `version` or `instance`. Each divides the events of an app by its values.
 //!
-//! Labels are not combined with each other, so their cost is a sum and not a product. Only the version is also stored for each route.
+//! Labels are not combined with each other, so their cost is a sum and not a product. Only the version is also stored for each route,
+//! and the operation of a call for each target.
 
+use super::companion::is_companion;
 use super::route::Route;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
@@ -69,12 +71,28 @@ impl LabelName {
     pub const REGION: &'static str = "region";
     /// Production or staging, for example.
     pub const ENVIRONMENT: &'static str = "environment";
+    /// What a call asks of its target, such as `SELECT orders`. It is the only label of calls. Not part of the stable interface.
+    #[doc(hidden)]
+    pub const OPERATION: &'static str = "operation";
     /// The names that every app can have, however many others it has.
     pub const STANDARD: [&'static str; 4] = [Self::VERSION, Self::INSTANCE, Self::REGION, Self::ENVIRONMENT];
 
     /// Returns the name `version`.
     pub fn version() -> LabelName {
         LabelName(LabelName::VERSION.into())
+    }
+
+    /// Returns the name `operation`. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn operation() -> LabelName {
+        LabelName(LabelName::OPERATION.into())
+    }
+
+    /// Returns the only label that an app or a companion stores for each of its routes. Not part of the stable interface.
+    #[doc(hidden)]
+    #[inline]
+    pub fn per_route(app: &str) -> &'static str {
+        if is_companion(app) { LabelName::OPERATION } else { LabelName::VERSION }
     }
 
     /// Returns whether `name` can be the name of a label.

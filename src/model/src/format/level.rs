@@ -48,8 +48,9 @@ pub const LEVEL_INCIDENTS: u16 = 10;
 /// - Between nodes: the requests for exemplars, links, retained events, the usage of minutes, and the senders of metrics.
 pub const LEVEL_0_3: u16 = 19;
 
-/// Everything that release 0.4.0 has added: the notice of a disk that is almost full, the exclusion of targets, and the requests for the
-/// state of a disk, for the rehearsal of a command and for the senders of spans.
+/// Everything that release 0.4.0 has added: the operations of calls, versions 6 to 8 of incident records, the notice of a disk that is
+/// almost full, the exclusion of targets, and the requests for the state of a disk, for the rehearsal of a command and for the senders of
+/// spans.
 pub const LEVEL_0_4: u16 = 20;
 
 /// The highest level that this build understands.

@@ -30,7 +30,8 @@ pub enum Bucket {
 /// first, then its routes by name, and then the series without a route.
 ///
 /// For its route and for each of its labels, an event is in exactly one series that has it. If it has a route and a version, that is the
-/// same series, so versions take hardly any space. A route or a version is therefore the sum of all series that have it.
+/// same series, so versions take hardly any space. A route or a version is therefore the sum of all series that have it. In a
+/// companion, the operation takes the place of the version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SeriesKey<'a>(pub &'a [u8]);
 
@@ -163,7 +164,7 @@ impl<'a> SeriesKey<'a> {
     pub fn erased_prefix(app: &AppId, erased: &ErasedSeries) -> Vec<u8> {
         let route = if let ErasedSeries::Route(route) = erased { Some(route) } else { None };
         let mut prefix = SeriesKey::encode(app, route);
-        if let Some(name) = erased.label_name().filter(|name| *name != LabelName::VERSION) {
+        if let Some(name) = erased.label_name().filter(|name| *name != LabelName::per_route(app.as_str())) {
             prefix.extend_from_slice(name.as_bytes());
             prefix.push(EQUALS);
         }

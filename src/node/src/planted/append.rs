@@ -88,6 +88,10 @@ impl EventLog for Faulty {
         self.append.stores_labels()
     }
 
+    fn stores_operations(&self) -> bool {
+        self.append.stores_operations()
+    }
+
     fn annotation_policy(&self) -> AnnotationPolicy {
         self.append.annotation_policy()
     }

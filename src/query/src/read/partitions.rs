@@ -36,6 +36,11 @@ pub trait Conditions: Send + Sync + 'static {
     /// Whether all nodes understand labels.
     fn has_labels(&self) -> bool;
 
+    /// Whether all nodes understand the operations of calls.
+    fn has_operations(&self) -> bool {
+        false
+    }
+
     /// Whether the apps of new events are named `ENVIRONMENT/APP`.
     fn splits_environments(&self) -> bool {
         false

@@ -32,15 +32,20 @@ fn read_call(number: u64, text: &str, sink: &mut Sink<'_>) -> Result<(), String>
     let read =
         exact_record(text.as_bytes(), &sink.limits(), None).inspect_err(|reason| sink.reject(number, *reason, ""));
     let Ok(Some(record)) = read else { return Ok(()) };
-    let [target] = fields(text.trim(), ["target"]);
+    let [target, operation] = fields(text.trim(), ["target", "operation"]);
     if !target.starts_with('"') || target == r#""""# {
         return Err(format!("call {number} needs the string `target`; to send requests, use /v1/events"));
     }
-    let mut name = String::new();
-    Peer::named(&scalar(target)).write_target(&mut name);
+    let target = scalar(target);
+    let operation = if operation.starts_with('"') { scalar(operation) } else { Default::default() };
+    let peer = Peer::named(&target, &operation);
+    let [mut target_name, mut operation_name] = [String::new(), String::new()];
+    peer.write_target(&mut target_name);
+    peer.write_operation(&mut operation_name);
     let labels = sink.label_set(&record.optional.labels);
     let mut call = record.event(number);
-    call.details.route = &name;
+    call.details.route = &target_name;
+    call.details.method = &operation_name;
     if let Err(reason) = sink.push_call(&call, labels, None) {
         sink.reject(number, reason, call.app_id);
     }

@@ -1,5 +1,6 @@
 //! Names the target of a client or producer span. The old and the stable semantic conventions give the same name.
 
+mod operation;
 mod overhead;
 
 use super::address::Address;
@@ -34,6 +35,10 @@ pub struct Peer<'a> {
     is_http: bool,
     /// The name of a database's operation, and its statement.
     commands: [&'a str; 2],
+    /// The instrumentation's own summary of that statement.
+    summary: &'a str,
+    /// The table or collection.
+    collection: &'a str,
     /// The type and the name of a messaging operation.
     operations: [&'a str; 2],
     is_temporary: bool,
@@ -53,6 +58,8 @@ impl<'a> Peer<'a> {
                 b"serv"
                     | b"peer"
                     | b"db.s"
+                    | b"db.c"
+                    | b"db.m"
                     | b"db.o"
                     | b"db.q"
                     | b"mess"
@@ -68,9 +75,9 @@ impl<'a> Peer<'a> {
         )
     }
 
-    /// Returns the peer that a client has named itself.
-    pub(super) fn named(service: &'a str) -> Peer<'a> {
-        Peer { service, ..Peer::default() }
+    /// Returns the peer that a client has named itself. `operation` may be a name, a statement or empty.
+    pub(super) fn named(service: &'a str, operation: &'a str) -> Peer<'a> {
+        Peer { service, summary: operation, ..Peer::default() }
     }
 
     /// Reads an attribute that is a string or a boolean.
@@ -89,6 +96,12 @@ impl<'a> Peer<'a> {
             "messaging.operation.name" => self.operations[1] = value,
             "db.operation.name" | "db.operation" => self.commands[0] = value,
             "db.query.text" | "db.statement" => self.commands[1] = value,
+            "db.query.summary" => self.summary = value,
+            "db.collection.name"
+            | "db.sql.table"
+            | "db.mongodb.collection"
+            | "db.cassandra.table"
+            | "db.cosmosdb.container" => self.collection = value,
             "celery.task_name" => self.is_task = true,
             "upstream_cluster" | "upstream_cluster.name" => self.is_proxy = true,
             "rpc.service" => self.rpc_service = value,

@@ -18,6 +18,9 @@ pub struct Call {
     /// What it has called: the name of an app, any other name, or a URL, of which only the host and the port are kept.
     #[schema(min_length = 1, example = "postgresql")]
     target: String,
+    /// What it has asked for, such as `GET` or `Cart/Add`. Of an SQL statement, only the verb and the first table are kept.
+    #[schema(nullable = false, example = "SELECT orders")]
+    operation: Option<String>,
     #[schema(schema_with = timestamp)]
     timestamp: String,
     /// How long the caller has waited, in milliseconds.

@@ -20,11 +20,12 @@ pub fn of_group(app: &AppId, selection: &PageSelection, group: &LabelValue) -> V
     }
 }
 
-/// Returns the prefix of the series in all groups, if their keys are ordered by group. Versions are scattered among the routes instead.
+/// Returns the prefix of the series in all groups, if their keys are ordered by group. Versions and operations are scattered among
+/// the routes instead.
 pub fn of_ordered_groups(app: &AppId, selection: &PageSelection) -> Option<Vec<u8>> {
     match &selection.labels {
         LabelFilter::Merged | LabelFilter::One(_) => Some(SeriesKey::routes_prefix(app)),
-        LabelFilter::Each(name) if !is_scattered(selection.route(), name) => {
+        LabelFilter::Each(name) if !is_scattered(app, selection.route(), name) => {
             let mut key = SeriesKey::encode(app, selection.route());
             SeriesKey::push_name(name, &mut key);
             Some(key)
@@ -42,12 +43,12 @@ pub fn of_overflows(app: &AppId, selection: &PageSelection) -> impl Iterator<Ite
 
 fn prefix(app: &AppId, route: Option<&Route>, label: Option<(&LabelName, &LabelValue)>) -> Vec<u8> {
     let mut key = SeriesKey::encode(app, route);
-    if let Some((name, value)) = label.filter(|(name, _)| !is_scattered(route, name)) {
+    if let Some((name, value)) = label.filter(|(name, _)| !is_scattered(app, route, name)) {
         SeriesKey::push_label(name, value, &mut key);
     }
     key
 }
 
-fn is_scattered(route: Option<&Route>, name: &LabelName) -> bool {
-    route.is_none() && name.is_version()
+fn is_scattered(app: &AppId, route: Option<&Route>, name: &LabelName) -> bool {
+    route.is_none() && name.as_str() == LabelName::per_route(app.as_str())
 }

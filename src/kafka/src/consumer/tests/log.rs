@@ -94,6 +94,10 @@ impl EventLog for Log {
         lock(&self.0).stores_labels
     }
 
+    fn stores_operations(&self) -> bool {
+        false
+    }
+
     fn annotation_policy(&self) -> AnnotationPolicy {
         AnnotationPolicy::Nothing
     }

@@ -1,0 +1,119 @@
+//! Names what a database call or a remote procedure call asks for, without any of its values.
+
+use super::Peer;
+use crate::calls::statement::push_summary;
+use hourmark_model::domain::{LabelValue, ROUTE_BYTES_MAX};
+
+/// The statements of these databases are a command and its arguments.
+const COMMAND_DATABASES: [&str; 3] = ["redis", "valkey", "memcached"];
+
+/// A part of a name with so many digits stands for a tenant, a shard or a date. `oauth2` does not.
+const ID_DIGITS_MIN: usize = 2;
+
+impl Peer<'_> {
+    /// Replaces `name` by that of the operation, which is a valid label value or empty.
+    pub fn write_operation(&self, name: &mut String) {
+        name.clear();
+        if self.is_database() || !self.summary.is_empty() {
+            self.push_query(name);
+            if name.bytes().filter(u8::is_ascii_digit).count() >= ID_DIGITS_MIN {
+                *name = without_ids(name);
+            }
+        }
+        let (service, method) = self.rpc();
+        if name.is_empty() && is_name(method) && !self.is_queue() {
+            if is_name(service) {
+                name.extend([service.rsplit('.').next().unwrap_or(service), "/"]);
+            }
+            name.push_str(method);
+        }
+        name.truncate(name.floor_char_boundary(ROUTE_BYTES_MAX));
+        if !LabelValue::is_valid(name) {
+            name.clear();
+        }
+    }
+
+    fn push_query(&self, name: &mut String) {
+        let [operation, statement] = self.commands;
+        // Nothing stops a client from putting a whole statement where a name belongs.
+        if is_name(self.summary) && !has_clause(self.summary) {
+            return name.push_str(self.summary);
+        }
+        let operation = Some(operation).filter(|operation| is_name(operation) && !has_clause(operation));
+        if let Some(operation) = operation.filter(|_| is_name(self.collection)) {
+            return name.extend([operation, " ", self.collection]);
+        }
+        if COMMAND_DATABASES.contains(&self.database) {
+            let command = operation.unwrap_or(statement).split_ascii_whitespace().next();
+            name.extend(command.filter(|word| word.bytes().all(|byte| byte.is_ascii_alphabetic() || byte == b'.')));
+            return name.make_ascii_uppercase();
+        }
+        push_summary(if statement.is_empty() { self.summary } else { statement }, name);
+        if name.is_empty() {
+            name.extend(operation);
+        }
+    }
+}
+
+/// Returns whether a text has only the characters of identifiers, so neither quotes nor operators.
+fn is_name(text: &str) -> bool {
+    let is_allowed = |letter: char| letter.is_alphanumeric() || matches!(letter, ' ' | '_' | '.' | '-' | '/' | '$');
+    !text.is_empty() && text.chars().all(is_allowed)
+}
+
+fn has_clause(text: &str) -> bool {
+    text.split(' ').skip(1).any(|word| ["FROM", "INTO", "WHERE"].iter().any(|clause| clause.eq_ignore_ascii_case(word)))
+}
+
+/// Turns `tenant_4821.orders_2026_11` into `tenant_{id}.orders_{id}_{id}`.
+fn without_ids(name: &str) -> String {
+    let mut result = String::new();
+    for piece in name.split_inclusive(|letter: char| !letter.is_alphanumeric()) {
+        let part = piece.trim_end_matches(|letter: char| !letter.is_alphanumeric());
+        match part.find(|letter: char| letter.is_ascii_digit()) {
+            Some(first) if part.bytes().filter(u8::is_ascii_digit).count() >= ID_DIGITS_MIN => {
+                let is_hex = part.bytes().all(|byte| byte.is_ascii_hexdigit());
+                result.extend([if is_hex { "" } else { &part[..first] }, "{id}", &piece[part.len()..]]);
+            }
+            _ => result.push_str(piece),
+        }
+    }
+    result
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn operations_come_from_the_best_attribute_and_have_no_values() {
+        let mut name = String::new();
+        for (attributes, operation) in [
+            ("db.system=mysql|db.query.summary=SELECT a b|db.operation=SELECT|db.sql.table=a", "SELECT a b"),
+            ("db.system=mysql|db.query.summary=SELECT a FROM b WHERE c IS true", "SELECT b"),
+            ("db.system=mysql|db.query.summary=UPDATE a SET b = 'secret'", "UPDATE a"),
+            ("db.system.name=mongodb|db.operation.name=find|db.collection.name=users|db.query.text={}", "find users"),
+            ("db.system=mongodb|db.operation=ping|db.statement={\"ping\": \"secret\"}", "ping"),
+            ("db.system=mongodb|db.statement={\"find\": \"secret\"}", ""),
+            ("db.system=postgresql|db.operation=SELECT|db.statement=SELECT * FROM orders", "SELECT orders"),
+            ("db.system=postgresql|db.statement=DELETE FROM t_4821.oauth2_2026_a3f9", "DELETE t_{id}.oauth2_{id}_{id}"),
+            ("db.system=postgresql|db.statement=SELECT * FROM shard017", "SELECT shard{id}"),
+            ("db.system=redis|db.statement=set session secret", "SET"),
+            ("db.system=redis|db.operation=GET secret", "GET"),
+            ("db.system=redis|db.statement=user:secret", ""),
+            ("db.system=dynamodb|rpc.service=DynamoDB|rpc.method=GetItem", "DynamoDB/GetItem"),
+            ("rpc.service=shop.v1.Cart|rpc.method=Add", "Cart/Add"),
+            ("grpc.path=/shop.Cart/Add", "Cart/Add"),
+            ("rpc.service=Sqs|rpc.method=SendMessage|messaging.system=aws_sqs", ""),
+            ("http.url=http://cart/add|http.method=POST", ""),
+        ] {
+            let mut peer = Peer::default();
+            for (key, value) in attributes.split('|').filter_map(|pair| pair.split_once('=')) {
+                assert!(Peer::may_read(key.as_bytes()), "{key}");
+                peer.set_text(key, value);
+            }
+            peer.write_operation(&mut name);
+            assert_eq!(name, operation, "{attributes}");
+        }
+    }
+}
