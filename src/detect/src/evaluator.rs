@@ -128,7 +128,8 @@ fn changes(mut report: Report, known: &Known, at: EventTime) -> Vec<Change> {
 
 /// Returns a record with what a check has learned by following it.
 fn refreshed(recorded: &Incident, followed: &Incident, known: &Known) -> Incident {
-    let mut finding = Finding { origin: followed.finding.origin.clone(), ..recorded.finding.clone() };
+    let Finding { origin, load, .. } = followed.finding.clone();
+    let mut finding = Finding { origin, load, ..recorded.finding.clone() };
     // Without a stored peak, the numbers of the recovery would replace those of the problem.
     if !known.is_upgrading && (followed.closure.is_some() || followed.finding.has_news_for(&finding)) {
         finding.copy_readings(&followed.finding);

@@ -3,6 +3,7 @@
 //! `hourmark_incidents` converts the structs to frozen layouts before it stores them. It stores the enums that derive `Serialize` as
 //! they are, so their variants and fields keep their order.
 
+use crate::load::Load;
 use crate::notice::{NOTICE_APP, Notice};
 use crate::objective::fingerprint;
 use crate::origin::Origin;
@@ -145,6 +146,8 @@ pub struct Finding {
     pub peak: Option<Reading>,
     /// Where the calls show that it comes from.
     pub origin: Option<Origin>,
+    /// The load that has grown meanwhile.
+    pub load: Option<Load>,
 }
 
 /// What a finding was made from, with the fields that only this kind has.
@@ -271,6 +274,8 @@ pub struct Reading {
     pub median_ms: Option<f64>,
     /// Whether most of their rejections are clients that gave up waiting.
     pub is_given_up: bool,
+    /// The most frequent status of the failed or rejected requests, if the problem is about those.
+    pub status: Option<u16>,
     /// Whether the series has had no events in the last minutes, so that the numbers are older.
     pub is_stale: bool,
 }
@@ -347,6 +352,7 @@ impl Finding {
             latest: None,
             peak: None,
             origin: None,
+            load: None,
         }
     }
 
@@ -409,41 +415,6 @@ impl Finding {
     /// Returns the part of the app that the numbers describe.
     pub(crate) fn measured(&self) -> Option<Group> {
         self.route.clone().filter(|_| self.of_route).map(Group::Route)
-    }
-
-    /// Returns the app of its origin, or else its own.
-    pub fn source(&self) -> &AppId {
-        self.origin.as_ref().map_or(&self.app, |origin| &origin.app)
-    }
-
-    /// Returns whether no other app is known to cause it.
-    pub fn is_at_source(&self) -> bool {
-        *self.source() == self.app
-    }
-
-    /// Returns how many calls lie between its app and its source.
-    pub(crate) fn distance(&self) -> usize {
-        self.origin.as_ref().filter(|_| !self.is_at_source()).map_or(0, |origin| origin.via.len() + 1)
-    }
-
-    /// Returns whether another origin is its source, or lies behind it.
-    pub(crate) fn is_deepened_by(&self, origin: &Origin) -> bool {
-        self.is_at_source() || origin.involves(self.source())
-    }
-
-    /// Returns whether another origin is a different fault: in an app that is not behind its source, or in another target.
-    pub(crate) fn is_displaced_by(&self, origin: &Origin) -> bool {
-        let targets = self
-            .origin
-            .as_ref()
-            .filter(|own| own.app == origin.app)
-            .and_then(|own| own.target.as_ref().zip(origin.target.as_ref()));
-        !self.is_deepened_by(origin) || targets.is_some_and(|(own, other)| own != other)
-    }
-
-    /// Removes other apps from its origin, for a reader who may not know of them.
-    pub fn conceal(&mut self, is_hidden: impl Fn(&AppId) -> bool) {
-        self.origin = self.origin.take().and_then(|origin| origin.without(is_hidden));
     }
 
     /// Orders the findings of one page: those at the source first, then by their problems, and then the nearest first.

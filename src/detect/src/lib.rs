@@ -7,7 +7,8 @@
 //! 3. It *examines* the minutes of each suspect, today and on earlier days (`rise` for bad requests, `traffic` for missing ones).
 //!    How large and how long a change must be depends on the series' past (`usual`, `burstiness`).
 //! 4. It *explains* each finding by a route or a label, if the evidence allows (`cause`).
-//! 5. It *traces* each finding along the calls to its origin (`trace`). Incidents with one origin share a page (`pages`).
+//! 5. It *traces* each finding along the calls to its origin, and looks for more load (`trace`). Incidents with one origin share a page
+//!    (`pages`), as do those that lead to one database or into one cycle (`place`).
 //!
 //! The [`Evaluator`] turns checks into changes of [`Incident`] records. What it cannot know becomes a [`Notice`]: apps that were
 //! skipped (`survey`), outages of the cluster (`watch`), and the silence of most apps (`telemetry`). Between its rounds, it keeps
@@ -29,11 +30,14 @@ mod history;
 mod incident;
 mod known;
 mod latest;
+mod load;
 mod mix;
 mod notice;
 mod objective;
 mod origin;
 mod pages;
+mod place;
+mod provenance;
 mod ranking;
 mod reader;
 mod reading;
@@ -46,6 +50,7 @@ mod survey;
 mod sweep;
 mod symptom;
 mod telemetry;
+mod topology;
 mod totals;
 mod trace;
 mod traffic;
@@ -65,14 +70,17 @@ pub use incident::{
 };
 pub use known::Known;
 pub use latest::LatestRound;
+pub use load::{Load, Repetition};
 pub use notice::{NOTICE_APP, Notice, Unchecked};
 pub use objective::{Objective, ObjectiveTarget, fingerprint};
-pub use origin::{Origin, Sign};
+pub use origin::{Operation, Origin, Sign};
+pub use place::Place;
 pub use ranking::rank;
 pub use source::{Edge, Error, Forgotten, RollupPage, RollupPages, RollupSource, Selection};
 pub use statistics::{counts_differ, log_likelihood_ratio};
 pub use symptom::Symptom;
+pub use topology::places;
 pub use tuning::{RECENT_MINUTES, STANDARD_ERRORS};
-pub use view::{FindingView, IncidentCause, IncidentDeploy, IncidentOrigin, IncidentView};
+pub use view::{FindingView, IncidentCause, IncidentDeploy, IncidentOrigin, IncidentView, Notified};
 pub use watch::{Lapse, Outages, ROUND_INTERVAL, Watch};
 pub use wording::page_summary;

@@ -3,19 +3,28 @@
 use crate::change::Change;
 use crate::incident::{Criterion, Finding, Incident, IncidentId, Problem};
 use crate::known::Known;
+use crate::origin::Origin;
+use crate::place::Place;
 use crate::tuning::{CURRENT_MINUTES, SEPARATE_MINUTES};
 use hourmark_model::domain::{AppId, EventTime};
 use std::collections::BTreeMap;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// The open incidents by their source, and then by their page.
-type Pages = BTreeMap<AppId, BTreeMap<IncidentId, Vec<Finding>>>;
+/// The open incidents by their page.
+type Members = BTreeMap<IncidentId, Vec<Finding>>;
+
+/// The pages that have an incident with each source, and with each place.
+#[derive(Default)]
+struct Pages {
+    by_source: BTreeMap<AppId, Members>,
+    by_place: BTreeMap<Place, Members>,
+}
 
 /// Chooses the pages of the new incidents, and of those whose problem now comes from elsewhere.
 pub fn assign(changes: &mut [Change], known: &Known, at: EventTime) {
     let open = known.incidents.iter().filter(|incident| incident.closure.is_none());
     let mut unchanged: BTreeMap<IncidentId, &Incident> = open.map(|incident| (incident.id, incident)).collect();
-    let mut pages = Pages::new();
+    let mut pages = Pages::default();
     let mut arrivals = Vec::new();
     for incident in changes.iter_mut().map(Change::incident_mut) {
         match unchanged.remove(&incident.id) {
@@ -39,8 +48,16 @@ pub fn assign(changes: &mut [Change], known: &Known, at: EventTime) {
 
 fn add(pages: &mut Pages, incident: &Incident) {
     if can_share(incident) {
-        let of_source = pages.entry(incident.finding.source().clone()).or_default();
-        of_source.entry(incident.page_id()).or_default().push(incident.finding.clone());
+        let finding = &incident.finding;
+        let of_source = pages.by_source.entry(finding.source().clone()).or_default();
+        let of_place = finding
+            .origin
+            .as_ref()
+            .and_then(|origin| origin.place)
+            .map(|place| pages.by_place.entry(place).or_default());
+        for members in of_place.into_iter().chain([of_source]) {
+            members.entry(incident.page_id()).or_default().push(finding.clone());
+        }
     }
 }
 
@@ -54,16 +71,27 @@ fn has_moved(recorded: &Finding, current: &Finding) -> bool {
 
 /// Returns the page of the same fault. Of several, it takes the one with the nearest start.
 fn page_for(finding: &Finding, pages: &Pages) -> Option<IncidentId> {
+    let is_shared = finding.origin.as_ref().is_some_and(|origin| origin.is_shared);
     // Consequences can take a while. A later problem of the source itself is news.
     let is_consequence = !finding.is_at_source() || finding.problem == Problem::Burning;
-    let minutes_max = if is_consequence { SEPARATE_MINUTES } else { CURRENT_MINUTES };
-    let candidates = pages.get(finding.source())?.iter().filter_map(|(id, members)| {
-        let related = members.iter().filter(|member| is_related(member, finding));
-        let minutes = related.map(|member| member.start.0.abs_diff(finding.start.0)).min()?;
-        (minutes <= minutes_max && !members.iter().any(|member| is_other_fault(member, finding)))
-            .then_some((minutes, *id))
+    let minutes_max = |can_lag: bool| if can_lag { SEPARATE_MINUTES } else { CURRENT_MINUTES };
+
+    let of_source = pages.by_source.get(finding.source()).into_iter().flatten();
+    let of_source = of_source
+        .filter(|(_, members)| !members.iter().any(|member| is_other_fault(member, finding)))
+        .filter_map(|(id, members)| Some((minutes_apart(finding, members, minutes_max(is_consequence))?, *id)));
+    let place = finding.origin.as_ref().and_then(Origin::common_place);
+    let of_place = place.and_then(|place| pages.by_place.get(&place)).into_iter().flatten();
+    let of_place = of_place.filter_map(|(id, members)| {
+        Some((minutes_apart(finding, members, minutes_max(is_consequence || is_shared))?, *id))
     });
-    candidates.min().map(|(_, id)| id)
+    of_place.min().or_else(|| of_source.min()).map(|(_, id)| id)
+}
+
+/// Returns how far the start of a finding is from that of the nearest related member, unless that is too far.
+fn minutes_apart(finding: &Finding, members: &[Finding], minutes_max: u32) -> Option<u32> {
+    let related = members.iter().filter(|member| is_related(member, finding));
+    related.map(|member| member.start.0.abs_diff(finding.start.0)).min().filter(|minutes| *minutes <= minutes_max)
 }
 
 /// Without calls, only a burning budget is known to follow from another problem of its app.

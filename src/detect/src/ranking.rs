@@ -1,10 +1,18 @@
 //! Orders the problems of many apps for a list. Pure.
 
 use crate::incident::{Finding, IncidentId, Problem};
+use crate::place::Place;
 use crate::tuning::{CONSEQUENCE_WEIGHT, RANKED_SHARE_MAX, RANKED_SLOWDOWN_MIN, SLOWDOWN_MS};
 use hourmark_model::domain::AppId;
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
+
+/// What the problems that stand together in a list come from.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Source {
+    App(AppId),
+    SharedTarget(Place),
+}
 
 /// What all problems with one source add up to.
 struct Impact {
@@ -22,15 +30,15 @@ struct Impact {
 ///
 /// Of equal problems, the first one stays.
 pub fn rank(mut problems: Vec<(Finding, Option<IncidentId>)>) -> Vec<(Finding, Option<IncidentId>)> {
-    let mut impacts: BTreeMap<AppId, Impact> = BTreeMap::new();
+    let mut impacts: BTreeMap<Source, Impact> = BTreeMap::new();
     for (finding, _) in &problems {
         let nothing = Impact { problem: Problem::Burning, weight: 0.0, position: usize::MAX, has_requests: false };
-        impacts.entry(finding.source().clone()).or_insert(nothing).weight += weight(finding);
+        impacts.entry(source(finding)).or_insert(nothing).weight += weight(finding);
     }
     // The other problems of an app that has died are out of date.
     let kind =
         |finding: &Finding| (finding.target().is_some(), !finding.is_dead(), finding.problem, finding.is_slow_burn());
-    let call_weight = |finding: &Finding| finding.target().map_or(0.0, |_| impacts[finding.source()].weight);
+    let call_weight = |finding: &Finding| finding.target().map_or(0.0, |_| impacts[&source(finding)].weight);
     problems.sort_by(|(one, _), (other, _)| {
         kind(one).cmp(&kind(other)).then(call_weight(other).total_cmp(&call_weight(one)))
     });
@@ -39,7 +47,7 @@ pub fn rank(mut problems: Vec<(Finding, Option<IncidentId>)>) -> Vec<(Finding, O
 
     problems.sort_by(|one, other| one.0.by_severity(&other.0));
     for (position, (finding, _)) in problems.iter().enumerate() {
-        let impact = impacts.get_mut(finding.source()).expect("each source has been added");
+        let impact = impacts.get_mut(&source(finding)).expect("each source has been added");
         impact.problem = impact.problem.min(if finding.target().is_some() { Problem::Slower } else { finding.problem });
         impact.has_requests |= finding.target().is_none();
         impact.position = impact.position.min(position);
@@ -52,7 +60,7 @@ pub fn rank(mut problems: Vec<(Finding, Option<IncidentId>)>) -> Vec<(Finding, O
         traced[index].problem = traced[index].problem.min(traced[index - 1].problem);
     }
     problems.sort_by(|(one, _), (other, _)| {
-        impacts[one.source()].compare(&impacts[other.source()]).then(one.distance().cmp(&other.distance()))
+        impacts[&source(one)].compare(&impacts[&source(other)]).then(one.distance().cmp(&other.distance()))
     });
     problems
 }
@@ -64,6 +72,11 @@ impl Impact {
             .then(other.weight.total_cmp(&self.weight))
             .then(self.position.cmp(&other.position))
     }
+}
+
+fn source(finding: &Finding) -> Source {
+    let place = finding.origin.as_ref().and_then(|origin| origin.place.filter(|_| origin.is_shared));
+    place.map_or_else(|| Source::App(finding.source().clone()), Source::SharedTarget)
 }
 
 /// Returns the logarithm of the factor by which requests are slower, or good ones are fewer.

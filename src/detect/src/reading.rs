@@ -3,7 +3,7 @@
 use crate::history::{History, merged};
 use crate::incident::{Criterion, Finding, Numbers, Problem, Reading};
 use crate::statistics::{Tally, highest};
-use crate::symptom::{Symptom, is_given_up, quantile_ms};
+use crate::symptom::{Symptom, is_given_up, quantile_ms, top_status};
 use crate::tuning::{CLEAR, CURRENT_MINUTES, LIKELY, NEWEST_MINUTES, NEWS_FACTOR, READING_SAMPLES_MIN};
 use hourmark_model::domain::{Rollup, SketchConfig};
 
@@ -37,6 +37,11 @@ impl Finding {
             span_minutes: now.since(start),
             median_ms: (rollup.count() > 0).then(|| quantile_ms(&rollup, 0.5, sketch)),
             is_given_up: is_given_up(&rollup),
+            status: if let Criterion::Share { symptom, .. } = self.criterion {
+                top_status(symptom, &rollup)
+            } else {
+                None
+            },
             is_stale,
         };
         self.show(reading);

@@ -62,7 +62,7 @@ pub struct RollupPage {
     pub undivided: Option<Hour>,
 }
 
-/// What a scan reads. Either `routes` or `labels` is `Merged`.
+/// What a scan reads. Either `routes` or `labels` is `Merged`, except for the operations of one target.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Selection {
     /// The apps. None fits two of the filters.

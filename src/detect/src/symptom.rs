@@ -103,6 +103,20 @@ pub fn is_given_up(rollup: &Rollup) -> bool {
     2 * given_up.map(|(_, count)| count).sum::<u64>() > rejections().map(|(_, count)| count).sum()
 }
 
+/// Returns the most frequent status of the requests with a symptom, unless it is none or a good one, as in GraphQL.
+pub fn top_status(symptom: Symptom, rollup: &Rollup) -> Option<u16> {
+    let has_symptom = |outcome: Outcome| match symptom {
+        Symptom::Failed => outcome.kind() == Some(OutcomeKind::Error),
+        Symptom::Rejected => is_rejection(outcome),
+        Symptom::SlowerThan(_) => false,
+    };
+    let statuses = || rollup.statuses().iter().filter(|(outcome, _)| has_symptom(*outcome));
+    let (outcome, count) = statuses().max_by_key(|(_, count)| *count)?;
+    let failures = if symptom == Symptom::Failed { rollup.count_of(OutcomeKind::Error) } else { 0 };
+    let without_status = failures.saturating_sub(statuses().map(|(_, count)| count).sum());
+    outcome.status().filter(|status| *status >= 400 && *count >= without_status)
+}
+
 fn is_rejection(outcome: Outcome) -> bool {
     outcome.kind() == Some(OutcomeKind::Ok) && matches!(outcome.status(), Some(400..=499))
 }

@@ -103,7 +103,15 @@ pub fn group(changes: &mut Vec<Change>, known: &Known, at: EventTime) {
             Ending::Withdrawn => Some(Minute::at(closure.closed)),
             Ending::Dismissed | Ending::Expired | Ending::Superseded => None,
         });
-        let (end, ending) = returns.max().map_or((Minute::at(at), Ending::Expired), |end| (end, Ending::Recovered));
+        let (mut end, mut ending) =
+            returns.max().map_or((Minute::at(at), Ending::Expired), |end| (end, Ending::Recovered));
+        // A slow import looks like an outage until it has caught up. Receivers have heard of the delay, but otherwise nothing is left of it.
+        if !known.has_receivers
+            && !closures.is_empty()
+            && closures.iter().all(|closure| closure.ending == Ending::Withdrawn)
+        {
+            (end, ending) = (notice.finding.start, Ending::Withdrawn);
+        }
         changes.push(Change::Closed(Incident { closure: Some(Closure { end, closed: at, ending }), ..notice.clone() }));
     }
 }

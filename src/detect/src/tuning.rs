@@ -256,6 +256,8 @@ pub const BLAMED_MINUTES: u32 = 5;
 pub const TRACED_MINUTES_MIN: f64 = 0.25;
 /// For so long after an incident has opened, its origin can move further along the calls. A later change there is another fault.
 pub const DEEPENING_MS: u64 = 2 * MS_PER_MINUTE;
+/// A message mentions requests, or calls per request, that have grown by this factor. Daily patterns rarely do so in half an hour.
+pub const LOAD_FACTOR: f64 = 1.5;
 /// In the ranking of origins, a slowdown counts as at least this factor. A slow tail hardly moves the median.
 pub const RANKED_SLOWDOWN_MIN: f64 = 1.1;
 /// In that ranking, an outage counts as this share of errors, which weighs as much as a tenfold slowdown.

@@ -1,7 +1,7 @@
 //! Findings and incidents as JSON. The HTTP API and the notifications share them.
 
 use crate::incident::{Acknowledgement, Deploy, Ending, Finding, Group, Incident, Numbers, Problem};
-use crate::wording::{detail, origin_detail, remark, summary};
+use crate::wording::{detail, load_detail, origin_detail, remark, summary};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -40,6 +40,21 @@ pub struct IncidentView {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub acknowledged: Option<Acknowledgement>,
+    /// The first messages about it that a receiver has accepted, and the latest one. A message about a whole page counts for its foremost
+    /// incident. Present only if there are any, and not in webhooks.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notified: Vec<Notified>,
+}
+
+/// A message that was delivered to one or more receivers.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Notified {
+    /// When the first receiver accepted it, in UTC.
+    #[schema(format = DateTime)]
+    pub at: String,
+    /// `opened`, `updated`, `escalated`, `reminder`, `acknowledged` or `closed`. Later releases may add values.
+    #[schema(example = "opened")]
+    pub event: String,
 }
 
 /// A problem of an app.
@@ -87,6 +102,10 @@ pub struct FindingView {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false, example = "calls to postgresql take 1 s, usually 20 ms")]
     pub origin_detail: Option<String>,
+    /// Present if the app gets or makes many more calls than before the problem. It is an English sentence, whose wording may change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false, example = "stock gets 4 times its usual requests, mostly from web.")]
+    pub load_detail: Option<String>,
     /// Present if only the app's calls to this target have the problem. The numbers then describe these calls, and no incident opens.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -109,6 +128,13 @@ pub struct IncidentOrigin {
     /// A database, an outside API, or a service that only this app has trouble with. Null if the fault is in the app itself.
     #[schema(required = true, example = "postgresql")]
     pub target: Option<String>,
+    /// The operation of the calls to `target` that explains the problem. Present only if one stands out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false, example = "SELECT orders")]
+    pub operation: Option<String>,
+    /// True if other callers of `target` suffer from it too, and otherwise absent. `app_id` is then one of these callers.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub shared: bool,
 }
 
 /// A route, or a value of a label.
@@ -142,6 +168,8 @@ impl From<&Incident> for IncidentView {
         if let Some(peak) = shown.peak.filter(|_| incident.closure.is_some()) {
             shown.show(peak);
         }
+        // The sentence about the load is about the present.
+        shown.load.take_if(|_| incident.closure.is_some());
         let finding = FindingView {
             detail: detail(&incident.finding, incident.closure),
             summary: summary(&incident.finding, incident.closure) + &remark(incident),
@@ -156,6 +184,7 @@ impl From<&Incident> for IncidentView {
             notice: incident.finding.notice().map(|notice| notice.kind().to_owned()),
             part_of: incident.part_of.map(|id| id.to_string()),
             acknowledged: incident.acknowledged.clone(),
+            notified: Vec::new(),
             page: incident.page_id().to_string(),
             recovered_after: incident.remedy.as_ref().map(IncidentDeploy::from),
         }
@@ -180,9 +209,12 @@ impl From<&Finding> for FindingView {
             origin: finding.origin.as_ref().map(|origin| IncidentOrigin {
                 app_id: origin.app.to_string(),
                 target: origin.target.as_ref().map(ToString::to_string),
+                operation: origin.operation.as_ref().map(|operation| operation.name.to_string()),
+                shared: origin.is_shared,
             }),
             via: finding.origin.iter().flat_map(|origin| &origin.via).map(ToString::to_string).collect(),
             origin_detail: finding.origin.as_ref().and_then(origin_detail),
+            load_detail: load_detail(finding),
             target: finding.target().map(ToString::to_string),
             detail: detail(finding, None),
             summary: summary(finding, None),

@@ -219,15 +219,16 @@ pub(crate) fn told_among<'a>(members: &[&'a Tracked], receiver: &Receiver) -> im
 
 /// Returns whether someone has taken a page with these open incidents, the foremost first.
 ///
-/// An acknowledgement extends to the other incidents of its app, and that of the origin to the whole page. Whoever has taken a warning has
-/// not taken a critical incident.
+/// An acknowledgement extends to the other incidents of its app, and that of the origin to the whole page. Each direct caller of a shared
+/// target is its origin. Whoever has taken a warning has not taken a critical incident.
 pub(crate) fn is_taken(members: &[&Incident]) -> bool {
     let taken = Vec::from_iter(members.iter().filter(|incident| incident.acknowledged.is_some()));
     if taken.is_empty() || planted::has("acknowledges-whole-page") {
         return !taken.is_empty();
     }
     let extends_to = |taken: &Incident, other: &Incident| {
-        let is_origin = taken.id == members[0].id && taken.finding.is_at_source();
+        let is_origin = taken.finding.is_at_source()
+            && (taken.id == members[0].id || taken.finding.shares_place_with(&members[0].finding));
         (is_origin || taken.finding.app == other.finding.app)
             && (taken.finding.is_critical() || !other.finding.is_critical())
     };

@@ -57,8 +57,4 @@ impl Row for Backlog {
         let (receivers, notification): (_, Bytes) = open(PLAIN, bytes)?;
         Ok(Backlog { receivers, notification: Notification::decode(&notification)? })
     }
-
-    fn into_plain(self) -> Backlog {
-        self
-    }
 }

@@ -3,7 +3,8 @@
 use crate::examples;
 use crate::handle::Incidents;
 use crate::recorder::Recorder;
-use crate::state::Receiver;
+use crate::state::{Receiver, State};
+use crate::timeline;
 use hourmark_metrics::IncidentMetrics;
 use hourmark_notify::{Notification, SendError};
 use std::sync::Arc;
@@ -38,9 +39,14 @@ impl Deliveries {
         }
     }
 
-    /// Commits the outcome of a message. See [`State::record_attempt`].
-    pub async fn commit(&self, receiver: &Receiver, end: u64, outcome: &Result<(), SendError>) {
+    /// Commits the outcome of a message with this batch. See [`State::record_attempt`].
+    pub async fn commit(&self, receiver: &Receiver, batch: &[Notification], end: u64, outcome: &Result<(), SendError>) {
         let (id, outcome, now) = (receiver.id, outcome.clone(), self.incidents.now());
-        self.recorder.record(move |state| state.record_attempt(id, end, &outcome, now)).await;
+        let sent = timeline::sent(if outcome.is_ok() { batch } else { &[] });
+        let record = move |state: &mut State| {
+            state.record_attempt(id, end, &outcome, now);
+            state.note_sent(&sent, now);
+        };
+        self.recorder.record(record).await;
     }
 }

@@ -77,7 +77,7 @@ impl Delivery {
         }
         let Some(destination) = &receiver.recipient.destination else {
             let outcome = Err(SendError { message: NO_DESTINATION.to_owned(), retry_after: None, is_rejected: false });
-            self.shared.commit(receiver, 0, &outcome).await;
+            self.shared.commit(receiver, &[], 0, &outcome).await;
             return outcome;
         };
         match destination {
@@ -96,7 +96,7 @@ impl Delivery {
         let end = receiver.queue.start + batch.len() as u64;
         self.attempted_end = end;
         if planted::has("acknowledges-before-sending") {
-            self.shared.commit(receiver, end, &Ok(())).await;
+            self.shared.commit(receiver, &[], end, &Ok(())).await;
         }
         self.send(receiver, destination, &batch, end).await
     }
@@ -160,7 +160,7 @@ impl Delivery {
         self.shared.metrics.deliveries_failed.inc_by(u64::from(outcome.is_err()));
         let smaller = smaller_batch(destination, batch.len(), &outcome);
         self.reduced_batch_max = smaller.or(self.reduced_batch_max);
-        self.shared.commit(receiver, if smaller.is_some() { 0 } else { end }, &outcome).await;
+        self.shared.commit(receiver, &batch, if smaller.is_some() { 0 } else { end }, &outcome).await;
         outcome
     }
 }

@@ -1,13 +1,14 @@
 //! Removes erased apps, routes and label values from the records. No I/O.
 //!
 //! - An open incident that loses a route or a label stays open without it. Otherwise its problem would be found again, and page again.
-//! - An incident whose origin has an erased name only loses that name.
+//! - An incident whose origin or load has an erased name only loses that name.
 //! - Any other incident with an erased name is removed. Its notifications are still sent without the name, or a receiver would keep it open.
 //! - A round that overlaps an erasure may have read the erased names. Each erasure leaves a [`Trace`], which removes them from that round.
 
 use crate::state::{State, Trace, Tracked};
 use hourmark_detect::{
-    Change, Closure, Criterion, Deploy, Ending, Finding, FindingKind, Group, Incident, Notice, Watch, fingerprint,
+    Change, Closure, Criterion, Deploy, Ending, Finding, FindingKind, Group, Incident, Notice, Origin, Watch,
+    fingerprint,
 };
 use hourmark_model::domain::{AppId, ErasedSeries, EventTime, Hour, Label, LabelName, Minute, Route, Selection};
 use std::collections::BTreeSet;
@@ -47,10 +48,9 @@ impl State {
             let Some(rest) = without_erased(incident, selection, series, now).filter(|_| !self.is_commit_full()) else {
                 continue;
             };
-            let is_only_origin = Incident {
-                finding: Finding { origin: incident.finding.origin.clone(), ..rest.finding.clone() },
-                ..rest.clone()
-            } == *incident;
+            let Finding { origin, load, .. } = incident.finding.clone();
+            let is_only_origin =
+                Incident { finding: Finding { origin, load, ..rest.finding.clone() }, ..rest.clone() } == *incident;
             if is_only_origin
                 || rest.finding.notice().is_some()
                 || (series.is_some() && rest.closure.is_none() && can_be_followed(&rest))
@@ -132,9 +132,14 @@ impl Trace {
     fn redact(&self, change: &mut Change, now: EventTime) -> bool {
         let is_opening = matches!(change, Change::Opened(_));
         let incident = change.incident_mut();
+        let is_erased = self.series.map(|series| {
+            move |group: &Group| match group {
+                Group::Route(route) => fingerprint(route.as_str()) == series,
+                Group::Label(label) => [label.name.as_str(), label.value.as_str()].map(fingerprint).contains(&series),
+            }
+        });
         if incident.finding.start.hour() < self.end {
-            let is_target = self.series.map(|series| move |target: &Route| fingerprint(target.as_str()) == series);
-            remove_from_origin(&mut incident.finding, |app| self.has_app(app), is_target);
+            remove_from_calls(&mut incident.finding, |app| self.has_app(app), is_erased);
         }
         if let FindingKind::Notice(notice) = &mut incident.finding.kind {
             remove_apps(notice, |app| self.series.is_none() && self.has_app(app));
@@ -143,11 +148,7 @@ impl Trace {
         if !self.has_app(&incident.finding.app) || incident.finding.start.hour() >= self.end {
             return true;
         }
-        let Some(series) = self.series else { return false };
-        let is_erased = |group: &Group| match group {
-            Group::Route(route) => fingerprint(route.as_str()) == series,
-            Group::Label(label) => [label.name.as_str(), label.value.as_str()].map(fingerprint).contains(&series),
-        };
+        let Some(is_erased) = is_erased else { return false };
         // The round may have missed the events of an erased scope, and have taken that for the end of the incident.
         let is_reliable = is_opening || !incident.finding.scope.as_ref().is_some_and(is_erased);
         remove_groups(incident, is_erased, now);
@@ -175,21 +176,23 @@ fn without_erased(
     let end = incident.closure.map_or(Hour(now.hour().0 + 1), |closure| closure.end.next_hour());
     let is_selected = |app: &AppId| selection.overlaps(app.as_str(), &(first..end.max(Hour(first.0 + 1))));
     let mut rest = incident.clone();
-    let is_target = series.map(|series| |target: &Route| series.has_route(target.as_str().as_bytes()));
-    remove_from_origin(&mut rest.finding, is_selected, is_target);
+    let is_erased = series.map(|series| {
+        move |group: &Group| match group {
+            Group::Route(route) => series.has_route(route.as_str().as_bytes()),
+            Group::Label(label) => series.has_label(label.name.as_str().as_bytes(), label.value.as_str().as_bytes()),
+        }
+    });
+    remove_from_calls(&mut rest.finding, is_selected, is_erased);
     if let FindingKind::Notice(notice) = &mut rest.finding.kind {
         remove_apps(notice, |app| series.is_none() && is_selected(app));
     } else if !is_selected(&incident.finding.app) {
-        // Only its origin can have an erased name.
-    } else if let Some(series) = series {
-        let is_erased = |group: &Group| match group {
-            Group::Route(route) => series.has_route(route.as_str().as_bytes()),
-            Group::Label(label) => series.has_label(label.name.as_str().as_bytes(), label.value.as_str().as_bytes()),
-        };
+        // Only its origin and its load can have an erased name.
+    } else if let Some(is_erased) = is_erased {
         remove_groups(&mut rest, is_erased, now);
     } else {
         remove_groups(&mut rest, |_| true, now);
         rest.finding.origin = None;
+        rest.finding.load = None;
         rest.finding.app = AppId::new("(erased)").expect("the name is valid");
     }
     (rest != *incident).then_some(rest)
@@ -219,19 +222,27 @@ fn remove_groups(incident: &mut Incident, is_erased: impl Fn(&Group) -> bool, no
     incident.remedy.take_if(has_version);
 }
 
-/// Removes the selected apps from an origin or, with `is_target`, only their erased targets.
-fn remove_from_origin(
+/// Removes the selected apps from the origin and the load or, with `is_erased`, only their erased targets and operations.
+fn remove_from_calls(
     finding: &mut Finding,
     is_selected: impl Fn(&AppId) -> bool,
-    is_target: Option<impl Fn(&Route) -> bool>,
+    is_erased: Option<impl Fn(&Group) -> bool>,
 ) {
-    let Some(is_target) = is_target else { return finding.conceal(is_selected) };
-    if let Some(origin) = &mut finding.origin
-        && is_selected(&origin.app)
-        && origin.target.as_ref().is_some_and(is_target)
-    {
-        origin.target = None;
-        origin.sign = None;
+    let Some(is_erased) = is_erased else { return finding.conceal(is_selected) };
+    let is_target = |target: &Route| is_erased(&Group::Route(target.clone()));
+    let is_operation =
+        |name: &Route| is_erased(&Group::Label(Label { name: LabelName::operation(), value: name.clone() }));
+    if let Some(origin) = finding.origin.as_mut().filter(|origin| is_selected(&origin.app)) {
+        origin.operation.take_if(|operation| is_operation(&operation.name));
+        if origin.target.as_ref().is_some_and(is_target) {
+            *origin = Origin { via: origin.via.clone(), ..Origin::new(origin.app.clone()) };
+        }
+    }
+    if is_selected(&finding.app) {
+        finding.load.take_if(|load| load.target.as_ref().is_some_and(is_target));
+        if let Some(load) = &mut finding.load {
+            load.operation.take_if(|name| is_operation(name));
+        }
     }
 }
 

@@ -29,6 +29,7 @@ mod state;
 mod table;
 #[cfg(test)]
 mod tests;
+mod timeline;
 mod transitions;
 mod views;
 mod watch;

@@ -2,9 +2,10 @@
 
 use crate::deliveries::{Deliveries, PAUSE_MAX, PAUSE_MIN};
 use crate::state::{Failure, Receiver, State};
+use crate::timeline;
 use cluster::environment::Backoff;
 use hourmark_model::domain::EventTime;
-use hourmark_notify::{Destination, Mail, Refusal, SendError};
+use hourmark_notify::{Destination, Mail, Notification, Refusal, SendError};
 use std::collections::BTreeMap;
 use tokio::time::Instant;
 
@@ -50,7 +51,7 @@ impl Mailing {
             // The address that was behind may have been removed from the receiver.
             if mail.to.iter().all(|address| receiver.next_for(address) > receiver.queue.start) {
                 let progress = Progress { sequence: 0, done: Vec::new(), is_delivered: false, error: None };
-                record(shared, receiver, progress).await;
+                record(shared, receiver, &[], progress).await;
             }
             return Ok(());
         };
@@ -73,14 +74,14 @@ impl Mailing {
                 Progress { sequence, done: to, is_delivered: false, error: Some(error.message) }
             }
             Err(error) => {
-                shared.commit(receiver, 0, &Err(error.clone())).await;
+                shared.commit(receiver, &[], 0, &Err(error.clone())).await;
                 return Err(error);
             }
         };
         if let Some(error) = progress.error.as_ref().filter(|_| receiver.failure.is_none()) {
             tracing::warn!(%error, "cannot deliver an email to all recipients");
         }
-        record(shared, receiver, progress).await;
+        record(shared, receiver, &batch, progress).await;
         Ok(())
     }
 
@@ -112,9 +113,14 @@ impl Mailing {
     }
 }
 
-async fn record(shared: &Deliveries, receiver: &Receiver, progress: Progress) {
+async fn record(shared: &Deliveries, receiver: &Receiver, batch: &[Notification], progress: Progress) {
     let (id, now) = (receiver.id, shared.incidents.now());
-    shared.recorder.record(move |state| state.record_mail(id, &progress, now)).await;
+    let sent = timeline::sent(if progress.is_delivered { batch } else { &[] });
+    let record = move |state: &mut State| {
+        state.record_mail(id, &progress, now);
+        state.note_sent(&sent, now);
+    };
+    shared.recorder.record(record).await;
 }
 
 impl Receiver {

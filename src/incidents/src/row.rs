@@ -18,8 +18,10 @@ pub trait Row: Clone + PartialEq {
     /// Decodes any of its versions.
     fn decode(bytes: &[u8]) -> Result<Self, codec::Error>;
 
-    /// Removes what version 1 cannot store.
-    fn into_plain(self) -> Self;
+    /// Removes what the nodes of a feature level cannot read. Most rows need nothing, because requests with newer fields are rejected.
+    fn at_level(self, _level: u16) -> Self {
+        self
+    }
 }
 
 /// A row that has only version 1, and is stored as it is.
@@ -32,10 +34,6 @@ impl<T: PlainRow> Row for T {
 
     fn decode(bytes: &[u8]) -> Result<T, codec::Error> {
         open(PLAIN, bytes)
-    }
-
-    fn into_plain(self) -> T {
-        self
     }
 }
 

@@ -57,6 +57,8 @@ pub struct Tracked {
     pub told: BTreeSet<u64>,
     /// What they would have been told if its app had not been muted: an escalation or an update.
     pub missed: Option<Event>,
+    /// When receivers have accepted messages about it, the oldest first.
+    pub notified: Vec<(EventTime, Event)>,
 }
 
 /// A notification, and the IDs of the receivers that lack it. It is stored as these IDs, and the bytes of the notification's row.
@@ -172,8 +174,8 @@ impl State {
     /// Makes it write only what the nodes of a feature level can read.
     pub(crate) fn set_level(&mut self, level: u16) {
         self.level = level;
-        self.incidents.is_plain = self.is_upgrading();
-        self.outbox.is_plain = self.is_upgrading();
+        self.incidents.level = level;
+        self.outbox.level = level;
     }
 
     /// Returns whether some nodes read only version 1 of the rows.
@@ -221,7 +223,7 @@ impl State {
 impl Tracked {
     /// Returns an incident that nobody knows of.
     pub fn new(incident: Incident) -> Tracked {
-        Tracked { incident, told: BTreeSet::new(), missed: None }
+        Tracked { incident, told: BTreeSet::new(), missed: None, notified: Vec::new() }
     }
 }
 

@@ -73,7 +73,7 @@ impl State {
         let repeating =
             self.receivers.values().filter(|receiver| receiver.recipient.kind == ReceiverKind::Alertmanager);
         let told = repeating.map(|receiver| receiver.id).filter(|id| stored.told.contains(id) && !self.is_upgrading());
-        let tracked = Tracked { told: told.collect(), ..Tracked::new(incident.clone()) };
+        let tracked = Tracked { told: told.collect(), notified: stored.notified, ..Tracked::new(incident.clone()) };
         self.incidents.put(&incident.id.to_string(), tracked);
     }
 
@@ -151,7 +151,7 @@ impl State {
             let closure = Some(Closure { end: Minute::at(now), closed: now, ending: Ending::Superseded });
             self.announce_closing(&Incident { closure, ..stored.incident }, &paged, now);
         }
-        let tracked = Tracked { incident, told, missed: stored.missed };
+        let tracked = Tracked { incident, told, ..stored };
         self.incidents.put(&tracked.incident.id.to_string(), tracked.clone());
         tracked
     }

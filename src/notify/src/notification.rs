@@ -78,6 +78,21 @@ pub struct Entry {
     page: Option<Page>,
 }
 
+impl Event {
+    /// Returns its name in JSON.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Event::Opened => "opened",
+            Event::Escalated => "escalated",
+            Event::Closed => "closed",
+            Event::Test => "test",
+            Event::Updated => "updated",
+            Event::Acknowledged => "acknowledged",
+            Event::Reminder => "reminder",
+        }
+    }
+}
+
 impl Notification {
     /// Returns a notification as it is stored.
     pub fn new(event: Event, incident: Incident) -> Notification {

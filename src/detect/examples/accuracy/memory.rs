@@ -25,6 +25,8 @@ pub struct Memory {
 struct App {
     total: Series,
     groups: BTreeMap<Group, Series>,
+    /// Those of a companion, by target and operation.
+    operations: BTreeMap<(Route, Route), Series>,
 }
 
 #[derive(Default)]
@@ -35,7 +37,7 @@ struct Series {
 }
 
 impl Memory {
-    /// Adds an event to its app, its route and each of its labels.
+    /// Adds an event to its app, its route and each of its labels. The label of a call is its operation.
     pub fn record(
         &mut self,
         app: &AppId,
@@ -46,6 +48,14 @@ impl Memory {
         outcome: Outcome,
     ) {
         self.record_in(app, None, minute, &[(outcome, time)]);
+        if let (true, Some(target), [operation]) = (is_companion(app.as_str()), route, labels) {
+            let operations = &mut self.apps.entry(app.clone()).or_default().operations;
+            operations.entry((target.clone(), operation.value.clone())).or_default().record(
+                minute,
+                &[(outcome, time)],
+                &self.sketch,
+            );
+        }
         for group in labels.iter().cloned().map(Group::Label).chain(route.cloned().map(Group::Route)) {
             self.record_in(app, Some(&group), minute, &[(outcome, time)]);
         }
@@ -67,13 +77,7 @@ impl Memory {
             Some(group) => app.groups.entry(group.clone()).or_default(),
             None => &mut app.total,
         };
-        let rollup = series.minutes.entry(minute.0).or_default();
-        for alike in events.chunk_by(|one, next| one.0 == next.0) {
-            rollup.record_with(alike[0].0, alike.iter().map(|(_, time)| *time), 0, &self.sketch);
-        }
-        for (windows, width) in series.windows.iter_mut().zip(WINDOW_MINUTES) {
-            windows.insert(minute.0 / width * width, OnceLock::new());
-        }
+        series.record(minute, events, &self.sketch);
     }
 
     fn rollups(&self, parts: &[&Series], periods: &Spans) -> Vec<(usize, Rollup)> {
@@ -153,7 +157,7 @@ impl RollupSource for Memory {
 /// Rejects what a cluster could not scan.
 fn assert_valid(selection: &Selection) {
     let Selection { routes, labels, periods, .. } = selection;
-    assert!(*routes == RouteFilter::Merged || *labels == LabelFilter::Merged, "routes and labels: {selection:?}");
+    assert!(labels.is_stored_with(routes), "routes and labels: {selection:?}");
     assert!(periods.0.iter().all(|period| period.start < period.end), "an empty period: {selection:?}");
     assert!(
         periods.0.is_sorted_by(|one, next| one.end <= next.start),
@@ -170,6 +174,11 @@ impl App {
             _ => Some(&self.total),
         };
         let mut selected = BTreeMap::from([(None, Vec::from_iter(total))]);
+        if let (RouteFilter::One(route), LabelFilter::Each(_)) = (&selection.routes, &selection.labels) {
+            let own = self.operations.iter().filter(|((target, _), _)| target == route);
+            selected.extend(own.map(|((_, operation), series)| (Some(operation.clone()), vec![series])));
+            return selected;
+        }
         for (group, series) in &self.groups {
             let name = match (group, &selection.labels) {
                 (Group::Route(route), _) if selection.routes == RouteFilter::Each => route.clone(),
@@ -184,6 +193,16 @@ impl App {
 }
 
 impl Series {
+    fn record(&mut self, minute: Minute, events: &[(Outcome, ResponseTime)], sketch: &SketchConfig) {
+        let rollup = self.minutes.entry(minute.0).or_default();
+        for alike in events.chunk_by(|one, next| one.0 == next.0) {
+            rollup.record_with(alike[0].0, alike.iter().map(|(_, time)| *time), 0, sketch);
+        }
+        for (windows, width) in self.windows.iter_mut().zip(WINDOW_MINUTES) {
+            windows.insert(minute.0 / width * width, OnceLock::new());
+        }
+    }
+
     /// Merges the events of `minutes` into `sum`, from the widest windows that fit.
     fn add_to(&self, sum: &mut Rollup, minutes: Range<u32>, sketch: &SketchConfig) {
         let fitting = self

@@ -1,21 +1,29 @@
-//! Who calls whom. The numbers of an app are read when a walk first reaches it.
+//! The numbers of who calls whom. Those of an app are read when a walk first reaches it.
 
 use super::shift::Shift;
 use crate::incident::Group;
+use crate::place::environment_in_name;
 use crate::reader::{Reader, select};
 use crate::source::{Edge, Error, Selection};
+use crate::topology::Topology;
 use crate::tuning::NEWEST_MINUTES;
-use hourmark_model::domain::{AppId, OWN_APP_TARGET, Rollup, Route};
-use hourmark_scan::RouteFilter;
+use hourmark_model::domain::{AppId, LabelName, OWN_APP_TARGET, Rollup, Route};
+use hourmark_scan::{LabelFilter, RouteFilter};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+/// How many callers of an app or a target, or apps behind a target, are read.
+pub const NEIGHBORS_MAX: usize = 16;
+
 pub struct Graph<'a> {
     pub reader: &'a Reader<'a>,
-    outgoing: BTreeMap<&'a AppId, Vec<&'a Edge>>,
-    incoming: BTreeMap<&'a AppId, Vec<&'a Edge>>,
+    pub topology: Topology<'a>,
     nodes: BTreeMap<(AppId, Periods), Arc<Node>>,
+    environments: BTreeMap<AppId, String>,
 }
+
+/// An app, and its calls to one target.
+pub type Caller = (Arc<Node>, Shift);
 
 /// The first minute and the end of each of the two compared periods.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,28 +41,22 @@ pub struct Node {
 
 impl<'a> Graph<'a> {
     pub fn new(reader: &'a Reader<'a>, edges: &'a [Edge]) -> Graph<'a> {
-        let mut graph = Graph { reader, outgoing: BTreeMap::new(), incoming: BTreeMap::new(), nodes: BTreeMap::new() };
+        Graph { reader, topology: Topology::new(edges), nodes: BTreeMap::new(), environments: BTreeMap::new() }
+    }
+
+    /// Returns the busiest callers of an app.
+    pub async fn callers(&mut self, app: &AppId, periods: Periods) -> Result<Vec<Caller>, Error> {
+        let edges: Vec<&Edge> = self.topology.callers(app).iter().copied().take(NEIGHBORS_MAX).collect();
+        self.callers_of(edges, periods).await
+    }
+
+    pub async fn callers_of(&mut self, edges: Vec<&Edge>, periods: Periods) -> Result<Vec<Caller>, Error> {
+        let mut callers = Vec::new();
         for edge in edges {
-            graph.outgoing.entry(&edge.caller).or_default().push(edge);
-            edge.apps.iter().for_each(|app| graph.incoming.entry(app).or_default().push(edge));
+            let node = self.node(&edge.caller, periods).await?;
+            callers.extend(node.calls.get(&edge.target).map(|calls| (node.clone(), calls.clone())));
         }
-        graph
-    }
-
-    /// Returns whether an app makes or gets calls.
-    pub fn has(&self, app: &AppId) -> bool {
-        self.outgoing.contains_key(app) || self.incoming.contains_key(app)
-    }
-
-    /// Returns the apps behind a target.
-    pub fn callees(&self, caller: &AppId, target: &Route) -> &'a [AppId] {
-        let edge = self.outgoing.get(caller).and_then(|edges| edges.iter().find(|edge| edge.target == *target));
-        edge.map_or(&[], |edge| &edge.apps)
-    }
-
-    /// Returns the edges that lead to an app, the busiest first.
-    pub fn callers(&self, app: &AppId, count_max: usize) -> Vec<&'a Edge> {
-        self.incoming.get(app).into_iter().flatten().copied().take(count_max).collect()
+        Ok(callers)
     }
 
     pub async fn node(&mut self, app: &AppId, periods: Periods) -> Result<Arc<Node>, Error> {
@@ -63,19 +65,54 @@ impl<'a> Graph<'a> {
             return Ok(node.clone());
         }
         let requests = self.requests(app, None, periods).await?;
-        let targets = Selection { routes: RouteFilter::Each, ..periods.select(&app.companion(), None) };
-        let calls =
-            self.shifts(targets, periods).await?.into_iter().filter_map(|(target, calls)| Some((target?, calls)));
+        let mut calls = BTreeMap::new();
+        if self.topology.has(app) {
+            calls = self
+                .groups(Selection { routes: RouteFilter::Each, ..periods.select(&app.companion(), None) }, periods)
+                .await?;
+        }
         // The calls of a sidecar to its app explain all of its requests. If the app sends no spans, they would hide the other targets.
-        let calls =
-            calls.filter(|(target, _)| target.as_str() != OWN_APP_TARGET || !self.callees(app, target).is_empty());
-        let node = Arc::new(Node { app: app.clone(), requests, calls: calls.collect() });
+        calls.retain(|target, _| target.as_str() != OWN_APP_TARGET || !self.topology.callees(app, target).is_empty());
+        let node = Arc::new(Node { app: app.clone(), requests, calls });
         self.nodes.insert(key, node.clone());
         Ok(node)
     }
 
     pub async fn requests(&self, app: &AppId, scope: Option<&Group>, periods: Periods) -> Result<Shift, Error> {
         Ok(self.shifts(periods.select(app, scope), periods).await?.remove(&None).unwrap_or_default())
+    }
+
+    /// Returns the calls of an app to a target by their operation.
+    pub async fn operations(
+        &self,
+        app: &AppId,
+        target: &Route,
+        periods: Periods,
+    ) -> Result<BTreeMap<Route, Shift>, Error> {
+        let calls = periods.select(&app.companion(), Some(&Group::Route(target.clone())));
+        self.groups(Selection { labels: LabelFilter::Each(LabelName::operation()), ..calls }, periods).await
+    }
+
+    /// Returns the label `environment` of most of an app's requests, or else the environment in its name.
+    pub async fn environment(&mut self, app: &AppId, periods: Periods) -> Result<String, Error> {
+        if !self.environments.contains_key(app) {
+            let labels = LabelFilter::Each(LabelName::ENVIRONMENT.parse().expect("the name is valid"));
+            let both = periods.before.0..periods.during.1;
+            let all = self.reader.series(Selection { labels, ..select(app, None, &[both]) }).await?;
+            let values = all.iter().filter_map(|series| Some((series.of(0)?.count(), series.route.as_ref()?.as_str())));
+            let environment = values.max().map_or(environment_in_name(app), |(_, value)| value);
+            self.environments.insert(app.clone(), environment.to_owned());
+        }
+        Ok(self.environments[app].clone())
+    }
+
+    async fn groups(&self, selection: Selection, periods: Periods) -> Result<BTreeMap<Route, Shift>, Error> {
+        Ok(self
+            .shifts(selection, periods)
+            .await?
+            .into_iter()
+            .filter_map(|(name, shift)| Some((name?, shift)))
+            .collect())
     }
 
     async fn shifts(&self, selection: Selection, periods: Periods) -> Result<BTreeMap<Option<Route>, Shift>, Error> {

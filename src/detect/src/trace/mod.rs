@@ -1,15 +1,18 @@
-//! Finds the [`Origin`] of problems in the rollups of calls. No span is joined with another.
+//! Finds the [`Origin`] of problems, and the load beside them, in the rollups of requests and calls. No span is joined with another.
 //!
 //! An open incident keeps its origin until that has recovered, or a second fault has added to it. Otherwise noise could move it from page
 //! to page.
 
 mod graph;
+mod load;
 mod shift;
+mod targets;
 mod walk;
 
 use crate::history::{DAY_MINUTES, hour_of};
 use crate::incident::{Criterion, Finding, Incident, Problem, Subject};
-use crate::origin::Origin;
+use crate::origin::{Origin, Sign};
+use crate::place::is_generic;
 use crate::reader::Reader;
 use crate::source::Error;
 use crate::symptom::Symptom;
@@ -30,7 +33,7 @@ enum Occasion {
     Young,
     /// Its origin has no open incident, and may have recovered.
     Orphaned,
-    /// Any other incident with an origin.
+    /// Any other incident with an origin or a load.
     Lasting,
 }
 
@@ -63,7 +66,7 @@ impl Reader<'_> {
                 wanted.push((finding, Occasion::Young));
             } else if !finding.is_at_source() && !troubled.contains(finding.source()) {
                 wanted.push((finding, Occasion::Orphaned));
-            } else if finding.origin.is_some() {
+            } else if finding.origin.is_some() || finding.load.is_some() {
                 wanted.push((finding, Occasion::Lasting));
             }
         }
@@ -83,13 +86,30 @@ impl Reader<'_> {
         let mut queue = turns.queue(items, self.now.0, self.work() + work_max);
         while let Some(batch) = queue.next(self.work(), 1) {
             for (finding, occasion) in batch {
-                match self.revised_origin(&mut graph, finding, occasion).await {
-                    Ok(Some(origin)) => finding.origin = Some(origin),
-                    Ok(None) | Err(Error::NoMinutes(_)) => {}
-                    Err(_) => return,
+                if let Err(error) = self.revise(&mut graph, finding, occasion).await
+                    && !matches!(error, Error::NoMinutes(_))
+                {
+                    return;
                 }
             }
         }
+    }
+
+    async fn revise(&self, graph: &mut Graph<'_>, finding: &mut Finding, occasion: Occasion) -> Result<(), Error> {
+        if let Some(origin) = self.revised_origin(graph, finding, occasion).await? {
+            finding.origin = Some(origin);
+        }
+        // Hours later, the time of day would pass for more load, so an older incident only keeps its load up to date.
+        let may_gain_load = matches!(occasion, Occasion::New | Occasion::Young)
+            && !matches!(finding.criterion, Criterion::Traffic { .. })
+            && finding.target().is_none();
+        if may_gain_load || finding.load.is_some() {
+            let found = graph.load(finding, self.periods(finding)).await?;
+            if found.as_ref().zip(finding.load.as_ref()).is_none_or(|(found, recorded)| found.has_news_for(recorded)) {
+                finding.load = found;
+            }
+        }
+        Ok(())
     }
 
     /// Returns `None` if the recorded origin stays as it is.
@@ -102,18 +122,26 @@ impl Reader<'_> {
         let found = self.origin(graph, finding, occasion).await?;
         let Some(recorded) = &finding.origin else { return Ok(found) };
         let is_young = matches!(occasion, Occasion::New | Occasion::Young);
-        let Some(found) = found else { return Ok((!is_young).then(|| Origin { sign: None, ..recorded.clone() })) };
+        let Some(mut found) = found else { return Ok((!is_young).then(|| Origin { sign: None, ..recorded.clone() })) };
         let is_deeper = match found.app == recorded.app {
             true => recorded.target.is_none() && found.target.is_some(),
             false => finding.is_deepened_by(&found),
         };
+        let is_same = (&found.app, &found.target) == (&recorded.app, &recorded.target);
+        if is_same {
+            // Under a generic name, a caller that suffers much later has another server.
+            found.is_shared &= is_young || !found.target.as_ref().is_some_and(is_generic);
+            // The other callers may recover first, and the page is still theirs too.
+            found.is_shared |= recorded.is_shared;
+            found.place = recorded.place.or(found.place);
+        }
         if is_young {
-            return Ok(is_deeper.then_some(found));
+            return Ok((is_deeper || (is_same && found.adds_to(recorded))).then_some(found));
         }
         if let Some(second) = self.second_fault(graph, finding).await? {
             return Ok(finding.is_displaced_by(&second).then_some(second));
         }
-        if (&found.app, &found.target) == (&recorded.app, &recorded.target) {
+        if is_same {
             return Ok(found.has_news_for(recorded).then_some(found));
         }
         let is_replaced = match occasion {
@@ -145,15 +173,19 @@ impl Reader<'_> {
         Ok(Some(walk.finish()).filter(|origin| harm != Harm::Time || origin.sign.is_some()))
     }
 
-    /// Returns whether the last calls on the way to an origin are still failing or slow.
+    /// Returns whether the last calls on the way to an origin are still failing, slow or missing.
     async fn has_bad_calls(&self, graph: &mut Graph<'_>, finding: &Finding, origin: &Origin) -> Result<bool, Error> {
         let caller = if origin.target.is_some() { &origin.app } else { origin.via.last().unwrap_or(&finding.app) };
         let node = graph.node(caller, self.periods(finding)).await?;
         let leads_there = |target| {
-            origin.target.as_ref().map_or(graph.callees(caller, target).contains(&origin.app), |own| own == target)
+            origin
+                .target
+                .as_ref()
+                .map_or(graph.topology.callees(caller, target).contains(&origin.app), |own| own == target)
         };
         let mut calls = node.calls.iter().filter(|(target, _)| leads_there(target));
-        Ok(calls.any(|(_, calls)| [Harm::Failures, Harm::Time].iter().any(|harm| calls.is_bad(*harm, self.sketch()))))
+        let was_stopped = origin.sign == Some(Sign::Stopped);
+        Ok(calls.any(|(_, calls)| calls.is_harmed(self.sketch()) || (was_stopped && calls.has_stopped(&node.requests))))
     }
 
     async fn origin(
@@ -162,7 +194,7 @@ impl Reader<'_> {
         finding: &Finding,
         occasion: Occasion,
     ) -> Result<Option<Origin>, Error> {
-        if !graph.has(&finding.app) {
+        if !graph.topology.has(&finding.app) {
             return Ok(None);
         }
         let periods = self.periods(finding);

@@ -1,9 +1,12 @@
 //! Compares a series of requests or calls during a problem with the time before. Pure.
 
+use crate::load::Repetition;
 use crate::origin::Sign;
 use crate::statistics::{Tally, evidence_below};
 use crate::symptom::{Symptom, weight};
-use crate::tuning::{CLEAR, LIKELY, MOST, ROUTE_FRACTION, SLOW_STEPS, SLOWDOWN, SLOWDOWN_MS};
+use crate::tuning::{
+    CLEAR, HITS_MIN, LIKELY, LOAD_FACTOR, MOST, NOTICEABLE_PART, ROUTE_FRACTION, SLOW_STEPS, SLOWDOWN, SLOWDOWN_MS,
+};
 use crate::usual::grown;
 use hourmark_model::domain::{OutcomeKind, Rollup, SketchConfig, ms_from_ns};
 
@@ -29,7 +32,7 @@ pub struct Shift {
 
 impl Harm {
     /// Returns the share of bad events, or their average duration in ms.
-    fn mean(self, rollup: &Rollup, sketch: &SketchConfig) -> Option<f64> {
+    pub fn mean(self, rollup: &Rollup, sketch: &SketchConfig) -> Option<f64> {
         (rollup.count() > 0).then(|| match self {
             Harm::Time => ms_from_ns(rollup.sum_ns()) / rollup.count() as f64,
             Harm::Failures | Harm::Rejections => self.errors(rollup, sketch).share(),
@@ -46,6 +49,13 @@ impl Harm {
 }
 
 impl Shift {
+    /// Returns the share of bad series among those that can be compared; `None` if there are none.
+    pub fn bad_share<'s>(all: impl Iterator<Item = &'s Shift>, harm: Harm, sketch: &SketchConfig) -> Option<f64> {
+        let known: Vec<&Shift> = all.filter(|calls| calls.before.count() > 0 && calls.during.count() > 0).collect();
+        let bad = known.iter().filter(|calls| calls.is_bad(harm, sketch)).count();
+        (!known.is_empty()).then(|| bad as f64 / known.len() as f64)
+    }
+
     /// Returns the errors or the time that as many events as now would have had before.
     pub fn usual(&self, harm: Harm, sketch: &SketchConfig) -> f64 {
         harm.mean(&self.before, sketch).unwrap_or(0.0) * self.during.count() as f64
@@ -77,12 +87,35 @@ impl Shift {
 
     /// Returns whether it has also risen by as much as an incident needs.
     pub fn is_bad(&self, harm: Harm, sketch: &SketchConfig) -> bool {
+        self.has_risen(harm, sketch) && !self.is_tolerable(harm, sketch)
+    }
+
+    /// Returns whether it clearly fails or is slow.
+    pub fn is_harmed(&self, sketch: &SketchConfig) -> bool {
+        [Harm::Failures, Harm::Time].into_iter().any(|harm| self.is_bad(harm, sketch))
+    }
+
+    /// Returns whether it has enough events to show that it is as it was.
+    pub fn is_fine(&self, sketch: &SketchConfig) -> bool {
+        self.during.events() as f64 >= HITS_MIN
+            && self.is_tolerable(Harm::Time, sketch)
+            && !self.is_bad(Harm::Failures, sketch)
+            && self.added(Harm::Failures, sketch) < NOTICEABLE_PART * self.during.count() as f64
+    }
+
+    /// Returns whether it was already failing or slow before the problem began, and has become no worse.
+    pub fn was_harmed_before(&self, sketch: &SketchConfig) -> bool {
+        let earlier = Shift { before: self.before.clone(), during: self.shortly_before.clone(), ..Shift::default() };
+        let since = Shift { before: self.shortly_before.clone(), during: self.during.clone(), ..Shift::default() };
+        earlier.is_harmed(sketch) && !since.is_harmed(sketch)
+    }
+
+    fn is_tolerable(&self, harm: Harm, sketch: &SketchConfig) -> bool {
         let tolerated = |usual: f64| match harm {
             Harm::Time => (usual * SLOWDOWN).max(usual + SLOWDOWN_MS),
             Harm::Failures | Harm::Rejections => grown(usual),
         };
-        self.has_risen(harm, sketch)
-            && harm.mean(&self.during, sketch) >= harm.mean(&self.before, sketch).map(tolerated)
+        harm.mean(&self.during, sketch) < harm.mean(&self.before, sketch).map(tolerated)
     }
 
     /// Returns whether a series that was already bad has clearly become worse.
@@ -113,18 +146,39 @@ impl Shift {
         }
     }
 
+    /// Returns how many events it would have at its usual rate.
+    pub fn expected(&self) -> f64 {
+        self.before.count() as f64 * self.scale
+    }
+
     /// Returns how many events it lacks.
     pub fn missing(&self) -> f64 {
-        self.before.count() as f64 * self.scale - self.during.count() as f64
+        self.expected() - self.during.count() as f64
+    }
+
+    /// Returns whether it clearly has many more events than `expected`.
+    pub fn exceeds(&self, expected: f64) -> bool {
+        let (count, weight) = (self.during.count() as f64, weight(&self.during));
+        count >= LOAD_FACTOR * expected && evidence_below(expected / weight, count / weight) >= CLEAR
+    }
+
+    /// Returns how many of these calls their app makes for each of its `requests`, if that has clearly grown.
+    pub fn repetition(&self, requests: &Shift) -> Option<Repetition> {
+        (requests.before.count() > 0 && requests.during.count() > 0 && self.exceeds(self.expected() * requests.left()))
+            .then(|| Repetition {
+                now: self.during.count() as f64 / requests.during.count() as f64,
+                usual: self.expected() / requests.expected(),
+            })
+    }
+
+    /// Returns whether these calls have almost ceased, although their app still has `requests`.
+    pub fn has_stopped(&self, requests: &Shift) -> bool {
+        requests.during.count() > 0 && self.has_fallen_to(ROUTE_FRACTION * requests.left().min(1.0))
     }
 
     /// Returns its rate as a fraction of the usual one; 1 if that is unknown.
     pub fn left(&self) -> f64 {
-        if self.before.count() == 0 {
-            1.0
-        } else {
-            self.during.count() as f64 / (self.before.count() as f64 * self.scale)
-        }
+        if self.before.count() == 0 { 1.0 } else { self.during.count() as f64 / self.expected() }
     }
 
     /// Returns whether its rate has clearly fallen to this fraction or less.

@@ -1,8 +1,9 @@
 //! Follows one problem through the graph: errors and time down to the callees, and missing requests up to the callers.
 
-use super::graph::{Graph, Node, Periods};
+use super::graph::{Graph, NEIGHBORS_MAX, Node, Periods};
 use super::shift::{Harm, Shift};
-use crate::origin::{Origin, Sign};
+use super::targets::Witnesses;
+use crate::origin::{Operation, Origin, Sign};
 use crate::source::Error;
 use crate::statistics::highest;
 use crate::tuning::{MOST, NOTICEABLE_PART, ROUTE_FRACTION};
@@ -10,9 +11,7 @@ use hourmark_model::domain::{AppId, Route, SketchConfig};
 use std::sync::Arc;
 
 /// Real chains of calls are far shorter.
-const STEPS_MAX: usize = 32;
-/// How many callers of an app, or apps behind a target, are read.
-const NEIGHBORS_MAX: usize = 16;
+const STEPS_MAX: usize = 128;
 
 /// A position in the graph, and the way there.
 pub struct Walk<'g, 'a> {
@@ -24,20 +23,46 @@ pub struct Walk<'g, 'a> {
     here: Arc<Node>,
     /// The calls that it has followed. It follows none twice, so it leaves every cycle.
     followed: Vec<(AppId, Route)>,
-    target: Option<Route>,
+    /// Whether these calls have led in a circle.
+    has_circled: bool,
+    blamed: Option<BlamedTarget>,
     sign: Option<Sign>,
+}
+
+/// The target of the current app at which a walk has ended.
+struct BlamedTarget {
+    name: Route,
+    operation: Option<Operation>,
+    witnesses: Witnesses,
 }
 
 impl<'g, 'a> Walk<'g, 'a> {
     pub async fn begin(graph: &'g mut Graph<'a>, app: &AppId, periods: Periods) -> Result<Walk<'g, 'a>, Error> {
         let here = graph.node(app, periods).await?;
         let sketch = graph.reader.sketch();
-        Ok(Walk { graph, sketch, periods, path: Vec::new(), here, followed: Vec::new(), target: None, sign: None })
+        Ok(Walk {
+            graph,
+            sketch,
+            periods,
+            path: Vec::new(),
+            here,
+            followed: Vec::new(),
+            has_circled: false,
+            blamed: None,
+            sign: None,
+        })
     }
 
     pub fn finish(self) -> Origin {
         let via = self.path.iter().skip(1).map(|node| node.app.clone()).collect();
-        Origin { app: self.here.app.clone(), target: self.target, via, sign: self.sign }
+        let origin = Origin { via, sign: self.sign, ..Origin::new(self.here.app.clone()) };
+        match self.blamed {
+            Some(BlamedTarget { name, operation, witnesses }) => {
+                Origin { target: Some(name), operation, place: witnesses.place, is_shared: witnesses.agree(), ..origin }
+            }
+            None if self.has_circled => Origin { place: self.graph.topology.cycle(&origin.app), ..origin },
+            None => origin,
+        }
     }
 
     /// Follows the calls that explain the harm to `seen`, which are requests of the current app or calls to it.
@@ -51,11 +76,12 @@ impl<'g, 'a> Walk<'g, 'a> {
                 target = self.explaining_target(harm, &seen);
             }
             let Some(target) = target else {
-                return if is_slow { self.enter_hanging().await } else { Ok(()) };
+                return self.follow_missing_calls(is_slow).await;
             };
-            let Some(calls) = self.follow(&target, harm).await? else { break };
+            let Some(calls) = self.follow(&target, harm).await? else { return Ok(()) };
             seen = calls;
         }
+        self.leave_long_cycle();
         Ok(())
     }
 
@@ -67,7 +93,9 @@ impl<'g, 'a> Walk<'g, 'a> {
         let stands_out = self.stands_out(target, harm).await?;
         let Some(callee) = self.blamed_callee(target, calls, harm, stands_out).await? else {
             if stands_out {
-                self.target = Some(target.clone());
+                let operation = self.graph.explaining_operation(&caller, target, harm, self.periods).await?;
+                let witnesses = self.graph.witnesses(&caller.app, target, self.periods).await?;
+                self.blamed = Some(BlamedTarget { name: target.clone(), operation, witnesses });
                 self.sign = calls.sign(harm, self.sketch);
             }
             return Ok(None);
@@ -103,7 +131,8 @@ impl<'g, 'a> Walk<'g, 'a> {
         self.here = next;
     }
 
-    /// Each app of a cycle can blame the next one, so the walk goes on from the app that adds the most to what it gets.
+    /// Each app of a cycle can blame the next one, so the walk goes on from the app that adds the most to what it gets. If they all only
+    /// pass the harm on, it goes on from the `first` one that it has reached.
     fn leave_cycle(&mut self, first: &AppId, harm: Harm) {
         let own = |node: &&Arc<Node>| {
             let followed = self.followed.iter().filter(|(app, _)| *app == node.app);
@@ -111,9 +140,25 @@ impl<'g, 'a> Walk<'g, 'a> {
             node.requests.added(harm, self.sketch) - passed_on
         };
         let cycle = self.path.iter().skip_while(|node| node.app != *first).chain([&self.here]);
-        let worst = highest(cycle, own).unwrap_or(&self.here).clone();
+        let adds_harm = |node: &&Arc<Node>| own(node) >= NOTICEABLE_PART * node.requests.added(harm, self.sketch);
+        let next =
+            highest(cycle.clone(), own).filter(adds_harm).or(cycle.into_iter().next()).unwrap_or(&self.here).clone();
+        self.return_to(next);
+    }
+
+    /// A walk that has run out of steps in a cycle has found nothing there, so it returns to where it has entered the cycle.
+    fn leave_long_cycle(&mut self) {
+        let topology = &mut self.graph.topology;
+        let Some(cycle) = topology.cycle(&self.here.app) else { return };
+        let first =
+            self.path.iter().find(|node| topology.cycle(&node.app) == Some(cycle)).unwrap_or(&self.here).clone();
+        self.return_to(first);
+    }
+
+    fn return_to(&mut self, node: Arc<Node>) {
+        self.has_circled = true;
         self.sign = None;
-        self.enter(worst);
+        self.enter(node);
     }
 
     /// Returns the target whose calls have added the most harm, if that is a noticeable part of what has to be explained.
@@ -145,7 +190,7 @@ impl<'g, 'a> Walk<'g, 'a> {
                 others.push(calls);
             }
         }
-        Ok(self.bad_share(others.into_iter(), harm).is_none_or(|share| share <= MOST))
+        Ok(Shift::bad_share(others.into_iter(), harm, self.sketch).is_none_or(|share| share <= MOST))
     }
 
     /// Returns the app behind a target whose own requests show the harm to the calls.
@@ -173,10 +218,22 @@ impl<'g, 'a> Walk<'g, 'a> {
         }
         let callees = self.callees(target).await?;
         let [callee] = callees.as_slice() else { return Ok(None) };
-        let mut witnesses = self.callers(&callee.app).await?;
+        let mut witnesses = self.graph.callers(&callee.app, self.periods).await?;
         witnesses.retain(|(caller, _)| caller.app != self.here.app);
-        let agreeing = self.bad_share(witnesses.iter().map(|(_, calls)| calls), harm);
+        let agreeing = Shift::bad_share(witnesses.iter().map(|(_, calls)| calls), harm, self.sketch);
         Ok(agreeing.map_or(stands_out, |share| share >= MOST).then(|| callee.clone()))
+    }
+
+    /// Looks for the fault among the calls that were not reported, because none of the reported ones explains it.
+    async fn follow_missing_calls(&mut self, is_slow: bool) -> Result<(), Error> {
+        let caller = self.here.clone();
+        if let Some((name, witnesses)) = self.graph.stopped_target(&caller, self.periods).await? {
+            self.blamed = Some(BlamedTarget { name, operation: None, witnesses });
+            self.sign = Some(Sign::Stopped);
+        } else if is_slow {
+            self.enter_hanging().await?;
+        }
+        Ok(())
     }
 
     /// A call that never finishes is never reported. So a slow app is waiting for a callee if that one alone has stopped.
@@ -200,7 +257,7 @@ impl<'g, 'a> Walk<'g, 'a> {
     /// Returns the caller that lacks the most calls, if all callers together lack most of the `missing` requests.
     async fn absent_caller(&mut self, missing: f64) -> Result<Option<Arc<Node>>, Error> {
         let app = self.here.app.clone();
-        let mut callers = self.callers(&app).await?;
+        let mut callers = self.graph.callers(&app, self.periods).await?;
         // The callers of a dead app may also try less often.
         if callers.iter().any(|(_, calls)| calls.is_bad(Harm::Failures, self.sketch)) {
             return Ok(None);
@@ -211,27 +268,11 @@ impl<'g, 'a> Walk<'g, 'a> {
         Ok(worst.filter(|_| missing > 0.0 && lacking >= MOST * missing).map(|(caller, _)| caller))
     }
 
-    /// Returns the share of bad series among those that can be compared; `None` if there are none.
-    fn bad_share<'s>(&self, all: impl Iterator<Item = &'s Shift>, harm: Harm) -> Option<f64> {
-        let known: Vec<&Shift> = all.filter(|calls| calls.before.count() > 0 && calls.during.count() > 0).collect();
-        let bad = known.iter().filter(|calls| calls.is_bad(harm, self.sketch)).count();
-        (!known.is_empty()).then(|| bad as f64 / known.len() as f64)
-    }
-
     async fn callees(&mut self, target: &Route) -> Result<Vec<Arc<Node>>, Error> {
         let mut nodes = Vec::new();
-        for app in self.graph.callees(&self.here.app, target).iter().take(NEIGHBORS_MAX) {
+        for app in self.graph.topology.callees(&self.here.app, target).iter().take(NEIGHBORS_MAX) {
             nodes.push(self.graph.node(app, self.periods).await?);
         }
         Ok(nodes)
-    }
-
-    async fn callers(&mut self, app: &AppId) -> Result<Vec<(Arc<Node>, Shift)>, Error> {
-        let mut callers = Vec::new();
-        for edge in self.graph.callers(app, NEIGHBORS_MAX) {
-            let node = self.graph.node(&edge.caller, self.periods).await?;
-            callers.extend(node.calls.get(&edge.target).map(|calls| (node.clone(), calls.clone())));
-        }
-        Ok(callers)
     }
 }

@@ -4,12 +4,15 @@
 
 mod bursts;
 mod cache;
+mod load;
 #[path = "../../examples/accuracy/memory.rs"]
 mod memory;
 mod messages;
 mod notices;
 mod objectives;
 mod origins;
+mod shared;
+mod system;
 
 use futures::FutureExt as _;
 use hourmark_detect::{Closure, Ending, Evaluator, Incident, IncidentView, Known, Objective, ObjectiveTarget, Problem};
@@ -150,7 +153,7 @@ fn each_kind_opens_one_incident_with_its_cause_and_closes_after_recovery() {
         }
     };
     let cases: [(Fault, &str); 11] = [
-        (FAILING, "failing since 20:00 UTC, on all routes: 15% errors, usually 0%."),
+        (FAILING, "failing since 20:00 UTC, on all routes: 15% errors (mostly 500), usually 0%."),
         (canary, "failing since 20:00 UTC, only on version 1.5.0, which was deployed at 20:00: 5% errors"),
         (
             |request| request.respond_if(request.instance == "c", Some(502)),
@@ -159,7 +162,7 @@ fn each_kind_opens_one_incident_with_its_cause_and_closes_after_recovery() {
         (|request| request.respond_if(request.route == "/pay", Some(500)), "failing since 20:00 UTC, only on /pay:"),
         (
             |request| request.respond_if(request.number % 3 > 0, Some(401)),
-            "rejecting requests since 20:00 UTC, on all routes: 66% 4xx",
+            "rejecting requests since 20:00 UTC, on all routes: 66% 4xx responses (mostly 401)",
         ),
         (SLOW, "slower since 20:00 UTC, on all routes: p95"),
         (

@@ -21,7 +21,7 @@ fn the_partly_healthy_first_minute_does_not_understate_an_outage() {
     shop.live(START..START + 1, |request| request.respond_if(request.number < 71, Some(500)));
     assert_eq!(shop.endings(), []);
     shop.live(START + 1..START + 2, OUTAGE);
-    shop.assert_says(": 100% errors, usually 0%.");
+    shop.assert_says(": 100% errors (mostly 500), usually 0%.");
 }
 
 #[test]
@@ -30,10 +30,19 @@ fn an_incident_has_its_current_and_its_worst_value() {
     shop.live(START..START + 4, |request| request.respond_if(request.number % 5 < 2, Some(500)));
     shop.live(START + 4..START + 6, OUTAGE);
     shop.live(START + 6..START + 8, FAILING);
-    shop.assert_says(": 15% errors now, 100% at worst, usually 0%.");
+    shop.assert_says(": 15% errors (mostly 500) now, 100% at worst, usually 0%.");
     shop.live(START + 8..START + 16, HEALTHY);
-    shop.assert_says(": 100% errors at worst, 0% at the end, usually 0%. It lasted 8 minutes.");
+    shop.assert_says(": 100% errors (mostly 500) at worst, 0% at the end, usually 0%. It lasted 8 minutes.");
     assert_eq!(shop.only_incident().finding.current.error_rate, Some(1.0));
+}
+
+#[test]
+fn the_most_frequent_status_of_the_errors_is_given() {
+    let mut shop = Shop::new();
+    shop.live(START..START + 4, |request| {
+        request.status = Some([500, 503, 503, 404, 200][request.number as usize % 5])
+    });
+    shop.assert_says(": 60% errors (mostly 503), usually 0%.");
 }
 
 #[test]

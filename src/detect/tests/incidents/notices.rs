@@ -173,6 +173,22 @@ fn the_silence_of_most_apps_is_one_page_and_an_app_that_stays_silent_is_another(
 }
 
 #[test]
+fn an_import_that_catches_up_slowly_leaves_no_incident() {
+    for behind in [300, 2400] {
+        let mut fleet = Fleet::new(7);
+        fleet.known.has_receivers = false;
+        let began = fleet.second;
+        fleet.run(behind, NONE);
+        assert_eq!(fleet.pages(), ["no_telemetry"]);
+        fleet.send(began..fleet.second, ALL);
+        fleet.run(100, ALL);
+        let endings =
+            Vec::from_iter(fleet.known.incidents.iter().map(|incident| incident.closure.map(|closure| closure.ending)));
+        assert_eq!(endings, [Some(Ending::Withdrawn); 11]);
+    }
+}
+
+#[test]
 fn a_minority_of_silent_apps_pages_for_each_without_delay() {
     let mut fleet = Fleet::new(7);
     fleet.run(100, 3..10);

@@ -1,14 +1,9 @@
-//! Stages faults in services that call each other.
+//! Follows faults in services that call each other to their origins.
 
-use super::{START, Shop};
-use futures::FutureExt as _;
-use hourmark_detect::{FindingView, Objective, ObjectiveTarget, check, rank};
-use hourmark_model::domain::{AppId, Minute, Outcome, ResponseTime, Route};
-use hourmark_scan::AppFilter;
-use std::collections::{BTreeMap, BTreeSet};
-
-/// Each handler with what it calls. A handler's name begins with its app's, and what is no handler is a database or an outside API.
-type Handlers = &'static [(&'static str, &'static [&'static str])];
+use super::system::Fault::{Dead, Fails, Flaky, Hangs, Impatient, Slow, Starved, Throws, Tolerant};
+use super::system::{Faults, Handlers, System};
+use hourmark_detect::{Objective, ObjectiveTarget};
+use std::collections::BTreeSet;
 
 const CHAIN: Handlers = &[
     ("gateway", &["frontend"]),
@@ -19,128 +14,6 @@ const CHAIN: Handlers = &[
 ];
 const CYCLE: Handlers =
     &[("gateway", &["orders"]), ("orders", &["users"]), ("users", &["orders/count"]), ("orders/count", &["mysql"])];
-
-#[derive(Clone, Copy, PartialEq)]
-enum Fault {
-    Slow,
-    /// It fails before its calls.
-    Throws,
-    /// It fails after its calls.
-    Fails,
-    /// A call fails a third of the time.
-    Flaky,
-    Dead,
-    Hangs,
-    /// It lacks CPU, so that its calls seem slow to it.
-    Starved,
-    /// It ignores failed calls.
-    Tolerant,
-    /// It fails if a call takes over 300 ms.
-    Impatient,
-}
-use Fault::{Dead, Fails, Flaky, Hangs, Impatient, Slow, Starved, Throws, Tolerant};
-
-/// Each fault is at a handler, or at a call such as `payments>bank`.
-type Faults<'a> = &'a [(&'a str, Fault)];
-
-struct System {
-    shop: Shop,
-    handlers: Handlers,
-    minute: u32,
-}
-
-impl System {
-    fn new(handlers: Handlers) -> System {
-        let mut system = System { shop: Shop::empty(), handlers, minute: START - 40 };
-        (0..40).for_each(|_| system.send(&[]));
-        system
-    }
-
-    fn live(mut self, minutes: u32, faults: Faults<'_>) -> System {
-        for _ in 0..minutes {
-            self.send(faults);
-            self.shop.round(self.minute);
-        }
-        self
-    }
-
-    fn send(&mut self, faults: Faults<'_>) {
-        for entry in ["gateway", "search"].repeat(60) {
-            self.serve(entry, faults);
-        }
-        self.minute += 1;
-    }
-
-    /// Returns the duration, and whether the request has failed.
-    fn serve(&mut self, handler: &str, faults: Faults<'_>) -> (f64, bool) {
-        let has = |place: &str, fault: Fault| faults.contains(&(place, fault));
-        let delay = |is_delayed: bool| if is_delayed { 1000.0 } else { 0.0 };
-        let mut ms = 20.0 * self.shop.log_normal(0.2) + delay(has(handler, Slow));
-        let found = self.handlers.iter().find(|(name, _)| *name == handler && !has(handler, Dead));
-        let Some((_, callees)) = found else { return (ms, has(handler, Dead)) };
-        let app = AppId::new(handler.split('/').next().unwrap()).unwrap();
-        let mut has_failed = has(handler, Throws);
-        for callee in *callees {
-            if has_failed {
-                break;
-            }
-            if has(callee, Hangs) {
-                ms += 8000.0;
-                break;
-            }
-            let (mut took, mut is_error) = self.serve(callee, faults);
-            let call = format!("{handler}>{callee}");
-            took += delay(has(&call, Slow) || has(handler, Starved));
-            is_error |= has(&call, Fails) || (has(handler, Impatient) && took > 300.0);
-            is_error |= has(&call, Flaky) && self.shop.log_normal(1.0) > 1.54;
-            self.record(&app.companion(), callee.split('/').next(), took, is_error);
-            ms += took;
-            has_failed = is_error && !has(handler, Tolerant);
-        }
-        has_failed |= has(handler, Fails);
-        self.record(&app, None, ms, has_failed);
-        (ms, has_failed)
-    }
-
-    fn record(&mut self, app: &AppId, target: Option<&str>, ms: f64, is_error: bool) {
-        let outcome = Outcome::new(Some(if is_error { 500 } else { 200 }), None);
-        let target = target.and_then(Route::new);
-        self.shop.memory.record(
-            app,
-            Minute(self.minute),
-            target.as_ref(),
-            &[],
-            ResponseTime((ms * 1e6) as u64),
-            outcome,
-        );
-    }
-
-    /// Returns the origins and the apps of each page, open or not.
-    fn pages(&self) -> Vec<String> {
-        let mut pages: BTreeMap<_, [BTreeSet<String>; 2]> = BTreeMap::new();
-        for incident in &self.shop.known.incidents {
-            let [origins, apps] = pages.entry(incident.page_id()).or_default();
-            let origin = FindingView::from(&incident.finding).origin;
-            origins.extend(
-                origin.map(|origin| origin.app_id + &origin.target.map_or(String::new(), |name| format!(">{name}"))),
-            );
-            apps.insert(incident.finding.app.to_string());
-        }
-        let mut texts =
-            Vec::from_iter(pages.into_values().map(|sets| sets.map(|set| Vec::from_iter(set).join(" ")).join(": ")));
-        texts.sort();
-        texts
-    }
-
-    fn list(&self) -> Vec<FindingView> {
-        let all = [AppFilter { text: String::new(), is_prefix: true, part: String::new() }];
-        let report = check(&self.shop.memory, &all, Minute(self.minute).start(), &self.shop.known);
-        let report = report.now_or_never().unwrap().unwrap();
-        let findings =
-            report.followed.into_iter().map(|incident| incident.finding).chain(report.findings).chain(report.bad_calls);
-        rank(findings.map(|finding| (finding, None)).collect()).iter().map(|(finding, _)| finding.into()).collect()
-    }
-}
 
 #[test]
 fn one_fault_is_one_page_with_its_origin_until_it_has_ended() {

@@ -2,7 +2,7 @@
 //!
 //! Their fields mean the same as those of the live structs in `hourmark_detect`.
 
-use hourmark_detect::{Criterion, Ending, Group, IncidentId, Notice, Problem, Sign};
+use hourmark_detect::{Criterion, Ending, Group, IncidentId, Notice, Place, Problem, Sign};
 use hourmark_model::domain::{AppId, EventTime, LabelValue, Minute, Route};
 use hourmark_notify::Event;
 use serde::{Deserialize, Serialize};
@@ -135,4 +135,39 @@ pub struct OriginV4 {
 pub struct AcknowledgementV4 {
     pub by: String,
     pub at: String,
+}
+
+/// What version 8 appends to an incident. The default stands for a row of an earlier version.
+#[derive(Default, PartialEq, Serialize, Deserialize)]
+pub struct IncidentV8 {
+    pub origin: OriginV8,
+    pub load: Option<LoadV8>,
+    pub latest_status: Option<u16>,
+    pub peak_status: Option<u16>,
+}
+
+#[derive(Default, PartialEq, Serialize, Deserialize)]
+pub struct OriginV8 {
+    /// Stands for the sign that version 4 does not know.
+    pub has_stopped: bool,
+    pub operation: Option<(Route, Sign)>,
+    pub place: Option<Place>,
+    pub is_shared: bool,
+}
+
+#[derive(PartialEq, Serialize, Deserialize)]
+pub struct LoadV8 {
+    pub target: Option<Route>,
+    pub factor: f64,
+    pub sender: Option<AppId>,
+    /// The current and the usual number.
+    pub repetition: Option<(f64, f64)>,
+    pub operation: Option<Route>,
+}
+
+/// What version 8 appends to the record of an incident.
+#[derive(Default, Serialize, Deserialize)]
+pub struct TrackedV8 {
+    pub missed: Option<Event>,
+    pub notified: Vec<(EventTime, Event)>,
 }

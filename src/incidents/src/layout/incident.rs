@@ -1,11 +1,12 @@
 //! Converts an incident to the frozen structs of all versions, and back.
 
 use super::frozen::{
-    AcknowledgementV4, ClosureV1, DeployV1, DeployV2, FindingV1, FindingV2, IncidentV1, IncidentV2, IncidentV4, KindV2,
-    NumbersV1, OriginV4, ReadingV2,
+    AcknowledgementV4, ClosureV1, DeployV1, DeployV2, FindingV1, FindingV2, IncidentV1, IncidentV2, IncidentV4,
+    IncidentV8, KindV2, LoadV8, NumbersV1, OriginV4, OriginV8, ReadingV2,
 };
 use hourmark_detect::{
-    Acknowledgement, Closure, Deploy, Finding, FindingKind, Incident, Numbers, Origin, Problem, Reading,
+    Acknowledgement, Closure, Deploy, Finding, FindingKind, Incident, Load, Numbers, Operation, Origin, Problem,
+    Reading, Repetition, Sign,
 };
 
 /// An incident, divided among the versions that store its fields.
@@ -13,6 +14,7 @@ pub struct StoredIncident {
     pub v1: IncidentV1,
     pub v2: IncidentV2,
     pub v4: IncidentV4,
+    pub v8: IncidentV8,
 }
 
 /// The parts of a [`StoredIncident`] that belong to its finding.
@@ -21,6 +23,7 @@ struct StoredFinding {
     v2: FindingV2,
     kind: KindV2,
     origin: Option<OriginV4>,
+    v8: IncidentV8,
 }
 
 impl From<Incident> for StoredIncident {
@@ -39,24 +42,25 @@ impl From<Incident> for StoredIncident {
             acknowledged,
             reminder,
         } = incident;
-        let StoredFinding { v1, v2, kind, origin } = finding.into();
+        let StoredFinding { v1, v2, kind, origin, v8 } = finding.into();
         StoredIncident {
             v1: IncidentV1 { id, opened, finding: v1, announced_excess, closure: closure.map(Into::into) },
             v2: IncidentV2 { finding: v2, remedy: remedy.map(Into::into), kind, part_of, scope_erased, escalations },
             v4: IncidentV4 { origin, page, acknowledged: acknowledged.map(Into::into), reminder },
+            v8,
         }
     }
 }
 
 impl From<StoredIncident> for Incident {
-    fn from(StoredIncident { v1, v2, v4 }: StoredIncident) -> Incident {
+    fn from(StoredIncident { v1, v2, v4, v8 }: StoredIncident) -> Incident {
         let IncidentV1 { id, opened, finding: finding_v1, announced_excess, closure } = v1;
         let IncidentV2 { finding: finding_v2, remedy, kind, part_of, scope_erased, escalations } = v2;
         let IncidentV4 { origin, page, acknowledged, reminder } = v4;
         Incident {
             id,
             opened,
-            finding: StoredFinding { v1: finding_v1, v2: finding_v2, kind, origin }.into(),
+            finding: StoredFinding { v1: finding_v1, v2: finding_v2, kind, origin, v8 }.into(),
             announced_excess,
             closure: closure.map(Into::into),
             remedy: remedy.map(Into::into),
@@ -93,6 +97,7 @@ impl From<Finding> for StoredFinding {
             latest,
             peak,
             origin,
+            load,
         } = finding;
         let deploy = deploy.map(DeployV2::from);
         let is_deploy_rollback = deploy.as_ref().is_some_and(|stored| stored.is_rollback);
@@ -113,18 +118,27 @@ impl From<Finding> for StoredFinding {
             usual: usual.map(Into::into),
             span_minutes,
         };
-        let v2 = FindingV2 {
-            usual_median_ms,
-            latest: latest.map(Into::into),
-            peak: peak.map(Into::into),
-            is_deploy_rollback,
+        let [(latest, latest_status), (peak, peak_status)] =
+            [latest, peak].map(|reading| reading.map(split_reading).unzip());
+        let (origin, origin_v8) = origin.map(split_origin).unzip();
+        let v8 = IncidentV8 {
+            origin: origin_v8.unwrap_or_default(),
+            load: load.map(Into::into),
+            latest_status: latest_status.flatten(),
+            peak_status: peak_status.flatten(),
         };
-        StoredFinding { v1, v2, kind: kind.into(), origin: origin.map(Into::into) }
+        StoredFinding {
+            v1,
+            v2: FindingV2 { usual_median_ms, latest, peak, is_deploy_rollback },
+            kind: kind.into(),
+            origin,
+            v8,
+        }
     }
 }
 
 impl From<StoredFinding> for Finding {
-    fn from(StoredFinding { v1, v2, kind, origin }: StoredFinding) -> Finding {
+    fn from(StoredFinding { v1, v2, kind, origin, v8 }: StoredFinding) -> Finding {
         let FindingV1 {
             app,
             problem,
@@ -143,6 +157,7 @@ impl From<StoredFinding> for Finding {
             span_minutes,
         } = v1;
         let FindingV2 { usual_median_ms, latest, peak, is_deploy_rollback } = v2;
+        let IncidentV8 { origin: origin_v8, load, latest_status, peak_status } = v8;
         Finding {
             kind: live_kind(kind, problem),
             app,
@@ -161,9 +176,10 @@ impl From<StoredFinding> for Finding {
             usual: usual.map(Into::into),
             span_minutes,
             usual_median_ms,
-            latest: latest.map(Into::into),
-            peak: peak.map(Into::into),
-            origin: origin.map(Into::into),
+            latest: latest.map(|reading| join_reading(reading, latest_status)),
+            peak: peak.map(|reading| join_reading(reading, peak_status)),
+            origin: origin.map(|origin| join_origin(origin, origin_v8)),
+            load: load.map(Into::into),
         }
     }
 }
@@ -224,27 +240,54 @@ impl From<NumbersV1> for Numbers {
     }
 }
 
-impl From<Reading> for ReadingV2 {
-    fn from(Reading { degree, numbers, span_minutes, median_ms, is_given_up, is_stale }: Reading) -> ReadingV2 {
-        ReadingV2 { degree, numbers: numbers.into(), span_minutes, median_ms, is_given_up, is_stale }
+fn split_reading(reading: Reading) -> (ReadingV2, Option<u16>) {
+    let Reading { degree, numbers, span_minutes, median_ms, is_given_up, status, is_stale } = reading;
+    (ReadingV2 { degree, numbers: numbers.into(), span_minutes, median_ms, is_given_up, is_stale }, status)
+}
+
+fn join_reading(reading: ReadingV2, status: Option<u16>) -> Reading {
+    let ReadingV2 { degree, numbers, span_minutes, median_ms, is_given_up, is_stale } = reading;
+    Reading { degree, numbers: numbers.into(), span_minutes, median_ms, is_given_up, status, is_stale }
+}
+
+fn split_origin(Origin { app, target, via, sign, operation, place, is_shared }: Origin) -> (OriginV4, OriginV8) {
+    let has_stopped = sign == Some(Sign::Stopped);
+    let operation = operation.map(|Operation { name, sign }| (name, sign));
+    (
+        OriginV4 { app, target, via, sign: sign.filter(|_| !has_stopped) },
+        OriginV8 { has_stopped, operation, place, is_shared },
+    )
+}
+
+fn join_origin(OriginV4 { app, target, via, sign }: OriginV4, v8: OriginV8) -> Origin {
+    let OriginV8 { has_stopped, operation, place, is_shared } = v8;
+    let sign = if has_stopped { Some(Sign::Stopped) } else { sign };
+    Origin {
+        app,
+        target,
+        via,
+        sign,
+        operation: operation.map(|(name, sign)| Operation { name, sign }),
+        place,
+        is_shared,
     }
 }
 
-impl From<ReadingV2> for Reading {
-    fn from(ReadingV2 { degree, numbers, span_minutes, median_ms, is_given_up, is_stale }: ReadingV2) -> Reading {
-        Reading { degree, numbers: numbers.into(), span_minutes, median_ms, is_given_up, is_stale }
+impl From<Load> for LoadV8 {
+    fn from(Load { target, factor, sender, repetition, operation }: Load) -> LoadV8 {
+        LoadV8 {
+            target,
+            factor,
+            sender,
+            repetition: repetition.map(|Repetition { now, usual }| (now, usual)),
+            operation,
+        }
     }
 }
 
-impl From<Origin> for OriginV4 {
-    fn from(Origin { app, target, via, sign }: Origin) -> OriginV4 {
-        OriginV4 { app, target, via, sign }
-    }
-}
-
-impl From<OriginV4> for Origin {
-    fn from(OriginV4 { app, target, via, sign }: OriginV4) -> Origin {
-        Origin { app, target, via, sign }
+impl From<LoadV8> for Load {
+    fn from(LoadV8 { target, factor, sender, repetition, operation }: LoadV8) -> Load {
+        Load { target, factor, sender, repetition: repetition.map(|(now, usual)| Repetition { now, usual }), operation }
     }
 }
 

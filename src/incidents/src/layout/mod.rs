@@ -8,6 +8,7 @@
 //! | 2 | 19 | | version 1, and `IncidentV2` |
 //! | 4 | 19 | | version 2, and `IncidentV4` |
 //! | 6 | 20 | an incident | version 4, and the event that a mute has held back |
+//! | 8 | 20 | an incident or a notification | version 4, `IncidentV8`, and for an incident `TrackedV8` |
 //! | 1 | 10 | a receiver | `ReceiverV1` |
 //! | 3 | 19 | | version 1, and `ReceiverV3` |
 //! | 5 | 19 | | version 3, and `ReceiverV5` |

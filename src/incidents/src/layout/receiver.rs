@@ -91,10 +91,6 @@ impl Row for Receiver {
             _ => (open(PLAIN, bytes)?, ReceiverV3::default(), ReceiverV5::default(), ReceiverV7::default()),
         }))
     }
-
-    fn into_plain(self) -> Receiver {
-        join((split(self).0, ReceiverV3::default(), ReceiverV5::default(), ReceiverV7::default()))
-    }
 }
 
 fn split(receiver: Receiver) -> Parts {

@@ -1,12 +1,12 @@
 //! The two rows that contain an incident: its own record, and a notification in the outbox.
 
-use super::frozen::{IncidentV2, IncidentV4, NotificationV1, TrackedV1};
+use super::frozen::{IncidentV2, IncidentV4, IncidentV8, NotificationV1, TrackedV1, TrackedV8};
 use super::incident::StoredIncident;
 use crate::row::{PLAIN, Row, open};
 use crate::state::Tracked;
 use bytes::Bytes;
 use hourmark_detect::Incident;
-use hourmark_model::format::codec;
+use hourmark_model::format::{LEVEL_0_3, LEVEL_0_4, codec};
 use hourmark_notify::Notification;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -14,30 +14,40 @@ use serde::de::DeserializeOwned;
 const WITH_READINGS: u8 = 2;
 const WITH_PAGING: u8 = 4;
 const WITH_MISSED_EVENT: u8 = 6;
+const WITH_CAUSES: u8 = 8;
 
 impl Row for Tracked {
     fn encode(&self) -> Bytes {
-        let Tracked { incident, told, missed } = self.clone();
-        let StoredIncident { v1, v2, v4 } = incident.into();
+        let Tracked { incident, told, missed, notified } = self.clone();
+        let StoredIncident { v1, v2, v4, v8 } = incident.into();
         let row = TrackedV1 { incident: v1, told };
         match missed {
+            _ if v8 != IncidentV8::default() || !notified.is_empty() => {
+                codec::seal_value(WITH_CAUSES, &(row, v2, v4, v8, TrackedV8 { missed, notified }))
+            }
             Some(event) => codec::seal_value(WITH_MISSED_EVENT, &(row, v2, v4, event)),
             None => encode_versions(&row, &v2, &v4),
         }
     }
 
     fn decode(bytes: &[u8]) -> Result<Tracked, codec::Error> {
-        let ((TrackedV1 { incident: v1, told }, v2, v4), missed) = match bytes.first() {
-            Some(&WITH_MISSED_EVENT) => open(WITH_MISSED_EVENT, bytes).map(|(row, event)| (row, Some(event)))?,
-            _ => (decode_versions(bytes)?, None),
+        let ((TrackedV1 { incident: v1, told }, v2, v4), v8, TrackedV8 { missed, notified }) = match bytes.first() {
+            Some(&WITH_CAUSES) => open(WITH_CAUSES, bytes)?,
+            Some(&WITH_MISSED_EVENT) => {
+                let (row, event) = open(WITH_MISSED_EVENT, bytes)?;
+                (row, IncidentV8::default(), TrackedV8 { missed: Some(event), notified: Vec::new() })
+            }
+            _ => (decode_versions(bytes)?, IncidentV8::default(), TrackedV8::default()),
         };
-        Ok(Tracked { incident: StoredIncident { v1, v2, v4 }.into(), told, missed })
+        Ok(Tracked { incident: StoredIncident { v1, v2, v4, v8 }.into(), told, missed, notified })
     }
 
-    fn into_plain(mut self) -> Tracked {
-        self.incident = plain(self.incident);
-        self.missed = None;
-        self
+    fn at_level(self, level: u16) -> Tracked {
+        if level >= LEVEL_0_4 {
+            self
+        } else {
+            Tracked { told: self.told, ..Tracked::new(at_level(self.incident, level)) }
+        }
     }
 }
 
@@ -45,22 +55,29 @@ impl Row for Notification {
     fn encode(&self) -> Bytes {
         // The example and the page are added just before each delivery.
         let Notification { event, incident, example: _, page: _ } = self.clone();
-        let StoredIncident { v1, v2, v4 } = incident.into();
-        encode_versions(&NotificationV1 { event, incident: v1 }, &v2, &v4)
+        let StoredIncident { v1, v2, v4, v8 } = incident.into();
+        let row = NotificationV1 { event, incident: v1 };
+        if v8 == IncidentV8::default() {
+            encode_versions(&row, &v2, &v4)
+        } else {
+            codec::seal_value(WITH_CAUSES, &(row, v2, v4, v8))
+        }
     }
 
     fn decode(bytes: &[u8]) -> Result<Notification, codec::Error> {
-        let (NotificationV1 { event, incident: v1 }, v2, v4) = decode_versions(bytes)?;
-        Ok(Notification::new(event, StoredIncident { v1, v2, v4 }.into()))
+        let ((NotificationV1 { event, incident: v1 }, v2, v4), v8) = match bytes.first() {
+            Some(&WITH_CAUSES) => open(WITH_CAUSES, bytes)?,
+            _ => (decode_versions(bytes)?, IncidentV8::default()),
+        };
+        Ok(Notification::new(event, StoredIncident { v1, v2, v4, v8 }.into()))
     }
 
-    fn into_plain(mut self) -> Notification {
-        self.incident = plain(self.incident);
-        self
+    fn at_level(self, level: u16) -> Notification {
+        if level >= LEVEL_0_4 { self } else { Notification { incident: at_level(self.incident, level), ..self } }
     }
 }
 
-/// Encodes a row of version 1 with as many of the later parts of its incident as it needs.
+/// Encodes a row of version 1 with as many of the parts up to version 4 as it needs.
 fn encode_versions(row: &impl Serialize, v2: &IncidentV2, v4: &IncidentV4) -> Bytes {
     if *v4 != IncidentV4::default() {
         codec::seal_value(WITH_PAGING, &(row, v2, v4))
@@ -83,8 +100,9 @@ fn decode_versions<R: DeserializeOwned>(bytes: &[u8]) -> Result<(R, IncidentV2, 
     }
 }
 
-/// Returns an incident as it would be read from a row of version 1.
-fn plain(incident: Incident) -> Incident {
-    let v1 = StoredIncident::from(incident).v1;
-    StoredIncident { v1, v2: IncidentV2::default(), v4: IncidentV4::default() }.into()
+/// Returns an incident as it would be read from a row of a level before 20.
+fn at_level(incident: Incident, level: u16) -> Incident {
+    let StoredIncident { v1, v2, v4, v8: _ } = incident.into();
+    let (v2, v4) = if level >= LEVEL_0_3 { (v2, v4) } else { Default::default() };
+    StoredIncident { v1, v2, v4, v8: IncidentV8::default() }.into()
 }

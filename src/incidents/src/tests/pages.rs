@@ -4,21 +4,49 @@ use super::{LATER, NOW, Stored, all_of, closed, incident, receiver};
 use crate::Apps;
 use crate::outbox::PagerStep;
 use hourmark_api::ReceiverKind;
-use hourmark_detect::{Change, Incident, IncidentId, Origin, Problem, Sign, Watch, page_summary};
-use hourmark_model::domain::{AppId, ErasedSeries, Route};
-use hourmark_model::format::{codec, golden};
+use hourmark_detect::{
+    Change, Incident, IncidentId, Load, Operation, Origin, Place, Problem, Reading, Repetition, Sign, Watch,
+    page_summary,
+};
+use hourmark_model::domain::{AppId, ErasedSeries, EventTime, Label, Route};
+use hourmark_model::format::{LEVEL_0_3, codec, golden};
+use hourmark_notify::Event;
 use std::collections::BTreeSet;
 
 /// Returns an incident that comes from the database of payments.
 pub fn member(app: &str) -> Incident {
     let mut member = Incident { page: Some(IncidentId(7)), ..incident(app) };
     member.finding.origin = Some(Origin {
-        app: AppId::new("payments").unwrap(),
         target: Route::new("postgresql"),
         via: Vec::from_iter((app == "gateway").then(|| AppId::new("checkout").unwrap())),
         sign: Some(Sign::Slow { ms: 1000.0, usual: Some(20.0) }),
+        ..Origin::new(AppId::new("payments").unwrap())
     });
     member
+}
+
+/// Returns an incident of an app whose own calls to a shared database are slow, with everything that version 8 adds.
+fn caller(app: &str) -> Incident {
+    let mut caller = member(app);
+    let target = Route::new("postgresql shop-db");
+    let sign = Sign::Slow { ms: 1000.0, usual: Some(20.0) };
+    caller.finding.origin = Some(Origin {
+        target: target.clone(),
+        sign: Some(sign),
+        operation: Some(Operation { name: Route::new(&format!("SELECT {app}_rows")).unwrap(), sign }),
+        place: Some(Place(9)),
+        is_shared: true,
+        ..Origin::new(caller.finding.app.clone())
+    });
+    caller.finding.load = Some(Load {
+        target,
+        factor: 3.0,
+        sender: AppId::new("reports").ok(),
+        repetition: Some(Repetition { now: 3.0, usual: 1.0 }),
+        operation: Route::new("SELECT prices"),
+    });
+    caller.finding.latest = Some(Reading { status: Some(503), ..Reading::default() });
+    caller
 }
 
 pub fn open_all(stored: &mut Stored, apps: &[&str]) {
@@ -128,6 +156,83 @@ fn version_4_is_stable() {
         assert_eq!(stored.state().incident(incident.id), Some(&incident));
     }
     golden::check("incident-records-v4", &codec::seal_value(1, &stored.0));
+}
+
+#[test]
+fn version_8_is_stable_and_is_not_written_during_an_upgrade() {
+    let mut stopped = caller("stock");
+    stopped.finding.origin.as_mut().unwrap().sign = Some(Sign::Stopped);
+    let incidents = [caller("orders"), stopped];
+    let changes = incidents.clone().map(Change::Opened);
+    let mut stored = Stored::new();
+    stored.round(&changes, NOW);
+    incidents.iter().for_each(|incident| assert_eq!(stored.state().incident(incident.id), Some(incident)));
+    stored.change(|state| state.note_sent(&vec![(incidents[0].id, Event::Opened)], NOW));
+    golden::check("incident-records-v8", &codec::seal_value(1, &stored.0));
+
+    let mut upgrading = Stored::new();
+    upgrading.change(|state| {
+        state.set_level(LEVEL_0_3);
+        state.record_round(&changes, &Watch::default(), 0, NOW);
+    });
+    assert!(upgrading.0.values().all(|value| value[0] <= 5));
+    let kept = upgrading.state().incident(incidents[1].id).unwrap().finding.origin.clone().unwrap();
+    assert_eq!((kept.target.unwrap().as_str(), kept.sign), ("postgresql shop-db", None));
+}
+
+#[test]
+fn the_page_of_a_shared_database_names_only_the_apps_and_queries_of_each_team() {
+    let mut stored = Stored::new();
+    stored.change(|state| state.add_receiver("team", &receiver(2, "stock"), NOW).unwrap());
+    stored.round(&["orders", "stock"].map(|app| Change::Opened(caller(app))), NOW);
+    assert_eq!([stored.pending("ops"), stored.pending("team")], [["Opened orders"], ["Opened stock"]]);
+    assert!(first_text(&stored, "ops").ends_with("Affected: orders, stock."));
+    let text = first_text(&stored, "team");
+    assert!(
+        text.starts_with("postgresql shop-db has been slow")
+            && text.contains("stock has been")
+            && !text.contains("orders"),
+        "{text}"
+    );
+}
+
+#[test]
+fn an_erased_name_leaves_operations_and_load() {
+    let operation = |name: &str| Some(ErasedSeries::Value(Label::new("operation", name).unwrap()));
+    for (app, series, name) in [
+        ("reports", None, "reports"),
+        ("orders", None, "SELECT"),
+        ("orders", Some(ErasedSeries::Route(Route::new("postgresql shop-db").unwrap())), "shop-db"),
+        ("orders", operation("SELECT orders_rows"), "orders_rows"),
+        ("orders", operation("SELECT prices"), "prices"),
+        ("orders", Some(ErasedSeries::AllValues("operation".parse().unwrap())), "SELECT"),
+    ] {
+        let mut stored = Stored::new();
+        stored.round(&[Change::Opened(caller("orders"))], NOW);
+        assert!(stored.has_text(name), "{name}");
+        stored.change(|state| state.erase(&all_of(app), series.as_ref(), NOW));
+        stored.change(|state| state.record_round(&[Change::Updated(caller("orders"))], &Watch::default(), 0, NOW));
+        assert!(!stored.has_text(name), "{name}");
+        assert_eq!(stored.state().incidents().count(), usize::from(app != "orders" || series.is_some()), "{name}");
+    }
+}
+
+#[test]
+fn the_timeline_has_each_message_once_and_outlives_the_incident() {
+    let mut stored = Stored::new();
+    open_all(&mut stored, &["payments"]);
+    let id = member("payments").id;
+    let mut note = |event, minutes: u64| {
+        stored.change(|state| state.note_sent(&vec![(id, event)], EventTime(NOW.0 + minutes * 60_000)))
+    };
+    let writes = [(Event::Opened, 0), (Event::Opened, 5), (Event::Reminder, 10), (Event::Reminder, 10)]
+        .map(|(event, at)| note(event, at));
+    assert_eq!(writes, [1, 0, 1, 0]);
+    (11..50).for_each(|minutes| _ = note(Event::Reminder, minutes));
+    close(&mut stored, "payments");
+    stored.change(|state| state.note_sent(&vec![(id, Event::Closed)], LATER));
+    let events = Vec::from_iter(stored.state().notified(id).into_iter().map(|message| message.event));
+    assert_eq!(events, [vec!["opened"], vec!["reminder"; 18], vec!["closed"]].concat());
 }
 
 #[test]

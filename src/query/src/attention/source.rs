@@ -14,7 +14,7 @@ use cluster_base::environment::lock;
 use futures::{StreamExt as _, TryStreamExt as _};
 use hourmark_detect::{Edge, Forgotten, RollupPage, RollupPages, RollupSource, Selection};
 use hourmark_model::domain::{Hour, SketchConfig, slot_of};
-use hourmark_scan::LabelFilter;
+use hourmark_scan::{LabelFilter, RouteFilter};
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
 use tokio::time::Instant;
@@ -56,8 +56,14 @@ impl RollupSource for Scans {
 
     async fn scan(&self, partition: u16, selection: Selection) -> Result<RollupPages, hourmark_detect::Error> {
         let Selection { apps, after, routes, labels, periods } = selection;
-        // Until an upgrade is complete, no event has labels.
-        if periods.0.is_empty() || (labels != LabelFilter::Merged && !self.query.conditions().has_labels()) {
+        // Until an upgrade is complete, no event has labels, and no call has an operation.
+        let conditions = self.query.conditions();
+        let is_stored = match (&routes, &labels) {
+            (_, LabelFilter::Merged) => true,
+            (RouteFilter::Merged, _) => conditions.has_labels(),
+            _ => conditions.has_operations(),
+        };
+        if periods.0.is_empty() || !is_stored {
             return Ok(futures::stream::empty().boxed());
         }
         let scan = Scan { routes, labels, ..Scan::new(apps, periods, Reduction::Apps) };

@@ -87,7 +87,7 @@ pub async fn list_incidents(
     found.sort_by_key(|incident| Reverse((incident.finding.start, incident.opened)));
     let truncated = found.len() > limit;
     Ok(Json(IncidentList {
-        incidents: found.into_iter().take(limit).map(|incident| view(incident, &caller)).collect(),
+        incidents: found.into_iter().take(limit).map(|incident| view(&state, incident, &caller)).collect(),
         truncated,
     }))
 }
@@ -176,7 +176,8 @@ fn checked_id(parameter: &str, text: &str) -> Result<IncidentId, Problem> {
 }
 
 fn find(incidents: &Incidents, caller: &Caller, id: IncidentId) -> Result<Json<IncidentView>, Problem> {
-    Ok(Json(view(visible(&incidents.state(), caller, id)?, caller)))
+    let state = incidents.state();
+    Ok(Json(view(&state, visible(&state, caller, id)?, caller)))
 }
 
 /// An incident outside the key's scope is not found, because `app_not_allowed` would name its app.
@@ -187,10 +188,10 @@ fn visible<'a>(state: &'a hourmark_incidents::State, caller: &Caller, id: Incide
         .ok_or_else(|| Error::NotFound(format!("incident {id}")))
 }
 
-fn view(incident: &Incident, caller: &Caller) -> IncidentView {
+fn view(state: &hourmark_incidents::State, incident: &Incident, caller: &Caller) -> IncidentView {
     let mut shown = incident.clone();
     shown.finding.conceal(|app| caller.0.scope().is_some_and(|scope| !scope.has(app.as_str())));
-    IncidentView::from(&shown)
+    IncidentView { notified: state.notified(incident.id), ..IncidentView::from(&shown) }
 }
 
 /// A notice can name any app, so it needs a key for all apps.

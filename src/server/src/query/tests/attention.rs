@@ -31,8 +31,8 @@ async fn the_most_severe_app_comes_first_in_json_and_csv() {
     let router = fake().router();
     let cart = json!({"app_id": "=cart", "problem": "failing", "since": "2026-11-22T20:28:00Z", "began_earlier": false, "origin": null,
         "route": "/pay", "of_route": false, "usual": null, "id": null, "cause": null, "on_all_routes": false, "deploy": null,
-        "current": {"count": 30, "error_rate": 1.0, "p95_ms": 2.0, "p99_ms": 2.0, "rejection_rate": 0.0}, "detail": "100% errors",
-        "summary": "=cart has been failing since 20:28 UTC, on /pay: 100% errors."});
+        "current": {"count": 30, "error_rate": 1.0, "p95_ms": 2.0, "p99_ms": 2.0, "rejection_rate": 0.0}, "detail": "100% errors (mostly 500)",
+        "summary": "=cart has been failing since 20:28 UTC, on /pay: 100% errors (mostly 500)."});
     assert_eq!(
         ask(&router, "/v1/attention?limit=1").await.json(),
         json!({"at": "2026-11-22T20:30:00Z", "app_count": 2, "flagged_count": 2, "all_silent": false, "apps": [cart]})

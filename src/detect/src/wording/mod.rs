@@ -1,10 +1,16 @@
 //! Describes findings and incidents in English.
 
+mod causes;
+mod quantities;
+
+pub use causes::{load_detail, origin_detail};
+
 use crate::incident::{Closure, Criterion, Deploy, Ending, Finding, Group, Incident, Numbers, Problem, Reading};
 use crate::notice::Notice;
-use crate::origin::{Origin, Sign};
 use crate::symptom::Symptom;
-use hourmark_model::domain::{AppId, MINUTES, Minute, Route};
+use causes::{origin_summary, shared_summary};
+use hourmark_model::domain::{AppId, Minute};
+use quantities::{duration, percent, rounded, span, start_of, time_of_day};
 
 /// A percentile describes a slowdown if it has grown by this factor.
 const GROWN_FACTOR: f64 = 1.5;
@@ -21,54 +27,42 @@ struct Gauge {
     usual: Option<String>,
 }
 
-/// Describes a problem, and then its origin.
+/// Describes a problem, and then its origin and its load.
 pub fn summary(finding: &Finding, closure: Option<Closure>) -> String {
-    let sentences = [Some(problem_summary(finding, closure)), origin_summary(finding, closure)];
-    sentences.into_iter().flatten().collect::<Vec<_>>().join(" ")
+    joined([Some(problem_summary(finding, closure)), origin_summary(finding, closure), load_summary(finding, closure)])
 }
 
 /// Describes a fault by its foremost incident and the `others` of its apps. The origin comes first, because a preview is short.
 pub fn page_summary(incident: &Incident, others: &[AppId]) -> String {
     let Incident { finding, closure, .. } = incident;
-    let mut text = match origin_summary(finding, *closure).filter(|_| !finding.is_at_source()) {
-        Some(origin) => format!("{origin} {}", problem_summary(finding, *closure)),
+    let load = load_summary(finding, *closure);
+    let shared = shared_summary(finding).filter(|_| closure.is_none());
+    // The numbers of one caller among several would only distract from the target.
+    if shared.is_some() && !others.is_empty() {
+        return joined([shared, load, affected("Affected", &[std::slice::from_ref(&finding.app), others].concat())]);
+    }
+    let text = match shared.or_else(|| origin_summary(finding, *closure).filter(|_| !finding.is_at_source())) {
+        Some(origin) => joined([Some(origin), Some(problem_summary(finding, *closure)), load]),
         None => summary(finding, *closure),
     };
-    text += &remark(incident);
-    let names: Vec<&str> = others.iter().take(AFFECTED_NAMES_MAX).map(AppId::as_str).collect();
-    match others.len() - names.len() {
-        _ if names.is_empty() => text,
-        0 => format!("{text} Also affected: {}.", names.join(", ")),
-        more => format!("{text} Also affected: {} and {more} more.", names.join(", ")),
+    joined([Some(text + &remark(incident)), affected("Also affected", others)])
+}
+
+fn load_summary(finding: &Finding, closure: Option<Closure>) -> Option<String> {
+    load_detail(finding).filter(|_| closure.is_none())
+}
+
+fn affected(heading: &str, apps: &[AppId]) -> Option<String> {
+    let names: Vec<&str> = apps.iter().take(AFFECTED_NAMES_MAX).map(AppId::as_str).collect();
+    match apps.len() - names.len() {
+        _ if names.is_empty() => None,
+        0 => Some(format!("{heading}: {}.", names.join(", "))),
+        more => Some(format!("{heading}: {} and {more} more.", names.join(", "))),
     }
 }
 
-/// Returns what the calls to an origin show.
-pub fn origin_detail(origin: &Origin) -> Option<String> {
-    let (what, usual) = match origin.sign? {
-        Sign::Failing { share, usual } => (format!("have {} errors", percent(share)), usual.map(percent)),
-        Sign::Slow { ms, usual } => (format!("take {}", duration(ms)), usual.map(duration)),
-        Sign::Hanging => ("no longer finish".to_owned(), None),
-    };
-    let name = origin.target.as_ref().map_or(origin.app.as_str(), Route::as_str);
-    Some(format!("calls to {name} {what}{}", usual.map(|usual| format!(", usually {usual}")).unwrap_or_default()))
-}
-
-/// Returns nothing if the origin adds nothing to the problem.
-fn origin_summary(finding: &Finding, closure: Option<Closure>) -> Option<String> {
-    let origin = finding
-        .origin
-        .as_ref()
-        .filter(|origin| !finding.is_at_source() || (origin.target.is_some() && finding.target().is_none()))?;
-    let app = &origin.app;
-    let verb = if closure.is_some() { "was" } else { "is" };
-    Some(match (origin_detail(origin).filter(|_| closure.is_none()), &origin.target) {
-        (Some(detail), _) if finding.is_at_source() => format!("Its {detail}."),
-        (Some(detail), Some(_)) => format!("{app} is the origin: its {detail}."),
-        (Some(detail), None) => format!("{app} is the origin: {detail}."),
-        (None, Some(target)) => format!("The origin {verb} {target}, which {app} calls."),
-        (None, None) => format!("{app} {verb} the origin."),
-    })
+fn joined(sentences: impl IntoIterator<Item = Option<String>>) -> String {
+    sentences.into_iter().flatten().collect::<Vec<_>>().join(" ")
 }
 
 /// Returns one or two sentences: the problem, its time, its place and its numbers, and the deploy before it.
@@ -84,7 +78,7 @@ fn problem_summary(finding: &Finding, closure: Option<Closure>) -> String {
         Problem::Burning => "burning its error budget",
         problem => problem.as_str(),
     };
-    let start = format!("{}{}", if finding.began_earlier { "before " } else { "" }, time_of_day(finding.start));
+    let start = start_of(finding);
     let mut text = match closure {
         Some(Closure { end, .. }) => format!("{app} was {state} from {start} to {} UTC", time_of_day(end)),
         None => match finding.target() {
@@ -144,7 +138,9 @@ pub fn detail(finding: &Finding, closure: Option<Closure>) -> String {
     {
         return format!("no events, usually {} a minute", rounded(rate));
     }
-    let Gauge { words: [before, after], values: [now, worst], usual } = gauge(finding, [latest, peak]);
+    // The few errors at the end of an incident say nothing about it.
+    let status = latest.status.filter(|_| closure.is_none()).or(peak.status);
+    let Gauge { words: [before, after], values: [now, worst], usual } = gauge(finding, [latest, peak], status);
     let has_changed = now != worst && peak.degree > latest.degree && peak.differs_from(&latest);
     let is_burn = finding.problem == Problem::Burning;
     let text = match closure {
@@ -179,23 +175,23 @@ fn notice_summary(notice: &Notice, start: Minute, closure: Option<Closure>) -> S
     if closure.is_some() { format!("{text}.") } else { format!("{text}: {notice}. {}", notice.advice()) }
 }
 
-fn gauge(finding: &Finding, readings: [Reading; 2]) -> Gauge {
+fn gauge(finding: &Finding, readings: [Reading; 2], status: Option<u16>) -> Gauge {
     let degrees = readings.map(|reading| reading.degree);
     let with_unit = |unit: String, values, usual| Gauge { words: [String::new(), unit], values, usual };
     let share = |name: &str, usual: fn(Numbers) -> Option<f64>| {
         let whose = if matches!(finding.cause, Some(Group::Label(_))) { " overall" } else { "" };
-        with_unit(format!(" {name}{whose}"), degrees.map(percent), finding.usual.and_then(usual).map(percent))
+        let mostly = match status {
+            _ if finding.problem == Problem::Rejecting && readings[1].is_given_up => {
+                " (mostly 499: clients gave up waiting)".to_owned()
+            }
+            Some(status) => format!(" (mostly {status})"),
+            None => String::new(),
+        };
+        with_unit(format!(" {name}{whose}{mostly}"), degrees.map(percent), finding.usual.and_then(usual).map(percent))
     };
     match finding.criterion {
         Criterion::Share { symptom: Symptom::Failed, .. } => share("errors", |usual| usual.error_rate),
-        Criterion::Share { symptom: Symptom::Rejected, .. } => {
-            let name = if readings[1].is_given_up {
-                "4xx responses (mostly 499: clients gave up waiting)"
-            } else {
-                "4xx responses"
-            };
-            share(name, |usual| usual.rejection_rate)
-        }
+        Criterion::Share { symptom: Symptom::Rejected, .. } => share("4xx responses", |usual| usual.rejection_rate),
         Criterion::Share { symptom: Symptom::SlowerThan(limit), usual, found, .. } => {
             grown_percentile(finding, readings).unwrap_or_else(|| {
                 let scope = finding.scope.as_ref().map(|group| format!(" on {}", group.value()));
@@ -233,39 +229,4 @@ fn grown_percentile(finding: &Finding, readings: [Reading; 2]) -> Option<Gauge> 
 fn deployed(deploy: &Deploy) -> String {
     let how = if deploy.is_rollback { "returned in a rollback" } else { "was deployed" };
     format!("{how} at {}", time_of_day(deploy.first_seen))
-}
-
-fn span(start: Minute, end: Minute) -> String {
-    let minutes = end.0.saturating_sub(start.0);
-    let hours = f64::from(minutes) / f64::from(MINUTES);
-    match minutes {
-        0 | 1 => "a minute".to_owned(),
-        _ if hours < 2.0 => format!("{minutes} minutes"),
-        _ if hours < 48.0 => format!("{} hours", rounded(hours)),
-        _ => format!("{} days", rounded(hours / 24.0)),
-    }
-}
-
-fn duration(ms: f64) -> String {
-    if rounded(ms) < 1000.0 { format!("{} ms", rounded(ms)) } else { format!("{} s", rounded(ms / 1000.0)) }
-}
-
-fn time_of_day(minute: Minute) -> String {
-    format!("{:02}:{:02}", minute.0 / MINUTES % 24, minute.place())
-}
-
-fn percent(share: f64) -> String {
-    format!("{}%", rounded(share * 100.0))
-}
-
-/// Rounds to about two significant digits, but not beyond a whole number.
-fn rounded(value: f64) -> f64 {
-    let scale = if value < 1.0 {
-        100.0
-    } else if value < 10.0 {
-        10.0
-    } else {
-        1.0
-    };
-    (value * scale).round() / scale
 }

@@ -1,0 +1,121 @@
+//! Examines a database or a host that a walk has ended at: what its other callers see, and which operation is to blame.
+
+use super::graph::{Caller, Graph, NEIGHBORS_MAX, Node, Periods};
+use super::shift::{Harm, Shift};
+use crate::origin::Operation;
+use crate::place::{Place, environment_in_name, is_generic, is_pooled};
+use crate::source::{Edge, Error};
+use crate::statistics::highest;
+use crate::tuning::{MOST, ROUTE_FRACTION};
+use hourmark_model::domain::{AppId, Route};
+
+/// How many apps with a target of the same name are tested for being in the same environment.
+const NAMESAKES_MAX: usize = 4 * NEIGHBORS_MAX;
+
+/// What the other callers of a target see. Those with too few calls do not count.
+#[derive(Default)]
+pub struct Witnesses {
+    pub place: Option<Place>,
+    is_generic: bool,
+    suffering: usize,
+    fine: usize,
+}
+
+impl Witnesses {
+    /// Returns whether the target is bad for several apps. Under a generic name, one that is fine shows that these are different servers.
+    pub fn agree(&self) -> bool {
+        self.suffering > 0 && !(self.is_generic && self.fine > 0)
+    }
+}
+
+impl<'a> Graph<'a> {
+    pub async fn witnesses(&mut self, caller: &AppId, target: &Route, periods: Periods) -> Result<Witnesses, Error> {
+        let Some((place, others)) = self.other_callers(caller, target, periods).await? else {
+            return Ok(Witnesses::default());
+        };
+        let sketch = self.reader.sketch();
+        let mut witnesses = Witnesses { place: Some(place), is_generic: is_generic(target), ..Witnesses::default() };
+        for (node, calls) in others {
+            if calls.has_stopped(&node.requests) {
+                witnesses.suffering += usize::from(node.requests.is_bad(Harm::Failures, sketch));
+            } else if witnesses.is_generic && calls.was_harmed_before(sketch) {
+                // The callers of one server would have begun to suffer together.
+                witnesses.fine += 1;
+            } else if calls.is_harmed(sketch) {
+                witnesses.suffering += 1;
+            } else {
+                witnesses.fine += usize::from(calls.is_fine(sketch));
+            }
+        }
+        Ok(witnesses)
+    }
+
+    /// Returns the place of a target, and the busiest of its other callers; `None` if it is an app, or has no name.
+    pub async fn other_callers(
+        &mut self,
+        caller: &AppId,
+        target: &Route,
+        periods: Periods,
+    ) -> Result<Option<(Place, Vec<Caller>)>, Error> {
+        let Some(own) = self.topology.edge(caller, target).filter(|edge| edge.apps.is_empty()) else { return Ok(None) };
+        let environment = self.environment(caller, periods).await?;
+        let Some(place) = self.topology.place(own, &environment) else { return Ok(None) };
+
+        let mut namesakes: Vec<&'a Edge> = self.topology.namesakes(target).to_vec();
+        namesakes.retain(|edge| edge.caller != *caller);
+        // The callers in production must not use up the tests of a caller in staging.
+        namesakes.sort_by_key(|edge| environment_in_name(&edge.caller) != environment_in_name(caller));
+        let mut edges = Vec::new();
+        let mut tested = 0;
+        for edge in namesakes {
+            if edges.len() == NEIGHBORS_MAX || tested == NAMESAKES_MAX {
+                break;
+            }
+            if self.topology.place(edge, &environment) == Some(place) {
+                tested += 1;
+                edges.extend((self.environment(&edge.caller, periods).await? == environment).then_some(edge));
+            }
+        }
+        Ok(Some((place, self.callers_of(edges, periods).await?)))
+    }
+
+    /// Returns the database or host that a failing app no longer calls because it cannot connect, which most drivers do not report.
+    ///
+    /// An app that fails before a call stops making it too, and so does one with an exhausted pool. So the target's other callers decide.
+    /// Without any, all other calls of the app must go on.
+    pub async fn stopped_target(&mut self, node: &Node, periods: Periods) -> Result<Option<(Route, Witnesses)>, Error> {
+        if !node.requests.is_bad(Harm::Failures, self.reader.sketch()) {
+            return Ok(None);
+        }
+        let mut stopped = Vec::from_iter(node.calls.iter().filter(|(_, calls)| calls.has_stopped(&node.requests)));
+        let goes_on = |calls: &Shift| calls.before.count() > 0 && calls.left() > ROUTE_FRACTION * node.requests.left();
+        let is_alone = stopped.len() == 1 && node.calls.values().any(goes_on);
+        // The calls that come after the broken one stop too, also in the other apps. A dead cache or host would have failed calls.
+        stopped.sort_by_key(|(target, _)| !is_pooled(target));
+        stopped.retain(|(target, _)| self.topology.callees(&node.app, target).is_empty());
+        for (target, _) in stopped.into_iter().take(NEIGHBORS_MAX) {
+            let witnesses = self.witnesses(&node.app, target, periods).await?;
+            if (witnesses.agree() && witnesses.suffering >= witnesses.fine) || (is_alone && witnesses.fine == 0) {
+                return Ok(Some((target.clone(), witnesses)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns the operation that has most of the harm to some calls, unless most of the others are bad too.
+    pub async fn explaining_operation(
+        &self,
+        node: &Node,
+        target: &Route,
+        harm: Harm,
+        periods: Periods,
+    ) -> Result<Option<Operation>, Error> {
+        let sketch = self.reader.sketch();
+        let operations = self.operations(&node.app, target, periods).await?;
+        let Some((name, worst)) = highest(&operations, |(_, calls)| calls.added(harm, sketch)) else { return Ok(None) };
+        let others = operations.iter().filter(|(other, _)| *other != name).map(|(_, calls)| calls);
+        let explains = worst.added(harm, sketch) >= MOST * node.calls[target].added(harm, sketch)
+            && Shift::bad_share(others, harm, sketch).is_none_or(|share| share <= MOST);
+        Ok(worst.sign(harm, sketch).filter(|_| explains).map(|sign| Operation { name: name.clone(), sign }))
+    }
+}
