@@ -1,6 +1,6 @@
 //! Outgoing calls: their counts, the apps behind their targets, and their separation from requests.
 
-use crate::support::{Answer, Node, eventually, request, single, three};
+use crate::support::{Answer, Node, eventually, request, single, three, three_with};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
@@ -95,6 +95,83 @@ fn calls_are_exact_and_apart_from_requests_after_a_crash_a_retry_a_restore_and_a
     node.run(0, "erase cron --yes");
     node.run(3, "calls");
     node.run(0, "verify");
+}
+
+/// Returns each target of `shop` with its operations, and their counts.
+fn operations(node: &Node, parameters: &str) -> Value {
+    let list = node.query(&format!("/v1/calls?app_id=shop{parameters}"));
+    let of = |target: &Value| {
+        let all = target["operations"].as_array().into_iter().flatten();
+        Value::from_iter(all.map(|one| (one["operation"].as_str().unwrap().to_owned(), one["count"].clone())))
+    };
+    let targets = list["calls"].as_array().unwrap().iter();
+    Value::from_iter(targets.map(|target| (target["target"].as_str().unwrap().to_owned(), of(target))))
+}
+
+#[test]
+fn operations_have_no_values_stay_within_their_limit_and_leave_every_disk_when_erased() {
+    let cluster = three_with(&["--write-out-interval", "1s"]);
+    cluster.nodes.iter().for_each(Node::wait_for_breakdowns);
+    let node = &cluster.nodes[0];
+    let is_stored = |text| {
+        std::process::Command::new("grep")
+            .args(["-rqsF", text])
+            .arg(cluster.directory.path())
+            .status()
+            .unwrap()
+            .success()
+    };
+    let mut export = resource("shop", &[(1, 0, ""), (2, 1, "query")]);
+    for span in export["scopeSpans"][0]["spans"].as_array_mut().unwrap().iter_mut().filter(|span| span["kind"] == 3) {
+        let pairs = [("db.system", "mysql"), ("db.statement", "SELECT * FROM invoices WHERE name = 'private value'")];
+        span["attributes"] =
+            pairs.iter().map(|(key, value)| json!({"key": key, "value": {"stringValue": value}})).collect();
+    }
+    assert_eq!(post(node, "/v1/traces", "", &json!({"resourceSpans": [export]})).status, 200);
+    let with_operation = |(target, operation): (&str, &str)| {
+        let mut call = call("shop", target);
+        call["operation"] = json!(operation);
+        call
+    };
+    let calls =
+        [("mysql", "DELETE FROM drafts WHERE id = 7"), ("replica", "SELECT invoices"), ("replica", ""), ("bank", "")];
+    assert_eq!(post(node, "/v1/calls", "", &calls.map(with_operation).into_iter().collect()).status, 200);
+
+    let all =
+        json!({"mysql": {"SELECT invoices": 20, "DELETE drafts": 1}, "replica": {"SELECT invoices": 1}, "bank": {}});
+    assert_eq!(operations(&cluster.nodes[1], ""), all);
+    eventually("it is stored", || (operations(&cluster.nodes[2], "&consistency=local") == all).then_some(()));
+    assert_eq!(node.query("/v1/calls?app_id=shop&operations=1")["calls"][0]["more_operations"], true);
+    assert_eq!(
+        node.query("/v1/series?app_id=shop&target=mysql&operation=DELETE+drafts&step=1m&last=1h")["points"][0]["count"],
+        1
+    );
+    assert!(node.run(0, "calls shop -o table").contains("\n  SELECT invoices "));
+    assert_eq!(
+        ["", " --operations 9"].map(|flag| node.run(0, &format!("calls shop -o csv{flag}")).lines().count()),
+        [4, 7]
+    );
+    assert!(is_stored("invoices") && !is_stored("private value"));
+    assert_eq!(node.get("/v1/calls?operations=1").unwrap().refusal(), (400, "bad_parameter"));
+
+    assert_eq!(
+        request(&node.http, "DELETE", "/v1/apps/shop?label=operation:DELETE+drafts", &[], b"").unwrap().status,
+        200
+    );
+    assert_eq!(operations(node, "")["mysql"], json!({"SELECT invoices": 20, "(other)": 1}));
+    eventually("no file has the operation", || (!is_stored("drafts")).then_some(()));
+
+    let letters = |number: u32| String::from_iter(number.to_string().bytes().map(|digit| char::from(digit + 49)));
+    let flood = (0..1500).map(|number| with_operation(("flood", &format!("SELECT {}", letters(number)))));
+    assert_eq!(post(node, "/v1/calls", "", &flood.collect()).status, 200);
+    let found = operations(node, "&operations=1000");
+    let counts = found["flood"].as_object().unwrap();
+    assert!(counts["(other)"].as_u64() >= Some(500) && found["mysql"]["SELECT invoices"] == 20, "{found}");
+    assert_eq!(counts.values().filter_map(Value::as_u64).sum::<u64>(), 1500);
+    node.run(0, "verify");
+
+    node.run(0, "erase shop --yes");
+    eventually("no file has an operation", || (!is_stored("invoices")).then_some(()));
 }
 
 #[test]

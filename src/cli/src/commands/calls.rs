@@ -8,7 +8,7 @@ use hourmark_console::output::table::{Column, NEEDED};
 use hourmark_console::output::{self, Format, Output, json, table};
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
-use hourmark_query::calls::Calls;
+use hourmark_query::calls::{Calls, CallsRow};
 use hourmark_table::csv::Dialect;
 use hourmark_table::{Cut, Row, Times, to_csv};
 use serde::Deserialize;
@@ -17,10 +17,12 @@ use serde_json::value::RawValue;
 /// List the databases, queues, hosts and apps that an app calls
 ///
 /// The targets that take the most time come first. Without an app, it lists the calls of all apps. The default range is the last hour.
+/// The databases and RPC services of one app are broken down by operation.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   hourmark calls payments --last 15m
+  hourmark calls payments --operations 50
   hourmark calls payments --callers
 
 The exit code is 3 if there is nothing to list in the range.")]
@@ -31,7 +33,10 @@ pub struct Arguments {
     /// List the calls to the app instead
     #[arg(long, requires = "app")]
     callers: bool,
-    /// Number of rows to show, up to 10000
+    /// Number of operations to show for each target [default: 5; 0 for CSV]
+    #[arg(long, value_name = "NUMBER", requires = "app", conflicts_with = "callers", value_parser = clap::value_parser!(u16).range(0..=1000))]
+    operations: Option<u16>,
+    /// Number of targets to show, up to 10000
     #[arg(short = 'n', long, value_name = "NUMBER", default_value_t = 100, value_parser = clap::value_parser!(u16).range(1..=10_000))]
     limit: u16,
     #[command(flatten)]
@@ -58,43 +63,53 @@ pub fn run(arguments: &Arguments) -> Outcome {
 }
 
 async fn execute(arguments: &Arguments) -> Outcome {
-    let Arguments { app, callers, limit, range, .. } = arguments;
+    let Arguments { app, callers, operations, limit, range, .. } = arguments;
     let (parameter, direction) = if *callers { ("callee", "to") } else { ("app_id", "of") };
     let mut parameters = range.parameters(None);
     parameters.extend([(parameter, app.clone()), ("limit", Some(limit.to_string()))]);
+    parameters.push(("operations", operations.map(|count| count.to_string())));
     let response: Box<RawValue> = QueryClient::new(&arguments.query_flags)?.get("calls", parameters).await?;
-    let list: List = serde_json::from_str(response.get()).map_err(unreadable)?;
+    let mut list: List = serde_json::from_str(response.get()).map_err(unreadable)?;
+    // The rows of operations would change the sums of a program that does not expect them.
+    if matches!(arguments.output.format(), Format::Csv) && operations.is_none() {
+        list.calls.iter_mut().for_each(|entry| entry.operations = Default::default());
+    }
     if !list.enabled {
         tell("note: new calls are not stored; to store them, run `hourmark settings --calls on`");
     }
     let clock = range.clock();
     let subject =
         app.as_ref().map_or(String::new(), |app| format!("{direction} app {app:?} ")) + &clock.range(&list.times);
-    let Some(first) = list.calls.first() else {
+    let rows = CallsRow::all(&list.calls);
+    let Some(first) = rows.first() else {
         let message = format!("no calls {subject}: calls come from OTLP client spans, and from POST /v1/calls");
         return Err(Failure::new(Exit::NotFound, message));
     };
     let screen = Screen::of_stdout();
     output::print(&match arguments.output.format() {
         Format::Json => json(&response),
-        Format::Csv => to_csv(Dialect::Unix, &first.cells(), list.calls.iter().map(Row::cells)),
-        Format::Table => screen.wrap(&format!("Calls {subject}")) + &table(&list.calls, &screen),
+        Format::Csv => to_csv(Dialect::Unix, &first.cells(), rows.iter().map(Row::cells)),
+        Format::Table => screen.wrap(&format!("Calls {subject}")) + &table(&rows, &screen),
     })?;
     list.cut.iter().for_each(|cut| tell(clock.cut(cut)));
     if list.truncated {
         tell(format_args!("note: the list has more than {limit} rows; use a higher --limit"));
     }
+    if list.calls.iter().any(|entry| entry.operations.more_operations) {
+        tell("note: some targets have more operations; use a higher --operations");
+    }
     Ok(())
 }
 
-fn table(calls: &[Calls], screen: &Screen) -> String {
-    let name = |Calls { dependency, .. }: &Calls| {
-        format!("{} > {}", dependency.caller, dependency.app_id.as_ref().unwrap_or(&dependency.target))
+fn table(calls: &[CallsRow<'_>], screen: &Screen) -> String {
+    let name = |CallsRow { dependency, operation, .. }: &CallsRow<'_>| match operation {
+        Some(operation) => format!("  {operation}"),
+        None => format!("{} > {}", dependency.caller, dependency.app_id.as_ref().unwrap_or(&dependency.target)),
     };
-    let via = |Calls { dependency, .. }: &Calls| {
-        dependency.app_id.as_ref().map_or(String::new(), |_| dependency.target.clone())
+    let via = |CallsRow { dependency, operation, .. }: &CallsRow<'_>| {
+        if dependency.app_id.is_some() && operation.is_none() { dependency.target.clone() } else { String::new() }
     };
-    let column = |title: &str, rank: u8, decimals: usize, value: fn(&Calls) -> Option<f64>| {
+    let column = |title: &str, rank: u8, decimals: usize, value: fn(&CallsRow<'_>) -> Option<f64>| {
         Column::right(
             title,
             rank,
@@ -106,8 +121,8 @@ fn table(calls: &[Calls], screen: &Screen) -> String {
         column("errors", NEEDED, 0, |one| Some(one.measured.numbers.error_count? as f64)),
         column("median ms", 1, 1, |one| Some(one.measured.numbers.median_ms.as_f64())),
         column("p99 ms", 2, 1, |one| Some(one.measured.numbers.quantiles.last()?.value_ms.as_f64())),
-        column("calls/request", 3, 2, |one| one.dependency.calls_per_request),
-        column("ms/request", 3, 1, |one| one.dependency.ms_per_request),
+        column("calls/request", 3, 2, |one| one.per_request.calls_per_request),
+        column("ms/request", 3, 1, |one| one.per_request.ms_per_request),
         Column::left("via", 4, calls.iter().map(via)),
     ];
     table::text(&Column::left("caller > target", NEEDED, calls.iter().map(name)), &columns, screen)

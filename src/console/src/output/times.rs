@@ -16,7 +16,9 @@ pub enum Step {
     FiveMinutes,
     #[value(name = "15m")]
     Quarter,
+    #[value(alias = "1h")]
     Hour,
+    #[value(alias = "1d")]
     Day,
     Week,
     Month,

@@ -1,10 +1,11 @@
 //! Lists the outgoing calls of apps, with the apps behind their targets.
 
 mod callees;
+mod operations;
 mod resolver;
 mod response;
 
-pub use response::{Calls, CallsResponse, Dependency};
+pub use response::{Calls, CallsResponse, CallsRow, Dependency, Operation, Operations, PerRequest};
 
 use crate::error::Error;
 use crate::execute::Query;
@@ -16,7 +17,8 @@ use crate::scan::accumulator::Reduction;
 use crate::scan::{SCAN_TIME_MAX, Scan};
 use futures::TryStreamExt as _;
 use hourmark_auth::Scope;
-use hourmark_model::domain::{AppId, Resolution, ms_from_ns};
+use hourmark_detect::{Edge, places};
+use hourmark_model::domain::{AppId, Resolution, Route};
 use hourmark_scan::{AppFilter, RouteFilter, SeriesRollups, Spans};
 use hourmark_table::Times;
 use resolver::Resolver;
@@ -39,6 +41,8 @@ pub struct CallSelection {
     pub measures: Measures,
     /// How many entries at most.
     pub limit: usize,
+    /// How many operations each entry has at most. It must be 0 unless `callers` is one app.
+    pub operations_max: usize,
 }
 
 /// A result that is being collected.
@@ -78,9 +82,10 @@ impl Query {
         let of_apps = Scan::new(companions.clone(), periods.clone(), Reduction::Totals);
         let (totals, as_of) = self.run_scan(of_apps.clone(), consistency).await?;
         let mut calls = Vec::new();
+        let mut requests = None;
         // The rest reads all apps, which the pages of a cluster without calls should not pay for.
         if totals.total(0).is_some() {
-            let resolver = self.resolver(&companions, &selection.scope, periods, consistency).await?;
+            let resolver = self.resolver(&companions, &selection.scope, periods.clone(), consistency).await?;
             let mut listing = Listing { selection: selection.clone(), resolver, calls };
             let of_targets = Scan { routes: RouteFilter::Each, reduction: Reduction::Apps, ..of_apps };
             let mut pages = self.pages(of_targets, consistency).await?;
@@ -89,9 +94,17 @@ impl Query {
                 self.reserve(listing.resolver.bytes() + listing.calls.len() * ENTRY_BYTES)?;
             }
             calls = listing.calls;
+            requests = calls
+                .first()
+                .and_then(|first| listing.resolver.requests.get(first.dependency.caller.as_str()))
+                .copied();
         }
         let truncated = calls.len() > selection.limit;
         calls.truncate(selection.limit);
+        if selection.operations_max > 0 && self.conditions().has_operations() {
+            self.add_operations(&mut calls, selection, periods, requests, consistency).await?;
+        }
+        let calls = self.compute(move || with_places(calls)).await;
         let (times, cut) = (Times::from(&period), selection.range.cut(window));
         Ok((CallsResponse { times, calls, truncated, enabled, cut, as_of: None }, as_of))
     }
@@ -118,16 +131,30 @@ impl Listing {
         let mut apps = self.resolver.apps(&series.app, target)?;
         let is_one_app = apps.len() == 1;
         apps.retain(|app| self.selection.scope.has(app.as_str()));
-        let requests = self.resolver.requests.get(&caller).map(|count| *count as f64);
         let dependency =
             self.selection.callee.as_ref().is_none_or(|callee| apps.contains(callee)).then(|| Dependency {
                 caller: caller.to_string(),
                 target: target.to_string(),
                 app_id: apps.first().filter(|_| is_one_app).map(AppId::to_string),
                 app_ids: apps.iter().map(AppId::to_string).collect(),
-                calls_per_request: requests.map(|requests| rollup.count() as f64 / requests),
-                ms_per_request: requests.map(|requests| ms_from_ns(rollup.sum_ns()) / requests),
+                shared_as: None,
+                per_request: PerRequest::new(rollup, self.resolver.requests.get(&caller).copied()),
             })?;
-        Some(Calls { dependency, measured: self.selection.measures.of(rollup) })
+        Some(Calls { dependency, measured: self.selection.measures.of(rollup), operations: Operations::default() })
     }
+}
+
+/// Marks the entries that have the same database or host. Only the entries themselves decide that, so it reveals no other app.
+fn with_places(mut calls: Vec<Calls>) -> Vec<Calls> {
+    let app = |name: &String| AppId::new(name).expect("it was the name of an app");
+    let edge = |Calls { dependency, .. }: &Calls| Edge {
+        caller: app(&dependency.caller),
+        target: Route::new(&dependency.target).expect("it was a route"),
+        apps: dependency.app_ids.iter().map(app).collect(),
+    };
+    let edges: Vec<Edge> = calls.iter().map(edge).collect();
+    for (entry, place) in calls.iter_mut().zip(places(&edges)) {
+        entry.dependency.shared_as = place.map(|place| place.to_string());
+    }
+    calls
 }

@@ -1,8 +1,11 @@
 //! The response of `/v1/calls`.
 
+use crate::request::measures::Measures;
 use crate::response::AsOf;
 use crate::response::body::{Csv, FIXED_COLUMNS, Tabular};
+use hourmark_model::domain::{Rollup, Route, ms_from_ns};
 use hourmark_table::{Cell, Cut, Measured, Milliseconds, Row, Times, Value, unflatten};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
 
@@ -37,6 +40,43 @@ pub struct Calls {
     /// The statistics.
     #[serde(flatten)]
     pub measured: Measured,
+    /// The same calls by their operation.
+    #[serde(flatten)]
+    pub operations: Operations,
+}
+
+/// The operations of the calls to one target.
+#[derive(Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct Operations {
+    /// Those with the most total time first. Present only with `app_id`, and if any of the calls has an operation.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub operations: Vec<Operation>,
+    /// True if the target has more operations than these, and otherwise absent.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub more_operations: bool,
+}
+
+/// The calls to one target that have one operation.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct Operation {
+    /// The verb and the table of a statement, a command, or the method of a remote procedure call.
+    #[schema(example = "SELECT orders")]
+    pub operation: String,
+    /// What they add to a request.
+    #[serde(flatten)]
+    pub per_request: PerRequest,
+    /// The statistics.
+    #[serde(flatten)]
+    pub measured: Measured,
+}
+
+/// What some calls add to an average request of their caller.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct PerRequest {
+    /// The count divided by the number of the caller's requests. Null if it has none.
+    pub calls_per_request: Option<f64>,
+    /// The same for the total time. Parallel calls add up.
+    pub ms_per_request: Option<f64>,
 }
 
 /// A caller and one of its targets.
@@ -51,32 +91,119 @@ pub struct Dependency {
     pub app_id: Option<String>,
     /// All apps that the target leads to and that the API key may read.
     pub app_ids: Vec<String>,
-    /// The count divided by the number of the caller's requests. Null if it has none.
-    pub calls_per_request: Option<f64>,
-    /// The same for the total time. Parallel calls add up.
-    pub ms_per_request: Option<f64>,
+    /// Entries with the same value probably call the same database or host. Absent if the target leads to an app, or has no name. The
+    /// value can differ in the next response.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub shared_as: Option<String>,
+    /// What the calls add to a request.
+    #[serde(flatten)]
+    pub per_request: PerRequest,
+}
+
+/// A row of a table: all calls of an entry, or those with one operation.
+#[derive(Serialize)]
+pub struct CallsRow<'a> {
+    /// Who calls what.
+    pub dependency: &'a Dependency,
+    /// The operation, if it is about one.
+    pub operation: Option<&'a str>,
+    /// What the calls add to a request.
+    pub per_request: &'a PerRequest,
+    /// The statistics.
+    pub measured: &'a Measured,
+    /// Whether the table has a column for operations.
+    has_operations: bool,
+}
+
+impl<'a> CallsRow<'a> {
+    /// Returns a row for each entry, followed by those of its operations.
+    pub fn all(calls: &'a [Calls]) -> Vec<CallsRow<'a>> {
+        let has_operations = calls.iter().any(|entry| !entry.operations.operations.is_empty());
+        let mut rows = Vec::new();
+        for Calls { dependency, measured, operations } in calls {
+            rows.push(CallsRow {
+                dependency,
+                operation: None,
+                per_request: &dependency.per_request,
+                measured,
+                has_operations,
+            });
+            rows.extend(operations.operations.iter().map(|Operation { operation, per_request, measured }| CallsRow {
+                dependency,
+                operation: Some(operation),
+                per_request,
+                measured,
+                has_operations,
+            }));
+        }
+        rows
+    }
+}
+
+impl Operation {
+    pub(super) fn new(name: &Route, rollup: &Rollup, requests: Option<u64>, measures: &Measures) -> Operation {
+        Operation {
+            operation: name.to_string(),
+            per_request: PerRequest::new(rollup, requests),
+            measured: measures.of(rollup),
+        }
+    }
+}
+
+impl PerRequest {
+    pub(super) fn new(calls: &Rollup, requests: Option<u64>) -> PerRequest {
+        PerRequest {
+            calls_per_request: requests.map(|requests| calls.count() as f64 / requests as f64),
+            ms_per_request: requests.map(|requests| ms_from_ns(calls.sum_ns()) / requests as f64),
+        }
+    }
 }
 
 impl<'de> Deserialize<'de> for Calls {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Calls, D::Error> {
-        unflatten(deserializer).map(|(dependency, measured)| Calls { dependency, measured })
+        let (dependency, Both(measured, operations)) = unflatten(deserializer)?;
+        Ok(Calls { dependency, measured, operations })
+    }
+}
+
+impl<'de> Deserialize<'de> for Operation {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Operation, D::Error> {
+        #[derive(Deserialize)]
+        struct Name {
+            operation: String,
+        }
+        let (Name { operation }, Both(per_request, measured)) = unflatten(deserializer)?;
+        Ok(Operation { operation, per_request, measured })
+    }
+}
+
+/// One JSON object as two types.
+struct Both<A, B>(A, B);
+
+impl<'de, A: DeserializeOwned, B: DeserializeOwned> Deserialize<'de> for Both<A, B> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Both<A, B>, D::Error> {
+        unflatten(deserializer).map(|(first, second)| Both(first, second))
     }
 }
 
 impl Tabular for CallsResponse {
     fn to_csv(&self) -> Csv {
-        Csv::of(&self.calls, &["caller", "target", "app_id", "calls_per_request", "ms_per_request", FIXED_COLUMNS])
+        let columns = ["caller", "target", "app_id", "calls_per_request", "ms_per_request", FIXED_COLUMNS];
+        Csv::of(&CallsRow::all(&self.calls), &columns)
     }
 }
 
-impl Row for Calls {
+impl Row for CallsRow<'_> {
     fn cells(&self) -> Vec<Cell<'_>> {
-        self.measured.cells([
+        let mut cells = self.measured.cells([
             Cell::new("caller", Value::text(&self.dependency.caller)),
             Cell::new("target", Value::text(&self.dependency.target)),
             Cell::nullable("app_id", self.dependency.app_id.as_deref(), Value::text),
-            Cell::nullable("calls_per_request", self.dependency.calls_per_request, Value::Ratio),
-            Cell::nullable("ms_per_request", self.dependency.ms_per_request, |ms| Value::Ms(Milliseconds::Near(ms))),
-        ])
+            Cell::nullable("calls_per_request", self.per_request.calls_per_request, Value::Ratio),
+            Cell::nullable("ms_per_request", self.per_request.ms_per_request, |ms| Value::Ms(Milliseconds::Near(ms))),
+        ]);
+        cells.extend(self.has_operations.then(|| Cell::nullable("operation", self.operation, Value::text)));
+        cells
     }
 }

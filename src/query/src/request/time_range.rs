@@ -329,8 +329,8 @@ impl Step {
             "1m" => Step::Minute,
             "5m" => Step::FiveMinutes,
             "15m" => Step::Quarter,
-            "hour" => Step::Hour,
-            "day" => Step::Day,
+            "hour" | "1h" => Step::Hour,
+            "day" | "1d" => Step::Day,
             "week" => Step::Week,
             "month" => Step::Month,
             _ => {

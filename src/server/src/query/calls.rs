@@ -15,6 +15,7 @@ use hourmark_query::calls::{CallSelection, CallsResponse};
 use hourmark_query::request::measures::{MeasureParameters, Measures};
 use hourmark_query::request::time_range::{RangeParameters, TimeRange};
 use hourmark_query::request::{self, Consistency, ConsistencyName};
+use hourmark_query::response::body::Encoding;
 use serde::Deserialize;
 use std::time::Duration;
 use utoipa::IntoParams;
@@ -22,6 +23,10 @@ use utoipa::IntoParams;
 // The description of `limit` names these numbers. The longest list takes about 6 MB.
 const LIMIT_DEFAULT: usize = 1000;
 const LIMIT_MAX: usize = 10_000;
+
+// The description of `operations` names these numbers.
+const OPERATIONS_DEFAULT: usize = 5;
+const OPERATIONS_MAX: usize = 1000;
 
 /// The parameters of the list, apart from the time range.
 #[derive(Debug, Deserialize, IntoParams)]
@@ -47,11 +52,15 @@ pub struct CallsParameters {
     /// The `token` from the response to a write. With `consistency=local`, the query waits until the result includes
     /// that write.
     pub after: Option<String>,
+    /// The maximum number of operations for each target. It requires `app_id`. The default is 5, and 0 for CSV, where each operation is a
+    /// row after that of its target.
+    #[param(value_type = Option<u32>, minimum = 0, maximum = 1000)]
+    pub operations: Option<String>,
 }
 
 /// Lists the outgoing calls of apps by their target.
 ///
-/// For the calls to one target over time, use `target` of `/v1/series`.
+/// For the calls to one target over time, use `target` and `operation` of `/v1/series`.
 #[utoipa::path(
     get,
     path = "/v1/calls",
@@ -75,6 +84,7 @@ pub async fn calls(Limited(query): Limited, caller: Caller, uri: Uri, headers: H
             .transpose()
             .map_err(|error| Problem::bad_parameter("callee", error))?;
         let selection = CallSelection {
+            operations_max: operations_max(given.operations.as_deref(), given.app_id.is_some(), exchange.encoding)?,
             callers: apps(&caller, given.app_id, given.prefix, None)?,
             callee: given.callee.map(|name| app(&caller, None, Some(name))).transpose()?,
             scope: caller.0.scope().cloned().unwrap_or_else(Scope::all),
@@ -89,4 +99,15 @@ pub async fn calls(Limited(query): Limited, caller: Caller, uri: Uri, headers: H
         exchange.respond(body, matches!(consistency, Consistency::Local(_)).then_some(&as_of))
     };
     exchange.finish(response.await)
+}
+
+fn operations_max(text: Option<&str>, has_app: bool, encoding: Encoding) -> Result<usize, Problem> {
+    match text.map(str::parse) {
+        // The rows of operations would change the sums of a program that does not expect them.
+        None if has_app && matches!(encoding, Encoding::Json) => Ok(OPERATIONS_DEFAULT),
+        None | Some(Ok(0)) => Ok(0),
+        Some(Ok(..=OPERATIONS_MAX)) if !has_app => Err(Problem::bad_parameter("operations", "requires `app_id`")),
+        Some(Ok(count @ ..=OPERATIONS_MAX)) => Ok(count),
+        Some(_) => Err(Problem::bad_parameter("operations", format!("must be a number from 0 to {OPERATIONS_MAX}"))),
+    }
 }

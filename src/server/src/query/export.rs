@@ -66,7 +66,7 @@ struct ExportParameters {
     /// With `total` (default), the export has one row per app. Otherwise, it has one row per app and `1m`, `5m`, `15m`,
     /// `hour`, `day`, `week` (starting on Monday) or `month`. `1m` and `5m` require minutes, and `15m` requires minutes
     /// or 15-minute windows. A range can have up to 2500 steps.
-    #[param(pattern = "^(total|1m|5m|15m|hour|day|week|month)$")]
+    #[param(pattern = "^(total|1m|5m|15m|hour|1h|day|1d|week|month)$")]
     step: Option<String>,
     /// Up to 32 quantiles from 0 to 1, separated by commas. Default: `0.5,0.9,0.95,0.99`.
     #[param(example = "0.5,0.99")]

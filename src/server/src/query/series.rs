@@ -9,7 +9,7 @@ use crate::http::Problem;
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use futures::future::join_all;
-use hourmark_model::domain::{Resolution, Rollup, Route};
+use hourmark_model::domain::{Label, LabelName, Resolution, Rollup, Route};
 use hourmark_query::Query;
 use hourmark_query::cache::responses::SerializedResponse;
 use hourmark_query::error::InvalidParameter;
@@ -46,9 +46,9 @@ pub struct SeriesParameters {
     pub prefix: Option<String>,
     /// Filter apps by a substring of the name, ignoring the case of ASCII letters.
     pub contains: Option<String>,
-    /// The interval between points: `1m`, `5m`, `15m`, `hour` (default), `day`, `week` (starting on Monday) or `month`.
+    /// The interval between points: `1m`, `5m`, `15m`, `hour` or `1h` (default), `day` or `1d`, `week` (starting on Monday) or `month`.
     /// `1m` and `5m` require minutes, and `15m` requires minutes or 15-minute windows. A range can have up to 2500 steps.
-    #[param(pattern = "^(1m|5m|15m|hour|day|week|month)$")]
+    #[param(pattern = "^(1m|5m|15m|hour|1h|day|1d|week|month)$")]
     pub step: Option<String>,
     /// Up to 32 quantiles from 0 to 1, separated by commas. Default: `0.5,0.9,0.95,0.99`.
     #[param(example = "0.5,0.99")]
@@ -65,6 +65,8 @@ pub struct SeriesParameters {
     pub histogram: Option<String>,
     /// Return the outgoing calls to this target instead of the requests. `/v1/calls` lists the targets.
     pub target: Option<String>,
+    /// Return only the calls to `target` that have this operation.
+    pub operation: Option<String>,
 }
 
 /// Returns a time series of one app, or of several apps merged.
@@ -105,6 +107,16 @@ pub async fn series(Limited(query): Limited, caller: Caller, uri: Uri, headers: 
             let invalid = || Problem::bad_parameter("target", "must be a target that /v1/calls lists");
             filter.route = Some(Route::new(target).ok_or_else(invalid)?);
             apps = apps.into_iter().map(AppFilter::calls).collect();
+        }
+        if let Some(operation) = &given.operation {
+            if given.target.is_none() || !query.conditions().has_operations() {
+                return Err(Problem::bad_parameter(
+                    "operation",
+                    "requires `target`, and that all nodes have version 0.4 or later",
+                ));
+            }
+            let invalid = |_| Problem::bad_parameter("operation", "must be an operation that /v1/calls lists");
+            filter.label = Some(Label::new(LabelName::OPERATION, operation).map_err(invalid)?);
         }
         let read_steps = async |covered: TimeRange, window: Resolution| {
             let (periods, cut) = covered.steps(step, window)?;

@@ -96,7 +96,7 @@ pub struct TopParameters {
     /// rank its values.
     pub group_by: Option<String>,
     /// Make `curve` cover the time range itself, in up to 400 steps of this length. See `step` of `/v1/series`.
-    #[param(pattern = "^(1m|5m|15m|hour|day|week|month)$")]
+    #[param(pattern = "^(1m|5m|15m|hour|1h|day|1d|week|month)$")]
     pub curve_step: Option<String>,
     /// Add `histogram`, the distribution of the response times, to each set of statistics. CSV omits it.
     #[param(value_type = Option<bool>)]

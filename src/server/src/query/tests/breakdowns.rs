@@ -262,6 +262,10 @@ async fn steps_of_minutes_begin_after_the_last_hour_without_minutes() {
         let series = json_of(&fake, &format!("/v1/series?{range}&step={step}")).await;
         assert_eq!((each(&series["points"], "count"), series.get("cut")), (counts, None), "{step}");
     }
+    for (short, long) in [("1h", "hour"), ("1d", "day")] {
+        let path = |step| format!("/v1/series?{range}&to=2026-11-23&step={step}");
+        assert_eq!(json_of(&fake, &path(short)).await, json_of(&fake, &path(long)).await);
+    }
     // This event has no minute.
     fake.record("shop", FIRST.0, MS);
     fake.checkpoint();
