@@ -1,34 +1,69 @@
 //! Derives the shop's outgoing calls from its requests.
 
+use super::shop::{TASK, WORKER};
 use hourmark_model::domain::{Event, ms_from_ns};
-use serde_json::json;
+use serde_json::{Value, json};
 
-/// Each service but the storefront, with its callers and the target on which it spends up to half of its time.
-const DEPENDENCIES: [(&str, &[&str], &str); 8] = [
-    ("search", &["storefront"], "elasticsearch"),
-    ("catalog", &["storefront", "search"], "postgresql products"),
-    ("cart", &["storefront", "checkout"], "redis"),
-    ("checkout", &["storefront"], "postgresql orders"),
-    ("payments", &["checkout"], "bank.example"),
-    ("accounts", &["storefront"], "postgresql accounts"),
-    ("inventory", &["catalog", "checkout"], "postgresql products"),
-    ("shipping", &["checkout"], "parcels.example"),
+/// The system and the name of the worker's queue.
+const QUEUE: [&str; 2] = ["rabbitmq", "receipts"];
+
+/// Each service but the storefront, with its callers, the target on which it spends up to half of its time, and its operations there.
+const DEPENDENCIES: [(&str, &[&str], &str, &[&str]); 9] = [
+    ("search", &["storefront"], "elasticsearch", &["search products"]),
+    ("catalog", &["storefront", "search"], "postgresql products", &["SELECT items", "SELECT reviews"]),
+    ("cart", &["storefront", "checkout"], "redis", &["GET", "GET", "HSET"]),
+    ("checkout", &["storefront"], "postgresql orders", &["SELECT orders", "INSERT orders", "INSERT order_lines"]),
+    ("payments", &["checkout"], "bank.example", &[""]),
+    ("accounts", &["storefront"], "postgresql accounts", &["SELECT users", "SELECT users", "UPDATE sessions"]),
+    ("inventory", &["catalog", "checkout"], "postgresql products", &["SELECT stock", "SELECT stock", "UPDATE stock"]),
+    ("shipping", &["checkout"], "parcels.example", &[""]),
+    (WORKER, &["checkout"], "postgresql orders", &["SELECT orders"]),
 ];
 
 /// A slow service is slow by itself, and not because of its target.
 const TARGET_MS_MAX: f64 = 60.0;
 const NETWORK_MS: f64 = 0.6;
+/// Sending a message does not wait for the worker.
+const SEND_MS: f64 = 2.0;
 
 /// Returns the lines for the call that has caused a request, and for the call that it makes.
 pub fn lines(request: &Event<'_>) -> Option<String> {
-    let (service, callers, target) = DEPENDENCIES.iter().find(|(service, ..)| *service == request.app_id)?;
+    let (service, callers, target, operations) =
+        DEPENDENCIES.iter().find(|(service, ..)| *service == request.app_id)?;
     let (time, ms) = (request.time.0, ms_from_ns(request.response_time.0.into()));
     let (caller, status) = (callers[time as usize % callers.len()], request.details.outcome.status());
-    let incoming = json!({
-        "app_id": caller, "target": service, "timestamp": time, "response_time_ms": ms + NETWORK_MS, "status": status,
-    });
+    let incoming = match *service {
+        WORKER => {
+            json!({"app_id": caller, "target": QUEUE.join(" "), "timestamp": time, "response_time_ms": SEND_MS, "error": false})
+        }
+        _ => {
+            json!({"app_id": caller, "target": service, "timestamp": time, "response_time_ms": ms + NETWORK_MS, "status": status})
+        }
+    };
     let outgoing = json!({
         "app_id": service, "target": target, "timestamp": time, "response_time_ms": (ms / 2.0).min(TARGET_MS_MAX), "error": false,
+        "operation": operations[time as usize % operations.len()],
     });
     Some(format!("{incoming}\n{outgoing}\n"))
+}
+
+/// Returns an OTLP export with one more message and its task. Only spans can show that the queue leads to the worker.
+pub fn traced_message(second: u64) -> Value {
+    let text = |key: &str, value: &str| json!({"key": key, "value": {"stringValue": value}});
+    let resource = |app: &str, kind: u64, ms: f64| {
+        let start_ns = second * 1_000_000_000;
+        let attributes = [
+            text("messaging.system", QUEUE[0]),
+            text("messaging.destination.name", QUEUE[1]),
+            text("celery.task_name", TASK),
+        ];
+        // The ID of each span is its kind, so the producer is the parent of the consumer.
+        let span = json!({
+            "traceId": format!("{second:032x}"), "spanId": format!("{kind:016x}"), "parentSpanId": format!("{:016x}", kind - 1),
+            "kind": kind, "name": TASK, "attributes": attributes,
+            "startTimeUnixNano": start_ns.to_string(), "endTimeUnixNano": (start_ns + (ms * 1e6) as u64).to_string(),
+        });
+        json!({"resource": {"attributes": [text("service.name", app)]}, "scopeSpans": [{"spans": [span]}]})
+    };
+    json!({"resourceSpans": [resource("checkout", 4, SEND_MS), resource(WORKER, 5, 140.0)]})
 }

@@ -36,6 +36,12 @@ const CALL_HISTORY: u64 = 3 * HOUR;
 /// The calls of this many seconds take about 2 MB.
 const CALLS_STEP: u64 = 15 * MINUTE;
 
+/// One message of the queue is sent as spans in each of these periods, which are those of the links between calls and requests.
+const TRACED_STEP: u64 = 5 * MINUTE;
+
+/// The traffic counts as live once it is fewer than so many seconds behind.
+const LAG_MAX: u64 = 15;
+
 /// Checkout meets this objective, except during the staged incident.
 const OBJECTIVE: &str = r#"{"app_id": "checkout", "objective": 99, "below_ms": 1000}"#;
 
@@ -68,11 +74,10 @@ pub async fn run(plans: &[Plan]) -> Outcome {
         feed.send_batch(start).await?;
         bar.set_position(feed.next - first);
     }
-    // A query waits until all acknowledged events are aggregated.
-    feed.client.ask::<Value>("/v1/top?limit=1", TIMEOUT).await?;
+    feed.settle().await?;
     bar.finish_and_clear();
     feed.client.change_once::<Value>(Method::Put, "/v1/objectives", OBJECTIVE, &new_key(), TIMEOUT).await?;
-    output::print(&banner(plans, &program()))?;
+    output::print(&banner(plans, &program(), INCIDENT_AGE + now().saturating_sub(start)))?;
 
     // Returning would delete the cluster, although the user may only have created an API key.
     if let Err(error) = feed.send_live().await {
@@ -98,15 +103,38 @@ struct Feed {
 }
 
 impl Feed {
-    /// Sends each second when it has passed. Returns only if that fails.
-    async fn send_live(&mut self) -> Result<(), Error> {
+    /// Sends live traffic until the cluster has aggregated the history, and no longer takes the time of loading it for a silence.
+    async fn settle(&mut self) -> Result<(), Error> {
+        let deadline = Instant::now() + TIMEOUT;
         loop {
-            let end = now();
-            while self.next < end {
-                self.send_batch(end).await?;
+            self.catch_up().await?;
+            // A query waits until all acknowledged events are aggregated.
+            self.client.ask::<Value>("/v1/top?last=1h&limit=1", TIMEOUT).await?;
+            let open = self.client.ask::<Value>("/v1/incidents?open=true", TIMEOUT).await?;
+            let is_false = |incident: &Value| incident["problem"] == "silent" || incident["problem"] == "quieter";
+            let is_settled =
+                now() < self.next + LAG_MAX && !open["incidents"].as_array().into_iter().flatten().any(is_false);
+            if is_settled || Instant::now() >= deadline {
+                return Ok(());
             }
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
+    }
+
+    /// Sends each second when it has passed. Returns only if that fails.
+    async fn send_live(&mut self) -> Result<(), Error> {
+        loop {
+            self.catch_up().await?;
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    }
+
+    async fn catch_up(&mut self) -> Result<(), Error> {
+        let end = now();
+        while self.next < end {
+            self.send_batch(end).await?;
+        }
+        Ok(())
     }
 
     /// Sends the seconds before `end`, but stops at a full hour: a batch is grouped by app, so its hours would be out of order.
@@ -128,7 +156,12 @@ impl Feed {
 
     /// A failure only leaves a gap in the calls. The user may have turned them off.
     async fn send_calls(&self, end: u64) {
-        for start in (self.next.max(now() - CALL_HISTORY)..end).step_by(CALLS_STEP as usize) {
+        let seconds = self.next.max(now() - CALL_HISTORY)..end;
+        for second in seconds.clone().filter(|second| second % TRACED_STEP == 0) {
+            let export = calls::traced_message(second).to_string();
+            let _ = self.client.post_bytes("/v1/traces", "application/json", export.into(), TIMEOUT).await;
+        }
+        for start in seconds.step_by(CALLS_STEP as usize) {
             let requests = (start..end.min(start + CALLS_STEP)).flat_map(|second| self.traffic.events(second));
             let body: String = requests.filter_map(|(request, _)| calls::lines(&request)).collect();
             let _ = self
@@ -181,7 +214,8 @@ fn now() -> u64 {
     WallClock::new(SystemClock).now_ms() / 1000
 }
 
-fn banner(plans: &[Plan], program: &str) -> String {
+/// `age` is how long ago the staged faults began, in seconds.
+fn banner(plans: &[Plan], program: &str, age: u64) -> String {
     let build = match IS_DEVELOPMENT_BUILD {
         true => format!(
             "This is a development build, which is several times slower than `cargo run --release`.\n\
@@ -202,7 +236,7 @@ fn banner(plans: &[Plan], program: &str) -> String {
          Rank the routes of checkout:\n  {program} top --app checkout --group-by route --last 10m --server {url}\n\n\
          Ctrl-C stops all nodes and deletes the data.\n",
         addresses = super::banner::addresses(plans),
-        age = INCIDENT_AGE / MINUTE,
+        age = age / MINUTE,
         length = INCIDENT_LENGTH / MINUTE,
         period = INCIDENT_PERIOD / HOUR,
         url = plans[0].url(),

@@ -2,6 +2,10 @@
 //!
 //! The load time grows with the number of services, routes and instances, because each has a row for every minute of the week.
 
+/// The service that takes its work from a queue, and its only task. Its events have an outcome, but no status.
+pub const WORKER: &str = "mailer";
+pub const TASK: &str = "send_receipt";
+
 /// An app of the shop.
 pub struct Service {
     pub name: &'static str,
@@ -94,5 +98,10 @@ pub const SERVICES: &[Service] = &[
         name: "shipping",
         night_rate: 36.0,
         routes: &[get("/rates", 0.6, 210.0), get("/shipments/{id}", 0.4, 40.0)],
+    },
+    Service {
+        name: WORKER,
+        night_rate: 36.0,
+        routes: &[Route { method: "", client_error: (400, 0.0), ..get(TASK, 1.0, 140.0) }],
     },
 ];

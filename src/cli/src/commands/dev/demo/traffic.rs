@@ -1,7 +1,7 @@
 //! Generates the shop's requests. They depend only on the second and on when the demo started, so history and live traffic agree.
 
-use super::shop::{Route, SERVICES, Service};
-use hourmark_model::domain::{Details, Event, EventTime, Outcome, ResponseTime, Weight};
+use super::shop::{Route, SERVICES, Service, WORKER};
+use hourmark_model::domain::{Details, Event, EventTime, Outcome, OutcomeKind, ResponseTime, Weight};
 use std::f64::consts::TAU;
 use std::num::NonZeroU16;
 use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128_with_seed};
@@ -137,7 +137,7 @@ impl Traffic {
             details: Details {
                 method: route.method,
                 route: route.path,
-                outcome: Outcome::new(Some(status.into()), None),
+                outcome: Outcome::new((service.name != WORKER).then_some(status.into()), Some(status >= 500)),
                 weight: if second < self.sampled_before { SAMPLING } else { Weight::ONE },
             },
         }
@@ -160,7 +160,11 @@ impl Traffic {
 /// Returns the trace ID and the error message of a request. Like a tail sampler, the shop traces only failed and slow requests.
 pub fn annotation(event: &Event<'_>) -> Option<(String, String)> {
     let id = || xxh3_128_with_seed(&event.time.0.to_le_bytes(), event.response_time.0);
-    let message = match (event.app_id, event.details.outcome.status()?) {
+    let outcome = event.details.outcome;
+    let message = match (event.app_id, outcome.status().unwrap_or_default()) {
+        (WORKER, _) if outcome.kind() == Some(OutcomeKind::Error) => {
+            "SMTPServerDisconnected: connection closed".to_owned()
+        }
         ("payments", 503) => "RuntimeError: signing key has expired".to_owned(),
         ("checkout", 502) => "HTTPError: payments responded with 503".to_owned(),
         (_, 502) => "Error: checkout responded with 502".to_owned(),
