@@ -55,7 +55,9 @@ def an_incident_shows_its_own_error_the_blamed_calls_and_what_people_did(page, u
     shared = {"app_id": "billing", "status": 500, "route": "/bill"}
     repaired = {**shared, "timestamp": START, "response_time_ms": 900, "error_message": "signing key has expired"}
     current = {**shared, "timestamp": DEPLOY + MINUTE, "response_time_ms": 7, "error_message": "<b>refused", "trace_id": "a1"}
-    assert page.request.post(f"{url}/v1/events", data=[repaired, current]).ok
+    rare = {**current, "timestamp": END - 1, "response_time_ms": 3, "status": 502, "error_message": "reset"}
+    others = [{**shared, "timestamp": DEPLOY + 6 * MINUTE, "response_time_ms": 2}] * 5
+    assert page.request.post(f"{url}/v1/events", data=[repaired, current, rare, *others]).ok
     call = {"app_id": "billing", "target": "vault", "response_time_ms": 4}
     calls = [{**call, "timestamp": START, "error": False}, {**call, "timestamp": END - 1, "error": True}]
     assert page.request.post(f"{url}/v1/calls", data=calls).ok
@@ -69,7 +71,7 @@ def an_incident_shows_its_own_error_the_blamed_calls_and_what_people_did(page, u
     expect(page.get_by_role("heading", level=2)).to_contain_text(["What broke", "Why", "Who is affected", "Timeline"])
     expect(chart(page, "Errors: /bill of billing")).to_be_visible()
     expect(chart(page, "Errors: calls from billing to vault")).to_have_attribute("aria-valuetext", re.compile("Error rate 100%"))
-    expect(page.get_by_role("list", name="Slowest requests").locator("b")).to_have_text(["7 ms"])
+    expect(page.get_by_role("list", name="Slowest requests").locator("b")).to_have_text(["7 ms", "3 ms"])
     expect(page.get_by_text("signing key")).to_have_count(0)
     history = ["Failing: billing", "new incident", "Acknowledged by <b>Ann", "Closed by an operator", "end of the incident"]
     expect(page.locator(".history p")).to_contain_text(history)
@@ -175,7 +177,7 @@ def the_map_leads_to_the_calls_of_an_app_and_shows_a_neighborhood_of_a_large_gra
 
 def the_map_shows_the_last_minutes_and_the_origin(page, url):
     end = START - DAY
-    hops = [("edge", "gateway"), ("gateway", "shop"), ("shop", "redis cache"), ("stock", "redis cache")]
+    hops = [("edge", "gateway"), ("gateway", "shop"), ("shop", "redis baskets"), ("stock", "redis baskets")]
     calls = [
         {"app_id": app, "target": target, "timestamp": at, "response_time_ms": 4, "error": "redis" in target and at >= end - 3 * MINUTE}
         for app, target in hops
@@ -185,16 +187,16 @@ def the_map_shows_the_last_minutes_and_the_origin(page, url):
     assert page.request.post(f"{url}/v1/calls", data=calls).ok
     send(url, [Event(app, end - MINUTE, 8, 500) for app in ("gateway", "shop")] * 4)
     finding = {"app_id": "shop", "problem": "failing", "since": iso(end - 3 * MINUTE)}
-    finding["origin"] = {"app_id": "shop", "target": "redis cache"}
+    finding["origin"] = {"app_id": "shop", "target": "redis baskets"}
     page.route(re.compile("/v1/attention"), lambda route: route.fulfill(json={"at": iso(end), "apps": [finding]}))
     size = page.viewport_size
     page.set_viewport_size({"width": 390, "height": 844})
     page.goto(f"{url}/#view=map&tz=UTC&from={iso(end - 20 * MINUTE)}&to={iso(end)}")
     origin = page.locator(".box", has_text="Origin")
-    expect(origin.locator("> *")).to_have_text(["redis cache", "12/min · avg 4 ms", "100% errors", "Origin"])
+    expect(origin.locator("> *")).to_have_text(["redis baskets", "12/min · avg 4 ms", "100% errors", "Origin"])
     expect(origin).to_be_in_viewport(ratio=1)
     expect(page.locator("a.box", has_text="shop").locator("small")).to_have_text(["2/min · avg 8 ms", "Failing · 100% errors"])
-    expect(page.get_by_label("stock calls redis cache, 6/min, 100% errors")).to_be_attached()
+    expect(page.get_by_label("stock calls redis baskets, 6/min, 100% errors")).to_be_attached()
     expect(page.get_by_label("stock calls postgresql, no calls")).to_be_attached()
     expect(page.locator(".period")).to_contain_text(f"{iso(end - 2 * MINUTE)[11:16]} – {iso(end)[11:16]}")
     page.set_viewport_size(size)

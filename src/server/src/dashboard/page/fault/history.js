@@ -62,7 +62,7 @@ function entriesOf(member) {
     entryAt(since, label, tone, [app]),
     ...(acknowledged ? [entryAt(acknowledged.at, `Acknowledged by ${acknowledged.by}`)] : []),
     ...(until ? [entryAt(until, end, ending === "recovered" ? "good" : "plain", [app])] : []),
-    ...notified.map(({ at, event }) => entryAt(at, `Notification queued: ${NOTIFICATIONS[event] ?? event}`)),
+    ...notified.map(({ at, event }) => entryAt(at, `Notification queued (${NOTIFICATIONS[event] ?? event})`, "plain", [app])),
   ];
 }
 

@@ -20,7 +20,8 @@ export function farthestCaller(incident, members) {
   const callers = [incident, ...members].filter(
     ({ origin, problem }) => origin && origin.app_id === incident.origin?.app_id && !["silent", "quieter"].includes(problem),
   );
-  return callers.toSorted((one, other) => chainOf(other).length - chainOf(one).length).at(0);
+  const busiestFirst = callers.toSorted((one, other) => Number(!one.load_detail) - Number(!other.load_detail));
+  return busiestFirst.toSorted((one, other) => chainOf(other).length - chainOf(one).length).at(0);
 }
 
 /** @param {Incident} incident @param {Incident[]} members */
@@ -37,8 +38,8 @@ export function sourceOf(incident, members) {
 
 /**
  * Returns the failing incident that is nearest to the origin. A dead app reports no errors, but its caller does.
- * @param {Incident[]} members
+ * @param {Incident} incident wins a tie @param {Incident[]} members
  */
-export function witnessOf(members) {
-  return originFirst(members).find(member => member.problem === "failing");
+export function witnessOf(incident, members) {
+  return originFirst([incident, ...members]).find(member => member.problem === "failing");
 }

@@ -54,7 +54,7 @@ async function readEvidence(around, incident, members, signal) {
   const source = sourceOf(incident, members);
   const route = (incident.of_route && incident.route) || "";
   // The usual few errors of a slow app would look like the cause.
-  const failing = witnessOf(members) ?? (source.problem === "slower" ? undefined : source);
+  const failing = witnessOf(incident, members) ?? (source.problem === "slower" ? undefined : source);
   const [failed, slowest, versions, symptom, blamed, origin] = await Promise.all([
     failing && examples(failing, "failed"),
     examples(source, "slowest"),

@@ -19,9 +19,8 @@ const TELLING_ERROR_SHARE = 0.01;
 /** @param {Story} story */
 export function symptomCard({ incident, members, evidence, href, optionsFor }) {
   const { app_id: app, route, of_route: isOfRoute, detail = "", notice } = incident;
-  const witness = witnessOf(members);
-  const groups = similarGroups(evidence?.failed?.exemplars ?? []).filter(([first]) => first.error_message);
-  const example = groups.toSorted((one, other) => other.length - one.length).at(0)?.[0];
+  const witness = witnessOf(incident, members);
+  const example = witness && typicalFailure(witness, witness.app_id === app ? evidence?.symptom : evidence?.origin, evidence?.failed);
   const text = [
     h("p.lead", {}, problemChip(incident), h("b", {}, notice ? sentence(visibleName(detail)) : visibleName(detail))),
     !notice && h("p.evidence", {}, appAnchor(app, href), explanation({ ...incident, deploy: null }, href)),
@@ -43,20 +42,23 @@ export function causeCard({ incident, members, evidence, href, optionsFor }) {
   const { app_id: app, cause, deploy, load_detail: load } = source;
   const calling = incident.origin?.target && incident.origin_detail ? incident : farthestCaller(incident, members);
   const detail = !incident.until && calling?.origin_detail;
+  const caller = longestChain(incident, members).at(incident.origin?.target ? -1 : -2);
   const label = cause && cause.label !== "route" && cause;
   const labelAnchor = label && h("a", { href: href(app, "", { label: `${label.label}:${label.value}` }) }, nameText(label.value));
   const how = deploy?.rollback ? " returned in a rollback at " : " was deployed at ";
   const text = [
     h("p.lead", {}, h("b", {}, originSentence(incident, href))),
     incident.origin?.shared && h("p", {}, "Several apps have the same trouble with it: ", appAnchors(callersOf(members), href), "."),
-    detail && h("p", {}, sentence(visibleName(detail))),
-    load && !source.until && h("p", {}, nameText(app), ": ", visibleName(load)),
+    detail && caller && h("p", {}, "Seen from ", nameText(caller), `, ${visibleName(detail)}.`),
+    load && !source.until && h("p", {}, visibleName(load)),
     label && h("p", {}, "Only ", nameText(label.label), " ", labelAnchor, " of ", nameText(app), " has the problem."),
     deploy && h("p", {}, "Version ", nameText(deploy.version), " of ", nameText(app), how, timeOfDay(Date.parse(deploy.first_seen)), "."),
     chainList(incident, members, href),
   ];
-  const { name, timeline } = evidence?.blamed ?? { name: `all routes of ${app}`, timeline: load ? evidence?.origin : undefined };
-  const kind = load && !incident.origin?.target ? "Rate" : tellingChart(timeline, source);
+  // The calls of one caller may fall while the load from another one grows.
+  const isOverloaded = load && !incident.origin?.target;
+  const { name = "", timeline } = (isOverloaded ? { name: `all routes of ${app}`, timeline: evidence?.origin } : evidence?.blamed) ?? {};
+  const kind = isOverloaded ? "Rate" : tellingChart(timeline, source);
   const chart = timeline && singleChart(kind, name, timeline, optionsFor(app, timeline));
   return storyCard("Why", text, chart);
 }
@@ -64,6 +66,18 @@ export function causeCard({ incident, members, evidence, href, optionsFor }) {
 /** @param {string} title @param {Child} text @param {Child} [chart] */
 function storyCard(title, text, chart) {
   return h("section.card.story", { "aria-label": title }, h("header", {}, h("h2", {}, title)), h("div.text", {}, text), chart);
+}
+
+/**
+ * Selects a failure with the most frequent status. Exemplars prefer rare messages, so their own numbers only break a tie.
+ * @param {Incident} incident @param {Timeline | undefined} timeline of its app @param {ExemplarList | undefined} failed
+ */
+function typicalFailure(incident, timeline, failed) {
+  const { from, to } = incidentSpan(incident);
+  const points = pointsOf(timeline?.steps.filter(step => step.to > from && step.from < to) ?? []);
+  const frequency = (/** @type {Exemplar[]} */ [{ status }]) => points.reduce((sum, one) => sum + (one.statuses?.[`${status}`] ?? 0), 0);
+  const groups = similarGroups(failed?.exemplars ?? []).filter(([first]) => first.error_message);
+  return groups.toSorted((one, other) => frequency(other) - frequency(one) || other.length - one.length).at(0)?.[0];
 }
 
 /** @param {Incident} incident @param {SubjectHref} href @returns {Child} */

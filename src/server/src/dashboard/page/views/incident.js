@@ -54,7 +54,7 @@ function exampleCards(around, { incident, members, evidence }, links) {
   const source = sourceOf(incident, members);
   const cardsOf = (/** @type {Incident} */ { app_id: app }, /** @type {Partial<DetailData>} */ lists) =>
     exemplarCards({ ...around, app }, { ...lists, links }, [nameText(app), ", during the incident"]);
-  return [cardsOf(witnessOf(members) ?? source, { failed: evidence?.failed }), cardsOf(source, { slowest: evidence?.slowest })];
+  return [cardsOf(witnessOf(incident, members) ?? source, { failed: evidence?.failed }), cardsOf(source, { slowest: evidence?.slowest })];
 }
 
 /** @type {View<IncidentData>} */
