@@ -3,8 +3,8 @@
 
     ~/.cache/hourmark/clients/python/bin/python tests/clients/dashboard_pictures.py DIRECTORY
 
-Needs `tests/clients/run install`, the binary that HOURMARK_BINARY names, and a free port 3600. overview.png, incident.png and app.png are
-the sources of docs/dashboard-*.png.
+Needs `tests/clients/run install`, the binary that HOURMARK_BINARY names, and a free port 3600. overview.png, incident.png, map.png and
+app.png are the sources of docs/dashboard-*.png.
 """
 
 import argparse
@@ -13,7 +13,7 @@ from typing import Any
 from urllib.parse import urlencode
 
 from browsing import chromium, cluster, demo, harness, loaded, tab
-from playwright.sync_api import Browser
+from playwright.sync_api import Browser, expect
 
 PORT = 21500
 PHONE: dict[str, Any] = {"height": 844, "device_scale_factor": 2, "is_mobile": True}
@@ -23,6 +23,8 @@ def screenshot(browser: Browser, path: Path, url: str, **options: Any) -> None:
     with tab(browser, **options) as page:
         page.goto(url)
         loaded(page)
+        # An incident's charts arrive after its text.
+        expect(page.locator(".pending")).to_have_count(0)
         page.screenshot(path=path.with_suffix(".png"))
 
 
@@ -40,11 +42,11 @@ def main() -> None:
             findings = {finding["problem"]: finding for finding in reversed(harness.get(f"{url}/v1/attention")[1]["apps"])}
             slower, failing = findings["slower"], findings["failing"]
             views: dict[str, tuple[dict[str, str], dict[str, Any]]] = {
-                "overview": ({}, {"height": 968}),
-                "map": ({"view": "map"}, {}),
-                "app": ({"app": slower["app_id"]}, {"height": 924}),
+                "overview": ({}, {"height": 1052}),
+                "map": ({"view": "map"}, {"height": 900}),
+                "app": ({"app": slower["app_id"]}, {"height": 676}),
                 "route": ({"app": slower["app_id"], "route": slower["route"] or "", "scale": "log"}, {"height": 1040}),
-                "incident": ({"incident": failing["id"]}, {"height": 860}),
+                "incident": ({"incident": failing["id"]}, {"height": 836}),
                 "phone-incident": ({"incident": failing["id"]}, {**PHONE, "width": 360, "height": 1400}),
                 "objective": ({"app": failing["app_id"], "range": "30m", "slo": "99.9", "below": "500"}, {"height": 1300}),
                 "deploy": ({"app": slower["app_id"], "split": "version"}, {"height": 1900}),
