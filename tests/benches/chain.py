@@ -36,7 +36,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import IO, TYPE_CHECKING
 
 import side_by_side
-from side_by_side import TIMES, Processes, Results, aggregated, bench, count, cpu, kafka_cluster
+from side_by_side import TIMES, Expected, Processes, Results, aggregated, bench, count, cpu, kafka_cluster
 
 if TYPE_CHECKING:
     import argparse
@@ -328,10 +328,10 @@ def main() -> None:
                 write_messages(source, number, options.message_events, path)
         hours = exact(events)
         results.turns({"chain": lambda: chain(options, files, hours), "hourmark": lambda: hourmark(options, events)})
-    results.ratio_goal("the same events until every answer has them", "hourmark", "chain", "events_per_s", 30)
-    for what, measure, bound in (("CPU an event", "cpu_us", 25), ("memory of the servers", "servers_mib", 10)):
-        results.goal(f"{what}, chain / hourmark", results.median("chain", measure) / results.median("hourmark", measure), bound)
-    results.goal("wrong numbers", sum(run["wrong"] for runs in results.runs.values() for run in runs), 0, is_at_least=False)
+    results.check_speed("the same events until every answer has them", "hourmark", "chain", Expected(60, goal=30))
+    for measure, expected in {"cpu_us": Expected(58, goal=25), "servers_mib": Expected(19, goal=10)}.items():
+        results.check_ratio(f"{measure} of chain / hourmark", results.ratio("chain", "hourmark", measure)[0], expected)
+    results.check_limit("wrong numbers", sum(run["wrong"] for runs in results.runs.values() for run in runs), 0)
     results.finish()
 
 

@@ -154,7 +154,7 @@ def main() -> None:
     results.turns({"detection": lambda: run(options, next(phases) % 60)})
     bounds = {f"{fault}_s": 240 for fault in FAULTS} | dict.fromkeys(READS, 1000) | {"faults_missed": 0, "cores": 0.5}
     for measure, bound in bounds.items():
-        results.goal(f"{measure}, worst round", max(one[measure] for one in results.runs["detection"]), bound, is_at_least=False)
+        results.check_limit(f"{measure}, worst round", max(one[measure] for one in results.runs["detection"]), bound)
     results.finish()
 
 

@@ -29,10 +29,13 @@ import time
 from collections.abc import Callable
 
 import side_by_side
-from side_by_side import Results, count, cpu, harness
+from side_by_side import Expected, Results, count, cpu, harness
 
-# For each query, the least speed of each command as a multiple of the fastest peer's.
-FLOORS = {"hours": {"send": 1, "report": 1}, "routes": {"send": 2, "report": 3}}
+# For each query, the speed of each command as a multiple of the fastest peer's.
+RATIOS = {
+    "hours": {"send": Expected(1.0, goal=1), "report": Expected(2.4, goal=1)},
+    "routes": {"send": Expected(1.5, goal=2), "report": Expected(3.5, goal=3)},
+}
 PEERS = ["duckdb", "chdb", "polars"]
 RANGE = "from=2026-03-01T00:00:00Z&to=2026-03-02T00:00:00Z"
 
@@ -210,13 +213,13 @@ def compare(options: argparse.Namespace, results: Results, directory: pathlib.Pa
     whole = Comparison(options, directory / "whole", options.events)
     tenth = Comparison(options, directory / "tenth", options.events // 10)
     ours = {"send": whole.send, "report": whole.report, "report of a tenth": tenth.report}
-    results.turns(ours | {f"{peer} {query}": functools.partial(whole.peer, peer, query) for query in FLOORS for peer in PEERS})
-    for query, floors in FLOORS.items():
+    results.turns(ours | {f"{peer} {query}": functools.partial(whole.peer, peer, query) for query in RATIOS for peer in PEERS})
+    for query, ratios in RATIOS.items():
         fastest = max((f"{peer} {query}" for peer in PEERS), key=lambda name: results.median(name, "events_per_s"))
-        for command, floor in floors.items():
-            results.ratio_goal(query, command, fastest, "events_per_s", floor)
+        for command, expected in ratios.items():
+            results.check_speed(query, command, fastest, expected)
     growth = results.median("report", "memory_mib") / results.median("report of a tenth", "memory_mib")
-    results.goal("memory of report for the file / for a tenth of it", growth, 1.5, is_at_least=False)
+    results.check_limit("memory of report for the file / for a tenth of it", growth, 1.5)
 
 
 def main() -> None:

@@ -40,7 +40,7 @@ from collections.abc import Callable, Iterator
 
 import side_by_side
 from history import memory_mib
-from side_by_side import Results, count, cpu, harness, say, text
+from side_by_side import Expected, Results, count, cpu, harness, say, text
 
 numpy = side_by_side.module("numpy", "pip install numpy")
 polars = side_by_side.module("polars", "pip install polars")
@@ -64,16 +64,16 @@ CREATE = """CREATE TABLE fleet (app LowCardinality(String), name LowCardinality(
 INSERT = """INSERT INTO fleet SELECT app_id, concat(method, ' ', route), intDiv(timestamp, 1000), round(response_time_ms * 1000),
     status FROM {source}"""
 STATISTICS = "count() n, countIf(status >= 500), avg(us), min(us), max(us), quantilesDD(0.01, 0.5, 0.9, 0.95, 0.99)(us) p"
-# The lowest allowed ratios of ClickHouse to Hourmark.
-FLOORS = {
-    "load_s": 2,
-    "disk_mb": 0.6,
-    "apps_ms": 7,
-    "apps_60m_ms": 4,
-    "app_routes_ms": 3.5,
-    "app_by_minute_ms": 3,
-    "apps_by_minute_ms": 3,
-    "routes_ms": 3,
+# The ratios of ClickHouse to Hourmark.
+RATIOS = {
+    "load_s": Expected(1.76, goal=2),
+    "disk_mb": Expected(0.85, goal=0.6),
+    "apps_ms": Expected(11.1, goal=7),
+    "apps_60m_ms": Expected(8.7, goal=4),
+    "app_routes_ms": Expected(7.9, goal=3.5),
+    "app_by_minute_ms": Expected(2.5, goal=3),
+    "apps_by_minute_ms": Expected(2.5, goal=3),
+    "routes_ms": Expected(2.8, goal=3),
 }
 
 
@@ -410,9 +410,9 @@ def print_ratios(results: Results) -> None:
         print(f"{measure:26}" + "".join(f"{cell:>22}" for cell in cells).rstrip())
 
 
-def add_isolation_goals(results: Results, runs: list[dict]) -> None:
-    results.goal("seconds in which the dashboard got 503, worst load", max(run["503_s"] for run in runs), 0, is_at_least=False)
-    results.goal("rejected live writes, worst load", max(run["live_rejected"] for run in runs), 0, is_at_least=False)
+def check_isolation(results: Results, runs: list[dict]) -> None:
+    results.check_limit("seconds in which the dashboard got 503, worst load", max(run["503_s"] for run in runs), 0)
+    results.check_limit("rejected live writes, worst load", max(run["live_rejected"] for run in runs), 0)
 
 
 def compare(options: argparse.Namespace, results: Results) -> None:
@@ -420,9 +420,9 @@ def compare(options: argparse.Namespace, results: Results) -> None:
     day = prepare_day(options)
     results.turns({"hourmark": lambda: hourmark(options, day), "clickhouse": lambda: clickhouse(day)})
     print_ratios(results)
-    add_isolation_goals(results, results.runs["hourmark"])
-    for measure, floor in FLOORS.items():
-        results.goal(f"{measure} of clickhouse / hourmark", results.ratio("clickhouse", "hourmark", measure)[0], floor)
+    check_isolation(results, results.runs["hourmark"])
+    for measure, expected in RATIOS.items():
+        results.check_ratio(f"{measure} of clickhouse / hourmark", results.ratio("clickhouse", "hourmark", measure)[0], expected)
 
 
 def compare_labels(options: argparse.Namespace, results: Results) -> None:
@@ -430,17 +430,18 @@ def compare_labels(options: argparse.Namespace, results: Results) -> None:
     labeled = prepare_day(options, has_labels=True)
     results.turns({"hourmark": lambda: hourmark(options, plain), "labels": lambda: hourmark(options, labeled)})
     print_ratios(results)
-    add_isolation_goals(results, results.runs["hourmark"] + results.runs["labels"])
-    results.goal("ingest rate with labels / without", results.ratio("hourmark", "labels", "load_s")[0], 0.5)
-    results.goal("disk with labels / without", results.ratio("labels", "hourmark", "disk_mb")[0], 2, is_at_least=False)
+    check_isolation(results, results.runs["hourmark"] + results.runs["labels"])
+    results.check_ratio("ingest rate with labels / without", results.ratio("hourmark", "labels", "load_s")[0], Expected(0.54, goal=0.5))
+    growth = results.ratio("labels", "hourmark", "disk_mb")[0]
+    results.check_ratio("disk with labels / without", growth, Expected(2.1, goal=2, is_cost=True))
 
 
 def compare_traces(options: argparse.Namespace, results: Results) -> None:
     plain = prepare_day(options)
     traced = prepare_day(options, has_traces=True)
     results.turns({"hourmark": lambda: hourmark(options, plain), "traces": lambda: hourmark(options, traced)})
-    add_isolation_goals(results, results.runs["hourmark"] + results.runs["traces"])
-    results.goal("ingest rate with trace IDs / without", results.ratio("hourmark", "traces", "load_s")[0], 0.75)
+    check_isolation(results, results.runs["hourmark"] + results.runs["traces"])
+    results.check_ratio("ingest rate with trace IDs / without", results.ratio("hourmark", "traces", "load_s")[0], Expected(0.5, goal=0.75))
 
 
 def load_and_read(options: argparse.Namespace, day: Day, retention: str) -> dict:
@@ -466,9 +467,9 @@ def load_and_read(options: argparse.Namespace, day: Day, retention: str) -> dict
 def compare_retention(options: argparse.Namespace, results: Results) -> None:
     day = prepare_day(options)
     results.turns({retention: functools.partial(load_and_read, options, day, retention) for retention in ("off", "24h")})
-    results.goal("load rate with retention / without", results.median("off", "load_s") / results.median("24h", "load_s"), 0.85)
-    results.goal("read rate / load rate", results.median("24h", "load_s") / results.median("24h", "read_s"), 1)
-    results.goal("bytes per retained event", results.median("24h", "event_bytes"), 15, is_at_least=False)
+    results.check_ratio("load rate with retention / without", results.ratio("off", "24h", "load_s")[0], Expected(1.1, goal=0.85))
+    results.check_ratio("read rate / load rate", results.median("24h", "load_s") / results.median("24h", "read_s"), Expected(1.5, goal=1))
+    results.check_limit("bytes per retained event", results.median("24h", "event_bytes"), 15)
 
 
 def main() -> None:

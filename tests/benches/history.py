@@ -227,7 +227,7 @@ def main() -> None:
     builds = {"hourmark": options.binary} | ({"before": options.before} if options.before else {})
     results.turns({name: lambda binary=binary: run(options, binary, history) for name, binary in builds.items()})
     for measure, bound in (("memory_mib", 512), ("given_up", 0)):
-        results.goal(measure, results.median("hourmark", measure), bound, is_at_least=False)
+        results.check_limit(measure, results.median("hourmark", measure), bound)
     results.finish()
 
 

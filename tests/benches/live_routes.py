@@ -174,7 +174,7 @@ def main() -> None:
     results.turns({"live routes": lambda: run(options)})
     runs = results.runs["live routes"]
     for measure, bound in (("failed_writes", 0), ("failed_queries", 0), ("node_mib_max", 700)):
-        results.goal(f"{measure}, worst round", max(one[measure] for one in runs), bound, is_at_least=False)
+        results.check_limit(f"{measure}, worst round", max(one[measure] for one in runs), bound)
     results.finish()
 
 

@@ -6,7 +6,7 @@
 Runs all parts by default. `fleet` also measures query latency. The binary is HOURMARK_BINARY, by default target/release/hourmark.
 Needs Linux, Python 3.11 and about 10 GB of temporary space, and installs its Python packages in ~/.cache/hourmark/benches.
 `failover` also needs root. Progress goes to stderr, and the results to stdout. If a part fails, the others still run, and the exit
-status is 1.
+status is 1. A ratio fails below its floor, which is a fifth below the published ratio. A missed goal is only reported.
 """
 
 import argparse
@@ -22,7 +22,7 @@ import tempfile
 import time
 from collections.abc import Callable, Iterator
 
-from side_by_side import ROOT, harness, hourmark, processor, say
+from side_by_side import ROOT, describe_verdict, harness, hourmark, processor, say
 
 # The performance page names the versions of the peers.
 PACKAGES = ["chdb==4.6.0", "duckdb==2.0.1", "polars==2.2.0", "numpy", "crc32c"]
@@ -124,7 +124,7 @@ def install_packages() -> pathlib.Path:
 
 
 def measure(python: pathlib.Path, part: Part, extra_flags: list[str]) -> tuple[bool, list[str]]:
-    """Returns whether the part passed, and the lines of its results. A part that only missed a goal still has results."""
+    """Returns whether the part passed, and the lines of its results. A part that failed a check still has results."""
     directory = tempfile.mkdtemp(prefix="hourmark-benches-")
     output = pathlib.Path(directory, "results.json")
     script, *flags = part.command.split()
@@ -134,14 +134,13 @@ def measure(python: pathlib.Path, part: Part, extra_flags: list[str]) -> tuple[b
         return False, [f"no results: see the error above, and any files left in {directory}"]
     results = json.loads(output.read_text())
     shutil.rmtree(directory)
-    missed = ["MISSED {what}: {figure} (goal {goal})".format(**verdict) for verdict in results.get("verdicts", []) if not verdict["met"]]
-    return status == 0, [*part.describe(results), *missed]
+    return status == 0, [*part.describe(results), *map(describe_verdict, results.get("verdicts", []))]
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("parts", nargs="*", default=list(PARTS))
-    parser.add_argument("--tiny", action="store_true", help="try the scripts with very little data; expect missed ratios")
+    parser.add_argument("--tiny", action="store_true", help="try the scripts with very little data; expect ratios below their floors")
     options = parser.parse_args()
     if not set(options.parts) <= set(PARTS):
         parser.error(f"the parts are: {', '.join(PARTS)}")

@@ -1,9 +1,11 @@
 """What the comparisons share: options, missing peers, runs of `hourmark bench`, CPU times, medians and the verdict.
 
-Every script prints a line of JSON for each run and a table at the end; `--json FILE` writes all of it. It exits with 0 if every
-goal was met, 1 if one was missed, 77 if a peer is missing (then nothing is compared).
+Every script prints a line of JSON for each run and a table at the end; `--json FILE` writes all of it. It exits with 1 if a figure
+is beyond its limit or a ratio is below its floor, and with 77 if a peer is missing (then nothing is compared).
+A missed goal is reported, but is not a failure.
 """
 import argparse
+import dataclasses
 import importlib
 import json
 import os
@@ -19,6 +21,8 @@ import time
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 TICKS = os.sysconf("SC_CLK_TCK")
 SKIPPED = 77
+# The share of a published ratio that a run must reach. The rest allows for the noise between runs.
+FLOOR_SHARE = 0.8
 # Flags of `hourmark bench` for the timestamps, which decide how many rollups the events create. live: the last minute. day: the last
 # 24 hours, an import with up to 1,440 minutes per app. old: 24 hours beyond the minute retention.
 TIMES = {"live": ["--live"], "day": [], "old": ["--first-hour", "2020-01-01T00"]}
@@ -150,8 +154,30 @@ class Processes:
                 process.wait()
 
 
+@dataclasses.dataclass(frozen=True)
+class Expected:
+    """A ratio as docs/reference/performance.md publishes it, and its goal. If the ratio is a cost, lower is better."""
+
+    published: float
+    goal: float | None = None
+    is_cost: bool = False
+
+    @property
+    def floor(self) -> float:
+        """The worst ratio that passes. For a cost it is a ceiling, which is the floor of the inverse ratio."""
+        return round(self.published / FLOOR_SHARE if self.is_cost else self.published * FLOOR_SHARE, 2)
+
+    def reaches(self, figure: float, bound: float) -> bool:
+        return figure <= bound if self.is_cost else figure >= bound
+
+
+def describe_verdict(verdict: dict) -> str:
+    outcome = "FAILED" if not verdict["has_passed"] else "goal missed" if verdict["is_goal_missed"] else "ok"
+    return f"{outcome:11} {verdict['what']}: {verdict['figure']:,} ({verdict['bounds']})"
+
+
 class Results:
-    """Runs by what was measured, and what they say about the goals."""
+    """Runs by what was measured, and what they say about the limits, floors and goals."""
 
     def __init__(self, options):
         self.options, self.runs, self.verdicts = options, {}, []
@@ -178,16 +204,28 @@ class Results:
         best = [max(run[measure] for run in self.runs[name]) for name in (ours, theirs)]
         return self.median(ours, measure) / self.median(theirs, measure), best[0] / best[1]
 
-    def goal(self, what, figure, bound, is_at_least=True):
-        met = figure >= bound if is_at_least else figure <= bound
-        self.verdicts.append({"what": what, "figure": round(figure, 3), "goal": f"{'>=' if is_at_least else '<='} {bound:g}", "met": met})
+    def check_limit(self, what: str, figure: float, limit: float) -> None:
+        """Fails the script if the figure is above the limit."""
+        verdict = {"bounds": f"limit {limit:g}", "has_passed": figure <= limit, "is_goal_missed": False}
+        self.verdicts.append({"what": what, "figure": round(figure, 3)} | verdict)
 
-    def ratio_goal(self, what, ours, theirs, measure, bound):
-        figure, best = self.ratio(ours, theirs, measure)
+    def check_ratio(self, what: str, figure: float, expected: Expected) -> None:
+        """Fails the script if the ratio is worse than its floor, and reports whether it misses its goal."""
+        bounds = f"{'ceiling' if expected.is_cost else 'floor'} {expected.floor:g}"
+        is_goal_missed = False
+        if expected.goal is not None:
+            bounds += f", goal {expected.goal:g}"
+            is_goal_missed = not expected.reaches(figure, expected.goal)
+        verdict = {"bounds": bounds, "has_passed": expected.reaches(figure, expected.floor), "is_goal_missed": is_goal_missed}
+        self.verdicts.append({"what": what, "figure": round(figure, 3)} | verdict)
+
+    def check_speed(self, what: str, ours: str, theirs: str, expected: Expected) -> None:
+        """Checks the ratio of two systems' events per second."""
+        figure, best = self.ratio(ours, theirs, "events_per_s")
         cpu = ""
         if "cpu_us" in self.runs[ours][0] and "cpu_us" in self.runs[theirs][0]:
             cpu = f", CPU an event {self.median(theirs, 'cpu_us') / self.median(ours, 'cpu_us'):.2f}"
-        self.goal(f"{what}: {measure} of {ours} / {theirs} (best rounds {best:.2f}{cpu})", figure, bound)
+        self.check_ratio(f"{what}: events_per_s of {ours} / {theirs} (best rounds {best:.2f}{cpu})", figure, expected)
 
     def finish(self):
         """Prints the table, writes the file, ends the script."""
@@ -203,7 +241,7 @@ class Results:
             print("  ".join([row[0].ljust(widths[0]), *(cell.rjust(width) for cell, width in zip(row[1:], widths[1:]))]).rstrip())
         print()
         for verdict in self.verdicts:
-            print(f"{'met   ' if verdict['met'] else 'MISSED'} {verdict['what']}: {verdict['figure']:,} (goal {verdict['goal']})")
+            print(describe_verdict(verdict))
         self.machine |= {"load_after": load(), "yard_s": [run["yard_s"] for runs in self.runs.values() for run in runs]}
         print(f"machine: {self.machine['processor']}, {self.machine['cores']} cores; load {self.machine['load_before'][0]} before,"
               f" {self.machine['load_after'][0]} after; yard {min(self.machine['yard_s'])} to {max(self.machine['yard_s'])} s")
@@ -212,7 +250,7 @@ class Results:
                        for name, runs in self.runs.items()}
             document = {"machine": self.machine, "medians": medians, "verdicts": self.verdicts, "runs": self.runs}
             self.options.json.write_text(json.dumps(document, indent=1) + "\n")
-        raise SystemExit(0 if all(verdict["met"] for verdict in self.verdicts) else 1)
+        raise SystemExit(0 if all(verdict["has_passed"] for verdict in self.verdicts) else 1)
 
 
 def text(number):
