@@ -36,7 +36,7 @@ import threading
 import time
 import urllib.error
 import urllib.request
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 
 import side_by_side
 from history import memory_mib
@@ -201,7 +201,7 @@ def fetch(url: str) -> bytes:
     return body
 
 
-def until_accepted(cluster: harness.Cluster, attempt: Callable[[], tuple[int, bytes]]) -> tuple[bytes, int]:
+def until_accepted(cluster: harness.Cluster, attempt: Callable[[], tuple[int, bytes]], pause_seconds: float = 0.05) -> tuple[bytes, int]:
     """Repeats a request while the cluster is unavailable or overloaded. Returns the response and the number of failed attempts."""
     deadline = time.monotonic() + HANG_GUARD_SECONDS
     for failures in itertools.count():
@@ -210,7 +210,7 @@ def until_accepted(cluster: harness.Cluster, attempt: Callable[[], tuple[int, by
             return body, failures
         if status not in (0, 429, 503) or time.monotonic() > deadline or any(node.process.poll() is not None for node in cluster.nodes):
             break
-        time.sleep(0.05)
+        time.sleep(pause_seconds)
     logs = "".join(f"\nnode {node.number}: {pathlib.Path(node.log.name).read_text()[-500:]}" for node in cluster.nodes)
     raise SystemExit(f"a request failed with status {status}: {body[:300]!r}{logs}")
 
@@ -236,11 +236,11 @@ def quantile_ms(seconds: list[float], quantile: float) -> float:
 
 
 @contextlib.contextmanager
-def running(binary: str, nodes: int, base_port: int) -> Iterator[harness.Cluster]:
-    """Runs default nodes, which use all features of their build."""
+def running(binary: str, nodes: int, base_port: int, flags: Sequence[str] = ()) -> Iterator[harness.Cluster]:
+    """Runs nodes that use all features of their build."""
     harness.BINARY = binary
     with tempfile.TemporaryDirectory() as directory, contextlib.ExitStack() as stack:
-        cluster = harness.Cluster(nodes, base_port, directory)
+        cluster = harness.Cluster(nodes, base_port, directory, flags)
         stack.push(cluster)
         cluster.__enter__().wait_highest_level()
         yield cluster
