@@ -8,6 +8,8 @@ use hourmark_model::domain::{AppId, Route};
 pub struct Load {
     /// The target of the app that gets it; `None` for the app itself.
     pub target: Option<Route>,
+    /// The only app behind that target.
+    pub callee: Option<AppId>,
     /// The rate, divided by the rate before the problem. It is 0 for a target that had no calls then.
     pub factor: f64,
     /// The app that sends most of the increase.
@@ -36,7 +38,8 @@ impl Load {
     }
 
     /// Returns it without what it says about some apps.
-    pub(crate) fn without(self, is_hidden: impl Fn(&AppId) -> bool) -> Option<Load> {
+    pub(crate) fn without(mut self, is_hidden: impl Fn(&AppId) -> bool) -> Option<Load> {
+        self.callee.take_if(|callee| is_hidden(callee));
         match &self.sender {
             // The calls of other apps to a target are theirs to know.
             Some(sender) if is_hidden(sender) => {

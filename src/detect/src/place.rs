@@ -16,8 +16,9 @@ const POOLED_KINDS: &str =
 const GENERIC_WORDS: &str = "\
     sqlite h2 hsqldb derby duckdb clickhouse trino hive spanner teradata informix redis valkey memcached mongodb mongo cassandra hbase \
     couchbase couchdb cosmosdb dynamodb neo4j influxdb elasticsearch opensearch kafka rabbitmq activemq nats jms mqtt pulsar servicebus \
-    db database sql pg pgbouncer pgpool proxysql cache queue broker proxy api app backend server service svc headless default local main \
-    primary master replica replicas read write reader writer ro rw localhost host.docker.internal";
+    db database sql pg pgbouncer pgpool proxysql haproxy pool pooler cloud cloudsql cluster sentinel sidecar node cache queue broker proxy \
+    api app backend server service svc headless default local main primary master replica replicas read write reader writer ro rw \
+    localhost host.docker.internal";
 
 /// Stands for a database, a host or a cycle of calls that the problems of several apps can lead to. It is a hash, and is stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -79,6 +80,7 @@ mod tests {
             "other_sql",
             "mysql db-1",
             "redis redis-master",
+            "mysql cloud-sql-proxy",
             "h2",
             "127.0.0.1:81",
             "[::1]:81",

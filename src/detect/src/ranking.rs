@@ -2,7 +2,7 @@
 
 use crate::incident::{Finding, IncidentId, Problem};
 use crate::place::Place;
-use crate::tuning::{CONSEQUENCE_WEIGHT, RANKED_SHARE_MAX, RANKED_SLOWDOWN_MIN, SLOWDOWN_MS};
+use crate::tuning::{CONSEQUENCE_WEIGHT, OUTAGE_SHARE, RANKED_SHARE_MAX, RANKED_SLOWDOWN_MIN, SLOWDOWN_MS};
 use hourmark_model::domain::AppId;
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,6 +18,8 @@ enum Source {
 struct Impact {
     /// The most severe one. Calls alone are never worse than a slowdown.
     problem: Problem,
+    /// Whether most requests of one of the apps fail.
+    has_outage: bool,
     /// The sum of the weights of those that have an origin.
     weight: f64,
     /// The position of the first one, by severity.
@@ -32,7 +34,13 @@ struct Impact {
 pub fn rank(mut problems: Vec<(Finding, Option<IncidentId>)>) -> Vec<(Finding, Option<IncidentId>)> {
     let mut impacts: BTreeMap<Source, Impact> = BTreeMap::new();
     for (finding, _) in &problems {
-        let nothing = Impact { problem: Problem::Burning, weight: 0.0, position: usize::MAX, has_requests: false };
+        let nothing = Impact {
+            problem: Problem::Burning,
+            has_outage: false,
+            weight: 0.0,
+            position: usize::MAX,
+            has_requests: false,
+        };
         impacts.entry(source(finding)).or_insert(nothing).weight += weight(finding);
     }
     // The other problems of an app that has died are out of date.
@@ -49,10 +57,11 @@ pub fn rank(mut problems: Vec<(Finding, Option<IncidentId>)>) -> Vec<(Finding, O
     for (position, (finding, _)) in problems.iter().enumerate() {
         let impact = impacts.get_mut(&source(finding)).expect("each source has been added");
         impact.problem = impact.problem.min(if finding.target().is_some() { Problem::Slower } else { finding.problem });
+        impact.has_outage |= is_outage(finding);
         impact.has_requests |= finding.target().is_none();
         impact.position = impact.position.min(position);
     }
-    // A slowdown of many apps comes before a few errors of one.
+    // A slowdown of many apps comes before a few errors of one, but never before an outage.
     let mut traced: Vec<&mut Impact> =
         impacts.values_mut().filter(|impact| impact.weight > 0.0 && impact.has_requests).collect();
     traced.sort_by(|one, other| one.weight.total_cmp(&other.weight));
@@ -69,9 +78,17 @@ impl Impact {
     fn compare(&self, other: &Impact) -> Ordering {
         self.problem
             .cmp(&other.problem)
+            .then(other.has_outage.cmp(&self.has_outage))
             .then(other.weight.total_cmp(&self.weight))
             .then(self.position.cmp(&other.position))
     }
+}
+
+fn is_outage(finding: &Finding) -> bool {
+    finding.problem == Problem::Failing
+        && finding.target().is_none()
+        && finding.origin.is_some()
+        && finding.reading().degree >= OUTAGE_SHARE
 }
 
 fn source(finding: &Finding) -> Source {

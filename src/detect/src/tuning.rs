@@ -258,6 +258,9 @@ pub const TRACED_MINUTES_MIN: f64 = 0.25;
 pub const DEEPENING_MS: u64 = 2 * MS_PER_MINUTE;
 /// A message mentions requests, or calls per request, that have grown by this factor. Daily patterns rarely do so in half an hour.
 pub const LOAD_FACTOR: f64 = 1.5;
+/// A target that some callers still reach is blamed for stopped calls only if so many times more cannot, as when it accepts no further
+/// connections.
+pub const UNREACHED_FACTOR: usize = 4;
 /// In the ranking of origins, a slowdown counts as at least this factor. A slow tail hardly moves the median.
 pub const RANKED_SLOWDOWN_MIN: f64 = 1.1;
 /// In that ranking, an outage counts as this share of errors, which weighs as much as a tenfold slowdown.

@@ -6,6 +6,7 @@
 //! A receiver gets the closing of an incident or a page exactly if it got the opening.
 
 use crate::state::{Receiver, State, Tracked};
+use crate::views::in_seconds;
 use cluster::planted;
 use hourmark_api::{ReceiverKind, Severity};
 use hourmark_detect::{Ending, Finding, Incident, IncidentId, Notice, Problem, Sign};
@@ -219,16 +220,17 @@ pub(crate) fn told_among<'a>(members: &[&'a Tracked], receiver: &Receiver) -> im
 
 /// Returns whether someone has taken a page with these open incidents, the foremost first.
 ///
-/// An acknowledgement extends to the other incidents of its app, and that of the origin to the whole page. Each direct caller of a shared
-/// target is its origin. Whoever has taken a warning has not taken a critical incident.
+/// An acknowledgement extends to the other incidents of its app, and that of the origin to the whole page. One caller of a shared target
+/// does not speak for the others, except for those that join the page later. Whoever has taken a warning has not taken a critical incident.
 pub(crate) fn is_taken(members: &[&Incident]) -> bool {
     let taken = Vec::from_iter(members.iter().filter(|incident| incident.acknowledged.is_some()));
     if taken.is_empty() || planted::has("acknowledges-whole-page") {
         return !taken.is_empty();
     }
     let extends_to = |taken: &Incident, other: &Incident| {
-        let is_origin = taken.finding.is_at_source()
-            && (taken.id == members[0].id || taken.finding.shares_place_with(&members[0].finding));
+        let is_peer = taken.finding.shares_place_with(&other.finding) && *other.finding.source() != taken.finding.app;
+        let is_later = || taken.acknowledged.as_ref().is_some_and(|taken| in_seconds(other.opened) > taken.at);
+        let is_origin = taken.finding.is_at_source() && if is_peer { is_later() } else { taken.id == members[0].id };
         (is_origin || taken.finding.app == other.finding.app)
             && (taken.finding.is_critical() || !other.finding.is_critical())
     };

@@ -45,6 +45,7 @@ impl Graph<'_> {
             highest(operations, |(_, part)| further(part)).filter(|(_, part)| further(part) >= MOST * further(calls));
         Ok(Some(Load {
             target: Some(target.clone()),
+            callee: if let [callee] = self.topology.callees(&node.app, target) { Some(callee.clone()) } else { None },
             factor: if calls.before.count() == 0 { 0.0 } else { calls.left() },
             sender: Some(node.app.clone()),
             repetition: calls.repetition(&node.requests),
@@ -78,6 +79,7 @@ fn load_on(target: Option<&Route>, grown: &Shift, callers: Vec<Caller>) -> Load 
     let has_history = |(node, _): &&Caller| node.calls.values().any(|calls| calls.before.count() > 0);
     Load {
         target: target.cloned(),
+        callee: None,
         factor: grown.left(),
         repetition: sender.as_ref().filter(has_history).and_then(|(node, calls)| calls.repetition(&node.requests)),
         sender: sender.map(|(node, _)| node.app.clone()),

@@ -146,6 +146,8 @@ impl Reader<'_> {
         }
         let is_replaced = match occasion {
             Occasion::Orphaned => is_deeper || !self.has_bad_calls(graph, finding, recorded).await?,
+            // The first caller of a dead database has had no witnesses.
+            _ if is_deeper && found.app == recorded.app && found.is_shared => true,
             _ => {
                 found.app == recorded.app
                     && finding.is_displaced_by(&found)

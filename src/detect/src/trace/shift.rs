@@ -171,6 +171,11 @@ impl Shift {
             })
     }
 
+    /// Returns whether their app still makes these calls for a fair part of its `requests`.
+    pub fn goes_on(&self, requests: &Shift) -> bool {
+        self.before.count() > 0 && self.left() > ROUTE_FRACTION * requests.left()
+    }
+
     /// Returns whether these calls have almost ceased, although their app still has `requests`.
     pub fn has_stopped(&self, requests: &Shift) -> bool {
         requests.during.count() > 0 && self.has_fallen_to(ROUTE_FRACTION * requests.left().min(1.0))

@@ -6,8 +6,8 @@ use crate::origin::Operation;
 use crate::place::{Place, environment_in_name, is_generic, is_pooled};
 use crate::source::{Edge, Error};
 use crate::statistics::highest;
-use crate::tuning::{MOST, ROUTE_FRACTION};
-use hourmark_model::domain::{AppId, Route};
+use crate::tuning::{MOST, UNREACHED_FACTOR};
+use hourmark_model::domain::{AppId, OutcomeKind, Route};
 
 /// How many apps with a target of the same name are tested for being in the same environment.
 const NAMESAKES_MAX: usize = 4 * NEIGHBORS_MAX;
@@ -19,6 +19,8 @@ pub struct Witnesses {
     is_generic: bool,
     suffering: usize,
     fine: usize,
+    /// Those that still get responses as usual, however few.
+    reaching: usize,
 }
 
 impl Witnesses {
@@ -45,6 +47,10 @@ impl<'a> Graph<'a> {
                 witnesses.suffering += 1;
             } else {
                 witnesses.fine += usize::from(calls.is_fine(sketch));
+                witnesses.reaching += usize::from(
+                    calls.goes_on(&node.requests) && calls.during.count_of(OutcomeKind::Error) == 0
+                        || calls.is_fine(sketch),
+                );
             }
         }
         Ok(witnesses)
@@ -88,14 +94,14 @@ impl<'a> Graph<'a> {
             return Ok(None);
         }
         let mut stopped = Vec::from_iter(node.calls.iter().filter(|(_, calls)| calls.has_stopped(&node.requests)));
-        let goes_on = |calls: &Shift| calls.before.count() > 0 && calls.left() > ROUTE_FRACTION * node.requests.left();
-        let is_alone = stopped.len() == 1 && node.calls.values().any(goes_on);
+        let is_alone = stopped.len() == 1 && node.calls.values().any(|calls| calls.goes_on(&node.requests));
         // The calls that come after the broken one stop too, also in the other apps. A dead cache or host would have failed calls.
         stopped.sort_by_key(|(target, _)| !is_pooled(target));
         stopped.retain(|(target, _)| self.topology.callees(&node.app, target).is_empty());
         for (target, _) in stopped.into_iter().take(NEIGHBORS_MAX) {
             let witnesses = self.witnesses(&node.app, target, periods).await?;
-            if (witnesses.agree() && witnesses.suffering >= witnesses.fine) || (is_alone && witnesses.fine == 0) {
+            let is_unreachable = witnesses.suffering >= UNREACHED_FACTOR * witnesses.reaching;
+            if is_unreachable && (witnesses.agree() || (is_alone && witnesses.fine == 0)) {
                 return Ok(Some((target.clone(), witnesses)));
             }
         }
@@ -114,7 +120,8 @@ impl<'a> Graph<'a> {
         let operations = self.operations(&node.app, target, periods).await?;
         let Some((name, worst)) = highest(&operations, |(_, calls)| calls.added(harm, sketch)) else { return Ok(None) };
         let others = operations.iter().filter(|(other, _)| *other != name).map(|(_, calls)| calls);
-        let explains = worst.added(harm, sketch) >= MOST * node.calls[target].added(harm, sketch)
+        let explains = name.as_str() != Route::OTHER
+            && worst.added(harm, sketch) >= MOST * node.calls[target].added(harm, sketch)
             && Shift::bad_share(others, harm, sketch).is_none_or(|share| share <= MOST);
         Ok(worst.sign(harm, sketch).filter(|_| explains).map(|sign| Operation { name: name.clone(), sign }))
     }

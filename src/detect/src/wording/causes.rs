@@ -4,7 +4,7 @@ use super::quantities::{duration, percent, rounded, start_of};
 use crate::incident::{Closure, Finding};
 use crate::load::{Load, Repetition};
 use crate::origin::{Origin, Sign};
-use hourmark_model::domain::Route;
+use hourmark_model::domain::{AppId, Route};
 
 /// Returns what the calls to an origin show, such as `calls to postgresql for SELECT orders take 1 s, usually 20 ms`.
 pub fn origin_detail(origin: &Origin) -> Option<String> {
@@ -59,10 +59,11 @@ pub fn shared_summary(finding: &Finding) -> Option<String> {
 
 /// Returns a sentence about the load that has grown.
 pub fn load_detail(finding: &Finding) -> Option<String> {
-    let Load { target, factor, sender, repetition, operation } = finding.load.as_ref()?;
+    let Load { target, callee, factor, sender, repetition, operation } = finding.load.as_ref()?;
     let app = &finding.app;
     if let (Some(target), Some(repetition)) = (target, repetition.filter(|_| sender.as_ref() == Some(app))) {
         let operation = operation.as_ref().map(|name| format!(" The further calls are mostly for {name}."));
+        let target = callee.as_ref().map_or(target.as_str(), AppId::as_str);
         return Some(format!("{app} calls {target} {}.{}", per_request(repetition), operation.unwrap_or_default()));
     }
     let (receiver, unit) = target.as_ref().map_or((app.as_str(), "requests"), |target| (target.as_str(), "calls"));

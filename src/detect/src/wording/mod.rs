@@ -179,7 +179,12 @@ fn gauge(finding: &Finding, readings: [Reading; 2], status: Option<u16>) -> Gaug
     let degrees = readings.map(|reading| reading.degree);
     let with_unit = |unit: String, values, usual| Gauge { words: [String::new(), unit], values, usual };
     let share = |name: &str, usual: fn(Numbers) -> Option<f64>| {
-        let whose = if matches!(finding.cause, Some(Group::Label(_))) { " overall" } else { "" };
+        // The message has just named a label, but the share is not that of its requests alone.
+        let whose = match finding.cause {
+            Some(Group::Label(_)) if finding.of_route => " on the whole route",
+            Some(Group::Label(_)) => " in the whole app",
+            _ => "",
+        };
         let mostly = match status {
             _ if finding.problem == Problem::Rejecting && readings[1].is_given_up => {
                 " (mostly 499: clients gave up waiting)".to_owned()
@@ -187,7 +192,7 @@ fn gauge(finding: &Finding, readings: [Reading; 2], status: Option<u16>) -> Gaug
             Some(status) => format!(" (mostly {status})"),
             None => String::new(),
         };
-        with_unit(format!(" {name}{whose}{mostly}"), degrees.map(percent), finding.usual.and_then(usual).map(percent))
+        with_unit(format!(" {name}{mostly}{whose}"), degrees.map(percent), finding.usual.and_then(usual).map(percent))
     };
     match finding.criterion {
         Criterion::Share { symptom: Symptom::Failed, .. } => share("errors", |usual| usual.error_rate),

@@ -53,6 +53,12 @@ fn the_list_begins_with_the_origin_and_says_what_its_calls_show() {
 }
 
 #[test]
+fn an_outage_of_one_app_is_listed_before_a_slowdown_of_many() {
+    let list = System::new(CHAIN).live(5, &[("payments>postgresql", Slow), ("search", Fails)]).list();
+    assert_eq!([&list[0].app_id, &list[1].app_id], ["search", "payments"]);
+}
+
+#[test]
 fn failing_calls_that_no_request_suffers_from_are_listed_without_an_incident() {
     let system = System::new(CHAIN).live(5, &[("checkout>redis", Fails), ("checkout", Tolerant)]);
     assert_eq!(system.pages(), [""; 0]);

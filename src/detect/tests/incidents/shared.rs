@@ -100,10 +100,20 @@ fn a_generic_name_joins_only_connected_apps_and_only_if_none_of_them_is_fine() {
 fn calls_that_have_stopped_blame_the_app_if_other_callers_are_fine_or_all_its_calls_have_stopped() {
     let origins = |handlers, faults: Faults<'_>| System::new(handlers).live(5, faults).pages();
     assert_eq!(origins(NAMED, &[("search>postgresql shop-db", Unreachable)]), ["search: search"]);
+    let two_of_three = [("search>postgresql shop-db", Unreachable), ("stock>postgresql shop-db", Unreachable)];
+    assert_eq!(origins(NAMED, &two_of_three), ["search: search", "stock: gateway orders stock"]);
     assert_eq!(origins(GENERIC, &[("search", Throws)]), ["search: search"]);
     let system = System::new(GENERIC).live(5, &[("search>postgresql", Unreachable)]);
     assert_eq!(system.pages(), ["search>postgresql: search"]);
     assert!(system.message().ends_with("Its calls to postgresql have stopped."), "{}", system.message());
+}
+
+#[test]
+fn the_first_caller_of_a_dying_database_gets_it_as_its_origin_once_the_others_fail_too() {
+    let system = System::new(NAMED)
+        .live(5, &[("search>postgresql shop-db", Unreachable)])
+        .live(8, &[(">postgresql shop-db", Unreachable)]);
+    assert!(system.pages().iter().any(|page| page.contains("search>postgresql shop-db")), "{:?}", system.pages());
 }
 
 #[test]

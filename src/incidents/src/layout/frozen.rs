@@ -158,6 +158,7 @@ pub struct OriginV8 {
 #[derive(PartialEq, Serialize, Deserialize)]
 pub struct LoadV8 {
     pub target: Option<Route>,
+    pub callee: Option<AppId>,
     pub factor: f64,
     pub sender: Option<AppId>,
     /// The current and the usual number.

@@ -274,9 +274,10 @@ fn join_origin(OriginV4 { app, target, via, sign }: OriginV4, v8: OriginV8) -> O
 }
 
 impl From<Load> for LoadV8 {
-    fn from(Load { target, factor, sender, repetition, operation }: Load) -> LoadV8 {
+    fn from(Load { target, callee, factor, sender, repetition, operation }: Load) -> LoadV8 {
         LoadV8 {
             target,
+            callee,
             factor,
             sender,
             repetition: repetition.map(|Repetition { now, usual }| (now, usual)),
@@ -286,8 +287,15 @@ impl From<Load> for LoadV8 {
 }
 
 impl From<LoadV8> for Load {
-    fn from(LoadV8 { target, factor, sender, repetition, operation }: LoadV8) -> Load {
-        Load { target, factor, sender, repetition: repetition.map(|(now, usual)| Repetition { now, usual }), operation }
+    fn from(LoadV8 { target, callee, factor, sender, repetition, operation }: LoadV8) -> Load {
+        Load {
+            target,
+            callee,
+            factor,
+            sender,
+            repetition: repetition.map(|(now, usual)| Repetition { now, usual }),
+            operation,
+        }
     }
 }
 

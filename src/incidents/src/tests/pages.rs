@@ -5,8 +5,8 @@ use crate::Apps;
 use crate::outbox::PagerStep;
 use hourmark_api::ReceiverKind;
 use hourmark_detect::{
-    Change, Incident, IncidentId, Load, Operation, Origin, Place, Problem, Reading, Repetition, Sign, Watch,
-    page_summary,
+    Acknowledgement, Change, Incident, IncidentId, Load, Operation, Origin, Place, Problem, Reading, Repetition, Sign,
+    Watch, page_summary,
 };
 use hourmark_model::domain::{AppId, ErasedSeries, EventTime, Label, Route};
 use hourmark_model::format::{LEVEL_0_3, codec, golden};
@@ -40,6 +40,7 @@ fn caller(app: &str) -> Incident {
     });
     caller.finding.load = Some(Load {
         target,
+        callee: AppId::new("vault").ok(),
         factor: 3.0,
         sender: AppId::new("reports").ok(),
         repetition: Some(Repetition { now: 3.0, usual: 1.0 }),
@@ -197,10 +198,23 @@ fn the_page_of_a_shared_database_names_only_the_apps_and_queries_of_each_team() 
 }
 
 #[test]
+fn a_shared_page_is_taken_only_with_all_its_callers_and_a_later_one_wakes_nobody() {
+    let mut stored = Stored::new();
+    stored.round(&["orders", "stock"].map(|app| Change::Opened(caller(app))), NOW);
+    let acknowledgement = Acknowledgement { by: "key".to_owned(), at: crate::views::in_seconds(NOW) };
+    stored.change(|state| state.acknowledge(&[caller("orders").id], &acknowledgement));
+    assert_eq!(stored.pending("ops"), ["Opened orders"]);
+    stored.change(|state| state.acknowledge(&[caller("stock").id], &acknowledgement));
+    stored.round(&[Change::Opened(Incident { opened: LATER, ..caller("mailer") })], LATER);
+    assert_eq!(stored.pending("ops"), ["Opened orders", "Acknowledged orders", "Updated mailer"]);
+}
+
+#[test]
 fn an_erased_name_leaves_operations_and_load() {
     let operation = |name: &str| Some(ErasedSeries::Value(Label::new("operation", name).unwrap()));
     for (app, series, name) in [
         ("reports", None, "reports"),
+        ("vault", None, "vault"),
         ("orders", None, "SELECT"),
         ("orders", Some(ErasedSeries::Route(Route::new("postgresql shop-db").unwrap())), "shop-db"),
         ("orders", operation("SELECT orders_rows"), "orders_rows"),

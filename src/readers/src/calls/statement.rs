@@ -3,45 +3,45 @@
 //! Dialects disagree about where strings and comments end. So reading stops at anything that two dialects read differently, and the
 //! statement then has no table. That is also why this uses no parser, which needs a dialect and a complete statement.
 
-/// The verbs that name a table, each with the word that precedes the table.
-const VERBS_WITH_TABLES: [(&str, &str); 11] = [
-    ("SELECT", "FROM"),
-    ("INSERT", "INTO"),
-    ("UPDATE", ""),
-    ("DELETE", "FROM"),
-    ("MERGE", "INTO"),
-    ("REPLACE", "INTO"),
-    ("UPSERT", "INTO"),
-    ("CALL", ""),
-    ("EXEC", ""),
-    ("TRUNCATE", ""),
-    ("COPY", ""),
+/// The verbs that name a table or a procedure.
+const VERBS_WITH_TABLES: &[&str] = &[
+    "SELECT", "INSERT", "UPDATE", "DELETE", "MERGE", "REPLACE", "UPSERT", "CALL", "EXEC", "EXECUTE", "TRUNCATE", "COPY",
 ];
 
-const OTHER_VERBS: [&str; 19] = [
-    "BEGIN",
-    "START",
+/// The verbs with which a batch prepares its actual statement.
+const PREPARING_VERBS: &[&str] = &["SET", "BEGIN", "START", "DECLARE", "USE", "SAVEPOINT"];
+
+const OTHER_VERBS: &[&str] = &[
     "COMMIT",
     "ROLLBACK",
-    "SAVEPOINT",
     "RELEASE",
-    "SET",
     "SHOW",
-    "USE",
     "CREATE",
     "ALTER",
     "DROP",
     "LOCK",
     "EXPLAIN",
     "PREPARE",
-    "EXECUTE",
     "DEALLOCATE",
     "PRAGMA",
     "VACUUM",
 ];
 
 /// The words that can stand between a verb and its table.
-const MODIFIERS: [&str; 5] = ["ONLY", "TABLE", "IGNORE", "LOW_PRIORITY", "LATERAL"];
+const MODIFIERS: &[&str] = &[
+    "INTO",
+    "FROM",
+    "ONLY",
+    "TABLE",
+    "IGNORE",
+    "LOW_PRIORITY",
+    "LATERAL",
+    "OR",
+    "REPLACE",
+    "ABORT",
+    "ROLLBACK",
+    "FAIL",
+];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Token<'a> {
@@ -51,6 +51,7 @@ enum Token<'a> {
     Dot,
     Open,
     Close,
+    Semicolon,
     Other,
 }
 
@@ -61,38 +62,68 @@ struct Tokens<'a>(&'a str);
 /// Appends a summary such as `SELECT orders`, or nothing if the text is not SQL. A query without a table names its function.
 pub fn push_summary(statement: &str, name: &mut String) {
     let mut tokens = Tokens(statement);
-    let Some(Token::Word(mut verb)) = tokens.find(|token| !matches!(token, Token::Open | Token::Other)) else { return };
-    let mut first_query = None;
-    if verb.eq_ignore_ascii_case("WITH") {
-        first_query = Some(tokens.clone());
-        verb = tokens.main_verb().unwrap_or("SELECT");
+    let Some(mut first) = tokens.first_word() else { return };
+    let preparation = first.among(PREPARING_VERBS);
+    while first.among(PREPARING_VERBS).is_some() && tokens.any(|token| token == Token::Semicolon) {
+        first = tokens.first_word().unwrap_or(Token::Other);
     }
-    let Some((verb, marker)) = VERBS_WITH_TABLES.into_iter().find(|(known, _)| known.eq_ignore_ascii_case(verb)) else {
-        return name.extend(OTHER_VERBS.into_iter().find(|known| known.eq_ignore_ascii_case(verb)));
-    };
+    let first_query = first.is("WITH").then(|| tokens.clone());
+    let verb =
+        if first_query.is_some() { tokens.main_verb().or(Some("SELECT")) } else { first.among(VERBS_WITH_TABLES) };
+    let Some(verb) = verb else { return name.extend(preparation.or_else(|| first.among(OTHER_VERBS))) };
     name.push_str(verb);
-    let table = match (verb, marker) {
+    let table = match verb {
         // The main query of `WITH` reads from a name that is no table.
-        ("SELECT", _) => first_query
+        "SELECT" => first_query
             .and_then(|query| query.after_from(true))
             .or_else(|| tokens.clone().after_from(false).or_else(|| Some(tokens).filter(Tokens::is_at_function))),
-        (_, "") => Some(tokens),
-        _ => tokens.any(|token| token.is(marker)).then_some(tokens),
+        "UPDATE" | "DELETE" => Some(tokens.after_modifiers()).map(|table| table.behind_alias().unwrap_or(table)),
+        _ => Some(tokens),
     };
     if let Some(table) = table {
-        table.push_table(name);
+        table.after_modifiers().push_table(name);
     }
 }
 
 impl<'a> Tokens<'a> {
+    /// Skips the parentheses of a union, and JDBC's `{? =`.
+    fn first_word(&mut self) -> Option<Token<'a>> {
+        self.find(|token| !matches!(token, Token::Open | Token::Other))
+    }
+
     /// Skips the common table expressions after `WITH`.
-    fn main_verb(&mut self) -> Option<&'a str> {
+    fn main_verb(&mut self) -> Option<&'static str> {
         let mut depth = 0;
         self.find_map(|token| {
             depth += token.nesting();
-            let is_verb = depth == 0 && VERBS_WITH_TABLES.iter().any(|(verb, _)| token.is(verb));
-            token.identifier().filter(|_| is_verb)
+            token.among(VERBS_WITH_TABLES).filter(|_| depth == 0)
         })
+    }
+
+    fn after_modifiers(mut self) -> Tokens<'a> {
+        loop {
+            let mut rest = self.clone();
+            match rest.next() {
+                Some(token) if token.among(MODIFIERS).is_some() => {}
+                Some(token) if token.is("TOP") && rest.any(|token| token == Token::Close) => {}
+                _ => return self,
+            }
+            self = rest;
+        }
+    }
+
+    /// Returns the position of the real table in `UPDATE o SET … FROM orders AS o`, if it is at the alias.
+    fn behind_alias(&self) -> Option<Tokens<'a>> {
+        let alias = self.clone().next()?.identifier()?;
+        let table = self.clone().after_from(false)?;
+        let mut rest = table.clone();
+        rest.next();
+        let mut next = rest.next();
+        while next == Some(Token::Dot) {
+            next = rest.nth(1);
+        }
+        let named = if next?.is("AS") { rest.next() } else { next };
+        (named?.identifier()? == alias).then_some(table)
     }
 
     /// Returns the position of the table that a query reads. That of a subquery counts if there is no other, or with `takes_first`.
@@ -135,14 +166,13 @@ impl<'a> Tokens<'a> {
     }
 
     /// Appends a space and a name such as `shop.orders`.
-    fn push_table(self, name: &mut String) {
-        let mut tokens = self.skip_while(|token| MODIFIERS.iter().any(|word| token.is(word)));
+    fn push_table(mut self, name: &mut String) {
         let mut separator = ' ';
-        while let Some(part) = tokens.next().and_then(Token::identifier) {
+        while let Some(part) = self.next().and_then(Token::identifier) {
             name.push(separator);
             name.push_str(part);
             separator = '.';
-            if tokens.next() != Some(Token::Dot) {
+            if self.next() != Some(Token::Dot) {
                 break;
             }
         }
@@ -155,6 +185,7 @@ impl<'a> Tokens<'a> {
             self.0 = match self.0.as_bytes() {
                 [b'-', b'-', next, ..] if next.is_ascii_whitespace() => self.0.split_once('\n')?.1,
                 [b'/', b'*', ..] => self.0[2..].split_once("*/").filter(|(comment, _)| !comment.contains("/*"))?.1,
+                [b'#', b'>', ..] => return Some(()),
                 [b'-', b'-', ..] | [b'/', b'/', ..] | [b'#', ..] => return None,
                 _ => return Some(()),
             };
@@ -163,27 +194,30 @@ impl<'a> Tokens<'a> {
 
     /// Returns the next token and its length.
     fn read(&self) -> Option<(Token<'a>, usize)> {
-        let word_at = |start: usize| {
-            let rest = &self.0[start..];
-            &rest[..rest.bytes().position(|byte| !is_of_word(byte)).unwrap_or(rest.len())]
-        };
+        let word = || &self.0[..self.0.bytes().take_while(|byte| is_of_word(*byte)).count()];
         Some(match *self.0.as_bytes() {
             [] | [b'\'', b'\'', b'\'', ..] | [b'"', b'"', b'"', ..] => return None,
             [quote @ (b'\'' | b'"' | b'`'), ..] => {
                 let text = quoted(self.0, char::from(quote)).filter(|text| !text.contains('\\'))?;
                 (if quote == b'\'' { Token::Other } else { Token::Quoted(text) }, text.len() + 2)
             }
-            [b'[', ..] if self.0[1 + word_at(1).len()..].starts_with(']') => {
-                (Token::Quoted(word_at(1)), word_at(1).len() + 2)
+            [b'[', ..] => {
+                let length = self.0[1..].bytes().take_while(|byte| is_of_quoted_name(*byte)).count();
+                if self.0[1 + length..].starts_with(']') {
+                    (Token::Quoted(&self.0[1..=length]), length + 2)
+                } else {
+                    (Token::Other, 1)
+                }
             }
-            [b'$', b'0'..=b'9', ..] | [b'0'..=b'9', ..] => (Token::Other, word_at(0).len()),
+            [b'$', b'0'..=b'9', ..] | [b'0'..=b'9', ..] => (Token::Other, word().len()),
             // PostgreSQL's `$tag$…$tag$`, and Oracle's `q'[…]'`.
             [b'$', ..] | [b'q' | b'Q', b'\'', ..] | [b'n' | b'N', b'q' | b'Q', b'\'', ..] => return None,
             [b'.', ..] => (Token::Dot, 1),
+            [b';', ..] => (Token::Semicolon, 1),
             [b'(', ..] => (Token::Open, 1),
             [b')', ..] => (Token::Close, 1),
             [first, ..] if is_of_word(first) => {
-                let word = word_at(0);
+                let word = word();
                 (Token::Word(word), word.len())
             }
             _ => (Token::Other, 1),
@@ -206,12 +240,15 @@ impl<'a> Token<'a> {
         matches!(self, Token::Word(word) if word.eq_ignore_ascii_case(keyword))
     }
 
+    /// Returns the one of some keywords that it is.
+    fn among(self, keywords: &[&'static str]) -> Option<&'static str> {
+        keywords.iter().copied().find(|keyword| self.is(keyword))
+    }
+
     fn identifier(self) -> Option<&'a str> {
         match self {
             Token::Word(word) => Some(word),
-            Token::Quoted(text) if !text.is_empty() && text.bytes().all(|byte| is_of_word(byte) || byte == b'-') => {
-                Some(text)
-            }
+            Token::Quoted(text) if !text.is_empty() && text.bytes().all(is_of_quoted_name) => Some(text),
             _ => None,
         }
     }
@@ -231,6 +268,10 @@ fn quoted(text: &str, quote: char) -> Option<&str> {
         }
         end += 2;
     }
+}
+
+fn is_of_quoted_name(byte: u8) -> bool {
+    is_of_word(byte) || matches!(byte, b'-' | b' ')
 }
 
 fn is_of_word(byte: u8) -> bool {
@@ -262,6 +303,17 @@ mod tests {
             ("WITH old AS (SELECT * FROM orders) DELETE FROM ONLY items USING old", "DELETE items"),
             ("INSERT IGNORE INTO orders(id) VALUES (1)", "INSERT orders"),
             ("UPDATE orders SET paid = true", "UPDATE orders"),
+            (
+                "SET IMPLICIT_TRANSACTIONS OFF; SET NOCOUNT ON; INSERT INTO [Orders] ([Id]) VALUES (@p0)",
+                "INSERT Orders",
+            ),
+            ("BEGIN; UPDATE OR REPLACE stock SET count = 1; COMMIT", "UPDATE stock"),
+            ("BEGIN;", "BEGIN"),
+            ("UPDATE TOP (10) [o] SET [o].[Paid] = 1 FROM [dbo].[Order Details] AS [o]", "UPDATE dbo.Order Details"),
+            ("DELETE FROM [o] FROM [Orders] AS [o]", "DELETE Orders"),
+            ("UPDATE orders SET paid = true FROM payments p", "UPDATE orders"),
+            ("MERGE [Orders] USING (VALUES (@p0)) AS i ON 1=0", "MERGE Orders"),
+            ("SELECT data #>> '{a}' FROM docs", "SELECT docs"),
             ("{? = call charge(?)}", "CALL charge"),
             ("SELECT pg_sleep(%s)", "SELECT pg_sleep"),
             ("SELECT pg_catalog.now()", "SELECT pg_catalog.now"),

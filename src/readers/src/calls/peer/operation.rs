@@ -7,6 +7,9 @@ use hourmark_model::domain::{LabelValue, ROUTE_BYTES_MAX};
 /// The statements of these databases are a command and its arguments.
 const COMMAND_DATABASES: [&str; 3] = ["redis", "valkey", "memcached"];
 
+/// The statements of these databases are no SQL, even if they begin with one of its verbs.
+const DOCUMENT_DATABASES: [&str; 3] = ["mongodb", "elasticsearch", "opensearch"];
+
 /// A part of a name with so many digits stands for a tenant, a shard or a date. `oauth2` does not.
 const ID_DIGITS_MIN: usize = 2;
 
@@ -35,6 +38,15 @@ impl Peer<'_> {
 
     fn push_query(&self, name: &mut String) {
         let [operation, statement] = self.commands;
+        // A call from JSON has only the name of its target.
+        let kind =
+            if self.is_database() { self.database } else { self.service.split([' ', ':']).next().unwrap_or_default() };
+        if COMMAND_DATABASES.contains(&kind) {
+            let command =
+                [self.summary, operation, statement].into_iter().find_map(|text| text.split_ascii_whitespace().next());
+            name.extend(command.filter(|word| word.bytes().all(|byte| byte.is_ascii_alphabetic() || byte == b'.')));
+            return name.make_ascii_uppercase();
+        }
         // Nothing stops a client from putting a whole statement where a name belongs.
         if is_name(self.summary) && !has_clause(self.summary) {
             return name.push_str(self.summary);
@@ -43,12 +55,9 @@ impl Peer<'_> {
         if let Some(operation) = operation.filter(|_| is_name(self.collection)) {
             return name.extend([operation, " ", self.collection]);
         }
-        if COMMAND_DATABASES.contains(&self.database) {
-            let command = operation.unwrap_or(statement).split_ascii_whitespace().next();
-            name.extend(command.filter(|word| word.bytes().all(|byte| byte.is_ascii_alphabetic() || byte == b'.')));
-            return name.make_ascii_uppercase();
+        if !DOCUMENT_DATABASES.contains(&kind) {
+            push_summary(if statement.is_empty() { self.summary } else { statement }, name);
         }
-        push_summary(if statement.is_empty() { self.summary } else { statement }, name);
         if name.is_empty() {
             name.extend(operation);
         }
@@ -100,6 +109,8 @@ mod tests {
             ("db.system=postgresql|db.statement=SELECT * FROM shard017", "SELECT shard{id}"),
             ("db.system=redis|db.statement=set session secret", "SET"),
             ("db.system=redis|db.operation=GET secret", "GET"),
+            ("peer.service=redis cache|db.query.summary=AUTH secret", "AUTH"),
+            ("db.system=elasticsearch|db.statement=update secret", ""),
             ("db.system=redis|db.statement=user:secret", ""),
             ("db.system=dynamodb|rpc.service=DynamoDB|rpc.method=GetItem", "DynamoDB/GetItem"),
             ("rpc.service=shop.v1.Cart|rpc.method=Add", "Cart/Add"),

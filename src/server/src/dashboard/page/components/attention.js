@@ -127,7 +127,7 @@ function whenAndDetails(group, when, href) {
 /** @param {Finding} finding @param {Child} when @param {SubjectHref} href @param {Finding[]} others with the same origin */
 export function findingRow(finding, when, href, others = []) {
   const { app_id: app, detail = "" } = finding;
-  // The page of the cause shows a higher rate. If the cause is a label, the detail already says "overall".
+  // The page of the cause shows a higher rate. If the cause is a label, the detail already says so.
   const isDiluted = finding.cause?.label === "route" && !finding.of_route && ["failing", "rejecting"].includes(finding.problem);
   return h(
     `li.${problemOf(finding).tone}`,
