@@ -16,6 +16,7 @@ def a_past_incident_leads_to_its_cause(page, url):
     # Only live traffic gets recorded incidents.
     shared = {"app_id": "orders", "since": iso(DEPLOY), "until": iso(END), "ending": "recovered", "route": None}
     explained = {"cause": {"label": "instance", "value": ODD_POD}, "deploy": {"version": "1.10", "first_seen": iso(DEPLOY)}}
+    explained |= {"origin": {"app_id": "orders", "target": "redis"}, "origin_detail": "calls to redis have 25% errors"}
     incidents = [
         {**shared, **explained, "problem": "failing", "detail": "25% errors"},
         {**shared, "problem": "quieter", "detail": "4 events a minute", "on_all_routes": True},
@@ -25,6 +26,7 @@ def a_past_incident_leads_to_its_cause(page, url):
     page.reload()
     past = page.get_by_role("region", name="Past incidents").get_by_role("listitem")
     expect(past).to_contain_text([f"only on instance {ODD_POD} · version 1.10 deployed at {iso(DEPLOY)[11:16]}", "a minute on all routes"])
+    expect(past.first).to_contain_text("Origin: redis, which orders calls.")
     expect(chart(page, "Rate")).to_have_attribute("aria-valuetext", re.compile("Quieter orders"))
     click(past.first, f"instance {ODD_POD}")
     expect(tile(page, "Error rate")).to_have_text("25%")

@@ -52,7 +52,9 @@ function pastIncidentRow(incident) {
   const span = incidentSpan(incident);
   const range = absoluteRange({ from: span.from - INCIDENT_MARGIN_MS, to: Math.min(span.to + INCIDENT_MARGIN_MS, serverNow()) });
   const when = [spanText(span), incident.ending !== "recovered" && ` · ${incident.ending}`];
-  return findingRow(incident, when, (app, route, changes) => subjectLink(app, route, { ...range, ...changes }));
+  // These sentences are in the present tense.
+  const past = { ...incident, origin_detail: undefined, load_detail: undefined };
+  return findingRow(past, when, (app, route, changes) => subjectLink(app, route, { ...range, ...changes }));
 }
 
 /** Open incidents are in the attention list. @param {State} state @param {IncidentList | undefined} list */

@@ -87,12 +87,14 @@ function alsoAffected(others, href) {
 function spread(finding, others, href) {
   const { app_id: app, origin, origin_detail: detail, load_detail: load, target } = finding;
   const isElsewhere = origin && origin.app_id !== app;
+  const unnamedTarget = !detail && !target && origin?.target;
   const parts = [
     acknowledgement(finding),
     target && ["Only its calls to ", nameText(target), ". "],
     load && `${visibleName(load)} `,
     origin?.shared && ["Origin: ", nameText(origin.target ?? ""), ", which several apps share. "],
-    isElsewhere && !origin.shared && ["Origin: ", appAnchor(origin.app_id, href), ". "],
+    unnamedTarget && !origin.shared && ["Origin: ", nameText(unnamedTarget), ", which ", appAnchor(origin.app_id, href), " calls. "],
+    isElsewhere && !origin.shared && !unnamedTarget && ["Origin: ", appAnchor(origin.app_id, href), ". "],
     detail && !target && (isElsewhere || origin?.target) && `${sentence(visibleName(detail))} `,
     alsoAffected(others, href),
   ];
