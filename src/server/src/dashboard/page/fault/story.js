@@ -48,7 +48,7 @@ export function causeCard({ incident, members, evidence, href, optionsFor }) {
   const how = deploy?.rollback ? " returned in a rollback at " : " was deployed at ";
   const text = [
     h("p.lead", {}, h("b", {}, originSentence(incident, href))),
-    incident.origin?.shared && h("p", {}, "Several apps have the same trouble with it: ", appAnchors(callersOf(members), href), "."),
+    incident.origin?.shared && sharingSentence(incident, members, href),
     detail && caller && h("p", {}, "Seen from ", nameText(caller), `, ${visibleName(detail)}.`),
     load && !source.until && h("p", {}, visibleName(load)),
     label && h("p", {}, "Only ", nameText(label.label), " ", labelAnchor, " of ", nameText(app), " has the problem."),
@@ -87,9 +87,12 @@ function originSentence({ origin, until }, href) {
   return [start, origin.target ? nameText(origin.target) : appAnchor(origin.app_id, href)];
 }
 
-/** @param {Incident[]} members */
-function callersOf(members) {
-  return [...new Set(members.flatMap(({ origin }) => (origin?.shared ? [origin.app_id] : [])))];
+/** @param {Incident} incident @param {Incident[]} members @param {SubjectHref} href */
+function sharingSentence({ until }, members, href) {
+  const callers = [...new Set(members.flatMap(({ origin }) => (origin?.shared ? [origin.app_id] : [])))];
+  // An API key may not read the other callers.
+  const lead = `Several apps ${until ? "had" : "have"} the same trouble with it${callers.length > 1 ? ":" : ", including"} `;
+  return h("p", {}, lead, appAnchors(callers, href), ".");
 }
 
 /** @param {Incident} incident @param {Incident[]} members @param {SubjectHref} href */
