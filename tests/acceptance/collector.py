@@ -113,8 +113,15 @@ def deliver(cluster: harness.Cluster, name: str, variant: dict) -> None:
     say(f"{name}: {expected[0]} requests and {expected[1]} errors, in batches of {BATCH_SPANS} spans")
 
 
+def build() -> pathlib.Path:
+    """Returns the Collector's binary, which is built if it is out of date."""
+    # With the commit stamped into the binary, every commit would link it again.
+    subprocess.run(["go", "build", "-buildvcs=false", "-o", COLLECTOR, "."], cwd=ROOT / "tests/clients/collector", check=True)
+    return COLLECTOR
+
+
 def main() -> None:
-    subprocess.run(["go", "build", "-o", COLLECTOR, "."], cwd=ROOT / "tests/clients/collector", check=True)
+    build()
     if sys.argv[1:] == ["--install"]:
         return
     with harness.Cluster(1, BASE_PORT, extra=["--memory-max", f"{MEMORY_MAX_MIB}MiB"]) as cluster:

@@ -1,4 +1,4 @@
-// An OpenTelemetry Collector with only the components that the checks need, so that it builds in a few minutes.
+// An OpenTelemetry Collector with only the components that the checks and benchmarks need, so that it builds in a few minutes.
 package main
 
 import (
@@ -6,6 +6,8 @@ import (
 	"errors"
 	"log"
 
+	"github.com/open-telemetry/opentelemetry-collector-contrib/connector/spanmetricsconnector"
+	"github.com/open-telemetry/opentelemetry-collector-contrib/exporter/prometheusremotewriteexporter"
 	"go.opentelemetry.io/collector/component"
 	"go.opentelemetry.io/collector/confmap"
 	"go.opentelemetry.io/collector/confmap/provider/envprovider"
@@ -21,10 +23,11 @@ import (
 
 func factories() (otelcol.Factories, error) {
 	var all otelcol.Factories
-	var errs [3]error
+	var errs [4]error
 	all.Receivers, errs[0] = otelcol.MakeFactoryMap(otlpreceiver.NewFactory())
 	all.Processors, errs[1] = otelcol.MakeFactoryMap(batchprocessor.NewFactory())
-	all.Exporters, errs[2] = otelcol.MakeFactoryMap(otlpexporter.NewFactory(), otlphttpexporter.NewFactory())
+	all.Exporters, errs[2] = otelcol.MakeFactoryMap(otlpexporter.NewFactory(), otlphttpexporter.NewFactory(), prometheusremotewriteexporter.NewFactory())
+	all.Connectors, errs[3] = otelcol.MakeFactoryMap(spanmetricsconnector.NewFactory())
 	// The standard telemetry would listen on a fixed port.
 	noSettings := func() component.Config { return &struct{}{} }
 	all.Telemetry = telemetry.NewFactory(noSettings, telemetry.WithCreateLogger(newLogger))
