@@ -33,6 +33,20 @@ def export(pod: int, draw: random.Random) -> bytes:
     return otlp.head(body) + body
 
 
+async def post(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, request: bytes) -> None:
+    """Sends an encoded HTTP request, and ends the script unless it succeeds."""
+    writer.write(request)
+    head = (await reader.readuntil(b"\r\n\r\n")).lower()
+    body = await reader.readexactly(int(head.partition(b"content-length:")[2].split()[0]))
+    if head.split()[1] != b"200":
+        raise SystemExit(f"an export failed: {head + body!r}")
+
+
+def allow_many_connections() -> None:
+    _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
+
+
 async def run_pod(pod: int, port: int, exports: int, waits: list[float]) -> None:
     draw = random.Random(pod)
     await asyncio.sleep(draw.uniform(0, INTERVAL_SECONDS))
@@ -40,12 +54,9 @@ async def run_pod(pod: int, port: int, exports: int, waits: list[float]) -> None
     first = time.monotonic()
     for number in range(exports):
         await asyncio.sleep(first + number * INTERVAL_SECONDS - time.monotonic())
-        writer.write(export(pod, draw))
+        request = export(pod, draw)
         began = time.monotonic()
-        head = (await reader.readuntil(b"\r\n\r\n")).lower()
-        body = await reader.readexactly(int(head.partition(b"content-length:")[2].split()[0]))
-        if head.split()[1] != b"200":
-            raise SystemExit(f"an export failed: {head + body!r}")
+        await post(reader, writer, request)
         waits.append(time.monotonic() - began)
     writer.close()
 
@@ -92,8 +103,7 @@ def main() -> None:
         parser.add_argument(f"--{name}", type=int, default=default)
     parser.add_argument("--against", help="another hourmark to alternate with")
     options = parser.parse_args()
-    _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
+    allow_many_connections()
     runs = {"pods": lambda: measure(options.binary, options)}
     if options.against:
         runs["against"] = lambda: measure(options.against, options)
