@@ -1,12 +1,14 @@
 #!/usr/bin/env python3
-"""Measures the results of docs/reference/performance.md, in about 20 minutes on two slow cores.
+"""Measures the results of docs/reference/performance.md, in about 35 minutes on two slow cores.
 
-    tests/benches/run.py [--tiny] [fleet] [live] [files] [otlp] [pods] [failover]
+    tests/benches/run.py [--tiny] [fleet] [traces] [live] [files] [otlp] [pods] [span-metrics] [scaling] [failover]
 
 Runs all parts by default. `fleet` also measures query latency. The binary is HOURMARK_BINARY, by default target/release/hourmark.
 Needs Linux, Python 3.11 and about 10 GB of temporary space, and installs its Python packages in ~/.cache/hourmark/benches.
-`failover` also needs root. Progress goes to stderr, and the results to stdout. If a part fails, the others still run, and the exit
-status is 1. A ratio fails below its floor, which is a fifth below the published ratio. A missed goal is only reported.
+`span-metrics` also needs Go, and `failover` needs root. `scaling` needs root and cgroup v1, and is skipped without them unless it is named.
+
+Progress goes to stderr, and the results to stdout. If a part fails, the others still run, and the exit status is 1.
+A ratio fails below its floor, which is a fifth below the published ratio. A missed goal is only reported.
 """
 
 import argparse
@@ -22,6 +24,7 @@ import tempfile
 import time
 from collections.abc import Callable, Iterator
 
+import cpu_quota
 from side_by_side import ROOT, describe_verdict, harness, hourmark, processor, say
 
 # The performance page names the versions of the peers.
@@ -43,6 +46,11 @@ def describe_fleet(results: dict) -> Iterator[str]:
         ours, theirs = (results["medians"][system][measure] for system in ("hourmark", "clickhouse"))
         unit = measure.rpartition("_")[2].replace("mb", "MB")
         yield f"{title}: {ours:,.1f} {unit}, ClickHouse {theirs:,.1f} {unit}, ratio {theirs / ours:.2f}"
+
+
+def describe_traces(results: dict) -> Iterator[str]:
+    plain, traced = (results["medians"][run]["load_s"] for run in ("hourmark", "traces"))
+    yield f"Load with trace IDs: {traced:.1f} s instead of {plain:.1f} s"
 
 
 def describe_live(results: dict) -> Iterator[str]:
@@ -73,6 +81,18 @@ def describe_pods(results: dict) -> Iterator[str]:
     yield f"{pods['cores']:.2f} cores, {pods['request_bytes']:.0f} bytes per request and node, p99 {pods['p99_ms']:.0f} ms"
 
 
+def describe_span_metrics(results: dict) -> Iterator[str]:
+    for name, medians in results["medians"].items():
+        errors = f"error of p50 {medians['p50_error_percent']:.1f}% and of p99 {medians['p99_error_percent']:.1f}%"
+        yield f"{name}: {medians['cpu_us']:.1f} CPU seconds per million spans, {errors}, ranking {medians['ranking_ms']:,.0f} ms"
+
+
+def describe_scaling(results: dict) -> Iterator[str]:
+    for shape, medians in results["medians"].items():
+        quota = f"{medians['quota_min']:.0%} to {medians['quota_max']:.0%} of their quota"
+        yield f"{shape}: {medians['events_per_s']:,.0f} events per second, and the nodes use {quota}"
+
+
 def describe_failover(results: dict) -> Iterator[str]:
     pauses = results["Kill"] + results["Pause"] + results["Split"]
     yield f"Write pause: {statistics.median(pauses):.2f} s ({min(pauses)} to {max(pauses)} s in {len(pauses)} trials)"
@@ -91,10 +111,13 @@ class Part:
 
 PARTS = {
     "fleet": Part("benches/fleet.py", "--events 20k --apps 10 --pause 0", 6.5, describe_fleet),
+    "traces": Part("benches/fleet.py --traces --events 6M --hours 6 --pause 0", "--events 20k --apps 10", 1.5, describe_traces),
     "live": Part("benches/live_routes.py", "--series 500 --rate 500 --seconds 10", 5.5, describe_live),
     "files": Part("benches/files.py", "--events 20k", 3, describe_files),
     "otlp": Part("benches/otlp.py", "--spans 5k", 1, describe_otlp),
     "pods": Part("benches/pods.py", "--pods 50 --seconds 5", 2.5, describe_pods),
+    "span-metrics": Part("benches/span_metrics.py", "--pods 20 --seconds 5 --spans 10k", 7.5, describe_span_metrics),
+    "scaling": Part("benches/scaling.py", "--seconds 2 --request-events 500", 4, describe_scaling),
     "failover": Part("chaos/failover.py --rounds 2", "", 1.5, describe_failover),
 }
 
@@ -103,9 +126,13 @@ def check_requirements(names: list[str]) -> None:
     """Exits if the binary, a program or a permission is missing, so that this does not show only at the end of a long run."""
     hourmark(harness.BINARY)
     packages = {"time": "time"} if "files" in names else {}
+    if "span-metrics" in names:
+        packages |= {"go": "golang-go"}
+    if "scaling" in names and not cpu_quota.own_group():
+        sys.exit(f"error: scaling needs {cpu_quota.REQUIREMENT}")
     if "failover" in names:
         if os.geteuid() != 0:
-            sys.exit("error: failover needs root: run as root, or name the other parts (fleet live files otlp pods)")
+            sys.exit("error: failover needs root: run as root, or name the other parts (fleet traces live files otlp pods span-metrics)")
         packages |= {"ip": "iproute2", "mkfs.ext4": "e2fsprogs", "mount": "mount", "unshare": "util-linux", "fsfreeze": "util-linux"}
     if missing := {package for program, package in packages.items() if not shutil.which(program)}:
         sys.exit(f"error: programs are missing; on Debian, run: apt-get install {' '.join(sorted(missing))}")
@@ -139,14 +166,19 @@ def measure(python: pathlib.Path, part: Part, extra_flags: list[str]) -> tuple[b
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("parts", nargs="*", default=list(PARTS))
+    parser.add_argument("parts", nargs="*")
     parser.add_argument("--tiny", action="store_true", help="try the scripts with very little data; expect ratios below their floors")
     options = parser.parse_args()
     if not set(options.parts) <= set(PARTS):
         parser.error(f"the parts are: {', '.join(PARTS)}")
+    summary = [f"\n{harness.BINARY} on {processor()}, {os.cpu_count()} cores"]
+    if not options.parts:
+        options.parts = list(PARTS)
+        if not cpu_quota.own_group():
+            options.parts.remove("scaling")
+            summary.append(f"\n== scaling: skipped, because it needs {cpu_quota.REQUIREMENT}")
     check_requirements(options.parts)
     python = install_packages()
-    summary = [f"\n{harness.BINARY} on {processor()}, {os.cpu_count()} cores"]
     failed = []
     for number, name in enumerate(options.parts, 1):
         part = PARTS[name]
