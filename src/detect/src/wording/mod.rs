@@ -180,10 +180,9 @@ fn gauge(finding: &Finding, readings: [Reading; 2], status: Option<u16>) -> Gaug
     let with_unit = |unit: String, values, usual| Gauge { words: [String::new(), unit], values, usual };
     let share = |name: &str, usual: fn(Numbers) -> Option<f64>| {
         // The message has just named a label, but the share is not that of its requests alone.
-        let whose = match finding.cause {
-            Some(Group::Label(_)) if finding.of_route => " on the whole route",
-            Some(Group::Label(_)) => " in the whole app",
-            _ => "",
+        let whose = match &finding.cause {
+            Some(Group::Label(label)) => format!(" counting every {}", label.name),
+            _ => String::new(),
         };
         let mostly = match status {
             _ if finding.problem == Problem::Rejecting && readings[1].is_given_up => {

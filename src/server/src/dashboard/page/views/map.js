@@ -133,7 +133,9 @@ function mapCard(state, graph, present) {
   const extent =
     shown.length < all.length &&
     `Showing ${whole(shown.length)} of ${graph.truncated ? "more than " : ""}${whole(all.length)} dependencies. `;
-  const key = `A box covers all routes of its app, or all calls to its target. Red arrows have at least ${percent(FAILING_SHARE)} errors.`;
+  const key =
+    "A box covers all routes of its app, or the calls to its target from the apps that you may read. " +
+    `Red arrows have at least ${percent(FAILING_SHARE)} errors.`;
   return card(
     center ? "Neighborhood" : counted(names.length, "app"),
     [h("span.period", {}, presentText(present)), dropdown("Center the map on", choices, center, around => go({ around }))],
