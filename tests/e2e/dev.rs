@@ -94,7 +94,7 @@ fn the_demo_loads_labeled_history_and_leaves_no_data() {
     let top = eventually("last week's events", || {
         get(&last_week).map(|response| response.body).filter(|top| top["total"]["count"].as_u64() > Some(40_000))
     });
-    assert!(top["app_count"] == 9 && top["total"]["late"] == 0, "{top}");
+    assert!(top["app_count"] == 10 && top["total"]["late"] == 0, "{top}");
     assert!(top["total"]["error_count"].as_u64() > Some(0), "{top}");
     assert_eq!(get("/v1/cluster").unwrap().body["notice"], "Demo: all data is generated");
 

@@ -238,6 +238,10 @@ fn check_responses(node: &Node, directory: &Path) {
                 assert!(entry.remove("page").is_none_or(|page| page == entry["id"]));
             }
         }
+        // No fixture has this field.
+        for entry in response.get_mut("calls").and_then(Value::as_array_mut).into_iter().flatten() {
+            entry.as_object_mut().unwrap().remove("shared_as");
+        }
         assert_eq!(response, *expected, "{path}");
     }
     assert_eq!(node.post_surely("golden", 0, &read("request-0.ndjson")).body["accepted"], 0);
