@@ -5,15 +5,15 @@
 //! - A call without a parent is background work, such as a poll or a stream, if its app has requests. No request has waited for it, so it
 //!   is left out, unless it sends a message. The calls of a script or a load generator are all the work that it does, and they count.
 
+use crate::callee::{Callee, Kind};
 use crate::protocol::Encoding;
 use crate::relatives::DEPTH_MAX;
 use crate::resource::{Resource, SelectedLabels};
 use crate::rules::Rules;
 use crate::span::Span;
-use hourmark_model::domain::{Details, Event, OWN_APP_TARGET, Outcome, OutcomeKind};
+use hourmark_model::domain::{Details, Event, Outcome, OutcomeKind};
 use hourmark_model::format::LabelSet;
 use hourmark_readers::Sink;
-use hourmark_readers::calls::Peer;
 use hourmark_readers::spans::SWITCHING_PROTOCOLS;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -24,18 +24,11 @@ pub struct Calls<'r> {
     rules: &'r Rules,
     encoding: Encoding,
     calls: Vec<Call>,
-    /// The targets and the operations of all calls.
-    names: String,
-    /// Buffers that all spans reuse.
-    target: String,
-    operation: String,
 }
 
 struct Call {
     app: Rc<str>,
-    /// Their places in [`Calls::names`].
-    target: Range<usize>,
-    operation: Range<usize>,
+    callee: Rc<Callee>,
     /// It has neither an app nor a route.
     event: Event<'static>,
     labels: LabelSet,
@@ -44,7 +37,6 @@ struct Call {
     parent_link: Option<u64>,
     /// The link that the request which it causes has.
     link: Option<u64>,
-    kind: Kind,
     /// The stored name of its app, if it may be background work.
     background_of: Option<String>,
     /// Such a span is listed only so that the calls within it are nested.
@@ -54,46 +46,25 @@ struct Call {
     inner: Option<usize>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Kind {
-    Client,
-    RedisPush,
-    OtherDatabase,
-    Task,
-    OtherProducer,
-}
-
 impl Calls<'_> {
     pub fn new(rules: &Rules, encoding: Encoding) -> Calls<'_> {
-        Calls {
-            rules,
-            encoding,
-            calls: Vec::new(),
-            names: String::new(),
-            target: String::new(),
-            operation: String::new(),
-        }
+        Calls { rules, encoding, calls: Vec::new() }
     }
 
     /// Adds a client or producer span if it is a valid call.
-    pub fn add(&mut self, resource: &Resource<'_>, span: &Span<'_>, peer: &Peer<'_>, sink: &mut Sink<'_>) {
-        peer.write_target(&mut self.target);
-        peer.write_operation(&mut self.operation);
-        let Some(mut call) = self.call(resource, span, sink) else { return };
-        // The name of a producer span may end with that of its queue, which says nothing about the operation.
-        let name = if span.is_producer { "" } else { span.name };
-        let is_call = peer.is_call(name, call.event.details.outcome.kind() == Some(OutcomeKind::Error));
-        if !is_call && !peer.is_overhead(name) {
+    pub fn add(&mut self, resource: &Resource<'_>, span: &Span<'_>, callee: &Rc<Callee>, sink: &mut Sink<'_>) {
+        let outcome = (callee.status, callee.has_failed || span.attributes.has_failed());
+        let Some(mut call) = self.call(resource, span, callee, outcome, sink) else { return };
+        let is_call = callee.is_call(call.event.details.outcome.kind() == Some(OutcomeKind::Error));
+        if !is_call && !callee.is_overhead {
             return;
         }
-        let is_excluded = self.rules.cluster.excluded_targets.iter().any(|pattern| peer.matches(pattern, &self.target));
-        call.is_left_out = !is_call || is_excluded;
-        call.kind = Kind::of(span, peer);
+        call.is_left_out = !is_call || callee.is_excluded;
         let has_parent = !span.parent_id.is_empty();
-        if span.is_producer || peer.sends_messages() {
+        if callee.sends_messages {
             // A span that sends a batch links to the spans that have created its messages, which have their IDs.
             call.link = span.lowest_link.filter(|_| !span.is_producer || !has_parent).or(call.link);
-        } else if !has_parent && !peer.is_proxy() {
+        } else if !has_parent && !callee.is_proxy {
             call.background_of = Some(resource.stored_app(self.rules));
         }
         self.calls.push(call);
@@ -101,9 +72,8 @@ impl Calls<'_> {
 
     /// Adds the call with which a sidecar has passed a request on. It reports only one span for both.
     pub fn add_own_app(&mut self, resource: &Resource<'_>, span: &Span<'_>, sink: &mut Sink<'_>) {
-        OWN_APP_TARGET.clone_into(&mut self.target);
-        self.operation.clear();
-        let call = self.call(resource, span, sink);
+        let request = span.attributes.request(span.name);
+        let call = self.call(resource, span, &Rc::new(Callee::own_app()), (request.status, request.has_failed), sink);
         self.calls.extend(call.map(|call| Call { parent_link: None, ..call }));
     }
 
@@ -117,42 +87,38 @@ impl Calls<'_> {
             }
             let nested = std::iter::successors(Some(call), |outer| self.calls.get(outer.inner?));
             let link = nested.take(DEPTH_MAX).last().and_then(|innermost| innermost.link);
-            let [route, method] = [&call.target, &call.operation].map(|place| &self.names[place.clone()]);
-            let details = Details { route, method, ..call.event.details };
+            let details = Details { route: &call.callee.target, method: &call.callee.operation, ..call.event.details };
             let event = Event { app_id: &call.app, details, ..call.event };
             // The response to an export reports only rejected requests.
-            let _ = sink.push_call(&event, call.labels, link.filter(|_| !call.kind.is_database()));
+            let _ = sink.push_call(&event, call.labels, link.filter(|_| !call.callee.kind.is_database()));
         }
     }
 
-    /// Returns a span as a call with the current target and operation.
-    fn call(&mut self, resource: &Resource<'_>, span: &Span<'_>, sink: &mut Sink<'_>) -> Option<Call> {
-        let response_time = span.duration().ok()?;
-        let request = span.attributes.request(span.name);
-        if request.status == Some(SWITCHING_PROTOCOLS) {
-            return None;
-        }
-        let [target, operation] = [&self.target, &self.operation].map(|name| {
-            self.names.push_str(name);
-            self.names.len() - name.len()..self.names.len()
-        });
-        let outcome =
-            self.rules.error_statuses.apply(request.status, Outcome::new(request.status, Some(request.has_failed)));
+    /// Returns a span as a call with this status, which may have failed.
+    #[inline(always)]
+    fn call(
+        &self,
+        resource: &Resource<'_>,
+        span: &Span<'_>,
+        callee: &Rc<Callee>,
+        (status, has_failed): (Option<u64>, bool),
+        sink: &mut Sink<'_>,
+    ) -> Option<Call> {
+        let response_time = span.duration().ok().filter(|_| status != Some(SWITCHING_PROTOCOLS))?;
+        let outcome = self.rules.error_statuses.apply(status, Outcome::new(status, Some(has_failed)));
         let weight = span.weight(resource, self.rules, response_time).unwrap_or_default();
         let details = Details { method: "", route: "", outcome, weight };
         let same_app = self.calls.last().map(|last| &last.app).filter(|app| ***app == resource.app);
         let own_link = span.link(span.span_id, self.encoding);
         Some(Call {
             app: same_app.map_or_else(|| resource.app.as_str().into(), Rc::clone),
-            target,
-            operation,
+            callee: Rc::clone(callee),
             event: Event { app_id: "", time: span.time(), response_time, details },
             labels: resource.labels(&self.rules.labels, &SelectedLabels::default(), sink.label_sets()),
             times_ns: span.start_ns..span.end_ns,
             own_link,
             parent_link: span.link(span.parent_id, self.encoding),
             link: own_link,
-            kind: Kind::Client,
             background_of: None,
             is_left_out: false,
             has_nested: false,
@@ -175,8 +141,8 @@ impl Calls<'_> {
             // A callback makes the next call a child of the last one, so the times must agree too.
             if parent != index && call.is_within(&self.calls[parent]) {
                 // A message has the ID of a producer span, whatever carries it.
-                let has_link =
-                    call.kind.is_producer() || (call.kind == Kind::Client && !self.calls[parent].kind.is_producer());
+                let has_link = call.callee.kind.is_producer()
+                    || (call.callee.kind == Kind::Client && !self.calls[parent].callee.kind.is_producer());
                 self.calls[index].is_left_out = true;
                 self.calls[parent].has_nested = true;
                 if has_link {
@@ -189,12 +155,12 @@ impl Calls<'_> {
     /// With Celery's `send_task`, the producer span ends before the task is sent. The next `LPUSH` with the same parent is the same call,
     /// and has its duration and its outcome.
     fn find_transports_of_tasks(&mut self) {
-        let tasks = self.calls.iter().zip(0..).filter(|(call, _)| call.kind == Kind::Task && !call.has_nested);
+        let tasks = self.calls.iter().zip(0..).filter(|(call, _)| call.callee.kind == Kind::Task && !call.has_nested);
         let mut tasks: BTreeMap<(Option<u64>, u64), usize> =
             tasks.map(|(task, index)| ((task.parent_link, task.times_ns.start), index)).collect();
         for index in 0..self.calls.len() {
             let push = &self.calls[index];
-            if push.kind == Kind::RedisPush
+            if push.callee.kind == Kind::RedisPush
                 && let Some((&key, &task)) =
                     tasks.range((push.parent_link, 0)..=(push.parent_link, push.times_ns.start)).next_back()
                 && self.calls[task].app == push.app
@@ -211,26 +177,5 @@ impl Call {
     /// Clocks are coarse, so the middle of the inner call decides.
     fn is_within(&self, outer: &Call) -> bool {
         self.app == outer.app && outer.times_ns.contains(&self.times_ns.start.midpoint(self.times_ns.end))
-    }
-}
-
-impl Kind {
-    fn of(span: &Span<'_>, peer: &Peer<'_>) -> Kind {
-        match (span.is_producer, peer.is_database()) {
-            (_, true) if span.name == "LPUSH" => Kind::RedisPush,
-            (_, true) => Kind::OtherDatabase,
-            (true, _) if peer.is_task() => Kind::Task,
-            (true, _) => Kind::OtherProducer,
-            (false, false) => Kind::Client,
-        }
-    }
-
-    /// A database reports no requests of its own.
-    fn is_database(self) -> bool {
-        matches!(self, Kind::RedisPush | Kind::OtherDatabase)
-    }
-
-    fn is_producer(self) -> bool {
-        matches!(self, Kind::Task | Kind::OtherProducer)
     }
 }

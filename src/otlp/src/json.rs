@@ -1,13 +1,14 @@
 //! Decodes the spans that [`hourmark_readers::spans::json`] finds in an `ExportTraceServiceRequest`.
 
+use crate::callee::{AttributeSink, CalleeBuilder};
 use crate::protocol::{Encoding, Malformed};
 use crate::resource::{Resource, ResourceBuilder, SelectedLabels};
 use crate::rules::Rules;
 use crate::span::{Detail, PRODUCER, Span, Visitor, link_of, whole};
-use hourmark_readers::LabelField;
 use hourmark_readers::spans::json::{self, OtlpSpan, checked_fields, fields};
-use hourmark_readers::spans::{Attributes, Kind, elements, scalar};
+use hourmark_readers::spans::{Kind, elements, scalar};
 use std::borrow::Cow;
+use std::rc::Rc;
 
 /// Calls `visit` for each span. Whether it fails does not depend on `detail`.
 pub fn for_each_span(body: &[u8], rules: &Rules, detail: Detail, visit: &mut Visitor<'_>) -> Result<(), Malformed> {
@@ -17,7 +18,7 @@ pub fn for_each_span(body: &[u8], rules: &Rules, detail: Detail, visit: &mut Vis
         let [resource, scopes] = fields(resource_spans, ["resource", "scopeSpans"]);
         let resource = read_resource(resource, rules);
         json::for_each_span(scopes, |span| match span {
-            Some(span) => visit_span(&span, detail, &rules.labels, &resource, visit),
+            Some(span) => visit_span(&span, detail, rules, &resource, visit),
             None => visit(&resource, None),
         });
     });
@@ -46,13 +47,7 @@ fn read_resource<'a>(object: &'a str, rules: &Rules) -> Resource<'a> {
     builder.finish()
 }
 
-fn visit_span(
-    found: &OtlpSpan<'_>,
-    detail: Detail,
-    labels: &[LabelField],
-    resource: &Resource<'_>,
-    visit: &mut Visitor<'_>,
-) {
+fn visit_span(found: &OtlpSpan<'_>, detail: Detail, rules: &Rules, resource: &Resource<'_>, visit: &mut Visitor<'_>) {
     let [trace_id, span_id, parent_id] = found.id_bytes();
     let [start_ns, end_ns] = found.times.map(|time| scalar(time).parse::<u64>().unwrap_or(0));
     // The span borrows the texts that had escapes.
@@ -69,24 +64,27 @@ fn visit_span(
         end_ns,
         name: &found.name,
         trace_state: &found.trace_state,
-        attributes: Attributes::default(),
-        labels: SelectedLabels::default(),
         is_failed_operation: found.is_failed_operation(&failure),
         failure,
         is_producer: kind == PRODUCER,
-        is_parent_remote: None,
-        lowest_link: None,
-        peer: detail.has_peer(kind).then(Box::default),
+        ..Span::empty()
     };
-    if (detail != Detail::Ids && span.is_request()) || span.peer.is_some() {
+    let has_callee = detail.has_callee(kind);
+    if (detail != Detail::Ids && span.is_request()) || has_callee {
         for_each_attribute(found.attributes, &mut |key, value| {
-            if SelectedLabels::needs(labels, key.as_bytes()) {
-                span.labels.set(labels, key.as_bytes(), value.text());
+            if SelectedLabels::needs(&rules.labels, key.as_bytes()) {
+                span.labels.set(&rules.labels, key.as_bytes(), value.text());
             }
-            if span.may_read(key.as_bytes()) {
+            if CalleeBuilder::may_read(key.as_bytes()) {
                 pairs.push((key, value));
             }
         });
+        if has_callee {
+            let builder: CalleeBuilder<'_> = read_attributes(&pairs);
+            span.callee = Some(Rc::new(builder.finish(span.name, span.is_producer, rules)));
+        } else {
+            span.attributes = read_attributes(&pairs);
+        }
         if found.has_error_status() {
             span.attributes.set_failed();
         }
@@ -96,14 +94,19 @@ fn visit_span(
             span.add_link(link_of(trace_id.as_bytes(), span_id.as_bytes(), Encoding::Json));
         });
     }
-    for (key, value) in &pairs {
+    visit(resource, Some(&span));
+}
+
+fn read_attributes<'a, S: AttributeSink<'a> + Default>(pairs: &'a [(Cow<'_, str>, Scalar<'_>)]) -> S {
+    let mut sink = S::default();
+    for (key, value) in pairs.iter().filter(|(key, _)| S::may_read(key.as_bytes())) {
         match value {
-            Scalar::Text(text) => span.set_text(key, text),
-            Scalar::Integer(number @ 0..) => span.set_number(key, number.cast_unsigned()),
+            Scalar::Text(text) => sink.set_text(key, text),
+            Scalar::Integer(number @ 0..) => sink.set_number(key, number.cast_unsigned()),
             Scalar::Integer(_) => {}
         }
     }
-    visit(resource, Some(&span));
+    sink
 }
 
 enum Scalar<'a> {

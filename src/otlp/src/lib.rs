@@ -9,10 +9,12 @@
 //! Start at [`export`], or at [`read_traces`] for the pure part. The crate knows no HTTP library: `hourmark-server` provides the routes.
 //! What a span's attributes mean is decided in [`hourmark_readers::spans`], for this crate and for trace files.
 
+mod callee;
 mod calls;
 mod export;
 pub mod grpc;
 mod json;
+mod memo;
 mod metrics;
 mod namespaces;
 mod protobuf;

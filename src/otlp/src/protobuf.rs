@@ -3,14 +3,17 @@
 //! The field numbers are those of `trace.proto`, `resource.proto` and `common.proto` in opentelemetry-proto 1.x. A field with an unexpected
 //! wire type counts as unknown.
 
+use crate::callee::{AttributeSink, Callee, CalleeBuilder};
+use crate::memo::Memo;
 use crate::protocol::{Encoding, Malformed};
 use crate::resource::{Resource, ResourceBuilder, SelectedLabels};
 use crate::rules::Rules;
 use crate::span::{Detail, PRODUCER, Span, Visitor, link_of, whole};
-use crate::wire::{Fields, Value};
+use crate::wire::{BYTES, FIXED_32, FIXED_64, Fields, VARINT, Value, tag};
 use hourmark_readers::LabelField;
 use hourmark_readers::spans::{Attributes, Exception, Kind, is_graphql, is_parent_remote};
 use std::borrow::Cow;
+use std::rc::Rc;
 
 const REQUEST_RESOURCE_SPANS: u64 = 1;
 const RESOURCE_SPANS_RESOURCE: u64 = 1;
@@ -46,8 +49,31 @@ const VALUE_BOOLEAN: u64 = 2;
 const VALUE_INTEGER: u64 = 3;
 const VALUE_DOUBLE: u64 = 4;
 
+/// Decodes the spans of one pass.
+struct Decoder<'r, 'a> {
+    rules: &'r Rules,
+    detail: Detail,
+    requests: Memo<'a, Attributes<'a>>,
+    callees: Memo<'a, Rc<Callee>>,
+}
+
+/// The fields of a span that are decoded only if it is a request or a call.
+#[derive(Default)]
+struct Undecoded<'a> {
+    kind: u64,
+    name: &'a [u8],
+    trace_state: &'a [u8],
+    /// The fields from the first attribute to the last one.
+    attributes: &'a [u8],
+    status: &'a [u8],
+    flags: u32,
+    has_events: bool,
+    has_links: bool,
+}
+
 /// Calls `visit` for each span. Whether it fails does not depend on `detail`.
 pub fn for_each_span(body: &[u8], rules: &Rules, detail: Detail, visit: &mut Visitor<'_>) -> Result<(), Malformed> {
+    let mut decoder = Decoder { rules, detail, requests: Memo::default(), callees: Memo::default() };
     let mut request = Fields(body);
     while let Some(resource_spans) = request.find(REQUEST_RESOURCE_SPANS)? {
         // The spans of an unreadable resource are rejected for their empty app.
@@ -56,7 +82,10 @@ pub fn for_each_span(body: &[u8], rules: &Rules, detail: Detail, visit: &mut Vis
         while let Some(scope_spans) = scopes.find(RESOURCE_SPANS_SCOPE_SPANS)? {
             let mut spans = Fields(scope_spans);
             while let Some(message) = spans.find(SCOPE_SPANS_SPANS)? {
-                visit(&resource, span(message, detail, &rules.labels).as_ref().ok());
+                // A span is large, so it is filled in place.
+                let mut span = Span::empty();
+                let is_valid = decoder.read(message, &mut span).is_ok();
+                visit(&resource, is_valid.then_some(&span));
             }
         }
     }
@@ -99,91 +128,115 @@ fn read_resource<'a>(resource_spans: &'a [u8], rules: &Rules, detail: Detail) ->
     Ok(builder.finish())
 }
 
-fn span<'a>(message: &'a [u8], detail: Detail, labels: &[LabelField]) -> Result<Span<'a>, Malformed> {
-    let mut span = Span {
-        kind: Kind::Other,
-        trace_id: &[],
-        span_id: &[],
-        parent_id: &[],
-        span_number: 0,
-        start_ns: 0,
-        end_ns: 0,
-        name: "",
-        trace_state: "",
-        attributes: Attributes::default(),
-        labels: SelectedLabels::default(),
-        failure: String::new(),
-        is_failed_operation: false,
-        is_producer: false,
-        is_parent_remote: None,
-        lowest_link: None,
-        peer: None,
-    };
-    let mut may_explain = false;
-    let mut kind = 0;
-    let mut fields = Fields(message);
-    while let Some(field) = fields.read()? {
-        match field {
-            (SPAN_TRACE_ID, Value::Bytes(id)) => span.trace_id = id,
-            (SPAN_ID, Value::Bytes(id)) => span.span_id = id,
-            (SPAN_PARENT_ID, Value::Bytes(id)) => span.parent_id = id,
-            (SPAN_KIND, Value::Varint(number)) => kind = number,
-            // A status that has only its code takes two bytes.
-            (SPAN_STATUS, Value::Bytes([_, code])) => may_explain |= u64::from(*code) == STATUS_CODE_ERROR,
-            (SPAN_EVENTS | SPAN_STATUS, Value::Bytes([_, _, _, ..])) => may_explain = true,
-            _ => {}
+impl<'a> Decoder<'_, 'a> {
+    #[inline(always)]
+    fn read(&mut self, message: &'a [u8], span: &mut Span<'a>) -> Result<(), Malformed> {
+        let rest = read_fields(message, span)?;
+        span.kind = Kind::from_number(rest.kind);
+        span.is_producer = rest.kind == PRODUCER;
+        // A status that has only its code takes two bytes.
+        if rest.has_events
+            || rest.status.len() > 2
+            || rest.status.get(1).is_some_and(|code| u64::from(*code) == STATUS_CODE_ERROR)
+        {
+            // A malformed event rejects no span.
+            span.failure = read_failure(message).unwrap_or_default();
+            span.is_failed_operation =
+                Kind::is_own_work(rest.kind) && is_failed_operation(message, &span.failure) == Ok(true);
         }
-    }
-    span.kind = Kind::from_number(kind);
-    if may_explain {
-        // A malformed event rejects no span.
-        span.failure = read_failure(message).unwrap_or_default();
-        span.is_failed_operation = Kind::is_own_work(kind) && is_failed_operation(message, &span.failure) == Ok(true);
-    }
-    span.is_producer = kind == PRODUCER;
-    if detail != Detail::Ids && span.is_request() {
-        read_request(message, &mut span)?;
-        if !labels.is_empty() {
-            span.labels = read_labels(message, labels)?;
+        if self.detail != Detail::Ids && span.is_request() {
+            span.attributes =
+                self.requests.get((&[], rest.attributes, 0), || read_attributes(rest.attributes))?.clone();
+            rest.decode(message, span)?;
+            if !self.rules.labels.is_empty() {
+                span.labels = read_labels(rest.attributes, &self.rules.labels)?;
+            }
+        } else if self.detail.has_callee(rest.kind) && rest.decode(message, span).is_ok() {
+            let read = || {
+                let builder: CalleeBuilder<'_> = read_attributes(rest.attributes)?;
+                Ok::<_, Malformed>(Rc::new(builder.finish(span.name, span.is_producer, self.rules)))
+            };
+            // Only requests are reported as rejected.
+            span.callee = self.callees.get((rest.name, rest.attributes, rest.kind), read).ok().cloned();
         }
-    } else if detail.has_peer(kind) {
-        span.peer = Some(Box::default());
-        // Only requests are reported as rejected.
-        if read_request(message, &mut span).is_err() {
-            span.peer = None;
-        }
+        Ok(())
     }
-    Ok(span)
 }
 
-/// A text that is not UTF-8 is left out: the request has happened all the same.
-fn read_request<'a>(message: &'a [u8], span: &mut Span<'a>) -> Result<(), Malformed> {
-    span.span_number = <[u8; 8]>::try_from(span.span_id).map_or(0, u64::from_be_bytes);
-    let mut flags = 0;
+/// Sets the IDs and the times, and finds the other fields.
+#[inline(always)]
+fn read_fields<'a>(message: &'a [u8], span: &mut Span<'a>) -> Result<Undecoded<'a>, Malformed> {
+    // Matching whole tags takes one jump for each field, instead of one for its type and one for its number.
+    const ATTRIBUTE: u64 = tag(SPAN_ATTRIBUTES, BYTES);
+    const TRACE_ID: u64 = tag(SPAN_TRACE_ID, BYTES);
+    const ID: u64 = tag(SPAN_ID, BYTES);
+    const PARENT_ID: u64 = tag(SPAN_PARENT_ID, BYTES);
+    const START: u64 = tag(SPAN_START, FIXED_64);
+    const END: u64 = tag(SPAN_END, FIXED_64);
+    const KIND: u64 = tag(SPAN_KIND, VARINT);
+    const NAME: u64 = tag(SPAN_NAME, BYTES);
+    const TRACE_STATE: u64 = tag(SPAN_TRACE_STATE, BYTES);
+    const STATUS: u64 = tag(SPAN_STATUS, BYTES);
+    const FLAGS: u64 = tag(SPAN_FLAGS, FIXED_32);
+    const EVENT: u64 = tag(SPAN_EVENTS, BYTES);
+    const LINK: u64 = tag(SPAN_LINKS, BYTES);
+
+    let mut rest = Undecoded::default();
+    // How many bytes of the message are left at the first attribute, and after the last one.
+    let [mut left_before, mut left_after] = [0, 0];
     let mut fields = Fields(message);
-    while let Some(field) = fields.read()? {
-        match field {
-            (SPAN_ATTRIBUTES, Value::Bytes(attribute)) => read_attribute(attribute, span)?,
-            (SPAN_TRACE_STATE, Value::Bytes(text)) => span.trace_state = str::from_utf8(text).unwrap_or_default(),
-            (SPAN_NAME, Value::Bytes(text)) => span.name = str::from_utf8(text).unwrap_or_default(),
-            (SPAN_START, Value::Fixed64(time)) => span.start_ns = time,
-            (SPAN_END, Value::Fixed64(time)) => span.end_ns = time,
-            (SPAN_STATUS, Value::Bytes(status)) if is_error(status)? => span.attributes.set_failed(),
-            // A malformed link rejects no span.
-            (SPAN_LINKS, Value::Bytes(link)) => span.add_link(read_link(link)),
-            (SPAN_FLAGS, Value::Fixed32(bits)) => flags = bits,
-            _ => {}
+    while let left @ 1.. = fields.0.len() {
+        match fields.varint()? {
+            ATTRIBUTE => {
+                fields.bytes()?;
+                [left_before, left_after] = [left_before.max(left), fields.0.len()];
+            }
+            TRACE_ID => span.trace_id = fields.bytes()?,
+            ID => span.span_id = fields.bytes()?,
+            PARENT_ID => span.parent_id = fields.bytes()?,
+            START => span.start_ns = u64::from_le_bytes(fields.fixed()?),
+            END => span.end_ns = u64::from_le_bytes(fields.fixed()?),
+            KIND => rest.kind = fields.varint()?,
+            NAME => rest.name = fields.bytes()?,
+            TRACE_STATE => rest.trace_state = fields.bytes()?,
+            STATUS => rest.status = fields.bytes()?,
+            FLAGS => rest.flags = u32::from_le_bytes(fields.fixed()?),
+            EVENT => rest.has_events |= !fields.bytes()?.is_empty(),
+            LINK => rest.has_links |= !fields.bytes()?.is_empty(),
+            other => _ = fields.value(other)?,
         }
     }
-    span.set_parent_remote(is_parent_remote(flags));
-    Ok(())
+    rest.attributes = &message[message.len() - left_before..message.len() - left_after];
+    Ok(rest)
+}
+
+impl<'a> Undecoded<'a> {
+    /// Sets all but the attributes. A text that is not UTF-8 is left out: the request has happened all the same.
+    #[inline(always)]
+    fn decode(&self, message: &[u8], span: &mut Span<'a>) -> Result<(), Malformed> {
+        span.span_number = <[u8; 8]>::try_from(span.span_id).map_or(0, u64::from_be_bytes);
+        span.name = str::from_utf8(self.name).unwrap_or_default();
+        if !self.trace_state.is_empty() {
+            span.trace_state = str::from_utf8(self.trace_state).unwrap_or_default();
+        }
+        if !self.status.is_empty() && is_error(self.status)? {
+            span.attributes.set_failed();
+        }
+        let mut links = Fields(if self.has_links { message } else { &[] });
+        while let Some(link) = links.find(SPAN_LINKS)? {
+            // A malformed link rejects no span.
+            span.add_link(read_link(link));
+        }
+        span.set_parent_remote(is_parent_remote(self.flags));
+        Ok(())
+    }
 }
 
 fn read_link(link: &[u8]) -> Option<u64> {
     link_of(Fields(link).find(LINK_TRACE_ID).ok()??, Fields(link).find(LINK_SPAN_ID).ok()??, Encoding::Protobuf)
 }
 
-/// A separate pass, so that spans cost no more unless labels are selected. It fails only where [`read_request`] does.
+/// A separate pass, so that spans cost no more unless labels are selected. It fails only where [`read_attributes`] does.
 fn read_labels<'a>(message: &'a [u8], labels: &[LabelField]) -> Result<SelectedLabels<'a>, Malformed> {
     let mut selected = SelectedLabels::default();
     let mut fields = Fields(message);
@@ -251,21 +304,24 @@ fn is_error(status: &[u8]) -> Result<bool, Malformed> {
 }
 
 #[inline]
-fn read_attribute<'a>(attribute: &'a [u8], span: &mut Span<'a>) -> Result<(), Malformed> {
-    let (key, value) = key_and_value(attribute)?;
-    if !span.may_read(key) {
-        return Ok(());
+fn read_attributes<'a, S: AttributeSink<'a> + Default>(fields: &'a [u8]) -> Result<S, Malformed> {
+    let mut sink = S::default();
+    let mut fields = Fields(fields);
+    while let Some(attribute) = fields.find(SPAN_ATTRIBUTES)? {
+        let (key, value) = key_and_value(attribute)?;
+        if S::may_read(key) {
+            let key = str::from_utf8(key).unwrap_or_default();
+            match scalar(value)? {
+                Scalar::Text(text) => sink.set_text(key, str::from_utf8(text).unwrap_or_default()),
+                Scalar::Integer(number @ 0..) => sink.set_number(key, number.cast_unsigned()),
+                Scalar::Integer(_) | Scalar::Other => {}
+            }
+        }
     }
-    let key = str::from_utf8(key).unwrap_or_default();
-    match scalar(value)? {
-        Scalar::Text(text) => span.set_text(key, str::from_utf8(text).unwrap_or_default()),
-        Scalar::Integer(number @ 0..) => span.set_number(key, number.cast_unsigned()),
-        Scalar::Integer(_) | Scalar::Other => {}
-    }
-    Ok(())
+    Ok(sink)
 }
 
-#[inline]
+#[inline(always)]
 fn key_and_value(attribute: &[u8]) -> Result<(&[u8], &[u8]), Malformed> {
     let mut pair: (&[u8], &[u8]) = (&[], &[]);
     let mut fields = Fields(attribute);
@@ -294,7 +350,7 @@ enum Scalar<'a> {
     Other,
 }
 
-#[inline]
+#[inline(always)]
 fn scalar(value: &[u8]) -> Result<Scalar<'_>, Malformed> {
     let mut scalar = Scalar::Other;
     let mut fields = Fields(value);

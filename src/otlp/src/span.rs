@@ -1,12 +1,13 @@
 //! What the decoders of both encodings report about a span.
 
+use crate::callee::Callee;
 use crate::protocol::Encoding;
 use crate::resource::{Resource, SelectedLabels};
 use crate::rules::Rules;
 use hourmark_model::domain::{EventTime, Link, NS_PER_MS, ResponseTime, Weight};
-use hourmark_readers::calls::Peer;
 use hourmark_readers::spans::{Attributes, Kind};
 use hourmark_readers::{Field, Reason, sampling};
+use std::rc::Rc;
 
 /// The numbers of the kinds of spans that can be calls.
 const CLIENT: u64 = 3;
@@ -26,6 +27,7 @@ pub struct Span<'a> {
     pub end_ns: u64,
     pub name: &'a str,
     pub trace_state: &'a str,
+    /// Those of a request, and whether the status of any span is an error.
     pub attributes: Attributes<'a>,
     pub labels: SelectedLabels<'a>,
     /// What its status or its first exception says.
@@ -37,29 +39,31 @@ pub struct Span<'a> {
     /// The lowest [link](Link) among its span links. Only the lowest ones are stored, so it is the likeliest to find a match.
     pub lowest_link: Option<u64>,
     /// Present for a readable client or producer span, with [`Detail::Calls`].
-    pub peer: Option<Box<Peer<'a>>>,
+    pub callee: Option<Rc<Callee>>,
 }
 
 impl<'a> Span<'a> {
-    /// Returns false for the key of an attribute that the setters ignore.
-    #[inline]
-    pub fn may_read(&self, key: &[u8]) -> bool {
-        Attributes::may_read(key) || (self.peer.is_some() && Peer::may_read(key))
-    }
-
-    #[inline]
-    pub fn set_text(&mut self, key: &str, value: &'a str) {
-        self.attributes.set_text(key, value);
-        if let Some(peer) = &mut self.peer {
-            peer.set_text(key, value);
-        }
-    }
-
-    #[inline]
-    pub fn set_number(&mut self, key: &str, value: u64) {
-        self.attributes.set_number(key, value);
-        if let Some(peer) = &mut self.peer {
-            peer.set_number(key, value);
+    /// Returns a span without any fields.
+    #[inline(always)]
+    pub fn empty() -> Span<'a> {
+        Span {
+            kind: Kind::Other,
+            trace_id: &[],
+            span_id: &[],
+            parent_id: &[],
+            span_number: 0,
+            start_ns: 0,
+            end_ns: 0,
+            name: "",
+            trace_state: "",
+            attributes: Attributes::default(),
+            labels: SelectedLabels::default(),
+            failure: String::new(),
+            is_failed_operation: false,
+            is_producer: false,
+            is_parent_remote: None,
+            lowest_link: None,
+            callee: None,
         }
     }
 
@@ -139,8 +143,8 @@ pub enum Detail {
 }
 
 impl Detail {
-    /// Returns whether a span of the kind with this number gets a [`Span::peer`].
-    pub fn has_peer(self, kind: u64) -> bool {
+    /// Returns whether a span of the kind with this number gets a [`Span::callee`].
+    pub fn has_callee(self, kind: u64) -> bool {
         self == Detail::Calls && matches!(kind, CLIENT | PRODUCER)
     }
 }

@@ -62,9 +62,9 @@ pub fn read_with_remarks(
             remarks.apps_without_requests.extend(resource.named_app(rules));
         }
         if let Some(span) = span
-            && let Some(peer) = &span.peer
+            && let Some(callee) = &span.callee
         {
-            calls.add(resource, span, peer, sink);
+            calls.add(resource, span, callee, sink);
         }
         match span.ok_or(Reason::InvalidRow).and_then(|span| mapper.push(record, resource, span, sink)) {
             Ok(Mapped::Pushed) => {
@@ -169,7 +169,12 @@ fn write_hex(id: &[u8], encoding: Encoding, text: &mut Vec<u8>) {
     let digit = |value: u8| value + if value < 10 { b'0' } else { b'a' - 10 };
     text.clear();
     match encoding {
-        Encoding::Protobuf => text.extend(id.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)])),
+        Encoding::Protobuf => {
+            text.resize(2 * id.len(), 0);
+            for (digits, byte) in text.as_chunks_mut().0.iter_mut().zip(id) {
+                *digits = [digit(byte >> 4), digit(byte & 15)];
+            }
+        }
         Encoding::Json if id.iter().all(u8::is_ascii_hexdigit) => text.extend(id.iter().map(u8::to_ascii_lowercase)),
         Encoding::Json => {}
     }

@@ -5,6 +5,17 @@
 use crate::protocol::Malformed;
 use hourmark_model::format::codec;
 
+/// The wire types.
+pub const VARINT: u64 = 0;
+pub const FIXED_64: u64 = 1;
+pub const BYTES: u64 = 2;
+pub const FIXED_32: u64 = 5;
+
+/// Returns what precedes the value of a field.
+pub const fn tag(number: u64, wire_type: u64) -> u64 {
+    number << 3 | wire_type
+}
+
 /// The value of a field.
 #[derive(Debug, Clone, Copy)]
 pub enum Value<'a> {
@@ -12,7 +23,8 @@ pub enum Value<'a> {
     Fixed64(u64),
     /// A string, bytes or a message.
     Bytes(&'a [u8]),
-    Fixed32(u32),
+    /// The only such field that matters is read by its tag.
+    Fixed32,
 }
 
 /// The fields of one message that have not been read yet.
@@ -26,33 +38,37 @@ impl<'a> Fields<'a> {
             return Ok(None);
         }
         let tag = self.varint()?;
-        let value = match tag & 7 {
+        Ok(Some((tag >> 3, self.value(tag)?)))
+    }
+
+    /// Reads the value after a tag.
+    #[inline(always)]
+    pub fn value(&mut self, tag: u64) -> Result<Value<'a>, Malformed> {
+        Ok(match tag & 7 {
             _ if tag >> 3 == 0 => return Err(Malformed::Protobuf),
-            0 => Value::Varint(self.varint()?),
-            1 => Value::Fixed64(u64::from_le_bytes(self.fixed()?)),
-            2 => Value::Bytes(self.bytes()?),
-            5 => Value::Fixed32(u32::from_le_bytes(self.fixed()?)),
+            VARINT => Value::Varint(self.varint()?),
+            FIXED_64 => Value::Fixed64(u64::from_le_bytes(self.fixed()?)),
+            BYTES => Value::Bytes(self.bytes()?),
+            FIXED_32 => self.fixed::<4>().map(|_| Value::Fixed32)?,
             // Types 3 and 4 are groups, which proto3 does not have.
             _ => return Err(Malformed::Protobuf),
-        };
-        Ok(Some((tag >> 3, value)))
+        })
     }
 
     /// Skips to the next length-delimited field with this number, and returns its content.
     #[inline]
     pub fn find(&mut self, wanted: u64) -> Result<Option<&'a [u8]>, Malformed> {
-        while let Some((number, value)) = self.read()? {
-            if let Value::Bytes(bytes) = value
-                && number == wanted
-            {
-                return Ok(Some(bytes));
+        while !self.0.is_empty() {
+            match self.varint()? {
+                found if found == tag(wanted, BYTES) => return self.bytes().map(Some),
+                other => _ = self.value(other)?,
             }
         }
         Ok(None)
     }
 
     #[inline(always)]
-    fn varint(&mut self) -> Result<u64, Malformed> {
+    pub fn varint(&mut self) -> Result<u64, Malformed> {
         if let [byte @ 0..0x80, rest @ ..] = self.0 {
             self.0 = rest;
             return Ok(u64::from(*byte));
@@ -69,7 +85,7 @@ impl<'a> Fields<'a> {
     }
 
     #[inline(always)]
-    fn bytes(&mut self) -> Result<&'a [u8], Malformed> {
+    pub fn bytes(&mut self) -> Result<&'a [u8], Malformed> {
         let length = usize::try_from(self.varint()?).map_err(|_| Malformed::Protobuf)?;
         let (bytes, rest) = self.0.split_at_checked(length).ok_or(Malformed::Protobuf)?;
         self.0 = rest;
@@ -77,7 +93,7 @@ impl<'a> Fields<'a> {
     }
 
     #[inline(always)]
-    fn fixed<const N: usize>(&mut self) -> Result<[u8; N], Malformed> {
+    pub fn fixed<const N: usize>(&mut self) -> Result<[u8; N], Malformed> {
         let (bytes, rest) = self.0.split_first_chunk::<N>().ok_or(Malformed::Protobuf)?;
         self.0 = rest;
         Ok(*bytes)

@@ -14,7 +14,11 @@ const RANGE: u64 = 1 << 56;
 /// Returns the weight of a span, or `None` if its `tracestate` does not say that it stands for more than one request.
 ///
 /// A fraction is rounded by the span's ID instead of its position, so that the weight does not depend on how spans are batched.
+#[inline]
 pub fn weight(trace_state: &str, span_id: u64, time: EventTime, response_time: ResponseTime) -> Option<Weight> {
+    if trace_state.is_empty() {
+        return None;
+    }
     let count = adjusted_count(trace_state).filter(|count| *count > 1.0)?;
     Some(Weight::rounded(count, span_id, time, response_time))
 }

@@ -23,7 +23,7 @@ use crate::outcome::{Status, Statuses, grpc_has_failed, grpc_number_has_failed, 
 use failure::is_generic;
 use hourmark_model::domain::{OtlpSettings, RouteKind, RouteTemplates, UNMATCHED};
 use std::borrow::Cow;
-use std::hash::{DefaultHasher, Hash, Hasher};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// The app of spans whose service has no name, as in OpenTelemetry's SDKs.
 pub const UNKNOWN_SERVICE: &str = "unknown_service";
@@ -93,9 +93,7 @@ impl Kind {
 /// A server span is nested if the key of its parent is the key of another server span. Both are then the same request, and only the outer
 /// one counts. Keys must not be stored, because they may differ between builds.
 pub fn server_key(service: &str, trace_id: &[u8], span_id: &[u8]) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    (service, trace_id, span_id).hash(&mut hasher);
-    hasher.finish()
+    [service.as_bytes(), trace_id, span_id].into_iter().fold(0, |hash, part| xxh3_64_with_seed(part, hash))
 }
 
 /// Returns whether a span only waits for messages or acknowledges them.
@@ -272,6 +270,12 @@ impl<'a> Attributes<'a> {
     /// Records that the span's own status is Error.
     pub fn set_failed(&mut self) {
         self.has_failed = true;
+    }
+
+    /// Returns whether its own status or an attribute other than the HTTP status reports a failure. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn has_failed(&self) -> bool {
+        self.has_failed
     }
 
     /// Records that the span has a parent, and what [`is_parent_remote`] says about it. Not part of the stable interface.

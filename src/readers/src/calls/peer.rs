@@ -108,9 +108,7 @@ impl<'a> Peer<'a> {
             // Envoy uses the second name.
             "rpc.method" | "grpc.path" => self.rpc_method = value,
             "server.address" | "net.peer.name" | "http.host" => self.addresses[0] = value,
-            "url.full" | "http.url" if value.contains("://") && !value.starts_with("file:") => {
-                self.addresses[1] = value
-            }
+            "url.full" | "http.url" if has_host(value) => self.addresses[1] = value,
             "network.peer.address" | "server.socket.address" | "net.sock.peer.addr" | "net.peer.ip" => {
                 self.addresses[2] = value
             }
@@ -195,6 +193,9 @@ impl<'a> Peer<'a> {
 
     /// Returns the service and the method of a remote procedure call.
     fn rpc(&self) -> (&'a str, &'a str) {
+        if self.rpc_service.is_empty() && self.rpc_method.is_empty() {
+            return ("", "");
+        }
         let (service, method) = self.rpc_method.rsplit_once('/').unwrap_or((self.rpc_service, self.rpc_method));
         (service.trim_start_matches('/'), method)
     }
@@ -214,6 +215,11 @@ impl<'a> Peer<'a> {
         address.port = address.port.or(self.port).or_else(|| all.next()?.port);
         Some(address)
     }
+}
+
+fn has_host(url: &str) -> bool {
+    url.split_once(':')
+        .is_some_and(|(scheme, rest)| scheme != "file" && (rest.starts_with("//") || rest.contains("://")))
 }
 
 /// Some instrumentations name a service by its address.
