@@ -81,6 +81,14 @@ impl Writer<'_> {
 
     #[inline(always)]
     pub fn text(&mut self, slot: usize, cell: Cell<'_>) -> Option<()> {
+        // Most texts are short, and need only one check for room.
+        if let Some(short) = cell.padded.first_chunk::<TEXT_BYTES>().filter(|_| cell.length <= TEXT_BYTES) {
+            let room = self.room()?.first_chunk_mut::<PATH_BYTES>()?;
+            room[..TEXT_BYTES].copy_from_slice(short);
+            room[cell.length..cell.length + 2].copy_from_slice(&[END, slot as u8]);
+            self.length += cell.length + 2;
+            return Some(());
+        }
         self.copy::<TEXT_BYTES>(cell.padded, cell.length)?;
         self.mark([END, slot as u8])
     }

@@ -2,7 +2,7 @@
 
 use super::annotations::Locations;
 use super::cache::Cache;
-use super::key::{Key, may_mask, tells_ids_apart};
+use super::key::{Key, Writer, may_mask, tells_ids_apart};
 use super::logs::Logs;
 use super::objects::Objects;
 use super::output::Hit;
@@ -11,7 +11,7 @@ use super::rows::Rows;
 use super::values::Values;
 use crate::formats::wrappers::Wrapper;
 use crate::mapped::Shape;
-use crate::ndjson::{AMBIGUOUS_MIN, check_time};
+use crate::ndjson::AMBIGUOUS_MIN;
 use crate::record::{Record, Skip};
 use crate::reference::Syntax;
 use crate::vector::positions;
@@ -128,33 +128,66 @@ impl Steps {
         cache: &Cache,
         hits: &mut Vec<Hit>,
     ) -> (usize, Stop) {
+        // What most lines do not need is ruled out with one test each.
+        let plan = &self.plan;
+        let is_simple = plan.metrics.is_empty() && plan.clock.is_none() && self.values.are_independent();
+        let details = plan.messages | plan.paths | plan.labels | plan.annotations;
         let mut at = 0;
         while at < RUN_BYTES {
             let rest = &text[at..];
-            if let Some(length) = splitter.split(simd, rest)
-                && self.write_keys(simd, splitter, rest).is_some()
-                && let Some((time, response_time)) = self.parse(splitter, rest)
-                && check_time(&limits, time.0).is_ok()
-                && response_time < AMBIGUOUS_MIN
-            {
-                let Some((series, labels)) = cache.find(&self.key, &self.label_key) else { return (at, Stop::Missed) };
-                let mut annotation = Locations::default();
-                let has_failed = || cache.entries.series[series as usize].outcome.kind() == Some(OutcomeKind::Error);
-                if splitter.present() & self.plan.annotations != 0
-                    && (splitter.present() & self.plan.trace_id != 0 || has_failed())
-                {
-                    let Some(found) = Locations::find(&self.plan, splitter, text, at, has_failed) else {
-                        return (at, Stop::Declined);
-                    };
-                    annotation = found;
-                }
-                hits.push(Hit { time, response_time, series, labels, annotation });
-                at += length;
+            let Some(length) = splitter.split(simd, rest) else { return (at, Stop::Declined) };
+            let hit = if is_simple && splitter.present() & details == 0 {
+                self.plain_hit(splitter, rest, limits, cache)
             } else {
-                return (at, Stop::Declined);
+                self.hit(simd, splitter, (text, at), limits, cache)
+            };
+            match hit {
+                Ok(hit) => hits.push(hit),
+                Err(stop) => return (at, stop),
             }
+            at += length;
         }
         (at, Stop::Paused)
+    }
+
+    /// Looks up the line at `at`, which has just been split.
+    #[inline(always)]
+    fn hit<S: Simd, P: Split>(
+        &mut self,
+        simd: S,
+        splitter: &P,
+        (text, at): (&[u8], usize),
+        limits: TimeLimits,
+        cache: &Cache,
+    ) -> Result<Hit, Stop> {
+        self.write_keys(simd, splitter, &text[at..]).ok_or(Stop::Declined)?;
+        let (time, response_time) = checked(self.parse(splitter, &text[at..]), limits)?;
+        let (series, labels) = cache.find(&self.key, &self.label_key).ok_or(Stop::Missed)?;
+        let mut annotation = Locations::default();
+        let has_failed = || cache.entries.series[series as usize].outcome.kind() == Some(OutcomeKind::Error);
+        if splitter.present() & self.plan.annotations != 0
+            && (splitter.present() & self.plan.trace_id != 0 || has_failed())
+        {
+            annotation = Locations::find(&self.plan, splitter, text, at, has_failed).ok_or(Stop::Declined)?;
+        }
+        Ok(Hit { time, response_time, series, labels, annotation })
+    }
+
+    /// Like [`Steps::hit`] for a line without a path, an error, labels and annotations, whose time and value are single cells.
+    #[inline(always)]
+    fn plain_hit<P: Split>(
+        &mut self,
+        splitter: &P,
+        line: &[u8],
+        limits: TimeLimits,
+        cache: &Cache,
+    ) -> Result<Hit, Stop> {
+        let key = write_texts(&mut self.key, splitter, self.plan.texts & splitter.present(), line);
+        key.and_then(Writer::finish).ok_or(Stop::Declined)?;
+        self.label_key.clear();
+        let (time, response_time) = checked(self.parse_cells(splitter, line), limits)?;
+        let (series, labels) = cache.find(&self.key, &self.label_key).ok_or(Stop::Missed)?;
+        Ok(Hit { time, response_time, series, labels, annotation: Locations::default() })
     }
 
     #[inline(always)]
@@ -166,11 +199,7 @@ impl Steps {
             self.is_other_metric = self.plan.metrics.iter().all(|metric| metric.as_bytes() != name);
             present = if self.is_other_metric { kind } else { present };
         }
-        let mut key = self.key.write();
-        key.remarks(splitter.remarks())?;
-        for slot in positions(self.plan.texts & present) {
-            key.text(slot, splitter.cell(text, slot))?;
-        }
+        let mut key = write_texts(&mut self.key, splitter, self.plan.texts & present, text)?;
         for slot in positions(self.plan.messages & present) {
             key.message::<P>(slot, splitter.cell(text, slot))?;
         }
@@ -190,16 +219,43 @@ impl Steps {
     }
 
     #[inline(always)]
+    fn parse_cells<P: Split>(&mut self, splitter: &P, text: &[u8]) -> Option<(EventTime, ResponseTime)> {
+        let time = self.values.time::<P>(splitter.cell(text, self.plan.time))?;
+        Some((time, self.values.response_time::<P>(splitter.cell(text, self.plan.value))?))
+    }
+
+    #[inline(always)]
     fn parse<P: Split>(&mut self, splitter: &P, text: &[u8]) -> Option<(EventTime, ResponseTime)> {
-        let Steps { plan, values, .. } = self;
-        if plan.clock.is_none() && values.are_independent() {
-            let time = values.time::<P>(splitter.cell(text, plan.time))?;
-            return Some((time, values.response_time::<P>(splitter.cell(text, plan.value))?));
+        if self.plan.clock.is_none() && self.values.are_independent() {
+            return self.parse_cells(splitter, text);
         }
+        let Steps { plan, values, .. } = self;
         let content = move |slot: usize| P::content(splitter.cell(text, slot));
         let clock = plan.clock.map_or(Cell::default(), content);
         // Returning the pair as it is would move the result above from registers to memory.
         let (time, response_time) = values.together(content(plan.time), clock, content(plan.value))?;
         Some((time, response_time))
+    }
+}
+
+/// Begins a key with the remarks of a line and a set of its slots.
+#[inline(always)]
+fn write_texts<'k>(key: &'k mut Key, splitter: &impl Split, slots: u64, line: &[u8]) -> Option<Writer<'k>> {
+    let mut key = key.write();
+    key.remarks(splitter.remarks())?;
+    for slot in positions(slots) {
+        key.text(slot, splitter.cell(line, slot))?;
+    }
+    Some(key)
+}
+
+/// Leaves a time beyond the limits, and a response time that needs a warning, to the reference reader.
+#[inline(always)]
+fn checked(parsed: Option<(EventTime, ResponseTime)>, limits: TimeLimits) -> Result<(EventTime, ResponseTime), Stop> {
+    match parsed {
+        Some((time, value)) if limits.earliest <= time && time <= limits.latest && value < AMBIGUOUS_MIN => {
+            Ok((time, value))
+        }
+        _ => Err(Stop::Declined),
     }
 }

@@ -14,8 +14,9 @@ use super::label_sets::LabelSet;
 use super::names::Names;
 use crate::domain::{Annotation, Best, EventTime, Exemplar, OutcomeKind, ResponseTime, TraceId, redact};
 use crate::format::codec::{Error, Reader, put_bytes, put_varint};
+use hashbrown::HashTable;
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 const ANNOTATIONS: u8 = 1;
 const WITH_LINKS: u8 = 3;
@@ -44,6 +45,8 @@ pub(super) struct Annotations {
     /// As their senders wrote them, so that each is redacted only once.
     messages: Names,
     has_links: bool,
+    /// How many events have a trace ID or a message.
+    pub count: usize,
 }
 
 impl AnnotationRef {
@@ -60,6 +63,7 @@ impl AnnotationRef {
 impl Annotations {
     #[inline]
     pub fn add(&mut self, Annotation { trace_id, message }: Annotation<'_>) -> AnnotationRef {
+        self.count += 1;
         let start = self.trace_ids.len() as u32;
         AnnotationRef {
             trace_id: if TraceId::write(trace_id, &mut self.trace_ids).is_none() { 0 } else { start + 1 },
@@ -88,6 +92,7 @@ impl Annotations {
         self.trace_ids.clear();
         self.messages.clear();
         self.has_links = false;
+        self.count = 0;
     }
 }
 
@@ -113,7 +118,10 @@ impl AnnotationTable<'_> {
         details: &[Detail],
         labels: &[LabelSet],
     ) {
-        let mut windows: BTreeMap<_, [Best<_>; 2]> = BTreeMap::new();
+        // The order of the windows does not matter, because each event is in only one.
+        let mut windows: HashTable<((u64, Option<u32>), [Best<_>; 2])> = HashTable::new();
+        let hash =
+            |(window, set): (u64, Option<u32>)| xxh3_64_with_seed(&window.to_le_bytes(), set.unwrap_or(0).into());
         for (index, reference) in column.iter_mut().enumerate().filter(|(_, reference)| !reference.is_empty()) {
             let (time, response_time) = events[index];
             let (trace_id, message) = self.get(*reference);
@@ -122,10 +130,11 @@ impl AnnotationTable<'_> {
             if !trace_id.is_none() || (!message.is_empty() && outcome.kind() == Some(OutcomeKind::Error)) {
                 let event = Exemplar { time, response_time, outcome, trace_id, message, labels: "" };
                 let key = (event.window() << 32 | u64::from(route), labels.get(index).map(|set| set.0));
-                event.compete(windows.entry(key).or_default(), item);
+                let window = windows.entry(hash(key), |(other, _)| *other == key, |(other, _)| hash(*other));
+                event.compete(&mut window.or_insert_with(|| (key, Default::default())).into_mut().1, item);
             }
         }
-        for (index, trace_id, message) in windows.values().flatten().flat_map(Best::items).flatten() {
+        for (index, trace_id, message) in windows.iter().flat_map(|(_, best)| best).flat_map(Best::items).flatten() {
             column[index as usize] = AnnotationRef { trace_id, message, ..column[index as usize] };
         }
     }

@@ -12,7 +12,7 @@ use crate::domain::{self, Annotation, Details, EventTime, ResponseTime, RouteKin
 use crate::format::codec::{self, VARINT_BYTES_MAX, put_bytes, put_varint, zigzag};
 use bytes::Bytes;
 
-/// With more events, a batch may have no room for all their annotations, so it gets only those that can become exemplars.
+/// A batch may have no room for more annotations, so it then gets only those that can become exemplars.
 const ALL_ANNOTATIONS_MAX: usize = 2048;
 /// The same if the events are retained. Their trace IDs then take less than half of the largest batch.
 const RETAINED_ANNOTATIONS_MAX: usize = 100_000;
@@ -260,7 +260,7 @@ impl BatchBuilder {
         let label_table = self.label_sets.table();
         let annotation_table = self.annotations.redacted();
         let annotations_max = if self.is_retained { RETAINED_ANNOTATIONS_MAX } else { ALL_ANNOTATIONS_MAX };
-        if self.grouped_annotations.len() > annotations_max && !self.keeps_all_annotations {
+        if self.annotations.count > annotations_max && !self.keeps_all_annotations {
             // A node may still divide an app by its environments.
             let labels = if label_table.has_environments() { &self.grouped_labels[..] } else { &[] };
             for (end, count) in self.places.iter().zip(&self.counts) {
