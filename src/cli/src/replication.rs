@@ -1,4 +1,4 @@
-//! Changes the replication factor for `hourmark settings`, and describes the zones for `hourmark status`.
+//! Changes the replication factor for `hourmark settings`, and describes the zones and the spread of replicas for `hourmark status`.
 
 use crate::cluster_view::{self, ClusterView, NodeNames};
 use crate::confirm::{Confirmation, new_key, prompt_for};
@@ -89,6 +89,17 @@ pub fn warnings(zones: &[ZoneStatus], view: &ClusterView) -> Vec<String> {
         .map(|zone| format!("the cluster would not survive the loss of zone {}{advice}", zone.name))
         .chain(without.map(|node| format!("{} has no zone; restart it with --zone", names.name_and_number(node.id))))
         .collect()
+}
+
+/// Returns a line for `status` if the partitions are too few to give each node a replica. More nodes then add little.
+pub fn note(view: &ClusterView) -> Option<String> {
+    let nodes = view.nodes.iter().filter(|node| node.standing == NodeState::Active).count();
+    let factor = usize::from(view.settings.replication_factor).max(1);
+    let spare = nodes.checked_sub(view.partitions.len() * factor).filter(|spare| *spare > 0)?;
+    Some(format!(
+        "\nnote: {spare} of {nodes} nodes can have no replica; a cluster of this size needs {} partitions (see Sizing in the manual)",
+        nodes.div_ceil(factor)
+    ))
 }
 
 /// Returns a blank line and a table of the zones, if there are any.
