@@ -2,7 +2,9 @@
 
 use crate::incident::{Finding, IncidentId, Problem};
 use crate::place::Place;
-use crate::tuning::{CONSEQUENCE_WEIGHT, OUTAGE_SHARE, RANKED_SHARE_MAX, RANKED_SLOWDOWN_MIN, SLOWDOWN_MS};
+use crate::tuning::{
+    CONSEQUENCE_WEIGHT, OUTAGE_SHARE, OUTAGE_SHARES, RANKED_SHARE_MAX, RANKED_SLOWDOWN_MIN, SLOWDOWN_MS,
+};
 use hourmark_model::domain::AppId;
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,7 +20,7 @@ enum Source {
 struct Impact {
     /// The most severe one. Calls alone are never worse than a slowdown.
     problem: Problem,
-    /// Whether most requests of one of the apps fail.
+    /// Whether most requests fail in one of the apps that usually work.
     has_outage: bool,
     /// The sum of the weights of those that have an origin.
     weight: f64,
@@ -84,8 +86,11 @@ impl Impact {
     }
 }
 
+/// An app that fails often in any case must not hide the faults of others, so it is ranked by its weight alone.
 fn is_outage(finding: &Finding) -> bool {
+    let usual_share = finding.usual.and_then(|usual| usual.error_rate).unwrap_or(0.0);
     finding.problem == Problem::Failing
+        && usual_share < OUTAGE_SHARES[0]
         && finding.target().is_none()
         && finding.origin.is_some()
         && finding.reading().degree >= OUTAGE_SHARE

@@ -59,6 +59,13 @@ fn an_outage_of_one_app_is_listed_before_a_slowdown_of_many() {
 }
 
 #[test]
+fn an_outage_of_an_app_that_often_fails_is_listed_after_a_slowdown_of_many() {
+    let system = System::with_history(CHAIN, &[], &[("search>index", Flaky)]);
+    let list = system.live(5, &[("payments>postgresql", Slow), ("search", Fails)]).list();
+    assert_eq!([&list[0].app_id, &list.last().unwrap().app_id], ["payments", "search"]);
+}
+
+#[test]
 fn failing_calls_that_no_request_suffers_from_are_listed_without_an_incident() {
     let system = System::new(CHAIN).live(5, &[("checkout>redis", Fails), ("checkout", Tolerant)]);
     assert_eq!(system.pages(), [""; 0]);

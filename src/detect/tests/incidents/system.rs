@@ -52,8 +52,13 @@ impl System {
     }
 
     pub fn with_staging(handlers: Handlers, staging: &'static [&'static str]) -> System {
+        System::with_history(handlers, staging, &[])
+    }
+
+    /// Returns a system for which the `faults` are usual.
+    pub fn with_history(handlers: Handlers, staging: &'static [&'static str], faults: Faults<'_>) -> System {
         let mut system = System { shop: Shop::empty(), handlers, staging, minute: START - 40 };
-        (0..40).for_each(|_| system.send(&[]));
+        (0..40).for_each(|_| system.send(faults));
         system
     }
 
