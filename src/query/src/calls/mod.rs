@@ -18,7 +18,7 @@ use crate::scan::{SCAN_TIME_MAX, Scan};
 use futures::TryStreamExt as _;
 use hourmark_auth::Scope;
 use hourmark_detect::{Edge, places};
-use hourmark_model::domain::{AppId, Resolution, Route};
+use hourmark_model::domain::{AppId, Resolution};
 use hourmark_scan::{AppFilter, RouteFilter, SeriesRollups, Spans};
 use hourmark_table::Times;
 use resolver::Resolver;
@@ -50,7 +50,7 @@ struct Listing {
     selection: CallSelection,
     resolver: Resolver,
     /// At most one more than the limit.
-    calls: Vec<Calls>,
+    calls: Vec<(Edge, Calls)>,
 }
 
 impl Query {
@@ -94,17 +94,14 @@ impl Query {
                 self.reserve(listing.resolver.bytes() + listing.calls.len() * ENTRY_BYTES)?;
             }
             calls = listing.calls;
-            requests = calls
-                .first()
-                .and_then(|first| listing.resolver.requests.get(first.dependency.caller.as_str()))
-                .copied();
+            requests = calls.first().and_then(|(edge, _)| listing.resolver.requests.get(&edge.caller)).copied();
         }
         let truncated = calls.len() > selection.limit;
         calls.truncate(selection.limit);
+        let mut calls = self.compute(move || with_places(calls)).await;
         if selection.operations_max > 0 && self.conditions().has_operations() {
             self.add_operations(&mut calls, selection, periods, requests, consistency).await?;
         }
-        let calls = self.compute(move || with_places(calls)).await;
         let (times, cut) = (Times::from(&period), selection.range.cut(window));
         Ok((CallsResponse { times, calls, truncated, enabled, cut, as_of: None }, as_of))
     }
@@ -115,7 +112,7 @@ impl Listing {
         let entries: Vec<_> = page.iter().filter_map(|series| self.entry(series)).collect();
         self.calls.extend(entries);
         let time = |calls: &Calls| calls.measured.numbers.sum_ms.as_f64();
-        self.calls.sort_by(|one, other| {
+        self.calls.sort_by(|(_, one), (_, other)| {
             time(other).total_cmp(&time(one)).then_with(|| {
                 (&one.dependency.caller, &one.dependency.target)
                     .cmp(&(&other.dependency.caller, &other.dependency.target))
@@ -125,7 +122,7 @@ impl Listing {
         self
     }
 
-    fn entry(&self, series: &SeriesRollups) -> Option<Calls> {
+    fn entry(&self, series: &SeriesRollups) -> Option<(Edge, Calls)> {
         let (target, rollup) = series.route.as_ref().zip(series.of(0))?;
         let caller = series.app.owner();
         let mut apps = self.resolver.apps(&series.app, target)?;
@@ -140,19 +137,15 @@ impl Listing {
                 shared_as: None,
                 per_request: PerRequest::new(rollup, self.resolver.requests.get(&caller).copied()),
             })?;
-        Some(Calls { dependency, measured: self.selection.measures.of(rollup), operations: Operations::default() })
+        let calls =
+            Calls { dependency, measured: self.selection.measures.of(rollup), operations: Operations::default() };
+        Some((Edge { caller, target: target.clone(), apps }, calls))
     }
 }
 
 /// Marks the entries that have the same database or host. Only the entries themselves decide that, so it reveals no other app.
-fn with_places(mut calls: Vec<Calls>) -> Vec<Calls> {
-    let app = |name: &String| AppId::new(name).expect("it was the name of an app");
-    let edge = |Calls { dependency, .. }: &Calls| Edge {
-        caller: app(&dependency.caller),
-        target: Route::new(&dependency.target).expect("it was a route"),
-        apps: dependency.app_ids.iter().map(app).collect(),
-    };
-    let edges: Vec<Edge> = calls.iter().map(edge).collect();
+fn with_places(calls: Vec<(Edge, Calls)>) -> Vec<Calls> {
+    let (edges, mut calls): (Vec<Edge>, Vec<Calls>) = calls.into_iter().unzip();
     for (entry, place) in calls.iter_mut().zip(places(&edges)) {
         entry.dependency.shared_as = place.map(|place| place.to_string());
     }
