@@ -118,10 +118,11 @@ impl AnnotationTable<'_> {
         details: &[Detail],
         labels: &[LabelSet],
     ) {
+        /// A window with its route, and a label set.
+        type Key = (u64, Option<u32>);
         // The order of the windows does not matter, because each event is in only one.
-        let mut windows: HashTable<((u64, Option<u32>), [Best<_>; 2])> = HashTable::new();
-        let hash =
-            |(window, set): (u64, Option<u32>)| xxh3_64_with_seed(&window.to_le_bytes(), set.unwrap_or(0).into());
+        let mut windows: HashTable<(Key, [Best<_>; 2])> = HashTable::new();
+        let hash = |(window, set): Key| xxh3_64_with_seed(&window.to_le_bytes(), set.unwrap_or(0).into());
         for (index, reference) in column.iter_mut().enumerate().filter(|(_, reference)| !reference.is_empty()) {
             let (time, response_time) = events[index];
             let (trace_id, message) = self.get(*reference);
