@@ -6,6 +6,7 @@
 #![allow(clippy::print_stderr, reason = "a measuring tool that a person or a script always reads")]
 
 mod routes;
+mod spans;
 
 use bytes::Bytes;
 use cluster::PartitionId;
@@ -184,14 +185,14 @@ fn main() {
         Some("merge") => merge(rounds),
         Some("redact-english") => redact_messages(&["The bank did not answer in time, so we try again. "], rounds),
         Some("redact-hostile") => redact_messages(&["-:", "数据库", "a='b' ", "/aB1xQ", "x7Kp2Qw9Lm4Zt8Rb "], rounds),
+        Some("otlp-repeated") => spans::read(spans::Attributes::Repeated, rounds),
+        Some("otlp-unique") => spans::read(spans::Attributes::Unique, rounds),
         Some("routes-aggregate") => routes::aggregate(rounds),
         Some("routes-merge") => routes::merge(rounds),
         Some("routes-flush") => routes::flush(rounds),
         Some("routes-scan") => routes::scan(rounds),
         _ => {
-            eprintln!(
-                "stages parse|details|labels|encode|decode|fold|merge|redact-(english|hostile)|routes-(aggregate|merge|flush|scan) [ROUNDS]"
-            );
+            eprintln!("stages STAGE [ROUNDS], with a stage of tests/costs/budget.txt that does not begin with `read-`");
             return;
         }
     }
