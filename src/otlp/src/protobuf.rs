@@ -199,7 +199,8 @@ fn read_fields<'a>(message: &'a [u8], span: &mut Span<'a>) -> Result<Undecoded<'
             KIND => rest.kind = fields.varint()?,
             NAME => rest.name = fields.bytes()?,
             TRACE_STATE => rest.trace_state = fields.bytes()?,
-            STATUS => rest.status = fields.bytes()?,
+            STATUS if rest.status.is_empty() => rest.status = fields.bytes()?,
+            STATUS => rest.status = worse_status(rest.status, fields.bytes()?),
             FLAGS => rest.flags = u32::from_le_bytes(fields.fixed()?),
             EVENT => rest.has_events |= !fields.bytes()?.is_empty(),
             LINK => rest.has_links |= !fields.bytes()?.is_empty(),
@@ -292,6 +293,12 @@ fn is_failed_operation(span: &[u8], failure: &str) -> Result<bool, Malformed> {
         }
     }
     Ok(has_failed && is_operation)
+}
+
+/// Protobuf allows a message to be split over several fields, so a later part must not hide the error of an earlier one.
+#[cold]
+fn worse_status<'a>(earlier: &'a [u8], later: &'a [u8]) -> &'a [u8] {
+    if is_error(earlier) == Ok(false) { later } else { earlier }
 }
 
 fn is_error(status: &[u8]) -> Result<bool, Malformed> {

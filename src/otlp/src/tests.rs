@@ -305,6 +305,19 @@ fn a_bad_span_does_not_affect_its_neighbours() {
 }
 
 #[test]
+fn an_error_counts_in_any_part_of_a_status() {
+    let good = protobuf(&span(1, &json!({}), &json!({})), false);
+    let error = varint_field(3, 2);
+    for other in [Vec::new(), bytes_field(2, b"no stock"), varint_field(3, 1)] {
+        for [first, second] in [[&error, &other], [&other, &error]] {
+            let span = [good.clone(), bytes_field(15, first), bytes_field(15, second)].concat();
+            let decoded = decode(&with_spans(&[span]), Encoding::Protobuf, &Rules::default()).unwrap();
+            assert_eq!(decoded.names(), ["unknown_service|work|0|error"]);
+        }
+    }
+}
+
+#[test]
 fn a_body_whose_spans_cannot_be_found_is_rejected() {
     let huge_length = b"\x0a\xff\xff\xff\xff\xff\xff\xff\xff\x7f";
     for body in [&huge_length[..], b"\x0a\x02\x12\x01", b"\x00\x00", b"\x0b", &[0x80; 11], b"{}"] {
