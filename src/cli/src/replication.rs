@@ -97,7 +97,7 @@ pub fn note(view: &ClusterView) -> Option<String> {
     let factor = usize::from(view.settings.replication_factor).max(1);
     let spare = nodes.checked_sub(view.partitions.len() * factor).filter(|spare| *spare > 0)?;
     Some(format!(
-        "\nnote: {spare} of {nodes} nodes can have no replica; a cluster of this size needs {} partitions (see Sizing in the manual)",
+        "\nnote: the partitions leave {spare} of {nodes} nodes without a replica; this size needs at least {} partitions (see Sizing in the manual)",
         nodes.div_ceil(factor)
     ))
 }

@@ -130,12 +130,12 @@ fn bytes_are_rounded_down_to_units_that_say_enough() {
 #[test]
 fn nodes_that_the_partitions_leave_without_a_replica_are_noted() {
     let mut view = view(100, None);
-    assert!(!Status::new(&view, &BTreeMap::new()).to_text().contains("no replica"));
+    assert!(!Status::new(&view, &BTreeMap::new()).to_text().contains("without a replica"));
     view.settings.replication_factor = 1;
     view.partitions.truncate(1);
     let nodes = view.nodes.len();
     let note = format!(
-        "note: {} of {nodes} nodes can have no replica; a cluster of this size needs {nodes} partitions",
+        "note: the partitions leave {} of {nodes} nodes without a replica; this size needs at least {nodes} partitions",
         nodes - 1
     );
     assert!(Status::new(&view, &BTreeMap::new()).to_text().contains(&note));
