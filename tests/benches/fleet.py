@@ -441,7 +441,7 @@ def compare_traces(options: argparse.Namespace, results: Results) -> None:
     traced = prepare_day(options, has_traces=True)
     results.turns({"hourmark": lambda: hourmark(options, plain), "traces": lambda: hourmark(options, traced)})
     check_isolation(results, results.runs["hourmark"] + results.runs["traces"])
-    results.check_ratio("ingest rate with trace IDs / without", results.ratio("hourmark", "traces", "load_s")[0], Expected(0.5, goal=0.75))
+    results.check_ratio("ingest rate with trace IDs / without", results.ratio("hourmark", "traces", "load_s")[0], Expected(0.63, goal=0.75))
 
 
 def load_and_read(options: argparse.Namespace, day: Day, retention: str) -> dict:
