@@ -48,7 +48,7 @@ class Shape(NamedTuple):
 
 BASELINE = Shape(3, 3)
 # Events per second, relative to the baseline.
-RATIOS = {Shape(9, 3): Expected(2.6), Shape(9, 12): Expected(3.3, goal=2.4)}
+RATIOS = {Shape(9, 3): Expected(2.7), Shape(9, 12): Expected(3.3, goal=2.4)}
 
 
 def shape(text: str) -> Shape:

@@ -156,7 +156,7 @@ class Processes:
 
 @dataclasses.dataclass(frozen=True)
 class Expected:
-    """A ratio as docs/reference/performance.md publishes it, and its goal. If the ratio is a cost, lower is better."""
+    """The best ratio that docs/reference/performance.md has published, and its goal. If the ratio is a cost, lower is better."""
 
     published: float
     goal: float | None = None
