@@ -2,12 +2,17 @@
 //!
 //! They wait for the next *tick* of the wall clock. Ticks are simultaneous on all nodes and for all partitions, so a partition needs one
 //! round for each tick, and a node's replicas share their fsyncs. Clocks that disagree only cause more rounds.
+//!
+//! The next request of such a sender is not even read until shortly before a tick. On its own, it would run with cold processor caches.
 
 use std::time::Duration;
 
 /// A request then waits for less than 200 ms on average, and is acknowledged within half a second.
 const TICKS_PER_SECOND: u32 = 3;
 const TICK_NS: u32 = 1_000_000_000_u32.div_ceil(TICKS_PER_SECOND);
+
+/// How long before a tick the waiting requests are read. A slow core reads 200 of them in this time. Any others wait for another tick.
+const READING_TIME: Duration = Duration::from_millis(30);
 
 /// Senders are counted over this many ticks. That is five seconds, the default interval of OpenTelemetry's SDKs.
 const WINDOW_TICKS: u128 = 5 * TICKS_PER_SECOND as u128;
@@ -45,9 +50,23 @@ pub fn until_tick(since_epoch: Duration) -> Duration {
     Duration::new(0, TICK_NS - since_epoch.subsec_nanos() % TICK_NS)
 }
 
+/// Returns the time until the requests that wait for a tick are next read.
+pub fn until_paced_reading(since_epoch: Duration) -> Duration {
+    until_tick(since_epoch + READING_TIME)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn requests_are_read_shortly_before_a_tick_whenever_they_arrive() {
+        for arrival in (0..2000).map(Duration::from_millis) {
+            let wait = until_paced_reading(arrival);
+            assert!(wait.as_millis() <= 333, "{arrival:?}");
+            assert!(until_tick(arrival + wait).abs_diff(READING_TIME).as_micros() == 0, "{arrival:?}");
+        }
+    }
 
     #[test]
     fn requests_wait_only_while_there_are_many_and_never_too_many_at_a_time() {

@@ -31,6 +31,8 @@ pub struct Exported {
     pub ignored: u64,
     /// The apps that have spans in it, but no requests.
     pub apps_without_requests: BTreeSet<String>,
+    /// Whether it has waited to share a write with other exports.
+    pub is_paced: bool,
 }
 
 /// Ingests an `ExportTraceServiceRequest`, and returns when its events are durable. `permit` must have reserved the bytes of `message`.
@@ -60,7 +62,9 @@ pub async fn export(
     intake.metrics().bytes.inc_by(sent.bytes.len() as u64);
     let traces = Arc::new(Traces { message: sent.bytes, encoding, rules, remarks: Mutex::default() });
     let submission = Submission { source: traces.clone(), producer: Some(identity), is_strict: false };
-    let receipt = intake.submit(submission, permit).await?;
+    let checked = intake.check(submission, permit).await?;
+    let is_paced = checked.is_paced();
+    let receipt = checked.deliver().await?;
     let Remarks { ignored, services, apps_without_requests, .. } = std::mem::take(&mut *traces.remarks());
     let mut response = PartialSuccess::of(&receipt.rejections);
     if receipt.rejections.count > 0 {
@@ -75,7 +79,7 @@ pub async fn export(
         tracing::warn!("{warning}");
         response.warn(warning);
     }
-    Ok(Exported { response, ignored, apps_without_requests })
+    Ok(Exported { response, ignored, apps_without_requests, is_paced })
 }
 
 /// Logs the 1st, 2nd, 4th, 8th such request and so on, because many senders never show the response.

@@ -98,6 +98,12 @@ struct Identified {
 }
 
 impl Checked<'_> {
+    /// Returns whether the request will wait for a tick. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn is_paced(&self) -> bool {
+        self.delivery.is_paced.load(Ordering::Relaxed)
+    }
+
     /// Stores the events, and returns when they are durable. Without an identity, they count again if the client sends them again.
     pub async fn deliver(self) -> Result<Receipt, Error> {
         let Checked { delivery, request, identified } = self;

@@ -1,6 +1,7 @@
 //! Tracks the open connections, so that an idle one can make room for a new one, and a request can notice that its client is gone.
 
 use super::gate::Peer;
+use super::pacing::PAUSE_MIN;
 use axum::body::Body;
 use axum::http::Response;
 use bytes::Bytes;
@@ -54,6 +55,18 @@ struct Socket {
 struct Activity {
     requests: usize,
     idle_since: Instant,
+    /// Whether a pause has just ended, and no request has claimed that yet.
+    has_paused: bool,
+    /// Whether the last request was an export that has waited for a tick.
+    is_paced: bool,
+    /// Whether input is waiting to be read.
+    is_waiting: bool,
+}
+
+impl Activity {
+    fn is_pausing(&self) -> bool {
+        self.requests == 0 && self.idle_since.elapsed() >= PAUSE_MIN
+    }
 }
 
 /// Keeps a connection in the list of open connections.
@@ -118,14 +131,46 @@ impl Link {
         Arc::new(Link {
             peer,
             socket: Mutex::new(Socket { stream, peeked: None }),
-            activity: Mutex::new(Activity { requests: 0, idle_since: Instant::now() }),
+            activity: Mutex::new(Activity {
+                requests: 0,
+                idle_since: Instant::now(),
+                has_paused: false,
+                is_paced: false,
+                is_waiting: false,
+            }),
             evicted: Notify::new(),
         })
     }
 
     pub fn begin_request(self: &Arc<Self>) -> Busy {
-        lock(&self.activity).requests += 1;
+        let mut activity = lock(&self.activity);
+        activity.has_paused |= activity.is_pausing();
+        activity.is_paced = false;
+        activity.requests += 1;
         Busy(self.clone())
+    }
+
+    /// Returns `true` once after each pause that a request has ended.
+    pub fn take_pause(&self) -> bool {
+        std::mem::take(&mut lock(&self.activity).has_paused)
+    }
+
+    /// Notes that the request in progress has waited for a tick.
+    pub fn mark_paced(&self) {
+        lock(&self.activity).is_paced = true;
+    }
+
+    /// Returns whether the connection has paused after a paced export. If so, it is not evicted until [`Link::end_waiting`].
+    pub fn begin_waiting(&self) -> bool {
+        let mut activity = lock(&self.activity);
+        activity.is_waiting = activity.is_paced && activity.is_pausing();
+        activity.is_waiting
+    }
+
+    pub fn end_waiting(&self) {
+        let mut activity = lock(&self.activity);
+        activity.is_waiting = false;
+        activity.is_paced = false;
     }
 
     /// Returns when the connection must close to make room for another one. A request that arrived in the same instant is cut off, as
@@ -156,9 +201,9 @@ impl Link {
         .await;
     }
 
-    pub fn idle_since(&self) -> Option<Instant> {
+    fn idle_since(&self) -> Option<Instant> {
         let activity = lock(&self.activity);
-        (activity.requests == 0).then_some(activity.idle_since)
+        (activity.requests == 0 && !activity.is_waiting).then_some(activity.idle_since)
     }
 }
 

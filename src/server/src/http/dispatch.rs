@@ -6,7 +6,8 @@ use super::context::Context;
 use super::drain::SharedBody;
 use super::error::Problem;
 use super::kind::{is_ingest, is_query_or_write};
-use super::otlp::{Periodic, Transport, is_export, report_error, translate_error};
+use super::otlp::{Transport, is_export, report_error, translate_error};
+use super::pacing::{Paced, Periodic};
 use axum::body::Body;
 use axum::http::request::Parts;
 use axum::http::{Method, Request, Response, StatusCode, Version, header};
@@ -44,10 +45,10 @@ pub fn answer(
     let ends_with_client = head.version != Version::HTTP_2 && is_query_or_write(&head);
     let otlp = Transport::of(&head.uri, &head.headers);
     let is_export = is_export(&head.method, &head.uri, &head.headers);
-    if otlp.is_some() && link.idle_since().is_some_and(|since| since.elapsed() >= Periodic::PAUSE_MIN) {
+    let in_progress = link.begin_request();
+    if link.take_pause() && otlp.is_some() {
         head.extensions.insert(Periodic);
     }
-    let in_progress = link.begin_request();
     // Begun here, and boxed: every open connection has room for the future below, which therefore holds no request.
     let begun = match context.origins.intercept(&head).or_else(|| without_length(&head)) {
         Some(response) => Ok(ready(response).boxed()),
@@ -78,6 +79,9 @@ pub fn answer(
         context.origins.mark(response.headers_mut(), origin);
         if response.body().size_hint().exact().is_none_or(|bytes| bytes > SMALL_BYTES_MAX) {
             response = Box::pin(hold_until_sent(response, link.begin_request())).await;
+        }
+        if response.extensions().get::<Paced>().is_some() {
+            link.mark_paced();
         }
         Ok(with_date(response, &context))
     }

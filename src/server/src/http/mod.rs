@@ -24,6 +24,7 @@ mod limits;
 mod negotiation;
 mod origins;
 pub(crate) mod otlp;
+pub(crate) mod pacing;
 mod parameters;
 mod routes;
 mod server;

@@ -47,15 +47,6 @@ pub enum Transport {
     Grpc,
 }
 
-/// Marks an export whose connection was idle before it, so that its sender is not waiting to send the next one.
-#[derive(Debug, Clone, Copy)]
-pub struct Periodic;
-
-impl Periodic {
-    /// Longer than a round trip, and shorter than the usual intervals of SDKs, which are one and five seconds.
-    pub const PAUSE_MIN: std::time::Duration = std::time::Duration::from_millis(500);
-}
-
 impl Transport {
     /// Returns `None` unless both the path and the `Content-Type` are those of OTLP.
     pub fn of(uri: &Uri, headers: &HeaderMap) -> Option<Transport> {

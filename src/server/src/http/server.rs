@@ -14,6 +14,7 @@ use super::http2;
 use super::limits::Limits;
 use super::origins::Origins;
 use super::otlp::OtlpOnly;
+use super::pacing::serve_paced;
 use super::routes::Routes;
 use axum::http::{HeaderValue, Request, header};
 use cluster::environment::{Environment, Listener, write_lock};
@@ -27,7 +28,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use std::convert::Infallible;
 use std::io;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::{Arc, RwLock};
 use std::time::Duration;
 use tokio::sync::{Semaphore, watch};
@@ -175,10 +176,13 @@ impl Protocol for Context {
             }
         }
         let registration = self.connections.register(&link);
-        tokio::select! {
-            biased;
-            () = serve(&self, &link) => {}
-            () = link.evicted() => {}
+        {
+            let served = pin!(serve(&self, &link));
+            tokio::select! {
+                biased;
+                () = serve_paced(&link, &self.environment.clock, served) => {}
+                () = link.evicted() => {}
+            }
         }
         drop((registration, link, place));
     }

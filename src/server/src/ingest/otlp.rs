@@ -6,7 +6,8 @@ mod tests;
 use super::{errors, headers, receive};
 use crate::access::Caller;
 use crate::http::description::Binary;
-use crate::http::otlp::{Periodic, Transport};
+use crate::http::otlp::Transport;
+use crate::http::pacing::{Paced, Periodic};
 use crate::http::{Endpoints, Problem};
 use axum::Router;
 use axum::extract::{Request, State};
@@ -117,13 +118,17 @@ async fn export_traces(
     let transport = transport(&request)?;
     let outcome = accept(&receiver, transport, request).await.map_err(advise_exporter);
     errors::count_request(&receiver.intake, &key, outcome.as_ref().err());
-    let Exported { response, ignored, mut apps_without_requests } = outcome?;
+    let Exported { response, ignored, mut apps_without_requests, is_paced } = outcome?;
     apps_without_requests.retain(|app| key.check_app(app).is_ok());
     if !apps_without_requests.is_empty() {
         receiver.host.note_spans(apps_without_requests);
     }
     receiver.metrics.spans_ignored.inc_by(ignored);
-    Ok(transport.success(&response))
+    let mut response = transport.success(&response);
+    if is_paced {
+        response.extensions_mut().insert(Paced);
+    }
+    Ok(response)
 }
 
 /// Acknowledges and discards OpenTelemetry metrics.

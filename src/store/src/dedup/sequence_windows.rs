@@ -424,7 +424,9 @@ fn head_hash<T: Slot>(owner: &[u8], window: &SequenceWindow<T>) -> u64 {
 }
 
 fn slot_hash<T: Slot>(owner: &[u8], sequence: u64, slot: &T) -> u64 {
-    let mut bytes = vec![T::SALT, 1];
+    // Room for a half-filled page of body hashes, which is hashed twice for each export.
+    let mut bytes = Vec::with_capacity(1024);
+    bytes.extend([T::SALT, 1]);
     bytes.extend_from_slice(owner);
     bytes.extend_from_slice(&sequence.to_le_bytes());
     slot.encode(&mut bytes);
