@@ -2,6 +2,8 @@
 //!
 //! The exponential Golomb code of order `k` adds 2^k to a number. If the sum has `k + n + 1` bits, the code is `n` zeros, a one, and the
 //! sum without its highest bit. Unlike a Rice code, it stays short for the outliers that response times always have.
+//!
+//! Loops over codes run within `dispatch!`, so that they can use the processor's instructions for bits. Their callees must be inlined.
 
 /// The most bits that are written or read in one step: with up to seven bits of a begun byte, they fit into a `u64`.
 const STEP_BITS: u32 = 56;
@@ -113,19 +115,19 @@ impl<'a> BitReader<'a> {
         (next >> (zeros + 1) & mask(bits) | 1 << bits) - (1 << order)
     }
 
-    /// Reads as many codes of one order as `numbers` has. Short codes come from one load, which is several times as fast.
-    #[inline]
-    pub fn golombs(&mut self, order: u32, numbers: &mut [u64]) {
+    /// Reads and converts as many codes of one order as `numbers` has. Short codes come from one load, which is several times as fast.
+    #[inline(always)]
+    pub fn golombs<T>(&mut self, order: u32, numbers: &mut [T], convert: impl Fn(u64) -> T) {
         let (mut next, mut left) = (self.peek(), STEP_BITS);
         for number in numbers {
             let zeros = next.trailing_zeros();
             let (bits, length) = (zeros + order, 2 * zeros + 1 + order);
             if length > left {
-                *number = self.golomb(order);
+                *number = convert(self.golomb(order));
                 (next, left) = (self.peek(), STEP_BITS);
                 continue;
             }
-            *number = (next >> (zeros + 1) & mask(bits) | 1 << bits) - (1 << order);
+            *number = convert((next >> (zeros + 1) & mask(bits) | 1 << bits) - (1 << order));
             next >>= length;
             left -= length;
             self.position += length as usize;

@@ -23,6 +23,7 @@ use super::summary::Summary;
 use crate::domain::{EXACT_VALUES_MAX, MINUTES, ResponseTime};
 use crate::format::Error;
 use crate::format::codec::{Reader, put_bytes};
+use fearless_simd::{Level, dispatch};
 use std::hint::select_unpredictable;
 
 const LAYOUT: &str = "chunk of a series";
@@ -135,14 +136,18 @@ impl<'a> Chunk<'a> {
         out.extend_from_slice(self.0.get(1..).unwrap_or_default());
     }
 
-    #[inline]
     fn head(self) -> Result<Head<'a>, Error> {
+        dispatch!(Level::new(), _simd => self.read_head())
+    }
+
+    #[inline(always)]
+    fn read_head(self) -> Result<Head<'a>, Error> {
         let mut reader = Reader::new(LAYOUT, self.0);
         let flags = reader.byte()?;
         let unit = *UNITS.get(usize::from(flags >> SCALE_SHIFT)).ok_or(invalid("scale"))?;
         let summaries = Reader::new(LAYOUT, if flags & HAS_SUMMARIES == 0 { &[] } else { reader.bytes()? });
         let mut rest = BitReader::new(reader.take(reader.remaining())?);
-        let (mut windows, mut sizes, mut samples) = (0, [0; WINDOWS_MAX], 0);
+        let (mut windows, mut sizes) = (0, [0; WINDOWS_MAX]);
         let cells = sizes.get_mut(..=rest.golomb(0) as usize).ok_or(invalid("number of cells"))?;
         let (mut next, mut left) = (0, cells.len() as u64);
         while left > 0 {
@@ -156,10 +161,12 @@ impl<'a> Chunk<'a> {
             }
             windows |= (1 << next) - (1 << first);
         }
-        for size in cells {
-            *size = u8::try_from(rest.golomb(0) + 1).ok().filter(|size| *size <= SUMMARY).ok_or(invalid("size"))?;
-            samples += if *size == SUMMARY { 0 } else { usize::from(*size) };
+        rest.golombs(0, cells, |code| (code + 1).min(u8::MAX.into()) as u8);
+        if sizes.iter().fold(0, |largest, size| largest.max(*size)) > SUMMARY {
+            return Err(invalid("size"));
         }
+        let samples =
+            usize::from(sizes.iter().map(|size| if *size == SUMMARY { 0 } else { u16::from(*size) }).sum::<u16>());
         if rest.is_intact() { Ok(Head { unit, summaries, windows, sizes, samples, rest }) } else { Err(truncated()) }
     }
 }
@@ -323,6 +330,11 @@ impl Decoder {
 
     /// Reads the samples of the first cells.
     fn take_samples(&mut self, head: &mut Head<'_>, cells: usize) -> Result<(), Error> {
+        dispatch!(Level::new(), _simd => self.read_samples(head, cells))
+    }
+
+    #[inline(always)]
+    fn read_samples(&mut self, head: &mut Head<'_>, cells: usize) -> Result<(), Error> {
         let [first_order, gap_order] = self.take_tags(&mut head.rest, head.samples)?;
         self.orders.resize(self.orders.len().max(head.samples + EXACT_VALUES_MAX), 0);
         let mut count = 0;
@@ -348,6 +360,7 @@ impl Decoder {
     }
 
     /// Reads the tags of all samples. Returns the orders, which come before them.
+    #[inline(always)]
     fn take_tags(&mut self, bits: &mut BitReader<'_>, samples: usize) -> Result<[u32; 2], Error> {
         let orders = [bits.take(6) as u32, bits.take(6) as u32];
         let others = Some(bits.golomb(0)).filter(|others| *others < samples as u64).ok_or(invalid("number of tags"))?;
@@ -375,6 +388,7 @@ fn skip_order(samples: usize, exceptions: usize) -> u32 {
     (samples / exceptions).max(1).ilog2()
 }
 
+#[inline]
 fn invalid(field: &'static str) -> Error {
     Error::Invalid(LAYOUT, field)
 }

@@ -21,6 +21,7 @@ use super::{COUNT_MAX, Summary};
 use crate::domain::{EXACT_VALUES_MAX, ResponseTime};
 use crate::segment::bits::{BitReader, BitWriter, bit_length};
 use crate::segment::scale::{SCALE_MAX, UNITS, in_units, scale_for};
+use fearless_simd::{Level, dispatch};
 
 const OUTCOME_BITS: u32 = 12;
 const KEY_BITS: u32 = 11;
@@ -52,7 +53,9 @@ impl Summary {
         self.clear();
         let mut bits = BitReader::new(bytes);
         let unit = *UNITS.get(bits.take(3) as usize)?;
-        self.lanes.iter_mut().try_for_each(|lane| take_lane(&mut bits, lane, unit))?;
+        for lane in &mut self.lanes {
+            dispatch!(Level::new(), _simd => take_lane(&mut bits, lane, unit))?;
+        }
         for _ in 0..Some(bits.golomb(0)).filter(|statuses| *statuses < 1 << OUTCOME_BITS)? {
             self.statuses.push((bits.take(OUTCOME_BITS) as u16, bits.golomb(2)));
         }
@@ -91,6 +94,7 @@ fn put_lane(bits: &mut BitWriter<'_>, lane: &Lane, scale: usize) {
     }
 }
 
+#[inline(always)]
 fn take_lane(bits: &mut BitReader<'_>, lane: &mut Lane, unit: u64) -> Option<()> {
     lane.count = Some(bits.golomb(0)).filter(|count| *count <= COUNT_MAX)?;
     if lane.count == 0 {
@@ -122,7 +126,7 @@ fn take_lane(bits: &mut BitReader<'_>, lane: &mut Lane, unit: u64) -> Option<()>
     lane.bins.resize(width as usize, 0);
     for group in lane.bins.chunks_mut(GROUP_BINS) {
         if let Some(order) = bits.golomb(0).checked_sub(1) {
-            bits.golombs(order.min(63) as u32, group);
+            bits.golombs(order.min(63) as u32, group, |count| count);
         }
     }
     Some(())
