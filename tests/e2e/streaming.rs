@@ -366,3 +366,85 @@ fn lines_of_rejected_apps_are_reported_and_the_other_lines_count_once() {
     assert_counted("shop", 5, 1 + 4 + 5 + 9 + 11);
     assert_counted("shop-eu", 2, 3 + 7);
 }
+
+/// A Rails log of the app `a`, in which conmon has split each line. Each request ends after the next one has started.
+fn split_rails_log(requests: u64) -> Vec<String> {
+    let started = |number: u64| format!("[{number:08x}] Started GET \"/r{}\"", number % 2);
+    let completed = |number: u64| format!("[{number:08x}] Completed 200 OK in {number}ms");
+    let lines = (0..=requests).flat_map(|number| {
+        (number < requests).then(|| started(number)).into_iter().chain(number.checked_sub(1).map(completed))
+    });
+    lines
+        .flat_map(|line| [format!("{T} stdout P {}\n", &line[..15]), format!("{T} stdout F {}\n", &line[15..])])
+        .collect()
+}
+
+#[track_caller]
+fn counted_with_routes(node: &Node, end: u64) {
+    counted(node, end);
+    for route in [0, 1] {
+        let summary = node.query(&format!("/v1/summary?app_id=a&route=GET%20/r{route}"));
+        assert_eq!(summary["sum_ms"].as_f64(), Some((route..end).step_by(2).sum::<u64>() as f64));
+    }
+}
+
+#[test]
+fn a_followed_line_or_request_continues_after_a_restart_and_in_the_next_file() {
+    let cluster = single(&[]);
+    cluster.nodes[0].wait_for_breakdowns();
+    let log = cluster.directory.path().join("app.log");
+    let follow = || Send::start(&cluster, &["--follow", "app.log", "--state", "state", "--fixed-app", "a"]);
+    // The rotated file takes several reads, and both files end within a line.
+    let records = split_rails_log(6000);
+    append(&log, &records[..7].concat());
+    let send = follow();
+    counted(&cluster.nodes[0], 1);
+    assert_eq!(send.interrupt().0, Some(0));
+    append(&log, &records[7..23_001].concat());
+    fs::rename(&log, log.with_extension("log.1")).unwrap();
+    append(&log, &records[23_001..].concat());
+    let send = follow();
+    counted_with_routes(&cluster.nodes[0], 6000);
+    assert_eq!(send.interrupt().0, Some(0));
+}
+
+#[test]
+fn parts_are_not_joined_across_a_file_that_is_found_late() {
+    let cluster = single(&[]);
+    let log = cluster.directory.path().join("app.log");
+    // As from an unbuffered program, each line is followed by a record with only its line feed.
+    let records =
+        String::from_iter((0..9).map(|ms| format!("{T} stdout P {}{T} stdout F \n", event("a", T, &ms.to_string()))));
+    let records = Vec::from_iter(records.split_inclusive('\n'));
+    append(&log, &records[..5].concat());
+    let send = Send::following(&cluster);
+    counted(&cluster.nodes[0], 2);
+    assert_eq!(send.interrupt().0, Some(0));
+    fs::rename(&log, log.with_extension("log.2")).unwrap();
+    // The last line of the middle file is rejected, because the current file has been read before it.
+    append(&log.with_extension("log.1"), &[&records[5..12].concat(), records[0]].concat());
+    append(&log, &[records[1], &records[12..].concat()].concat());
+    let send = Send::following(&cluster);
+    eventually("the rejection", || send.told().contains("its parts are incomplete").then_some(()));
+    counted(&cluster.nodes[0], 9);
+}
+
+#[test]
+fn a_resumed_import_joins_lines_across_its_requests() {
+    let cluster = single(&[]);
+    cluster.nodes[0].wait_for_breakdowns();
+    let log = cluster.directory.path().join("app.log");
+    let send = |records: &[String], code: i32, resume: &str| {
+        fs::write(&log, records.concat()).unwrap();
+        // Each record is a request of its own.
+        cluster.nodes[0]
+            .run(code, &format!("send {} --fixed-app a --producer p --body-bytes 1B{resume}", log.display()))
+    };
+    let records = split_rails_log(6);
+    send(&records[..10], 0, "");
+    send(&records, 0, " --resume-at 10");
+    counted_with_routes(&cluster.nodes[0], 6);
+    send(&records, 0, "");
+    send(&[&records[..], &records[..1]].concat(), 1, "");
+    counted_with_routes(&cluster.nodes[0], 6);
+}

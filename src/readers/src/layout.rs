@@ -8,6 +8,7 @@ use crate::formats::objects;
 use crate::formats::quoted_lines::BREAK;
 use crate::formats::rows::Rows;
 use crate::formats::table::Table;
+use crate::joins::{Joins, Unfinished};
 use crate::kinds::Census;
 use crate::left_out::LeftOut;
 use crate::mapped::{Mapped, Shape, lines};
@@ -19,6 +20,7 @@ use crate::sink::Sink;
 use bytes::Bytes;
 use hourmark_model::domain::{Event, EventTime, ResponseTime, RouteKind, RouteTemplates};
 use hourmark_model::format::BatchBuilder;
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -222,6 +224,26 @@ impl Layout {
     pub fn as_written(&self, line: &[u8]) -> Vec<u8> {
         let has_breaks = self.table().is_some_and(|table| !table.is_w3c);
         line.iter().map(|byte| if has_breaks && *byte == BREAK { b'\n' } else { *byte }).collect()
+    }
+
+    /// Returns whether a line can depend on earlier ones, so that [`Layout::join`] is needed. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn has_joins(&self) -> bool {
+        self.joins().are_needed()
+    }
+
+    /// Completes each line with what the earlier ones say about it. It must get all lines of an input, in order, and returns as many.
+    /// Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn join<'t>(&self, lines: &'t [u8], unfinished: &mut Unfinished) -> Cow<'t, [u8]> {
+        self.joins().apply(lines, unfinished)
+    }
+
+    fn joins(&self) -> Joins<'_> {
+        self.reader.as_deref().map_or_else(Joins::default, |reader| Joins {
+            wrapper: reader.wrapper.as_ref(),
+            has_halves: matches!(&reader.main.shape, Shape::Log(log) if log.has_halves()),
+        })
     }
 
     /// Reads lines into a sink.

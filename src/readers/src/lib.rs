@@ -8,6 +8,7 @@
 //! |---|---|---|
 //! | [`recognise`] inspects the first [`HEAD_BYTES`] | `detect` | a [`Plan`]: stages and a [`Layout`] |
 //! | stages rewrite the stream (UTF-16, line ends, JSON arrays, XML) | `stages`, `formats` | one record per line |
+//! | lines that belong together are joined | `joins` | one request per line |
 //! | the layout unwraps and splits each line (table, JSON object, log) | `layout`, `reader`, `kinds`, `mapped`, `formats` | cells |
 //! | rules parse the cells as the user's [`Options`] say | `rules`, `cells` | events, [`Rejections`] and counts of what is [`LeftOut`] |
 //!
@@ -29,6 +30,7 @@ mod doubts;
 mod executor;
 mod expired;
 mod formats;
+mod joins;
 mod json;
 mod json_members;
 mod kinds;
@@ -68,6 +70,7 @@ pub use detect::{
 pub use executor::Series;
 pub use expired::Expired;
 pub use formats::rows::ColumnsChange;
+pub use joins::Unfinished;
 pub use layout::{Encoded, Layout};
 pub use left_out::{LeftOut, LeftOutSummary};
 pub use mapping::{DateOrder, DecimalMark, Mapping, OptionStyle, Unit};

@@ -127,7 +127,7 @@ impl<'a> Scan<'a> {
         self.omits_failures |= layout.omits_failures();
         let Scan { job, start, extent, catalog, tally, examples, .. } = self;
         let (job, start, catalog) = (*job, &*start, &*catalog);
-        let chunker = &Mutex::new(Chunker::new(lines, CHUNK_BYTES));
+        let chunker = &Mutex::new(Chunker::new(lines, CHUNK_BYTES).joining(layout));
         std::thread::scope(|scope| {
             // An early return drops `promises`, which stops the workers.
             let (order, promises) = sync_channel::<Promise>(CHUNKS_AHEAD * job.threads);

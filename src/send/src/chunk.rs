@@ -3,14 +3,17 @@
 //! Where it cuts depends only on the content, never on how the bytes arrive. So if the same input is sent again under the
 //! same producer, the same bodies get the same sequences, and a cluster that has counted one recognises it.
 //! The exception is a live pipe, whose lines must not wait for more: it is also cut by time.
+//!
+//! Lines that belong together are joined after they were cut, so that joining moves no cut.
 
 use super::buffer::Buffer;
 use super::pipe::is_stop;
 use super::uncounted::Uncounted;
 use bytes::Bytes;
-use hourmark_readers::REJECTIONS_LISTED_MAX;
 use hourmark_readers::ndjson::LINE_BYTES_MAX;
+use hourmark_readers::{Layout, REJECTIONS_LISTED_MAX, Unfinished};
 use memchr::{memchr, memchr_iter, memrchr};
+use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::io::{self, Read};
 use std::time::Duration;
@@ -81,6 +84,8 @@ pub struct Chunker<R> {
     /// Whether the last read ended because a line had waited long enough.
     has_waited: bool,
     uncounted: Uncounted,
+    layout: Layout,
+    unfinished: Unfinished,
 }
 
 impl<R: Read> Chunker<R> {
@@ -97,7 +102,14 @@ impl<R: Read> Chunker<R> {
             is_cut_by_time: false,
             has_waited: false,
             uncounted: Uncounted::Nothing,
+            layout: Layout::default(),
+            unfinished: Unfinished::default(),
         }
+    }
+
+    /// Joins the lines of the bodies as this layout needs it.
+    pub fn joining(self, layout: &Layout) -> Chunker<R> {
+        Chunker { layout: layout.clone(), ..self }
     }
 
     /// Also cuts before these lines, which are ascending.
@@ -122,6 +134,24 @@ impl<R: Read> Chunker<R> {
 
     /// Cuts off the next piece; `None` at the end of the stream.
     pub fn next_piece(&mut self) -> io::Result<Option<Piece>> {
+        let mut body = match self.cut_piece()? {
+            Some(Piece::Body(body)) => body,
+            None if !self.unfinished.is_empty() => Body { bytes: Bytes::new(), first_line: self.next_line, lines: 0 },
+            other => return Ok(other),
+        };
+        let mut joined = self.layout.join(&body.bytes, &mut self.unfinished);
+        if self.is_at_end && self.rest.is_empty() && !self.unfinished.is_empty() {
+            std::mem::take(&mut self.unfinished).finish(joined.to_mut());
+            body.lines = count_lines(&joined) as u64;
+            self.next_line = body.first_line + body.lines;
+        }
+        if let Cow::Owned(joined) = joined {
+            body.bytes = joined.into();
+        }
+        Ok((body.lines > 0).then_some(Piece::Body(body)))
+    }
+
+    fn cut_piece(&mut self) -> io::Result<Option<Piece>> {
         let (window, line_ends) = if self.is_large() { self.fill_large()? } else { self.fill_small()? };
         if self.rest.is_empty() {
             return Ok(None);

@@ -108,7 +108,7 @@ impl Flow<'_> {
         // The first line of each request in flight.
         let mut pending = BTreeSet::new();
         let mut next_piece = 0;
-        let chunker = Chunker::new(lines, self.body_bytes).not_counting(uncounted);
+        let chunker = Chunker::new(lines, self.body_bytes).not_counting(uncounted).joining(&plan.layout);
         // The chunker is either idle or reading. It is dropped at the end of the input, and if a failure interrupts its read.
         let mut idle = Some(chunker.cutting_before(&self.arguments.cuts));
         let mut reading: Option<BoxFuture<'static, Cut>> = None;

@@ -22,7 +22,7 @@ const PIPED_PARQUET_BYTES_MAX: u64 = 256 << 20;
 
 /// An input whose format has been detected.
 pub struct Input {
-    /// The content, with one record per line.
+    /// The content, with one record per line. They must be cut by a [`Chunker`](crate::Chunker) that joins them.
     pub lines: Box<dyn Read + Send>,
     /// The detected format. Its layout parses `lines`.
     pub plan: Plan,
@@ -152,7 +152,7 @@ impl Input {
             let is_cut = head.len() >= HEAD_BYTES
                 || (length.is_none() && memchr::memchr_iter(b'\n', &head).count() >= LINES_WITHOUT_EVENT_MAX);
             let plan = plan_or_failure(recognised, &name, fields, is_cut && !head.contains(&0))?;
-            (plan.lines(Cursor::new(head).chain(reader)), plan)
+            (plan.unjoined_lines(Cursor::new(head).chain(reader)), plan)
         };
         let plan = fields.applied_to(plan)?;
         let change = Arc::<OnceLock<ColumnsChange>>::default();

@@ -123,7 +123,7 @@ impl Preview {
         let read_as = input.plan.describe().unwrap_or_else(|| "NDJSON in the native format".to_owned());
         tell(format_args!("reading {file} as {read_as}"));
         let mut preview = Preview { file, read_as, ..Preview::default() };
-        let mut chunker = Chunker::new(input.lines, HEAD_BYTES);
+        let mut chunker = Chunker::new(input.lines, HEAD_BYTES).joining(&input.plan.layout);
         // One body with events is enough. A live pipe may never have more.
         while preview.events.is_empty() && preview.rejected.len() < SHOWN_MAX {
             match chunker.next_piece().map_err(|error| Failure::io(format!("reading {}", preview.file), &error))? {

@@ -142,7 +142,7 @@ impl Options {
         if let Some(document) = documents::recognise(head.start()) {
             return head.document(document);
         }
-        if let Some(Ok(plan)) = head.container().map(|wrapper| head.within(&wrapper))
+        if let Some(Ok(plan)) = head.container().map(|wrapper| head.joined(&wrapper).within(&wrapper))
             && plan.has_event
         {
             return Ok(plan);

@@ -2,6 +2,7 @@
 
 use crate::formats::documents::Document;
 use crate::formats::{gatling, jmeter_xml};
+use crate::joins::Joining;
 use crate::layout::Layout;
 use crate::stages::encoding::{CarriageReturns, Utf16};
 use crate::stages::json_values::JsonValues;
@@ -61,6 +62,17 @@ impl Step {
 impl Plan {
     /// The input, from its first byte, as one record a line.
     pub fn lines<'a>(&self, input: impl Read + Send + 'a) -> Box<dyn Read + Send + 'a> {
+        let lines = self.unjoined_lines(input);
+        if self.layout.has_joins() {
+            Box::new(Staged::new(lines, Box::new(Joining::new(self.layout.clone()))))
+        } else {
+            lines
+        }
+    }
+
+    /// Like [`Plan::lines`], for a caller that applies [`Layout::join`] itself. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn unjoined_lines<'a>(&self, input: impl Read + Send + 'a) -> Box<dyn Read + Send + 'a> {
         let rows = self.layout.rows().map(|stage| Box::new(stage) as Box<dyn Stage>);
         let stages = self.steps.iter().map(|step| step.stage()).chain(rows);
         stages.fold(Box::new(input), |input, stage| Box::new(Staged::new(input, stage)))

@@ -5,6 +5,7 @@ use super::{DetectError, Head, Origin, SAMPLED, SAMPLED_MAX};
 use crate::cells::record::{APP, FILTER, TIME};
 use crate::formats::logs::is_header;
 use crate::formats::wrappers::Wrapper;
+use crate::joins::{Joins, Unfinished};
 use crate::kinds::Outline;
 use crate::mapped::lines;
 use std::borrow::Cow;
@@ -22,20 +23,33 @@ impl Head<'_> {
         plain: impl FnOnce(&Self) -> Result<Plan, DetectError>,
     ) -> Result<Plan, DetectError> {
         let container = self.container();
-        let in_container = match container.as_ref().map(|wrapper| self.within(wrapper)) {
+        let in_container = match container.as_ref().map(|wrapper| self.joined(wrapper).within(wrapper)) {
             Some(Ok(plan)) if plan.has_event => return Ok(plan),
             other => other,
         };
         // A line that starts like a wrapper may be a whole record, as that of a load balancer which starts with its time.
-        let mut best = plain(self).or_else(|error| in_container.unwrap_or(Err(error)));
+        let best = plain(self).or_else(|error| in_container.unwrap_or(Err(error)));
         if best.as_ref().is_ok_and(|plan| plan.has_event)
             || !self.may_be_wrapped()
             || self.lines().next().is_none_or(is_header)
         {
             return best;
         }
-        let mut most = requests_in(&self.unwrapped(&container.unwrap_or_default()));
-        for wrapper in Wrapper::guesses(&Vec::from_iter(self.lines().take(SAMPLED_MAX))) {
+        let container = container.unwrap_or_default();
+        let joined = self.joined(&container);
+        joined.first_within(Wrapper::guesses(&Vec::from_iter(joined.lines().take(SAMPLED_MAX))), &container, best)
+    }
+
+    /// Returns the first plan that finds an event within one of the wrappers. Otherwise returns `best`, which is the result within
+    /// `outer`, unless an inner layer has more requests.
+    fn first_within(
+        &self,
+        wrappers: Vec<Wrapper>,
+        outer: &Wrapper,
+        mut best: Result<Plan, DetectError>,
+    ) -> Result<Plan, DetectError> {
+        let mut most = requests_in(&self.unwrapped(outer));
+        for wrapper in wrappers {
             let requests = requests_in(&self.unwrapped(&wrapper));
             match self.within(&wrapper) {
                 Ok(plan) if plan.has_event => return Ok(plan),
@@ -45,6 +59,12 @@ impl Head<'_> {
             }
         }
         best
+    }
+
+    /// Returns the head with each of the program's lines in one record of the wrapper.
+    pub(super) fn joined(&self, wrapper: &Wrapper) -> Head<'_> {
+        let joins = Joins { wrapper: Some(wrapper), has_halves: false };
+        Head { bytes: joins.apply(self.whole_lines(), &mut Unfinished::default()), steps: self.steps.clone(), ..*self }
     }
 
     pub(super) fn container(&self) -> Option<Wrapper> {

@@ -69,7 +69,10 @@ impl<'a> Outline<'a> {
     /// Returns `None` for a line without a path, which takes little time.
     pub fn of(line: &'a [u8]) -> Option<Outline<'a>> {
         let starts_path = |at: usize| line[..at].last().is_some_and(|before| b"\" \t=:\\".contains(before));
-        if !memchr::memchr_iter(b'/', line).any(starts_path) && memchr::memmem::find(line, b"Completed ").is_none() {
+        let has = |word: &str| memchr::memmem::find(line, word.as_bytes()).is_some();
+        if !memchr::memchr_iter(b'/', line).any(starts_path)
+            && !["Completed ", "] Sent ", "] Chunked "].into_iter().any(has)
+        {
             return None;
         }
         let mut fields = Vec::new();

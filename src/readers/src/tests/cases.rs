@@ -14,7 +14,7 @@ pub fn path(name: &str) -> PathBuf {
 pub struct Results {
     /// The apps, then the records that are left out.
     pub totals: Vec<String>,
-    routes: BTreeSet<String>,
+    pub routes: BTreeSet<String>,
     hours: BTreeSet<String>,
     pub rejected: u64,
     /// For each event, `+` for a success, `-` for a failure, or `?`.

@@ -44,6 +44,8 @@ pub struct Generations {
     /// When the directory was looked at, and the inode at the log's path then.
     surveyed: Option<(Instant, Option<u64>)>,
     /// Whether the user was told that rotated files may be missed.
+    /// Whether one of the `untracked` files may still become a generation.
+    has_candidates: bool,
     has_warned: bool,
     /// The patterns of the [similar](Name::Similar) names whose files the user was told are not read.
     reported_patterns: BTreeSet<u64>,
@@ -60,6 +62,10 @@ impl Generation {
             missed_since: None,
             was_recognized: false,
         }
+    }
+
+    fn is_current(&self) -> bool {
+        self.file.as_ref().is_some_and(|file| file.is_current)
     }
 
     /// Whether a file with its inode still has it.
@@ -83,6 +89,7 @@ impl Generations {
             all,
             untracked: Vec::new(),
             surveyed: None,
+            has_candidates: false,
             has_warned: false,
             reported_patterns: BTreeSet::new(),
         }
@@ -90,6 +97,27 @@ impl Generations {
 
     pub fn tracks(&self) -> Vec<Track> {
         self.all.iter().map(|generation| generation.track.clone()).collect()
+    }
+
+    /// Lets a generation continue the lines and requests of the one before it, unless a file between them may still be found.
+    pub fn inherit_unfinished(&mut self, number: usize) {
+        let (earlier, rest) = self.all.split_at_mut(number);
+        if let Some(before) = earlier.iter_mut().rfind(|before| !before.is_current()).filter(|_| !self.has_candidates) {
+            rest[0].track.unfinished = std::mem::take(&mut before.track.unfinished);
+        }
+    }
+
+    /// Returns the lines that a finished generation has left incomplete, once no other generation can continue them.
+    pub fn abandon_unfinished(&mut self, number: usize) -> Vec<u8> {
+        let mut lines = Vec::new();
+        let have_all_begun = !self.has_candidates
+            && self.all.iter().any(Generation::is_current)
+            && self.all.iter().all(|generation| generation.track.offset > 0);
+        let track = &mut self.all[number].track;
+        if track.is_finished && have_all_begun {
+            std::mem::take(&mut track.unfinished).finish(&mut lines);
+        }
+        lines
     }
 
     /// Has the next call of [`Generations::survey`] look at the directory.
@@ -227,6 +255,7 @@ impl Generations {
     /// Begins generations for files that have none.
     fn adopt(&mut self, files: Vec<LogFile>) {
         let before = std::mem::take(&mut self.untracked);
+        self.has_candidates = false;
         for mut file in files {
             if !file.is_current {
                 // It was rotated while nobody looked, or it is a copy of a generation that is known. By the second look the log's own
@@ -237,6 +266,7 @@ impl Generations {
                     .map_or_else(Instant::now, |(_, since)| *since);
                 let is_empty = file.length().is_ok_and(|length| length == 0);
                 let is_due = !is_empty && since.elapsed() >= SURVEY_EVERY;
+                self.has_candidates |= !is_empty && !is_due;
                 let is_rotated = is_due && self.is_rotated(file.name);
                 if is_due && !is_rotated {
                     self.report_unread(&mut file);

@@ -31,6 +31,7 @@ use hourmark_readers::{Layout, Plan, Records};
 use log_file::History;
 use split::{App, Skipped, Split};
 use state::{Pending, Sample, State, Store};
+use std::borrow::Cow;
 use std::cell::Cell;
 use std::io;
 use std::ops::Range;
@@ -156,9 +157,17 @@ impl Follower<'_> {
             self.generations.survey().map_err(|error| Failure::io(self.arguments.files[0].display(), &error))?;
             let mut has_backlog = false;
             for number in 0..self.generations.all.len() {
-                if let Some((body, plan)) = self.read(number, is_last)? {
-                    has_backlog |= 2 * body.bytes.len() > READ_BYTES || 2 * body.lines as usize > LINES_MAX;
-                    self.send(body, &plan).await?;
+                let Some((body, plan)) = self.read(number, is_last)? else {
+                    self.reject_unfinished(number).await?;
+                    continue;
+                };
+                let has_more = 2 * body.bytes.len() > READ_BYTES || 2 * body.lines as usize > LINES_MAX;
+                has_backlog |= has_more;
+                let body = self.join(number, body, &plan.layout);
+                self.send(body, &plan).await?;
+                // A line or a request can continue in the next file, which therefore waits until this one has been read.
+                if has_more && plan.layout.has_joins() {
+                    break;
                 }
             }
             if is_last {
@@ -221,10 +230,34 @@ impl Follower<'_> {
         }
         let first_line = track.lines + 1;
         track.advance(&bytes[..used]);
-        track.has_events = track.has_events || known.layout.encode(&lines).events > 0;
         (track.is_mid_line, track.read_up_at, track.is_finished) = (bytes[used - 1] != b'\n', None, false);
         (*read_at, *held_since) = (Instant::now(), None);
         Ok(Some((Body { bytes: lines.into(), first_line, lines: track.lines + 1 - first_line }, known)))
+    }
+
+    /// Completes the lines that were just read from a generation.
+    fn join(&mut self, number: usize, mut body: Body, layout: &Layout) -> Body {
+        if body.first_line == 1 {
+            self.generations.inherit_unfinished(number);
+        }
+        let track = &mut self.generations.all[number].track;
+        if let Cow::Owned(joined) = layout.join(&body.bytes, &mut track.unfinished) {
+            body.bytes = joined.into();
+        }
+        track.has_events = track.has_events || !track.unfinished.is_empty() || layout.encode(&body.bytes).events > 0;
+        body
+    }
+
+    /// Reports the lines of a generation whose last part will not come.
+    async fn reject_unfinished(&mut self, number: usize) -> Outcome {
+        let Generation { track, plan, .. } = &self.generations.all[number];
+        let Some(plan) = plan.as_ref().filter(|_| !track.unfinished.is_empty()).cloned() else { return Ok(()) };
+        let first_line = track.lines;
+        let bytes = Bytes::from(self.generations.abandon_unfinished(number));
+        match bytecount::count(&bytes, b'\n') as u64 {
+            0 => Ok(()),
+            lines => self.send(Body { bytes, first_line, lines }, &plan).await,
+        }
     }
 
     async fn send(&mut self, body: Body, plan: &Plan) -> Outcome {

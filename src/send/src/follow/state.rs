@@ -5,6 +5,7 @@ use super::split::Split;
 use super::track::Track;
 use bytes::Bytes;
 use hourmark_console::state_file::StateFile;
+use hourmark_readers::Unfinished;
 use serde::{Deserialize, Serialize};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -15,6 +16,9 @@ const MAGIC: &[u8] = b"hourmark follow 2\n";
 
 /// The same for a state that is followed by its [`Split`]. An older version must reject this file, or it would resend the whole batch.
 const MAGIC_WITH_SPLIT: &[u8] = b"hourmark follow 3\n";
+
+/// The same for a state that is followed by an optional [`Split`], and by what is [`Unfinished`] in each track.
+const MAGIC_WITH_UNFINISHED: &[u8] = b"hourmark follow 4\n";
 
 /// The state.
 #[derive(Debug, Serialize, Deserialize)]
@@ -71,7 +75,11 @@ impl Store {
 
     /// Returns when the state is durable.
     pub fn save(&self, state: &State) -> io::Result<()> {
+        let unfinished = Vec::from_iter(state.tracks.iter().map(|track| &track.unfinished));
         let (magic, content) = match &state.split {
+            split if unfinished.iter().any(|unfinished| !unfinished.is_empty()) => {
+                (MAGIC_WITH_UNFINISHED, postcard::to_allocvec(&(state, split, unfinished)))
+            }
             None => (MAGIC, postcard::to_allocvec(state)),
             Some(split) => (MAGIC_WITH_SPLIT, postcard::to_allocvec(&(state, split))),
         };
@@ -81,16 +89,24 @@ impl Store {
 }
 
 fn decode(bytes: &[u8]) -> Option<State> {
-    let rest = bytes.strip_prefix(MAGIC).or_else(|| bytes.strip_prefix(MAGIC_WITH_SPLIT))?;
+    let (magic, rest) = bytes.split_at_checked(MAGIC.len())?;
     let (checksum, content) = rest.split_first_chunk()?;
     if crc32c::crc32c(content) != u32::from_le_bytes(*checksum) {
         return None;
     }
-    if bytes.starts_with(MAGIC) {
-        return postcard::from_bytes(content).ok();
+    match magic {
+        MAGIC => postcard::from_bytes(content).ok(),
+        MAGIC_WITH_SPLIT => {
+            let (state, split): (State, Split) = postcard::from_bytes(content).ok()?;
+            Some(State { split: Some(split), ..state })
+        }
+        MAGIC_WITH_UNFINISHED => {
+            let (mut state, split, unfinished): (State, _, Vec<Unfinished>) = postcard::from_bytes(content).ok()?;
+            state.tracks.iter_mut().zip(unfinished).for_each(|(track, unfinished)| track.unfinished = unfinished);
+            Some(State { split, ..state })
+        }
+        _ => None,
     }
-    let (state, split): (State, Split) = postcard::from_bytes(content).ok()?;
-    Some(State { split: Some(split), ..state })
 }
 
 #[cfg(test)]

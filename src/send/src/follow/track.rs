@@ -1,6 +1,7 @@
 //! How far one generation of a log is read, and how it is known again after it was renamed, copied or compressed.
 
 use super::log_file::LogFile;
+use hourmark_readers::Unfinished;
 use serde::{Deserialize, Serialize};
 
 /// Bytes at the start that are remembered: more than a header has.
@@ -27,6 +28,9 @@ pub struct Track {
     pub is_finished: bool,
     /// The offset of the header that its rows go by, if its columns have changed.
     pub header_at: Option<u64>,
+    /// What the lines before the offset contribute to later ones.
+    #[serde(skip)]
+    pub unfinished: Unfinished,
     head: Vec<u8>,
     tail: Vec<u8>,
 }

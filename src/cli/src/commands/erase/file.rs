@@ -27,7 +27,8 @@ impl FileHours {
     pub fn read(path: &Path, fields: &Fields) -> Result<(FileHours, Option<FileHours>), Failure> {
         let input =
             Input::open(Some(path), None, fields, None).map_err(|failure| Failure { exit: Exit::Usage, ..failure })?;
-        let (mut chunker, mut found) = (Chunker::new(input.lines, CHUNK_BYTES), FileHours::default());
+        let mut chunker = Chunker::new(input.lines, CHUNK_BYTES).joining(&input.plan.layout);
+        let mut found = FileHours::default();
         let mut split = FileHours::default();
         let mut name = String::new();
         let failed = |error| Failure::new(Exit::Usage, format!("reading {}: {error}", path.display()));

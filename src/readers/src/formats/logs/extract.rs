@@ -184,6 +184,11 @@ impl Log {
         (self.request.is_some() && !is_of_balancer) || self.family() != Family::Words
     }
 
+    /// Returns whether the path of a request is in an earlier line than its duration.
+    pub fn has_halves(&self) -> bool {
+        matches!(self.splitter, Splitter::Sentence(sentence::Form::Completed))
+    }
+
     /// Heroku's router logs every request, so the output of the app adds none.
     #[inline(always)]
     pub fn is_of_other_program(&self, line: &[u8]) -> bool {

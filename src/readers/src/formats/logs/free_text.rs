@@ -31,7 +31,8 @@ pub fn recognise(lines: &[&[u8]], options: &Options) -> Option<Result<Recognised
     let mut candidates = Candidates::default();
     for (name, part) in numbered.into_iter().chain([(SECTION, Part::Section), ("path", Part::Path)]) {
         let sample = text(fields.part(&part, request.read(&fields)));
-        if !sample.is_empty() {
+        // The method is in an earlier line.
+        if !sample.is_empty() || (name == "method" && form == sentence::Form::Completed) {
             candidates.add(name, part, &sample, None);
         }
     }

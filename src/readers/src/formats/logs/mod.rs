@@ -23,7 +23,7 @@ mod words;
 mod writers;
 
 pub use extract::{Log, Spelling};
-pub use fields::{FIELDS_MAX, Fields, Part, Request, bare, is_seconds};
+pub use fields::{FIELDS_MAX, Fields, Part, Request, bare, closing_quote, is_seconds};
 pub use pairs::Family;
 pub use select::Recognised;
 pub use words::Words;

@@ -17,33 +17,66 @@ pub const DURATION: usize = 4;
 
 pub const METHODS: [&str; 7] = ["GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "OPTIONS"];
 
+/// The word before the request, in a line that was joined from two.
+pub const STARTED: &str = "Started";
+
 /// A longer line is a dump of something, and not a sentence.
 const WORDS_MAX: usize = 128;
 
 /// How a sentence names its request. Two loggers of one program often differ in this.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Form {
-    /// Rails has the path in an earlier line: `Completed 200 OK in 12ms`.
+    /// Rails and Phoenix have the path in an earlier line: `Completed 200 OK in 12ms`.
     Completed,
     /// Without the protocol next to it, a URL is more likely that of an outgoing call.
     Url,
     Path,
 }
 
+/// The first words of a line.
+pub struct Sentence<'a> {
+    line: &'a [u8],
+    pub spans: Vec<Range<usize>>,
+}
+
+impl<'a> Sentence<'a> {
+    pub fn of(line: &'a [u8]) -> Sentence<'a> {
+        let spans = std::iter::successors(word(line, 0), |last| word(line, last.end));
+        Sentence { line, spans: spans.take(WORDS_MAX).collect() }
+    }
+
+    /// Returns a word, which is empty if the line has fewer.
+    pub fn text(&self, at: usize) -> &'a [u8] {
+        self.spans.get(at).map_or(&[], |span| &self.line[span.clone()])
+    }
+
+    /// Returns whether a word announces the status of a request that has begun in an earlier line.
+    pub fn ends_request(&self, at: usize) -> bool {
+        is_status(self.text(at + 1))
+            && match self.text(at) {
+                b"Completed" => true,
+                // Programs send other things than responses too.
+                b"Sent" | b"Chunked" => self.text(at + 2) == b"in" && memmem::find(self.line, b"request_id=").is_some(),
+                _ => false,
+            }
+    }
+}
+
 /// Sets the fields of a line that tells of a request. The time may be missing.
 pub fn split(fields: &mut Fields<'_>) -> Option<Form> {
     let line = fields.line;
-    let words: Vec<Range<usize>> =
-        std::iter::successors(word(line, 0), |last| word(line, last.end)).take(WORDS_MAX).collect();
-    let text = |at: usize| words.get(at).map_or(&[][..], |word| &line[word.clone()]);
+    let all = Sentence::of(line);
+    let words = &all.spans;
+    let text = |at: usize| all.text(at);
     let (form, first, last) = (0..words.len()).find_map(|at| {
-        if text(at) == b"Completed" && is_status(text(at + 1)) {
+        if all.ends_request(at) {
             return Some((Form::Completed, at, at));
         }
         METHODS.iter().find(|method| method.as_bytes() == text(at))?;
         // A dash and a label can stand between them.
         if let Some(path) = (at + 1..=at + 3).find(|path| text(*path).starts_with(b"/")) {
-            return Some((Form::Path, at, path));
+            let is_joined = text(at.wrapping_sub(1)) == STARTED.as_bytes() && all.ends_request(path + 1);
+            return Some((if is_joined { Form::Completed } else { Form::Path }, at, path));
         }
         let has_protocol = [at.wrapping_sub(1), at + 2].iter().any(|near| text(*near).starts_with(b"HTTP/"));
         (has_protocol && is_url(text(at + 1))).then_some((Form::Url, at, at + 1))
@@ -68,7 +101,7 @@ pub fn split(fields: &mut Fields<'_>) -> Option<Form> {
     let status = others.find(|at| is_status(text(*at)) && duration_at(*at).is_none() && text(at + 1) != b"bytes")?;
     // Earlier times are those of whatever has collected the line.
     let time = times.iter().rfind(|time| time.start < words[first].start).or(times.first());
-    let [method, path] = [first, last].map(|at| words.get(at).filter(|_| form != Form::Completed));
+    let [method, path] = [first, last].map(|at| words.get(at).filter(|_| first != last));
     for (number, span) in
         [(TIME, time), (METHOD, method), (PATH, path), (STATUS, words.get(status)), (DURATION, Some(&duration))]
     {

@@ -5,11 +5,16 @@
 mod prefix;
 mod record;
 
+pub use prefix::cri_part;
+pub use record::{DOCKER_LINE_BYTES, docker_part};
+
 use crate::cells::record::{CELLS, FILTER};
+use crate::joins::Runtime;
 use crate::options::{FieldFilter, LabelField};
 use hourmark_model::domain::LabelName;
 use prefix::Prefix;
 use record::Record;
+use std::ops::Range;
 
 /// Enough for a pod, a timestamp and the prefix of a logger.
 const PREFIXES_MAX: usize = 3;
@@ -32,6 +37,14 @@ pub struct Wrapper {
 pub struct OuterFields {
     pub cells: Vec<(usize, String)>,
     pub labels: Vec<(LabelName, String)>,
+}
+
+/// A record of a container runtime, which may have only a part of a line.
+pub struct Part {
+    /// Where the program's output is in the record. It is not decoded.
+    pub text: Range<usize>,
+    pub is_stderr: bool,
+    pub is_last: bool,
 }
 
 impl Wrapper {
@@ -72,6 +85,15 @@ impl Wrapper {
             Some(Record::Docker) => "a Docker json-file log",
             Some(Record::Shipper(_)) => "the records of a log shipper",
             None => self.prefixes.first().map_or("", |prefix| prefix.name()),
+        }
+    }
+
+    /// Returns the container runtime that has written the outermost layer.
+    pub fn runtime(&self) -> Option<Runtime> {
+        match (self.record, self.prefixes.first()) {
+            (Some(Record::Docker), _) => Some(Runtime::Docker),
+            (None, Some(Prefix::Cri)) => Some(Runtime::Cri),
+            _ => None,
         }
     }
 

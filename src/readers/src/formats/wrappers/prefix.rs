@@ -1,5 +1,6 @@
 //! The words that container runtimes, their tools and loggers write before a line.
 
+use super::Part;
 use crate::cells::time::looks_like_time;
 use crate::charset::text;
 use hourmark_model::domain::parse_rfc3339;
@@ -121,6 +122,14 @@ impl Prefix {
             }
         }
     }
+}
+
+/// Takes a record of a CRI log apart. It may have its line ending.
+pub fn cri_part(record: &[u8]) -> Option<Part> {
+    let end = record.iter().rposition(|byte| !b"\r\n".contains(byte))? + 1;
+    let start = end - after_stream(&record[..end])?.len();
+    let (_, stream) = first_word(&record[..start]);
+    Some(Part { text: start..end, is_stderr: stream.starts_with(b"stderr"), is_last: !stream.ends_with(b" P ") })
 }
 
 #[inline]

@@ -1,5 +1,7 @@
 //! JSON records that hold a line in a string, as Docker and log shippers write them.
 
+use super::Part;
+use crate::formats::logs::closing_quote;
 use crate::formats::objects::for_each_field;
 use crate::json::scalar;
 use crate::json_members::entries;
@@ -9,9 +11,10 @@ use memchr::{memchr2, memmem};
 const KEYS: [&str; 9] = ["log", "message", "@message", "MESSAGE", "textPayload", "line", "_raw", "body", "msg"];
 
 /// Docker splits longer lines into several records.
-const DOCKER_LINE_BYTES: usize = 16 * 1024;
+pub const DOCKER_LINE_BYTES: usize = 16 * 1024;
 
-pub const PARTIAL: &str = "the container runtime has split this long line into parts, which are not joined";
+pub const PARTIAL: &str =
+    "the container runtime has split this line, and its parts are incomplete or longer than 1 MiB";
 const NO_RECORD: &str = "the line is not a record of Docker's json-file log";
 
 /// A kind of record.
@@ -55,11 +58,26 @@ impl Record {
     }
 }
 
+/// Takes a record of Docker apart.
+pub fn docker_part(record: &[u8]) -> Option<Part> {
+    let start = record.len() - docker_text(record)?.len();
+    let end = closing_quote(record, start)?;
+    let is_stderr = [&record[..start], &record[end..]].iter().any(|text| memmem::find(text, b"\"stderr\"").is_some());
+    let is_last = end - start < DOCKER_LINE_BYTES || docker_line(record, &mut Vec::new()) != Err(PARTIAL);
+    Some(Part { text: start..end, is_stderr, is_last })
+}
+
 /// Decodes the string in the field `log`.
 fn docker_line<'a>(line: &[u8], scratch: &'a mut Vec<u8>) -> Result<&'a [u8], &'static str> {
+    decode(docker_text(line).ok_or(NO_RECORD)?, DOCKER_LINE_BYTES, scratch)
+}
+
+/// Returns what follows the opening quote of the field `log`.
+#[inline]
+fn docker_text(line: &[u8]) -> Option<&[u8]> {
     const KEY: &[u8] = b"\"log\":";
-    let key = if line.get(1..=KEY.len()) == Some(KEY) { 1 } else { memmem::find(line, KEY).ok_or(NO_RECORD)? };
-    decode(line[key + KEY.len()..].trim_ascii_start().strip_prefix(b"\"").ok_or(NO_RECORD)?, DOCKER_LINE_BYTES, scratch)
+    let key = if line.get(1..=KEY.len()) == Some(KEY) { 1 } else { memmem::find(line, KEY)? };
+    line[key + KEY.len()..].trim_ascii_start().strip_prefix(b"\"")
 }
 
 /// Decodes a string from after its opening quote. With `part_bytes` or more, and no line feed at its end, it is only a part of a line.

@@ -1,0 +1,173 @@
+//! Joins the two lines of a request, where a framework logs the path at its start and the duration at its end.
+//!
+//! ```text
+//! [0b1e4c52] Started GET "/cart" for …        request_id=F5mNDJuU [info] GET /cart
+//! [0b1e4c52] Completed 200 OK in 20ms         request_id=F5mNDJuU [info] Sent 200 in 20ms
+//! ```
+//!
+//! The second line becomes `… Started GET /cart Completed 200 OK in 20ms`. Without a common ID nothing is joined, because the lines of
+//! concurrent requests are interleaved.
+
+use crate::formats::logs::sentence::{METHODS, STARTED, Sentence};
+use crate::formats::wrappers::Wrapper;
+use crate::mapped::trimmed;
+use memchr::{memchr_iter, memmem};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use xxhash_rust::xxh3::xxh3_64;
+
+/// Rails logs no end for a request without a route. A request is therefore forgotten when so many newer ones are open, or have started.
+const OPEN_MAX: usize = 10_000;
+const AGE_MAX: u64 = 100_000;
+
+/// Twice the length of a route's name, which has no IDs.
+const PATH_CHARACTERS_MAX: usize = 512;
+
+/// Shorter tags are more likely the numbers of processes or users.
+const ID_BYTES_MIN: usize = 8;
+
+/// The requests whose second line has not come yet.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Started {
+    /// By the hashes of their IDs.
+    open: BTreeMap<u64, Open>,
+    /// These hashes by the numbers of the requests.
+    by_age: BTreeMap<u64, u64>,
+    count: u64,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+struct Open {
+    number: u64,
+    /// The method and the path. `None` if requests with the same ID and different paths are open.
+    request: Option<String>,
+    /// How many requests have this ID.
+    copies: u32,
+}
+
+/// What a line says about the request with an ID.
+enum Half<'a> {
+    Start(String),
+    /// With the word and the status that say so.
+    End(&'a [u8]),
+}
+
+impl Started {
+    pub fn is_empty(&self) -> bool {
+        self.open.is_empty()
+    }
+
+    /// Returns the lines, with the request inserted into each one that ends it.
+    pub fn join(&mut self, wrapper: Option<&Wrapper>, lines: &[u8]) -> Vec<u8> {
+        let mut joined = Vec::with_capacity(lines.len());
+        let mut scratch = Vec::new();
+        for mut line in lines.split_inclusive(|byte| *byte == b'\n') {
+            let outer = trimmed(line.trim_ascii_end()).unwrap_or_default();
+            let text = wrapper.map_or(outer, |wrapper| wrapper.unwrap(outer, &mut scratch).unwrap_or_default());
+            match half(text) {
+                Some((id, Half::Start(request))) => self.start(id, request),
+                Some((id, Half::End(words))) => {
+                    if let Some((request, at)) = self.end(id).zip(memmem::find(line, words)) {
+                        joined.extend_from_slice(&line[..at]);
+                        joined.extend_from_slice(format!("{STARTED} {request} ").as_bytes());
+                        line = &line[at..];
+                    }
+                }
+                None => {}
+            }
+            joined.extend_from_slice(line);
+        }
+        joined
+    }
+
+    fn start(&mut self, id: u64, request: String) {
+        self.count += 1;
+        if let Some(open) = self.open.get_mut(&id) {
+            open.copies += 1;
+            open.request.take_if(|known| *known != request);
+        } else {
+            self.open.insert(id, Open { number: self.count, request: Some(request), copies: 1 });
+            self.by_age.insert(self.count, id);
+        }
+        while let Some(oldest) = self.by_age.first_entry()
+            && (self.open.len() > OPEN_MAX || self.count - oldest.key() > AGE_MAX)
+        {
+            self.open.remove(&oldest.remove());
+        }
+    }
+
+    fn end(&mut self, id: u64) -> Option<String> {
+        let open = self.open.get_mut(&id)?;
+        if open.copies > 1 {
+            open.copies -= 1;
+            return open.request.clone();
+        }
+        self.by_age.remove(&open.number);
+        self.open.remove(&id)?.request
+    }
+}
+
+/// Returns the hash of the ID of a line, and what follows that ID.
+fn half(line: &[u8]) -> Option<(u64, Half<'_>)> {
+    // Most lines of such a log are other messages, and splitting them into words would take most of the time.
+    let has = |word: &str| memmem::find(line, word.as_bytes()).is_some();
+    let id = request_id(line).filter(|_| [STARTED, "Completed", "request_id="].into_iter().any(has))?;
+    let words = Sentence::of(line);
+    let half = (0..words.spans.len()).find_map(|at| {
+        if words.ends_request(at) {
+            return Some(Half::End(&line[words.spans[at].start..words.spans[at + 1].end]));
+        }
+        let method = METHODS.iter().find(|method| method.as_bytes() == words.text(at))?;
+        let is_start = words.text(at.wrapping_sub(1)) == STARTED.as_bytes() || at + 2 == words.spans.len();
+        let path = words.text(at + 1);
+        (is_start && path.starts_with(b"/")).then(|| Half::Start(format!("{method} {}", escaped(path))))
+    })?;
+    Some((xxh3_64(id), half))
+}
+
+/// Returns the value of `request_id=`, or else the first tag in brackets that looks like an ID.
+fn request_id(line: &[u8]) -> Option<&[u8]> {
+    const KEY: &[u8] = b"request_id=";
+    let token = |start: usize| {
+        let is_of_id = |byte: &&u8| byte.is_ascii_alphanumeric() || b"-_".contains(byte);
+        &line[start..start + line[start..].iter().take_while(is_of_id).count()]
+    };
+    let tags = memchr_iter(b'[', line).map(|bracket| (bracket + 1, token(bracket + 1)));
+    let mut tags = tags.filter(|(start, tag)| {
+        tag.len() >= ID_BYTES_MIN && line.get(start + tag.len()) == Some(&b']') && tag.iter().any(u8::is_ascii_digit)
+    });
+    let named = memmem::find(line, KEY).map(|key| token(key + KEY.len())).filter(|id| !id.is_empty());
+    named.or_else(|| Some(tags.next()?.1))
+}
+
+/// Returns a path without its query, in characters that mean nothing to JSON or CSV. It is inserted into a line that is still wrapped.
+fn escaped(target: &[u8]) -> String {
+    let target = String::from_utf8_lossy(target);
+    let mut path = String::new();
+    for character in target.chars().take_while(|character| !"?;".contains(*character)).take(PATH_CHARACTERS_MAX) {
+        match character {
+            '"' | '\\' | ',' | '\0'..' ' => path += &format!("%{:02X}", u32::from(character)),
+            _ => path.push(character),
+        }
+    }
+    path
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn requests_that_never_end_are_forgotten() {
+        let mut started = Started::default();
+        for id in 0..=OPEN_MAX as u64 {
+            started.start(id, "GET /".to_owned());
+        }
+        assert_eq!((started.end(0), started.end(1)), (None, Some("GET /".to_owned())));
+        for _ in 0..=AGE_MAX {
+            started.start(0, "GET /".to_owned());
+            assert!(started.end(0).is_some());
+        }
+        assert!(started.is_empty() && started.by_age.is_empty());
+    }
+}

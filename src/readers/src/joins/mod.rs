@@ -1,0 +1,108 @@
+//! Joins the lines that belong together: the [`parts`] of a line in a container's log, and the two [`halves`] of a request.
+//!
+//! What an earlier line contributes is carried forward into the last one. So:
+//!
+//! - No line waits for a later one, and every line keeps its number.
+//! - The result depends only on the earlier lines, however they were divided into texts. [`Unfinished`] holds all that matters of them.
+//! - An import can cut its input into requests first, at the same places as the versions that joined nothing.
+
+mod halves;
+mod parts;
+
+pub use parts::Runtime;
+
+use crate::formats::wrappers::Wrapper;
+use crate::layout::Layout;
+use crate::stages::Stage;
+use halves::Started;
+use parts::Parts;
+use serde::{Deserialize, Serialize};
+use std::borrow::Cow;
+use std::io;
+
+/// What the lines of one layout need.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Joins<'a> {
+    pub wrapper: Option<&'a Wrapper>,
+    pub has_halves: bool,
+}
+
+/// The lines and requests of an input that have begun, but not ended. `--follow` stores it. Not part of the stable interface.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Unfinished {
+    parts: Parts,
+    started: Started,
+}
+
+/// Joins the lines of a stream.
+pub struct Joining {
+    layout: Layout,
+    unfinished: Unfinished,
+    /// The length of the held input, which has no line feed.
+    searched: usize,
+    /// The last line of the output if it is blank, because [`Unfinished::finish`] may replace it.
+    held: Vec<u8>,
+}
+
+impl Joins<'_> {
+    pub fn are_needed(self) -> bool {
+        self.has_halves || self.runtime().is_some()
+    }
+
+    /// Returns as many lines as it is given.
+    pub fn apply<'t>(self, lines: &'t [u8], unfinished: &mut Unfinished) -> Cow<'t, [u8]> {
+        let whole = self.runtime().map_or(Cow::Borrowed(lines), |runtime| unfinished.parts.join(runtime, lines));
+        if self.has_halves { Cow::Owned(unfinished.started.join(self.wrapper, &whole)) } else { whole }
+    }
+
+    fn runtime(self) -> Option<Runtime> {
+        self.wrapper?.runtime()
+    }
+}
+
+impl Unfinished {
+    /// Returns whether nothing is waiting for a later line.
+    pub fn is_empty(&self) -> bool {
+        self.parts.is_empty() && self.started.is_empty()
+    }
+
+    /// Appends the lines whose last part is missing to the last joined `lines` of an input, so that they are rejected.
+    pub fn finish(&mut self, lines: &mut Vec<u8>) {
+        if self.parts.is_empty() {
+            return;
+        }
+        // The last part was usually the last line, and then gets its number back.
+        if ends_with_blank_line(lines) {
+            lines.pop();
+        } else if lines.last().is_some_and(|last| *last != b'\n') {
+            lines.push(b'\n');
+        }
+        self.parts.finish(lines);
+    }
+}
+
+impl Joining {
+    pub fn new(layout: Layout) -> Joining {
+        Joining { layout, unfinished: Unfinished::default(), searched: 0, held: Vec::new() }
+    }
+}
+
+impl Stage for Joining {
+    fn step(&mut self, input: &[u8], is_end: bool, out: &mut Vec<u8>) -> io::Result<usize> {
+        let last_end = memchr::memrchr(b'\n', &input[self.searched..]).map_or(0, |end| self.searched + end + 1);
+        let used = if is_end { input.len() } else { last_end };
+        self.searched = input.len() - used;
+        self.held.extend_from_slice(&self.layout.join(&input[..used], &mut self.unfinished));
+        if is_end {
+            self.unfinished.finish(&mut self.held);
+        }
+        let kept = usize::from(!is_end && ends_with_blank_line(&self.held));
+        out.extend(self.held.drain(..self.held.len() - kept));
+        Ok(used)
+    }
+}
+
+fn ends_with_blank_line(lines: &[u8]) -> bool {
+    matches!(lines, [b'\n'] | [.., b'\n', b'\n'])
+}

@@ -1,0 +1,140 @@
+//! Lines that belong together: the parts of a line in a container's log, and the two lines of a request.
+
+use super::cases::results;
+use super::*;
+use proptest::prelude::*;
+
+const TIME: &str = "2026-12-22T20:15:03.000000000Z";
+
+fn request(ms: usize, padding: usize) -> String {
+    format!(r#"{{"service":"shop","path":"/cart","status":200,"duration_ms":{ms},"note":"{}"}}"#, "x".repeat(padding))
+}
+
+fn cri(stream: &str, text: &str, is_last: bool) -> String {
+    format!("{TIME} {stream} {} {text}\n", if is_last { 'F' } else { 'P' })
+}
+
+fn docker(stream: &str, text: &str, is_last: bool) -> String {
+    let log = serde_json::Value::from(format!("{text}{}", if is_last { "\n" } else { "" }));
+    format!("{{\"log\":{log},\"stream\":\"{stream}\",\"time\":\"{TIME}\"}}\n")
+}
+
+/// Returns the totals and the routes of an input without rejected lines.
+fn counted(input: &str, options: &str) -> (Vec<String>, Vec<String>) {
+    let (said, found) = results(input.as_bytes(), options).unwrap();
+    assert_eq!((found.rejected, &found.warnings[..]), (0, &[][..]), "{said}");
+    (found.totals.into_iter().filter(|total| !total.starts_with("left out")).collect(), Vec::from_iter(found.routes))
+}
+
+proptest! {
+    #[test]
+    fn the_parts_of_a_line_count_once_wherever_the_reader_has_stopped(
+        lines in prop::collection::vec((any::<bool>(), prop::collection::vec(0_usize..80, 0..4)), 1..8),
+        order in prop::collection::vec(any::<bool>(), 40),
+        lines_at_a_time in 1_usize..5,
+    ) {
+        let mut streams = [Vec::new(), Vec::new()];
+        for (ms, (is_stderr, cuts)) in lines.iter().enumerate() {
+            let (line, stream) = (request(ms, 0), if *is_stderr { "stderr" } else { "stdout" });
+            let mut rest = line.as_str();
+            for cut in cuts {
+                let part;
+                (part, rest) = rest.split_at(rest.len().min(*cut));
+                streams[usize::from(*is_stderr)].push(cri(stream, part, false));
+            }
+            streams[usize::from(*is_stderr)].push(cri(stream, rest, true));
+        }
+        let mut streams = streams.map(Vec::into_iter);
+        let mut records = Vec::from_iter(order.iter().filter_map(|is_stderr| streams[usize::from(*is_stderr)].next()));
+        records.extend(streams.into_iter().flatten());
+
+        let input = records.concat();
+        let mut found = events(&input, "");
+        found.sort();
+        prop_assert_eq!(found, Vec::from_iter((0..lines.len()).map(|ms| format!("shop 2026-12-22T20:15:03.000Z {ms}"))));
+
+        let plan = recognise(input.as_bytes(), true, &mapping("")).unwrap();
+        let (mut whole, mut resumed, mut saved) = (Vec::new(), Vec::new(), serde_json::to_vec(&Unfinished::default()).unwrap());
+        plan.lines(input.as_bytes()).read_to_end(&mut whole).unwrap();
+        for text in records.chunks(lines_at_a_time).map(<[String]>::concat) {
+            let mut unfinished = serde_json::from_slice(&saved).unwrap();
+            resumed.extend_from_slice(&plan.layout.join(text.as_bytes(), &mut unfinished));
+            saved = serde_json::to_vec(&unfinished).unwrap();
+        }
+        prop_assert_eq!(whole.iter().filter(|byte| **byte == b'\n').count(), records.len());
+        prop_assert_eq!(whole, resumed);
+    }
+}
+
+#[test]
+fn long_lines_are_joined_up_to_the_limit_and_an_unfinished_one_is_rejected() {
+    for record in [cri, docker] {
+        let split = |line: String| {
+            let parts = Vec::from_iter(line.as_bytes().chunks(16 << 10).map(|part| str::from_utf8(part).unwrap()));
+            let record = |(at, part): (usize, &&str)| {
+                record("stdout", part, at + 1 == parts.len()) + &record("stderr", "a", true)
+            };
+            String::from_iter(parts.iter().enumerate().map(record))
+        };
+        let unfinished = record("stdout", &request(4, 20_000)[..16 << 10], false);
+        let outcome = read(
+            [split(request(1, 40_000)), split(request(2, 2 << 20)), split(request(3, 0)), unfinished].concat(),
+            "",
+        );
+        assert_eq!(outcome.events, ["shop 2026-12-22T20:15:03.000Z 1", "shop 2026-12-22T20:15:03.000Z 3"]);
+        assert_eq!(outcome.rejected.len(), 2);
+        assert!(
+            outcome.rejected.iter().all(|why| why.contains("the container runtime has split")),
+            "{:?}",
+            outcome.rejected
+        );
+    }
+}
+
+#[test]
+fn the_two_lines_of_a_request_are_joined_in_any_wrapper() {
+    let rails = [
+        r#"[a1b2c3d4] Started GET "/cart/7?q=\"a,b\"" for 198.51.100.7 at 2026-12-22 20:15:03 +0000"#,
+        r#"[a1b2c3d5] [198.51.100.7] Started POST "/orders/a,b\c" for 198.51.100.7 at 2026-12-22 20:15:03 +0000"#,
+        "[a1b2c3d5] [198.51.100.7] Processing by OrdersController#create as HTML",
+        "[a1b2c3d5] [198.51.100.7] Completed 500 Internal Server Error in 30ms (Views: 1.2ms)",
+        "[a1b2c3d4] Completed 200 OK in 20ms (Views: 1.2ms | Allocations: 1859)",
+    ];
+    let phoenix = [
+        "20:15:03.100 request_id=F5mNDJuUoqQA-Ah [info] GET /cart/7",
+        r"20:15:03.100 request_id=F5mNDJuUoqQA_Bh remote_ip=198.51.100.7 [info] POST /orders/a,b\c",
+        "20:15:03.100 [info] Sent 200 in 9ms to the subscribers",
+        "20:15:03.130 request_id=F5mNDJuUoqQA_Bh remote_ip=198.51.100.7 [info] Chunked 500 in 30ms",
+        "20:15:03.120 request_id=F5mNDJuUoqQA-Ah [info] Sent 200 in 20000µs",
+    ];
+    let wrappers: [fn(&str) -> String; 4] = [
+        |line| format!("{TIME} {line}\n"),
+        |line| docker("stdout", line, true),
+        |line| cri("stdout", &line[..20], false) + &cri("stdout", &line[20..], true),
+        |line| format!("{{\"timestamp\":\"{TIME}\",\"message\":{}}}\n", serde_json::Value::from(line)),
+    ];
+    for (lines, wrap) in [rails, phoenix].into_iter().flat_map(|lines| wrappers.map(|wrap| (lines, wrap))) {
+        let input = lines.map(wrap).concat();
+        let (totals, routes) = counted(&input, "");
+        assert_eq!(totals, ["/cart 1 0 20 20", "/orders 1 1 30 30"], "{input}");
+        assert_eq!(routes, ["GET /cart/{id}", "POST /orders/a%2Cb%5Cc"], "{input}");
+        assert_eq!(counted(&input, "exclude=/cart*").0, ["/orders 1 1 30 30"]);
+    }
+}
+
+#[test]
+fn a_request_gets_no_route_unless_its_id_proves_it() {
+    let lines = [
+        "[a1b2c3d0] Completed 200 OK in 1ms",
+        "[12] Started GET \"/short-tag\"",
+        "[12] Completed 200 OK in 2ms",
+        "[web-1-production] Started GET \"/one\"",
+        "[web-1-production] Started GET \"/other\"",
+        "[web-1-production] Completed 200 OK in 4ms",
+        "[web-1-production] Completed 200 OK in 8ms",
+        "[web-1-production] Started GET \"/alone\"",
+        "[web-1-production] Completed 200 OK in 16ms",
+    ];
+    let input = lines.map(|line| format!("{TIME} {line}\n")).concat();
+    assert_eq!(counted(&input, "").0, ["- 4 0 15 8", "/alone 1 0 16 16"]);
+}
