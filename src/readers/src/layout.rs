@@ -181,6 +181,11 @@ impl Layout {
         self.reader.as_ref().is_some_and(|reader| reader.kinds.as_ref().is_some_and(|kinds| kinds.doubts(&reader.main)))
     }
 
+    /// See [`Log::is_last_resort`](crate::formats::logs::Log::is_last_resort).
+    pub(crate) fn is_last_resort(&self) -> bool {
+        matches!(self.mapped(), Some(Mapped { shape: Shape::Log(log), .. }) if log.is_last_resort())
+    }
+
     /// Returns the main layout of a log, which may have other kinds of lines too.
     pub(crate) fn log(&self) -> Option<&Mapped> {
         Some(&self.reader.as_ref().filter(|reader| reader.kinds.is_some())?.main)
@@ -205,24 +210,29 @@ impl Layout {
         self.reader.as_ref().filter(|reader| reader.wrapper.is_none())?.main.table()
     }
 
+    /// Like [`Layout::table`], or the table that is the wrapper.
+    fn outer_table(&self) -> Option<&Table> {
+        self.table().or_else(|| self.reader.as_ref()?.wrapper.as_ref()?.table())
+    }
+
     /// The stage that the rows of a table need.
     pub(crate) fn rows(&self) -> Option<Rows> {
-        self.table().map(Rows::new)
+        self.outer_table().map(Rows::new)
     }
 
     /// Whether the lines are those of a table, whose header says what they mean.
     pub fn is_table(&self) -> bool {
-        self.table().is_some()
+        self.outer_table().is_some()
     }
 
     /// The line that a file of some of these lines must begin with.
     pub fn header(&self) -> Option<&[u8]> {
-        self.table()?.top.last().map(Vec::as_slice)
+        self.outer_table()?.top.last().map(Vec::as_slice)
     }
 
     /// A line as it was in the input.
     pub fn as_written(&self, line: &[u8]) -> Vec<u8> {
-        let has_breaks = self.table().is_some_and(|table| !table.is_w3c);
+        let has_breaks = self.outer_table().is_some_and(|table| !table.is_w3c);
         line.iter().map(|byte| if has_breaks && *byte == BREAK { b'\n' } else { *byte }).collect()
     }
 

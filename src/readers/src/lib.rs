@@ -15,7 +15,7 @@
 //! The last two steps, and [`ndjson`], are the `reference` reader. Most lines skip it, because the `executor` remembers its results.
 //!
 //! Stages run in order over the whole input, in bounded memory. Chunks of lines can be parsed in parallel, and parsing a chunk again
-//! gives the same result. This crate opens no files and reads no clock, so nodes and the command line share it.
+//! gives the same result. This crate opens no files and has no clock of its own, so nodes and the command line share it.
 //!
 //! Ambiguous input is rejected with a message that shows each interpretation and the option that selects one.
 
@@ -63,6 +63,7 @@ mod text;
 mod vector;
 mod watch;
 
+pub use cells::clock::Clock;
 pub use detect::unsupported::{PARQUET_MAGIC, compression_of};
 pub use detect::{
     DetectError, HEAD_BYTES, Plan, Records, has_own_names, recognise, recognise_lines, recognise_parquet_rows,

@@ -195,6 +195,7 @@ impl Mapped {
         }
         let table = mapped.table().map(|table| (table.is_w3c, table.separator));
         mapped.rules.times.may_be_rounded = table.is_some();
+        mapped.requests.has_other_rows = table.is_some() && is_log && mapped.request_fields.iter().all(Option::is_some);
         if matches!(table, Some((true, _))) {
             mapped.rules.times.zone.get_or_insert_with(Zone::utc);
         }

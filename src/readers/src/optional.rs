@@ -234,13 +234,16 @@ impl<'a> Optional<'a> {
 
     #[inline]
     fn set_request(&mut self, request: Cow<'a, str>) {
+        fn parts(request: &str) -> Option<(&str, &str)> {
+            request_parts(request).or_else(|| Some(("", path_after_host(request)?)))
+        }
         let (method, route) = match request {
             Cow::Borrowed(request) => {
-                let Some((method, route)) = request_parts(request) else { return };
+                let Some((method, route)) = parts(request) else { return };
                 (Cow::Borrowed(method), Cow::Borrowed(route))
             }
             Cow::Owned(request) => {
-                let Some((method, route)) = request_parts(&request) else { return };
+                let Some((method, route)) = parts(&request) else { return };
                 (Cow::Owned(method.to_owned()), Cow::Owned(route.to_owned()))
             }
         };
@@ -392,6 +395,14 @@ pub fn request_parts(request: &str) -> Option<(&str, &str)> {
     let rest = rest.strip_prefix(' ').filter(|rest| is_target(rest))?;
     let end = memchr::memrchr2(b' ', b'?', rest.as_bytes()).filter(|space| rest[*space..].starts_with(" HTTP/"));
     Some((method, &rest[..end.unwrap_or(rest.len())]))
+}
+
+/// Returns the path of a URL without a scheme, such as `shop.example/cart`.
+pub fn path_after_host(url: &str) -> Option<&str> {
+    let (host, path) = url.split_at(url.find('/')?);
+    let (name, domain) = host.rsplit_once('.')?;
+    let is_name = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-".contains(&byte));
+    (is_name && domain.len() > 1 && domain.bytes().all(|byte| byte.is_ascii_lowercase())).then_some(path)
 }
 
 /// The value of one or more digits. It saturates.

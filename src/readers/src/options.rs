@@ -1,5 +1,6 @@
 //! All that a user says about an input: the [`Mapping`], the format of a log, the records to leave out, and further failures.
 
+use crate::cells::clock::Clock;
 use crate::cells::record::CELLS;
 use crate::mapping::Mapping;
 use crate::outcome::{ErrorStatuses, is_missing};
@@ -18,7 +19,7 @@ pub struct Options {
     pub mapping: Mapping,
     /// The format string of the nginx or Apache server that has written the log.
     pub log_format: Option<String>,
-    /// The time at which the offsets in an input without timestamps begin.
+    /// The time at which the offsets in an input without timestamps begin. It also gives timestamps without a year theirs.
     pub start: Option<EventTime>,
     /// The field that has the route.
     pub route: Option<String>,
@@ -39,6 +40,9 @@ pub struct Options {
     /// The field that has the message of a failure. Not part of the stable interface.
     #[doc(hidden)]
     pub error_message: Option<String>,
+    /// Gives timestamps without a year theirs, unless there is a `start`. Not part of the stable interface.
+    #[doc(hidden)]
+    pub clock: Option<Clock>,
     pub(crate) context: Context,
 }
 

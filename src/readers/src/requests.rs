@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`LeftOut::Filtered`] | it does not meet the user's condition |
 //! | [`LeftOut::Message`] | it has no response time, in a log with messages, and is not a failed request |
+//! | [`LeftOut::Message`] | in a table of a server's requests, its response time is -1, or it has none of a request's cells |
 //! | [`LeftOut::Connection`] | a proxy has logged neither a method, a path nor a response |
 //! | [`LeftOut::OtherTimer`] | its logger is one of [`OTHER_TIMERS`] |
 //! | [`LeftOut::InnerSpan`] and the other kinds of spans | see [`spans`](crate::spans) |
@@ -42,6 +43,8 @@ pub struct Requests {
     kind: Option<KindField>,
     is_load_test: bool,
     pub has_messages: bool,
+    /// Whether the input is a table that a log was exported to.
+    pub has_other_rows: bool,
     has_connections: bool,
     /// The apps whose own sidecar logs their requests. `None` if the format has checked that already.
     pub inbound_apps: Option<BTreeSet<Vec<u8>>>,
@@ -57,6 +60,7 @@ impl Requests {
             kind: choice.kind,
             is_load_test: choice.is_load_test,
             has_messages: choice.has_messages,
+            has_other_rows: false,
             has_connections: choice.has_connections,
             inbound_apps: None,
             labels: Labels::default(),
@@ -77,6 +81,9 @@ impl Requests {
             return Some(LeftOut::Filtered);
         }
         if self.has_messages && cells[VALUE].is_empty() && !is_failed_request(optional) {
+            return Some(LeftOut::Message);
+        }
+        if self.has_other_rows && is_other_row(cells, optional) {
             return Some(LeftOut::Message);
         }
         if self.has_connections
@@ -137,6 +144,14 @@ impl Requests {
             route => Cow::Borrowed(route),
         };
         is_excluded_as(optional.route_kind, &self.exclude, optional.method(), &route, name)
+    }
+}
+
+fn is_other_row(cells: &Cells<'_>, optional: &Optional<'_>) -> bool {
+    match &cells[VALUE][..] {
+        b"-1" => !is_failed_request(optional),
+        b"" => optional.route().is_empty() && optional.status().is_none(),
+        _ => false,
     }
 }
 

@@ -62,7 +62,13 @@ impl Rules {
             fixed_app: mapping.fixed_app.clone(),
             kinds: if let Some(KindField::Metric(metrics)) = choice.kind { metrics } else { &[] },
             is_value_end: choice.is_value_end,
-            times: Times { zone: mapping.timezone.clone(), order: mapping.date_order, may_be_rounded: false },
+            times: Times {
+                zone: mapping.timezone.clone(),
+                order: mapping.date_order,
+                may_be_rounded: false,
+                start: options.start,
+                clock: options.clock.clone(),
+            },
             marks: mapping.decimal.map_or(Marks::PointAssumed, Marks::Known),
             unit: choice.unit,
             offsets: options.start.zip(choice.offset_unit),
@@ -144,6 +150,7 @@ impl Rules {
         let reason = match error {
             TimeError::NoTime
             | TimeError::Rounded
+            | TimeError::NoYear
             | TimeError::NoZone
             | TimeError::AmbiguousZone
             | TimeError::SkippedByDst => Reason::BadTimestamp,
@@ -241,6 +248,7 @@ fn time_message(name: &str, time: &str, error: TimeError, option_style: OptionSt
              file"
                 .to_owned()
         }
+        TimeError::NoYear => format!("has no year; {write}"),
         TimeError::NoZone => {
             let option = option_style.option("timezone", "UTC");
             format!("has no time zone; pass {option}, or another zone such as Europe/Berlin or +01:00")

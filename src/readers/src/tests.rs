@@ -3,6 +3,7 @@
 mod annotations;
 mod cases;
 mod cost;
+mod exports;
 mod joins;
 mod json;
 mod kinds;

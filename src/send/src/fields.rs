@@ -1,12 +1,13 @@
 //! The flags that select the fields of an input. `send` and `erase --file` must be given the same flags.
 
+use cluster_base::environment::{Clock as _, SystemClock};
 use hourmark_console::failure::Failure;
 use hourmark_console::openapi;
 use hourmark_console::process::quoted;
 use hourmark_model::domain::{AppId, EventTime, Hour, RouteKind};
 use hourmark_model::zone::Zone;
 use hourmark_readers::{
-    DateOrder, DecimalMark, ErrorStatuses, FieldFilter, LabelField, Layout, Mapping, OptionStyle, Options, Plan,
+    Clock, DateOrder, DecimalMark, ErrorStatuses, FieldFilter, LabelField, Layout, Mapping, OptionStyle, Options, Plan,
     RoutePattern, Unit,
 };
 use std::path::PathBuf;
@@ -63,7 +64,7 @@ pub struct Fields {
     /// The log_format of nginx or the LogFormat of Apache with which the log was written
     #[arg(long, value_name = "FORMAT", allow_hyphen_values = true)]
     log_format: Option<String>,
-    /// Start of a load test whose results have only offsets, such as those of hey: 2026-11-22T20:15:00Z
+    /// Start of an input that has only offsets, as from hey, or dates without a year: 2026-11-22T20:15:00Z
     #[arg(long, value_name = "TIME", value_parser = start)]
     start: Option<EventTime>,
     /// Leave out the routes that match, such as '/health*' or 'OPTIONS *'. Can be repeated
@@ -107,6 +108,7 @@ impl Fields {
             Options::from(Mapping { app, fixed_app, time, value, unit, timezone, date_order, decimal, voice });
         options.log_format.clone_from(&self.log_format);
         options.start = self.start;
+        options.clock = Some(Clock::new(|| EventTime(SystemClock.since_epoch().as_millis() as u64)));
         options.filter.clone_from(&self.filter);
         options.error_statuses = self.error_status.clone().unwrap_or_default();
         options.route.clone_from(&self.route_field);

@@ -7,11 +7,11 @@ use crate::body::{Body, DecompressError};
 use crate::request::check_size;
 use crate::{authorization, body};
 use bytes::Bytes;
-use hourmark_model::domain::{ProducerId, RouteKind, Sequence};
+use hourmark_model::domain::{EventTime, ProducerId, RouteKind, Sequence};
 use hourmark_model::format::Batch;
 use hourmark_readers::BYTE_ORDER_MARK;
 use hourmark_readers::{
-    Encoded, Encoding, Format, HELD_BYTES_MAX, Mapping, OptionStyle, Options, PARQUET_MAGIC, Plan,
+    Clock, Encoded, Encoding, Format, HELD_BYTES_MAX, Mapping, OptionStyle, Options, PARQUET_MAGIC, Plan,
     REJECTIONS_LISTED_MAX, Rejections, compression_of, has_own_names, recognise,
 };
 use memchr::memmem::Finder;
@@ -190,7 +190,7 @@ impl Intake {
         if let Some(format) = sent.usual_format().filter(|_| options.is_none()) {
             return Ok(sent.unchanged(format, permit, None));
         }
-        let plan = match sent.plan(options) {
+        let plan = match sent.plan(options, EventTime(self.now().as_millis() as u64)) {
             Ok(plan) if plan.is_by_lines() && plan.layout.is_usual() => {
                 let hint = sent.hint(&plan);
                 let is_one_value =
@@ -320,9 +320,11 @@ impl Sent {
         )
     }
 
-    fn plan(&self, options: Option<&Options>) -> Result<Plan, Error> {
-        let unmapped = Options::from(Mapping { voice: OptionStyle::Parameters, ..Mapping::default() });
-        let (options, text) = (options.unwrap_or(&unmapped), self.bytes.trim_ascii());
+    fn plan(&self, options: Option<&Options>, now: EventTime) -> Result<Plan, Error> {
+        let unmapped = || Options::from(Mapping { voice: OptionStyle::Parameters, ..Mapping::default() });
+        let mut options = options.cloned().unwrap_or_else(unmapped);
+        options.clock = Some(Clock::new(move || now));
+        let text = self.bytes.trim_ascii();
         let planned = match self.declared {
             Declared::Format(Format::Batch) => return Err(Error::Unread(FIELDS_OF_BATCH.to_owned())),
             _ if text.starts_with(PARQUET_MAGIC) && text.ends_with(PARQUET_MAGIC) => {

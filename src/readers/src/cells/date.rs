@@ -27,6 +27,11 @@ pub enum Date {
         month: u32,
         day: u32,
     },
+    /// As syslog traditionally writes it.
+    WithoutYear {
+        month: u32,
+        day: u32,
+    },
     /// Day and month in either order. With a year of two digits, the year may also come first.
     Open {
         first: u32,
@@ -136,6 +141,7 @@ fn date(text: &str) -> Option<Date> {
     match (month, &numbers[..]) {
         (Some(month), &[(4, year), (1..=2, day)] | &[(1..=2, day), (4, year)])
         | (None, &[(4, year), (1..=2, month), (1..=2, day)]) => Some(Date::Known { year, month, day }),
+        (Some(month), &[(1..=2, day)]) => Some(Date::WithoutYear { month, day }),
         (Some(month), &[(1..=2, day), (2, year)]) => Some(Date::Known { year: 2000 + year, month, day }),
         (None, &[(1..=2, first), (1..=2, second), (digits @ (2 | 4), year)]) => {
             let is_short = digits == 2;

@@ -1,5 +1,6 @@
 //! Parses the text of cells into times and response times.
 
+pub mod clock;
 pub mod date;
 pub mod decimal;
 pub mod number;

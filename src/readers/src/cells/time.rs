@@ -1,5 +1,6 @@
 //! Reads a time from a cell: a number since 1970, or a date with a time of day, with its own zone or the user's.
 
+use super::clock::Clock;
 use super::date::{self, Date, DateTimeParts};
 use super::number::{self, Marks, Plain};
 use super::timestamp::epoch_ms;
@@ -28,6 +29,7 @@ pub enum TimeError {
     AmbiguousDigits,
     /// A spreadsheet has cut digits off, as in 1.79797E+12.
     Rounded,
+    NoYear,
     NoZone,
     /// Letters such as CST, which several zones use.
     AmbiguousZone,
@@ -46,6 +48,9 @@ pub struct Times {
     pub order: Option<DateOrder>,
     /// Whether a spreadsheet may have saved the input.
     pub may_be_rounded: bool,
+    /// A date without a year is the first such day from `start` on, or else the last one up to now.
+    pub start: Option<EventTime>,
+    pub clock: Option<Clock>,
 }
 
 /// The date that was read last, and its start. The next one is mostly the same, and needs no calendar then.
@@ -84,14 +89,15 @@ impl Times {
             return self.since_1970(&number);
         }
         let DateTimeParts { date, ms_of_day, zone } = date::spelled(text).ok_or(TimeError::NoTime)?;
-        let local = self.days(date)? * MS_PER_DAY + ms_of_day;
+        // A text with other words after its time is no time at all, whatever its date lacks.
+        let local = self.days(date).map(|days| days * MS_PER_DAY + ms_of_day);
         // Go writes `+0100 CET`, Java `+01:00[Europe/Paris]`, JavaScript `GMT+0100 (Central European Time)`.
         let first = zone.split([' ', '[', '(']).next().unwrap_or_default();
         let has_more_offsets = zone[first.len()..].trim_start().starts_with(['+', '-']);
         match offset_seconds(&zone.replace(' ', "")).or(offset_seconds(first).filter(|_| !has_more_offsets)) {
-            Some(seconds) => Ok(local - i64::from(seconds) * 1000),
+            Some(seconds) => Ok(local? - i64::from(seconds) * 1000),
             None if zone.len() <= 5 && zone.bytes().all(|byte| byte.is_ascii_alphabetic()) => {
-                self.in_zone(local, &zone)
+                self.in_zone(local?, &zone)
             }
             None => Err(TimeError::NoTime),
         }
@@ -121,6 +127,7 @@ impl Times {
     fn days(&self, date: Date) -> Result<i64, TimeError> {
         let days = match date {
             Date::Known { year, month, day } => date::days(year, month, day),
+            Date::WithoutYear { month, day } => return self.days_without_year(month, day),
             Date::Open { first, second, year, is_short, .. } => match self.order.or(date.shown_order()) {
                 Some(DateOrder::DayFirst) => date::days(year, second, first),
                 Some(DateOrder::MonthFirst) => date::days(year, first, second),
@@ -129,6 +136,19 @@ impl Times {
             },
         };
         days.ok_or(TimeError::NoTime)
+    }
+
+    fn days_without_year(&self, month: u32, day: u32) -> Result<i64, TimeError> {
+        let reference = self.start.or_else(|| Some(self.clock.as_ref()?.now())).ok_or(TimeError::NoYear)?;
+        let reference_day = reference.0.cast_signed() / MS_PER_DAY;
+        // That is the reference's year or the next one. The date of another time zone differs by at most a day.
+        let year = 1970 + (reference_day / 365) as u32;
+        let mut days = (year - 5..=year + 4).filter_map(|year| date::days(year, month, day));
+        let found = match self.start {
+            Some(_) => days.find(|days| *days >= reference_day - 1),
+            None => days.rfind(|days| *days <= reference_day + 1),
+        };
+        found.ok_or(TimeError::NoTime)
     }
 
     /// The moment at which the clocks of the user's zone showed `local`. `letters`: the abbreviation beside the time, if any.
@@ -275,7 +295,8 @@ mod tests {
     }
 
     fn read(text: &str, zone: &str, order: &str) -> Result<String, TimeError> {
-        let times = Times { zone: zone.parse().ok(), order: order.parse().ok(), may_be_rounded: true };
+        let times =
+            Times { zone: zone.parse().ok(), order: order.parse().ok(), may_be_rounded: true, ..Times::default() };
         times.read(text.as_bytes(), &mut None).map(|time| time.to_string())
     }
 
@@ -336,6 +357,26 @@ mod tests {
         assert_eq!(read("01/02/2026 20:15", "+01:00", "dmy").as_deref(), Ok("2026-02-01T19:15:00.000Z"));
         assert_eq!(read("01/02/2026 20:15", " 01:00", "mdy").as_deref(), Ok("2026-01-02T19:15:00.000Z"));
         assert_eq!(read("22/12/2026 20:15Z", "", "mdy"), Err(TimeError::NoTime));
+    }
+
+    #[test]
+    fn a_date_without_a_year_is_the_last_one_or_the_first_after_the_start() {
+        let time = |text: &str| Times::default().read(text.as_bytes(), &mut None).unwrap();
+        let new_year = time("2026-12-31T23:30:00Z");
+        let by_clock =
+            Times { zone: "+01:00".parse().ok(), clock: Some(Clock::new(move || new_year)), ..Times::default() };
+        let by_start = Times { start: Some(time("2019-12-01T00:00:00Z")), ..by_clock.clone() };
+        for (times, text, expected) in [
+            (&by_clock, "Dec 31 23:59:00", "2026-12-31T22:59:00Z"),
+            (&by_clock, "Jan  1 00:29:00", "2026-12-31T23:29:00Z"),
+            (&by_clock, "Jan  2 15:00:00", "2026-01-02T14:00:00Z"),
+            (&by_clock, "Feb 29 15:00:00", "2024-02-29T14:00:00Z"),
+            (&by_start, "Dec 22 15:00:00", "2019-12-22T14:00:00Z"),
+            (&by_start, "Jan  2 15:00:00", "2020-01-02T14:00:00Z"),
+        ] {
+            assert_eq!(times.read(text.as_bytes(), &mut None), Ok(time(expected)), "{text}");
+        }
+        assert_eq!(read("Jan  2 15:00:00", "UTC", ""), Err(TimeError::NoYear));
     }
 
     #[test]

@@ -10,7 +10,7 @@ use crate::optional::OptionalField::{
     self, ContentType, Error, ErrorMessage, Exception, GrpcStatus, Method, Operation, OtherApp, OtherError, Parent,
     Request, ResponseFlags, Route, Samples, SpanStatus, Status, Success, TraceId, Upgrade, Weight,
 };
-use crate::optional::request_parts;
+use crate::optional::{path_after_host, request_parts};
 use crate::options::Options;
 use crate::outcome::span_has_failed;
 use crate::spans::Kind;
@@ -174,6 +174,12 @@ impl Fields<'_> {
             (Parent, self.span_kind(chosen).and(any(&["parentspanid", "parentid"]))),
         ]);
         found.extend(exact);
+        found.push((Request, self.common(chosen, ROUTE_NAMES, |text| path_after_host(text).is_some())));
+        // The first rows of a table may all be messages.
+        found.push((
+            Request,
+            self.common(chosen, ROUTE_NAMES, str::is_empty).filter(|at| self.columns[*at].records == 0),
+        ));
         found.push((Status, any(STATUS_NAMES)));
         let code = self.common(chosen, &["code"], |text| matches!(text.parse::<u16>(), Ok(100..600)));
         found.push((Status, any(METHOD_NAMES).and(code)));

@@ -4,15 +4,18 @@ use super::plan::Plan;
 use super::{DetectError, Head, Origin, SAMPLED, SAMPLED_MAX};
 use crate::cells::record::{APP, FILTER, TIME};
 use crate::formats::logs::is_header;
+use crate::formats::rows::Rows;
 use crate::formats::wrappers::Wrapper;
 use crate::joins::{Joins, Unfinished};
 use crate::kinds::Outline;
 use crate::mapped::lines;
+use crate::stages::Stage as _;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 /// The fields of a wrapper that are used if the line has no timestamp or no app, the likeliest first.
-const TIME_FIELDS: &[&str] = &["time", "timestamp", "@timestamp", "date", "__REALTIME_TIMESTAMP"];
+const TIME_FIELDS: &[&str] =
+    &["time", "timestamp", "@timestamp", "date", "__REALTIME_TIMESTAMP", "_time", "TimeGenerated"];
 const APP_FIELDS: &[&str] =
     &["service", "container", "container_name", "kubernetes.container_name", "kubernetes.container.name"];
 
@@ -28,32 +31,46 @@ impl Head<'_> {
             other => other,
         };
         // A line that starts like a wrapper may be a whole record, as that of a load balancer which starts with its time.
-        let best = plain(self).or_else(|error| in_container.unwrap_or(Err(error)));
-        if best.as_ref().is_ok_and(|plan| plan.has_event)
-            || !self.may_be_wrapped()
-            || self.lines().next().is_none_or(is_header)
-        {
+        let mut best = plain(self).or_else(|error| in_container.unwrap_or(Err(error)));
+        let has_event = |result: &Result<Plan, DetectError>| result.as_ref().is_ok_and(|plan| plan.has_event);
+        if has_event(&best) || !self.may_be_wrapped() {
+            return best;
+        }
+        for table in Wrapper::of_table(&Vec::from_iter(self.lines().take(1))) {
+            let rows = self.joined(&table);
+            let wrappers = [table.clone()].into_iter().chain(rows.guesses_within(&table));
+            best = rows.first_within(wrappers, (0, 0), best);
+            if has_event(&best) {
+                return best;
+            }
+        }
+        if self.lines().next().is_none_or(is_header) {
             return best;
         }
         let container = container.unwrap_or_default();
         let joined = self.joined(&container);
-        joined.first_within(Wrapper::guesses(&Vec::from_iter(joined.lines().take(SAMPLED_MAX))), &container, best)
+        joined.first_within(joined.guesses_within(&container), requests_in(&joined.unwrapped(&container)), best)
     }
 
-    /// Returns the first plan that finds an event within one of the wrappers. Otherwise returns `best`, which is the result within
-    /// `outer`, unless an inner layer has more requests.
+    fn guesses_within(&self, outer: &Wrapper) -> Vec<Wrapper> {
+        outer.guesses(&Vec::from_iter(self.lines().take(SAMPLED_MAX)))
+    }
+
+    /// Returns the first plan that finds an event within one of the wrappers. Otherwise returns the error about the layer with the
+    /// most requests, which is the one that helps. `best` is the result so far, for a layer with `most` requests.
     fn first_within(
         &self,
-        wrappers: Vec<Wrapper>,
-        outer: &Wrapper,
+        wrappers: impl IntoIterator<Item = Wrapper>,
+        mut most: (usize, usize),
         mut best: Result<Plan, DetectError>,
     ) -> Result<Plan, DetectError> {
-        let mut most = requests_in(&self.unwrapped(outer));
         for wrapper in wrappers {
             let requests = requests_in(&self.unwrapped(&wrapper));
             match self.within(&wrapper) {
+                Ok(plan) if plan.has_event && plan.layout.is_last_resort() => {
+                    (best, most) = (Ok(plan), (0, usize::MAX))
+                }
                 Ok(plan) if plan.has_event => return Ok(plan),
-                // The error about the layer with the requests is the one that helps.
                 Err(error) if requests > most => (best, most) = (Err(error), requests),
                 _ => {}
             }
@@ -63,8 +80,15 @@ impl Head<'_> {
 
     /// Returns the head with each of the program's lines in one record of the wrapper.
     pub(super) fn joined(&self, wrapper: &Wrapper) -> Head<'_> {
-        let joins = Joins { wrapper: Some(wrapper), has_halves: false };
-        Head { bytes: joins.apply(self.whole_lines(), &mut Unfinished::default()), steps: self.steps.clone(), ..*self }
+        let bytes = if let Some(table) = wrapper.table() {
+            let mut rows = Vec::new();
+            // The rows before a header with other columns are enough for detection.
+            let _ = Rows::new(table).step(self.whole_lines(), true, &mut rows);
+            Cow::Owned(rows)
+        } else {
+            Joins { wrapper: Some(wrapper), has_halves: false }.apply(self.whole_lines(), &mut Unfinished::default())
+        };
+        Head { bytes, steps: self.steps.clone(), ..*self }
     }
 
     pub(super) fn container(&self) -> Option<Wrapper> {
@@ -136,7 +160,9 @@ impl Head<'_> {
         let mut lenders = vec![named];
         let has_app = mapping.app.is_some() || mapping.fixed_app.is_some();
         for (place, names, is_given) in [(TIME, TIME_FIELDS, mapping.time.is_some()), (APP, APP_FIELDS, has_app)] {
-            let Some(name) = names.iter().find_map(|name| fields.get(*name)).filter(|_| !is_given) else { continue };
+            let in_any_case = |name: &&str| fields.iter().find(|field| field.eq_ignore_ascii_case(name));
+            let found = names.iter().find_map(|name| fields.get(*name)).or_else(|| names.iter().find_map(in_any_case));
+            let Some(name) = found.filter(|_| !is_given) else { continue };
             for mut lender in lenders.clone() {
                 lender.cells[place] = Some(name.clone());
                 lenders.push(lender);

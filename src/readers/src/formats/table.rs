@@ -69,7 +69,7 @@ struct Role {
 }
 
 /// The form of a table.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Table {
     pub separator: u8,
     /// The number of its columns, without unnamed ones at the end.
@@ -77,7 +77,7 @@ pub struct Table {
     /// The header and the lines above it.
     pub top: Vec<Vec<u8>>,
     pub is_w3c: bool,
-    names: Vec<String>,
+    pub names: Vec<String>,
     /// For each column up to the last one that is used.
     roles: Vec<Role>,
     /// See [`Choice::labels`].
@@ -136,6 +136,24 @@ fn quoted(text: &[u8], separator: u8) -> Result<Option<(Cell<'_>, usize)>, Unclo
 }
 
 impl Table {
+    /// Returns a table for each separator that divides the first line into names. Any of its columns may be read, but not by `cells`.
+    pub fn with_first_line_as_header(lines: &[&[u8]]) -> Vec<Table> {
+        let candidates = SEPARATORS.into_iter().filter(|_| !lines.is_empty());
+        let tables =
+            candidates.filter_map(|separator| Some(candidate(lines, 0, separator, &Mapping::default())?.table));
+        let with_all_columns = |mut table: Table| {
+            table.roles = vec![Role { is_label: true, ..Role::default() }; table.width];
+            table.index_header();
+            table
+        };
+        tables.filter(|table| !table.is_w3c && !table.top.is_empty()).map(with_all_columns).collect()
+    }
+
+    fn index_header(&mut self) {
+        self.top_set = self.top.iter().map(|line| line.trim_ascii_end().to_vec()).collect();
+        self.name_set = self.names.iter().cloned().collect();
+    }
+
     /// The cells of a row; `None` for one that has nothing but separators. Sets its `optional` fields.
     #[inline]
     pub fn cells<'a>(
@@ -348,8 +366,7 @@ pub fn recognise(lines: &[&[u8]], options: &Options) -> Option<Result<(Table, Ch
                         ),
                     )));
                 }
-                table.top_set = table.top.iter().map(|line| line.trim_ascii_end().to_vec()).collect();
-                table.name_set = table.names.iter().cloned().collect();
+                table.index_header();
                 return Some(Ok((table, choice)));
             }
             Err(why) => why,

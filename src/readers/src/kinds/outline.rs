@@ -86,6 +86,8 @@ impl<'a> Outline<'a> {
             || fields.iter().any(|(name, value)| value.starts_with('"') || role_of(name) == Some(Role::Route));
         let mut words = Fields::new(line);
         match (family != Family::Json && !has_request_field()).then(|| sentence::split(&mut words)).flatten() {
+            // A function that logs its requests has one of these for each as well.
+            Some(Form::Report) => None,
             Some(form) => Some(Outline {
                 line,
                 family: Family::Words,
@@ -155,7 +157,7 @@ impl<'a> Outline<'a> {
     pub fn typical(&self) -> String {
         if let Some((form, words)) = &self.sentence {
             let request = match form {
-                Form::Completed => "Completed",
+                Form::Report | Form::Completed => "Completed",
                 Form::Url => "GET http://a/ HTTP/2",
                 Form::Path => "GET /",
             };

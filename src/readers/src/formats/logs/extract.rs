@@ -94,6 +94,7 @@ pub enum Writer {
         has_requests: bool,
     },
     Heroku,
+    Lambda,
     /// `authority` is the number of that word. `inbound` has the authorities whose own sidecars write to this log.
     Envoy {
         authority: usize,
@@ -189,12 +190,19 @@ impl Log {
         matches!(self.splitter, Splitter::Sentence(sentence::Form::Completed))
     }
 
-    /// Heroku's router logs every request, so the output of the app adds none.
+    /// Returns whether the lines have neither routes nor outcomes, so that any other requests in the input are a better choice.
+    pub fn is_last_resort(&self) -> bool {
+        self.writer == Writer::Lambda
+    }
+
+    /// Heroku's router and Lambda log every request, so the output of the app adds none.
     #[inline(always)]
     pub fn is_of_other_program(&self, line: &[u8]) -> bool {
-        matches!(self.writer, Writer::Heroku)
-            && memmem::find(line, b" dyno=").is_none()
-            && memmem::find(line, b"[router]").is_none()
+        match self.writer {
+            Writer::Heroku => memmem::find(line, b" dyno=").is_none() && memmem::find(line, b"[router]").is_none(),
+            Writer::Lambda => !line.starts_with(sentence::REPORT),
+            _ => false,
+        }
     }
 
     /// Returns false if the line does not have the layout.
@@ -218,7 +226,7 @@ impl Log {
     #[inline(always)]
     pub fn proxy_flags(&self, fields: &Fields<'_>) -> Option<ProxyFlags> {
         match &self.writer {
-            Writer::Other | Writer::Heroku => None,
+            Writer::Other | Writer::Heroku | Writer::Lambda => None,
             Writer::Haproxy { .. } => {
                 let is_other = is_haproxy_connection(fields);
                 Some(ProxyFlags { was_cut_off: !is_other && haproxy_was_cut_off(fields.raw(8)), is_other })

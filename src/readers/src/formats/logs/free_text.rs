@@ -10,6 +10,7 @@ use crate::charset::text;
 use crate::optional::OptionalField;
 
 const NAME: &str = "an application's text log";
+const REPORTS_NAME: &str = "the REPORT lines of AWS Lambda";
 
 /// Returns `None` if no line is such a sentence, or if the user has named a field for the response time.
 pub fn recognise(lines: &[&[u8]], options: &Options) -> Option<Result<Recognised, String>> {
@@ -38,7 +39,9 @@ pub fn recognise(lines: &[&[u8]], options: &Options) -> Option<Result<Recognised
     }
     let chosen = candidates.choose(&candidates.complete(options, [Some(SECTION), None, Some("duration")]));
     let optional = vec![(OptionalField::Method, Part::Field(METHOD)), (OptionalField::Status, Part::Field(STATUS))];
-    Some(chosen.map_err(|why| unclear(NAME, &why)).map(|choice| {
+    let (name, writer) =
+        if form == sentence::Form::Report { (REPORTS_NAME, Writer::Lambda) } else { (NAME, Writer::Other) };
+    Some(chosen.map_err(|why| unclear(name, &why)).map(|choice| {
         let (cells, labels) = (candidates.cells(&choice), candidates.labels(&choice));
         let log = Log {
             splitter: Splitter::Sentence(form),
@@ -47,8 +50,8 @@ pub fn recognise(lines: &[&[u8]], options: &Options) -> Option<Result<Recognised
             optional,
             labels,
             value: Value::default(),
-            writer: Writer::Other,
+            writer,
         };
-        Recognised { log, choice, name: NAME.to_owned() }
+        Recognised { log, choice, name: name.to_owned() }
     }))
 }

@@ -20,12 +20,17 @@ pub const METHODS: [&str; 7] = ["GET", "POST", "PUT", "PATCH", "DELETE", "HEAD",
 /// The word before the request, in a line that was joined from two.
 pub const STARTED: &str = "Started";
 
+/// The start of a line in [`Form::Report`].
+pub const REPORT: &[u8] = b"REPORT RequestId: ";
+
 /// A longer line is a dump of something, and not a sentence.
 const WORDS_MAX: usize = 128;
 
 /// How a sentence names its request. Two loggers of one program often differ in this.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Form {
+    /// AWS Lambda has only a duration: `REPORT RequestId: 0b1e4c52 Duration: 93.68 ms`.
+    Report,
     /// Rails and Phoenix have the path in an earlier line: `Completed 200 OK in 12ms`.
     Completed,
     /// Without the protocol next to it, a URL is more likely that of an outgoing call.
@@ -68,6 +73,10 @@ pub fn split(fields: &mut Fields<'_>) -> Option<Form> {
     let all = Sentence::of(line);
     let words = &all.spans;
     let text = |at: usize| all.text(at);
+    if line.starts_with(REPORT) && text(3) == b"Duration" {
+        fields.set(DURATION, words.get(4)?.start, words.get(5)?.end);
+        return Some(Form::Report);
+    }
     let (form, first, last) = (0..words.len()).find_map(|at| {
         if all.ends_request(at) {
             return Some((Form::Completed, at, at));

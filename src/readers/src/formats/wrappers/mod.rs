@@ -2,6 +2,7 @@
 //!
 //! Lines are unwrapped one by one, after an import has cut its input into requests. Every version therefore cuts at the same places.
 
+mod column;
 mod prefix;
 mod record;
 
@@ -9,8 +10,10 @@ pub use prefix::cri_part;
 pub use record::{DOCKER_LINE_BYTES, docker_part};
 
 use crate::cells::record::{CELLS, FILTER};
+use crate::formats::table::Table;
 use crate::joins::Runtime;
 use crate::options::{FieldFilter, LabelField};
+use column::Column;
 use hourmark_model::domain::LabelName;
 use prefix::Prefix;
 use record::Record;
@@ -22,6 +25,7 @@ const PREFIXES_MAX: usize = 3;
 /// The layers around the lines of an input, from the outside in.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Wrapper {
+    column: Option<Box<Column>>,
     record: Option<Record>,
     prefixes: Vec<Prefix>,
     /// The names of its fields that are read as cells.
@@ -61,13 +65,19 @@ impl Wrapper {
         Some(wrapper).filter(|wrapper| *wrapper != Wrapper::default())
     }
 
-    /// Returns the other wrappers that some lines seem to have. Each has one more layer than the one before it.
-    pub fn guesses(lines: &[&[u8]]) -> Vec<Wrapper> {
+    /// Returns a wrapper for each column of a table that may have the lines of a log.
+    pub fn of_table(lines: &[&[u8]]) -> Vec<Wrapper> {
+        let of_column = |column| Wrapper { column: Some(Box::new(column)), ..Wrapper::default() };
+        Column::all(lines).into_iter().map(of_column).collect()
+    }
+
+    /// Returns the wrappers with further layers that some lines seem to have. Each has one more layer than the one before it.
+    pub fn guesses(&self, lines: &[&[u8]]) -> Vec<Wrapper> {
         // Messages can have another wrapper than requests, which have paths.
         let with_paths = Vec::from_iter(lines.iter().copied().filter(|line| line.contains(&b'/')));
         let next =
             |outer: &Wrapper| Some(outer.with_next_layer(&with_paths).or_else(|| outer.with_next_layer(lines))?.0);
-        std::iter::successors(next(&Wrapper::of_container(lines).unwrap_or_default()), next).collect()
+        std::iter::successors(next(self), next).collect()
     }
 
     /// Returns the first text that fits, among those within the wrappers that one line seems to have.
@@ -82,15 +92,22 @@ impl Wrapper {
     /// What people call the wrapper.
     pub fn name(&self) -> &'static str {
         match self.record {
+            _ if let Some(table) = self.table() => table.name(),
             Some(Record::Docker) => "a Docker json-file log",
             Some(Record::Shipper(_)) => "the records of a log shipper",
             None => self.prefixes.first().map_or("", |prefix| prefix.name()),
         }
     }
 
+    /// Returns the table that is the outermost layer.
+    pub fn table(&self) -> Option<&Table> {
+        Some(&self.column.as_ref()?.table)
+    }
+
     /// Returns the container runtime that has written the outermost layer.
     pub fn runtime(&self) -> Option<Runtime> {
         match (self.record, self.prefixes.first()) {
+            _ if self.column.is_some() => None,
             (Some(Record::Docker), _) => Some(Runtime::Docker),
             (None, Some(Prefix::Cri)) => Some(Runtime::Cri),
             _ => None,
@@ -105,8 +122,12 @@ impl Wrapper {
 
     /// Calls `each` with the name and the value of every field around a line.
     pub fn for_each_field(&self, line: &[u8], each: &mut dyn FnMut(&str, &str)) {
+        if let Some(column) = &self.column {
+            column.for_each_field(line, each);
+        }
         if self.record.is_some() {
-            Record::for_each_field(line, each);
+            let cell = self.column.as_ref().and_then(|column| column.unwrap(line).ok());
+            Record::for_each_field(cell.as_deref().unwrap_or(line), each);
         }
         // A line that cannot be unwrapped is rejected, so its fields do not matter.
         let _ = self.peel(line, &mut Vec::new(), |prefix, text| prefix.for_each_field(text, each));
@@ -145,7 +166,10 @@ impl Wrapper {
         scratch: &'a mut Vec<u8>,
         mut each: impl FnMut(Prefix, &[u8]),
     ) -> Result<&'a [u8], &'static str> {
-        let mut line = self.record.map_or(Ok(line), |record| record.unwrap(line, scratch))?;
+        let mut line = match &self.column {
+            Some(column) => self.unwrap_row(column, line, scratch)?,
+            None => self.record.map_or(Ok(line), |record| record.unwrap(line, scratch))?,
+        };
         for &prefix in &self.prefixes {
             let rest = prefix.strip(line).unwrap_or(line);
             let removed = &line[..line.len() - rest.len()];
@@ -156,6 +180,16 @@ impl Wrapper {
             line = rest;
         }
         Ok(line)
+    }
+
+    /// Returns what is within a row, and within the record in that row.
+    fn unwrap_row<'a>(&self, column: &Column, row: &[u8], scratch: &'a mut Vec<u8>) -> Result<&'a [u8], &'static str> {
+        let cell = column.unwrap(row)?;
+        *scratch = match self.record.filter(|_| !cell.is_empty()) {
+            Some(record) => record.unwrap(&cell, &mut Vec::new())?.to_vec(),
+            None => cell,
+        };
+        Ok(scratch)
     }
 
     fn is_of_container(&self) -> bool {
@@ -171,9 +205,9 @@ impl Wrapper {
     /// Adds the most common layer within this wrapper, and also returns how many lines have that layer.
     fn with_next_layer(&self, lines: &[&[u8]]) -> Option<(Wrapper, usize)> {
         let mut scratch = Vec::new();
-        let is_outermost = *self == Wrapper::default();
+        let may_have_record = self.record.is_none() && self.prefixes.is_empty();
         let layers = lines.iter().filter_map(|line| match self.unwrap(line, &mut scratch).ok()? {
-            object @ [b'{', ..] => is_outermost.then(|| Some((Some(Record::of(object)?), None)))?,
+            object @ [b'{', ..] => may_have_record.then(|| Some((Some(Record::of(object)?), None)))?,
             text => Some((self.record, Some(Prefix::of(text).filter(|_| self.prefixes.len() < PREFIXES_MAX)?))),
         });
         let mut counts = Vec::new();
@@ -184,9 +218,7 @@ impl Wrapper {
             }
         }
         let ((record, prefix), count) = counts.into_iter().max_by_key(|(_, count)| *count)?;
-        Some((
-            Wrapper { record, prefixes: self.prefixes.iter().copied().chain(prefix).collect(), ..Wrapper::default() },
-            count,
-        ))
+        let prefixes = self.prefixes.iter().copied().chain(prefix).collect();
+        Some((Wrapper { column: self.column.clone(), record, prefixes, ..Wrapper::default() }, count))
     }
 }

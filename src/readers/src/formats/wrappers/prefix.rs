@@ -111,13 +111,13 @@ impl Prefix {
             }
             (Prefix::Syslog | Prefix::Text, [.., last]) => {
                 let starts =
-                    (1..=words.len().min(3)).rev().map(|count| words[..count].join(" ").replace(['[', ']'], ""));
+                    (1..=words.len().min(4)).rev().map(|count| words[..count].join(" ").replace(['[', ']'], ""));
                 // A level after the time would pass as the abbreviation of a time zone.
                 let mut starts =
                     starts.filter(|start| start.ends_with(|last: char| last.is_ascii_digit() || last == 'Z'));
                 starts.find(|start| looks_like_time(start)).iter().for_each(|time| name(&["time"], &[time]));
                 if self == Prefix::Syslog {
-                    name(&["program", "dyno"], &Vec::from_iter(last.split(['[', ']'])));
+                    name(&["program", "dyno"], &Vec::from_iter(last.trim_end_matches(':').split(['[', ']'])));
                 }
             }
         }
@@ -163,11 +163,14 @@ fn after_name(line: &[u8]) -> Option<&[u8]> {
     is_name.then_some(rest)
 }
 
-/// Skips `program[process]:`, which follows a time of up to three words and a host.
+/// Skips `program[process]:`, which follows a time of up to three words and a host. After a time such as `Jan  1 15:00:00`, the
+/// process is optional.
 fn after_program(mut line: &[u8]) -> Option<&[u8]> {
-    for _ in 0..5 {
+    let is_traditional = matches!(line, [b'A'..=b'Z', _, _, b' ', _, b'0'..=b'9', b' ', _, _, b':', _, _, b':', ..]);
+    for number in 0..5 {
         let (word, rest) = first_word(line.trim_ascii_start());
-        if word.first()?.is_ascii_alphabetic() && word.ends_with(b"]:") {
+        let end: &[u8] = if is_traditional && number == 4 { b":" } else { b"]:" };
+        if word.first()?.is_ascii_alphabetic() && word.ends_with(end) {
             return Some(rest);
         }
         line = rest;

@@ -8,7 +8,7 @@ use crate::json_members::entries;
 use memchr::{memchr2, memmem};
 
 /// The fields in which Fluent Bit, Filebeat, Vector, CloudWatch, journald, Google Cloud, Loki and Splunk keep the line.
-const KEYS: [&str; 9] = ["log", "message", "@message", "MESSAGE", "textPayload", "line", "_raw", "body", "msg"];
+pub const KEYS: [&str; 9] = ["log", "message", "@message", "MESSAGE", "textPayload", "line", "_raw", "body", "msg"];
 
 /// Docker splits longer lines into several records.
 pub const DOCKER_LINE_BYTES: usize = 16 * 1024;
