@@ -269,3 +269,56 @@ fn the_scope_of_a_key_comes_before_strictness_and_keeps_other_apps_out_of_the_me
         "{metrics}"
     );
 }
+
+fn archive() -> String {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats/cases/132-archive-with-weights.ndjson");
+    std::fs::read_to_string(path).unwrap()
+}
+
+#[test]
+fn an_archive_has_its_weights_without_a_flag_or_causes_a_warning() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let report = |text: &str| {
+        std::fs::write(file.path(), text).unwrap();
+        let ran = hourmark(&["report", file.path().to_str().unwrap(), "-o", "json"]);
+        let total = serde_json::from_slice::<Value>(&ran.stdout).unwrap()["total"].clone();
+        let has_warned = String::from_utf8(ran.stderr).unwrap().contains("pass --replay");
+        (total["count"].as_u64().unwrap(), total["error_count"].as_u64().unwrap(), has_warned)
+    };
+    assert_eq!(report(&archive()), (100, 1, false));
+    assert_eq!(report(&archive().replace("\":", "\": ")), (4, 1, true));
+    let unweighted = archive().replace(",\"weight\":33", "").repeat(2500);
+    assert_eq!(report(&(unweighted + &archive())), (10_004, 2501, true));
+}
+
+#[test]
+fn an_archive_counts_once_whether_or_not_it_is_compressed_and_whichever_version_has_sent_it() {
+    let cluster = single(&QUICK);
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    let files = |app: &str| {
+        let text = archive().replace("shop", app);
+        let compressed = zstd::encode_all(text.as_bytes(), 1).unwrap();
+        [("ndjson", text.into_bytes()), ("zst", compressed)].map(|(ending, bytes)| {
+            let path = cluster.directory.path().join(format!("{app}.{ending}"));
+            std::fs::write(&path, bytes).unwrap();
+            path.display().to_string()
+        })
+    };
+    for (app, order) in [("a", [0, 1, 1]), ("b", [1, 0, 1])] {
+        for file in order.map(|place| files(app)[place].clone()) {
+            let (code, told) = run(node, &["send", &file]);
+            assert_eq!(code, 0, "{told}");
+        }
+    }
+
+    // Earlier versions knew a file by its bytes. After `--again`, they marked that producer with an empty request.
+    for (app, body) in [("c", archive().replace("shop", "c")), ("d", String::new())] {
+        let [_, compressed] = files(app);
+        let hashed = [std::fs::read(&compressed).unwrap(), std::env::var("USER").unwrap_or_default().into()].concat();
+        node.post_surely(&format!("file-{:032x}", xxhash_rust::xxh3::xxh3_128(&hashed)), 0, &body);
+        let (code, told) = run(node, &["send", &compressed]);
+        assert!(code == 1 && told.contains("was not counted again"), "{told}");
+    }
+    assert_eq!(hours(node), ["a 2026-12-22T20 100 5840", "b 2026-12-22T20 100 5840", "c 2026-12-22T20 4 2000"]);
+}

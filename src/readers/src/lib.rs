@@ -64,6 +64,7 @@ mod vector;
 mod watch;
 
 pub use cells::clock::Clock;
+pub use detect::archive::Archive;
 pub use detect::unsupported::{PARQUET_MAGIC, compression_of};
 pub use detect::{
     DetectError, HEAD_BYTES, Plan, Records, has_own_names, recognise, recognise_lines, recognise_parquet_rows,

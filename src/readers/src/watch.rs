@@ -1,7 +1,9 @@
-//! Looks at a log from start to end, for what no single chunk shows: a unit that changes, and a label whose field never appears.
+//! Looks at a log from start to end, for what no single chunk shows: a unit that changes, a label whose field never appears, and
+//! weights that are not read.
 
 use crate::cells::record::VALUE;
-use crate::detect::Plan;
+use crate::detect::archive::{Archive, has_weight};
+use crate::detect::{HEAD_BYTES, Plan};
 use crate::layout::Layout;
 use hourmark_model::domain::{EventTime, OutcomeKind, ResponseTime};
 use memchr::{memchr, memmem};
@@ -21,6 +23,9 @@ const WINDOW: usize = 12;
 /// Units differ by 1,000 or 1,000,000. The ratio of two medians of few samples can be off by a factor of 4.
 const SUSPICIOUS_RATIOS: Range<u64> = 250..4_000_000;
 
+const UNREAD_WEIGHTS: &str = "some lines have the field weight, but each line counts as one request. If the input is from \
+    `hourmark events`, pass --replay. For other sampled events, pass --weight-field weight.";
+
 /// Watches one input. Not part of the stable interface.
 #[doc(hidden)]
 pub struct Watch {
@@ -29,6 +34,8 @@ pub struct Watch {
     unseen: Vec<(String, String)>,
     /// The name of the response time, while its unit is watched.
     field: Option<String>,
+    /// Up to this position, the lines are searched for weights.
+    weights_end: usize,
     position: usize,
     /// The next sample is the line after the first line feed from here on.
     next: usize,
@@ -48,6 +55,12 @@ impl Watch {
             layout: plan.layout.clone(),
             unseen: plan.later_fields.iter().map(key).collect(),
             field: log.filter(|log| log.rules.unit.is_some()).map(|log| log.rules.names[VALUE].clone()),
+            weights_end: match plan.archive {
+                _ if plan.layout.has_weights() => 0,
+                Archive::No if plan.layout.is_usual() => HEAD_BYTES,
+                Archive::No => 0,
+                Archive::Possibly | Archive::Yes => usize::MAX,
+            },
             position: 0,
             next: 0,
             line: None,
@@ -64,6 +77,10 @@ impl Watch {
         self.unseen.retain(|(_, key)| memmem::find(bytes, key.as_bytes()).is_none());
         let (start, mut warnings) = (self.position, Vec::new());
         self.position += bytes.len();
+        if start < self.weights_end && has_weight(bytes) {
+            self.weights_end = 0;
+            warnings.push(UNREAD_WEIGHTS.to_owned());
+        }
         while self.field.is_some() && self.next < self.position {
             let rest = &bytes[self.next - start..];
             let length = memchr(b'\n', rest).unwrap_or(rest.len());

@@ -7,8 +7,8 @@ use hourmark_console::process::quoted;
 use hourmark_model::domain::{AppId, EventTime, Hour, RouteKind};
 use hourmark_model::zone::Zone;
 use hourmark_readers::{
-    Clock, DateOrder, DecimalMark, ErrorStatuses, FieldFilter, LabelField, Layout, Mapping, OptionStyle, Options, Plan,
-    RoutePattern, Unit,
+    Archive, Clock, DateOrder, DecimalMark, ErrorStatuses, FieldFilter, LabelField, Layout, Mapping, OptionStyle,
+    Options, Plan, RoutePattern, Unit,
 };
 use std::path::PathBuf;
 
@@ -83,9 +83,10 @@ pub struct Fields {
     /// become exemplars
     #[arg(long, hide_short_help = true)]
     all_trace_ids: bool,
-    /// Read the output of `hourmark events` unchanged: with its route names, its weights and all its trace IDs
+    /// Read the output of `hourmark events` unchanged: with its route names, its weights and all its trace IDs. This is the
+    /// default if the first lines show that they are such output
     #[arg(long, hide_short_help = true)]
-    replay: bool,
+    pub(crate) replay: bool,
     /// Continue even if the first lines contain no valid event. An unrecognized format is read as NDJSON
     #[arg(long)]
     pub keep_going: bool,
@@ -132,14 +133,19 @@ impl Fields {
         plan
     }
 
-    /// Makes a plan read the weights, and name routes by the templates.
+    /// Makes a plan read the weights, and name routes by the templates. An archive is read as with `--replay`.
     pub fn applied_to(&self, mut plan: Plan) -> Result<Plan, Failure> {
-        plan.layout = plan.layout.with_templates(openapi::templates(&self.route_template, &self.openapi)?);
+        let is_replayed = self.replay || plan.archive == Archive::Yes;
+        if plan.archive == Archive::Yes {
+            "an archive of `hourmark events`".clone_into(&mut plan.name);
+        }
         plan.layout = plan
             .layout
-            .with_route_kind(if self.replay { RouteKind::Named } else { RouteKind::Raw })
-            .with_retention(self.replay || self.all_trace_ids);
-        Ok(self.weighted(plan))
+            .with_templates(openapi::templates(&self.route_template, &self.openapi)?)
+            .with_route_kind(if is_replayed { RouteKind::Named } else { RouteKind::Raw })
+            .with_retention(is_replayed || self.all_trace_ids)
+            .with_weights(self.weight_field.as_deref().or(is_replayed.then_some("weight")));
+        Ok(plan)
     }
 
     /// Returns the flags for the names of routes and for trace IDs, with a blank before them. They are not among [`Fields::flags`],

@@ -31,6 +31,7 @@ pub struct Input {
     pub position: Arc<AtomicU64>,
     /// The length of a regular file.
     pub length: Option<u64>,
+    pub(crate) is_compressed: bool,
     /// Set once `lines` have ended early, at a header with other columns.
     pub change: Arc<OnceLock<ColumnsChange>>,
 }
@@ -162,6 +163,7 @@ impl Input {
             plan,
             position,
             length,
+            is_compressed,
             change,
         })
     }

@@ -6,7 +6,8 @@
 //!
 //! All requests for an input have the same producer, and the position of their body as sequence number. So a request whose response
 //! was lost can be sent again, to any server, and counts once. The same holds for a whole run that is repeated with the same
-//! `--producer`. A file's default producer is derived from its content, so a file that is sent twice counts once.
+//! `--producer`. A file's default producer is derived from its content, so a file that is sent twice counts once. An archive has the
+//! same producer whether or not it is compressed.
 //!
 //! The same flags must therefore cut the same input into the same bodies in every version. A large file is the exception: it goes in
 //! large bodies, unless the cluster rejects the first one because it knows the file in small bodies.
@@ -46,7 +47,7 @@ use bytes::Bytes;
 use chunk::LARGE_BODY_BYTES;
 use cluster_base::environment::{Entropy as _, SystemEntropy, Tasks, ThreadPool};
 use flow::{Abort, Flow};
-use hourmark_client::Client;
+use hourmark_client::{Client, Error};
 use hourmark_console::body_format::BodyFormat;
 use hourmark_console::connection::{Connection, Timeout};
 use hourmark_console::failure::{Exit, Failure, Outcome};
@@ -58,7 +59,7 @@ use hourmark_console::runtime::block_on;
 use hourmark_console::signals::Signals;
 use hourmark_model::domain::{ProducerId, format_bytes, parse_bytes};
 use hourmark_model::format::WEIGHTED_BATCH_BYTES_MAX;
-use hourmark_readers::ColumnsChange;
+use hourmark_readers::{Archive, ColumnsChange};
 use ledger::{Ledger, Totals};
 use lines::Selected;
 use pipe::Stop;
@@ -298,6 +299,14 @@ impl Arguments {
         }
     }
 
+    /// Returns the producer for the lines that are sent of a file with this producer.
+    fn for_selected_lines(&self, producer: &str) -> String {
+        match &self.lines {
+            Some(Selected { lines, .. }) => format!("{producer}-{:016x}", xxh3_64(lines.to_string().as_bytes())),
+            None => producer.to_owned(),
+        }
+    }
+
     fn is_body_too_large_for_batch(&self) -> bool {
         self.body_bytes.is_some_and(|bytes| bytes > encode::LINES_BYTES_MAX && bytes != LARGE_BODY_BYTES)
     }
@@ -347,9 +356,12 @@ fn new_producer() -> String {
     format!("send-{:032x}", SystemEntropy.next_u128())
 }
 
+/// A way to hash a file, followed by some text.
+type Fingerprint = fn(&Path, &str) -> io::Result<u128>;
+
 /// The producer by which the cluster recognises a file that this user sends again.
-fn producer_of(file: &Path) -> io::Result<String> {
-    Ok(format!("file-{:032x}", source::fingerprint(file, &std::env::var("USER").unwrap_or_default())?))
+fn producer_of(file: &Path, fingerprint: Fingerprint) -> io::Result<String> {
+    Ok(format!("file-{:032x}", fingerprint(file, &std::env::var("USER").unwrap_or_default())?))
 }
 
 /// What is known about an input before it is sent.
@@ -405,13 +417,42 @@ impl Run<'_> {
     }
 
     /// The producer that comes from the content of a file, unless the user names one.
-    async fn producer_of(&mut self, file: Option<&Path>) -> Result<Option<String>, Failure> {
-        let Some(file) = file.filter(|_| self.arguments.producer.is_none()) else { return Ok(None) };
+    async fn producer_of(&mut self, path: &Path, input: &Input) -> Result<Option<String>, Failure> {
+        let arguments = self.arguments;
+        if input.length.is_none() || arguments.producer.is_some() {
+            return Ok(None);
+        }
+        let of_bytes = self.hash(path, source::fingerprint).await?;
+        // Hashing the content means decompressing the file twice, so only archives pay for that.
+        let is_archive = arguments.fields.replay || input.plan.archive != Archive::No;
+        // Earlier versions knew a compressed archive by its bytes. If one has sent it, that producer must stay.
+        if !(is_archive && input.is_compressed) || self.is_used(arguments.for_selected_lines(&of_bytes)).await? {
+            return Ok(Some(of_bytes));
+        }
+        self.hash(path, source::fingerprint_of_content).await.map(Some)
+    }
+
+    async fn hash(&mut self, file: &Path, fingerprint: Fingerprint) -> Result<String, Failure> {
         let (tasks, path) = (tasks(), file.to_owned());
         tokio::select! {
-            hashed = tasks.blocking(move || producer_of(&path)) => {
-                hashed.map(Some).map_err(|error| Failure::io(format!("reading {}", file.display()), &error))
+            hashed = tasks.blocking(move || producer_of(&path, fingerprint)) => {
+                hashed.map_err(|error| Failure::io(format!("reading {}", file.display()), &error))
             }
+            () = self.signals.next() => Err(Failure::new(Exit::Failed, "interrupted")),
+        }
+    }
+
+    /// Returns whether the first sequence number of a producer was used for anything but this check.
+    async fn is_used(&mut self, producer: String) -> Result<bool, Failure> {
+        // No import begins with this body, and neither does `use_first_sequence`.
+        let blank_line = Bytes::from_static(b"\n");
+        let sender = self.arguments.sender(self.client, producer, BODY_BYTES);
+        tokio::select! {
+            response = sender.request(0, blank_line, BodyFormat::Ndjson) => match response {
+                Ok(_) => Ok(false),
+                Err(Error::Refused(response)) if response.code.starts_with("sequence_") => Ok(true),
+                Err(error) => Err(error.into()),
+            },
             () = self.signals.next() => Err(Failure::new(Exit::Failed, "interrupted")),
         }
     }
@@ -445,11 +486,8 @@ impl Run<'_> {
         self.check(&input, &name)?;
 
         // Choose the producer. One that comes from the content makes a file count once, however often it is sent.
-        let whole = self.producer_of(file).await?;
-        let of_content = whole.clone().filter(|_| !arguments.again).map(|whole| match &arguments.lines {
-            Some(Selected { lines, .. }) => format!("{whole}-{:016x}", xxh3_64(lines.to_string().as_bytes())),
-            None => whole,
-        });
+        let whole = self.producer_of(path, &input).await?;
+        let of_content = whole.as_deref().filter(|_| !arguments.again).map(|whole| arguments.for_selected_lines(whole));
         let is_of_content = of_content.is_some();
         let named = arguments.producer.as_ref().map(|producer| producer.as_str().to_owned());
         self.producer = named.or(of_content).unwrap_or_else(new_producer);

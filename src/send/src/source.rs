@@ -104,6 +104,18 @@ pub fn fingerprint(path: &Path, more: &str) -> io::Result<u128> {
     Ok(hasher.finish_128())
 }
 
+/// Returns the [`fingerprint`] that a file would have without its compression.
+pub fn fingerprint_of_content(path: &Path, more: &str) -> io::Result<u128> {
+    let mut content = ByteStream::open(Some(path))?.reader;
+    let mut hasher = XxHash3_128::new();
+    let mut block = vec![0; HASHED_BYTES];
+    while let count @ 1.. = content.read(&mut block)? {
+        hasher.write(&block[..count]);
+    }
+    hasher.write(more.as_bytes());
+    Ok(hasher.finish_128())
+}
+
 /// Hashes every other block from `first` on. Returns the hasher if the file ends in one of these blocks.
 fn hash_alternate_blocks(
     file: &File,

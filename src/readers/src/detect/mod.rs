@@ -1,6 +1,7 @@
 //! Finds out from the head of an input what it is, and whether it can be read.
 
 mod advice;
+pub mod archive;
 mod json;
 mod plain_text;
 mod plan;
@@ -24,6 +25,7 @@ use crate::ndjson::exact_line;
 use crate::stages::encoding::{CarriageReturns, Utf16};
 use crate::stages::output_start;
 use crate::syntax::BYTE_ORDER_MARK;
+use archive::Archive;
 use hourmark_model::domain::TimeLimits;
 use plan::Step;
 use std::borrow::Cow;
@@ -119,7 +121,10 @@ pub fn recognise_lines(head: &[u8], is_whole: bool, mapping: &Mapping) -> Result
 impl Options {
     /// Like [`recognise`], with all options.
     pub fn recognise(&self, head: &[u8], is_whole: bool) -> Result<Plan, DetectError> {
-        Head::new(head, is_whole, self).search().map_err(|error| advice::tried(error, head, is_whole, self))
+        let first = Head::new(head, is_whole, self);
+        let archive = Archive::of(first.whole_lines());
+        let plan = first.search().map_err(|error| advice::tried(error, head, is_whole, self))?;
+        Ok(Plan { archive, ..plan })
     }
 
     /// Like [`recognise_parquet_rows`], with all options.

@@ -1,5 +1,6 @@
 //! The result of detection: the steps that turn an input into lines, and the layout of those lines.
 
+use super::archive::Archive;
 use crate::formats::documents::Document;
 use crate::formats::{gatling, jmeter_xml};
 use crate::joins::Joining;
@@ -23,6 +24,9 @@ pub struct Plan {
     pub has_event: bool,
     /// The field of JSON that is taken for the response time by a part of its name alone. Later lines may have a better one.
     pub vague: Option<String>,
+    /// Not part of the stable interface.
+    #[doc(hidden)]
+    pub archive: Archive,
 }
 
 /// The whole records at the start of some lines.
@@ -101,7 +105,9 @@ impl Plan {
         let title = self.title(&self.name);
         match self.layout.describe() {
             Some(fields) => Some(format!("{title} ({fields})")),
-            None => (!self.steps.is_empty()).then_some(title),
+            None => {
+                (!self.steps.is_empty() || (self.archive == Archive::Yes && !self.name.is_empty())).then_some(title)
+            }
         }
     }
 

@@ -1,5 +1,6 @@
 //! Builds the plan for a detected format, and tries it on the head of the input to see whether it finds an event.
 
+use super::archive::Archive;
 use super::plan::{Plan, Step};
 use super::{DetectError, Head, SAMPLED};
 use crate::cells::record::VALUE;
@@ -46,6 +47,7 @@ impl Head<'_> {
             name: choice.tool.unwrap_or(name).to_owned(),
             has_event: false,
             vague,
+            archive: Archive::No,
         })
     }
 

@@ -8,7 +8,7 @@ use crate::input::{LINES_WITHOUT_EVENT_MAX, plan_or_failure, waiting};
 use bytes::Bytes;
 use hourmark_console::failure::{Exit, Failure};
 use hourmark_console::process::tell;
-use hourmark_readers::{HEAD_BYTES, Options, Plan};
+use hourmark_readers::{HEAD_BYTES, Options, Plan, Unfinished};
 
 /// Bytes of a [`Sample`], unless it takes more to show the form.
 const SAMPLE_BYTES: usize = 8 << 10;
@@ -50,7 +50,10 @@ impl Forms<'_> {
         let is_enough = lines >= LINES_WITHOUT_EVENT_MAX || read.len() == HEAD_BYTES;
         let before = options.recognise(&sample.head, false).ok().filter(|plan| plan.has_event && header_at.is_none());
         // A rotated table may go on without a header, and after a hole the first lines may be out of reach.
-        let fits = |plan: &Plan| (head.is_empty() && is_enough) || plan.layout.encode(head).events > 0;
+        let fits = |plan: &Plan| {
+            (head.is_empty() && is_enough)
+                || plan.layout.encode(&plan.layout.join(head, &mut Unfinished::default())).events > 0
+        };
         let plan = match (before, options.recognise(head, false)) {
             (Some(plan), _) if !plan.layout.is_table() && sample.flags == flags => plan,
             (_, Ok(plan)) if (plan.has_event && (plan.vague.is_none() || is_enough)) || head.len() == HEAD_BYTES => {
@@ -68,6 +71,7 @@ impl Forms<'_> {
             }
         };
         self.awaited.retain(|inode| *inode != file.inode);
+        let plan = fields.applied_to(plan)?;
         let what = plan.describe();
         if !plan.is_by_lines() {
             let what = what.unwrap_or_default();
@@ -84,14 +88,17 @@ impl Forms<'_> {
             }
             self.said = Some(what);
         }
-        Ok(Some(fields.applied_to(plan)?))
+        Ok(Some(plan))
     }
 }
 
 /// A short start of `head` that leads to the same plan. The state is written twice for each request.
 fn showing(plan: &Plan, head: &[u8], options: &Options) -> Bytes {
     let is_alike = |other: Plan| {
-        other.has_event && other.describe() == plan.describe() && other.layout.has_same_repetitions(&plan.layout)
+        other.has_event
+            && other.archive == plan.archive
+            && other.describe() == plan.describe()
+            && other.layout.has_same_repetitions(&plan.layout)
     };
     let mut starts =
         std::iter::successors(Some(SAMPLE_BYTES), |bytes| Some(2 * bytes)).map_while(|bytes| head.get(..bytes));
