@@ -225,6 +225,14 @@ pub const TOOLS: &[Tool<'static>] = &[
     tool("Application Insights", &["itemCount", "name", "success"], &[], ["", ""], None).with(INSIGHTS),
     tool("Application Insights", &["ItemCount", "ResultCode"], &[], ["TimeGenerated", "DurationMs"], MS)
         .with(&[(Request, "Name"), (Weight, "ItemCount")]),
+    tool(
+        "the console exporter of OpenTelemetry",
+        &["context.span_id", "kind"],
+        &["resource.attributes.service.name"],
+        ["start_time", "end_time"],
+        None,
+    )
+    .writing(Numbers::EndTimes),
     tool("an ECS log", &["ecs.version"], &[], ["@timestamp", "event.duration"], NS).writing(Numbers::Whole).with(ECS),
     tool("a pino-http log", &["req.method", "res.statusCode"], &[], ["", "responseTime"], MS)
         .with(&[(ContentType, "res.headers.content-type")])

@@ -371,7 +371,7 @@ pub fn recognise(lines: &[&[u8]], options: &Options) -> Option<Result<(Table, Ch
             }
             Err(why) => why,
         };
-        if table.separator == b'|' && is_log_line(&columns) {
+        if (table.separator == b'|' && is_log_line(&columns)) || (table.separator == b',' && splits_time(&columns)) {
             continue;
         }
         // Titles are padded to the width of the table, but name fewer columns.
@@ -394,6 +394,17 @@ fn is_log_line(cells: &[Column]) -> bool {
         |text: &str| text.as_bytes().windows(5).any(|run| matches!(run, [b'0'..=b'9', b':', _, b'0'..=b'9', b':']));
     cells.iter().any(|cell| {
         (has_clock(&cell.name) && !looks_like_time(&cell.name)) || (cell.name.contains('=') && !cell.name.contains('?'))
+    })
+}
+
+/// Whether a comma is that of a time with text after it, as in `20:15:03,123 INFO` of Python's logging and Log4j.
+fn splits_time(cells: &[Column]) -> bool {
+    cells.windows(2).any(|pair| {
+        matches!(pair[0].name.as_bytes(), [.., b':', _, _, b':', b'0'..=b'9', b'0'..=b'9'])
+            && matches!(
+                pair[1].name.as_bytes(),
+                [b'0'..=b'9', b'0'..=b'9', b'0'..=b'9', b' ' | b'\t' | b']' | b':' | b'|', ..]
+            )
     })
 }
 

@@ -395,3 +395,12 @@ fn long_lines_of_separators_take_linear_time() {
         assert!(layouts.iter().all(|layout| layout.encode(line.as_bytes()).events == 0));
     }
 }
+
+#[test]
+fn a_log_with_a_comma_in_its_times_is_not_called_a_table() {
+    for start in ["2026-12-22 20:15:03,123 INFO", "[2026-12-22 20:15:03,123]", "INFO 2026-12-22 20:15:03,123 a, b"] {
+        let log = format!("{start} GET /cart 200 12.5\n").repeat(3);
+        assert_unread(&log, "", &["text in an unknown format", "--log-format"]);
+    }
+    assert_unread("2026-12-22 20:15:03,123,cart\n".repeat(3), "", &["CSV", "no header"]);
+}
