@@ -27,7 +27,7 @@ pub struct CellSum {
 
 impl CellSum {
     /// Adds a cell. Its samples may be in any order, and more than 64.
-    #[inline]
+    #[inline(always)]
     pub fn add(&mut self, cell: CellView<'_>, config: &SketchConfig) {
         match cell {
             CellView::Samples(samples) => {

@@ -40,6 +40,12 @@ const SUMMARY: u8 = EXACT_VALUES_MAX as u8 + 1;
 /// Marks the first sample of a cell, where the others have the size or the order of their cell.
 const FIRST: u8 = 128;
 
+/// With more samples for each cell, copying whole cells is faster than passing the samples singly.
+const SINGLY_MAX: usize = 4;
+
+/// Most cells have at most so many samples.
+const SMALL_CELL: usize = 16;
+
 /// A set of the windows of a bucket, one bit each. The first window has the lowest bit.
 pub type WindowSet = u64;
 
@@ -296,9 +302,46 @@ impl Decoder {
         &mut self,
         chunk: Chunk<'_>,
         wanted: WindowSet,
+        each: impl FnMut(usize, CellView<'_>),
+    ) -> Result<(), Error> {
+        self.decode_cells(chunk.head()?, wanted, each)
+    }
+
+    /// Like [`Decoder::decode`], for a caller that only adds up the cells: it may pass each sample as a cell of its own.
+    ///
+    /// That is faster if most cells have a few samples, because copying them would mispredict the size of each cell.
+    #[inline]
+    pub fn decode_for_sums(
+        &mut self,
+        chunk: Chunk<'_>,
+        wanted: WindowSet,
         mut each: impl FnMut(usize, CellView<'_>),
     ) -> Result<(), Error> {
         let mut head = chunk.head()?;
+        let cells = head.windows.count_ones() as usize;
+        let has_only_samples = !chunk.has_summaries() && !head.sizes.contains(&SUMMARY);
+        if !has_only_samples || head.windows & !wanted != 0 || head.samples > SINGLY_MAX * cells {
+            return self.decode_cells(head, wanted, each);
+        }
+        self.take_samples(&mut head, cells)?;
+        let mut window = 0;
+        let mut later = head.windows;
+        for (sample, order) in self.samples.iter().zip(&self.orders) {
+            let is_first = order & FIRST != 0;
+            window = select_unpredictable(is_first, later.trailing_zeros(), window);
+            later &= later.wrapping_sub(is_first.into());
+            each(window as usize, CellView::Samples(std::slice::from_ref(sample)));
+        }
+        if head.rest.is_exactly_read() { Ok(()) } else { Err(invalid("tail")) }
+    }
+
+    #[inline]
+    fn decode_cells(
+        &mut self,
+        mut head: Head<'_>,
+        wanted: WindowSet,
+        mut each: impl FnMut(usize, CellView<'_>),
+    ) -> Result<(), Error> {
         // The cells after the last wanted one are not read.
         let mut windows = head.windows & ((1 << bit_length(head.windows & wanted)) - 1);
         let cells = windows.count_ones() as usize;
@@ -340,8 +383,13 @@ impl Decoder {
         let mut count = 0;
         for size in head.sizes[..cells].iter().filter(|size| **size != SUMMARY) {
             // Filling a fixed length needs no loop. The next cell overwrites the excess.
-            self.orders[count..count + EXACT_VALUES_MAX].fill(gap_order.saturating_sub(size.ilog2()) as u8);
-            self.orders[count] = FIRST | first_order as u8;
+            let orders = &mut self.orders[count..count + EXACT_VALUES_MAX];
+            let order = gap_order.saturating_sub(size.ilog2()) as u8;
+            orders[..SMALL_CELL].fill(order);
+            if usize::from(*size) > SMALL_CELL {
+                orders[SMALL_CELL..].fill(order);
+            }
+            orders[0] = FIRST | first_order as u8;
             count += usize::from(*size);
         }
         let (mut bits, mut units, mut largest) = (head.rest.clone(), 0u64, 0);

@@ -117,6 +117,18 @@ fn decoded(all: &Stored, config: &SketchConfig) -> (Rollups, Checksum) {
     for (bucket, (key, chunk)) in all.iter().flat_map(|(bucket, own)| own.iter().map(move |entry| (*bucket, entry))) {
         let (key, chunk) = (SeriesKey(key), Chunk(chunk));
         checksum += Checksummer::new(config).check(bucket, key, chunk).unwrap();
+        for wanted in [ALL_WINDOWS, 0b1010] {
+            let [mut whole, mut singly] = [(); 2].map(|()| BTreeMap::<usize, CellSum>::new());
+            let mut decoder = Decoder::default();
+            decoder.decode(chunk, wanted, |window, cell| whole.entry(window).or_default().add(cell, config)).unwrap();
+            decoder
+                .decode_for_sums(chunk, wanted, |window, cell| singly.entry(window).or_default().add(cell, config))
+                .unwrap();
+            let [whole, singly] = [whole, singly].map(|sums| {
+                Vec::from_iter(sums.into_iter().map(|(window, mut sum)| (window, sum.take_rollup(config))))
+            });
+            assert_eq!(whole, singly);
+        }
         for series in [Some(key), chunk.counts_in_app().then(|| key.whole_app())].into_iter().flatten() {
             let add = |window, cell: CellView<'_>| {
                 sums.entry((bucket, series.0.to_vec(), window)).or_default().add(cell, config)

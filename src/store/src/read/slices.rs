@@ -47,15 +47,20 @@ impl Slices {
         sketch: &SketchConfig,
     ) -> Result<(), Error> {
         let places = self.places.entry(bucket).or_insert_with(|| places(&self.starts, bucket));
-        self.decoder.decode(chunk, windows, |window, cell| {
-            let number = &mut self.numbers[places[window] as usize];
-            if *number == 0 {
-                self.filled.push(places[window]);
-                *number = self.filled.len() as u32;
-                self.sums.resize_with(self.sums.len().max(self.filled.len()), CellSum::default);
-            }
-            self.sums[*number as usize - 1].add(cell, sketch);
-        })
+        self.decoder.decode_for_sums(
+            chunk,
+            windows,
+            #[inline(always)]
+            |window, cell| {
+                let number = &mut self.numbers[places[window] as usize];
+                if *number == 0 {
+                    self.filled.push(places[window]);
+                    *number = self.filled.len() as u32;
+                    self.sums.resize_with(self.sums.len().max(self.filled.len()), CellSum::default);
+                }
+                self.sums[*number as usize - 1].add(cell, sketch);
+            },
+        )
     }
 
     /// Returns the start and the rollup of each slice that has events, ascending, and empties them.
