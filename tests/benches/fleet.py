@@ -54,6 +54,9 @@ ROLLOUT_SECONDS = 300
 HOUR_SECONDS = 3600
 DAY_SECONDS = 86_400
 HANG_GUARD_SECONDS = 1800
+IDLE_SECONDS = 0.3
+IDLE_CORES = 0.2
+IDLE_ATTEMPTS_MAX = 200
 # The table of the dashboard's first page.
 DASHBOARD_RANKING = "/v1/top?q=0.95,0.99&by=sum&order=desc&compare=previous&last=60m&tz=UTC&limit=25&curve=p95&curve_step=1m"
 
@@ -231,6 +234,22 @@ def median_ms(query: Callable[[], object]) -> float:
     return statistics.median(seconds) * 1000
 
 
+def is_idle(cluster: harness.Cluster) -> bool:
+    before = sum(cpu(node.process.pid) for node in cluster.nodes)
+    time.sleep(IDLE_SECONDS)
+    return sum(cpu(node.process.pid) for node in cluster.nodes) - before <= IDLE_CORES * IDLE_SECONDS
+
+
+def idle_median_ms(cluster: harness.Cluster, path: str) -> float:
+    """Times a query between two idle moments. For a minute after an import, nodes have bursts of checkpoints and flushes."""
+    for _ in range(IDLE_ATTEMPTS_MAX):
+        if is_idle(cluster):
+            milliseconds = median_ms(functools.partial(fetch, cluster.urls[0] + path))
+            if is_idle(cluster):
+                return milliseconds
+    raise SystemExit(f"the nodes are never idle around the query {path}")
+
+
 def quantile_ms(seconds: list[float], quantile: float) -> float:
     return float(numpy.quantile(seconds, quantile)) * 1000
 
@@ -325,7 +344,7 @@ def hourmark(options: argparse.Namespace, day: Day) -> dict:
         numbers = load(cluster, day)
         numbers |= {"cpu_s": sum(cpu(node.process.pid) for node in cluster.nodes), "node_mib_max": memory_mib(cluster)}
         time.sleep(options.pause)
-        numbers |= {name: median_ms(functools.partial(fetch, cluster.urls[0] + path)) for name, path in paths.items()}
+        numbers |= {name: idle_median_ms(cluster, path) for name, path in paths.items()}
         if day.has_labels:
             numbers |= query_labels(cluster, day)
         if day.has_traces:
