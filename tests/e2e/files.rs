@@ -287,6 +287,16 @@ fn an_archive_has_its_weights_without_a_flag_or_causes_a_warning() {
     };
     assert_eq!(report(&archive()), (100, 1, false));
     assert_eq!(report(&archive().replace("\":", "\": ")), (4, 1, true));
+    let named = archive().replace("/items", "/items/2024");
+    std::fs::write(file.path(), named).unwrap();
+    let run = |arguments: &[&str]| {
+        String::from_utf8(hourmark(&[arguments, &[file.path().to_str().unwrap(), "-o", "json"]].concat()).stdout)
+            .unwrap()
+    };
+    for command in [&["report"][..], &["send", "--dry-run"]] {
+        assert!(run(command).contains("GET /items/2024"), "{command:?}");
+        assert!(run(&[command, &["--weight-field", "none"]].concat()).contains("GET /items/{id}"), "{command:?}");
+    }
     let unweighted = archive().replace(",\"weight\":33", "").repeat(2500);
     assert_eq!(report(&(unweighted + &archive())), (10_004, 2501, true));
 }

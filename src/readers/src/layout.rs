@@ -166,6 +166,10 @@ impl Layout {
         self.reader.as_deref().map_or(Syntax::Native { weight_field: self.weight_field.as_deref() }, Syntax::Mapped)
     }
 
+    pub(crate) fn route_kind(&self) -> RouteKind {
+        self.route_kind
+    }
+
     pub(crate) fn templates(&self) -> &RouteTemplates {
         &self.templates
     }
@@ -370,6 +374,7 @@ impl Layout {
     ) -> (Rejections, BTreeMap<LeftOut, u64>) {
         let mut builder = BatchBuilder::default();
         let mut sink = Sink::unlimited(&mut builder);
+        sink.set_route_kind(self.route_kind);
         reference::read(self.syntax(), text, &mut sink, &mut |sink, record| {
             if let Ok(event) = &record.event {
                 sink.rejections.warn_if_implausible(event.app_id, event.response_time);

@@ -227,6 +227,9 @@ impl Mapped {
         if choice.is_app_section {
             mapped.notes.push_str("; host has the addresses of clients, so the app is the first path segment");
         }
+        if matches!(&mapped.shape, Shape::Log(log) if log.has_halves()) {
+            mapped.notes.push_str("; a route needs an earlier line with the same request ID");
+        }
         let has_group = |optional: &Optional<'_>| optional.route().contains(gatling::GROUP_SEPARATOR);
         if choice.tool == Some(gatling::NAME) && options.mapping.app.is_none() && optionals.iter().any(has_group) {
             let option = options.mapping.voice.option("app", "path");

@@ -41,6 +41,7 @@ impl Scanner {
         let mut builder = BatchBuilder::default();
         let mut sink = Sink::unlimited(&mut builder);
         sink.use_templates(self.layout.templates().clone());
+        sink.set_route_kind(self.layout.route_kind());
         self.executor.read(self.layout.syntax(), text, &mut sink, &mut Visitor { each, series: Series::default() });
         let left_out = sink.left_out().clone();
         (sink.finish().1, left_out)

@@ -57,8 +57,7 @@ impl Watch {
             field: log.filter(|log| log.rules.unit.is_some()).map(|log| log.rules.names[VALUE].clone()),
             weights_end: match plan.archive {
                 _ if plan.layout.has_weights() => 0,
-                Archive::No if plan.layout.is_usual() => HEAD_BYTES,
-                Archive::No => 0,
+                Archive::No => HEAD_BYTES,
                 Archive::Possibly | Archive::Yes => usize::MAX,
             },
             position: 0,

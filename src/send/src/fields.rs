@@ -84,7 +84,7 @@ pub struct Fields {
     #[arg(long, hide_short_help = true)]
     all_trace_ids: bool,
     /// Read the output of `hourmark events` unchanged: with its route names, its weights and all its trace IDs. This is the
-    /// default if the first lines show that they are such output
+    /// default if the first lines are such output and have weights
     #[arg(long, hide_short_help = true)]
     pub(crate) replay: bool,
     /// Continue even if the first lines contain no valid event. An unrecognized format is read as NDJSON
@@ -133,10 +133,13 @@ impl Fields {
         plan
     }
 
-    /// Makes a plan read the weights, and name routes by the templates. An archive is read as with `--replay`.
+    /// Makes a plan read the weights, and name routes by the templates. An archive is read as with `--replay`, unless the user
+    /// names another field for the weights.
     pub fn applied_to(&self, mut plan: Plan) -> Result<Plan, Failure> {
-        let is_replayed = self.replay || plan.archive == Archive::Yes;
-        if plan.archive == Archive::Yes {
+        let is_archive =
+            plan.archive == Archive::Yes && self.weight_field.as_ref().is_none_or(|field| field == "weight");
+        let is_replayed = self.replay || is_archive;
+        if is_archive {
             "an archive of `hourmark events`".clone_into(&mut plan.name);
         }
         plan.layout = plan

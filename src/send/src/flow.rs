@@ -27,8 +27,8 @@ use tokio::time::Instant;
 
 /// What a rejected sequence number means if the producer is derived from the file's content.
 const SENT_BEFORE: &str = "was sent before with other options or by another version, and was not counted again.\n\
-    If you have erased that import (`hourmark erase --file`), add --again. If that import failed midway, repeat it with the same \
-    --format, --body-bytes and field flags, and with the same version of Hourmark.";
+    If you have erased that import (`hourmark erase --file`, with the version that sent it), add --again. If that import failed midway, \
+    repeat it with the same --format, --body-bytes and field flags, and with the same version of Hourmark.";
 
 /// How long an interrupted run waits for responses if its input can be read again. They only make the totals more complete.
 const FILE_GRACE: Duration = Duration::from_secs(2);

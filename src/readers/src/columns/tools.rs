@@ -323,7 +323,7 @@ pub const LEVEL_NAMES: &[&str] = &["level", "lvl", "levelname", "loglevel", "sev
 pub const MESSAGE_NAMES: &[&str] = &["message", "msg", "event", "body", "messagetemplate", "mt"];
 
 /// The same for the number of requests that a record may stand for.
-pub const WEIGHT_NAMES: &[&str] = &["samplerate", "sampleinterval", "samplecount", "itemcount", "count", "weight"];
+pub const WEIGHT_NAMES: &[&str] = &["samplerate", "sampleinterval", "samplecount", "itemcount", "count"];
 
 /// Names of an app's field, in lower case and without separators, the likeliest first.
 pub const APP_NAMES: &[&str] = &[

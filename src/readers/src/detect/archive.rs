@@ -1,8 +1,9 @@
 //! Recognizes the output of `hourmark events`. It is in the native format, but has weights, and routes that are already named.
 
+use super::has_own_names;
 use crate::json_members::entries;
 use crate::mapped::lines;
-use memchr::memmem;
+use memchr::{memchr, memmem, memrchr};
 
 /// The fields of an archive, in its order. Each line has the first three.
 const FIELDS: [&str; 10] = [
@@ -30,41 +31,55 @@ pub enum Archive {
     No,
     /// Its lines have that form, but any program might write them.
     Possibly,
-    /// Its lines also have a weight, or a placeholder in a route.
+    /// Some of them also have a weight.
     Yes,
 }
 
 impl Archive {
     /// Judges the first whole lines of an input.
     pub(super) fn of(head: &[u8]) -> Archive {
-        let mut has_placeholder = false;
         let mut first = lines(head).take(LINES_MAX).peekable();
-        if first.peek().is_none() || !first.all(|(_, line)| has_form(line, &mut has_placeholder)) {
+        if first.peek().is_none() || !first.all(|(_, line)| has_form(line)) {
             return Archive::No;
         }
-        if has_placeholder || has_weight(head) { Archive::Yes } else { Archive::Possibly }
+        if has_weight(head) { Archive::Yes } else { Archive::Possibly }
     }
 }
 
-/// Returns whether some lines of JSON have a field `weight` with a number. A label of that name has text.
-pub fn has_weight(lines: &[u8]) -> bool {
-    const KEY: &[u8] = b"\"weight\":";
-    memmem::find_iter(lines, KEY)
-        .any(|key| lines[key + KEY.len()..].trim_ascii_start().first().is_some_and(u8::is_ascii_digit))
+/// Returns whether a text has a whole line in the native format with a number in the field `weight`.
+pub fn has_weight(text: &[u8]) -> bool {
+    let mut searched = 0;
+    memmem::find_iter(text, b"\"weight\"").take(LINES_MAX).any(|key| {
+        // Each line is parsed only once, however often it has the word.
+        let Some(before) = text.get(searched..key) else { return false };
+        let start = memrchr(b'\n', before).map_or(searched, |end| searched + end + 1);
+        searched = memchr(b'\n', &text[key..]).map_or(text.len(), |end| key + end);
+        let line = &text[start..searched];
+        let mut is_number = false;
+        entries(str::from_utf8(line).unwrap_or_default(), &mut |name, value| {
+            is_number |= name == "weight" && value.starts_with(|first: char| first.is_ascii_digit());
+        });
+        is_number && has_own_names(line)
+    })
 }
 
-fn has_form(line: &[u8], has_placeholder: &mut bool) -> bool {
+fn has_form(line: &[u8]) -> bool {
     let mut expected = FIELDS.iter();
     let mut fits = true;
+    let mut lacks_error = false;
     let mut check = |name: &str, value: &str| {
         fits &= expected.any(|field| *field == name);
         match name {
             "timestamp" => fits &= value.len() == r#""2026-12-22T20:15:03.000Z""#.len() && value.ends_with("Z\""),
-            "route" => *has_placeholder |= value.contains('{'),
+            // A route with a query has not been named.
+            "route" => fits &= !value.split_once('?').is_some_and(|(_, query)| query.contains('=')),
+            "status" | "error" => lacks_error = name == "status",
             _ => {}
         }
     };
-    line.starts_with(b"{\"app_id\":\"") && str::from_utf8(line).is_ok_and(|line| entries(line, &mut check)) && fits
+    let is_object =
+        line.starts_with(b"{\"app_id\":\"") && str::from_utf8(line).is_ok_and(|line| entries(line, &mut check));
+    is_object && fits && !lacks_error
 }
 
 #[cfg(test)]
@@ -72,14 +87,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_exact_form_with_a_weight_or_a_placeholder_is_an_archive() {
+    fn only_the_exact_form_with_a_weight_is_an_archive() {
         for (rest, expected) in [
             (r#","weight":3"#, Archive::Yes),
-            (r#","route":"GET /cart/{id}","status":200,"error":false"#, Archive::Yes),
+            (r#","route":"GET /cart/{id}","status":200,"error":false,"weight":3"#, Archive::Yes),
+            (r#","route":"GET /cart/{id}","status":200,"error":false"#, Archive::Possibly),
             ("", Archive::Possibly),
             (r#","route":"GET /cart/7","labels":{"weight":"3"}"#, Archive::Possibly),
+            (r#","labels":{"weight":3}"#, Archive::Possibly),
             (r#","method":"GET","route":"/cart/{id}""#, Archive::No),
-            (r#","weight":3,"status":200"#, Archive::No),
+            (r#","route":"/cart?token=a","weight":3"#, Archive::No),
+            (r#","status":200,"weight":3"#, Archive::No),
+            (r#","weight":3,"error":true"#, Archive::No),
         ] {
             let line = format!(r#"{{"app_id":"a","timestamp":"2026-12-22T20:15:03.000Z","response_time_ms":1{rest}}}"#);
             assert_eq!(Archive::of(line.as_bytes()), expected, "{rest}");

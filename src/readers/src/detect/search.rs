@@ -4,6 +4,7 @@ use super::plan::Plan;
 use super::{DetectError, HEAD_BYTES, Head, SAMPLED};
 use crate::formats::logs::{Family, is_header};
 use crate::formats::wrappers::Wrapper;
+use crate::joins::Unfinished;
 use crate::kinds::{Kind, Outline};
 use crate::mapped::lines;
 use crate::options::Options;
@@ -111,7 +112,7 @@ impl Head<'_> {
     }
 
     pub(super) fn is_mostly_read(&self, plan: &Plan) -> bool {
-        let encoded = plan.layout.encode(self.original_lines());
+        let encoded = plan.layout.encode(&plan.layout.join(self.original_lines(), &mut Unfinished::default()));
         plan.has_event && encoded.rejections.count < encoded.events.max(1)
     }
 }

@@ -5,6 +5,7 @@ use super::plan::{Plan, Step};
 use super::{DetectError, Head, SAMPLED};
 use crate::cells::record::VALUE;
 use crate::columns::Choice;
+use crate::joins::Unfinished;
 use crate::kinds::Kinds;
 use crate::layout::{Encoded, Layout};
 use crate::left_out::LeftOut;
@@ -60,6 +61,7 @@ impl Head<'_> {
     pub(super) fn tried(&self, mut plan: Plan) -> Result<Plan, DetectError> {
         // As if it ended here: an open quote in the first row must not hide the events below it.
         let records = plan.records(self.original_lines(), true).lines;
+        let records = plan.layout.join(&records, &mut Unfinished::default());
         // Most inputs show an event in their first lines.
         let start = memchr::memchr_iter(b'\n', &records).nth(SAMPLED).map(|end| &records[..end]);
         // A record that is left out shows the format as well as an event does, unless it is only a message.

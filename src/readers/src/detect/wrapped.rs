@@ -32,15 +32,14 @@ impl Head<'_> {
         };
         // A line that starts like a wrapper may be a whole record, as that of a load balancer which starts with its time.
         let mut best = plain(self).or_else(|error| in_container.unwrap_or(Err(error)));
-        let has_event = |result: &Result<Plan, DetectError>| result.as_ref().is_ok_and(|plan| plan.has_event);
-        if has_event(&best) || !self.may_be_wrapped() {
+        if best.as_ref().is_ok_and(is_final) || !self.may_be_wrapped() {
             return best;
         }
         for table in Wrapper::of_table(&Vec::from_iter(self.lines().take(1))) {
             let rows = self.joined(&table);
             let wrappers = [table.clone()].into_iter().chain(rows.guesses_within(&table));
             best = rows.first_within(wrappers, (0, 0), best);
-            if has_event(&best) {
+            if best.as_ref().is_ok_and(|plan| plan.has_event && plan.layout.is_table()) {
                 return best;
             }
         }
@@ -98,14 +97,15 @@ impl Head<'_> {
     /// Returns the plan for the lines within a wrapper. Their own fields take precedence over the wrapper's.
     pub(super) fn within(&self, wrapper: &Wrapper) -> Result<Plan, DetectError> {
         let mut result = self.inner_plan(wrapper);
-        if result.as_ref().is_ok_and(|plan| plan.has_event && plan.later_fields.is_empty()) {
+        if result.as_ref().is_ok_and(|plan| is_final(plan) && plan.later_fields.is_empty()) {
             return result;
         }
         let fields = self.fields_of(wrapper);
         for lender in self.lenders(wrapper, &fields) {
             let has_plan = result.as_ref().map_or_else(|error| error.plan.is_some(), |_| true);
             match self.inner_plan(&lender) {
-                Ok(plan) if plan.has_event => return Ok(plan),
+                Ok(plan) if is_final(&plan) => return Ok(plan),
+                Ok(plan) if plan.has_event && !result.as_ref().is_ok_and(|first| first.has_event) => result = Ok(plan),
                 _ if has_plan => {}
                 other => result = other,
             }
@@ -198,6 +198,11 @@ impl Head<'_> {
             }
         }
     }
+}
+
+/// Returns whether no other wrapper, and none of its fields, could give a better plan.
+fn is_final(plan: &Plan) -> bool {
+    plan.has_event && !plan.layout.is_last_resort()
 }
 
 /// Counts the first lines with a request and a named response time, and all first lines with a request.

@@ -5,16 +5,16 @@
 //! [0b1e4c52] Completed 200 OK in 20ms         request_id=F5mNDJuU [info] Sent 200 in 20ms
 //! ```
 //!
-//! The second line becomes `… Started GET /cart Completed 200 OK in 20ms`. Without a common ID nothing is joined, because the lines of
-//! concurrent requests are interleaved.
+//! The second line becomes `… Started GET /cart at TIME Completed 200 OK in 20ms`. It has the time only if the first line has one after
+//! its path. Without a common ID nothing is joined, because the lines of concurrent requests are interleaved.
 
-use crate::formats::logs::sentence::{METHODS, STARTED, Sentence};
+use crate::formats::logs::sentence::{METHODS, STARTED, Sentence, first_time};
 use crate::formats::wrappers::Wrapper;
 use crate::mapped::trimmed;
 use memchr::{memchr_iter, memmem};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use xxhash_rust::xxh3::xxh3_64;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 /// Rails logs no end for a request without a route. A request is therefore forgotten when so many newer ones are open, or have started.
 const OPEN_MAX: usize = 10_000;
@@ -22,6 +22,8 @@ const AGE_MAX: u64 = 100_000;
 
 /// Twice the length of a route's name, which has no IDs.
 const PATH_CHARACTERS_MAX: usize = 512;
+
+const ID_KEY: &str = "request_id=";
 
 /// Shorter tags are more likely the numbers of processes or users.
 const ID_BYTES_MIN: usize = 8;
@@ -39,7 +41,7 @@ pub struct Started {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct Open {
     number: u64,
-    /// The method and the path. `None` if requests with the same ID and different paths are open.
+    /// The method, the path and the time. `None` if different requests with the same ID are open.
     request: Option<String>,
     /// How many requests have this ID.
     copies: u32,
@@ -110,34 +112,36 @@ impl Started {
 /// Returns the hash of the ID of a line, and what follows that ID.
 fn half(line: &[u8]) -> Option<(u64, Half<'_>)> {
     // Most lines of such a log are other messages, and splitting them into words would take most of the time.
-    let has = |word: &str| memmem::find(line, word.as_bytes()).is_some();
-    let id = request_id(line).filter(|_| [STARTED, "Completed", "request_id="].into_iter().any(has))?;
+    [STARTED, "Completed", ID_KEY].into_iter().find_map(|word| memmem::find(line, word.as_bytes()))?;
     let words = Sentence::of(line);
-    let half = (0..words.spans.len()).find_map(|at| {
+    let (at, half) = (0..words.spans.len()).find_map(|at| {
         if words.ends_request(at) {
-            return Some(Half::End(&line[words.spans[at].start..words.spans[at + 1].end]));
+            return Some((at, Half::End(&line[words.spans[at].start..words.spans[at + 1].end])));
         }
         let method = METHODS.iter().find(|method| method.as_bytes() == words.text(at))?;
         let is_start = words.text(at.wrapping_sub(1)) == STARTED.as_bytes() || at + 2 == words.spans.len();
-        let path = words.text(at + 1);
-        (is_start && path.starts_with(b"/")).then(|| Half::Start(format!("{method} {}", escaped(path))))
+        let path = Some(words.text(at + 1)).filter(|path| is_start && path.starts_with(b"/"))?;
+        let time = first_time(&line[words.spans[at + 1].end..]).filter(|time| !time.contains(&b','));
+        let time = time.map_or(String::new(), |time| format!(" at {}", String::from_utf8_lossy(time)));
+        Some((at, Half::Start(format!("{method} {}{time}", escaped(path)))))
     })?;
-    Some((xxh3_64(id), half))
+    // Only the tags are searched, because clients choose the path and its query.
+    Some((hash_of_id(&line[..words.spans[at].start])?, half))
 }
 
-/// Returns the value of `request_id=`, or else the first tag in brackets that looks like an ID.
-fn request_id(line: &[u8]) -> Option<&[u8]> {
-    const KEY: &[u8] = b"request_id=";
+/// Hashes the value of `request_id=`, or else all tags in brackets that look like IDs. One of those may be the name of a host.
+fn hash_of_id(tags: &[u8]) -> Option<u64> {
     let token = |start: usize| {
         let is_of_id = |byte: &&u8| byte.is_ascii_alphanumeric() || b"-_".contains(byte);
-        &line[start..start + line[start..].iter().take_while(is_of_id).count()]
+        &tags[start..start + tags[start..].iter().take_while(is_of_id).count()]
     };
-    let tags = memchr_iter(b'[', line).map(|bracket| (bracket + 1, token(bracket + 1)));
-    let mut tags = tags.filter(|(start, tag)| {
-        tag.len() >= ID_BYTES_MIN && line.get(start + tag.len()) == Some(&b']') && tag.iter().any(u8::is_ascii_digit)
+    let named = memmem::find(tags, ID_KEY.as_bytes()).map(|key| token(key + ID_KEY.len())).filter(|id| !id.is_empty());
+    let in_brackets = memchr_iter(b'[', tags).filter_map(|bracket| {
+        let tag = token(bracket + 1);
+        let is_closed = tags.get(bracket + 1 + tag.len()) == Some(&b']');
+        (is_closed && tag.len() >= ID_BYTES_MIN && tag.iter().any(u8::is_ascii_digit)).then_some(tag)
     });
-    let named = memmem::find(line, KEY).map(|key| token(key + KEY.len())).filter(|id| !id.is_empty());
-    named.or_else(|| Some(tags.next()?.1))
+    named.map(xxh3_64).or_else(|| in_brackets.fold(None, |hash, tag| Some(xxh3_64_with_seed(tag, hash.unwrap_or(0)))))
 }
 
 /// Returns a path without its query, in characters that mean nothing to JSON or CSV. It is inserted into a line that is still wrapped.

@@ -138,3 +138,19 @@ fn a_request_gets_no_route_unless_its_id_proves_it() {
     let input = lines.map(|line| format!("{TIME} {line}\n")).concat();
     assert_eq!(counted(&input, "").0, ["- 4 0 15 8", "/alone 1 0 16 16"]);
 }
+
+#[test]
+fn a_request_without_any_other_time_has_that_of_its_first_line() {
+    let lines = [
+        r#"[shop-web-01] [a1b2c3d3] Started GET "/favicon.ico" for ::1 at 2026-12-22 21:15:00 +0100"#,
+        r#"[shop-web-01] [a1b2c3d4] Started GET "/cart?request_id=7" for ::1 at 2026-12-22 21:15:01 +0100"#,
+        "[shop-web-01] [a1b2c3d4] Completed 200 OK in 20ms (ActiveRecord: 0.4ms (1 query, 0 cached) | GC: 0.0ms)",
+    ];
+    for (prefix, second) in [("", 1), ("web-1  | ", 1), (&format!("{TIME} "), 3), (&format!("{TIME} stdout F "), 3)] {
+        let input = lines.map(|line| format!("{prefix}{line}\n")).concat();
+        assert_eq!(events(&input, ""), [format!("/cart 2026-12-22T20:15:0{second}.000Z 20")], "{input}");
+    }
+    let rows = lines.map(|line| format!("1797970503000,\"{}\"\n", line.replace('"', "\"\""))).concat();
+    assert_eq!(events(format!("timestamp,message\n{rows}"), ""), ["/cart 2026-12-22T20:15:03.000Z 20"]);
+    assert_unread("20:15:03.120 request_id=F5mNDJuUoqQA [info] Sent 200 in 20ms\n", "", &["no date", "--timestamps"]);
+}

@@ -95,6 +95,8 @@ pub enum Writer {
     },
     Heroku,
     Lambda,
+    /// Rails, whose default format has a time only in the first line of a request.
+    TimedAtStart,
     /// `authority` is the number of that word. `inbound` has the authorities whose own sidecars write to this log.
     Envoy {
         authority: usize,
@@ -190,9 +192,9 @@ impl Log {
         matches!(self.splitter, Splitter::Sentence(sentence::Form::Completed))
     }
 
-    /// Returns whether the lines have neither routes nor outcomes, so that any other requests in the input are a better choice.
+    /// Returns whether any other way to read the input is better: one with routes and outcomes, or with a time for every line.
     pub fn is_last_resort(&self) -> bool {
-        self.writer == Writer::Lambda
+        matches!(self.writer, Writer::Lambda | Writer::TimedAtStart)
     }
 
     /// Heroku's router and Lambda log every request, so the output of the app adds none.
@@ -226,7 +228,7 @@ impl Log {
     #[inline(always)]
     pub fn proxy_flags(&self, fields: &Fields<'_>) -> Option<ProxyFlags> {
         match &self.writer {
-            Writer::Other | Writer::Heroku | Writer::Lambda => None,
+            Writer::Other | Writer::Heroku | Writer::Lambda | Writer::TimedAtStart => None,
             Writer::Haproxy { .. } => {
                 let is_other = is_haproxy_connection(fields);
                 Some(ProxyFlags { was_cut_off: !is_other && haproxy_was_cut_off(fields.raw(8)), is_other })

@@ -84,7 +84,8 @@ pub fn split(fields: &mut Fields<'_>) -> Option<Form> {
         METHODS.iter().find(|method| method.as_bytes() == text(at))?;
         // A dash and a label can stand between them.
         if let Some(path) = (at + 1..=at + 3).find(|path| text(*path).starts_with(b"/")) {
-            let is_joined = text(at.wrapping_sub(1)) == STARTED.as_bytes() && all.ends_request(path + 1);
+            let is_joined = text(at.wrapping_sub(1)) == STARTED.as_bytes()
+                && (path + 1..words.len()).any(|later| all.ends_request(later));
             return Some((if is_joined { Form::Completed } else { Form::Path }, at, path));
         }
         let has_protocol = [at.wrapping_sub(1), at + 2].iter().any(|near| text(*near).starts_with(b"HTTP/"));
@@ -117,6 +118,11 @@ pub fn split(fields: &mut Fields<'_>) -> Option<Form> {
         span.iter().for_each(|span| fields.set(number, span.start, span.end));
     }
     Some(form)
+}
+
+/// Returns the first date with a time of day in a text.
+pub fn first_time(text: &[u8]) -> Option<&[u8]> {
+    memchr_iter(b':', text).find_map(|colon| time(text, colon)).map(|span| &text[span])
 }
 
 fn is_status(word: &[u8]) -> bool {
