@@ -253,7 +253,7 @@ impl Layout {
         self.joins().apply(lines, unfinished)
     }
 
-    fn joins(&self) -> Joins<'_> {
+    pub(crate) fn joins(&self) -> Joins<'_> {
         self.reader.as_deref().map_or_else(Joins::default, |reader| Joins {
             wrapper: reader.wrapper.as_ref(),
             has_halves: matches!(&reader.main.shape, Shape::Log(log) if log.has_halves()),

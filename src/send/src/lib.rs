@@ -29,6 +29,7 @@ mod parquet_depth;
 mod pipe;
 mod prefetch;
 mod preview;
+mod producer;
 mod rejects;
 mod report;
 mod sender;
@@ -43,11 +44,10 @@ pub use rejects::Written;
 pub use report::{SHOWN_MAX, bar as progress_bar};
 pub use source::ByteStream;
 
-use bytes::Bytes;
 use chunk::LARGE_BODY_BYTES;
 use cluster_base::environment::{Entropy as _, SystemEntropy, Tasks, ThreadPool};
 use flow::{Abort, Flow};
-use hourmark_client::{Client, Error};
+use hourmark_client::Client;
 use hourmark_console::body_format::BodyFormat;
 use hourmark_console::connection::{Connection, Timeout};
 use hourmark_console::failure::{Exit, Failure, Outcome};
@@ -59,7 +59,7 @@ use hourmark_console::runtime::block_on;
 use hourmark_console::signals::Signals;
 use hourmark_model::domain::{ProducerId, format_bytes, parse_bytes};
 use hourmark_model::format::WEIGHTED_BATCH_BYTES_MAX;
-use hourmark_readers::{Archive, ColumnsChange};
+use hourmark_readers::ColumnsChange;
 use ledger::{Ledger, Totals};
 use lines::Selected;
 use pipe::Stop;
@@ -356,14 +356,6 @@ fn new_producer() -> String {
     format!("send-{:032x}", SystemEntropy.next_u128())
 }
 
-/// A way to hash a file, followed by some text.
-type Fingerprint = fn(&Path, &str) -> io::Result<u128>;
-
-/// The producer by which the cluster recognises a file that this user sends again.
-fn producer_of(file: &Path, fingerprint: Fingerprint) -> io::Result<String> {
-    Ok(format!("file-{:032x}", fingerprint(file, &std::env::var("USER").unwrap_or_default())?))
-}
-
 /// What is known about an input before it is sent.
 #[derive(Clone, Copy)]
 struct InputFacts<'a> {
@@ -413,47 +405,6 @@ impl Run<'_> {
                     None => return Err(Failure::new(Exit::Failed, "interrupted")),
                 }
             }
-        }
-    }
-
-    /// The producer that comes from the content of a file, unless the user names one.
-    async fn producer_of(&mut self, path: &Path, input: &Input) -> Result<Option<String>, Failure> {
-        let arguments = self.arguments;
-        if input.length.is_none() || arguments.producer.is_some() {
-            return Ok(None);
-        }
-        let of_bytes = self.hash(path, source::fingerprint).await?;
-        // Hashing the content means decompressing the file twice, so only archives pay for that.
-        let is_archive = arguments.fields.replay || input.plan.archive != Archive::No;
-        // Earlier versions knew a compressed archive by its bytes. If one has sent it, that producer must stay.
-        if !(is_archive && input.is_compressed) || self.is_used(arguments.for_selected_lines(&of_bytes)).await? {
-            return Ok(Some(of_bytes));
-        }
-        self.hash(path, source::fingerprint_of_content).await.map(Some)
-    }
-
-    async fn hash(&mut self, file: &Path, fingerprint: Fingerprint) -> Result<String, Failure> {
-        let (tasks, path) = (tasks(), file.to_owned());
-        tokio::select! {
-            hashed = tasks.blocking(move || producer_of(&path, fingerprint)) => {
-                hashed.map_err(|error| Failure::io(format!("reading {}", file.display()), &error))
-            }
-            () = self.signals.next() => Err(Failure::new(Exit::Failed, "interrupted")),
-        }
-    }
-
-    /// Returns whether the first sequence number of a producer was used for anything but this check.
-    async fn is_used(&mut self, producer: String) -> Result<bool, Failure> {
-        // No import begins with this body, and neither does `use_first_sequence`.
-        let blank_line = Bytes::from_static(b"\n");
-        let sender = self.arguments.sender(self.client, producer, BODY_BYTES);
-        tokio::select! {
-            response = sender.request(0, blank_line, BodyFormat::Ndjson) => match response {
-                Ok(_) => Ok(false),
-                Err(Error::Refused(response)) if response.code.starts_with("sequence_") => Ok(true),
-                Err(error) => Err(error.into()),
-            },
-            () = self.signals.next() => Err(Failure::new(Exit::Failed, "interrupted")),
         }
     }
 
@@ -557,15 +508,6 @@ impl Run<'_> {
                     return Err(failure);
                 }
             }
-        }
-    }
-
-    /// Uses up the first sequence number of a producer with an empty request. A rejection means that the number is already used.
-    async fn use_first_sequence(&mut self, producer: String) -> Outcome {
-        let sender = self.arguments.sender(self.client, producer, BODY_BYTES);
-        tokio::select! {
-            _ = sender.request(0, Bytes::new(), BodyFormat::Ndjson) => Ok(()),
-            () = self.signals.next() => Err(Failure::new(Exit::Failed, "interrupted")),
         }
     }
 

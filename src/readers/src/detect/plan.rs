@@ -68,7 +68,7 @@ impl Plan {
     pub fn lines<'a>(&self, input: impl Read + Send + 'a) -> Box<dyn Read + Send + 'a> {
         let lines = self.unjoined_lines(input);
         if self.layout.has_joins() {
-            Box::new(Staged::new(lines, Box::new(Joining::new(self.layout.clone()))))
+            Box::new(Staged::new(lines, Box::new(Joining::new(self.layout.joins()))))
         } else {
             lines
         }

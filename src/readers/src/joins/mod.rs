@@ -9,10 +9,7 @@
 mod halves;
 mod parts;
 
-pub use parts::Runtime;
-
-use crate::formats::wrappers::Wrapper;
-use crate::layout::Layout;
+use crate::formats::wrappers::{Runtime, Wrapper};
 use crate::stages::Stage;
 use halves::Started;
 use parts::Parts;
@@ -37,7 +34,8 @@ pub struct Unfinished {
 
 /// Joins the lines of a stream.
 pub struct Joining {
-    layout: Layout,
+    wrapper: Option<Wrapper>,
+    has_halves: bool,
     unfinished: Unfinished,
     /// The length of the held input, which has no line feed.
     searched: usize,
@@ -83,8 +81,14 @@ impl Unfinished {
 }
 
 impl Joining {
-    pub fn new(layout: Layout) -> Joining {
-        Joining { layout, unfinished: Unfinished::default(), searched: 0, held: Vec::new() }
+    pub fn new(Joins { wrapper, has_halves }: Joins<'_>) -> Joining {
+        Joining {
+            wrapper: wrapper.cloned(),
+            has_halves,
+            unfinished: Unfinished::default(),
+            searched: 0,
+            held: Vec::new(),
+        }
     }
 }
 
@@ -93,7 +97,8 @@ impl Stage for Joining {
         let last_end = memchr::memrchr(b'\n', &input[self.searched..]).map_or(0, |end| self.searched + end + 1);
         let used = if is_end { input.len() } else { last_end };
         self.searched = input.len() - used;
-        self.held.extend_from_slice(&self.layout.join(&input[..used], &mut self.unfinished));
+        let joins = Joins { wrapper: self.wrapper.as_ref(), has_halves: self.has_halves };
+        self.held.extend_from_slice(&joins.apply(&input[..used], &mut self.unfinished));
         if is_end {
             self.unfinished.finish(&mut self.held);
         }

@@ -3,36 +3,15 @@
 //! conmon, which CRI-O and Podman use, ends a record with each read from the program, so short lines are split too. Docker splits lines
 //! after 16 KiB. Records of the other stream can lie between the parts.
 
-use crate::formats::wrappers::{DOCKER_LINE_BYTES, cri_part, docker_part};
+use crate::formats::wrappers::{DOCKER_LINE_BYTES, Runtime, cri_part, docker_part};
 use crate::ndjson::LINE_BYTES_MAX;
 use memchr::{memmem, memrchr};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 
-/// Who has written the records.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Runtime {
-    Cri,
-    Docker,
-}
-
 /// For stdout and stderr: the first record of an unfinished line up to the end of its text, followed by the texts of its later records.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Parts([Vec<u8>; 2]);
-
-impl Runtime {
-    /// Returns false only if each record has a whole line.
-    fn may_have_parts(self, mut lines: &[u8]) -> bool {
-        if self == Runtime::Cri {
-            return memmem::find(lines, b" P").is_some();
-        }
-        while let Some(start) = lines.get(..DOCKER_LINE_BYTES) {
-            let Some(end) = memrchr(b'\n', start) else { return true };
-            lines = &lines[end + 1..];
-        }
-        false
-    }
-}
 
 impl Parts {
     pub fn is_empty(&self) -> bool {
@@ -41,7 +20,7 @@ impl Parts {
 
     /// Replaces the last part of each line by a record of the whole line, and its other parts by blank lines.
     pub fn join<'t>(&mut self, runtime: Runtime, lines: &'t [u8]) -> Cow<'t, [u8]> {
-        if self.is_empty() && !runtime.may_have_parts(lines) {
+        if self.is_empty() && !may_have_parts(runtime, lines) {
             return Cow::Borrowed(lines);
         }
         let mut joined = Vec::with_capacity(lines.len());
@@ -82,6 +61,18 @@ impl Parts {
             joined.extend_from_slice(&line[part.text.start..]);
         }
     }
+}
+
+/// Returns false only if each record has a whole line.
+fn may_have_parts(runtime: Runtime, mut lines: &[u8]) -> bool {
+    if runtime == Runtime::Cri {
+        return memmem::find(lines, b" P ").is_some();
+    }
+    while let Some(start) = lines.get(..DOCKER_LINE_BYTES) {
+        let Some(end) = memrchr(b'\n', start) else { return true };
+        lines = &lines[end + 1..];
+    }
+    false
 }
 
 fn give_up(begun: &mut Vec<u8>, lines: &mut Vec<u8>) {

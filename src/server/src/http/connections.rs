@@ -1,7 +1,6 @@
 //! Tracks the open connections, so that an idle one can make room for a new one, and a request can notice that its client is gone.
 
 use super::gate::Peer;
-use super::pacing::PAUSE_MIN;
 use axum::body::Body;
 use axum::http::Response;
 use bytes::Bytes;
@@ -25,6 +24,9 @@ use tokio::time::{Instant, timeout};
 
 /// A connection is not evicted before it has been idle for this long: its request may be on the way.
 const IDLE_MIN: Duration = Duration::from_secs(1);
+
+/// A pause between requests is longer than a round trip, and shorter than the usual intervals of SDKs, which are one and five seconds.
+pub const PAUSE_MIN: Duration = Duration::from_millis(500);
 
 /// How long a new connection waits for the place of an evicted one.
 const EVICTION_WAIT: Duration = Duration::from_secs(1);

@@ -9,13 +9,9 @@ use hourmark_ingest::until_paced_reading;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::task::Poll;
-use std::time::Duration;
 use tokio::time::sleep;
 
-/// Longer than a round trip, and shorter than the usual intervals of SDKs, which are one and five seconds.
-pub const PAUSE_MIN: Duration = Duration::from_millis(500);
-
-/// Marks an export whose connection was idle for [`PAUSE_MIN`] before it, so that its sender is not waiting to send the next one.
+/// Marks an export whose connection was idle before it, so that its sender is not waiting to send the next one.
 #[derive(Debug, Clone, Copy)]
 pub struct Periodic;
 

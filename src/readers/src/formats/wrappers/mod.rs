@@ -11,7 +11,6 @@ pub use record::{DOCKER_LINE_BYTES, docker_part};
 
 use crate::cells::record::{CELLS, FILTER};
 use crate::formats::table::Table;
-use crate::joins::Runtime;
 use crate::options::{FieldFilter, LabelField};
 use column::Column;
 use hourmark_model::domain::LabelName;
@@ -41,6 +40,13 @@ pub struct Wrapper {
 pub struct OuterFields {
     pub cells: Vec<(usize, String)>,
     pub labels: Vec<(LabelName, String)>,
+}
+
+/// The kinds of container logs in which a line can be split.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Runtime {
+    Cri,
+    Docker,
 }
 
 /// A record of a container runtime, which may have only a part of a line.

@@ -1,8 +1,9 @@
 //! OTLP clients on real connections.
 
 use super::*;
+use crate::http::connections::PAUSE_MIN;
 use crate::http::otlp::{OtlpOnly, Transport};
-use crate::http::pacing::{PAUSE_MIN, Paced, Periodic};
+use crate::http::pacing::{Paced, Periodic};
 use hourmark_ingest::until_paced_reading;
 use hourmark_otlp::{PartialSuccess, Signal};
 use tokio::time::{Instant, sleep};

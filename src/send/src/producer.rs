@@ -1,0 +1,71 @@
+//! Chooses the producer by which a cluster recognizes a file that is sent again, whichever version has sent it first.
+
+use super::input::Input;
+use super::{BODY_BYTES, Run, source, tasks};
+use bytes::Bytes;
+use hourmark_client::Error;
+use hourmark_console::body_format::BodyFormat;
+use hourmark_console::failure::{Exit, Failure, Outcome};
+use hourmark_readers::Archive;
+use std::io;
+use std::path::Path;
+
+/// A way to hash a file, followed by some text.
+type Fingerprint = fn(&Path, &str) -> io::Result<u128>;
+
+/// The producer by which the cluster recognises a file that this user sends again.
+fn producer_of(file: &Path, fingerprint: Fingerprint) -> io::Result<String> {
+    Ok(format!("file-{:032x}", fingerprint(file, &std::env::var("USER").unwrap_or_default())?))
+}
+
+impl Run<'_> {
+    /// Uses up the first sequence number of a producer with an empty request. A rejection means that the number is already used.
+    pub(super) async fn use_first_sequence(&mut self, producer: String) -> Outcome {
+        let sender = self.arguments.sender(self.client, producer, BODY_BYTES);
+        tokio::select! {
+            _ = sender.request(0, Bytes::new(), BodyFormat::Ndjson) => Ok(()),
+            () = self.signals.next() => Err(Failure::new(Exit::Failed, "interrupted")),
+        }
+    }
+
+    /// The producer that comes from the content of a file, unless the user names one.
+    pub(super) async fn producer_of(&mut self, path: &Path, input: &Input) -> Result<Option<String>, Failure> {
+        let arguments = self.arguments;
+        if input.length.is_none() || arguments.producer.is_some() {
+            return Ok(None);
+        }
+        let of_bytes = self.hash(path, source::fingerprint).await?;
+        // Hashing the content means decompressing the file twice, so only archives pay for that.
+        let is_archive = arguments.fields.replay || input.plan.archive != Archive::No;
+        // Earlier versions knew a compressed archive by its bytes. If one has sent it, that producer must stay.
+        if !(is_archive && input.is_compressed) || self.is_used(arguments.for_selected_lines(&of_bytes)).await? {
+            return Ok(Some(of_bytes));
+        }
+        self.hash(path, source::fingerprint_of_content).await.map(Some)
+    }
+
+    async fn hash(&mut self, file: &Path, fingerprint: Fingerprint) -> Result<String, Failure> {
+        let (tasks, path) = (tasks(), file.to_owned());
+        tokio::select! {
+            hashed = tasks.blocking(move || producer_of(&path, fingerprint)) => {
+                hashed.map_err(|error| Failure::io(format!("reading {}", file.display()), &error))
+            }
+            () = self.signals.next() => Err(Failure::new(Exit::Failed, "interrupted")),
+        }
+    }
+
+    /// Returns whether the first sequence number of a producer was used for anything but this check.
+    async fn is_used(&mut self, producer: String) -> Result<bool, Failure> {
+        // No import begins with this body, and neither does `use_first_sequence`.
+        let blank_line = Bytes::from_static(b"\n");
+        let sender = self.arguments.sender(self.client, producer, BODY_BYTES);
+        tokio::select! {
+            response = sender.request(0, blank_line, BodyFormat::Ndjson) => match response {
+                Ok(_) => Ok(false),
+                Err(Error::Refused(response)) if response.code.starts_with("sequence_") => Ok(true),
+                Err(error) => Err(error.into()),
+            },
+            () = self.signals.next() => Err(Failure::new(Exit::Failed, "interrupted")),
+        }
+    }
+}
