@@ -66,7 +66,8 @@ def start_conmon(directory: pathlib.Path, log: pathlib.Path) -> subprocess.Popen
     runtime.chmod(0o755)
     names = ["--cid", "shop", "--cuuid", "shop", "--name", "shop"]
     places = ["--bundle", directory, "--socket-dir-path", directory, "--container-pidfile", directory / "pid"]
-    return subprocess.Popen(["conmon", "--sync", "--api-version", "1", "--runtime", runtime, "--log-path", f"k8s-file:{log}", *names, *places])
+    command = ["conmon", "--sync", "--api-version", "1", "--runtime", runtime, "--log-path", f"k8s-file:{log}"]
+    return subprocess.Popen([*command, *names, *places])
 
 
 def main() -> None:
