@@ -322,7 +322,7 @@ fn an_archive_counts_once_whether_or_not_it_is_compressed_and_whichever_version_
         }
     }
 
-    // Earlier versions knew a file by its bytes. After `--again`, they marked that producer with an empty request.
+    // Versions before 0.4.0 hash the compressed bytes. With `--again`, they mark that producer with an empty request.
     for (app, body) in [("c", archive().replace("shop", "c")), ("d", String::new())] {
         let [_, compressed] = files(app);
         let hashed = [std::fs::read(&compressed).unwrap(), std::env::var("USER").unwrap_or_default().into()].concat();

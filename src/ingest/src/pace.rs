@@ -7,11 +7,11 @@
 
 use std::time::Duration;
 
-/// A request then waits for less than 200 ms on average, and is acknowledged within half a second.
+/// A request then waits for about 200 ms on average, and is acknowledged within half a second.
 const TICKS_PER_SECOND: u32 = 3;
 const TICK_NS: u32 = 1_000_000_000_u32.div_ceil(TICKS_PER_SECOND);
 
-/// How long before a tick the waiting requests are read. A slow core reads 200 of them in this time. Any others wait for another tick.
+/// How long before a tick the waiting requests are read. Any that are not read in this time wait for another tick.
 const READING_TIME: Duration = Duration::from_millis(30);
 
 /// Senders are counted over this many ticks. That is five seconds, the default interval of OpenTelemetry's SDKs.

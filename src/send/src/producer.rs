@@ -37,7 +37,7 @@ impl Run<'_> {
         let of_bytes = self.hash(path, source::fingerprint).await?;
         // Hashing the content means decompressing the file twice, so only archives pay for that.
         let is_archive = arguments.fields.replay || input.plan.archive != Archive::No;
-        // Earlier versions knew a compressed archive by its bytes. If one has sent it, that producer must stay.
+        // Versions before 0.4.0 hash the compressed bytes. If the cluster knows that producer, another one would count twice.
         if !(is_archive && input.is_compressed) || self.is_used(arguments.for_selected_lines(&of_bytes)).await? {
             return Ok(Some(of_bytes));
         }

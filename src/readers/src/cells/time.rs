@@ -141,7 +141,7 @@ impl Times {
     fn days_without_year(&self, month: u32, day: u32) -> Result<i64, TimeError> {
         let reference = self.start.or_else(|| Some(self.clock.as_ref()?.now())).ok_or(TimeError::NoYear)?;
         let reference_day = reference.0.cast_signed() / MS_PER_DAY;
-        // That is the reference's year or the next one. The date of another time zone differs by at most a day.
+        // The estimate can be a year too high, and February 29 can be four years away. Time zones differ by at most a day.
         let year = 1970 + (reference_day / 365) as u32;
         let mut days = (year - 5..=year + 4).filter_map(|year| date::days(year, month, day));
         let found = match self.start {

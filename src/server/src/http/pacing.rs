@@ -1,6 +1,6 @@
 //! Lets the exports of many periodic senders be read together, shortly before the tick for which they would wait anyway.
 //!
-//! An export that arrives alone finds the processor's caches cold, and takes about twice the CPU time. So if a connection's last export
+//! An export that arrives alone finds the processor's caches cold, and takes much more CPU time. So if a connection's last export
 //! has waited for a tick, its next request after a pause stays in the socket until [`until_paced_reading`] has passed.
 
 use super::connections::Link;
