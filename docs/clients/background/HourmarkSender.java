@@ -1,0 +1,261 @@
+import java.net.URI;
+import java.net.http.HttpClient;
+import java.net.http.HttpRequest;
+import java.net.http.HttpResponse;
+import java.time.Duration;
+import java.time.Instant;
+import java.util.ArrayDeque;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.HashMap;
+import java.util.HexFormat;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.OptionalInt;
+import java.util.Queue;
+import java.util.StringJoiner;
+import java.util.UUID;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.ThreadLocalRandom;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
+import java.util.regex.Pattern;
+
+/**
+ * Sends events to Hourmark from a background thread, so that an outage never delays the caller. Needs Java 17 or newer.
+ *
+ * <p>Each sender is a new producer with one batch in flight. A retry repeats the sequence number and the body, so the batch counts once.
+ * A sender is thread-safe. Create one for the lifetime of the process.
+ */
+public final class HourmarkSender implements AutoCloseable {
+    /** The recorded events. Each event is in exactly one of the counts. */
+    public record Counts(long sent, long pending, long dropped) {}
+
+    private static final int BATCH_BYTES = 512 * 1024; // Half of nginx's default limit for a request body.
+    private static final long INTERVAL_MS = 1000;
+    private static final long ATTEMPT_MS = 10_000;
+    private static final long BACKOFF_MS_MIN = 100;
+    private static final long BACKOFF_MS_MAX = 2000; // Leaves time for another attempt within the default timeout of `close`.
+    private static final long RETRY_AFTER_MS_MAX = 60_000;
+
+    private final long bufferBytesMax;
+    private final Duration closeTimeout;
+    private final Thread thread;
+
+    // The monitor guards these fields, and is never held during I/O. Lines are ASCII, so their length is their size in bytes.
+    private final Queue<String> lines = new ArrayDeque<>();
+    private long bufferBytes;
+    private long sent;
+    private long pending;
+    private long dropped;
+    private long droppedLogged;
+    private boolean isFlushing;
+    private boolean isClosed;
+
+    /** Starts a sender with a buffer of 16 MiB and a close timeout of 5 seconds. */
+    public HourmarkSender(List<String> urls) {
+        this(urls, 16 * 1024 * 1024, Duration.ofSeconds(5));
+    }
+
+    /** Throws IllegalArgumentException unless there are one or more HTTP or HTTPS URLs. The API key comes from HOURMARK_KEY. */
+    public HourmarkSender(List<String> urls, long bufferBytesMax, Duration closeTimeout) {
+        var producer = new Producer(urls);
+        this.bufferBytesMax = bufferBytesMax;
+        this.closeTimeout = closeTimeout;
+        thread = new Thread(() -> run(producer), "hourmark-sender");
+        thread.setDaemon(true);
+        thread.start();
+        Runtime.getRuntime().addShutdownHook(new Thread(this::flushAtExit, "hourmark-exit"));
+    }
+
+    /**
+     * Buffers an event without waiting or throwing. The optional fields include "method", "route", "status", "error" and "labels".
+     * Drops the event if it cannot be encoded, the buffer is full, or the sender is closed.
+     */
+    public void record(String app, Instant time, double ms, Map<String, ?> fields) {
+        var line = encode(app, time, ms, fields);
+        synchronized (this) {
+            if (line.isEmpty() || isClosed || bufferBytes + line.get().length() > bufferBytesMax) {
+                dropped++;
+                return;
+            }
+            lines.add(line.get());
+            bufferBytes += line.get().length();
+            pending++;
+        }
+    }
+
+    /** Returns how many events were acknowledged, are buffered or in flight, and were dropped or rejected. */
+    public synchronized Counts counts() {
+        return new Counts(sent, pending, dropped);
+    }
+
+    /** Sends the pending events, and drops those that remain after the timeout. */
+    @Override
+    public void close() {
+        synchronized (this) {
+            isClosed = true;
+            flush();
+            thread.interrupt();
+            lines.clear();
+            dropped += pending;
+            pending = 0;
+        }
+        logDrops();
+    }
+
+    // Shutdown hooks run concurrently. The sender stays open, because the hook of a web server may still be finishing requests.
+    private void flushAtExit() {
+        flush();
+        logDrops();
+        long unsent = counts().pending();
+        if (unsent > 0) warn(unsent + " events are unsent at exit");
+    }
+
+    private synchronized void flush() {
+        long deadline = System.nanoTime() + closeTimeout.toNanos();
+        isFlushing = true;
+        notifyAll();
+        try {
+            while (pending > 0 && deadline - System.nanoTime() > 0) TimeUnit.NANOSECONDS.timedWait(this, deadline - System.nanoTime());
+        } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
+        }
+    }
+
+    private void run(Producer producer) {
+        try {
+            while (!Thread.interrupted()) {
+                var batch = awaitBatch();
+                if (!batch.isEmpty()) settle(batch.size(), producer.deliver(batch));
+                logDrops();
+            }
+        } catch (InterruptedException e) {
+            // `close` has counted the pending events as dropped.
+        }
+    }
+
+    private synchronized List<String> awaitBatch() throws InterruptedException {
+        if (lines.isEmpty() || (bufferBytes < BATCH_BYTES && !isFlushing)) wait(INTERVAL_MS);
+        var batch = new ArrayList<String>();
+        long batchBytes = 0;
+        while (!lines.isEmpty() && batchBytes < BATCH_BYTES) {
+            batchBytes += lines.element().length();
+            batch.add(lines.remove());
+        }
+        bufferBytes -= batchBytes;
+        return batch;
+    }
+
+    private synchronized void settle(int events, int acknowledged) throws InterruptedException {
+        if (Thread.interrupted()) throw new InterruptedException();
+        sent += acknowledged;
+        pending -= events;
+        dropped += events - acknowledged;
+        notifyAll();
+    }
+
+    private void logDrops() {
+        long count;
+        synchronized (this) {
+            count = dropped - droppedLogged;
+            droppedLogged = dropped;
+        }
+        if (count > 0) warn("dropped " + count + " events");
+    }
+
+    // java.util.logging removes its handlers during shutdown, which would hide the last warnings.
+    private static void warn(String message) {
+        System.err.printf("hourmark: %.1000s%n", message);
+    }
+
+    private static Optional<String> encode(String app, Instant time, double ms, Map<String, ?> fields) {
+        try {
+            var event = new HashMap<String, Object>(fields);
+            event.putAll(Map.of("app_id", app, "timestamp", time.toEpochMilli(), "response_time_ms", ms));
+            return Double.isFinite(ms) ? Optional.of(json(event) + "\n") : Optional.empty();
+        } catch (RuntimeException e) { // An argument is null, or the conversion of a field to text failed.
+            return Optional.empty();
+        }
+    }
+
+    private static String json(Object value) {
+        if (value == null || value instanceof Boolean || value instanceof Number) return String.valueOf(value);
+        if (value instanceof Map<?, ?> map) {
+            var members = new StringJoiner(",", "{", "}");
+            map.forEach((name, member) -> members.add(json(String.valueOf(name)) + ":" + json(member)));
+            return members.toString();
+        }
+        var text = new StringBuilder("\"");
+        for (char c : value.toString().toCharArray()) {
+            if (c < ' ' || c > '~' || c == '"' || c == '\\') text.append("\\u").append(HexFormat.of().toHexDigits(c));
+            else text.append(c);
+        }
+        return text.append('"').toString();
+    }
+
+    /** Numbers the batches, and retries each batch on one node after another. */
+    private static final class Producer {
+        private final HttpClient client =
+                HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).connectTimeout(Duration.ofMillis(ATTEMPT_MS)).build();
+        private final List<HttpRequest.Builder> nodes = new ArrayList<>();
+        private long sequence;
+
+        Producer(List<String> urls) {
+            if (urls.isEmpty()) throw new IllegalArgumentException("expected at least one URL");
+            var request = HttpRequest.newBuilder()
+                    .header("Content-Type", "application/x-ndjson")
+                    .header("Hourmark-Producer", UUID.randomUUID().toString());
+            var key = System.getenv().getOrDefault("HOURMARK_KEY", "").strip();
+            if (!key.isEmpty()) request.header("Authorization", "Bearer " + key);
+            for (var url : urls) nodes.add(request.copy().uri(URI.create(url.replaceAll("/+$", "") + "/v1/events")));
+        }
+
+        /** Retries until a response is final. Returns the number of acknowledged events. */
+        int deliver(List<String> batch) throws InterruptedException {
+            sequence++;
+            for (long backoffMs = BACKOFF_MS_MIN; ; backoffMs = Math.min(2 * backoffMs, BACKOFF_MS_MAX)) {
+                var response = post(String.join("", batch));
+                var rejected = response.rejected(batch.size());
+                if (rejected.isPresent()) {
+                    if (rejected.getAsInt() > 0) warn("events were rejected: " + response.status() + " " + response.text());
+                    return batch.size() - rejected.getAsInt();
+                }
+                if (backoffMs == BACKOFF_MS_MIN) warn("retrying a batch: " + response.status() + " " + response.text());
+                Collections.rotate(nodes, -1);
+                long jitteredMs = ThreadLocalRandom.current().nextLong(backoffMs / 2, backoffMs);
+                Thread.sleep(Math.max(jitteredMs, Math.min(response.retryAfterMs(), RETRY_AFTER_MS_MAX)));
+            }
+        }
+
+        private Response post(String body) throws InterruptedException {
+            var request = nodes.get(0).copy().header("Hourmark-Sequence", Long.toString(sequence));
+            request.POST(HttpRequest.BodyPublishers.ofString(body));
+            var attempt = client.sendAsync(request.build(), HttpResponse.BodyHandlers.ofString());
+            try {
+                var response = attempt.get(ATTEMPT_MS, TimeUnit.MILLISECONDS); // Unlike a request timeout, this includes the body.
+                var retryAfter = response.headers().firstValue("Retry-After").filter(text -> text.matches("\\d{1,9}")).orElse("0");
+                return new Response(response.statusCode(), response.body(), 1000 * Long.parseLong(retryAfter));
+            } catch (ExecutionException | TimeoutException e) {
+                return new Response(0, e.toString(), 0);
+            } finally {
+                attempt.cancel(true);
+            }
+        }
+    }
+
+    /** The status is 0 after a network error. */
+    private record Response(int status, String text, long retryAfterMs) {
+        private static final Pattern REJECTED = Pattern.compile("\"rejected\"\\s*:\\s*(\\d{1,9})");
+
+        /** Returns the number of rejected events, or nothing if the batch must be retried. */
+        OptionalInt rejected(int batchEvents) {
+            boolean isIncomplete = status == 400 && text.contains("\"incomplete_body\"");
+            if (status == 0 || status == 408 || status == 429 || status >= 500 || isIncomplete) return OptionalInt.empty();
+            if (status != 200) return OptionalInt.of(batchEvents);
+            // A response without this field is not from Hourmark.
+            return REJECTED.matcher(text).results().mapToInt(match -> Integer.parseInt(match.group(1))).findFirst();
+        }
+    }
+}

@@ -1,0 +1,3 @@
+module hourmark
+
+go 1.20

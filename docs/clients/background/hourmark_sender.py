@@ -1,0 +1,207 @@
+"""Sends events to Hourmark from a background thread, so that an outage never delays the caller. Needs Python 3.9 or newer.
+
+Each process is a new producer with one batch in flight. A retry repeats the sequence number and the body, so the batch counts once.
+"""
+
+from __future__ import annotations
+
+import atexit
+import contextlib
+import http.client
+import json
+import logging
+import os
+import random
+import threading
+from collections import deque
+from collections.abc import Sequence
+from typing import NamedTuple
+from urllib.parse import urlsplit
+
+_BATCH_BYTES = 512 * 1024  # Half of nginx's default limit for a request body.
+_INTERVAL_SECONDS = 1
+_ATTEMPT_SECONDS = 10
+_BACKOFF_SECONDS_MIN = 0.1
+_BACKOFF_SECONDS_MAX = 2  # Leaves time for another attempt within the default timeout of `close`.
+_RETRY_AFTER_SECONDS_MAX = 60
+
+_log = logging.getLogger("hourmark")
+
+
+class Counts(NamedTuple):
+    """The events that this process has recorded. Each event is in exactly one of the counts."""
+
+    sent: int
+    pending: int
+    dropped: int
+
+
+class Sender:
+    """A thread-safe, bounded buffer of events, and the thread that sends them. Create one for the lifetime of the process."""
+
+    def __init__(self, urls: Sequence[str], *, buffer_bytes_max: int = 16 * 1024 * 1024, close_timeout_seconds: float = 5) -> None:
+        """Raises ValueError unless `urls` has one or more HTTP or HTTPS URLs. The API key comes from HOURMARK_KEY."""
+        if not urls or not all(url.scheme in ("http", "https") and url.hostname for url in map(urlsplit, urls)):
+            raise ValueError(f"expected a list of http or https URLs, got {urls!r}")
+        self._urls = list(urls)
+        self._buffer_bytes_max = buffer_bytes_max
+        self._close_timeout_seconds = close_timeout_seconds
+        self._reset()
+        atexit.register(self.close)
+        if hasattr(os, "register_at_fork"):
+            # A child inherits no thread, a lock that may be held, and events that its parent will send.
+            os.register_at_fork(after_in_child=self._reset)
+
+    def _reset(self) -> None:
+        # The lock is never held during I/O. It is reentrant because a signal handler may call `close` during `record`.
+        self._lock = threading.RLock()
+        self._lines: deque[bytes] = deque()
+        self._buffer_bytes = 0
+        self._recorded = 0
+        self._sent = 0
+        self._pending = 0
+        self._dropped_logged = 0
+        self._closing = threading.Event()
+        self._stopped = threading.Event()
+        self._thread: threading.Thread | None = None
+
+    def record(self, app: str, time_ms: int, value_ms: float, **fields: object) -> None:
+        """Buffers an event without waiting or raising. The optional fields include method, route, status, error and labels.
+
+        Drops the event if it cannot be encoded, the buffer is full, or the sender is closed.
+        """
+        line = _encode({**fields, "app_id": app, "timestamp": time_ms, "response_time_ms": value_ms})
+        with self._lock:
+            self._recorded += 1
+            if self._closing.is_set():
+                return
+            self._ensure_thread()
+            if line and self._buffer_bytes + len(line) <= self._buffer_bytes_max:
+                self._lines.append(line)
+                self._buffer_bytes += len(line)
+                self._pending += 1
+
+    def counts(self) -> Counts:
+        """Returns how many events were acknowledged, are buffered or in flight, and were dropped or rejected."""
+        with self._lock:
+            return Counts(self._sent, self._pending, self._recorded - self._sent - self._pending)
+
+    def close(self) -> None:
+        """Sends the pending events, and drops those that remain after the timeout. Also runs when the interpreter exits."""
+        with self._lock:
+            self._closing.set()
+        if self._thread and not self._stopped.is_set():
+            self._thread.join(self._close_timeout_seconds)
+        with self._lock:
+            self._stopped.set()
+            self._pending = 0
+        self._log_drops()
+
+    def _ensure_thread(self) -> None:
+        # The thread starts with the first event, so a server that forks its workers has no thread at that time.
+        if self._thread:
+            return
+        thread = threading.Thread(target=self._run, name="hourmark-sender", daemon=True)
+        with contextlib.suppress(RuntimeError):  # If the process has too many threads, the next event tries again.
+            thread.start()
+            self._thread = thread
+
+    def _run(self) -> None:
+        producer = _Producer(self._urls, self._stopped)
+        while not self._closing.is_set() or self._pending:
+            if self._buffer_bytes < _BATCH_BYTES:
+                self._closing.wait(_INTERVAL_SECONDS)
+            batch = self._take_batch()
+            sent = producer.deliver(batch) if batch else 0
+            with self._lock:
+                if self._stopped.is_set():
+                    return
+                self._sent += sent
+                self._pending -= len(batch)
+            self._log_drops()
+
+    def _take_batch(self) -> list[bytes]:
+        batch = []
+        batch_bytes = 0
+        with self._lock:
+            while self._lines and batch_bytes < _BATCH_BYTES:
+                batch.append(self._lines.popleft())
+                batch_bytes += len(batch[-1])
+            self._buffer_bytes -= batch_bytes
+        return batch
+
+    def _log_drops(self) -> None:
+        with self._lock:
+            dropped = self.counts().dropped - self._dropped_logged
+            self._dropped_logged += dropped
+        if dropped:
+            _log.warning("hourmark: dropped %d events", dropped)
+
+
+class _Producer:
+    """Numbers the batches, and retries each batch on one node after another."""
+
+    def __init__(self, urls: Sequence[str], stopped: threading.Event) -> None:
+        self._urls = deque(urlsplit(url.rstrip("/")) for url in urls)
+        self._stopped = stopped
+        self._sequence = 0
+        self._headers = {"Content-Type": "application/x-ndjson", "Hourmark-Producer": os.urandom(16).hex()}
+        if key := os.environ.get("HOURMARK_KEY", "").strip():
+            self._headers["Authorization"] = f"Bearer {key}"
+
+    def deliver(self, batch: list[bytes]) -> int:
+        """Retries until a response is final or the sender stops. Returns the number of acknowledged events."""
+        self._sequence += 1
+        backoff = _BACKOFF_SECONDS_MIN
+        while not self._stopped.is_set():
+            response = self._post(b"".join(batch))
+            rejected = response.rejected(len(batch))
+            if rejected is not None:
+                if rejected:
+                    _log.warning("hourmark: events were rejected: %d %.1000s", response.status, response.text)
+                return len(batch) - rejected
+            if backoff == _BACKOFF_SECONDS_MIN:
+                _log.warning("hourmark: retrying a batch: %d %.1000s", response.status, response.text)
+            self._urls.rotate(-1)
+            self._stopped.wait(max(backoff * random.uniform(0.5, 1), min(response.retry_after_seconds, _RETRY_AFTER_SECONDS_MAX)))
+            backoff = min(2 * backoff, _BACKOFF_SECONDS_MAX)
+        return 0
+
+    def _post(self, body: bytes) -> _Response:
+        url = self._urls[0]
+        connect = http.client.HTTPSConnection if url.scheme == "https" else http.client.HTTPConnection
+        try:
+            with contextlib.closing(connect(url.netloc, timeout=_ATTEMPT_SECONDS)) as connection:
+                connection.request("POST", f"{url.path}/v1/events", body, {**self._headers, "Hourmark-Sequence": str(self._sequence)})
+                response = connection.getresponse()
+                text = response.read().decode(errors="replace")
+                retry_after = response.getheader("Retry-After", "")
+                return _Response(response.status, text, int(retry_after) if retry_after.isdecimal() else 0)
+        except (OSError, ValueError, http.client.HTTPException) as error:
+            return _Response(0, repr(error), 0)
+
+
+class _Response(NamedTuple):
+    status: int  # 0 after a network error.
+    text: str
+    retry_after_seconds: int
+
+    def rejected(self, batch_events: int) -> int | None:
+        """Returns the number of rejected events, or None if the batch must be retried."""
+        if self.status in (0, 408, 429) or self.status >= 500 or (self.status == 400 and '"incomplete_body"' in self.text):
+            return None
+        if self.status != 200:
+            return batch_events
+        try:
+            return int(json.loads(self.text)["rejected"])
+        except (ValueError, KeyError, TypeError):  # The response is not from Hourmark.
+            return None
+
+
+def _encode(event: dict[str, object]) -> bytes | None:
+    try:
+        if isinstance(event.get("error"), BaseException):
+            event["error"] = repr(event["error"])  # `str` can be empty, which would mean success.
+        return json.dumps(event, allow_nan=False, separators=(",", ":"), default=str).encode() + b"\n"
+    except Exception:  # The conversion of a field to text can raise anything.
+        return None

@@ -1,0 +1,239 @@
+#!/usr/bin/env python3
+"""Runs the background senders against a real node, behind a proxy that holds, loses and rejects requests.
+
+    tests/clients/senders.py [--only python,node,go,java] [--port 27800]
+
+Needs node, go, javac, java, and the binary that HOURMARK_BINARY names.
+
+Each language has a program in sender_drivers/, with the arguments APP BUFFER_BYTES CLOSE_TIMEOUT_MS URL... It reads the commands
+`record COUNT VALUE` and `close`, and prints the numbers of sent, pending and dropped events after each command. In Python,
+`fork COUNT VALUE` records in a child process, and waits until the child exits.
+"""
+
+import argparse
+import contextlib
+import json
+import os
+import socket
+import subprocess
+import sys
+import tempfile
+import threading
+from dataclasses import dataclass
+from pathlib import Path
+
+from examples import HOUR, KEY, PATIENCE, ROOT, Cluster, Fault, Proxy, expect, say
+
+SOURCES = Path(ROOT, "docs/clients/background")
+DRIVERS = Path(ROOT, "tests/clients/sender_drivers")
+BATCH_BYTES = 512 * 1024
+
+
+@dataclass
+class Driver:
+    process: subprocess.Popen
+
+    def run(self, command):
+        print(command, file=self.process.stdin, flush=True)
+        counts = self.process.stdout.readline()
+        assert counts, f"the driver ended or hung at {command!r}: {self.process.stderr.read()}"
+        return tuple(map(int, counts.split()))
+
+    def exit(self):
+        """Ends the input, and returns the log."""
+        log = self.process.communicate()[1]
+        assert self.process.returncode == 0, f"exit status {self.process.returncode}: {log}"
+        return log
+
+
+@dataclass
+class Case:
+    app: str
+    command: list
+    proxy: Proxy
+    cluster: Cluster
+    closed_url: str
+    cleanup: contextlib.ExitStack
+
+    def start(self, *urls, buffer_bytes=1 << 24, close_ms=2000 * PATIENCE):
+        command = [*self.command, self.app, str(buffer_bytes), str(close_ms), *(urls or [self.proxy.url])]
+        env = {**os.environ, "HOURMARK_KEY": KEY, "PYTHONPATH": SOURCES}
+        process = subprocess.Popen(command, env=env, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+        self.cleanup.enter_context(process)
+        self.cleanup.callback(process.kill)
+        hang_guard = threading.Timer(PATIENCE, process.kill)
+        hang_guard.start()
+        self.cleanup.callback(hang_guard.cancel)
+        return Driver(process)
+
+    def begin_outage(self, driver):
+        """Leaves one event in flight without a response. Returns the function that ends the outage."""
+        ended = threading.Event()
+        self.cleanup.callback(ended.set)
+        # An attempt takes ten seconds, so these faults outlast the hang guard.
+        self.proxy.faults += [Fault(hold=ended)] * PATIENCE
+        driver.run("record 1 1.5")
+        assert self.proxy.holding.wait(PATIENCE), "nothing was sent in the background"
+
+        def end():
+            self.proxy.faults.clear()
+            ended.set()
+
+        return end
+
+    def expect_counted(self, count):
+        expect("counted events", self.cluster.result(f"/v1/hours/{HOUR}?app_id={self.app}")["count"], count)
+
+
+def exit_flushes_past_a_node_that_is_down(case):
+    for _ in range(2):
+        driver = case.start(case.closed_url, case.proxy.url)
+        driver.run("record 3 1.5")
+        driver.exit()
+    # Both processes sent the same events, which only their producer IDs tell apart.
+    case.expect_counted(6)
+    event = json.loads(case.proxy.attempts[0].body.splitlines()[0])
+    expect("fields", (event["response_time_ms"], event["route"], event["labels"]), (1.5, '/größe "x"', {"version": "1"}))
+    assert "time" in event["error"].lower(), event
+
+
+def a_full_buffer_drops_events_and_drains_in_batches(case):
+    driver = case.start(buffer_bytes=2 * BATCH_BYTES)
+    end_outage = case.begin_outage(driver)
+    line_bytes = len(case.proxy.attempts[0].body)
+    kept = 1 + 2 * BATCH_BYTES // line_bytes
+    expect("counts in the outage", driver.run("record 9999 1.5"), (0, kept, 10_000 - kept))
+    end_outage()
+    expect("counts after the outage", driver.run("close"), (kept, 0, 10_000 - kept))
+    assert f"dropped {10_000 - kept} events" in driver.exit()
+    assert max(len(attempt.body) for attempt in case.proxy.attempts) < BATCH_BYTES + line_bytes
+    case.expect_counted(kept)
+
+
+def sending_frees_the_buffer(case):
+    driver = case.start(buffer_bytes=250)
+    end_outage = case.begin_outage(driver)
+    expect("counts with room for one event", driver.run("record 2 1.5"), (0, 2, 1))
+    end_outage()
+    expect("counts", driver.run("close"), (2, 0, 1))
+
+
+def retries_count_once(case):
+    lost_responses = [Fault(taken=True), Fault(503, taken=True), Fault(200)]
+    for faults in lost_responses, [Fault(408), Fault(400, body=b'{"code":"incomplete_body"}')]:
+        case.proxy.faults += faults
+        driver = case.start()
+        driver.run("record 5 1.5")
+        expect("counts", driver.run("close"), (5, 0, 0))
+        expect("unused faults", list(case.proxy.faults), [])
+    case.expect_counted(10)
+
+
+def a_retry_waits_for_retry_after(case):
+    case.proxy.faults.append(Fault(429, retry_after=1))
+    driver = case.start()
+    driver.run("record 1 1.5")
+    expect("counts", driver.run("close"), (1, 0, 0))
+    first, retry, *_ = case.proxy.attempts
+    assert retry.arrived - first.answered > 0.5
+
+
+def invalid_and_rejected_events_are_dropped(case):
+    driver = case.start()
+    expect("counts after NaN", driver.run("record 1 NaN"), (0, 0, 1))
+    driver.run("record 2 -1")
+    driver.run("record 4 1.5")
+    expect("counts", driver.run("close"), (4, 0, 3))
+    expect("counts of a closed sender", driver.run("record 1 1.5"), (4, 0, 4))
+    assert '"negative"' in driver.exit()
+    case.expect_counted(4)
+
+
+def a_final_status_drops_the_batch(case):
+    for status in 307, 409:
+        case.proxy.faults.append(Fault(status))
+        driver = case.start()
+        driver.run("record 1 1.5")
+        expect("counts", driver.run("close"), (0, 0, 1))
+        assert f"rejected: {status}" in driver.exit()
+
+
+def close_gives_up_on_a_node_that_hangs(case):
+    driver = case.start(close_ms=1)
+    case.begin_outage(driver)
+    driver.run("record 2 1.5")
+    expect("counts", driver.run("close"), (0, 0, 3))
+    expect("counts after closing again", driver.run("close"), (0, 0, 3))
+    driver.exit()
+
+
+def exit_gives_up_in_an_outage(case):
+    driver = case.start(case.closed_url, close_ms=1)
+    driver.run("record 1 1.5")
+    assert " 1 events" in driver.exit()
+
+
+def a_forked_child_sends_only_its_own_events(case):
+    driver = case.start()
+    end_outage = case.begin_outage(driver)
+    driver.run("record 2 1.5")
+    # The proxy still holds the parent's request, but lets the children through.
+    case.proxy.faults.clear()
+    driver.run("fork 10 1.5")
+    driver.run("fork 10 1.5")
+    end_outage()
+    expect("the parent's counts", driver.run("close"), (3, 0, 0))
+    case.expect_counted(23)
+
+
+SCENARIOS = [
+    exit_flushes_past_a_node_that_is_down,
+    a_full_buffer_drops_events_and_drains_in_batches,
+    sending_frees_the_buffer,
+    retries_count_once,
+    a_retry_waits_for_retry_after,
+    invalid_and_rejected_events_are_dropped,
+    a_final_status_drops_the_batch,
+    close_gives_up_on_a_node_that_hangs,
+    exit_gives_up_in_an_outage,
+]
+
+
+def build(language, directory):
+    """Returns the command that runs the driver."""
+    if language == "go":
+        subprocess.run(["go", "build", "-buildvcs=false", "-o", f"{directory}/driver"], cwd=DRIVERS, check=True)
+        return [f"{directory}/driver"]
+    if language == "java":
+        sources = [SOURCES / "HourmarkSender.java", DRIVERS / "Driver.java"]
+        subprocess.run(["javac", "--release", "17", "-encoding", "UTF-8", "-Xlint:all", "-Werror", "-d", directory, *sources], check=True)
+        return ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", directory, "Driver"]
+    return {"python": [sys.executable, DRIVERS / "driver.py"], "node": ["node", DRIVERS / "driver.mjs"]}[language]
+
+
+def check(language, cluster, proxy_port, closed_url):
+    command = build(language, cluster.directory)
+    for scenario in SCENARIOS + ([a_forked_child_sends_only_its_own_events] if language == "python" else []):
+        name = f"{language}-{scenario.__name__}"
+        say(name)
+        with Proxy(proxy_port, cluster.nodes[0].http) as proxy, contextlib.ExitStack() as cleanup:
+            threading.Thread(target=proxy.serve_forever, kwargs={"poll_interval": 0.02}, daemon=True).start()
+            cleanup.callback(proxy.shutdown)
+            scenario(Case(name, command, proxy, cluster, closed_url, cleanup))
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--only", default="python,node,go,java", help="languages, with commas")
+    parser.add_argument("--port", type=int, default=27800, help="the first of four ports")
+    options = parser.parse_args()
+    with tempfile.TemporaryDirectory() as directory, Cluster(1, options.port, directory) as cluster, socket.socket() as closed:
+        # A port that is bound but not listening rejects connections.
+        closed.bind(("127.0.0.1", options.port + 2))
+        for language in options.only.split(","):
+            check(language, cluster, options.port + 3, f"http://127.0.0.1:{options.port + 2}")
+    say("senders: passed")
+
+
+if __name__ == "__main__":
+    main()
