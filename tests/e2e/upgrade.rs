@@ -23,6 +23,9 @@ const WITH_INCIDENTS: &str = "46bea7d3";
 /// stay retained. `tests/golden/events_directory.py` lists its further files.
 const WITH_EVENTS: &str = "0.3.0";
 
+/// The first release with the operations of calls and with shared pages. Its fixture also has many producers.
+const WITH_OPERATIONS: &str = "0.4.0";
+
 /// The zone of the node that wrote [`WITH_EVENTS`].
 const ZONE: &str = "eu-west-1a";
 
@@ -238,9 +241,12 @@ fn check_responses(node: &Node, directory: &Path) {
                 assert!(entry.remove("page").is_none_or(|page| page == entry["id"]));
             }
         }
-        // No fixture has this field.
-        for entry in response.get_mut("calls").and_then(Value::as_array_mut).into_iter().flatten() {
-            entry.as_object_mut().unwrap().remove("shared_as");
+        // Fixtures from before `WITH_OPERATIONS` lack this field.
+        for (index, entry) in response.get_mut("calls").and_then(Value::as_array_mut).into_iter().flatten().enumerate()
+        {
+            if expected["calls"][index].get("shared_as").is_none() {
+                entry.as_object_mut().unwrap().remove("shared_as");
+            }
         }
         assert_eq!(response, *expected, "{path}");
     }
@@ -448,4 +454,31 @@ fn backups_with_calls_and_acknowledgements_restore_their_responses_without_exemp
         let response = eventually(&path, || node.get(&path).filter(|response| response.status != 503));
         assert_eq!(response.refusal(), (410, "cursor_expired"));
     });
+}
+
+/// Asserts that a node has everything of the [`WITH_OPERATIONS`] fixture in `directory`, including the exact windows of its producers.
+fn check_operations_and_producers(node: &Node, directory: &Path) {
+    check_responses(node, directory);
+    let body = std::fs::read_to_string(directory.join("pod.ndjson")).unwrap();
+    for (pod, sequence) in [("pod-0", 14), ("pod-0", 4100), ("pod-0", 4109), ("pod-19", 0), ("pod-19", 9)] {
+        assert_eq!(node.post_surely(pod, sequence, &body).body["duplicate"], 1, "{pod}, {sequence}");
+    }
+    let forgotten = node.post(&[("hourmark-producer", "pod-0"), ("hourmark-sequence", "13")], &body).unwrap();
+    assert_eq!(forgotten.refusal(), (409, "sequence_expired"));
+}
+
+#[test]
+fn a_directory_with_operations_keeps_its_responses_its_shared_page_and_its_producers() {
+    let directory = unpack(WITH_OPERATIONS);
+    let mut node = Node::moved(&directory.path().join("data"));
+    for _ in 0..2 {
+        node.start();
+        check_operations_and_producers(&node, directory.path());
+        node.signal("TERM");
+    }
+}
+
+#[test]
+fn backups_with_operations_restore_their_responses_their_shared_page_and_their_producers() {
+    check_backups(WITH_OPERATIONS, check_operations_and_producers);
 }
