@@ -106,3 +106,46 @@ fn with_size(mut frame: Vec<u8>) -> Vec<u8> {
     frame[..SIZE_PLACEHOLDER.len()].copy_from_slice(&size.to_be_bytes());
     frame
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::pin::Pin;
+    use std::task::{Context, Poll};
+    use tokio::io::ReadBuf;
+
+    /// Pauses before each piece of an endless stream.
+    struct Halting {
+        piece_bytes: usize,
+        polls: usize,
+    }
+
+    impl AsyncRead for Halting {
+        fn poll_read(
+            mut self: Pin<&mut Self>,
+            context: &mut Context<'_>,
+            buffer: &mut ReadBuf<'_>,
+        ) -> Poll<io::Result<()>> {
+            self.polls += 1;
+            if self.polls % 2 == 1 {
+                context.waker().wake_by_ref();
+                return Poll::Pending;
+            }
+            buffer.put_slice(&vec![7; self.piece_bytes.min(buffer.remaining())]);
+            Poll::Ready(Ok(()))
+        }
+    }
+
+    #[tokio::test]
+    async fn pauses_and_small_pieces_cost_one_read_for_each_piece() {
+        const SIZE: usize = 100_000;
+        for piece_bytes in [100, SIZE] {
+            let mut stream = Halting { piece_bytes, polls: 0 };
+            let mut frame = Vec::new();
+            read_up_to(&mut stream, &mut frame, SIZE).await.unwrap();
+            assert_eq!(frame, [7; SIZE]);
+            // Each doubling of the frame can add a read.
+            assert!(stream.polls / 2 <= SIZE / piece_bytes + 20, "{} polls", stream.polls);
+        }
+    }
+}

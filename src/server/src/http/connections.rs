@@ -1,4 +1,7 @@
 //! Tracks the open connections, so that an idle one can make room for a new one, and a request can notice that its client is gone.
+//!
+//! A load balancer distributes only new connections. So that senders move, a connection is *retired* when it is old, or when this node
+//! cannot serve it: its client is told to connect again.
 
 use super::gate::Peer;
 use axum::body::Body;
@@ -28,6 +31,9 @@ const IDLE_MIN: Duration = Duration::from_secs(1);
 /// A pause between requests is longer than a round trip, and shorter than the usual intervals of SDKs, which are one and five seconds.
 pub const PAUSE_MIN: Duration = Duration::from_millis(500);
 
+/// The age at which a connection is retired. A restarted node thus has its share of the senders again within this time.
+pub const AGE_MAX: Duration = Duration::from_mins(5);
+
 /// How long a new connection waits for the place of an evicted one.
 const EVICTION_WAIT: Duration = Duration::from_secs(1);
 
@@ -45,13 +51,19 @@ pub struct Link {
     pub peer: Peer,
     socket: Mutex<Socket>,
     activity: Mutex<Activity>,
+    opened: Instant,
     evicted: Notify,
+    retired: Notify,
 }
 
 struct Socket {
     stream: WatchedStream<Box<dyn Stream>>,
     /// A byte that [`Link::closed`] has read, and hyper has not.
     peeked: Option<u8>,
+    /// Whether hyper has read anything since the last response.
+    has_read: bool,
+    /// Whether a request has ever arrived before the response to the previous one.
+    is_pipelined: bool,
 }
 
 struct Activity {
@@ -132,7 +144,7 @@ impl Link {
     pub fn new(peer: Peer, stream: WatchedStream<Box<dyn Stream>>) -> Arc<Link> {
         Arc::new(Link {
             peer,
-            socket: Mutex::new(Socket { stream, peeked: None }),
+            socket: Mutex::new(Socket { stream, peeked: None, has_read: false, is_pipelined: false }),
             activity: Mutex::new(Activity {
                 requests: 0,
                 idle_since: Instant::now(),
@@ -140,7 +152,9 @@ impl Link {
                 is_paced: false,
                 is_waiting: false,
             }),
+            opened: Instant::now(),
             evicted: Notify::new(),
+            retired: Notify::new(),
         })
     }
 
@@ -150,6 +164,25 @@ impl Link {
         activity.is_paced = false;
         activity.requests += 1;
         Busy(self.clone())
+    }
+
+    /// Notes that a response of HTTP/1 is ready, and returns whether the connection has become too old for another request.
+    ///
+    /// A connection with pipelined requests has no maximum age, because the requests behind its last response would fail.
+    pub fn finish_exchange(&self) -> bool {
+        let mut socket = lock(&self.socket);
+        socket.is_pipelined |= !std::mem::take(&mut socket.has_read);
+        !socket.is_pipelined && self.opened.elapsed() >= AGE_MAX
+    }
+
+    /// Tells a client of HTTP/2 to use another connection for its next requests.
+    pub fn retire(&self) {
+        self.retired.notify_one();
+    }
+
+    /// Returns after [`Link::retire`].
+    pub async fn retired(&self) {
+        self.retired.notified().await;
     }
 
     /// Returns `true` once after each pause that a request has ended.
@@ -220,13 +253,15 @@ impl Drop for Busy {
 impl AsyncRead for LinkStream {
     fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let mut socket = lock(&self.0.socket);
-        match socket.peeked.take_if(|_| buffer.remaining() > 0) {
-            Some(byte) => {
-                buffer.put_slice(&[byte]);
-                Poll::Ready(Ok(()))
-            }
-            None => Pin::new(&mut socket.stream).poll_read(context, buffer),
-        }
+        let peeked = socket.peeked.take_if(|_| buffer.remaining() > 0);
+        buffer.put_slice(peeked.as_slice());
+        // The rest must come with the peeked byte. Otherwise `Link::closed` would take the next one, and so each byte of a body.
+        let read = match Pin::new(&mut socket.stream).poll_read(context, buffer) {
+            Poll::Pending if peeked.is_some() => Poll::Ready(Ok(())),
+            read => read,
+        };
+        socket.has_read |= read.is_ready();
+        read
     }
 }
 

@@ -10,7 +10,7 @@ use super::otlp::{Transport, is_export, report_error, translate_error};
 use super::pacing::{Paced, Periodic};
 use axum::body::Body;
 use axum::http::request::Parts;
-use axum::http::{Method, Request, Response, StatusCode, Version, header};
+use axum::http::{HeaderValue, Method, Request, Response, StatusCode, Version, header};
 use axum::response::IntoResponse;
 use cluster::environment::read_lock;
 use futures::FutureExt;
@@ -45,6 +45,7 @@ pub fn answer(
     let ends_with_client = head.version != Version::HTTP_2 && is_query_or_write(&head);
     let otlp = Transport::of(&head.uri, &head.headers);
     let is_export = is_export(&head.method, &head.uri, &head.headers);
+    let version = head.version;
     let in_progress = link.begin_request();
     if link.take_pause() && otlp.is_some() {
         head.extensions.insert(Periodic);
@@ -75,7 +76,10 @@ pub fn answer(
         if is_export {
             report_error(&context.rejected_exports, &response, &link.peer.address);
         }
+        // gRPC has no status 503, and OTLP uses it for further errors, so the status is taken before the translation.
+        let status = response.status();
         response = translate_error(otlp, response);
+        retire_if_due(&link, version, status, &mut response);
         context.origins.mark(response.headers_mut(), origin);
         if response.body().size_hint().exact().is_none_or(|bytes| bytes > SMALL_BYTES_MAX) {
             response = Box::pin(hold_until_sent(response, link.begin_request())).await;
@@ -84,6 +88,18 @@ pub fn answer(
             link.mark_paced();
         }
         Ok(with_date(response, &context))
+    }
+}
+
+/// Ends a connection after this response if the node cannot serve it, or if it is old. HTTP/2 has its own timer for the age.
+fn retire_if_due(link: &Link, version: Version, status: StatusCode, response: &mut Response<Body>) {
+    let is_unavailable = status == StatusCode::SERVICE_UNAVAILABLE;
+    if version == Version::HTTP_2 {
+        if is_unavailable {
+            link.retire();
+        }
+    } else if link.finish_exchange() || is_unavailable {
+        response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! The server's limits count on one request a connection. So here each request counts as a connection of its own until its answer is sent.
 
-use super::connections::{Link, hold_until_sent};
+use super::connections::{AGE_MAX, Link, hold_until_sent};
 use super::context::Context;
 use super::dispatch::{answer, busy};
 use axum::body::Body;
@@ -24,9 +24,6 @@ use tokio::time::{sleep, timeout};
 /// Requests of one connection at a time: the least that RFC 9113 recommends.
 const STREAMS_MAX: u32 = 100;
 
-/// After this time a client is told to connect again. It can leave an answer unread without ever blocking the socket, and this ends that.
-const AGE_MAX: Duration = Duration::from_secs(300);
-
 /// How long a client may take to confirm the end of a connection that has no requests.
 const CONFIRMATION_MAX: Duration = Duration::from_millis(500);
 
@@ -40,7 +37,7 @@ impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Executo
     }
 }
 
-/// Serves `stream`, of which `read` was read already, until it closes, fails, is idle or old, or the server stops.
+/// Serves `stream`, of which `read` was read already, until it closes, fails, is idle or retired, or the server stops.
 pub async fn serve(
     context: &Arc<Context>,
     link: &Arc<Link>,
@@ -65,7 +62,9 @@ pub async fn serve(
     tokio::select! {
         biased;
         ended = connection.as_mut() => return ended,
+        // A client can leave a response unread without ever blocking the socket. The maximum age also ends that.
         _ = timeout(AGE_MAX, idle) => {}
+        () = link.retired() => {}
         _ = stopped.wait_for(|stopped| *stopped) => {}
     }
     connection.as_mut().graceful_shutdown();
@@ -94,7 +93,10 @@ async fn counted(
     open: watch::Receiver<()>,
 ) -> Result<Response<Body>, Infallible> {
     let in_progress = link.begin_request();
-    let Some(place) = context.connections.acquire_place().await else { return Ok(busy(&context, &request)) };
+    let Some(place) = context.connections.acquire_place().await else {
+        link.retire();
+        return Ok(busy(&context, &request));
+    };
     let response = answer(&context, &link, request).await?;
     Ok(hold_until_sent(response, (in_progress, place, open)).await)
 }

@@ -192,6 +192,7 @@ impl ServerConnection {
         protection: &Protection,
         request: impl FnOnce(&str, &mut Vec<u8>) -> Bytes,
     ) -> std::io::Result<Response> {
+        self.wire.take_if(|wire| wire.is_closed);
         let wire = match &mut self.wire {
             Some(wire) => wire,
             none => none.insert(Wire::connect(server, protection).await?),

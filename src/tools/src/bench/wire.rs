@@ -22,6 +22,8 @@ const HEAD_BYTES_MAX: usize = 16 * 1024;
 pub struct Wire {
     stream: Box<dyn Stream>,
     received: BytesMut,
+    /// Whether the server has announced that it accepts no further request.
+    pub is_closed: bool,
 }
 
 /// An answer.
@@ -66,7 +68,7 @@ impl Wire {
             let (host, _) = address.rsplit_once(':').unwrap_or_default();
             stream = timeout(CONNECT_TIMEOUT, tls.encrypt(host, stream)).await??;
         }
-        Ok(Wire { stream, received: BytesMut::with_capacity(8 * 1024) })
+        Ok(Wire { stream, received: BytesMut::with_capacity(8 * 1024), is_closed: false })
     }
 
     /// Sends a request and reads its answer. `head` ends with an empty line and contains the length of the body. After an
@@ -107,6 +109,8 @@ impl Wire {
         while self.received.len() < head_bytes + body_bytes {
             self.read().await?;
         }
+        let mut lines = self.received[..head_bytes].split(|byte| *byte == b'\n');
+        self.is_closed = lines.any(|line| line.eq_ignore_ascii_case(b"connection: close\r"));
         self.received.advance(head_bytes);
         Ok(Response { status, body: self.received.split_to(body_bytes).freeze() })
     }

@@ -1,6 +1,8 @@
 //! Connections of well-behaved and of bad clients.
 
+mod arrival;
 mod otlp;
+mod retirement;
 
 use super::*;
 use crate::access::KeyGate;
@@ -21,10 +23,10 @@ use tokio::sync::{Mutex, mpsc};
 
 /// A network of in-memory pipes. A client connects by sending one end of a pipe.
 struct Pipes {
-    ends: std::sync::Mutex<Option<mpsc::Receiver<DuplexStream>>>,
+    ends: std::sync::Mutex<Option<mpsc::Receiver<Box<dyn Stream>>>>,
 }
 
-struct PipeListener(Mutex<mpsc::Receiver<DuplexStream>>);
+struct PipeListener(Mutex<mpsc::Receiver<Box<dyn Stream>>>);
 
 #[async_trait]
 impl Network for Pipes {
@@ -42,7 +44,7 @@ impl Network for Pipes {
 impl Listener for PipeListener {
     async fn accept(&self) -> io::Result<(Box<dyn Stream>, String)> {
         match self.0.lock().await.recv().await {
-            Some(end) => Ok((Box::new(end), "pipe".to_owned())),
+            Some(end) => Ok((end, "pipe".to_owned())),
             None => std::future::pending().await,
         }
     }
@@ -87,7 +89,7 @@ impl Gate for Open {
 }
 
 struct Site {
-    connect: mpsc::Sender<DuplexStream>,
+    connect: mpsc::Sender<Box<dyn Stream>>,
     server: Server,
     environment: Environment,
     metrics: HttpMetrics,
@@ -111,6 +113,8 @@ impl Site {
             .route("/hello", get(|| async { "hello" }))
             .route("/healthz", get(|| async { "healthy" }))
             .route("/echo", post(|body: bytes::Bytes| async { body }))
+            .route("/v1/events", post(|body: bytes::Bytes| async move { format!("{} bytes", body.len()) }))
+            .route("/unavailable", get(|| async { StatusCode::SERVICE_UNAVAILABLE }))
             .route("/refuse", post(|| async { StatusCode::PAYLOAD_TOO_LARGE }))
             .route("/broken", get(|| async { Body::from_stream(futures::stream::iter([Ok("part"), Err("planted")])) }))
             .route(
@@ -137,7 +141,7 @@ impl Site {
 
     async fn connect(&self) -> DuplexStream {
         let (ours, theirs) = tokio::io::duplex(64 * 1024);
-        self.connect.send(theirs).await.unwrap();
+        self.connect.send(Box::new(theirs)).await.unwrap();
         ours
     }
 }
@@ -154,6 +158,27 @@ async fn read_until(stream: &mut DuplexStream, end: &str) -> String {
     String::from_utf8(text).unwrap()
 }
 
+/// Encodes a frame of HTTP/2.
+fn frame(kind: u8, flags: u8, stream: u8, payload: &[u8]) -> Vec<u8> {
+    [&(payload.len() as u32).to_be_bytes()[1..], &[kind, flags, 0, 0, 0, stream], payload].concat()
+}
+
+/// Reads frames of HTTP/2 until one is of this kind, and returns its payload.
+async fn read_frame(stream: &mut DuplexStream, kind: u8) -> Vec<u8> {
+    loop {
+        let mut head = [0; 9];
+        stream.read_exact(&mut head).await.unwrap();
+        let mut payload = vec![0; usize::from(u16::from_be_bytes([head[1], head[2]]))];
+        stream.read_exact(&mut payload).await.unwrap();
+        if head[3] == kind {
+            return payload;
+        }
+    }
+}
+
+/// The start of a connection of HTTP/2, with empty settings.
+const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
+
 const HELLO: &[u8] = b"GET /hello HTTP/1.1\r\nhost: x\r\n\r\n";
 
 #[tokio::test(start_paused = true)]
@@ -163,7 +188,6 @@ async fn http_2_sends_a_streamed_body_as_it_comes_and_resets_one_that_fails() {
     let site = Site::start(Limits::default()).await;
     for (path, awaited) in [("/endless", DATA), ("/broken", RESET)] {
         let mut stream = site.connect().await;
-        let frame = |kind, flags, id, body: &[u8]| [&[0, 0, body.len() as u8, kind, flags, 0, 0, 0, id], body].concat();
         let get = [b"\x82\x86\x04", &[path.len() as u8][..], path.as_bytes(), b"\x01\x01x"].concat();
         let request = [b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec(), frame(4, 0, 0, b""), frame(1, 5, 1, &get)];
         stream.write_all(&request.concat()).await.unwrap();
@@ -232,7 +256,7 @@ async fn requests_of_all_kinds_share_a_connection_however_they_are_cut() {
 async fn an_idle_connection_is_closed() {
     let site = Site::start(Limits::default()).await;
     let mut stream = site.connect().await;
-    tokio::time::sleep(Limits::default().header_timeout / 2).await;
+    tokio::time::sleep(Limits::default().header_timeout / 4).await;
     stream.write_all(HELLO).await.unwrap();
     read_until(&mut stream, "hello").await;
     let begin = tokio::time::Instant::now();
@@ -505,9 +529,6 @@ async fn shutdown_gives_up_after_its_grace() {
 
 /// Begins HTTP/2 with a window of no bytes, so that no answer can be sent, and asks for `/hello` so often.
 async fn ask_without_reading(site: &Site, requests: u8) -> DuplexStream {
-    let frame = |kind: u8, flags: u8, stream: u8, payload: &[u8]| {
-        [&[0, 0, payload.len() as u8, kind, flags, 0, 0, 0, stream], payload].concat()
-    };
     let mut bytes = [&b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"[..], &frame(4, 0, 0, &[0, 4, 0, 0, 0, 0])].concat();
     bytes.extend((0..requests).flat_map(|number| frame(1, 5, 2 * number + 1, b"\x82\x86\x04\x06/hello\x01\x01x")));
     let mut stream = site.connect().await;

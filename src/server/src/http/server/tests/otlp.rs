@@ -92,6 +92,7 @@ async fn an_otlp_port_has_the_same_gate_and_serves_no_other_routes() {
     stream.write_all(EXPORT).await.unwrap();
     let text = read_until(&mut stream, "}").await;
     assert!(text.starts_with("HTTP/1.1 503") && text.contains(r#"{"code":14,"message":"not_ready: "#), "{text}");
+    let mut stream = site.connect().await;
     stream.write_all(HELLO).await.unwrap();
     assert!(read_until(&mut stream, "}").await.starts_with("HTTP/1.1 404"));
 }
