@@ -5,6 +5,7 @@
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "tests use the real clock and fail by panicking")]
 
 mod default_address;
+mod foreign_files;
 mod node;
 mod page_cache;
 mod small_disk;

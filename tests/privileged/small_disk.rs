@@ -1,4 +1,4 @@
-//! A small file system that a test can fill.
+//! A small file system that a test can fill, and a directory in which even root has no privileges.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -12,13 +12,23 @@ const MOUNT_POINT: &str = "HOURMARK_TEST_SMALL_DISK";
 ///
 /// The file system exists only in a new mount namespace, so the test binary starts itself there to run the test named `test`.
 pub fn on_small_disk(test: &str, size: &str, body: impl FnOnce(&Path)) {
+    let mount = format!("mount -t tmpfs -o size={size} none \"${MOUNT_POINT}\"");
+    in_namespace(test, &["--map-root-user", "--mount"], &mount, body);
+}
+
+/// Like [`on_small_disk`] with an ordinary directory, and as a user for whom permissions apply.
+pub fn without_privileges(test: &str, body: impl FnOnce(&Path)) {
+    in_namespace(test, &["--map-user=1000", "--map-group=1000"], "true", body);
+}
+
+fn in_namespace(test: &str, flags: &[&str], setup: &str, body: impl FnOnce(&Path)) {
     if let Some(disk) = std::env::var_os(MOUNT_POINT) {
         return body(&PathBuf::from(disk));
     }
     let disk = tempfile::tempdir().unwrap();
-    let script = format!("mount -t tmpfs -o size={size} none \"${MOUNT_POINT}\" && exec \"$0\" --exact {test}");
+    let script = format!("{setup} && exec \"$0\" --exact {test}");
     let mut command = Command::new("unshare");
-    command.args(["--user", "--map-root-user", "--mount", "sh", "-c", &script]);
+    command.arg("--user").args(flags).args(["sh", "-c", &script]);
     command.arg(std::env::current_exe().unwrap()).env(MOUNT_POINT, disk.path());
     let output = command.output().expect("`unshare` is installed");
     let stdout = String::from_utf8_lossy(&output.stdout);

@@ -55,7 +55,8 @@ pub async fn inspect(environment: &Environment, config: &Config) -> Result<Found
 /// A file or directory that exists only if a node has run here.
 fn data_of_a_node(disk: &dyn Disk, config: &Config) -> io::Result<Option<String>> {
     for directory in std::iter::once(&config.log.directory).chain(&config.store_directory) {
-        if !disk.list(directory)?.is_empty() {
+        // Hidden files, such as `.keep` and `.DS_Store`, come from other programs.
+        if disk.list(directory)?.iter().any(|name| !name.starts_with('.')) {
             return Ok(Some(format!("{}/", directory.display())));
         }
     }

@@ -166,7 +166,7 @@ impl Incoming {
             return true;
         }
         let disk = self.environment.disk.clone();
-        self.environment.tasks.blocking(move || disk.usage()).await.map_or(true, |usage| usage.free_bytes >= bytes)
+        self.environment.tasks.blocking(move || disk.free_bytes()).await.map_or(true, |free| free >= bytes)
     }
 
     async fn install(&self, from: NodeId, id: u64, vote: Ballot, snapshot: Snapshot) {

@@ -37,12 +37,19 @@ pub async fn remove_leftovers(environment: &Environment) -> io::Result<()> {
     let disk = environment.disk.clone();
     let remove = move || -> io::Result<()> {
         disk.create_directory(DIRECTORY.as_ref())?;
-        for name in disk.list(DIRECTORY.as_ref())? {
+        for name in disk.list(DIRECTORY.as_ref())?.into_iter().filter(|name| is_spool(name)) {
             disk.remove(&PathBuf::from(DIRECTORY).join(name))?;
         }
         Ok(())
     };
     environment.tasks.blocking(remove).await
+}
+
+/// Returns whether [`Spool::create`] could have given a file this name.
+fn is_spool(name: &str) -> bool {
+    name.split_once('-').is_some_and(|(group, transfer)| {
+        group.parse::<u64>().is_ok() && transfer.len() == 16 && u64::from_str_radix(transfer, 16).is_ok()
+    })
 }
 
 impl Spool {

@@ -1,6 +1,7 @@
 //! Copies the data directory of a stopped node. Opening the log or the store changes their files, and the original may be the last
 //! copy of the data, so it is only ever opened for reading.
 
+use cluster::environment::at_path;
 use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
@@ -9,8 +10,10 @@ use std::path::Path;
 /// `rollups.new` replaces `rollups` if a node stopped at the end of a compaction. Other directories are temporary or were moved aside.
 const DIRECTORIES: [&str; 4] = ["log", hourmark_store::DIRECTORY, "rollups.new", hourmark_store::SEGMENTS_DIRECTORY];
 
-/// Files that only reserve disk space.
-const RESERVES: [&str; 2] = ["rollups.room", "next.tmp"];
+/// The names and the extensions of the files that a backup reads. Others only reserve disk space, or belong to other programs.
+const NAMES: [&str; 4] = ["metadata", "rollups.redo", "conf", "db"];
+const PREFIXES: [&str; 2] = ["rollups.damaged", "snap."];
+const EXTENSIONS: [&str; 2] = [".log", ".segment"];
 
 /// Creates a directory that only this user can access.
 pub fn create_directory(path: &Path) -> io::Result<()> {
@@ -28,7 +31,7 @@ pub fn copy_node(original: &Path, copy: &Path) -> io::Result<()> {
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
         let is_needed = match path.is_dir() {
             true => DIRECTORIES.contains(&name),
-            false => name == "metadata" || name.starts_with(hourmark_store::DIRECTORY),
+            false => name == "metadata" || (name.starts_with(hourmark_store::DIRECTORY) && is_own(name)),
         };
         if is_needed {
             copy_into(&path, copy)?;
@@ -58,14 +61,25 @@ fn copy_into(path: &Path, directory: &Path) -> io::Result<()> {
     let copy = directory.join(name);
     if path.is_dir() {
         create_directory(&copy)?;
-        for entry in fs::read_dir(path)? {
-            copy_into(&entry?.path(), &copy)?;
+        for entry in at_path(path, fs::read_dir)? {
+            let entry = entry?;
+            if entry.file_name().to_str().is_some_and(is_own) {
+                copy_into(&entry.path(), &copy)?;
+            }
         }
-    } else if !RESERVES.iter().any(|reserve| name == *reserve) {
-        let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(copy)?;
-        io::copy(&mut File::open(path)?, &mut file)?;
+    } else {
+        let mut file = at_path(&copy, |copy| OpenOptions::new().write(true).create_new(true).mode(0o600).open(copy))?;
+        at_path(path, |path| io::copy(&mut File::open(path)?, &mut file))?;
     }
     Ok(())
+}
+
+fn is_own(name: &str) -> bool {
+    let is_blob = name == "blobs" || name.parse::<u64>().is_ok();
+    is_blob
+        || NAMES.contains(&name)
+        || PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+        || EXTENSIONS.iter().any(|extension| name.ends_with(extension))
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ use crate::segments::file::{self, Content, Files};
 use crate::snapshot::install::remove_some;
 use crate::state::open::StoredPartition;
 use cluster_base::PartitionId;
-use cluster_base::environment::{Environment, is_exhausted, lock};
+use cluster_base::environment::{Environment, at_path, is_exhausted, lock};
 use cluster_base::history::{self, Observation};
 use hourmark_metrics::StoreMetrics;
 use hourmark_model::domain::{MS_PER_HOUR, Selection, SketchConfig};
@@ -192,7 +192,7 @@ impl Store {
     pub async fn compact(&self) {
         let _turn = self.shared.upkeep.lock().await;
         let (shared, tasks) = (Arc::clone(&self.shared), &self.shared.environment.tasks);
-        let compact = move || shared.rows.compact(shared.environment.disk.usage().map_or(0, |usage| usage.free_bytes));
+        let compact = move || shared.rows.compact(shared.environment.disk.free_bytes()?);
         if let Err(error) = tasks.blocking(compact).await
             && !is_exhausted(&error)
             && !self.shared.is_closing.load(Ordering::Relaxed)
@@ -292,7 +292,7 @@ impl Store {
             if !remains::begin_scrub(&*shared.rows)? {
                 return Ok(false);
             }
-            let free_bytes = shared.environment.disk.usage().map_or(0, |usage| usage.free_bytes);
+            let free_bytes = shared.environment.disk.free_bytes()?;
             if shared.rows.scrub(free_bytes)? { Ok(true) } else { Err(io::ErrorKind::StorageFull.into()) }
         });
         (is_copied.await, begun.elapsed())
@@ -483,9 +483,10 @@ fn open_rows(environment: &Environment, engine: &Engine, metrics: &StoreMetrics)
     }
     let (rows, was_moved_aside): (Arc<dyn RowStore>, bool) = match engine {
         Engine::Sled { data_directory, cache_bytes } => {
-            let rows = SledRows::open(&data_directory.join(directory), now_ms, *cache_bytes)?;
+            let directory = data_directory.join(directory);
+            let rows = at_path(&directory, |directory| SledRows::open(directory, now_ms, *cache_bytes))?;
             let was_moved_aside = rows.was_moved_aside();
-            (Arc::new(GuardedRows { rows, damage }), was_moved_aside)
+            (Arc::new(GuardedRows { rows, directory, damage }), was_moved_aside)
         }
         Engine::Journal => {
             let rows = JournalRows::open(Arc::clone(disk), directory, now_ms)?;

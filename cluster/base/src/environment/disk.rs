@@ -5,6 +5,7 @@
 //! - a created, renamed or removed name is durable only after [`Disk::sync_directory`] of its directory;
 //! - a failed `sync` may have lost the writes for good: it must never be retried, the process stops.
 
+use super::path_error::os_error;
 use std::io::{self, IoSlice};
 use std::path::Path;
 
@@ -40,6 +41,10 @@ pub trait Disk: Send + Sync + 'static {
     fn sync_directory(&self, directory: &Path) -> io::Result<()>;
     /// Bytes that this node's files take, and that are free.
     fn usage(&self) -> io::Result<DiskUsage>;
+    /// Returns the free bytes of [`Disk::usage`]. A real disk does that without listing any files.
+    fn free_bytes(&self) -> io::Result<u64> {
+        Ok(self.usage()?.free_bytes)
+    }
     /// When a file was created, in a form that copies of the file do not share, nor others that were renamed to its name; `None` where the
     /// file system does not tell.
     fn birth(&self, path: &Path) -> io::Result<Option<u64>>;
@@ -90,5 +95,6 @@ pub fn is_exhausted(error: &io::Error) -> bool {
 /// Whether an error says that too many files are open. Only opening a file ends with it.
 pub fn has_too_many_files(error: &io::Error) -> bool {
     use rustix::io::Errno;
-    matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE)) && !crate::planted::has("fatal-open-files")
+    matches!(os_error(error).map(Errno::from_raw_os_error), Some(Errno::MFILE | Errno::NFILE))
+        && !crate::planted::has("fatal-open-files")
 }

@@ -12,7 +12,9 @@ mod direct;
 mod disk;
 mod entropy;
 mod lock;
+mod named_file;
 mod network;
+mod path_error;
 mod system_disk;
 mod tasks;
 mod turn;
@@ -23,6 +25,7 @@ pub use disk::{Access, BLOCK_BYTES, Disk, DiskUsage, File, has_too_many_files, i
 pub use entropy::{Entropy, SystemEntropy};
 pub use lock::{lock, read_lock, write_lock};
 pub use network::{Listener, Network, Stream, TcpNetwork};
+pub use path_error::{at_path, os_error, with_path};
 pub use system_disk::{SystemDisk, allow_many_open_files, birth, create_private_files, volatile_file_system};
 pub use tasks::{TaskRunner, Tasks, ThreadPool, Work};
 pub use turn::next_turn;

@@ -1,8 +1,10 @@
-//! The operating system's files.
+//! The operating system's files. Every error names its path.
 
 use super::direct::{DirectFile, Pool};
 use super::disk::{Access, Disk, DiskUsage, File};
 use super::lock::lock;
+use super::named_file::NamedFile;
+use super::path_error::at_path;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
@@ -23,30 +25,31 @@ impl SystemDisk {
     pub fn new(root: impl Into<PathBuf>) -> io::Result<SystemDisk> {
         let root = root.into();
         let missing: Vec<PathBuf> = root.ancestors().take_while(|path| !path.exists()).map(Path::to_owned).collect();
-        std::fs::create_dir_all(&root)?;
+        at_path(&root, std::fs::create_dir_all)?;
         for parent in missing.iter().filter_map(|created| created.parent()) {
             let parent = if parent.as_os_str().is_empty() { Path::new(".") } else { parent };
-            std::fs::File::open(parent)?.sync_all()?;
+            at_path(parent, sync_directory)?;
         }
         Ok(SystemDisk { root, lock: std::sync::Mutex::default(), pool: Pool::default() })
     }
 
     fn open_with(&self, path: &Path, access: Access, options: &mut std::fs::OpenOptions) -> io::Result<Box<dyn File>> {
         let path = self.root.join(path);
-        let file = options.read(true).write(true).open(&path)?;
-        match access {
-            Access::Cached => Ok(Box::new(file)),
+        let file = at_path(&path, |path| options.read(true).write(true).open(path))?;
+        let file: Box<dyn File> = match access {
+            Access::Cached => Box::new(file),
             Access::Direct => {
                 overwrite_in_place(&file);
-                DirectFile::open(file, &path, &self.pool)
+                at_path(&path, |path| DirectFile::open(file, path, &self.pool))?
             }
-        }
+        };
+        Ok(Box::new(NamedFile { file, path }))
     }
 }
 
 impl Disk for SystemDisk {
     fn create_directory(&self, path: &Path) -> io::Result<()> {
-        std::fs::create_dir_all(self.root.join(path))
+        at_path(&self.root.join(path), std::fs::create_dir_all)
     }
 
     fn open(&self, path: &Path, access: Access) -> io::Result<Box<dyn File>> {
@@ -58,52 +61,62 @@ impl Disk for SystemDisk {
     }
 
     fn list(&self, directory: &Path) -> io::Result<Vec<String>> {
-        let entries = match std::fs::read_dir(self.root.join(directory)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-            entries => entries?,
-        };
-        let mut names = Vec::new();
-        for entry in entries {
-            let entry = entry?;
-            if entry.file_type()?.is_file() {
-                names.push(entry.file_name().to_string_lossy().into_owned());
-            }
-        }
-        names.sort_unstable();
-        Ok(names)
+        at_path(&self.root.join(directory), list_files)
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        std::fs::rename(self.root.join(from), self.root.join(to))
+        at_path(&self.root.join(from), |from| std::fs::rename(from, self.root.join(to)))
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
-        std::fs::remove_file(self.root.join(path))
+        at_path(&self.root.join(path), std::fs::remove_file)
     }
 
     fn sync_directory(&self, directory: &Path) -> io::Result<()> {
-        std::fs::File::open(self.root.join(directory))?.sync_all()
+        at_path(&self.root.join(directory), sync_directory)
     }
 
     fn usage(&self) -> io::Result<DiskUsage> {
-        let system = rustix::fs::statvfs(&self.root)?;
-        let free_bytes = system.f_bavail.saturating_mul(system.f_frsize);
-        Ok(DiskUsage { used_bytes: directory_bytes(&self.root)?, free_bytes })
+        Ok(DiskUsage { used_bytes: directory_bytes(&self.root), free_bytes: self.free_bytes()? })
+    }
+
+    fn free_bytes(&self) -> io::Result<u64> {
+        let system = at_path(&self.root, |root| Ok(rustix::fs::statvfs(root)?))?;
+        Ok(system.f_bavail.saturating_mul(system.f_frsize))
     }
 
     fn birth(&self, path: &Path) -> io::Result<Option<u64>> {
-        birth(&self.root.join(path))
+        at_path(&self.root.join(path), birth)
     }
 
     fn lock(&self) -> io::Result<()> {
-        let file = std::fs::OpenOptions::new().create(true).truncate(false).write(true).open(self.root.join(LOCK))?;
-        file.try_lock().map_err(|error| match error {
-            std::fs::TryLockError::WouldBlock => io::ErrorKind::WouldBlock.into(),
-            std::fs::TryLockError::Error(error) => error,
-        })?;
-        *lock(&self.lock) = Some(file);
-        Ok(())
+        at_path(&self.root.join(LOCK), |path| {
+            let file = std::fs::OpenOptions::new().create(true).truncate(false).write(true).open(path)?;
+            file.try_lock()?;
+            *lock(&self.lock) = Some(file);
+            Ok(())
+        })
     }
+}
+
+fn list_files(directory: &Path) -> io::Result<Vec<String>> {
+    let entries = match std::fs::read_dir(directory) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        entries => entries?,
+    };
+    let mut names = Vec::new();
+    for entry in entries {
+        let entry = entry?;
+        if entry.file_type()?.is_file() {
+            names.push(entry.file_name().to_string_lossy().into_owned());
+        }
+    }
+    names.sort_unstable();
+    Ok(names)
+}
+
+fn sync_directory(directory: &Path) -> io::Result<()> {
+    std::fs::File::open(directory)?.sync_all()
 }
 
 /// When a file was created, in ns since 1970; `None` where the system does not say.
@@ -188,18 +201,19 @@ pub fn create_private_files() {
     rustix::process::umask(rustix::fs::Mode::RWXG | rustix::fs::Mode::RWXO);
 }
 
-/// Allocated bytes of all files under a directory. Files that are removed meanwhile do not count.
-fn directory_bytes(directory: &Path) -> io::Result<u64> {
+/// Returns the allocated bytes of all files under a directory. What cannot be read does not count: it was removed meanwhile, or it
+/// belongs to someone else, like `lost+found`.
+fn directory_bytes(directory: &Path) -> u64 {
     use std::os::unix::fs::MetadataExt;
     let mut total = 0;
-    for entry in std::fs::read_dir(directory)?.flatten() {
+    for entry in std::fs::read_dir(directory).into_iter().flatten().flatten() {
         match entry.metadata() {
-            Ok(metadata) if metadata.is_dir() => total += directory_bytes(&entry.path())?,
+            Ok(metadata) if metadata.is_dir() => total += directory_bytes(&entry.path()),
             Ok(metadata) => total += metadata.blocks() * 512,
             Err(_) => {}
         }
     }
-    Ok(total)
+    total
 }
 
 impl File for std::fs::File {
@@ -257,6 +271,31 @@ impl File for std::fs::File {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn errors_name_their_path_and_keep_their_kind_and_number() {
+        let root = tempfile::tempdir().unwrap();
+        let disk = SystemDisk::new(root.path()).unwrap();
+        let file = disk.create("file".as_ref(), Access::Cached).unwrap();
+        let path = Path::new("file/below");
+        for error in [
+            disk.create_directory(path).err(),
+            disk.open(path, Access::Direct).err(),
+            disk.create(path, Access::Cached).err(),
+            disk.list(path).err(),
+            disk.rename(path, "other".as_ref()).err(),
+            disk.remove(path).err(),
+            disk.sync_directory(path).err(),
+            disk.birth(path).err(),
+        ]
+        .map(Option::unwrap)
+        {
+            assert!(error.to_string().contains("/file/below: "), "{error}");
+            assert_eq!(error.kind(), io::ErrorKind::NotADirectory);
+            assert_eq!(crate::environment::os_error(&error), Some(rustix::io::Errno::NOTDIR.raw_os_error()));
+        }
+        assert!(file.read_at(&mut [0], 0).unwrap_err().to_string().contains("/file: "));
+    }
 
     #[test]
     fn a_process_may_open_what_the_system_allows() {

@@ -53,6 +53,10 @@ impl Disk for CarelessDisk {
         self.0.usage()
     }
 
+    fn free_bytes(&self) -> io::Result<u64> {
+        self.0.free_bytes()
+    }
+
     fn birth(&self, path: &Path) -> io::Result<Option<u64>> {
         self.0.birth(path)
     }

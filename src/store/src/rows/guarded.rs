@@ -3,19 +3,23 @@
 use super::damage::Damage;
 use super::{Parts, Row, RowBatch, RowStore, Visit};
 use crate::error::Error;
+use cluster_base::environment::with_path;
 use std::io;
+use std::path::PathBuf;
 
 /// Passes all calls on, and reports damage if one fails with [`io::ErrorKind::InvalidData`].
 pub struct GuardedRows<S> {
     /// The store.
     pub rows: S,
+    /// Its directory, which is added to errors that name no path.
+    pub directory: PathBuf,
     /// Leaves the marker for the next start.
     pub damage: Damage,
 }
 
 impl<S> GuardedRows<S> {
     fn guard<T>(&self, outcome: io::Result<T>) -> io::Result<T> {
-        outcome.inspect_err(|error| {
+        outcome.map_err(|error| with_path(error, &self.directory)).inspect_err(|error| {
             if error.kind() == io::ErrorKind::InvalidData {
                 self.damage.stop(&format!("the row store is corrupt: {error}"));
             }

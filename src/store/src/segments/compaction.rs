@@ -87,7 +87,7 @@ impl PartitionState {
         let bytes: u64 = inputs.iter().map(|input| input.segment.bytes()).sum();
         let disk = Arc::clone(&shared.environment.disk);
         // The log needs the last free bytes more.
-        if tasks.blocking(move || disk.usage()).await?.free_bytes < 2 * bytes {
+        if tasks.blocking(move || disk.free_bytes()).await? < 2 * bytes {
             return Err(Error::Rows(io::ErrorKind::StorageFull.into()));
         }
         let mut merge = MergeToFile::new(&shared.files, bucket, &inputs, &shared.sketch);

@@ -12,7 +12,7 @@
 use crate::error::Error;
 use bytes::Bytes;
 use cluster_base::PartitionId;
-use cluster_base::environment::{Access, Disk, File, is_exhausted, lock};
+use cluster_base::environment::{Access, Disk, File, lock, os_error, with_path};
 use hourmark_model::format;
 use hourmark_model::format::codec::{self, put_bytes, put_varint};
 use hourmark_model::segment::{Bucket, Chunk, PageReader, PageWriter, SeriesKey};
@@ -230,9 +230,8 @@ impl Files {
         file.and_then(|file| read(&*file)).map_err(|error| match error.kind() {
             io::ErrorKind::NotFound => self.damaged(number, "it is missing"),
             io::ErrorKind::UnexpectedEof => self.damaged(number, "it is truncated"),
-            _ if error.raw_os_error() == Some(EIO) => self.damaged(number, error),
-            _ if is_exhausted(&error) => Error::Rows(error),
-            kind => Error::Rows(io::Error::new(kind, format!("cannot read {}: {error}", self.path(number).display()))),
+            _ if os_error(&error) == Some(EIO) => self.damaged(number, error),
+            _ => Error::Rows(with_path(error, &self.path(number))),
         })
     }
 

@@ -417,7 +417,8 @@ async fn a_page_that_the_engine_finds_damaged_stops_the_node_and_leaves_a_marker
     for read in reads {
         let disk = MemoryDisk::default();
         let environment = environment(&disk);
-        let rows = GuardedRows { rows: DamagedRows, damage: Damage::of_store(&environment) };
+        let rows =
+            GuardedRows { rows: DamagedRows, directory: "rollups".into(), damage: Damage::of_store(&environment) };
         assert!(rows.apply(RowBatch::default()).is_err() && rows.flush().is_ok());
         assert!(disk.list(Path::new("")).unwrap().is_empty(), "a full disk is no damage");
         assert!(read(&rows));

@@ -4,6 +4,7 @@
 //! The copy is made in `rollups.copy`. When it is whole and durable it is renamed to `rollups.new`, and from then on it is the
 //! store, wherever a crash comes.
 
+use super::files::remove_store;
 use super::opening::sync_path;
 use std::fs;
 use std::io;
@@ -26,18 +27,14 @@ pub fn commit(directory: &Path) -> io::Result<()> {
 
 /// Removes an unfinished copy, and puts a finished one in the place of the store. Durable on return.
 pub fn recover(directory: &Path) -> io::Result<()> {
-    remove_if_there(&unfinished(directory))?;
+    remove_store(&unfinished(directory))?;
     if finished(directory).try_exists()? {
         let sync = || directory.parent().map_or(Ok(()), sync_path);
         // Otherwise a power cut could leave half of the old store, and a copy that counts as unfinished.
         sync()?;
-        remove_if_there(directory)?;
+        remove_store(directory)?;
         fs::rename(finished(directory), directory)?;
         sync()?;
     }
     Ok(())
-}
-
-fn remove_if_there(directory: &Path) -> io::Result<()> {
-    if directory.try_exists()? { fs::remove_dir_all(directory) } else { Ok(()) }
 }

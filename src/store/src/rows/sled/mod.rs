@@ -16,6 +16,7 @@
 mod batches;
 mod compaction;
 mod copy;
+mod files;
 pub(crate) mod opening;
 mod redo;
 
@@ -388,18 +389,10 @@ fn io_error(error: sled::Error) -> io::Error {
     }
 }
 
-/// Fsyncs every file and directory below `directory`, and itself.
+/// Fsyncs the files and directories of a store. sled may remove an old snapshot or blob in the meantime.
 fn sync_tree(directory: &Path) -> io::Result<()> {
-    for entry in fs::read_dir(directory)? {
-        let entry = entry?;
-        match entry.file_type() {
-            Ok(kind) if kind.is_dir() => sync_tree(&entry.path())?,
-            Ok(_) => sync_path(&entry.path())?,
-            // sled may have removed an old snapshot or blob in the meantime.
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            Err(error) => return Err(error),
-        }
-    }
+    files::list(directory)?.iter().try_for_each(|file| sync_path(file))?;
+    sync_path(&directory.join(files::BLOBS))?;
     sync_path(directory)
 }
 

@@ -3,8 +3,9 @@
 //! sled writes a snapshot of its page table when it opens, which needs space. Without it, a node with a full disk could not
 //! serve reads, and would consider its store damaged. So [`ReservedSpace`] is kept for that.
 
+use super::files;
 use crate::rows::ASIDE_MAX;
-use cluster_base::environment::is_exhausted;
+use cluster_base::environment::{at_path, is_exhausted, os_error};
 use std::fs;
 use std::io::{self, Read};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -46,7 +47,7 @@ impl ReservedSpace {
         if held > length(&directory.join("db"))? / RESERVE_SHARE {
             return Ok(());
         }
-        let mut file = fs::OpenOptions::new().create(true).append(true).open(&self.path)?;
+        let mut file = at_path(&self.path, |path| fs::OpenOptions::new().create(true).append(true).open(path))?;
         match io::copy(&mut io::repeat(0xaa).take(RESERVE_STEP_BYTES), &mut file).and_then(|_| file.sync_all()) {
             Err(error) if is_exhausted(&error) && held > 0 => file.set_len(held),
             Err(error) => file.set_len(held).and(Err(error)),
@@ -151,8 +152,7 @@ pub fn open_caught(directory: &Path, cache_bytes: u64) -> Result<sled::Db, OpenE
 /// Removes unfinished snapshots, because sled would take the newest of them for complete and fail to open. The snapshot before it
 /// and the log since then are still there: sled removes them only after it has given the new one its final name.
 fn remove_unfinished_snapshots(directory: &Path) -> io::Result<()> {
-    for entry in fs::read_dir(directory)? {
-        let path = entry?.path();
+    for path in files::list(directory)? {
         if path.extension().is_some_and(|extension| extension == "generating") {
             remove_if_there(&path)?;
         }
@@ -180,23 +180,15 @@ pub fn reread_whole(path: &Path) -> io::Result<()> {
         false => io::Error::new(
             error.kind(),
             format!(
-                "cannot read {}: {error}; if the error persists, move the store's directory aside, and its rows will \
-                 be rebuilt from the log and from other nodes",
-                path.display()
+                "{error}; if the error persists, move the store's directory aside, and its rows will be rebuilt from the \
+                 log and from other nodes"
             ),
         ),
     })
 }
 
 fn for_each_file(directory: &Path, work: fn(&Path) -> io::Result<()>) -> io::Result<()> {
-    for entry in fs::read_dir(directory)? {
-        let entry = entry?;
-        match entry.file_type()?.is_dir() {
-            true => for_each_file(&entry.path(), work)?,
-            false => work(&entry.path())?,
-        }
-    }
-    Ok(())
+    files::list(directory)?.iter().try_for_each(|file| at_path(file, work))
 }
 
 /// Whether the cause of an error lies outside of the store's files.
@@ -205,7 +197,7 @@ pub fn is_external(error: &io::Error) -> bool {
     let is_kind = matches!(error.kind(), PermissionDenied | QuotaExceeded | ReadOnlyFilesystem | StorageFull);
     is_kind
         || is_locked(error)
-        || matches!(error.raw_os_error(), Some(DISK_FAILED | OPEN_FILES_OF_SYSTEM | OPEN_FILES_OF_PROCESS))
+        || matches!(os_error(error), Some(DISK_FAILED | OPEN_FILES_OF_SYSTEM | OPEN_FILES_OF_PROCESS))
 }
 
 /// Whether another process, or a database that is still closing, holds the lock. sled has no error kind for it.
@@ -220,7 +212,7 @@ pub fn panic_text(panic: &(dyn std::any::Any + Send)) -> &str {
 }
 
 fn remove_if_there(path: &Path) -> io::Result<()> {
-    match fs::remove_file(path) {
+    match at_path(path, fs::remove_file) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
         _ => Ok(()),
     }
@@ -228,7 +220,7 @@ fn remove_if_there(path: &Path) -> io::Result<()> {
 
 /// Bytes of a file; zero if it does not exist.
 fn length(path: &Path) -> io::Result<u64> {
-    match fs::metadata(path) {
+    match at_path(path, fs::metadata) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(0),
         found => Ok(found?.len()),
     }
@@ -279,8 +271,8 @@ pub fn asides(parent: &Path, name: &str) -> io::Result<Vec<PathBuf>> {
 
 /// Fsyncs a file or a directory, if it exists.
 pub fn sync_path(path: &Path) -> io::Result<()> {
-    match fs::File::open(path) {
+    match at_path(path, |path| fs::File::open(path)?.sync_all()) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        file => file?.sync_all(),
+        synced => synced,
     }
 }
