@@ -214,8 +214,8 @@ pub mod metrics {
     pub use hourmark_metrics::{
         AccessMetrics, AggregateMetrics, Exposition, GaugeCollector as Board, GaugeCollector, Gauges as Figures,
         Gauges, HealthGauges, HttpMetrics, IngestMetrics, KafkaMetrics, Level, MemberGauges, Metrics, MinuteGauges,
-        OtlpMetrics, Overload, PartitionGauges as PartitionFigures, PartitionGauges, QueryMetrics, RejectionCounts,
-        ReplicationGauges, Resource, SourceGauges, StoreMetrics,
+        OtlpMetrics, Overload, PartitionGauges as PartitionFigures, PartitionGauges, ProducerMetrics, QueryMetrics,
+        RejectionCounts, ReplicationGauges, Resource, SourceGauges, StoreMetrics,
     };
 }
 

@@ -60,6 +60,7 @@ pub const SITUATIONS: &[Situation] = &[
     required("old_copy_refused", "a node with outdated files, or a clone of a node, is rejected and stops"),
     required("damaged_log_refused", "a node with a damaged log fails to start and is forcibly removed"),
     required("retry_was_duplicate", "a request is counted but not acknowledged, and its retry is a duplicate"),
+    required("sequence_forgotten", "a full table of producers has forgotten a sequence, and rejects its retry"),
     optional("body_was_duplicate", "a repeated request without a sequence number is recognized by its body"),
     required("export_retried", "an OTLP export whose outcome is unknown is retried and acknowledged"),
     required("kafka_batch_retried", "a Kafka producer sends a batch again, and it is acknowledged"),

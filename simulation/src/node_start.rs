@@ -58,6 +58,8 @@ pub struct NodeStart {
     pub admin_key: Option<Secret>,
     /// The feature level that it reports instead of its own.
     pub feature_level: Option<u16>,
+    /// How many sequences of producers a partition remembers, instead of the real number.
+    pub producer_capacity: Option<u64>,
     /// Completes when the node is to shut down.
     pub shutdown: LocalBoxFuture<'static, ()>,
 }

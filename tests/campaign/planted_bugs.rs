@@ -67,6 +67,7 @@ const BUGS: &[(&str, &str, &str)] = &[
     ("keeps-merged-segment", "minutes-expire", "minutes-add-up"),
     ("forgets-tombstones", "erase-under-fire", "stays-up"),
     ("counts-kafka-retries", "kafka-retries", "counted-once"),
+    ("shortens-without-floor", "full-producer-table", "receipts-stable"),
     ("overlapping-ranges", "source-restarts", "counted-once"),
     ("ignores-fences", "impatient-operator", "took-effect"),
     ("ignores-zones", "zone-lost", "majority-serves"),

@@ -101,6 +101,11 @@ pub const SCENARIOS: &[Scenario] = &[
         plan: network::otlp_retries,
     },
     Scenario {
+        name: "full-producer-table",
+        about: "a tiny table of producers forgets sequences while requests are retried, a leader fails and power fails",
+        plan: processes::full_producer_table,
+    },
+    Scenario {
         name: "kafka-retries",
         about: "idempotent Kafka producers resend batches while connections break, leaders fail and power fails",
         plan: kafka::kafka_retries,

@@ -105,3 +105,11 @@ pub(super) fn lone_node(seed: u64) -> Plan {
         }
     })
 }
+
+pub(super) fn full_producer_table(seed: u64) -> Plan {
+    let mut random = random(seed);
+    let mut plan = Plan::new("full-producer-table", seed, 20_000);
+    plan.world.producer_capacity = Some(120);
+    plan.at(random.random_range(6000..8000), Fault::Kill { who: leader(&mut random), down_ms: 3000 })
+        .at(random.random_range(14_000..16_000), Fault::PowerCutAll { down_ms: 500 })
+}

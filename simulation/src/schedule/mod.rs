@@ -200,6 +200,9 @@ pub struct Conditions {
     /// Whether nodes have certificates for each other from the beginning.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub certificates: bool,
+    /// How many sequences of producers a partition remembers, instead of the real number.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub producer_capacity: Option<u64>,
 }
 
 impl Load {
@@ -285,6 +288,7 @@ impl Default for Conditions {
             zones: 0,
             wait_for_all_ms: 0,
             certificates: false,
+            producer_capacity: None,
         }
     }
 }

@@ -54,6 +54,11 @@ impl Plan {
                 !self.has_janitor() || self.allows_janitor(),
                 "fill_disk and damage_everywhere cannot be combined with backup, liveness, on_call, impatient, flip_bit, clone or nodes that leave",
             ),
+            // After a restore, the clients repeat more requests than a tiny table remembers.
+            (
+                self.world.producer_capacity.is_none() || self.backup.is_none(),
+                "producer_capacity cannot be combined with backup",
+            ),
             // The simulated operator makes no join tokens.
             (!self.world.certificates || self.creates_together, "certificates requires creates_together"),
             (

@@ -134,6 +134,9 @@ pub fn plan(seed: u64) -> Plan {
         add_on_call(random, &mut plan);
     }
     add_features(random, &mut plan);
+    if plan.backup.is_none() {
+        plan.world.producer_capacity = pick(random, &[None, Some(1), Some(200)]);
+    }
 
     assert!(plan.steps.iter().all(|step| step.at_ms < plan.load_ms), "seed {seed} has a fault after the load");
     plan.sorted()

@@ -15,7 +15,10 @@ use std::collections::VecDeque;
 /// After one ack in so many, an acked request is sent again.
 const REPEAT_ONE_IN: u32 = 12;
 
-/// Acked requests that are kept to be sent again: far fewer than the product remembers.
+/// The product remembers this many of a producer's newest requests even in a full table.
+const ALWAYS_REMEMBERED: usize = 8;
+
+/// Acked requests that are kept to be sent again: far fewer than the product remembers, unless the plan has a tiny table.
 const REPEATED_OF: usize = 64;
 
 /// With this many apps for each partition, events for all apps nearly always reach every partition.
@@ -145,8 +148,15 @@ async fn send_again(actor: &mut Actor, producer: &str, acked: &VecDeque<Acked>) 
     let (sequence, count) = (*sequence, *count);
     let body = if is_same { body.clone() } else { body.replacen("\"app-", "\"not-app-", 1) };
     let Ok(answer) = actor.client.post(&host, Some((producer, sequence)), body).await else { return };
+    let may_be_forgotten =
+        actor.shared.plan.world.producer_capacity.is_some() && which + ALWAYS_REMEMBERED < acked.len();
     match answer.status {
         status if may_try_again(status) => {}
+        409 if may_be_forgotten
+            && matches!(answer.body["code"].as_str(), Some("sequence_expired" | "partly_refused")) =>
+        {
+            coverage::reached("sequence_forgotten");
+        }
         200 if is_same => {
             actor.shared.report(check_repeat(count, &answer.body));
             if actor.client.deduplicates() {

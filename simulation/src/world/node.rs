@@ -123,6 +123,7 @@ impl Node {
             certificates: self.certificates.clone(),
             admin_key: plan.load.keys.then(|| Secret::new(ADMIN_KEY)),
             feature_level: plan.first_level.filter(|_| self.incarnation == 1),
+            producer_capacity: plan.world.producer_capacity,
             shutdown: Box::pin(async move { stop.notified().await }),
         };
         trace::line(format_args!("{} starts, incarnation {}", self.name, self.incarnation));

@@ -13,6 +13,7 @@ mod incidents;
 mod kafka;
 mod otlp;
 mod overload;
+mod producers;
 mod rejected_exports;
 mod rejections;
 mod tally;
@@ -26,6 +27,7 @@ pub use incidents::IncidentMetrics;
 pub use kafka::{KafkaMetrics, RecordMetrics};
 pub use otlp::OtlpMetrics;
 pub use overload::{Overload, Resource};
+pub use producers::ProducerMetrics;
 pub use rejected_exports::{RejectedExport, RejectedExports};
 pub use rejections::RejectionCounts;
 
@@ -59,6 +61,8 @@ pub struct Metrics {
     pub aggregate: AggregateMetrics,
     /// The stored rollups of this node's replicas.
     pub store: StoreMetrics,
+    /// The tables of producers.
+    pub producers: ProducerMetrics,
     /// Bytes of retained events that this node has deleted early for lack of disk space.
     pub events_given_up_bytes: Counter,
     /// Answering questions.
@@ -180,6 +184,7 @@ impl Metrics {
         let aggregate = AggregateMetrics::register(registry.sub_registry_with_prefix("aggregate"));
         let stored = registry.sub_registry_with_prefix("store");
         let store = StoreMetrics::register(stored);
+        let producers = ProducerMetrics::register(stored);
         let events_given_up_bytes = byte_metric(
             stored,
             "events_given_up",
@@ -202,6 +207,7 @@ impl Metrics {
             kafka_records,
             aggregate,
             store,
+            producers,
             events_given_up_bytes,
             query,
             query_memory_bytes,
@@ -460,11 +466,13 @@ mod tests {
         for page in sections.iter().flat_map(|section| std::fs::read_dir(manual.join(section)).unwrap()) {
             let path = page.unwrap().path();
             // These pages name the metrics of apps, and are checked against the PromQL API.
-            let is_about_apps = ["grafana.md", "alerting.md", "calls.md"].iter().any(|name| path.ends_with(name));
+            let is_about_apps =
+                ["grafana.md", "alerting.md", "calls.md", "promql.md"].iter().any(|name| path.ends_with(name));
             if path.extension().is_none_or(|kind| kind != "md") || is_about_apps {
                 continue;
             }
-            let page = std::fs::read_to_string(&path).unwrap();
+            // This is the name of a Python module.
+            let page = std::fs::read_to_string(&path).unwrap().replace("hourmark_sender", "");
             for name in page.split(|letter| !is_of_a_name(letter)).filter(|word| word.starts_with("hourmark_")) {
                 assert!(text.contains(&format!("\n{name}")), "{} names {name}", path.display());
                 found += 1;

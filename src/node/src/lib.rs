@@ -27,6 +27,7 @@ mod partition;
 mod peers;
 #[cfg(feature = "planted-bugs")]
 mod planted;
+mod producers;
 mod reads;
 mod rehearsal;
 mod repair;
@@ -64,6 +65,7 @@ use hourmark_ingest::{EventLog, Intake, intake};
 use hourmark_kafka::consumer::Writer;
 use hourmark_limits::Workers;
 use hourmark_metrics::{Level, Metrics, Resource};
+use hourmark_model::format::ProducerCapacity;
 use hourmark_query::{PartitionReader, Query};
 use hourmark_server::access::KeyGate;
 use hourmark_server::admin::{CommandSender, Starting};
@@ -135,11 +137,24 @@ pub async fn run_with(
     shutdown: impl Future<Output = ()>,
     ready: impl FnOnce(&Ready),
 ) -> Result<(), Error> {
+    run_with_capacity(config, hourmark_store::PRODUCER_CAPACITY, environment, engine, read_file, shutdown, ready).await
+}
+
+/// Like [`run_with`], with another capacity for producers. The simulator needs a tiny one.
+pub async fn run_with_capacity(
+    config: NodeConfig,
+    capacity: ProducerCapacity,
+    environment: Environment,
+    engine: Engine,
+    read_file: ReadFile,
+    shutdown: impl Future<Output = ()>,
+    ready: impl FnOnce(&Ready),
+) -> Result<(), Error> {
     #[cfg(feature = "planted-bugs")]
     let environment = planted::environment(environment);
     tokio::pin!(shutdown);
     let started = tokio::select! {
-        started = start(&config, &environment, engine, read_file) => started?,
+        started = start(&config, capacity, &environment, engine, read_file) => started?,
         // No clean stop is needed: nothing was acknowledged yet, and the files on disk are valid at any time.
         () = &mut shutdown => {
             environment.tasks.shutdown();
@@ -196,11 +211,12 @@ pub async fn open_stopped_nodes(
 /// Boxed, so that the node is compiled once, here, and not again in each crate that awaits [`run_with`].
 fn start<'a>(
     config: &'a NodeConfig,
+    capacity: ProducerCapacity,
     environment: &'a Environment,
     engine: Engine,
     read_file: ReadFile,
 ) -> BoxFuture<'a, Result<Node, Error>> {
-    Box::pin(Node::start(config, environment, engine, read_file))
+    Box::pin(Node::start(config, capacity, environment, engine, read_file))
 }
 
 /// Boxed for the same reason as [`start`].
@@ -221,6 +237,7 @@ struct Node {
 impl Node {
     async fn start(
         node_config: &NodeConfig,
+        capacity: ProducerCapacity,
         environment: &Environment,
         engine: Engine,
         read_file: ReadFile,
@@ -245,6 +262,7 @@ impl Node {
         let aggregation = start_aggregation(config, environment, &cluster, &store, settings, &metrics).await?;
         housekeeping::start(environment, &cluster, &store, &aggregation);
         freshness::start(environment, &cluster, &store);
+        producers::start(environment, &cluster, &store, capacity, &metrics.producers);
         start_retention(config, environment, &cluster, &store, &host, &metrics);
 
         // Reads come before writes, which ask them whether an app is new.

@@ -153,7 +153,7 @@ struct Captured {
 }
 
 /// The new value of a row of a window.
-enum PieceValue<T> {
+enum PieceValue<T: Slot> {
     Gone,
     Head(Vec<u8>),
     Chunk(Arc<Chunk<T>>),
@@ -444,7 +444,7 @@ fn take_pieces<T: Slot>(base: &mut SequenceWindows<T>, current: &SequenceWindows
     pieces
 }
 
-fn pieces<T>(values: Vec<(Piece, PieceValue<T>)>) -> BTreeSet<Piece> {
+fn pieces<T: Slot>(values: Vec<(Piece, PieceValue<T>)>) -> BTreeSet<Piece> {
     values.into_iter().map(|(piece, _)| piece).collect()
 }
 

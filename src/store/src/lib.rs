@@ -50,7 +50,7 @@ mod store;
 mod tests;
 
 pub use check::{damaged_files, is_stuck};
-pub use dedup::{EDGE_SPAN, IDLE_HOURS};
+pub use dedup::{EDGE_SPAN, IDLE_HOURS, PRODUCER_CAPACITY, PRODUCERS_MAX, ProducerUsage};
 pub use delete::instances::days_with_instances;
 pub use delete::rehearsal::needed_damage;
 pub use delete::survey::survey;
@@ -67,5 +67,5 @@ pub use state::breakdowns::StoredMinutes;
 pub use state::open::mark_suspect;
 pub use state::recent_row::RecentRow;
 pub use state::summary::Digest;
-pub use state::{Account, Gauges, PartitionState};
+pub use state::{Account, Gauges, PartitionState, producer_usage};
 pub use store::{DIRECTORY, Engine, Store};

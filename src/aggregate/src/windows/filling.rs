@@ -114,7 +114,9 @@ impl Filling {
             Ok(EntryKind::RestoreStep) => return self.table.is_empty() || !counts(),
             Ok(EntryKind::Checkpoint) => (1, false),
             Ok(EntryKind::Command) => (DELTA_RATIO, counts()),
-            Ok(EntryKind::Events | EntryKind::RetentionMark) | Err(_) => (DELTA_RATIO, false),
+            Ok(EntryKind::Events | EntryKind::RetentionMark | EntryKind::ProducerCapacity) | Err(_) => {
+                (DELTA_RATIO, false)
+            }
         };
         let bytes = self.table.bytes();
         let is_full = bytes >= arguments.checkpoint_bytes();
@@ -148,7 +150,7 @@ impl Filling {
                 Err(error) => Err(error),
             },
             Ok(EntryKind::RestoreStep) => return self.pass_restore_step(offset, &payload, arguments),
-            Ok(EntryKind::RetentionMark) => {
+            Ok(EntryKind::RetentionMark | EntryKind::ProducerCapacity) => {
                 self.table.pass_command();
                 Ok(None)
             }

@@ -8,7 +8,7 @@ use xxhash_rust::xxh3::xxh3_128_with_seed;
 /// Longest producer id in bytes.
 pub const PRODUCER_ID_BYTES_MAX: usize = 256;
 
-/// A partition remembers at least this many of each producer's newest sequences. A sender must not retry an older one.
+/// A partition remembers this many of each producer's newest sequences, unless its table is full. A sender must not retry an older one.
 pub const SEQUENCES_MIN: u64 = 4096;
 
 // How an ID encodes its `ProducerKind`. Partitions store the IDs, so these must never change.

@@ -17,6 +17,8 @@ pub enum EntryKind {
     RestoreStep = 4,
     /// A [`RetentionMark`](super::RetentionMark).
     RetentionMark = 5,
+    /// A [`ProducerCapacity`](super::ProducerCapacity).
+    ProducerCapacity = 6,
 }
 
 impl EntryKind {
@@ -29,6 +31,7 @@ impl EntryKind {
             Some(3) => Ok(EntryKind::Command),
             Some(4) => Ok(EntryKind::RestoreStep),
             Some(5) => Ok(EntryKind::RetentionMark),
+            Some(6) => Ok(EntryKind::ProducerCapacity),
             Some(unknown) => Err(Error::Version("log entry", *unknown)),
         }
     }
@@ -41,7 +44,7 @@ mod tests {
     #[test]
     fn each_kind_is_read_from_the_byte_that_it_writes() {
         for byte in 0..=u8::MAX {
-            let expected = if (1..=5).contains(&byte) { Ok(byte) } else { Err(Error::Version("log entry", byte)) };
+            let expected = if (1..=6).contains(&byte) { Ok(byte) } else { Err(Error::Version("log entry", byte)) };
             assert_eq!(EntryKind::of(&[byte]).map(|kind| kind as u8), expected);
         }
     }

@@ -53,8 +53,11 @@ pub const LEVEL_0_3: u16 = 19;
 /// spans.
 pub const LEVEL_0_4: u16 = 20;
 
+/// Everything that release 0.5.0 has added: the [capacity for producers](super::ProducerCapacity).
+pub const LEVEL_0_5: u16 = 21;
+
 /// The highest level that this build understands.
-pub const FEATURE_LEVEL: u16 = LEVEL_0_4;
+pub const FEATURE_LEVEL: u16 = LEVEL_0_5;
 
 const _: () = assert!(cluster_base::PROTECTION_LEVEL <= FEATURE_LEVEL);
 const _: () = assert!(cluster_base::ZONES_LEVEL == LEVEL_0_3);

@@ -15,6 +15,7 @@ mod entry_kind;
 pub mod golden;
 mod level;
 mod node_request;
+mod producer_capacity;
 mod record_counts;
 mod restore;
 mod retained;
@@ -43,10 +44,12 @@ pub use entry::{
 };
 pub use entry_kind::EntryKind;
 pub use level::{
-    FEATURE_LEVEL, LEVEL_0_3, LEVEL_0_4, LEVEL_BACKUPS, LEVEL_BODY_IDENTITIES, LEVEL_BREAKDOWNS, LEVEL_COMMANDS,
-    LEVEL_FENCES, LEVEL_INCIDENTS, LEVEL_KAFKA, LEVEL_LABELS, LEVEL_ROUTE_ERASURES, LEVEL_SCANS, LEVEL_TEMPLATES,
+    FEATURE_LEVEL, LEVEL_0_3, LEVEL_0_4, LEVEL_0_5, LEVEL_BACKUPS, LEVEL_BODY_IDENTITIES, LEVEL_BREAKDOWNS,
+    LEVEL_COMMANDS, LEVEL_FENCES, LEVEL_INCIDENTS, LEVEL_KAFKA, LEVEL_LABELS, LEVEL_ROUTE_ERASURES, LEVEL_SCANS,
+    LEVEL_TEMPLATES,
 };
 pub use node_request::NodeRequest;
+pub use producer_capacity::ProducerCapacity;
 pub use record_counts::RecordCounts;
 pub use restore::{
     RESTORING_MESSAGE, RESTORING_RESPONSE, RestoreAction, RestoreId, RestorePhase, RestoreStep, STEP_BYTES_MAX,

@@ -87,6 +87,7 @@ impl BodyPage {
 }
 
 impl Slot for BodyPage {
+    type List = Vec<BodyPage>;
     const CHUNK_SEQUENCES: u64 = 1;
     const SALT: u8 = b'b';
 

@@ -49,7 +49,7 @@ pub fn position(window: Option<&Window>, sequence: KafkaSequence, hour: u32) -> 
 pub fn is_forgotten(window: &Window, position: u64) -> bool {
     let mut below = window.slots().rev().skip_while(|(other, _)| *other > position);
     match below.next() {
-        Some((_, slot)) => *slot == MARKER,
+        Some((_, slot)) => slot == MARKER,
         // In a full window, this batch would be the first to be forgotten.
         None => position < window.floor() || window.count() >= SLOTS_MAX,
     }
@@ -59,7 +59,7 @@ pub fn is_forgotten(window: &Window, position: u64) -> bool {
 pub fn forget(table: &mut SequenceWindows<ProducerSlot>, producer: &[u8], position: u64, run: u32, offset: u64) {
     let window = |table: &SequenceWindows<ProducerSlot>| -> Vec<(u64, bool)> {
         let slots = table.window(producer).into_iter().flat_map(Window::slots);
-        slots.map(|(position, slot)| (position, *slot == MARKER)).collect()
+        slots.map(|(position, slot)| (position, slot == MARKER)).collect()
     };
     let run = position.saturating_sub(run.into())..=position;
     let slots = window(table);

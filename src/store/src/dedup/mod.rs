@@ -11,10 +11,8 @@
 //! What is forgotten:
 //! - Each producer's newest [`SEQUENCES_MIN`] sequences are remembered. Older ones are expired: they may be retries, and never
 //!   count.
-//! - When the table of producers is full, those that were silent for [`IDLE_HOURS`] hours are forgotten, longest silence first.
-//!   Time is the log's clock, the largest stamp of any entry. If none was silent for so long, new producers are
-//!   rejected, and known ones once the table holds twice its limit. Producers are never forgotten earlier, because
-//!   their retries would count twice.
+//! - When the table of producers is full, idle producers and then old sequences are forgotten, see `capacity.rs`. Time is the log's
+//!   clock, the largest stamp of any entry.
 //! - Each ingest node's newest [`EDGE_SPAN`] numbers are remembered, which covers all entries that it may have in
 //!   flight. When the table of ingest nodes is full, the nodes that were silent for [`INGEST_NODE_IDLE_HOURS`] hours
 //!   are forgotten.
@@ -24,30 +22,35 @@
 //!
 //! A restore adds the requests of a backup, see `restore.rs`.
 //!
-//! The limits are constants, because replicas with different limits would give different results.
+//! The limits are constants or come from the log, because replicas with different limits would give different results.
 
 mod bodies;
 mod body_page;
+mod capacity;
 mod kafka;
+mod producer_slot;
 mod restore;
 pub mod sequence_windows;
 mod shared_home;
+mod slot;
 mod sources;
 
 pub use body_page::BodyPage;
+pub use capacity::{PRODUCER_CAPACITY, PRODUCERS_MAX, ProducerUsage};
+pub use producer_slot::ProducerSlot;
 pub use restore::{body_records, requests_records, source_offsets};
 
 use bodies::Bodies;
 use body_page::Attempt;
+use capacity::ShorteningOrder;
 use hourmark_model::domain::{
     Acceptance, DedupResult, DedupResults, Identity, KafkaSequence, MS_PER_HOUR, ProducerKind, SEQUENCES_MIN,
-    TimeLimits,
 };
-use hourmark_model::format::codec::{Reader, put_limits, put_varint, take_limits};
+use hourmark_model::format::codec::{Reader, put_varint};
 use hourmark_model::format::{Envelope, Error, PARTS_MAX, RestorePhase, SourceId, SourceRange, TopicOffsets};
 use sequence_windows::{SequenceWindow, SequenceWindows, Slot};
 
-/// The limit of the table of producers, in sequences: about 100 MB in memory.
+/// The size of the table of producers, in sequences, from which idle producers are forgotten.
 pub const REMEMBERED_MAX: u64 = 1 << 21;
 /// How many sequences a producer counts as, in addition to its own.
 pub const PRODUCER_WEIGHT: u64 = 16;
@@ -85,17 +88,6 @@ impl Default for Limits {
             ingest_nodes_max: INGEST_NODES_MAX,
         }
     }
-}
-
-/// What is remembered of a producer's sequence: its first attempt.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ProducerSlot {
-    /// Hash of the request's body.
-    pub body_hash: u64,
-    /// Offset of the entry.
-    pub offset: u64,
-    /// The limits of event time that its lines were checked against.
-    pub limits: TimeLimits,
 }
 
 /// The remembered results of an ingest node's entry.
@@ -157,6 +149,7 @@ pub struct Identities {
     pub clock_ms: u64,
     /// How far the partition has been restored.
     pub restore_phase: RestorePhase,
+    shortening: ShorteningOrder,
     limits: Limits,
 }
 
@@ -166,12 +159,6 @@ impl Decision {
         match self {
             Decision::Fresh(results) | Decision::Repeated(results) => results,
         }
-    }
-}
-
-impl ProducerSlot {
-    fn repeat(&self) -> DedupResult {
-        DedupResult::Duplicate { offset: self.offset, limits: self.limits }
     }
 }
 
@@ -208,6 +195,7 @@ impl Identities {
             bodies: Bodies::new(),
             clock_ms: 0,
             restore_phase: RestorePhase::None,
+            shortening: ShorteningOrder::default(),
             limits,
         }
     }
@@ -220,6 +208,7 @@ impl Identities {
             bodies: self.bodies.untracked(),
             clock_ms: self.clock_ms,
             restore_phase: self.restore_phase,
+            shortening: self.shortening.clone(),
             limits: self.limits.clone(),
         }
     }
@@ -231,6 +220,7 @@ impl Identities {
         self.ingest_nodes.take_dirty();
         self.bodies.pages.take_dirty();
         self.bodies.index_all();
+        self.shortening = ShorteningOrder::of(&self.producers);
     }
 
     /// Returns how many rows have changed since the last flush.
@@ -279,6 +269,7 @@ impl Identities {
             None => DedupResult::Accepted,
         });
         let results = DedupResults { offset, parts: results.collect() };
+        self.shorten_windows(offset);
         // A retry of this entry will be recognised, as long as it is among the ingest node's newest `ingest_node_span`
         // numbers.
         let hour = self.hour();
@@ -374,7 +365,7 @@ impl Identities {
         let producer = identity.producer.as_str().as_bytes();
         let (sequence, hour) = (self.sequence(identity, kind), self.hour());
         let Some(window) = self.producers.window(producer) else {
-            if !self.has_room() {
+            if !self.make_room_for_producer() {
                 return DedupResult::TableFull;
             }
             self.producers.admit(producer, hour);
@@ -384,7 +375,7 @@ impl Identities {
         if is_forgotten(window, kind, sequence) {
             return DedupResult::Expired;
         }
-        let known = window.get(sequence).cloned();
+        let known = window.get(sequence);
         self.producers.see(producer, hour);
         match known {
             Some(_) if cluster_base::planted::has("counts-kafka-retries") && kind == ProducerKind::Kafka => {
@@ -427,13 +418,14 @@ impl Identities {
         if lowest.is_some_and(|lowest| identity.sequence.0 < lowest) {
             return DedupResult::Expired;
         }
-        if lowest.is_none() && !self.has_room() && self.weight() >= 2 * self.limits.remembered_max {
+        if lowest.is_none() && !self.make_room_for_sequence() {
             return DedupResult::TableFull;
         }
         self.remember(offset, identity, identity.sequence.0);
         if let Some(lowest) = lowest {
             self.producers.raise_floor(producer, lowest.saturating_add(1), offset);
         }
+        self.shortening.update(&self.producers, producer);
         DedupResult::Accepted
     }
 
@@ -450,22 +442,6 @@ impl Identities {
         self.producers.insert(identity.producer.as_str().as_bytes(), sequence, first, offset);
     }
 
-    /// Whether the table has room for another producer. Forgets producers that were silent for long if needed.
-    fn has_room(&mut self) -> bool {
-        while self.weight() >= self.limits.remembered_max {
-            match self.producers.oldest() {
-                Some((hour, idle)) if self.hour() >= hour.saturating_add(IDLE_HOURS) => self.producers.evict(&idle),
-                _ => return false,
-            }
-        }
-        true
-    }
-
-    /// The size of the table of producers, in sequences.
-    fn weight(&self) -> u64 {
-        self.producers.remembered() + PRODUCER_WEIGHT * self.producers.owners().len() as u64
-    }
-
     /// The hour that the log's clock shows.
     fn hour(&self) -> u32 {
         u32::try_from(self.clock_ms / MS_PER_HOUR).unwrap_or(u32::MAX)
@@ -477,27 +453,13 @@ fn is_forgotten(window: &SequenceWindow<ProducerSlot>, kind: ProducerKind, seque
     if kind == ProducerKind::Kafka { kafka::is_forgotten(window, sequence) } else { sequence < window.floor() }
 }
 
-impl Slot for ProducerSlot {
-    const CHUNK_SEQUENCES: u64 = 256;
-    const SALT: u8 = b'p';
-
-    fn encode(&self, bytes: &mut Vec<u8>) {
-        bytes.extend_from_slice(&self.body_hash.to_le_bytes());
-        put_varint(bytes, u128::from(self.offset));
-        put_limits(bytes, self.limits);
-    }
-
-    fn decode(reader: &mut Reader<'_>) -> Result<ProducerSlot, Error> {
-        Ok(ProducerSlot { body_hash: reader.u64()?, offset: reader.varint()?, limits: take_limits(reader)? })
-    }
-}
-
 const _: () = assert!(REMEMBERED_MAX / (PRODUCER_WEIGHT + kafka::SLOTS_MAX) > 50_000, "Kafka producers that fit");
 
 // A run of equal outcomes is counted in a `u16`.
 const _: () = assert!(PARTS_MAX <= u16::MAX as usize);
 
 impl Slot for IngestNodeSlot {
+    type List = Vec<IngestNodeSlot>;
     // A slot takes up to 24 KB, and a chunk has to fit into a chunk of a snapshot (tested).
     const CHUNK_SEQUENCES: u64 = 8;
     const SALT: u8 = b'e';

@@ -118,6 +118,7 @@ fn merge(identities: &mut Identities, record: &RequestsRecord, offset: u64) {
         ProducerKind::Client | ProducerKind::Remainder => {
             let owner = Owner::from(record.producer.as_str().as_bytes());
             merge_window(table, &owner, record.floor, record, offset);
+            identities.shortening.update(table, &owner);
         }
         // Generations are named for offsets of this log, so all restored bodies share the oldest name.
         ProducerKind::Bodies => merge_window(table, &shared_home::generation_name(0), 0, record, offset),
@@ -160,7 +161,7 @@ fn merge_window(
         }
         let mut slot = slot_of(request);
         if let Some(known) = window.get(request.sequence) {
-            slot = union(known, &slot);
+            slot = union(&known, &slot);
             table.remove(owner, request.sequence, offset);
         }
         table.insert(owner, request.sequence, slot, offset);
@@ -173,7 +174,7 @@ fn merge_kafka(table: &mut SequenceWindows<ProducerSlot>, record: &RequestsRecor
     let slots = record.requests.iter().map(|request| (request.sequence, slot_of(request))).collect();
     let mut merged = KafkaWindow { floor: record.floor, seen_hour: record.seen_hour, slots };
     if let Some(window) = table.window(owner) {
-        let slots = window.slots().map(|(position, slot)| (position, slot.clone())).collect();
+        let slots = window.slots().collect();
         merged = KafkaWindow { floor: window.floor(), seen_hour: window.seen_hour(), slots }.union(merged);
         table.evict(owner);
     }
@@ -195,7 +196,7 @@ fn union(known: &ProducerSlot, other: &ProducerSlot) -> ProducerSlot {
         (Some(ours), Some(theirs)) if known.body_hash == other.body_hash => {
             ProducerSlot { offset: ours.union(theirs).to_offset(), ..*known }
         }
-        _ => known.clone(),
+        _ => *known,
     }
 }
 
@@ -204,7 +205,7 @@ impl KafkaWindow {
         self.align(&mut other);
         let mut slots = self.slots.clone();
         for (position, slot) in &other.slots {
-            let known = slots.entry(*position).or_insert_with(|| slot.clone());
+            let known = slots.entry(*position).or_insert(*slot);
             *known = union(known, slot);
         }
         let mut follows_marker = false;

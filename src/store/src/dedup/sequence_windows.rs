@@ -12,9 +12,14 @@
 //!
 //! All maps are ordered, so that replicas forget owners in the same order.
 
-use hourmark_model::format::codec::{Reader, put_varint};
+pub use super::slot::Slot;
+
+use super::slot::{SlotList as _, SlotRef};
+use hourmark_model::format::codec::put_varint;
 use hourmark_model::format::{Error, codec};
+use std::borrow::Borrow as _;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -24,30 +29,20 @@ const VERSION: u8 = 1;
 /// Whose sequences they are: a producer's name or an ingest node's number, as bytes.
 pub type Owner = Arc<[u8]>;
 
-/// What is remembered of one sequence.
-pub trait Slot: Clone + std::fmt::Debug + PartialEq + Send + Sync + 'static {
-    /// How many sequences a chunk covers: at most 256, because a place in it is one byte.
-    const CHUNK_SEQUENCES: u64;
-    /// Distinguishes the hashes of different tables.
-    const SALT: u8;
-    /// Appends the bytes of the slot.
-    fn encode(&self, bytes: &mut Vec<u8>);
-    /// Reads the bytes of a slot.
-    fn decode(reader: &mut Reader<'_>) -> Result<Self, Error>;
-}
-
 /// The remembered sequences of one owner in one aligned range.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Chunk<T> {
+pub struct Chunk<T: Slot> {
     /// Offset of the entry that changed it last; zero after loading. Not stored.
     touched: u64,
-    /// Place in the chunk, and what is remembered of that sequence; ascending by place.
-    slots: Vec<(u8, T)>,
+    /// The places of its sequences, ascending.
+    places: Vec<u8>,
+    /// One slot for each place.
+    slots: T::List,
 }
 
 /// The remembered sequences of one owner.
 #[derive(Debug, Clone, PartialEq)]
-pub struct SequenceWindow<T> {
+pub struct SequenceWindow<T: Slot> {
     /// Sequences below it are forgotten.
     floor: u64,
     /// How many sequences are remembered.
@@ -69,7 +64,7 @@ pub struct Piece {
 
 /// The windows of all owners.
 #[derive(Debug, Clone)]
-pub struct SequenceWindows<T> {
+pub struct SequenceWindows<T: Slot> {
     owners: BTreeMap<Owner, Arc<SequenceWindow<T>>>,
     /// Owners by the hour in which they were last seen.
     ages: BTreeSet<(u32, Owner)>,
@@ -85,10 +80,10 @@ impl<T: Slot> Chunk<T> {
     /// bytes.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = codec::begin(VERSION);
-        put_varint(&mut out, self.slots.len() as u128);
-        for (place, slot) in &self.slots {
-            out.push(*place);
-            slot.encode(&mut out);
+        put_varint(&mut out, self.places.len() as u128);
+        for (place, slot) in self.iter() {
+            out.push(place);
+            T::encode(slot.borrow(), &mut out);
         }
         codec::seal(out).into()
     }
@@ -103,6 +98,21 @@ impl<T: Slot> Chunk<T> {
         let slots = (0..count).map(|_| Ok((reader.byte()?, T::decode(&mut reader)?))).collect::<Result<_, Error>>()?;
         reader.end()?;
         Ok(slots)
+    }
+
+    fn new() -> Chunk<T> {
+        Chunk { touched: 0, places: Vec::new(), slots: T::List::default() }
+    }
+
+    fn iter(&self) -> impl DoubleEndedIterator<Item = (u8, SlotRef<'_, T>)> {
+        self.places.iter().enumerate().map(|(index, place)| (*place, self.slots.at(index)))
+    }
+
+    /// Adds a slot at a free place (asserted).
+    fn insert(&mut self, place: u8, slot: T) {
+        let index = self.places.binary_search(&place).expect_err("a sequence is remembered once");
+        self.places.insert(index, place);
+        self.slots.insert_at(index, slot);
     }
 }
 
@@ -150,17 +160,16 @@ impl<T: Slot> SequenceWindow<T> {
     }
 
     /// What is remembered of a sequence.
-    pub fn get(&self, sequence: u64) -> Option<&T> {
+    pub fn get(&self, sequence: u64) -> Option<SlotRef<'_, T>> {
         let chunk = self.chunks.get(&(sequence / T::CHUNK_SEQUENCES))?;
-        let place = chunk.slots.binary_search_by_key(&place_of::<T>(sequence), |slot| slot.0).ok()?;
-        Some(&chunk.slots[place].1)
+        Some(chunk.slots.at(chunk.places.binary_search(&place_of::<T>(sequence)).ok()?))
     }
 
     /// The remembered sequences, lowest first.
-    pub fn slots(&self) -> impl DoubleEndedIterator<Item = (u64, &T)> {
-        self.chunks.iter().flat_map(|(number, chunk)| {
-            chunk.slots.iter().map(|(place, slot)| (sequence_of::<T>(*number, *place), slot))
-        })
+    pub fn slots(&self) -> impl DoubleEndedIterator<Item = (u64, SlotRef<'_, T>)> {
+        self.chunks
+            .iter()
+            .flat_map(|(number, chunk)| chunk.iter().map(|(place, slot)| (sequence_of::<T>(*number, place), slot)))
     }
 
     /// The lowest remembered sequence.
@@ -234,13 +243,13 @@ impl<T: Slot> SequenceWindows<T> {
         if window.chunks.contains_key(&number) {
             return false;
         }
-        for (place, slot) in &slots {
-            self.digest ^= slot_hash(owner, sequence_of::<T>(number, *place), slot);
-        }
+        self.digest ^= chunk_hash(owner, number, &slots);
         self.remembered += slots.len() as u64;
         let window = Arc::make_mut(window);
         window.count += slots.len() as u64;
-        window.chunks.insert(number, Arc::new(Chunk { touched: 0, slots }));
+        let mut chunk = Chunk::new();
+        slots.into_iter().for_each(|(place, slot)| chunk.insert(place, slot));
+        window.chunks.insert(number, Arc::new(chunk));
         true
     }
 
@@ -265,37 +274,19 @@ impl<T: Slot> SequenceWindows<T> {
         let number = sequence / T::CHUNK_SEQUENCES;
         let window = Arc::make_mut(self.owners.get_mut(&owner).expect("it was just there"));
         window.count += 1;
-        let chunk = window.chunks.entry(number).or_insert_with(|| Arc::new(Chunk { touched: 0, slots: Vec::new() }));
+        let chunk = window.chunks.entry(number).or_insert_with(|| Arc::new(Chunk::new()));
         let chunk = Arc::make_mut(chunk);
         chunk.touched = offset;
-        // Producers that take their sequences from a clock have a chunk for each one. These should take little memory.
-        if chunk.slots.is_empty() {
-            chunk.slots.reserve_exact(1);
-        }
-        let place = place_of::<T>(sequence);
-        match chunk.slots.binary_search_by_key(&place, |slot| slot.0) {
-            Ok(_) => panic!("sequence {sequence} is remembered already"),
-            Err(at) => chunk.slots.insert(at, (place, slot)),
-        }
+        chunk.insert(place_of::<T>(sequence), slot);
         self.mark(&owner, Some(number));
     }
 
     /// Forgets one sequence, because of the entry at `offset`. It must be remembered (asserted).
     pub fn remove(&mut self, owner: &[u8], sequence: u64, offset: u64) {
-        let (owner, _) = self.entry(owner);
+        let (owner, window) = self.entry(owner);
         let number = sequence / T::CHUNK_SEQUENCES;
-        let window = Arc::make_mut(self.owners.get_mut(&owner).expect("it was just there"));
-        let chunk = Arc::make_mut(window.chunks.get_mut(&number).expect("the sequence is remembered"));
-        let at = chunk.slots.binary_search_by_key(&place_of::<T>(sequence), |slot| slot.0);
-        let (_, slot) = chunk.slots.remove(at.expect("the sequence is remembered"));
-        chunk.touched = offset;
-        if chunk.slots.is_empty() {
-            window.chunks.remove(&number);
-        }
-        window.count -= 1;
-        self.remembered -= 1;
-        self.digest ^= slot_hash(&owner, sequence, &slot);
-        self.mark(&owner, Some(number));
+        let index = window.chunks[&number].places.binary_search(&place_of::<T>(sequence)).expect("it is remembered");
+        self.forget(&owner, number, index..index + 1, offset);
     }
 
     /// Forgets an owner's sequences below `floor`, because of the entry at `offset`. Does nothing if the floor is as high
@@ -306,32 +297,33 @@ impl<T: Slot> SequenceWindows<T> {
             return;
         }
         self.change_head(&owner, |window| window.floor = floor);
-        while let Some((number, forgotten)) = self.forget_lowest(&owner, floor, offset) {
-            self.remembered -= forgotten.len() as u64;
-            for (place, slot) in &forgotten {
-                self.digest ^= slot_hash(&owner, sequence_of::<T>(number, *place), slot);
-            }
-            self.mark(&owner, Some(number));
+        while let Some((&number, lowest)) = self.owners[&owner].chunks.first_key_value()
+            && let below @ 1.. = lowest.places.partition_point(|place| sequence_of::<T>(number, *place) < floor)
+        {
+            self.forget(&owner, number, 0..below, offset);
         }
     }
 
-    /// Removes the sequences below `floor` from the lowest chunk. `None` if there are none.
-    fn forget_lowest(&mut self, owner: &Owner, floor: u64, offset: u64) -> Option<(u64, Vec<(u8, T)>)> {
+    /// Removes slots from the chunk with this number, because of the entry at `offset`.
+    fn forget(&mut self, owner: &Owner, number: u64, indexes: Range<usize>, offset: u64) {
         let window = Arc::make_mut(self.owners.get_mut(owner).expect("the caller looked it up"));
-        let mut lowest = window.chunks.first_entry()?;
-        let number = *lowest.key();
-        let kept = lowest.get().slots.partition_point(|(place, _)| sequence_of::<T>(number, *place) < floor);
-        if kept == 0 {
-            return None;
+        let chunk = Arc::make_mut(window.chunks.get_mut(&number).expect("the caller looked it up"));
+        for (index, place) in indexes.clone().zip(chunk.places.drain(indexes.clone())) {
+            self.digest ^= slot_hash::<T>(owner, sequence_of::<T>(number, place), chunk.slots.at(index).borrow());
         }
-        window.count -= kept as u64;
-        let chunk = Arc::make_mut(lowest.get_mut());
+        window.count -= indexes.len() as u64;
+        self.remembered -= indexes.len() as u64;
+        chunk.slots.remove_range(indexes);
         chunk.touched = offset;
-        let forgotten = chunk.slots.drain(..kept).collect();
-        if chunk.slots.is_empty() {
-            lowest.remove();
+        if chunk.places.is_empty() {
+            window.chunks.remove(&number);
         }
-        Some((number, forgotten))
+        self.mark(owner, Some(number));
+    }
+
+    /// Counts the owners that were last seen in this hour or later.
+    pub fn seen_since(&self, hour: u32) -> usize {
+        self.ages.range((hour, Owner::default())..).count()
     }
 
     /// The owner that was silent for longest, with the hour in which it was last seen. Of several, the first by name.
@@ -346,10 +338,10 @@ impl<T: Slot> SequenceWindows<T> {
         self.remembered -= window.count;
         self.digest ^= head_hash(&owner, &window);
         self.mark(&owner, None);
-        for (number, chunk) in &window.chunks {
-            for (place, slot) in &chunk.slots {
-                self.digest ^= slot_hash(&owner, sequence_of::<T>(*number, *place), slot);
-            }
+        for (sequence, slot) in window.slots() {
+            self.digest ^= slot_hash::<T>(&owner, sequence, slot.borrow());
+        }
+        for number in window.chunks.keys() {
             self.mark(&owner, Some(*number));
         }
     }
@@ -403,6 +395,11 @@ impl<T: Slot> SequenceWindows<T> {
             dirty.insert(Piece { owner: Arc::clone(owner), chunk });
         }
     }
+}
+
+/// Returns what the slots of a stored chunk add to the digest of their table.
+pub fn chunk_hash<T: Slot>(owner: &[u8], number: u64, slots: &[(u8, T)]) -> u64 {
+    slots.iter().fold(0, |hash, (place, slot)| hash ^ slot_hash(owner, sequence_of::<T>(number, *place), slot))
 }
 
 /// The place of a sequence in its chunk.

@@ -11,6 +11,7 @@
 //! room: log shippers would retry it forever.
 
 use super::sequence_windows::{Owner, SequenceWindow, SequenceWindows, Slot};
+use super::slot::SlotRef;
 use hourmark_model::format::PARTS_MAX;
 use std::ops::Bound;
 use std::sync::Arc;
@@ -51,7 +52,7 @@ pub fn forget_before<T: Slot>(table: &mut SequenceWindows<T>, hour: u32) {
 }
 
 /// Returns the first attempt of the request with this hash, if it is remembered.
-pub fn find<T: Slot>(table: &SequenceWindows<T>, hash: u64, hour: u32) -> Option<&T> {
+pub fn find<T: Slot>(table: &SequenceWindows<T>, hash: u64, hour: u32) -> Option<SlotRef<'_, T>> {
     let recent = generations(table).filter(|(_, window)| is_recent(window.seen_hour(), hour));
     recent.filter_map(|(_, window)| window.get(hash)).next()
 }

@@ -36,7 +36,8 @@ pub fn judge<T: Slot>(table: &mut SequenceWindows<T>, part: &Identity, range: Ra
     DedupResult::Accepted
 }
 
-fn raise<T: Slot>(table: &mut SequenceWindows<T>, owner: &[u8], floor: u64, entry: u64) {
+/// Raises the number that an empty window stores as its floor. Such a window is never forgotten.
+pub fn raise<T: Slot>(table: &mut SequenceWindows<T>, owner: &[u8], floor: u64, entry: u64) {
     if table.window(owner).is_none() {
         table.admit(owner, NEVER_IDLE);
     }

@@ -1,11 +1,12 @@
 //! Results, and when producers, ingest nodes and sequences are forgotten.
 
+mod fleets;
 mod homes;
 
 use super::*;
 use crate::dedup::sequence_windows::{Chunk, SequenceWindow};
 use DedupResult::{Accepted, Expired, Reused, TableFull};
-use hourmark_model::domain::{EventTime, ProducerId, Sequence};
+use hourmark_model::domain::{EventTime, ProducerId, Sequence, TimeLimits};
 use hourmark_model::format::SourceFence;
 use hourmark_model::format::golden;
 

@@ -7,7 +7,7 @@
 use super::totals::Totals;
 use super::{Capture, TYPE_END, TYPE_HEADER, TYPE_ROWS, VERSION};
 use crate::blocks::packing::Packing;
-use crate::dedup::{Identities, Limits};
+use crate::dedup::{Identities, Limits, ProducerSlot, sequence_windows};
 use crate::delete::remains;
 use crate::error::Error;
 use crate::events::file::{EventFile, Writer};
@@ -48,6 +48,8 @@ pub struct Checker {
     /// The summary, and whether its digest of the rows uses the current hash, see [`StateSummary::decode_any`].
     header: Option<(StateSummary, bool)>,
     identities: Identities,
+    /// The digest of the producers' chunks, if these are only hashed. A check of this node's own state needs no copy of them.
+    chunks_digest: Option<u64>,
     totals: Totals,
     /// The suffix of the last rollup, and that of the last piece of a quarantined entry.
     last: [Vec<u8>; 2],
@@ -62,6 +64,7 @@ impl Checker {
         Checker {
             header: None,
             identities,
+            chunks_digest: None,
             totals: Totals::new(sketch),
             last: Default::default(),
             rows: 0,
@@ -77,6 +80,7 @@ impl Checker {
     /// Reads the next part of a captured state of this node; false after the last.
     pub fn read_next(&mut self, capture: &mut Capture) -> Result<bool, Error> {
         capture.skip_events();
+        self.chunks_digest.get_or_insert(0);
         // Rollups need not be encoded and decoded again to be counted.
         if let Some(page) = capture.next_rollups()? {
             page.iter().for_each(|((series, window), stored)| self.totals.add(series, *window, stored));
@@ -153,6 +157,13 @@ impl Checker {
                 Ok(())
             }
             Some(RowKind::Events) => Ok(()),
+            Some(RowKind::ProducerChunk) if let Some(digest) = &mut self.chunks_digest => {
+                let (owner, number) = keys::split_chunk(suffix).ok_or("the key of a producer's chunk is malformed")?;
+                let slots =
+                    sequence_windows::Chunk::<ProducerSlot>::decode(value).map_err(|error| error.to_string())?;
+                *digest ^= sequence_windows::chunk_hash(owner, number, &slots);
+                Ok(())
+            }
             _ => window_row(&mut self.identities, suffix, value),
         }
     }
@@ -175,7 +186,7 @@ impl Checker {
         if !has_digest {
             summary.rows_digest = self.totals.digest;
         }
-        if self.identities.digest() != summary.identities_digest {
+        if self.identities.digest() ^ self.chunks_digest.unwrap_or(0) != summary.identities_digest {
             return Err(Error::Snapshot("its rows do not match its digest".to_owned()));
         }
         self.totals.check(&summary).map_err(Error::Snapshot)?;

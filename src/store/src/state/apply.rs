@@ -20,7 +20,8 @@ use cluster_base::{
 use hourmark_model::domain::CLOCK_AHEAD_MAX_MS;
 use hourmark_model::format;
 use hourmark_model::format::{
-    CheckpointReader, Entry, EntryKind, Envelope, EventsEntry, RESTORING_RESPONSE, RestoreStep, RetentionMark,
+    CheckpointReader, Entry, EntryKind, Envelope, EventsEntry, ProducerCapacity, RESTORING_RESPONSE, RestoreStep,
+    RetentionMark,
 };
 use std::io;
 use std::sync::Arc;
@@ -60,7 +61,8 @@ impl StateMachine for PartitionState {
                 Pace::InTurn
             }
             Ok(EntryKind::Checkpoint | EntryKind::RestoreStep) => Pace::Long,
-            Ok(EntryKind::Events | EntryKind::Command | EntryKind::RetentionMark) | Err(_) => Pace::Quick,
+            Ok(EntryKind::Events | EntryKind::Command | EntryKind::RetentionMark | EntryKind::ProducerCapacity)
+            | Err(_) => Pace::Quick,
         }
     }
 
@@ -133,6 +135,13 @@ impl Shared {
             EntryKind::RetentionMark => {
                 let mark = RetentionMark::decode(&payload).map_err(Error::UnknownEntry)?;
                 self.lock().push(TailEntry { position, bytes, kind: TailKind::Mark(mark) });
+                Ok(Begun::Done(Bytes::new()))
+            }
+            EntryKind::ProducerCapacity => {
+                let capacity = ProducerCapacity::decode(&payload).map_err(Error::UnknownEntry)?;
+                let mut inner = self.lock();
+                inner.identities_at_applied.raise_capacity(position.offset.0, capacity);
+                inner.push(TailEntry { position, bytes, kind: TailKind::Capacity(capacity) });
                 Ok(Begun::Done(Bytes::new()))
             }
         };

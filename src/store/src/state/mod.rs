@@ -36,7 +36,7 @@ pub mod tail;
 use super::blocks::Blocks;
 use super::error::Error;
 use super::rows::{RowStore, flush_since};
-use crate::dedup::Identities;
+use crate::dedup::{Identities, ProducerUsage};
 use crate::delete::tombstones::Tombstones;
 use crate::events::list::EventList;
 use crate::rows::damage::Damage;
@@ -266,7 +266,9 @@ impl PartitionState {
         Some(match &inner.tail.get(offset)?.kind {
             TailKind::Enveloped(events) => events.acceptance.clone(),
             TailKind::RestoreStep(_) => Acceptance::All,
-            TailKind::Membership(_) | TailKind::Mark(_) | TailKind::Other => Acceptance::Nothing,
+            TailKind::Membership(_) | TailKind::Mark(_) | TailKind::Capacity(_) | TailKind::Other => {
+                Acceptance::Nothing
+            }
         })
     }
 
@@ -505,4 +507,9 @@ impl DeltaCounts {
             self.empty = Some((app.clone(), hour));
         }
     }
+}
+
+/// Returns how full a replica's table of producers is.
+pub fn producer_usage(state: &PartitionState) -> ProducerUsage {
+    state.shared.lock().identities_at_applied.usage()
 }

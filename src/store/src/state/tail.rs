@@ -7,7 +7,7 @@ use crate::delete::command::ScopedCommand;
 use bytes::Bytes;
 use cluster_base::{LogPosition, Offset};
 use hourmark_model::domain::Acceptance;
-use hourmark_model::format::{Checkpoint, Envelope, EventsEntry, RestoreStep, RetentionMark, Tally};
+use hourmark_model::format::{Checkpoint, Envelope, EventsEntry, ProducerCapacity, RestoreStep, RetentionMark, Tally};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -23,6 +23,8 @@ pub enum TailKind {
     RestoreStep(Arc<RestoreStep>),
     /// A change of which events are retained.
     Mark(RetentionMark),
+    /// A capacity for the table of producers.
+    Capacity(ProducerCapacity),
     /// Anything else: a checkpoint, a rejected restore step, a blank entry, or one that cannot be read.
     Other,
 }

@@ -4,7 +4,8 @@ use cluster::environment::lock;
 use cluster::tls::Pem;
 use futures::future::LocalBoxFuture;
 use hourmark_config::{Config, NodeConfig};
-use hourmark_store::Engine;
+use hourmark_model::format::ProducerCapacity;
+use hourmark_store::{Engine, PRODUCER_CAPACITY};
 use simulation::NodeStart;
 use std::io::ErrorKind;
 use std::sync::Arc;
@@ -51,10 +52,18 @@ pub fn start(start: NodeStart) -> LocalBoxFuture<'static, Result<(), String>> {
             _ => authority.unwrap_or_default(),
         })
     });
+    let capacity = start.producer_capacity.map_or(PRODUCER_CAPACITY, ProducerCapacity);
     Box::pin(async move {
-        let ended =
-            hourmark_node::run_with(config, start.environment, Engine::Journal, read_file, start.shutdown, |_| {})
-                .await;
+        let ended = hourmark_node::run_with_capacity(
+            config,
+            capacity,
+            start.environment,
+            Engine::Journal,
+            read_file,
+            start.shutdown,
+            |_| {},
+        )
+        .await;
         ended.map_err(|error| error.to_string())
     })
 }

@@ -191,6 +191,9 @@ impl Inner {
                     }
                     self.summary.restore.phase = self.identities_at_consumed.restore_phase;
                 }
+                TailKind::Capacity(capacity) => {
+                    self.identities_at_consumed.raise_capacity(entry.position.offset.0, capacity)
+                }
                 TailKind::Membership(membership) => self.summary.membership = Some(membership),
                 TailKind::Other => {}
             }

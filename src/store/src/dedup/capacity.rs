@@ -1,0 +1,155 @@
+//! Keeps the table of producers within its size. Pure.
+//!
+//! 1. From [`REMEMBERED_MAX`] on, producers that were silent for [`IDLE_HOURS`] are forgotten, longest silence first. A producer is
+//!    never forgotten earlier, because its retries would count twice.
+//! 2. Above the [`ProducerCapacity`], the oldest sequences of all clients are forgotten, except for each client's highest
+//!    [`SEQUENCES_KEPT`]. The floor of the window rises with them, so a retry of a forgotten sequence is expired, and never counts.
+//! 3. A new producer is rejected only if [`PRODUCERS_MAX`] others are not idle.
+//!
+//! Until the log sets a capacity, the rules of releases before 0.5.0 apply instead of the last two: new producers are rejected from
+//! [`REMEMBERED_MAX`] on, and windows cannot grow beyond twice that size.
+
+use super::sequence_windows::{Owner, SequenceWindow, SequenceWindows};
+use super::sources::raise;
+use super::{IDLE_HOURS, Identities, PRODUCER_WEIGHT, ProducerSlot, REMEMBERED_MAX};
+use hourmark_model::domain::{Coverage, ProducerId, ProducerKind};
+use hourmark_model::format::ProducerCapacity;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The size at which older releases reject known producers, so no window is shortened that they would keep. It includes the weight of
+/// the window that stores it.
+pub const PRODUCER_CAPACITY: ProducerCapacity = ProducerCapacity(2 * REMEMBERED_MAX + PRODUCER_WEIGHT);
+
+/// How many producers a partition remembers.
+pub const PRODUCERS_MAX: u64 = REMEMBERED_MAX / PRODUCER_WEIGHT;
+
+/// A sender with at most this many requests in flight can retry them for a day, however busy the others are.
+pub const SEQUENCES_KEPT: u64 = 8;
+
+const _: () = assert!(PRODUCERS_MAX * (PRODUCER_WEIGHT + SEQUENCES_KEPT) < PRODUCER_CAPACITY.0);
+
+/// The capacity is the floor of an empty window, so it is stored, snapshotted and digested like any other. No producer has this name.
+const CAPACITY: &[u8] = b"\x02";
+
+/// How full a table of producers is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ProducerUsage {
+    /// The producers that are not idle.
+    pub producers: u64,
+    /// The size of the table, in sequences.
+    pub size: u64,
+    /// The capacity that the log has set.
+    pub capacity: Option<ProducerCapacity>,
+}
+
+/// The clients whose windows can be shortened, by the offset of their lowest sequence. It follows from the table, so it is not stored.
+#[derive(Debug, Clone, Default)]
+pub(super) struct ShorteningOrder {
+    offsets: BTreeMap<Owner, u64>,
+    ordered: BTreeSet<(u64, Owner)>,
+}
+
+impl ShorteningOrder {
+    pub fn of(table: &SequenceWindows<ProducerSlot>) -> ShorteningOrder {
+        let mut order = ShorteningOrder::default();
+        for owner in table.owners().keys() {
+            order.update(table, owner);
+        }
+        order
+    }
+
+    /// Must be called after each change to the sequences of a client.
+    pub fn update(&mut self, table: &SequenceWindows<ProducerSlot>, owner: &[u8]) {
+        let new = table.window(owner).filter(|window| window.count() > SEQUENCES_KEPT).and_then(lowest_offset);
+        if new == self.offsets.get(owner).copied() {
+            return;
+        }
+        let owner = match self.offsets.remove_entry(owner) {
+            Some((owner, old)) => self.ordered.take(&(old, owner)).expect("both have the same owners").1,
+            None if is_client(owner) => Owner::from(owner),
+            None => return,
+        };
+        if let Some(new) = new {
+            self.offsets.insert(owner.clone(), new);
+            self.ordered.insert((new, owner));
+        }
+    }
+}
+
+impl Identities {
+    /// Applies the entry at `offset`, which sets a capacity.
+    pub fn raise_capacity(&mut self, offset: u64, capacity: ProducerCapacity) {
+        raise(&mut self.producers, CAPACITY, capacity.0, offset);
+    }
+
+    /// Returns how full the table of producers is. Takes time in proportion to the number of producers.
+    pub fn usage(&self) -> ProducerUsage {
+        let producers = self.producers.seen_since(self.hour().saturating_sub(IDLE_HOURS - 1)) as u64;
+        ProducerUsage { producers, size: self.size(), capacity: self.capacity() }
+    }
+
+    /// Forgets idle producers if needed, and returns whether a new one is accepted.
+    pub(super) fn make_room_for_producer(&mut self) -> bool {
+        self.forget_idle();
+        let needed = match self.capacity() {
+            Some(_) => PRODUCER_WEIGHT * self.producers.owners().len() as u64,
+            None => self.size(),
+        };
+        needed < self.limits.remembered_max
+    }
+
+    /// Forgets idle producers if needed, and returns whether the window of a known one may grow.
+    pub(super) fn make_room_for_sequence(&mut self) -> bool {
+        self.forget_idle();
+        self.size() < 2 * self.limits.remembered_max || self.capacity().is_some()
+    }
+
+    /// Forgets the oldest sequences until the table is within its capacity, because of the entry at `offset`.
+    pub(super) fn shorten_windows(&mut self, offset: u64) {
+        let Some(ProducerCapacity(capacity)) = self.capacity() else { return };
+        while self.size() > capacity
+            && let Some((_, owner)) = self.shortening.ordered.first().cloned()
+        {
+            let window = self.producers.window(&owner).expect("a forgotten producer has left the order");
+            assert!(window.count() > SEQUENCES_KEPT, "a window of {} sequences must not be shortened", window.count());
+            let lowest = window.lowest().expect("the window has sequences");
+            if cluster_base::planted::has("shortens-without-floor") {
+                self.producers.remove(&owner, lowest, offset);
+            } else {
+                self.producers.raise_floor(&owner, lowest + 1, offset);
+            }
+            self.shortening.update(&self.producers, &owner);
+        }
+    }
+
+    fn forget_idle(&mut self) {
+        while self.size() >= self.limits.remembered_max
+            && let Some((seen_hour, idle)) = self.producers.oldest()
+            && self.hour() >= seen_hour.saturating_add(IDLE_HOURS)
+        {
+            self.producers.evict(&idle);
+            self.shortening.update(&self.producers, &idle);
+        }
+    }
+
+    fn capacity(&self) -> Option<ProducerCapacity> {
+        self.producers.window(CAPACITY).map(|window| ProducerCapacity(window.floor()))
+    }
+
+    /// Returns the size of the table of producers, in sequences.
+    fn size(&self) -> u64 {
+        self.producers.remembered() + PRODUCER_WEIGHT * self.producers.owners().len() as u64
+    }
+}
+
+/// A restored request has a coverage in place of its offset, and is older than the whole log.
+fn lowest_offset(window: &SequenceWindow<ProducerSlot>) -> Option<u64> {
+    let (_, lowest) = window.slots().next()?;
+    Some(if Coverage::from_offset(lowest.offset).is_some() { 0 } else { lowest.offset })
+}
+
+/// The other kinds of windows have their own rules for forgetting.
+fn is_client(owner: &[u8]) -> bool {
+    let producer = str::from_utf8(owner).ok().and_then(ProducerId::new);
+    producer.is_some_and(|producer| ProducerKind::of(&producer) == ProducerKind::Client)
+}
