@@ -397,8 +397,8 @@ impl Cluster {
         }
         if !self.node.context.log.accepts_appends() {
             return Err(
-                "the disk is full or too many files are open, so writes are rejected; free some space or raise the \
-                 open file limit"
+                "the disk is full or too many files are open, so writes are rejected; lower the retention, erase \
+                 data, free some space, or raise the open file limit"
                     .to_owned(),
             );
         }
@@ -452,6 +452,17 @@ impl Cluster {
     /// has.
     pub fn yield_room(&self, yields: bool) {
         self.node.context.log.yield_room(yields);
+    }
+
+    /// Reserves disk space for the product, and returns whether appends are accepted. While less is free, only maintenance is.
+    pub fn keep_free(&self, reserve_bytes: u64, free_bytes: u64) -> bool {
+        self.node.context.log.keep_free(reserve_bytes, free_bytes);
+        self.node.context.log.accepts_appends()
+    }
+
+    /// Says for each partition that this node leads why it cannot drop a replica that it should drop.
+    pub fn kept_replicas(&self) -> Vec<String> {
+        cluster_base::environment::lock(&self.node.kept_replicas).values().cloned().collect()
     }
 
     /// Stops the node: hands its leaderships over to members that have caught up, then stops its groups, closes the log and the

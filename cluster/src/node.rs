@@ -55,6 +55,8 @@ pub struct Node {
     replicas: RwLock<BTreeMap<GroupId, Replica>>,
     /// What keeps replicas that are placed here from being opened, as last seen.
     obstacles: Mutex<BTreeMap<PartitionId, Obstacle>>,
+    /// Why this node, as a leader, does not drop a replica of these partitions.
+    pub(crate) kept_replicas: Mutex<BTreeMap<PartitionId, String>>,
     /// Replicas that the product wants closed and opened again.
     reopen_requests: Mutex<BTreeSet<PartitionId>>,
     /// Set when the cluster is created, and never changed.
@@ -91,6 +93,7 @@ impl Node {
             donors: Donors::default(),
             replicas: RwLock::default(),
             obstacles: Mutex::default(),
+            kept_replicas: Mutex::default(),
             reopen_requests: Mutex::default(),
             slots: OnceLock::new(),
             has_left: watch::Sender::new(false),

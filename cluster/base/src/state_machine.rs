@@ -159,6 +159,17 @@ pub trait Host: Send + Sync + 'static {
     /// log. `settings` are the product's, as given to the cluster's first node.
     async fn open(&self, partition: PartitionId, settings: Bytes) -> io::Result<std::sync::Arc<dyn StateMachine>>;
 
+    /// Like [`Host::open`], for a log that was purged up to `purged`. The cluster calls this method. It does not use a state that ends
+    /// earlier, so the product must not delete anything because of what such a state says.
+    async fn open_before_log(
+        &self,
+        partition: PartitionId,
+        settings: Bytes,
+        _purged: Option<Offset>,
+    ) -> io::Result<std::sync::Arc<dyn StateMachine>> {
+        self.open(partition, settings).await
+    }
+
     /// Removes the state of a partition whose replica has moved away from this node for good, so that a replica that comes here
     /// later begins anew. Called after the replica's log was dropped. Because a crash may come between the two, it is also called
     /// at each start for every partition that this node has no replica of.

@@ -230,7 +230,8 @@ fn donors(node: &Node, partition: PartitionId) -> Vec<NodeId> {
 
 async fn open_machine(node: &Arc<Node>, partition: PartitionId) -> Result<Arc<dyn StateMachine>, Error> {
     let started = Instant::now();
-    let opened = node.host().open(partition, settings(node)).await;
+    let purged = node.context.log.group(partition.into()).state().purged.map(|purged| purged.offset);
+    let opened = node.host().open_before_log(partition, settings(node), purged).await;
     let machine = opened.map_err(|source| Error::Open { group: partition.into(), source })?;
     let durable = machine.durable().position.map(|position| position.offset);
     let offset = durable.map(|offset| offset.0);

@@ -2,6 +2,7 @@
 
 pub mod admission;
 pub mod announce;
+pub mod clock;
 pub mod controller;
 pub mod encryption;
 pub mod hosting;

@@ -165,6 +165,14 @@ impl Log {
         self.shared.lock().yields_room = yields;
     }
 
+    /// Leaves `reserve_bytes` of the disk to others. The log creates no segment that would reduce them, and reports [`Space::Low`] if
+    /// `free_bytes` is less.
+    pub fn keep_free(&self, reserve_bytes: u64, free_bytes: u64) {
+        let mut state = self.shared.lock();
+        state.kept_free_bytes = reserve_bytes;
+        state.is_disk_short = free_bytes < reserve_bytes;
+    }
+
     /// Whether this node should propose new entries: leaders ask *before* they propose, see the module.
     pub fn accepts_appends(&self) -> bool {
         self.space() == Space::Ok

@@ -95,7 +95,18 @@ async fn work(shared: &Arc<Shared>, chore: SegmentJob) -> io::Result<Option<Arc<
 async fn prepare(shared: &Arc<Shared>, generation: u64, salt: u64) -> io::Result<Option<Segment>> {
     shared.lock().check_room()?;
     let bytes = shared.bounds.segment_bytes;
-    let mut draft = blocking(shared, move |disk, directory| Draft::begin(disk, directory, bytes)).await?;
+    let kept = shared.lock().kept_free_bytes;
+    let begin = move |disk: &dyn Disk, directory: &Path| {
+        // Below the size of a segment, the attempt decides, because the log may be on a disk of its own.
+        if (bytes..bytes.saturating_add(kept)).contains(&disk.free_bytes()?) {
+            return Err(io::Error::new(
+                io::ErrorKind::StorageFull,
+                "the remaining disk space is reserved for the store",
+            ));
+        }
+        Draft::begin(disk, directory, bytes)
+    };
+    let mut draft = blocking(shared, begin).await?;
     let mut may_wait = true;
     loop {
         {

@@ -33,8 +33,8 @@ const CACHED_UNTIDIED: usize = 4096;
 pub enum Space {
     /// There is a next segment, or it can be created as far as is known.
     Ok,
-    /// The disk is full: the next segment cannot be created. Propose nothing; there is still room for what leaders replicate to
-    /// this node.
+    /// The disk is full: the next segment cannot be created, or only the product's reserve is left. Propose nothing; there is still
+    /// room for what leaders replicate to this node.
     Low,
     /// A record of the largest size may not fit any more: refuse entries before they are handed to Raft.
     Full,
@@ -97,6 +97,10 @@ pub(super) struct State {
     pub is_disk_full: bool,
     /// See [`super::Log::yield_room`].
     pub yields_room: bool,
+    /// See [`super::Log::keep_free`].
+    pub kept_free_bytes: u64,
+    /// Whether less than that is free.
+    pub is_disk_short: bool,
     pub is_closing: bool,
     pub failure: Option<String>,
     /// Pairs of LSN and generation: once everything up to that LSN is synced, segments below that generation are not needed.
@@ -154,6 +158,8 @@ impl State {
             is_unmarked: next_lsn > 1,
             is_disk_full: false,
             yields_room: false,
+            kept_free_bytes: 0,
+            is_disk_short: false,
             is_closing: false,
             failure: None,
             releases: VecDeque::new(),
@@ -221,7 +227,7 @@ impl State {
     /// Whether the disk has room for more.
     pub fn space(&self) -> Space {
         match () {
-            () if !self.is_disk_full => Space::Ok,
+            () if !self.is_disk_full && !self.is_disk_short => Space::Ok,
             () if self.admits(0) => Space::Low,
             () => Space::Full,
         }
@@ -311,7 +317,8 @@ impl State {
         if self.has_release() {
             let oldest = *self.segments.keys().next().expect("a log has a segment");
             let segment = self.segments.remove(&oldest).expect("it was just seen");
-            let is_fit = self.spares.len() < self.bounds.spares_max
+            let spares_max = if self.is_disk_short { 1 } else { self.bounds.spares_max };
+            let is_fit = self.spares.len() < spares_max
                 && segment.bytes == self.bounds.segment_bytes
                 && oldest >= self.scrub_below;
             return Some(SegmentJob::Release(segment, is_fit.then_some(next)));
@@ -345,7 +352,7 @@ impl State {
     /// See [`super::Log::needed_purges`].
     pub fn needed_purges(&self) -> Vec<NeededPurge> {
         let kept = match self.bytes_in_use() {
-            _ if self.is_disk_full => 0,
+            _ if self.is_disk_full || self.is_disk_short => 0,
             bytes if bytes > self.bounds.bytes_max => self.bounds.bytes_max / 2,
             _ => u64::MAX,
         };

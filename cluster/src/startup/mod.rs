@@ -4,7 +4,7 @@ pub mod offline;
 mod rejoin;
 
 use crate::config::Config;
-use crate::control::{announce, controller, encryption, hosting, level, space};
+use crate::control::{announce, clock, controller, encryption, hosting, level, space};
 use crate::error::Error;
 use crate::membership::command::{Command, NodeAddress, Outcome};
 use crate::membership::directory;
@@ -16,6 +16,7 @@ use crate::membership::incarnation::NextIncarnation;
 use crate::membership::incarnations::Incarnations;
 use crate::membership::join::{self, JoinRequest, JoinResponse};
 use crate::membership::machine::Machine;
+use crate::membership::state::State;
 use crate::membership::trust::Trust;
 use crate::node::Node;
 use crate::partition::{self, Replica};
@@ -98,6 +99,10 @@ pub async fn start(environment: Environment, config: Config, host: Arc<dyn Host>
     }
     let trust = Arc::new(Trust::new(states.subscribe()));
     let gate = config.tls.clone().map_or_else(Gate::default, |tls| Gate::new(tls, trust.clone()));
+    if let Some(Identity::Entered { cluster, node } | Identity::Member { cluster, node }) = found.identity {
+        let known = states.borrow().clone();
+        check_same_cluster(&environment, &gate, &config, cluster, node, &address, &known).await?;
+    }
     let own = identify(&environment, &config, found.identity, &address, &listener, &gate, &*host).await?;
     // The metadata group says which partitions are here.
     let machine = Machine::new(&environment, own.node, found.metadata).publishing_to(states);
@@ -118,6 +123,7 @@ pub async fn start(environment: Environment, config: Config, host: Arc<dyn Host>
     let opened = unless_stopped(&node, open_metadata(&node, &own)).await;
     opened?;
     level::check_own(&node).map_err(Error::Refused)?;
+    clock::start(&node).await;
     node.spawn("level", level::run(node.clone()));
     node.spawn("zone", announce::announce_zone(node.clone()));
     if config.tls.is_some() {
@@ -225,7 +231,6 @@ async fn identify(
     let entry = match known {
         Some(Identity::Founding { cluster }) => return Ok(OwnNode::founding(cluster)),
         Some(known @ (Identity::Entered { cluster, node } | Identity::Member { cluster, node })) => {
-            check_same_cluster(environment, gate, config, cluster, node, address).await?;
             let has_taken_part = matches!(known, Identity::Member { .. });
             return Ok(OwnNode { cluster, node, is_founding: false, has_taken_part });
         }
@@ -280,12 +285,18 @@ async fn check_same_cluster(
     own: ClusterId,
     id: NodeId,
     node: &NodeAddress,
+    known: &State,
 ) -> Result<(), Error> {
     for address in config.join.iter().filter(|address| **address != node.cluster) {
         let announce = JoinRequest::Announce { cluster: own, id, node: node.clone() };
         match join::ask(environment, gate, address, &announce, config.startup_reply_timeout()).await {
             // It belongs to no cluster yet.
             Ok((_, JoinResponse::New(_))) => {}
+            // That node has lost its directory, and rejects events once this one connects as a member.
+            Ok((other, _)) if other.cluster != own && may_be_peer(known, id, address) => tracing::warn!(
+                %address, cluster = %other.cluster,
+                "a node of another cluster runs at the address of a member; check its --data-dir, and that its disk is mounted"
+            ),
             Ok((other, _)) if other.cluster != own => {
                 return Err(Error::OtherCluster { own, other: other.cluster, address: address.clone() });
             }
@@ -298,6 +309,16 @@ async fn check_same_cluster(
         }
     }
     Ok(())
+}
+
+/// Returns whether another member may listen at an address. A host name can stand for any host.
+fn may_be_peer(known: &State, own: NodeId, address: &str) -> bool {
+    let is_name = |address| ip_of(address).is_none();
+    let mut peers = known.nodes.iter().filter(|(id, _)| **id != own).map(|(_, peer)| peer.address.cluster.as_str());
+    peers.any(|peer| {
+        peer == address
+            || ((is_name(peer) || is_name(address)) && peer.rsplit(':').next() == address.rsplit(':').next())
+    })
 }
 
 /// Opens the log, and starts to listen to the other nodes.

@@ -102,6 +102,16 @@ impl StoppedNode {
         self.log.group(partition.into()).state().last
     }
 
+    /// Returns the last entry that was purged from the log of a partition.
+    pub fn last_purged(&self, partition: PartitionId) -> Option<Offset> {
+        self.log.group(partition.into()).state().purged.map(|purged| purged.offset)
+    }
+
+    /// Returns a log without entries after `durable`, for a state that the real log does not continue.
+    pub fn ended_log(&self, partition: PartitionId, durable: LogPosition) -> ReplicaLog {
+        ReplicaLog { log: self.log.group(partition.into()), last: durable }
+    }
+
     /// Returns the log of a partition whose state reaches `durable`; `None` if the node has no complete replica of it.
     pub fn replica_log(&self, partition: PartitionId, durable: Option<LogPosition>) -> Option<ReplicaLog> {
         ReplicaLog::after(self.log.group(partition.into()), durable)

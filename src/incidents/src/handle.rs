@@ -81,6 +81,11 @@ impl Incidents {
         lock(&self.latest_round).clone()
     }
 
+    /// Returns the time by which records expire. It stays behind a clock that is not confirmed.
+    pub(crate) fn expiry_time(&self) -> EventTime {
+        EventTime(self.environment.clock.expiry_ms())
+    }
+
     /// Returns the current time.
     pub fn now(&self) -> EventTime {
         EventTime(self.environment.clock.stamp_ms())

@@ -140,6 +140,7 @@ async fn round(incidents: &Incidents, evaluator: &mut Evaluator, inputs: &Arc<dy
             return Err(Error::Unavailable("another node has recorded a round in the meantime".to_owned()));
         }
         state.record_round(&round.changes, &round.watch, known.erasures, incidents.now());
+        state.expire_closed(incidents.expiry_time());
         Ok(())
     };
     let recorded = incidents.try_change(&record).await;

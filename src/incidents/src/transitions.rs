@@ -37,7 +37,6 @@ impl State {
         }
         self.announce_open(now);
         self.expire_mutes(now);
-        self.expire_closed(now);
     }
 
     /// Closes an incident for an operator, if it is open.
@@ -156,7 +155,8 @@ impl State {
         tracked
     }
 
-    fn expire_closed(&mut self, now: EventTime) {
+    /// Deletes the closed incidents that are too old or too many. `now` must be a confirmed time.
+    pub(crate) fn expire_closed(&mut self, now: EventTime) {
         let mut closed: Vec<_> =
             self.incidents().filter_map(|incident| Some((incident.closure?.closed, incident.id))).collect();
         closed.sort_unstable();

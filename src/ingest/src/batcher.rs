@@ -125,7 +125,7 @@ async fn run(
             }
         }
         while queue.is_due(Instant::now()) {
-            if let Some(entry) = queue.take_entry(Instant::now(), environment.clock.stamp_ms()) {
+            if let Some(entry) = queue.take_entry(Instant::now(), environment.clock.entry_ms()) {
                 in_flight.push(appender.clone().append(entry));
             }
         }

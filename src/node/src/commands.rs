@@ -187,7 +187,7 @@ impl Commands {
         let envelope = Envelope {
             edge: self.ingest_node,
             edge_sequence: self.sequences[&partition].fetch_add(1, Ordering::Relaxed),
-            stamp_ms: self.environment.clock.stamp_ms(),
+            stamp_ms: self.environment.clock.entry_ms(),
             identities: vec![identity],
         };
         let entry = encode_command(&CommandEntry { envelope, command }, series);

@@ -110,7 +110,7 @@ impl ErasureTasks {
         loop {
             sleep(LOOK_INTERVAL).await;
             let Some(retention) = self.settings.minutes() else { continue };
-            let now = self.settings.now().hour();
+            let now = self.settings.expiry_time().hour();
             let minutes = MinuteLimits::at(now, retention.share(partitions));
             let exemplars = self.settings.events().unwrap_or_default().exemplar_share(partitions);
             let limits = (minutes, exemplars);
@@ -173,7 +173,7 @@ impl ErasureTasks {
     /// Returns the revision of the settings, and the first day that keeps its instances under them.
     fn instances_from(&self) -> (u64, Hour) {
         let current = self.settings.get().unwrap_or_default();
-        (current.expiry.revision, current.settings.labels.instances_from(self.settings.now().hour()))
+        (current.expiry.revision, current.settings.labels.instances_from(self.settings.expiry_time().hour()))
     }
 
     /// Gives the partitions that this node leads a command at each new hour, and for new settings.

@@ -81,7 +81,7 @@ fn due_mark(state: &PartitionState, settings: &CurrentSettings, partitions: u64)
     if retention.is_on() != known.is_on {
         return Some(RetentionMark::switch(revision, retention.is_on(), now_ms));
     }
-    let since_ms = now_ms.saturating_sub(retention.period.as_millis() as u64);
+    let since_ms = settings.expiry_time().0.saturating_sub(retention.period.as_millis() as u64);
     events::expiry(state, since_ms, retention.bytes_max / partitions).map(|mark| RetentionMark { revision, ..mark })
 }
 

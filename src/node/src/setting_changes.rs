@@ -61,7 +61,7 @@ impl SettingsStore for StoredSettings {
 impl StoredSettings {
     fn view(&self, revision: u64, settings: &Settings) -> SettingsView {
         SettingsView {
-            expiry: Expiry { revision, retention: settings.retention.clone(), now: self.current.now().hour() },
+            expiry: Expiry { revision, retention: settings.retention.clone(), now: self.current.expiry_time().hour() },
             window: settings.window,
             minutes: self.current.has_breakdowns().then_some(settings.minutes),
             labels: self.current.has_labels().then_some(settings.labels),

@@ -114,6 +114,11 @@ impl CurrentSettings {
         self.cluster.feature_level() >= LEVEL_SEGMENTS
     }
 
+    /// Returns the time by which data expires. It stays behind a clock that is not confirmed.
+    pub fn expiry_time(&self) -> EventTime {
+        EventTime(self.environment.clock.expiry_ms())
+    }
+
     /// Returns the route templates.
     pub fn templates(&self) -> RouteTemplates {
         self.get().map(|current| current.settings.templates.clone()).unwrap_or_default()
@@ -122,7 +127,7 @@ impl CurrentSettings {
     /// Returns all settings; `None` if they were never changed.
     pub fn get(&self) -> Option<Revision> {
         let (revision, settings) = Some(self.cluster.changeable_settings()).filter(|(revision, _)| *revision > 0)?;
-        let (now, mut last) = (self.now().hour(), lock(&self.last));
+        let (now, mut last) = (self.expiry_time().hour(), lock(&self.last));
         if (last.expiry.revision, last.expiry.now) != (revision, now) {
             match decode(&settings) {
                 Ok(settings) => {
@@ -174,7 +179,7 @@ impl Conditions for CurrentSettings {
     }
 
     fn minutes_from(&self) -> Option<Hour> {
-        self.minutes()?.first_hour(self.now().hour())
+        self.minutes()?.first_hour(self.expiry_time().hour())
     }
 }
 

@@ -3,6 +3,8 @@
 //! Three things do depend on them: whether an event is from the future, when an hour is over, and when an idle producer is
 //! forgotten. One wrong clock must not decide that, so a node follows the others' clocks where most of the cluster agree that its
 //! own is wrong.
+//!
+//! Expiry cannot be undone, so it needs more: a time that a majority of the clocks has reached, see [`WallClock::expiry_ms`].
 
 use super::lock::lock;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -44,6 +46,10 @@ struct Others {
     /// Whether the node's own clock was outside the bounds. Kept apart because it is read for every request.
     contradict: AtomicBool,
     bounds: Mutex<Option<Bounds>>,
+    /// The latest time that was confirmed, and when. `None` if nobody confirms this clock.
+    confirmed: Mutex<Option<(Duration, Instant)>>,
+    /// Whether the confirmed time comes from a majority, and contradicts the time that the node uses.
+    is_disputed: AtomicBool,
 }
 
 /// The earliest and the latest time that most nodes agreed to at the moment `at`.
@@ -82,6 +88,35 @@ impl WallClock {
         whole_ms(self.since_epoch().min(latest))
     }
 
+    /// Like [`WallClock::stamp_ms`], but never far beyond the last confirmed time. Whatever deletes data by its age must use this.
+    pub fn expiry_ms(&self) -> u64 {
+        let confirmed =
+            lock(&self.others.confirmed).map_or(Duration::MAX, |(time, at)| time + at.elapsed() + TOLERANCE);
+        self.stamp_ms().min(whole_ms(confirmed))
+    }
+
+    /// Returns the time for a log entry. The log's clock never goes back, so a disputed time must not reach it.
+    pub fn entry_ms(&self) -> u64 {
+        if self.others.is_disputed.load(Ordering::Relaxed) { self.expiry_ms() } else { self.stamp_ms() }
+    }
+
+    /// Notes a time since the epoch that has certainly been reached.
+    pub fn confirm(&self, reached: Duration) {
+        *lock(&self.others.confirmed) = Some((reached, Instant::now()));
+        self.others.is_disputed.store(false, Ordering::Relaxed);
+    }
+
+    /// Confirms the latest time that a majority of the clocks has reached, unless an earlier majority has confirmed a later one.
+    fn confirm_by_majority(&self, mut clocks: Vec<Duration>, majority: usize) {
+        clocks.sort_unstable();
+        let Some(&reached) = clocks.iter().nth_back(majority - 1) else { return };
+        let mut confirmed = lock(&self.others.confirmed);
+        // Responses arrive one by one, and the first may be from a clock that is behind.
+        let reached = confirmed.map_or(reached, |(time, at)| reached.max(time + at.elapsed()));
+        *confirmed = Some((reached, Instant::now()));
+        self.others.is_disputed.store(self.since_epoch() > reached + TOLERANCE, Ordering::Relaxed);
+    }
+
     /// What the node's own clock shows, right or wrong, in ms since the Unix epoch: other nodes compare their clocks with it.
     pub fn own_ms(&self) -> u64 {
         whole_ms(self.own.since_epoch())
@@ -93,6 +128,7 @@ impl WallClock {
         others.sort_unstable();
         let own = self.own.since_epoch();
         let majority = nodes / 2 + 1;
+        self.confirm_by_majority([&others[..], &[own]].concat(), majority);
         let bounds = others.len().checked_sub(majority).map(|after_earliest| Bounds {
             at: Instant::now(),
             earliest: others[after_earliest].saturating_sub(TOLERANCE),

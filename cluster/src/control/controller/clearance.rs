@@ -23,11 +23,18 @@ pub struct Clearance {
     granted: Option<(BTreeSet<NodeId>, Instant)>,
     pauses: Backoff,
     next_check: Instant,
+    /// Why the last check has failed.
+    pub objection: Option<String>,
 }
 
 impl Clearance {
     pub fn new() -> Clearance {
-        Clearance { granted: None, pauses: Backoff::new(PAUSE_MIN, PAUSE_MAX), next_check: Instant::now() }
+        Clearance {
+            granted: None,
+            pauses: Backoff::new(PAUSE_MIN, PAUSE_MAX),
+            next_check: Instant::now(),
+            objection: None,
+        }
     }
 
     /// Returns whether all replicas but these may be dropped now.
@@ -51,6 +58,11 @@ impl Clearance {
             return true;
         };
         tracing::warn!(%partition, node = %node.label(holder), "keeping a replica for now, because one that stays {why}");
+        let dropped = Vec::from_iter(dropped.iter().map(|id| node.label(*id).to_string())).join(", ");
+        let holder = node.label(holder);
+        self.objection = Some(format!(
+            "partition {partition} keeps its replica on {dropped}, because the replica on {holder} {why}"
+        ));
         self.next_check = Instant::now() + self.pauses.next_wait();
         false
     }

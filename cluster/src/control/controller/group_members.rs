@@ -6,6 +6,7 @@ use crate::membership::reconcile::{Step, Wanted, needs_vote_of, next_step};
 use crate::membership::state::State;
 use crate::node::Node;
 use crate::partition::Replica;
+use cluster_base::environment::lock;
 use cluster_base::history::{self, Observation};
 use cluster_base::label::GroupLabel;
 use cluster_base::{GroupId, LogPosition, NodeId};
@@ -23,6 +24,7 @@ pub async fn tend(node: Arc<Node>, replica: Replica) {
     let mut clearance = Clearance::new();
     while !replica.is_closing() {
         ticks.tick().await;
+        let mut objection = None;
         while replica.leading().is_some() {
             let view = replica.view();
             let Some(wanted) = wanted(&node.state(), replica.inner.group.id()) else { break };
@@ -51,8 +53,9 @@ pub async fn tend(node: Arc<Node>, replica: Replica) {
                 // The check may take long, so the step is decided again.
                 match clearance.request(&node, partition, staying, &(&voters - staying)).await {
                     true => continue,
-                    false => break,
+                    false => objection.clone_from(&clearance.objection),
                 }
+                break;
             }
             tracing::info!(group = %GroupLabel(replica.inner.group.id()), "{}", describe(&node, &step));
             history::record(Observation::MembershipChanging { group: replica.inner.group.id() });
@@ -70,7 +73,16 @@ pub async fn tend(node: Arc<Node>, replica: Replica) {
                 Err(_) => break,
             }
         }
+        publish_objection(&node, &replica, objection);
     }
+    publish_objection(&node, &replica, None);
+}
+
+fn publish_objection(node: &Node, replica: &Replica, objection: Option<String>) {
+    let Some(partition) = replica.inner.group.id().partition() else { return };
+    let mut kept = lock(&node.kept_replicas);
+    kept.remove(&partition);
+    kept.extend(objection.map(|objection| (partition, objection)));
 }
 
 /// Returns whether a member must vote in the metadata group before it votes in `group`. Users see only the replicas of partitions, so a

@@ -268,7 +268,7 @@ impl State {
         let has_entries = !self.filling.table.is_empty();
         let is_due =
             self.last_checkpoint.elapsed() >= due_after(settings.checkpoint_interval, self.filling.table.app_count());
-        let now_ms = self.arguments.environment.clock.stamp_ms();
+        let now_ms = self.arguments.environment.clock.entry_ms();
         let idle_for = self.last_event.elapsed();
         let is_idle = idle_for >= settings.idle_after
             || (idle_for >= BACKFILL_IDLE_AFTER && self.filling.imports.is_backfilling(now_ms));

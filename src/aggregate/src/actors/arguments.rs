@@ -41,7 +41,7 @@ pub struct Arguments {
 impl Arguments {
     /// Returns which minutes the partition keeps now; `None` while the cluster cannot store any.
     pub fn minute_limits(&self) -> Option<MinuteLimits> {
-        Some(MinuteLimits::at(EventTime(self.environment.clock.stamp_ms()).hour(), self.partition.minute_retention()?))
+        Some(MinuteLimits::at(EventTime(self.environment.clock.expiry_ms()).hour(), self.partition.minute_retention()?))
     }
 
     /// Returns how a checkpoint has to be written now.

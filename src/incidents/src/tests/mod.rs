@@ -58,7 +58,10 @@ impl Stored {
     }
 
     fn round(&mut self, changes: &[Change], now: EventTime) -> usize {
-        self.change(|state| state.apply(changes, now))
+        self.change(|state| {
+            state.apply(changes, now);
+            state.expire_closed(now);
+        })
     }
 
     fn pending(&self, name: &str) -> Vec<String> {

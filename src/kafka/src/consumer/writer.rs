@@ -133,7 +133,7 @@ impl Writer {
 
     /// One entry at a time, because a range that overtakes its predecessor would be rejected.
     async fn append_all(&self, partition: PartitionId, lane: Lane, parts: Vec<Part>) -> Result<(), String> {
-        let append = |entry| self.append_entry(partition, lane, self.environment.clock.stamp_ms(), entry);
+        let append = |entry| self.append_entry(partition, lane, self.environment.clock.entry_ms(), entry);
         let mut entry = Vec::new();
         let mut bytes = 0;
         for part in parts {

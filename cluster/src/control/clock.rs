@@ -1,0 +1,103 @@
+//! Confirms the time on a single node, which has no other clock to compare its own with.
+//!
+//! The node compares its clock with the time that has passed since it last trusted it. After a large jump, it keeps expiring by the old
+//! time for [`WAIT`], so that an operator can correct the clock. The file `clock` carries this across restarts, where a long downtime
+//! looks the same as a jump.
+
+use crate::membership::file::{self, Kind};
+use crate::node::Node;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+const FILE: Kind = Kind { path: "clock", magic: *b"HMCK", version: 1 };
+
+/// A smaller jump is trusted immediately. This covers a night without power, and a wrong time zone.
+const JUMP_MAX: Duration = Duration::from_hours(24);
+
+/// How long a node must run with a clock that has jumped before it trusts that clock.
+const WAIT: Duration = Duration::from_hours(24);
+
+const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The file is written again when the trusted time has advanced by this much.
+const SAVE_INTERVAL: Duration = Duration::from_mins(10);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+struct Trust {
+    /// A time since the epoch that has certainly been reached.
+    reached: Duration,
+    /// For how long the clock has been far ahead of that.
+    waited: Duration,
+}
+
+impl Trust {
+    fn of(now: Duration) -> Trust {
+        Trust { reached: now, waited: Duration::ZERO }
+    }
+
+    /// Returns what holds when the clock shows `now`, after the node has run for `elapsed`.
+    fn after(self, elapsed: Duration, now: Duration) -> Trust {
+        let next = Trust { reached: self.reached + elapsed, waited: self.waited + elapsed };
+        // A clock that is behind must not make its correction look like a jump.
+        if now > next.reached + JUMP_MAX && next.waited < WAIT { next } else { Trust::of(now.max(next.reached)) }
+    }
+}
+
+/// From now on, nothing expires by a time that is not confirmed.
+pub async fn start(node: &Arc<Node>) {
+    let clock = &node.environment().clock;
+    let stored = file::read::<Trust>(node.environment(), FILE).await.unwrap_or_else(|error| {
+        tracing::warn!(%error, "cannot read the last known time");
+        Some(Trust::of(Duration::ZERO))
+    });
+    let now = clock.since_epoch();
+    let trust = stored.unwrap_or(Trust::of(now)).after(Duration::ZERO, now);
+    clock.confirm(if is_single(node) { trust.reached } else { Duration::ZERO });
+    node.spawn("clock", run(node.clone(), trust));
+}
+
+async fn run(node: Arc<Node>, mut trust: Trust) {
+    let clock = &node.environment().clock;
+    let mut next_save = Duration::ZERO;
+    let mut looked = Instant::now();
+    loop {
+        let elapsed = std::mem::replace(&mut looked, Instant::now()).elapsed();
+        if is_single(&node) {
+            trust = trust.after(elapsed, Duration::from_millis(clock.own_ms()));
+            clock.confirm(trust.reached);
+            if trust.reached >= next_save {
+                next_save = trust.reached + SAVE_INTERVAL;
+                if let Err(error) = file::write(node.environment(), FILE, &trust).await {
+                    tracing::warn!(%error, "cannot record the time; retrying later");
+                }
+            }
+        } else {
+            // The other nodes may be removed later.
+            trust = Trust::of(Duration::from_millis(clock.expiry_ms()));
+        }
+        sleep(LOOK_INTERVAL).await;
+    }
+}
+
+fn is_single(node: &Node) -> bool {
+    node.state().members().len() <= 1
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_large_jump_is_trusted_only_after_the_wait_and_a_corrected_one_never() {
+        let hours = Duration::from_hours;
+        let start = Trust::of(hours(1000));
+        assert_eq!(start.after(hours(0), hours(1020)), Trust::of(hours(1020)));
+        let waiting = start.after(hours(23), hours(9000));
+        assert_eq!(waiting.reached, hours(1023));
+        assert_eq!(waiting.after(hours(1), hours(9001)), Trust::of(hours(9001)));
+        assert_eq!(waiting.after(hours(1), hours(1024)), Trust::of(hours(1024)));
+        assert_eq!(start.after(hours(1), hours(0)).after(hours(1), hours(1002)), Trust::of(hours(1002)));
+    }
+}
