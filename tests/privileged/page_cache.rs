@@ -42,9 +42,8 @@ fn what_an_earlier_process_left_in_memory_is_read_from_the_disk_again() {
     assert!(is_read_from_disk(&probe), "the target directory is in memory, or the kernel does not count reads");
     let path = parent.path().join("rollups");
     SledRows::open(&path, 0, CACHE_BYTES).unwrap().close().unwrap();
-    // sled reads its own files while it opens; one that it does not know, in a directory below, shows what is read before.
-    fs::create_dir_all(path.join("below")).unwrap();
-    let unknown = written(path.join("below/unknown"));
+    // sled reads its own files while it opens; a blob that it does not use shows what is read before.
+    let unknown = written(path.join("blobs/1"));
     assert!(!is_read_from_disk(&unknown));
     assert!(reads_from_disk(|| SledRows::open(&path, 0, CACHE_BYTES).unwrap().close().unwrap()));
 }

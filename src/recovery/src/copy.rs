@@ -12,7 +12,7 @@ const DIRECTORIES: [&str; 4] = ["log", hourmark_store::DIRECTORY, "rollups.new",
 
 /// The names and the extensions of the files that a backup reads. Others only reserve disk space, or belong to other programs.
 const NAMES: [&str; 4] = ["metadata", "rollups.redo", "conf", "db"];
-const PREFIXES: [&str; 2] = ["rollups.damaged", "snap."];
+const PREFIXES: [&str; 4] = ["rollups.damaged", "rollups.digest", "rollups.manifest-", "snap."];
 const EXTENSIONS: [&str; 2] = [".log", ".segment"];
 
 /// Creates a directory that only this user can access.

@@ -17,6 +17,7 @@ mod online;
 mod replay;
 mod replicas;
 mod restore;
+mod stopped;
 
 pub use offline::{AcceptedLoss, Error, MissingPartitions, open_data_directories, open_stopped_nodes};
 pub use replicas::{Replicas, read_barrier};

@@ -5,12 +5,12 @@
 
 use super::exports::Exports;
 use super::replay::{self, StoppedReplica};
-use super::{copy, incidents, metadata};
+use super::{copy, incidents, metadata, stopped};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::environment::Environment;
-use cluster::offline::{self, ReplicaLog, StoppedNode};
-use cluster::{NodeId, PartitionId, StateMachine as _};
+use cluster::offline::{self, StoppedNode};
+use cluster::{NodeId, PartitionId};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use hourmark_backup::cluster::{ClusterError, Export, ExportPage, Metadata, Source};
@@ -19,7 +19,7 @@ use hourmark_model::domain::EventTime;
 use hourmark_model::format::{Baseline, FEATURE_LEVEL, LEVEL_BREAKDOWNS, PartitionHead, RecordTotals};
 use hourmark_model::segment::Bucket;
 use hourmark_settings::{ClusterSettings, current_settings};
-use hourmark_store::{Engine, PartitionState, Policy, SeriesLayout, Store, mark_suspect, salvage};
+use hourmark_store::{Engine, PartitionState, Policy, SeriesLayout, Store, salvage};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::io;
@@ -61,7 +61,7 @@ pub enum MissingPartitions {
 pub enum AcceptedLoss {
     /// Nothing.
     Nothing,
-    /// The routes, labels and minutes in damaged files, and the writes that only a replica with a lost store had.
+    /// The routes, labels and minutes in damaged segments, and what only a damaged row store had.
     DamagedFiles,
     /// Whole partitions.
     Partitions,
@@ -171,7 +171,9 @@ impl OfflineSource {
         let mut states = Vec::new();
         let mut losses = Vec::new();
         for (partition, mut replicas) in replicas.into_iter().enumerate() {
-            replicas.sort_by_key(|replica| (Reverse(replica.log.last()), salvage::losses(&replica.state).len()));
+            replicas.sort_by_key(|replica| {
+                (replica.shortfall.is_some(), Reverse(replica.log.last()), salvage::losses(&replica.state).len())
+            });
             let warning = match replicas.split_first() {
                 Some((best, others)) => match prepare(best, others, &settings, newest.partitions).await {
                     Ok(0) => format!("Partition {partition} has no writes."),
@@ -182,6 +184,7 @@ impl OfflineSource {
             };
             metadata.warnings.push(warning);
             let state = replicas.first().map(|best| best.state.clone());
+            losses.extend(replicas.first().into_iter().flat_map(stopped::describe_shortfall));
             losses.extend(state.iter().flat_map(describe_losses));
             losses.extend(replicas.first().and_then(|best| describe_newer_log(best, &disks, &nodes)));
             states.push(state);
@@ -266,39 +269,13 @@ impl Disk {
         let (engine, sketch, metrics) = (self.engine.clone(), settings.sketch.clone(), Metrics::new().store.clone());
         let store = Store::open(&self.environment, engine, sketch, Policy::default(), metrics).await?;
         for (number, replicas) in (0..u16::MAX).zip(replicas) {
-            if let Some((state, log)) = open_replica(node, &store, PartitionId(number)).await? {
-                replicas.push(StoppedReplica {
-                    environment: self.environment.clone(),
-                    store: store.clone(),
-                    state,
-                    log,
-                });
-            }
+            replicas.extend(stopped::open(&self.environment, node, &store, PartitionId(number)).await?);
         }
         Ok(())
     }
 
     fn unreadable(&self, error: &io::Error) -> Error {
         failure(&format!("cannot read {}", self.name), error)
-    }
-}
-
-/// Checks a stored replica completely, and returns it with the log that continues it; `None` if there is no such replica.
-async fn open_replica(
-    node: &StoppedNode,
-    store: &Store,
-    partition: PartitionId,
-) -> io::Result<Option<(PartitionState, ReplicaLog)>> {
-    let with_log =
-        |state: PartitionState| node.replica_log(partition, state.durable().position).map(|log| (state, log));
-    mark_suspect(&store.open_partition(partition).await?).await;
-    // A damaged replica opens empty, which loses nothing if the log is complete.
-    if let Some(whole) = with_log(store.open_partition(partition).await?) {
-        return Ok(Some(whole));
-    }
-    match salvage::open(store, partition).await {
-        Err(hourmark_store::Error::Damaged { .. }) => Ok(None),
-        salvaged => Ok(with_log(salvaged?)),
     }
 }
 
@@ -364,7 +341,8 @@ async fn prepare(
         return Err(io::Error::other("it has only a part of its data, because its restore was not finished"));
     }
     if !salvage::losses(&replica.state).is_empty() {
-        for other in others {
+        let others = Vec::from_iter(others.iter().filter(|other| other.shortfall.is_none()));
+        for other in &others {
             replay::replay(other, settings).await?;
         }
         salvage::finish(&replica.state, others.iter().map(|other| other.state.clone()).collect()).await?;

@@ -9,9 +9,10 @@ use cluster::{Committed, LogPosition, Offset, PAYLOAD_BYTES_MAX, Payload, Reader
 use hourmark_aggregate::{Aggregation, FindPartition, Partition, ProposeError};
 use hourmark_metrics::Metrics;
 use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, Label, MinuteRetention, Route, SketchConfig, Window};
-use hourmark_model::format::{Checkpoint, CheckpointResult, Consumed, Entry, MinuteLimits};
+use hourmark_model::format::{Checkpoint, CheckpointReader, CheckpointResult, Consumed, Entry, MinuteLimits};
 use hourmark_model::segment::WindowSet;
 use hourmark_scan::FilledHours;
+use hourmark_store::reconstruction::Shortfall;
 use hourmark_store::{PartitionState, Policy, Store};
 use std::collections::BTreeMap;
 use std::io;
@@ -37,6 +38,15 @@ pub struct StoppedReplica {
     pub store: Store,
     pub state: PartitionState,
     pub log: ReplicaLog,
+    /// What it lacks, if it had to be reconstructed.
+    pub shortfall: Option<Shortfall>,
+}
+
+impl StoppedReplica {
+    /// Returns whether it cannot recognize retries. Its events then count only if a checkpoint proves that none of them is one.
+    fn lacks_identities(&self) -> bool {
+        self.shortfall.as_ref().is_some_and(|shortfall| shortfall.lacks_identities)
+    }
 }
 
 /// The cluster's settings for aggregation.
@@ -53,7 +63,7 @@ pub struct Settings {
 pub async fn replay(replica: &StoppedReplica, settings: &Settings) -> io::Result<()> {
     let stamp_ms = apply_log(replica).await?;
     let last = replica.log.last();
-    if replica.state.consumed().through >= Some(last.offset) {
+    if replica.state.consumed().through >= Some(last.offset) || replica.lacks_identities() {
         return Ok(());
     }
     let partition = Arc::new(ReplayedPartition {
@@ -84,13 +94,17 @@ async fn apply_log(replica: &StoppedReplica) -> io::Result<u64> {
     let mut stamp_ms = replica.state.consumed().watermark_ms;
     loop {
         let from = replica.state.applied().map_or(Offset(0), Offset::next);
-        let entries = replica.log.read(from, READ_BYTES_MAX).await?;
+        let mut entries = replica.log.read(from, READ_BYTES_MAX).await?;
         if entries.is_empty() {
             return Ok(stamp_ms);
         }
-        for entry in &entries {
+        for entry in &mut entries {
             if let Payload::Data(payload) = &entry.payload {
                 stamp_ms = stamp_ms.max(Entry::stamp_of(payload).unwrap_or(0));
+                // All later checkpoints continue this one, so they have no effect either.
+                if replica.lacks_identities() && has_duplicates(payload) {
+                    entry.payload = Payload::Blank;
+                }
             }
         }
         let state = replica.state.clone();
@@ -102,6 +116,12 @@ async fn apply_log(replica: &StoppedReplica) -> io::Result<u64> {
             replica.store.flush().await?;
         }
     }
+}
+
+/// Returns whether an entry is a checkpoint that has left out retries.
+fn has_duplicates(entry: &[u8]) -> bool {
+    let checkpoint = Entry::checkpoint(entry).and_then(|bytes| CheckpointReader::new(bytes).ok());
+    checkpoint.is_some_and(|checkpoint| checkpoint.head().tally.duplicate > 0)
 }
 
 struct StoppedClock(Duration);

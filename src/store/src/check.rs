@@ -6,11 +6,7 @@
 use crate::error::{Error, damaged};
 use crate::segments::list::Listed;
 use crate::state::{Condition, PartitionState};
-use cluster_base::environment::Access;
 use hourmark_model::segment::Bucket;
-use std::io;
-use std::path::PathBuf;
-use std::sync::Arc;
 
 /// An error names at most this many files. The log has all of them.
 const NAMED_FILES_MAX: usize = 5;
@@ -46,21 +42,6 @@ impl PartitionState {
             found.push(format!("and {more} more"));
         }
         Err(damaged(self.id(), &[], found.join("; ")))
-    }
-
-    /// Checks that the row store's file is neither removed nor emptied. Its cache and its open handle would hide both until a restart.
-    pub(crate) async fn check_exists(&self, path: PathBuf) -> Result<(), Error> {
-        let (id, disk) = (self.id(), Arc::clone(&self.shared.environment.disk));
-        let check = move || match disk.open(&path, Access::Cached).and_then(|file| file.len()) {
-            Ok(1..) => Ok(()),
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error.into()),
-            _ => Err(damaged(
-                id,
-                &[],
-                format!("file {} is missing or empty; make a backup before you restart the node", path.display()),
-            )),
-        };
-        self.shared.environment.tasks.blocking(check).await
     }
 
     async fn damage_of(&self, bucket: Bucket, listed: &Listed) -> Result<Option<String>, Error> {

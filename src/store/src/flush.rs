@@ -11,6 +11,7 @@ use crate::dedup::sequence_windows::{Chunk, Piece, SequenceWindows, Slot};
 use crate::dedup::{BodyPage, IngestNodeSlot, ProducerSlot};
 use crate::delete::tombstones::Tombstones;
 use crate::events::list::EventChanges;
+use crate::manifest;
 use crate::rows::keys;
 use crate::rows::keys::{Generation, RowKind};
 use crate::segments::list::ListChanges;
@@ -119,6 +120,8 @@ impl Flush {
 
     fn written(mut self) {
         if let Some(captured) = self.captured.take() {
+            // Before the log is purged and files are removed, which the previous manifest needs.
+            manifest::write(&self.shared, captured.generation, &captured.summary);
             self.shared.written(captured);
             // If this fails, the next compaction tries again and reports the error.
             let _ = self.shared.remove_unlisted();

@@ -11,9 +11,9 @@ use crate::segments::list::{Buckets, Listed, SegmentList};
 use crate::segments::merge::{AllEntries, MergeToFile};
 use crate::segments::runs::merged_pages;
 use crate::state::open::StoredPartition;
-use crate::state::{PartitionState, Shared};
+use crate::state::{PartitionState, Shared, load};
 use crate::store::Store;
-use cluster_base::PartitionId;
+use cluster_base::{Offset, PartitionId};
 use hourmark_model::domain::Hour;
 use hourmark_model::format;
 use hourmark_model::segment::{ALL_WINDOWS, Bucket, CellSum, Checksummer, Chunk, Decoder, Entries, Merger, SeriesKey};
@@ -22,9 +22,14 @@ use std::sync::Arc;
 
 const FOREIGN_FILE: &str = "its segments do not match the digest; if you have put a file back, remove it and retry";
 
-/// Opens a partition without its damaged buckets. Fails with [`Error::Damaged`] if its rows are damaged.
-pub async fn open(store: &Store, id: PartitionId) -> Result<PartitionState, Error> {
-    store.open_partition_with(id, open_intact).await
+/// Opens a partition without its damaged buckets. Fails with [`Error::Damaged`] if its rows are damaged, or end before the
+/// offset up to which its log is `purged`.
+pub async fn open(store: &Store, id: PartitionId, purged: Option<Offset>) -> Result<PartitionState, Error> {
+    let open = move |stored: &StoredPartition| match load::consumed(id, &*stored.rows)? < purged {
+        true => Err(damaged(id, &[], "it ends before its log begins")),
+        false => open_intact(stored),
+    };
+    store.open_partition_with(id, open).await
 }
 
 /// Returns the buckets that lack events, each with the damage that caused this.
@@ -108,7 +113,7 @@ fn is_day(bucket: &Bucket) -> bool {
 }
 
 /// Adds up the minutes of each route and label in an hour, and returns the sums as a run for the bucket of that day.
-fn hour_of_minutes(shared: &Shared, hour: Hour, minutes: &[Listed]) -> Result<Segment, Error> {
+pub(crate) fn hour_of_minutes(shared: &Shared, hour: Hour, minutes: &[Listed]) -> Result<Segment, Error> {
     let sketch = &shared.sketch;
     let window = (hour.0 - hour.day().0) as usize;
     let mut decoder = Decoder::default();
@@ -137,7 +142,7 @@ fn substitute(own: &Shared, other: &Shared, bucket: Bucket) -> Option<Vec<Listed
 }
 
 /// Replaces all segments, and makes the digest match them.
-fn set_segments(shared: &Shared, mut buckets: Buckets) -> Result<(), Error> {
+pub(crate) fn set_segments(shared: &Shared, mut buckets: Buckets) -> Result<(), Error> {
     buckets.values_mut().for_each(|all| all.retain(|listed| listed.segment.pages() > 0));
     buckets.retain(|_, all| !all.is_empty());
     let mut totals = shared.lock().summary.breakdowns.clone().unwrap_or_default().without_cells();
@@ -151,7 +156,7 @@ fn set_segments(shared: &Shared, mut buckets: Buckets) -> Result<(), Error> {
     Ok(())
 }
 
-fn for_each_entry(
+pub(crate) fn for_each_entry(
     shared: &Shared,
     buckets: Buckets,
     mut each: impl FnMut(Bucket, SeriesKey<'_>, Chunk<'_>) -> Result<(), format::Error>,

@@ -1,35 +1,34 @@
 //! The store of a node: its rows, the states of its partitions, and the task that writes them out.
 
+pub mod space;
+
 use super::error::Error;
 use super::rows::{RowStore, flush_since};
 use super::state::{Condition, PartitionState, Share};
 use crate::dedup::Limits;
 use crate::delete::remains;
+use crate::engine::{self, Engine, OpenRows};
 use crate::flush::{Exclusive, Policy, flush, lock_rows, try_lock_rows};
-use crate::rows::damage::Damage;
+use crate::manifest;
 use crate::rows::guarded::GuardedRows;
-use crate::rows::journal::JournalRows;
-use crate::rows::sled::{SledRows, opening};
-use crate::rows::{journal, keys};
-use crate::segments::file::{self, Content, Files};
+use crate::rows::keys;
+use crate::rows::sled::SledRows;
+use crate::segments::file::{Content, Files};
 use crate::snapshot::install::remove_some;
 use crate::state::open::StoredPartition;
-use cluster_base::PartitionId;
-use cluster_base::environment::{Environment, at_path, is_exhausted, lock};
+use cluster_base::environment::{Environment, is_exhausted, lock};
 use cluster_base::history::{self, Observation};
+use cluster_base::{Offset, PartitionId};
 use hourmark_metrics::StoreMetrics;
 use hourmark_model::domain::{MS_PER_HOUR, Selection, SketchConfig};
 use std::collections::BTreeMap;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::sync::{Notify, OwnedMutexGuard};
 use tokio::time::Instant;
-
-/// The store's directory, in the node's data directory.
-pub const DIRECTORY: &str = "rollups";
 
 /// How often to check whether a flush is due.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
@@ -45,19 +44,8 @@ const CHECK_PAUSE_MAX: Duration = Duration::from_hours(24);
 /// How long a store that was moved aside is kept.
 const ASIDE_MS: u64 = 7 * 24 * MS_PER_HOUR;
 
-/// Which row store to use.
-#[derive(Debug, Clone)]
-pub enum Engine {
-    /// sled, which has files of its own.
-    Sled {
-        /// The node's data directory. The environment's disk must be the same one.
-        data_directory: PathBuf,
-        /// Bytes of sled's page cache. Rows that change are cached elsewhere, decoded.
-        cache_bytes: u64,
-    },
-    /// A journal on the environment's disk, for the simulator.
-    Journal,
-}
+/// The least time between two background checks of sled's files, each of which writes a copy of them.
+const FILE_CHECK_PAUSE_MIN: Duration = Duration::from_hours(1);
 
 /// The stored rollups of a node. Cheap to clone.
 #[derive(Clone)]
@@ -68,7 +56,11 @@ pub struct Store {
 struct StoreShared {
     environment: Environment,
     rows: Arc<dyn RowStore>,
-    is_sled: bool,
+    sled: Option<Arc<GuardedRows<SledRows>>>,
+    /// The file of sled in which the last check has found damage that it could not repair.
+    damaged_file: Mutex<Option<PathBuf>>,
+    /// Whether rows were swept since the store was last rewritten for lack of space.
+    has_swept: AtomicBool,
     sketch: SketchConfig,
     policy: Policy,
     metrics: StoreMetrics,
@@ -88,7 +80,7 @@ struct StoreShared {
 impl Store {
     /// Opens the rows, and starts the task that writes them out by `policy`.
     ///
-    /// If the files do not open, or were found damaged before the last stop, they are moved aside and an empty store is opened.
+    /// If the files do not open, they are moved aside and an empty store is opened.
     /// All partitions are then rebuilt from the log or from peers.
     pub async fn open(
         environment: &Environment,
@@ -97,13 +89,15 @@ impl Store {
         policy: Policy,
         metrics: StoreMetrics,
     ) -> Result<Store, Error> {
-        let is_sled = matches!(engine, Engine::Sled { .. });
         let (opening, counters) = (environment.clone(), metrics.clone());
-        let rows = environment.tasks.blocking(move || open_rows(&opening, &engine, &counters)).await?;
+        let OpenRows { rows, sled } =
+            environment.tasks.blocking(move || engine::open(&opening, &engine, &counters)).await?;
         let shared = StoreShared {
             environment: environment.clone(),
             rows,
-            is_sled,
+            sled,
+            damaged_file: Mutex::default(),
+            has_swept: AtomicBool::new(true),
             sketch,
             policy,
             metrics,
@@ -126,18 +120,13 @@ impl Store {
     /// Opens a partition as of its last durable flush. If it is open already, that state is closed first, without writing it
     /// out. A damaged partition opens empty, and is rebuilt from the log or from another replica.
     pub async fn open_partition(&self, id: PartitionId) -> Result<PartitionState, Error> {
-        self.open_partition_with(id, |stored| match stored.open() {
-            // Nothing has used the damaged state, so the node need not stop to rebuild it.
-            Err(Error::Damaged { .. }) => stored.open(),
-            opened => opened,
-        })
-        .await
+        open_before_log(self, id, None).await
     }
 
     pub(crate) async fn open_partition_with(
         &self,
         id: PartitionId,
-        open: fn(&StoredPartition) -> Result<PartitionState, Error>,
+        open: impl FnOnce(&StoredPartition) -> Result<PartitionState, Error> + Send + 'static,
     ) -> Result<PartitionState, Error> {
         let known_damage = self.find(id).and_then(|state| state.shared.damaged_generation);
         let _exclusive = self.close_partition(id).await;
@@ -235,6 +224,7 @@ impl Store {
             let (from, to) = (keys::current(id), keys::partition_end(id));
             while remove_some(&*rows, &from, &to)? > 0 {}
             flush_since(&*rows, losses)?;
+            manifest::remove(&*disk, id)?;
             for content in [Content::Segments, Content::Events] {
                 let (files, numbers) = Files::open(&disk, id, content)?;
                 files.remove_all(&numbers)?;
@@ -266,7 +256,11 @@ impl Store {
     pub async fn sweep_and_list(&self) -> Vec<Selection> {
         let mut erased = Vec::new();
         for state in self.partitions() {
-            match state.sweep().await {
+            let oldest_tombstone = || state.shared.lock().tombstones.0.first().map(|tombstone| tombstone.offset);
+            let before = oldest_tombstone();
+            let swept = state.sweep().await;
+            self.shared.has_swept.fetch_or(before.is_some() && before != oldest_tombstone(), Ordering::Relaxed);
+            match swept {
                 Ok(selections) => erased.extend(selections),
                 Err(Error::Rows(error)) if !is_exhausted(&error) && !self.shared.is_closing.load(Ordering::Relaxed) => {
                     self.shared.environment.tasks.fail(format!("cannot delete erased rollups: {error}"));
@@ -326,7 +320,7 @@ impl Store {
             return Ok(());
         }
         let (rows, environment) = (Arc::clone(&self.shared.rows), &self.shared.environment);
-        let before_ms = environment.clock.stamp_ms().saturating_sub(ASIDE_MS);
+        let before_ms = environment.clock.expiry_ms().saturating_sub(ASIDE_MS);
         environment.tasks.blocking(move || rows.remove_asides(before_ms)).await
     }
 
@@ -412,18 +406,24 @@ impl Store {
     pub async fn check(&self, id: PartitionId) -> Result<(), Error> {
         let _turn = self.shared.upkeep.lock().await;
         let state = self.find(id).ok_or(Error::Closed)?;
-        if self.shared.is_sled {
-            state.check_exists(Path::new(DIRECTORY).join("db")).await?;
-        }
         state.check_stored().await
     }
 
     /// Checks all partitions again and again, so that damage is found while other replicas are still whole.
     async fn run_checks(self) {
         let mut reading = Duration::ZERO;
+        // The start has checked the files.
+        let mut files_checked = Instant::now();
         loop {
             tokio::time::sleep((CHECK_PAUSE_FACTOR * reading).clamp(CHECK_PAUSE_MIN, CHECK_PAUSE_MAX)).await;
             reading = Duration::ZERO;
+            if files_checked.elapsed() >= FILE_CHECK_PAUSE_MIN {
+                files_checked = Instant::now();
+                if let Err(error) = check_row_files(&self).await {
+                    tracing::warn!(%error, "cannot check the files of the row store; retrying later");
+                }
+                reading += files_checked.elapsed();
+            }
             for state in self.partitions() {
                 let _turn = self.shared.upkeep.lock().await;
                 let begun = Instant::now();
@@ -464,36 +464,26 @@ impl Store {
     }
 }
 
-fn open_rows(environment: &Environment, engine: &Engine, metrics: &StoreMetrics) -> io::Result<Arc<dyn RowStore>> {
-    let (disk, now_ms) = (&environment.disk, environment.clock.now_ms());
-    file::create_directory(&**disk)?;
-    let (damage, directory) = (Damage::of_store(environment), Path::new(DIRECTORY));
-    if damage.is_known()? {
-        tracing::error!(
-            "the row store was marked as corrupt; moving it aside and rebuilding it from the log and from other nodes"
-        );
-        metrics.rebuilds.inc();
-        match engine {
-            Engine::Sled { data_directory, .. } => {
-                opening::move_aside(&data_directory.join(directory), now_ms, "damaged")?;
-            }
-            Engine::Journal => journal::move_aside(&**disk, directory, now_ms, "damaged")?,
-        }
-        damage.forget()?;
-    }
-    let (rows, was_moved_aside): (Arc<dyn RowStore>, bool) = match engine {
-        Engine::Sled { data_directory, cache_bytes } => {
-            let directory = data_directory.join(directory);
-            let rows = at_path(&directory, |directory| SledRows::open(directory, now_ms, *cache_bytes))?;
-            let was_moved_aside = rows.was_moved_aside();
-            (Arc::new(GuardedRows { rows, directory, damage }), was_moved_aside)
-        }
-        Engine::Journal => {
-            let rows = JournalRows::open(Arc::clone(disk), directory, now_ms)?;
-            let was_moved_aside = rows.was_moved_aside();
-            (Arc::new(rows), was_moved_aside)
-        }
+/// Like [`Store::open_partition`], for a log that was purged up to `purged`. A state that ends earlier counts as damaged.
+pub async fn open_before_log(store: &Store, id: PartitionId, purged: Option<Offset>) -> Result<PartitionState, Error> {
+    let open = move |stored: &StoredPartition| match stored.open_before_log(purged) {
+        // Nothing has used the damaged state, so the node need not stop to rebuild it.
+        Err(Error::Damaged { .. }) => stored.open(),
+        opened => opened,
     };
-    metrics.rebuilds.inc_by(u64::from(was_moved_aside));
-    Ok(rows)
+    store.open_partition_with(id, open).await
+}
+
+/// Reads sled's files from the disk, and repairs them if possible. [`damaged_row_file`] has the result.
+pub async fn check_row_files(store: &Store) -> io::Result<()> {
+    let Some(sled) = store.shared.sled.clone() else { return Ok(()) };
+    let _turn = store.shared.upkeep.lock().await;
+    let damaged = store.shared.environment.tasks.blocking(move || sled.rows.check_files()).await?;
+    *lock(&store.shared.damaged_file) = damaged;
+    Ok(())
+}
+
+/// Returns the file in which the last [`check_row_files`] has found damage that it could not repair.
+pub fn damaged_row_file(store: &Store) -> Option<PathBuf> {
+    lock(&store.shared.damaged_file).clone()
 }

@@ -129,7 +129,8 @@ impl Blocks<'_> {
         read.map_err(|error| damaged(self.partition, &series.suffix(hour), error))
     }
 
-    fn decode(&self, (key, value): Row) -> Result<(Series, Block), Error> {
+    /// Reads a row.
+    pub fn decode(&self, (key, value): Row) -> Result<(Series, Block), Error> {
         let split = keys::split(&key).and_then(|(_, suffix)| Series::split(suffix));
         let (series, last) = split.ok_or_else(|| damaged(self.partition, &key, "key"))?;
         let block = self.checked(&series, last, Block::decode(last, value))?;

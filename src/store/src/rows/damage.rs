@@ -2,7 +2,7 @@
 //!
 //! A node that finds damage leaves a marker, and stops if the partition is in use. When the partition is opened next, it is checked
 //! again. If it is still damaged, it is rebuilt in a new generation, from the log or from another replica, and its old rows stay until
-//! something of the new ones is durable. If the engine's own files are damaged, the whole store is moved aside.
+//! something of the new ones is durable. If the engine's own files are damaged, all partitions are checked in this way.
 
 use super::keys::Generation;
 use crate::error::Error;
@@ -60,12 +60,17 @@ impl Damage {
 
     /// Leaves the marker.
     pub fn mark(&self) {
+        // If the marker cannot be written, the damage is found again.
+        let _ = self.try_mark();
+    }
+
+    /// Leaves the marker, unless it exists. Durable on return.
+    pub fn try_mark(&self) -> io::Result<()> {
         let disk = &self.environment.disk;
-        // The marker may exist already. If it cannot be written, the damage is found again.
-        let _ = disk
-            .create(self.marker.as_ref(), Access::Cached)
-            .and_then(|file| file.sync())
-            .and_then(|()| disk.sync_directory("".as_ref()));
+        match disk.create(self.marker.as_ref(), Access::Cached) {
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
+            file => file?.sync().and_then(|()| disk.sync_directory("".as_ref())),
+        }
     }
 }
 

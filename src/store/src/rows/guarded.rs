@@ -1,4 +1,4 @@
-//! A row store that stops the node when its engine finds damaged files. The next start moves the store aside.
+//! A row store that stops the node when its engine finds damaged files. The next start checks all its partitions.
 
 use super::damage::Damage;
 use super::{Parts, Row, RowBatch, RowStore, Visit};

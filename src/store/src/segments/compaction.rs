@@ -70,7 +70,13 @@ impl PartitionState {
 
     /// Merges segments as long as `next` chooses some. It gets the list and the current hour.
     async fn merge_while(&self, next: impl Fn(&Buckets, Hour) -> Option<Job>) -> Result<(), Error> {
+        let mut replaced_bytes = 0;
         loop {
+            // Replaced files stay until the next flush. Without an early one, a long series of merges would fill the disk.
+            if replaced_bytes > 0 && 2 * replaced_bytes > self.free_bytes().await? {
+                self.flush().await?;
+                replaced_bytes = 0;
+            }
             let _turn = self.shared.compacting.lock().await;
             let (generation, buckets, running) = {
                 let inner = self.shared.lock();
@@ -78,16 +84,21 @@ impl PartitionState {
             };
             let Some(job) = next(&buckets, running) else { return Ok(()) };
             drop(buckets);
+            replaced_bytes += job.1.iter().map(|input| input.segment.bytes()).sum::<u64>();
             self.merge(job).await.inspect_err(|error| self.shared.report(generation, error))?;
         }
+    }
+
+    async fn free_bytes(&self) -> io::Result<u64> {
+        let disk = Arc::clone(&self.shared.environment.disk);
+        self.shared.environment.tasks.blocking(move || disk.free_bytes()).await
     }
 
     async fn merge(&self, (bucket, inputs): Job) -> Result<(), Error> {
         let (shared, tasks) = (&self.shared, &self.shared.environment.tasks);
         let bytes: u64 = inputs.iter().map(|input| input.segment.bytes()).sum();
-        let disk = Arc::clone(&shared.environment.disk);
         // The log needs the last free bytes more.
-        if tasks.blocking(move || disk.free_bytes()).await? < 2 * bytes {
+        if self.free_bytes().await? < 2 * bytes {
             return Err(Error::Rows(io::ErrorKind::StorageFull.into()));
         }
         let mut merge = MergeToFile::new(&shared.files, bucket, &inputs, &shared.sketch);

@@ -15,7 +15,7 @@ use crate::rows::{RowBatch, RowStore, prefix_end};
 use crate::state::{Condition, Shared};
 use bytes::Bytes;
 use cluster_base::PartitionId;
-use hourmark_model::format::codec;
+use hourmark_model::format::{self, codec};
 use hourmark_model::segment::{Bucket, PageReader};
 use serde::{Deserialize, Serialize};
 use std::io;
@@ -25,11 +25,17 @@ const VERSION: u8 = 1;
 
 /// The value of a bucket's row.
 #[derive(Default, Serialize, Deserialize)]
-struct Row {
+pub struct Row {
     /// The number of each file, and the offsets of its tombstones.
-    files: Vec<(u64, Vec<u64>)>,
+    pub files: Vec<(u64, Vec<u64>)>,
     /// A flush has removed what was erased from them.
-    pages: Vec<Bytes>,
+    pub pages: Vec<Bytes>,
+}
+
+impl Row {
+    pub fn decode(value: &[u8]) -> Result<Row, format::Error> {
+        codec::open("list of segments", VERSION, value)?.last_value()
+    }
 }
 
 /// Opens a listed file by its number, or returns `None` to leave it out.
@@ -46,8 +52,7 @@ pub fn load(
     let (prefix, mut buckets) = (keys::key(partition, generation, &[RowKind::Segments as u8]), Buckets::new());
     for_each(rows, &prefix, &prefix_end(&prefix), |(key, value)| {
         let bucket = Bucket::split(&key[prefix.len()..]).ok_or_else(|| damaged(partition, &key, "key"))?.0;
-        let row = codec::open("list of segments", VERSION, &value).and_then(|row| row.last_value::<Row>());
-        let row = row.map_err(|error| damaged(partition, &key, error))?;
+        let row = Row::decode(&value).map_err(|error| damaged(partition, &key, error))?;
         if !row.pages.is_empty() {
             let checked = row.pages.iter().try_for_each(|page| PageReader::new(page.clone()).map(drop));
             checked.map_err(|error| damaged(partition, &key, error))?;

@@ -13,8 +13,8 @@ use crate::rows::{RowStore, keys, prefix_end};
 use crate::segments::file::{Content, Files};
 use crate::segments::list::SegmentList;
 use crate::segments::{convert, publish};
-use cluster_base::PartitionId;
-use cluster_base::environment::{Environment, is_exhausted};
+use cluster_base::environment::Environment;
+use cluster_base::{Offset, PartitionId};
 use hourmark_model::domain::SketchConfig;
 use hourmark_model::format::codec;
 use std::collections::BTreeSet;
@@ -43,6 +43,13 @@ pub fn current(id: PartitionId, rows: &dyn RowStore) -> Result<Option<Generation
     current.map(|current| decode_current(&current)).transpose().map_err(|error| unreadable(id, &[0], error))
 }
 
+/// Returns the offset that the current generation has consumed, without reading the rest of its state.
+pub fn consumed(id: PartitionId, rows: &dyn RowStore) -> Result<Option<Offset>, Error> {
+    let Some(generation) = current(id, rows)? else { return Ok(None) };
+    let Some(state) = rows.get(&keys::key(id, generation, &keys::state()))? else { return Ok(None) };
+    Ok(StateSummary::decode_any(&state).map_err(|error| unreadable(id, &keys::state(), error))?.0.offset())
+}
+
 /// The empty state, in a generation after `current` and after all that have rows: if a crash interrupted the removal of a
 /// replica, some of its rows are still there.
 pub fn empty(id: PartitionId, rows: &dyn RowStore, current: Generation, limits: Limits) -> Result<Loaded, Error> {
@@ -65,7 +72,6 @@ pub fn empty(id: PartitionId, rows: &dyn RowStore, current: Generation, limits: 
 /// Reads the state of the current generation; the [`empty`] state if there is none.
 pub fn partition(id: PartitionId, rows: &dyn RowStore, limits: Limits) -> Result<Loaded, Error> {
     let Some(generation) = current(id, rows)? else { return empty(id, rows, 0, limits) };
-    let mut identities = Identities::new(limits);
     let state = rows.get(&keys::key(id, generation, &keys::state()))?;
     let state = state.ok_or_else(|| damaged(id, &keys::state(), "it is missing"))?;
     let (mut summary, has_digest) =
@@ -73,6 +79,24 @@ pub fn partition(id: PartitionId, rows: &dyn RowStore, limits: Limits) -> Result
     if !has_digest {
         summary.rows_digest = rows_digest(id, generation, rows)?;
     }
+    let identities = identities(id, rows, generation, &summary, limits)?;
+    let (prefix, mut tombstones) = (keys::key(id, generation, &[RowKind::Tombstone as u8]), Tombstones::default());
+    for_each(rows, &prefix, &prefix_end(&prefix), |(key, value)| {
+        tombstones.0.push(Tombstone::decode(&value).map_err(|error| damaged(id, &key, error))?.into());
+        Ok(())
+    })?;
+    Ok(Loaded { generation, summary, identities, tombstones, is_outdated: !has_digest })
+}
+
+/// Reads the deduplication records of a generation, and compares them with its summary.
+pub fn identities(
+    id: PartitionId,
+    rows: &dyn RowStore,
+    generation: Generation,
+    summary: &StateSummary,
+    limits: Limits,
+) -> Result<Identities, Error> {
+    let mut identities = Identities::new(limits);
     for kind in [
         RowKind::ProducerHead,
         RowKind::ProducerChunk,
@@ -97,15 +121,12 @@ pub fn partition(id: PartitionId, rows: &dyn RowStore, limits: Limits) -> Result
         ));
     }
     identities.finish_loading();
-    let (prefix, mut tombstones) = (keys::key(id, generation, &[RowKind::Tombstone as u8]), Tombstones::default());
-    for_each(rows, &prefix, &prefix_end(&prefix), |(key, value)| {
-        tombstones.0.push(Tombstone::decode(&value).map_err(|error| damaged(id, &key, error))?.into());
-        Ok(())
-    })?;
-    Ok(Loaded { generation, summary, identities, tombstones, is_outdated: !has_digest })
+    Ok(identities)
 }
 
-/// Opens the segments of a state, after converting its routes and minutes if they are still rows. Removes the files that it does not list.
+/// Opens the segments of a state, after converting its routes and minutes if they are still rows.
+///
+/// Files that it does not list are removed by its next flush. Until the state is verified, the list itself may be what is wrong.
 pub fn segments(
     id: PartitionId,
     rows: &dyn RowStore,
@@ -119,14 +140,7 @@ pub fn segments(
     let listed: BTreeSet<u64> = buckets.values().flatten().filter_map(|listed| listed.segment.number()).collect();
     others.retain(|number| !listed.contains(number));
     // An empty state may replace a damaged one, whose files are kept until something new is durable.
-    if !others.is_empty() && loaded.summary.consumed.is_some() {
-        // Otherwise a power cut could bring back an earlier list.
-        match rows.flush() {
-            Ok(()) => others.drain(..).try_for_each(|number| files.remove(number)).and_then(|()| files.sync())?,
-            Err(error) if is_exhausted(&error) => loaded.is_outdated = true,
-            Err(error) => return Err(error.into()),
-        }
-    }
+    loaded.is_outdated |= !others.is_empty() && loaded.summary.consumed.is_some();
     if loaded.summary.unconverted.is_some() {
         buckets =
             convert::convert(rows, (id, loaded.generation), (&mut loaded.summary, &loaded.tombstones), &files, sketch)?;

@@ -14,8 +14,8 @@ use crate::rows::keys::Generation;
 use crate::segments::file::{Files, Segment, create_directory};
 use crate::segments::publish::LoadFile;
 use crate::snapshot::install::Checker;
-use cluster_base::PartitionId;
 use cluster_base::environment::Environment;
+use cluster_base::{Offset, PartitionId};
 use hourmark_model::domain::SketchConfig;
 use hourmark_model::segment::Bucket;
 use std::collections::BTreeMap;
@@ -59,6 +59,25 @@ impl StoredPartition {
         })
     }
 
+    /// Like [`StoredPartition::open`], but returns an empty state if the stored one lacks entries up to `purged`.
+    ///
+    /// Such a state is consistent, but must not be used: it would delete all newer files, because it does not list them.
+    pub fn open_before_log(&self, purged: Option<Offset>) -> Result<PartitionState, Error> {
+        if !load::consumed(self.id, &*self.rows).is_ok_and(|consumed| consumed < purged) {
+            return self.open();
+        }
+        tracing::error!(
+            partition = self.id.0,
+            "rollups/db is damaged or outdated, because it ends before the log begins; keeping all files until the partition is rebuilt"
+        );
+        let generation = load::current(self.id, &*self.rows)?.unwrap_or(0);
+        self.build(
+            load::empty(self.id, &*self.rows, generation, self.limits.clone())?,
+            Some(generation),
+            &mut load_index,
+        )
+    }
+
     fn open_marked(&self, generation: Generation, damage: &Damage) -> Result<PartitionState, Error> {
         let loaded = self.load(&mut |files, bucket, number| files.check(bucket, number).map(Some));
         match loaded.and_then(PartitionState::verified) {
@@ -83,7 +102,8 @@ impl StoredPartition {
         self.build(load::partition(self.id, &*self.rows, self.limits.clone())?, None, load_file)
     }
 
-    fn build(
+    /// Completes a loaded state. The rows of `damaged_generation` are kept until something of this state is durable.
+    pub fn build(
         &self,
         mut loaded: Loaded,
         damaged_generation: Option<Generation>,

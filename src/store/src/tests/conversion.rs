@@ -129,6 +129,7 @@ async fn a_conversion_keeps_every_result_wherever_it_is_interrupted() {
         assert_eq!(open(&disk).is_ok(), cut_at == whole.operations());
         let disk = disk.after(if cut_at.is_multiple_of(2) { Crash::Kill } else { Crash::PowerCut });
         let replica = Replica::of(disk.clone(), open(&disk).unwrap());
+        replica.state.flush().await.unwrap();
         assert_eq!(files(&replica).len(), super::segments::listed_files(&replica));
 
         replica.state.sweep().await.unwrap();

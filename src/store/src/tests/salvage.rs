@@ -29,7 +29,7 @@ async fn without(replica: &Replica, bucket: Bucket) -> PartitionState {
     disk.remove(&Path::new(SEGMENTS_DIRECTORY).join(format!("{PARTITION}-{number}.segment"))).unwrap();
     let metrics = Metrics::new().store.clone();
     let store = Store::open(&environment(&disk), Engine::Journal, SKETCH.clone(), Policy::default(), metrics).await;
-    salvage::open(&store.unwrap(), PARTITION).await.unwrap()
+    salvage::open(&store.unwrap(), PARTITION, None).await.unwrap()
 }
 
 fn lost(state: &PartitionState) -> Vec<Bucket> {

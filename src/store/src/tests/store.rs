@@ -116,7 +116,7 @@ async fn one_flush_makes_all_partitions_durable_and_closing_flushes() {
         .collect();
     let operations = disk.operations();
     assert!(store.flush().await.unwrap() > 4);
-    assert_eq!(disk.operations() - operations, 3, "two batches, one sync");
+    assert_eq!(disk.operations() - operations, 3 + 2 * 3, "two batches, one sync, and two manifests");
     assert_eq!(store.flush().await.unwrap(), 0);
     store.close().await.unwrap();
     let disk = disk.after(Crash::PowerCut);
@@ -312,7 +312,7 @@ async fn a_partition_with_a_damaged_row_begins_anew_and_no_other() {
     let (store, [damaged, _sound], rebuilds) = open(&environment).await;
     assert_eq!((damaged.state.digest(), rebuilds), (digests[0], 0), "nobody has looked yet");
     assert!(environment.tasks.failed().await.contains("partition 1"));
-    assert_eq!(disk.list(Path::new("")).unwrap(), ["rollups.damaged-1-1"]);
+    assert_eq!(markers(&disk), ["rollups.damaged-1-1"]);
     // Also leaves a row of an unfinished snapshot, as a crash would.
     let unfinished = keys::key(PartitionId(1), 7, &[2]);
     let mut some = RowBatch::default();
@@ -336,11 +336,11 @@ async fn a_partition_with_a_damaged_row_begins_anew_and_no_other() {
 
     let (_store, [damaged, _], rebuilds) = open(&self::environment(&disk)).await;
     assert_eq!((damaged.state.digest(), rebuilds), (digests[0], 0));
-    assert!(disk.list(Path::new("")).unwrap().is_empty(), "it is over");
+    assert!(markers(&disk).is_empty(), "it is over");
 }
 
 #[tokio::test]
-async fn sled_is_moved_aside_when_it_was_damaged_or_does_not_open() {
+async fn a_damaged_page_table_or_a_false_suspicion_costs_no_row() {
     let directory = tempfile::tempdir().unwrap();
     let mut environment = environment(&MemoryDisk::default());
     environment.disk = Arc::new(SystemDisk::new(directory.path()).unwrap());
@@ -360,21 +360,19 @@ async fn sled_is_moved_aside_when_it_was_damaged_or_does_not_open() {
     let (store, _) = open().await;
     assert_eq!(store.open_partition(PartitionId(1)).await.unwrap().verify().await.unwrap(), digest);
     store.close().await.unwrap();
-    std::fs::write(directory.path().join("rollups/snap.9999999999999999"), b"damaged").unwrap();
-    let (store, rebuilds) = open().await;
-    assert_eq!(rebuilds, 1);
-    assert_eq!(store.open_partition(PartitionId(1)).await.unwrap().durable().position, None);
-    store.close().await.unwrap();
-    std::fs::write(directory.path().join("rollups.damaged"), b"").unwrap();
-    let (_, rebuilds) = open().await;
-    assert_eq!(rebuilds, 1);
-    let mut names: Vec<_> = std::fs::read_dir(directory.path())
-        .unwrap()
-        .map(|entry| entry.unwrap().file_name().to_string_lossy().into_owned())
-        .collect();
-    names.sort();
-    let aside = ["rollups.aside-1795464903000-damaged", "rollups.aside-1795464903000-unopenable"];
-    assert_eq!(names, [&["rollups"][..], &aside, &["rollups.room", "segments"]].concat());
+    for name in ["rollups/snap.9999999999999999", "rollups/conf", "rollups.damaged", "rollups.digest"] {
+        std::fs::write(directory.path().join(name), b"this is damaged").unwrap();
+        let (store, rebuilds) = open().await;
+        assert_eq!(
+            (store.open_partition(PartitionId(1)).await.unwrap().verify().await.unwrap(), rebuilds),
+            (digest, 0)
+        );
+        store.close().await.unwrap();
+    }
+}
+
+fn markers(disk: &MemoryDisk) -> Vec<String> {
+    disk.list(Path::new("")).unwrap().into_iter().filter(|name| name.starts_with("rollups.damaged")).collect()
 }
 
 /// Rows whose files are damaged.
@@ -420,10 +418,10 @@ async fn a_page_that_the_engine_finds_damaged_stops_the_node_and_leaves_a_marker
         let rows =
             GuardedRows { rows: DamagedRows, directory: "rollups".into(), damage: Damage::of_store(&environment) };
         assert!(rows.apply(RowBatch::default()).is_err() && rows.flush().is_ok());
-        assert!(disk.list(Path::new("")).unwrap().is_empty(), "a full disk is no damage");
+        assert!(markers(&disk).is_empty(), "a full disk is no damage");
         assert!(read(&rows));
         assert!(environment.tasks.failed().await.contains("corrupt"));
-        assert_eq!(disk.list(Path::new("")).unwrap(), ["rollups.damaged"]);
+        assert_eq!(markers(&disk), ["rollups.damaged"]);
     }
 }
 
@@ -461,7 +459,7 @@ async fn a_state_of_a_newer_build_is_left_alone() {
     rows.apply(batch).unwrap();
     let refusal = store.open_partition(PartitionId(1)).await.map(drop).unwrap_err();
     assert!(matches!(refusal, Error::Newer { .. }), "{refusal}");
-    assert!(disk.list(Path::new("")).unwrap().is_empty(), "no marker");
+    assert!(markers(&disk).is_empty(), "no marker");
 }
 
 #[test]

@@ -1,9 +1,11 @@
 //! Applies batches to sled. A large batch is applied in steps from the [redo file](super::redo), and again if it was interrupted.
 
+use super::digest::row_hash;
 use super::redo::{Changes, Draft};
 use super::{RedoState, STEP_ROWS, SledRows, io_error, weight};
 use crate::rows::{Change, RowStore};
 use cluster_base::environment::write_lock;
+use std::collections::BTreeMap;
 use std::io;
 
 impl SledRows {
@@ -64,6 +66,16 @@ impl SledRows {
     }
 
     pub(super) fn apply_step(&self, step: impl IntoIterator<Item = Change>) -> io::Result<()> {
+        // Of several changes to one row, the last one counts.
+        let step = BTreeMap::from_iter(step);
+        if let Some(before) = self.digests.current() {
+            let after = self.with_db(|db| {
+                step.iter().try_fold(before, |digest, (key, new)| {
+                    Ok(digest ^ row_hash(key, db.get(key)?.as_deref()) ^ row_hash(key, new.as_deref()))
+                })
+            });
+            self.digests.push(self.noting_full(after)?);
+        }
         let mut changes = sled::Batch::default();
         for (key, value) in step {
             match value {

@@ -1,6 +1,6 @@
 //! Frees disk space by copying all rows into a new database. [`super::copy`] swaps the directories in a way that survives a crash.
 
-use super::{STEP_ROWS, SledRows, copy, io_error, opening, sync_tree, weigh_in_cache};
+use super::{STEP_ROWS, SledRows, copy, digest, io_error, opening, sync_tree};
 use crate::rows::RowStore;
 use cluster_base::environment::write_lock;
 use std::io;
@@ -23,6 +23,11 @@ impl SledRows {
             return Ok(false);
         }
         tracing::info!(row_bytes, "compacting the row store to free disk space");
+        self.rewrite()
+    }
+
+    /// Replaces the files by a copy, unless the copy fails. Returns whether it has.
+    pub(super) fn rewrite(&self) -> io::Result<bool> {
         self.write(|state| {
             self.finish(state)?;
             self.flush_with(state)?;
@@ -43,16 +48,18 @@ impl SledRows {
         let open = || opening::open_unlocked(&directory, self.cache_bytes / 4, |_| Ok(()));
         let copy = open()?;
         self.with_db(|db| {
-            for row in db.iter() {
-                let (key, value) = row?;
-                weigh_in_cache(db, &key, &value)?;
-                copy.insert(key, value)?;
-            }
+            digest::visit(db, db.iter(), |key, value| copy.insert(key, value).map(drop))?;
             copy.flush()
         })?;
         drop(copy);
         // The first opening reads all that was written. It is done now, while readers still have the old store.
-        open()?.flush().map_err(io_error)?;
+        let copy = open()?;
+        // The old files are deleted next, so the copy must provably have all rows.
+        if digest::measure(&copy)? != self.digest()? {
+            return Err(io::Error::other("the copy does not match the digest of the rows"));
+        }
+        copy.flush().map_err(io_error)?;
+        drop(copy);
         sync_tree(&directory)
     }
 

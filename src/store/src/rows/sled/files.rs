@@ -1,12 +1,15 @@
-//! Lists the files that sled has created. Anything else in its directory belongs to someone else, and may not even be readable.
+//! Lists, copies and removes the files that sled has created. Anything else in its directory belongs to someone else, and may not even be readable.
 
-use cluster_base::environment::at_path;
+use cluster_base::environment::{Disk as _, File as _, SystemDisk, at_path};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
 /// The subdirectory for large pages, each of which has a file with a number as its name.
 pub const BLOBS: &str = "blobs";
+
+/// What a copy leaves free, so that sled can still open a store.
+const SPARE_BYTES: u64 = 1 << 20;
 
 /// Returns the paths of sled's files in `directory`, in ascending order.
 pub fn list(directory: &Path) -> io::Result<Vec<PathBuf>> {
@@ -41,4 +44,57 @@ pub fn remove_store(directory: &Path) -> io::Result<()> {
     let unused = names.find(|name| !name.exists()).expect("a directory has fewer entries");
     tracing::warn!(to = %unused.display(), "moving foreign files out of the row store's directory");
     at_path(directory, |directory| fs::rename(directory, unused))
+}
+
+/// Returns the size of the store in `directory`. Files that are removed meanwhile do not count.
+pub fn bytes(directory: &Path) -> io::Result<u64> {
+    Ok(list(directory)?.iter().filter_map(|file| fs::metadata(file).ok()).map(|file| file.len()).sum())
+}
+
+/// Replaces the store in `copy` by what the disk has of the store in `directory`. After an error, no copy is left.
+pub fn copy_store(directory: &Path, copy: &Path) -> io::Result<()> {
+    remove_store(copy)?;
+    if SystemDisk::new(directory)?.free_bytes()? < bytes(directory)? + SPARE_BYTES {
+        return Err(io::Error::new(io::ErrorKind::StorageFull, "the disk has no room for a copy of the row store"));
+    }
+    let copy_all = || {
+        at_path(&copy.join(BLOBS), fs::create_dir_all)?;
+        for file in list(directory)? {
+            let target = copy.join(file.strip_prefix(directory).expect("it was listed there"));
+            // The page cache could hide damage.
+            match at_path(&file, |file| fs::File::open(file)?.reread().and_then(|()| fs::copy(file, target))) {
+                // sled removes unused blobs in the background.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                copied => _ = copied?,
+            }
+        }
+        Ok(())
+    };
+    copy_all().or_else(|error| remove_store(copy).and(Err(error)))
+}
+
+/// Returns whether a file is the configuration or a snapshot of the page table. sled creates both again if they are missing.
+pub fn is_derived(file: &Path) -> bool {
+    let name = file.file_name().unwrap_or_default().to_string_lossy();
+    name == "conf" || (name.starts_with("snap.") && !name.ends_with(".generating"))
+}
+
+/// Returns whether a file contradicts its checksum. The file `db` has no checksum of its whole content.
+pub fn has_wrong_checksum(file: &Path) -> bool {
+    let is_blob = file.parent().is_some_and(|parent| parent.ends_with(BLOBS));
+    let Some(Ok(bytes)) = (is_blob || is_derived(file)).then(|| fs::read(file)) else { return false };
+    let split = if is_blob {
+        bytes.split_first_chunk()
+    } else {
+        // A snapshot has its length between the content and the checksum.
+        let unchecked = if file.ends_with("conf") { 0 } else { size_of::<u64>() };
+        bytes.split_last_chunk().and_then(|(rest, sum)| Some((sum, &rest[..rest.len().checked_sub(unchecked)?])))
+    };
+    split.is_none_or(|(sum, content)| u32::from_le_bytes(*sum) != crc32fast::hash(content))
+}
+
+/// Returns the file that explains why a store has wrong rows, relative to its directory.
+pub fn blame(directory: &Path) -> PathBuf {
+    let damaged = list(directory).unwrap_or_default().into_iter().find(|file| has_wrong_checksum(file));
+    damaged.and_then(|file| Some(file.strip_prefix(directory).ok()?.to_owned())).unwrap_or_else(|| "db".into())
 }

@@ -3,6 +3,7 @@
 //! What is stored here can be rebuilt from the log or from other replicas. How the weaknesses of sled 0.34.7 are handled:
 //! - Its `flush` does not fsync, so we sync every file and directory of the store after it.
 //! - It may fail or panic while it opens files after a crash. Then the directory is moved aside and an empty store is opened.
+//! - It opens most damaged files without an error, and overwrites them. See [`inspection`] and [`disk_check`].
 //! - Once a write finds the disk full, it rejects all later writes, and reads of rows that were not flushed. Then the
 //!   database is opened again, which keeps at least what was flushed. [`ReservedSpace`] is kept for that.
 //! - `transaction` may panic, so it is not used. Nor is the flusher thread.
@@ -16,15 +17,20 @@
 mod batches;
 mod compaction;
 mod copy;
+mod digest;
+mod disk_check;
 mod files;
+mod inspection;
 pub(crate) mod opening;
 mod redo;
 
 use super::{Parts, Row, RowBatch, RowStore, Syncs, Visit};
 use crate::error::Error;
 use cluster_base::environment::{has_too_many_files, is_exhausted, lock, read_lock, write_lock};
+use digest::Digests;
+use inspection::Inspected;
 pub use opening::sync_path;
-use opening::{OpenError, ReservedSpace, move_aside, panic_text, reread, reread_whole};
+use opening::{OpenError, ReservedSpace, move_aside, panic_text, reread};
 use redo::Redo;
 use std::fs;
 use std::io;
@@ -44,6 +50,8 @@ const STEP_ROWS: usize = 1024;
 const ROW_BYTES: usize = 512;
 /// A store is replaced by a copy if its file is this many times as large as its rows. Two to three times is usual.
 const WASTE_FACTOR: u64 = 4;
+/// A copy is attempted if the free space is this many times as large as the rows.
+const COPY_FACTOR: u64 = 3;
 /// Less waste than this is not worth a copy.
 const WASTE_BYTES_MIN: u64 = 32 << 20;
 
@@ -61,6 +69,7 @@ pub struct SledRows {
     losses: AtomicU64,
     syncs: Syncs,
     redo: Redo,
+    digests: Digests,
     /// Locked while writing. Whoever needs a [`Draft`] too begins that first.
     ///
     /// [`Draft`]: redo::Draft
@@ -87,6 +96,16 @@ impl SledRows {
     /// Fails, and leaves the directory as it is, if the cause lies elsewhere: no permission, a full disk, too many open files, a
     /// lock of another process.
     pub fn open(directory: &Path, now_ms: u64, cache_bytes: u64) -> io::Result<SledRows> {
+        SledRows::open_with(directory, now_ms, cache_bytes, |_| Ok(()))
+    }
+
+    /// Like [`SledRows::open`]. If rows may be missing or outdated, `note_suspicion` must record that durably.
+    pub(crate) fn open_with(
+        directory: &Path,
+        now_ms: u64,
+        cache_bytes: u64,
+        note_suspicion: impl FnOnce(&SledRows) -> io::Result<()>,
+    ) -> io::Result<SledRows> {
         let (reserved, redo, syncs) = (ReservedSpace::beside(directory), Redo::beside(directory), Syncs::default());
         redo.reopen(&syncs)?;
         copy::recover(directory)?;
@@ -98,10 +117,10 @@ impl SledRows {
             Err(error) if opening::is_external(&error) => return Err(error),
             read => read.map_err(|error| OpenError::Unreadable(error.to_string())),
         };
-        let opened =
-            interrupted.and_then(|batch| Ok((opening::open(directory, cache_bytes, &reserved, reread_whole)?, batch)));
+        let inspect = || inspection::open(directory, now_ms, cache_bytes, &reserved);
+        let opened = interrupted.and_then(|batch| Ok((inspect()?, batch)));
         let mut was_moved_aside = false;
-        let (db, interrupted) = match opened {
+        let (Inspected { db, digest }, interrupted) = match opened {
             Ok(opened) => opened,
             Err(OpenError::External(error)) => return Err(error),
             Err(OpenError::Unreadable(reason)) => {
@@ -114,7 +133,7 @@ impl SledRows {
                     "the row store cannot be opened and was moved aside; its rows will be rebuilt from the log and \
                      from other nodes"
                 );
-                (opening::open(directory, cache_bytes, &reserved, reread_whole)?, None)
+                (inspect()?, None)
             }
         };
         let rows = SledRows {
@@ -127,8 +146,10 @@ impl SledRows {
             losses: AtomicU64::new(0),
             syncs,
             redo,
+            digests: Digests::beside(directory),
             redo_state: Mutex::new(RedoState::Empty),
         };
+        digest.inspect(|digest| rows.digests.push(*digest));
         rows.reserved.grow_fully(directory);
         if let Some(changes) = interrupted {
             tracing::info!("replaying a write that was interrupted when the node last stopped");
@@ -137,6 +158,11 @@ impl SledRows {
         }
         // Writes of a process that was killed may be in the page cache only.
         rows.flush()?;
+        // In this order, because the next start trusts rows whose digest is recorded.
+        if digest.is_none() {
+            note_suspicion(&rows)?;
+            rows.digest()?;
+        }
         Ok(rows)
     }
 
@@ -191,6 +217,7 @@ impl SledRows {
     }
 
     fn flush_with(&self, state: &mut RedoState) -> io::Result<()> {
+        self.digests.sync();
         match self.noting_full(self.with_db(|db| db.flush())) {
             Err(error) if is_exhausted(&error) => return Err(error),
             flushed => self.syncs.note(flushed.map(drop))?,
@@ -202,6 +229,7 @@ impl SledRows {
             return synced; // No file was synced in vain: it was not opened.
         }
         self.syncs.note(synced)?;
+        self.digests.flushed();
         if *state == RedoState::Applied {
             self.redo.remove(&self.syncs)?;
             *state = RedoState::Empty;
@@ -220,6 +248,7 @@ impl SledRows {
 
     /// Notes that the database has to be opened again, which loses what was not flushed.
     fn note_full(&self) {
+        self.digests.forget();
         let has_failed = self.has_failed.swap(true, Relaxed);
         self.losses.fetch_add(u64::from(!has_failed), Relaxed);
     }
@@ -356,7 +385,7 @@ impl RowStore for SledRows {
     }
 
     fn scrub(&self, free_bytes: u64) -> io::Result<bool> {
-        self.replace_by_copy(free_bytes / WASTE_FACTOR)
+        self.replace_by_copy(free_bytes / COPY_FACTOR)
     }
 
     fn remove_asides(&self, before_ms: u64) -> io::Result<()> {

@@ -81,6 +81,12 @@ pub enum OpenError {
     External(io::Error),
 }
 
+impl From<io::Error> for OpenError {
+    fn from(error: io::Error) -> OpenError {
+        OpenError::External(error)
+    }
+}
+
 impl From<OpenError> for io::Error {
     fn from(error: OpenError) -> io::Error {
         match error {
@@ -175,7 +181,12 @@ pub fn reread_whole(path: &Path) -> io::Result<()> {
         while file.read(&mut piece)? > 0 {}
         Ok(())
     };
-    read().map_err(|error: io::Error| match is_exhausted(&error) {
+    read().map_err(with_advice)
+}
+
+/// Says what to do about a file that cannot be read.
+pub fn with_advice(error: io::Error) -> io::Error {
+    match is_exhausted(&error) {
         true => error,
         false => io::Error::new(
             error.kind(),
@@ -184,7 +195,7 @@ pub fn reread_whole(path: &Path) -> io::Result<()> {
                  log and from other nodes"
             ),
         ),
-    })
+    }
 }
 
 fn for_each_file(directory: &Path, work: fn(&Path) -> io::Result<()>) -> io::Result<()> {
@@ -198,6 +209,11 @@ pub fn is_external(error: &io::Error) -> bool {
     is_kind
         || is_locked(error)
         || matches!(os_error(error), Some(DISK_FAILED | OPEN_FILES_OF_SYSTEM | OPEN_FILES_OF_PROCESS))
+}
+
+/// Returns whether the disk itself has failed to read or write.
+pub fn is_bad_sector(error: &io::Error) -> bool {
+    os_error(error) == Some(DISK_FAILED)
 }
 
 /// Whether another process, or a database that is still closing, holds the lock. sled has no error kind for it.
@@ -233,7 +249,7 @@ pub fn move_aside(directory: &Path, now_ms: u64, reason: &str) -> io::Result<Opt
         return Ok(None);
     }
     let parent = directory.parent().ok_or_else(|| io::Error::other("a row store needs a parent directory"))?;
-    let name = directory.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
+    let name = directory.file_stem().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
     let aside = parent.join(format!("{name}.aside-{now_ms:013}-{reason}"));
     if aside.exists() {
         fs::remove_dir_all(&aside)?;

@@ -45,7 +45,8 @@ fn a_store_that_does_not_open_is_moved_aside_and_only_the_newest_are_kept() {
         assert_eq!(rows.get(b"k").unwrap(), None, "opened fresh");
         rows.apply(one(b"k")).unwrap();
         rows.close().unwrap();
-        fs::write(path.join("snap.9999999999999999"), b"damaged").unwrap();
+        let unknown = b"unknown: configuration\n";
+        fs::write(path.join("conf"), [&unknown[..], &crc32fast::hash(unknown).to_le_bytes()].concat()).unwrap();
         SledRows::open(&path, now_ms, CACHE_BYTES).unwrap().close().unwrap();
     }
     let kept: Vec<_> = asides(parent.path(), "rollups").unwrap();

@@ -1,0 +1,124 @@
+//! Opens a store that may be damaged, without destroying what could be saved.
+//!
+//! When sled opens its files, it overwrites whatever follows a damaged part. So they are first copied to `rollups.unopened`. If the rows
+//! then match their [digest](super::digest), the copy is removed. Otherwise the copy is moved aside, and the node continues with the rows
+//! that can be read, which it must verify before it serves them.
+
+use super::digest::{self, Digests};
+use super::opening::{self, OpenError, ReservedSpace, is_external};
+use super::{copy, files, io_error, sync_tree};
+use cluster_base::environment::{at_path, is_exhausted};
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// An open store.
+pub struct Inspected {
+    pub db: sled::Db,
+    /// The digest of its rows; `None` if they are suspect.
+    pub digest: Option<u64>,
+}
+
+/// Opens the store in `directory`. After [`OpenError::Unreadable`], the directory has its original files if the disk had room for a copy.
+pub fn open(directory: &Path, now_ms: u64, cache_bytes: u64, reserved: &ReservedSpace) -> Result<Inspected, OpenError> {
+    let is_new = files::list(directory)?.is_empty();
+    let original = if is_new { None } else { preserve(directory)? };
+    let blame = || directory.join(files::blame(original.as_deref().unwrap_or(directory))).display().to_string();
+    let is_repaired = original.is_some() && remove_damaged_derived_files(directory)?;
+
+    let (db, digest) = match open_readable(directory, cache_bytes, reserved, original.as_deref()) {
+        Err(OpenError::Unreadable(reason)) => {
+            let reason = format!("file {} is damaged: {reason}", blame());
+            if let Some(original) = &original {
+                files::remove_store(directory)?;
+                fs::rename(original, directory)?;
+            }
+            return Err(OpenError::Unreadable(reason));
+        }
+        // The copy must not take the space that sled needs in order to open.
+        Err(OpenError::External(error))
+            if is_exhausted(&error)
+                && let Some(original) = &original =>
+        {
+            tracing::warn!(%error, "opening the row store without a safety copy");
+            files::remove_store(original)?;
+            open_readable(directory, cache_bytes, reserved, None)?
+        }
+        opened => opened?,
+    };
+
+    // A store of an older release has no record. It is verified in the background, like all others.
+    let digest =
+        digest.filter(|digest| is_new || Digests::beside(directory).is_recorded(*digest).unwrap_or(!is_repaired));
+    if digest.is_some() {
+        original.as_deref().map(files::remove_store).transpose()?;
+    } else {
+        let file = blame();
+        original.as_deref().map(sync_tree).transpose()?;
+        let aside = original.map(|original| opening::move_aside(&original, now_ms, "suspect")).transpose()?.flatten();
+        let original = aside.map(|path| path.display().to_string());
+        tracing::error!(
+            file,
+            original,
+            "the row store is damaged, outdated, or was changed by an older release; checking all partitions before serving them"
+        );
+    }
+    Ok(Inspected { db, digest })
+}
+
+/// Copies the store, and returns the copy; `None` if there is no room. A node must start even then, so that space can be freed.
+fn preserve(directory: &Path) -> io::Result<Option<PathBuf>> {
+    let original = directory.with_extension("unopened");
+    // An interrupted start may have changed the store already.
+    if original.try_exists()? {
+        return Ok(Some(original));
+    }
+    let unfinished = copy::unfinished(directory);
+    match files::copy_store(directory, &unfinished) {
+        Ok(()) => fs::rename(unfinished, &original).map(|()| Some(original)),
+        Err(error) if is_exhausted(&error) => {
+            tracing::warn!(%error, "opening the row store without a safety copy");
+            Ok(None)
+        }
+        Err(error) => Err(opening::with_advice(error)),
+    }
+}
+
+/// Returns whether there were any.
+fn remove_damaged_derived_files(directory: &Path) -> io::Result<bool> {
+    let mut damaged = files::list(directory)?;
+    damaged.retain(|file| files::is_derived(file) && files::has_wrong_checksum(file));
+    for file in &damaged {
+        tracing::warn!(file = %file.display(), "a file of the row store is damaged; creating it again");
+        at_path(file, fs::remove_file)?;
+    }
+    Ok(!damaged.is_empty())
+}
+
+/// Returns a store in which all rows can be read, and their digest unless some had to be left out.
+fn open_readable(
+    directory: &Path,
+    cache_bytes: u64,
+    reserved: &ReservedSpace,
+    original: Option<&Path>,
+) -> Result<(sled::Db, Option<u64>), OpenError> {
+    let db = opening::open(directory, cache_bytes, reserved, opening::reread_whole)?;
+    match (digest::measure(&db), original) {
+        (Ok(digest), _) => return Ok((db, Some(digest))),
+        (Err(error), _) if is_external(&error) => return Err(error.into()),
+        (Err(error), None) => return Err(OpenError::Unreadable(error.to_string())),
+        (Err(_), Some(original)) => sync_tree(original)?,
+    }
+    let unfinished = copy::unfinished(directory);
+    let rest = opening::open_unlocked(&unfinished, cache_bytes / 4, |_| Ok(()))?;
+    // Reading from both ends saves everything around one damaged page, and so usually all other partitions.
+    let insert = |key: &[u8], value: &[u8]| rest.insert(key, value).map(drop);
+    for read in [digest::visit(&db, db.iter(), insert), digest::visit(&db, db.iter().rev(), insert)] {
+        read.or_else(|error| if is_external(&error) { Err(error) } else { Ok(()) })?;
+    }
+    rest.flush().map_err(io_error)?;
+    drop((db, rest));
+    sync_tree(&unfinished)?;
+    copy::commit(directory)?;
+    Ok((opening::open(directory, cache_bytes, reserved, |_| Ok(()))?, None))
+}
