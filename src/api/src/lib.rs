@@ -15,6 +15,7 @@ mod replication;
 mod settings;
 mod sources;
 mod templates;
+mod warnings;
 
 pub use access::{
     AuditEntry, AuditResponse, JoinTokenRequest, JoinTokenResponse, KeyChange, KeyList, KeyRequest, KeyResponse,
@@ -41,3 +42,4 @@ pub use sources::{
     SourceStatuses, SourcesResponse,
 };
 pub use templates::{TemplatesChange, TemplatesResponse};
+pub use warnings::{NodeWarning, NodeWarnings};

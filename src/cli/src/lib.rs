@@ -18,5 +18,6 @@ mod record_view;
 mod replication;
 mod retention_view;
 mod source_view;
+mod warning_view;
 
 pub use queries::client::{App, AppsPage};

@@ -65,6 +65,8 @@ pub struct Metrics {
     pub producers: ProducerMetrics,
     /// Bytes of retained events that this node has deleted early for lack of disk space.
     pub events_given_up_bytes: Counter,
+    /// The free bytes below which this node rejects writes.
+    pub disk_reserve_bytes: Level,
     /// Answering questions.
     pub query: QueryMetrics,
     /// Bytes that queries and their unread responses have reserved.
@@ -190,6 +192,8 @@ impl Metrics {
             "events_given_up",
             "Retained events that were deleted early, because the disk was almost full",
         );
+        let help = "The free disk space below which this node rejects writes, so that it can still delete data";
+        let disk_reserve_bytes = byte_metric(&mut registry, "disk_reserve", help);
         let queries = registry.sub_registry_with_prefix("query");
         let query = QueryMetrics::register(queries);
         let query_memory_bytes =
@@ -209,6 +213,7 @@ impl Metrics {
             store,
             producers,
             events_given_up_bytes,
+            disk_reserve_bytes,
             query,
             query_memory_bytes,
             incidents,

@@ -120,7 +120,9 @@ impl Source for NodeSource {
     }
 
     fn damaged_files(&self) -> usize {
-        self.store.partitions().iter().map(|state| damaged_files(state) + events::damage(state).len()).sum()
+        let of_partitions: usize =
+            self.store.partitions().iter().map(|state| damaged_files(state) + events::damage(state).len()).sum();
+        of_partitions + usize::from(hourmark_store::damaged_row_file(&self.store).is_some())
     }
 
     async fn quarantined(&self, entries_max: usize) -> Result<Vec<QuarantinedEntry>, String> {

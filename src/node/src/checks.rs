@@ -2,21 +2,22 @@
 //!
 //! A check can take longer than any request, so checks are numbered and callers poll. All who ask during one check share the next one.
 //!
-//! Between nodes, the request and the response are sealed layouts (version 132, CRC32C) of an optional number and a [`FileCheck`] in postcard.
+//! Between nodes, the request and the response are sealed layouts (version 139, CRC32C) of an optional number and a [`Verdict`] in postcard.
+//! Below feature level 21, they have version 132, and the response is a [`FileCheck`].
 
 use bytes::Bytes;
-use cluster::environment::Environment;
+use cluster::environment::{Environment, is_exhausted};
 use cluster::{Cluster, NodeId, PartitionId, Target};
 use hourmark_api::{FileCheck, ReplicaCheck};
-use hourmark_model::format::NodeRequest;
 use hourmark_model::format::codec::{self, Reader};
-use hourmark_store::{Error, Store, events};
+use hourmark_model::format::{LEVEL_0_5, NodeRequest};
+use hourmark_store::{Error, Store, check_row_files, damaged_row_file, events};
+use std::io;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
 const LAYOUT: &str = "check of replicas";
-const VERSION: u8 = NodeRequest::Check as u8;
 
 /// How long a request waits for the result. This is less than the timeout of one call attempt.
 const WAIT_MAX: Duration = Duration::from_secs(1);
@@ -27,12 +28,24 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often a replica is read if an import or a snapshot keeps changing it.
 const ATTEMPTS_MAX: usize = 3;
 
-/// The start of a problem that affects no rollup. Nodes recognize it by these words, so they must never change.
+/// The start of a problem that affects no rollup. Releases before 0.5.0 recognize it by these words, so they must never change.
 const ONLY_EVENTS: &str = "retained events are damaged";
 
 /// The checks of this node. Cheap to clone.
 #[derive(Clone)]
 pub struct Checks(watch::Sender<Progress>);
+
+/// The number of a check and, once it has finished, the partitions whose rollups are whole.
+type Verdict = (u64, Option<Vec<PartitionId>>);
+
+/// The result of checking one replica.
+enum Finding {
+    Whole,
+    /// The rollups are whole, but `verify` has something to report.
+    Remark(String),
+    /// The rollups are damaged, or cannot be read.
+    Problem(String),
+}
 
 /// Invariant: `finished.number <= begun <= requested <= begun + 1`.
 #[derive(Default)]
@@ -40,6 +53,8 @@ struct Progress {
     requested: u64,
     begun: u64,
     finished: FileCheck,
+    /// The partitions whose rollups that check has found whole.
+    whole: Vec<PartitionId>,
 }
 
 impl Checks {
@@ -65,23 +80,39 @@ impl Checks {
     }
 
     /// Responds to another node.
-    pub async fn serve(&self, request: &[u8]) -> Bytes {
-        let Ok(number) = codec::open(LAYOUT, VERSION, request).and_then(Reader::last_value) else {
+    pub async fn serve(&self, kind: NodeRequest, request: &[u8]) -> Bytes {
+        let Ok(number) = codec::open(LAYOUT, kind as u8, request).and_then(Reader::last_value) else {
             return Bytes::new();
         };
-        codec::seal_value(VERSION, &self.poll(number).await)
+        let check = self.poll(number).await;
+        if kind == NodeRequest::Check {
+            return codec::seal_value(kind as u8, &check);
+        }
+        let verdict: Verdict = (check.number, check.replicas.map(|_| self.0.borrow().whole.clone()));
+        codec::seal_value(kind as u8, &verdict)
     }
 
     async fn run(self, cluster: Cluster, store: Store) {
         let mut requests = self.0.subscribe();
         while requests.wait_for(|progress| progress.requested > progress.begun).await.is_ok() {
             self.0.send_modify(|progress| progress.begun += 1);
+            let unchecked = check_row_files(&store).await.err();
             let mut replicas = Vec::new();
+            let mut whole = Vec::new();
             for partition in cluster.partitions() {
-                replicas.extend(check(&cluster, &store, partition).await);
+                let Some(finding) = check(&cluster, &store, partition, unchecked.as_ref()).await else { continue };
+                if !matches!(finding, Finding::Problem(_)) {
+                    whole.push(partition);
+                }
+                let problem = match finding {
+                    Finding::Whole => None,
+                    Finding::Remark(text) | Finding::Problem(text) => Some(text),
+                };
+                replicas.push(ReplicaCheck { partition: partition.0, problem });
             }
             self.0.send_modify(|progress| {
-                progress.finished = FileCheck { number: progress.begun, replicas: Some(replicas) }
+                progress.finished = FileCheck { number: progress.begun, replicas: Some(replicas) };
+                progress.whole = whole;
             });
         }
     }
@@ -90,21 +121,37 @@ impl Checks {
 /// Has another node read its files, and returns whether its rollups of a partition are whole. Returns `None` if the node does not
 /// respond, or is too old for the request.
 pub async fn is_whole_at(cluster: &Cluster, node: NodeId, partition: PartitionId) -> Option<bool> {
+    let kind = if cluster.feature_level() >= LEVEL_0_5 { NodeRequest::WholeReplicas } else { NodeRequest::Check };
     let mut number: Option<u64> = None;
     loop {
-        let request = codec::seal_value(VERSION, &number);
+        let request = codec::seal_value(kind as u8, &number);
         let response = cluster.call(partition, Target::Node(node), request, Instant::now() + CALL_TIMEOUT).await;
-        match codec::open(LAYOUT, VERSION, &response.unwrap_or_default()).and_then(Reader::last_value) {
-            Ok(FileCheck { replicas: Some(all), .. }) => {
-                let is_whole = |check: &ReplicaCheck| {
-                    check.problem.as_ref().is_none_or(|problem| problem.starts_with(ONLY_EVENTS))
-                };
-                return Some(all.iter().any(|check| check.partition == partition.0 && is_whole(check)));
-            }
-            Ok(running) => number = Some(running.number),
-            Err(_) => return None,
+        match decode_verdict(kind, &response.ok()?)? {
+            (_, Some(whole)) => return Some(whole.contains(&partition)),
+            (running, None) => number = Some(running),
         }
     }
+}
+
+fn decode_verdict(kind: NodeRequest, response: &[u8]) -> Option<Verdict> {
+    let reader = codec::open(LAYOUT, kind as u8, response).ok()?;
+    if kind == NodeRequest::WholeReplicas {
+        return reader.last_value().ok();
+    }
+    // The older response does not say how serious a problem is, so each one counts.
+    let FileCheck { number, replicas } = reader.last_value().ok()?;
+    let whole = |check: ReplicaCheck| check.problem.is_none().then_some(PartitionId(check.partition));
+    Some((number, replicas.map(|all| all.into_iter().filter_map(whole).collect())))
+}
+
+/// Judges a replica whose rollups have passed their check. `unchecked`: why the files of the row store could not be checked.
+fn judge_other_files(store: &Store, partition: PartitionId, unchecked: Option<&io::Error>) -> Finding {
+    let Some(error) = unchecked else {
+        return damaged_events(store, partition).map_or(Finding::Whole, Finding::Remark);
+    };
+    let text = format!("cannot check the files of the row store: {error}");
+    // Moving replicas away is a remedy for a full disk, so it must not wait for free space.
+    if is_exhausted(error) { Finding::Remark(text) } else { Finding::Problem(text) }
 }
 
 fn damaged_events(store: &Store, partition: PartitionId) -> Option<String> {
@@ -114,22 +161,33 @@ fn damaged_events(store: &Store, partition: PartitionId) -> Option<String> {
 }
 
 /// Checks one replica. Returns `None` if this node should not have one.
-async fn check(cluster: &Cluster, store: &Store, partition: PartitionId) -> Option<ReplicaCheck> {
-    let result = |problem| ReplicaCheck { partition: partition.0, problem };
+async fn check(
+    cluster: &Cluster,
+    store: &Store,
+    partition: PartitionId,
+    unchecked: Option<&io::Error>,
+) -> Option<Finding> {
+    // Reading the damaged page would stop the node.
+    if let Some(file) = damaged_row_file(store).filter(|_| cluster.replica(partition).is_some()) {
+        return Some(Finding::Problem(format!(
+            "file {} is damaged; see \"A file is damaged\" in the runbook",
+            file.display()
+        )));
+    }
     for _ in 0..ATTEMPTS_MAX {
         let checked = store.check(partition).await;
         match checked {
-            Err(error @ Error::Damaged { .. }) => return Some(result(Some(error.to_string()))),
+            Err(error @ Error::Damaged { .. }) => return Some(Finding::Problem(error.to_string())),
             // The store has an empty state in place of a lost one, and that passes any check.
             _ if cluster.replica(partition).is_none() => {
-                return cluster.closed_replicas().remove(&partition).map(Some).map(result);
+                return cluster.closed_replicas().remove(&partition).map(Finding::Problem);
             }
-            Ok(()) => return Some(result(damaged_events(store, partition))),
+            Ok(()) => return Some(judge_other_files(store, partition, unchecked)),
             Err(Error::Busy | Error::Replaced | Error::Closed) => {}
-            Err(error) => return Some(result(Some(format!("cannot check partition {partition}: {error}")))),
+            Err(error) => return Some(Finding::Problem(format!("cannot check partition {partition}: {error}"))),
         }
     }
-    Some(result(Some(format!(
+    Some(Finding::Problem(format!(
         "partition {partition} changes too quickly to be checked; retry when imports have ended"
-    ))))
+    )))
 }

@@ -9,7 +9,7 @@ use super::{outcomes, retained};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::environment::{Environment, is_exhausted};
-use cluster::{Cluster, Host, KeySource, NodeId, PartitionId, StateMachine};
+use cluster::{Cluster, Host, KeySource, NodeId, Offset, PartitionId, StateMachine};
 use hourmark_config::NodeConfig;
 use hourmark_incidents::Incidents;
 use hourmark_metrics::{Metrics, StoreMetrics};
@@ -152,11 +152,22 @@ impl ProductHost {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 #[async_trait]
 impl Host for ProductHost {
     async fn open(&self, partition: PartitionId, settings: Bytes) -> io::Result<Arc<dyn StateMachine>> {
+        self.open_before_log(partition, settings, None).await
+    }
+
+    async fn open_before_log(
+        &self,
+        partition: PartitionId,
+        settings: Bytes,
+        purged: Option<Offset>,
+    ) -> io::Result<Arc<dyn StateMachine>> {
         let store = self.store(&ClusterSettings::decode(&settings)?).await?;
-        let machine: Arc<dyn StateMachine> = Arc::new(store.open_partition(partition).await?);
+        let machine: Arc<dyn StateMachine> =
+            Arc::new(hourmark_store::open_before_log(&store, partition, purged).await?);
         #[cfg(feature = "planted-bugs")]
         let machine = super::planted::machine(machine, self.environment.clock.now_ms());
         Ok(machine)
@@ -206,8 +217,8 @@ impl Host for ProductHost {
                 Some(replicas) => replicas.serve(partition, &request).await,
                 None => Bytes::new(),
             },
-            Some(NodeRequest::Check) => match self.checks.get() {
-                Some(checks) => checks.serve(&request).await,
+            Some(kind @ (NodeRequest::Check | NodeRequest::WholeReplicas)) => match self.checks.get() {
+                Some(checks) => checks.serve(kind, &request).await,
                 None => Bytes::new(),
             },
             Some(NodeRequest::DiskShortage) => self.shortage.serve(),

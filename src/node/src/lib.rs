@@ -36,6 +36,7 @@ mod senders;
 mod setting_changes;
 mod shortage;
 mod templates;
+mod warnings;
 
 pub use certificates::ReadFile;
 pub use hourmark_recovery::{AcceptedLoss, MissingPartitions};
@@ -316,6 +317,7 @@ impl Node {
             hourmark_server::query::endpoints(query.clone()),
             hourmark_server::incidents::endpoints(incidents, query),
             admin,
+            warnings::start(environment, &cluster, &store),
             hourmark_server::admin::command_endpoints(commands, stored_settings),
             templates::endpoints(&cluster, &current),
             sources,

@@ -1,4 +1,6 @@
-//! Gives up the oldest retained events before they fill this node's disk, and tells the evaluator about it.
+//! Keeps a reserve of disk space, because the store must write before it can delete. Writes stop when only the reserve is left.
+//!
+//! Before that, the node gives up its oldest retained events, and tells the evaluator about it.
 //!
 //! Retained events are a copy of what the rollups have counted, so they are worth less than the writes that a full disk would reject.
 //!
@@ -12,19 +14,23 @@ use futures::future::join_all;
 use hourmark_detect::Notice;
 use hourmark_metrics::Metrics;
 use hourmark_model::format::{LEVEL_0_4, NodeRequest, codec};
+use hourmark_store::space::{self, Needs};
 use hourmark_store::{Store, events};
 use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
 const VERSION: u8 = NodeRequest::DiskShortage as u8;
 
-/// The reserve for the store is a tenth of the space that the node could use, up to this much. The alert for a low disk comes earlier.
-const STORE_RESERVE_BYTES_MAX: u64 = 1 << 30;
+/// Retained events leave a tenth of the space that the node could use, up to this much. The alert for a low disk comes earlier.
+const EVENTS_MARGIN_BYTES_MAX: u64 = 1 << 30;
 
-/// Measuring lists all files of the node. It is repeated before writes at this rate could have reached the reserve.
-const FILL_BYTES_PER_SECOND: u64 = 100 << 20;
+/// Writes leave a thirty-second of that space, up to this much, for what arrives between two measurements.
+const WRITES_MARGIN_BYTES_MAX: u64 = 512 << 20;
+
+/// Measuring lists all files of the node, so it is rare while there is much room. In between, only the free space is read.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 
@@ -71,30 +77,61 @@ impl Shortage {
 }
 
 impl DiskWatch {
-    /// Starts the tasks. Marks have their own task, because an append may wait for a leader while the disk keeps filling.
+    /// Starts the tasks. Marks and compactions have their own tasks, because they can wait for long while the free space changes.
     pub fn start(self) {
         let tasks = self.environment.tasks.clone();
         tasks.spawn("given-up events", append_missing_marks(self.cluster.clone(), self.store.clone()));
+        let full = Arc::new(Notify::new());
+        tasks.spawn("reclaimed space", reclaim_when_full(self.store.clone(), full.clone()));
         tasks.spawn("disk watch", async move {
             loop {
-                let pause = self.look().await.unwrap_or_else(|error| {
-                    tracing::warn!(%error, "cannot keep disk space free; retrying later");
-                    PAUSE_MAX
-                });
-                sleep(pause).await;
+                if let Err(error) = self.look(&full).await {
+                    tracing::warn!(%error, "cannot keep disk space free; retrying");
+                    sleep(PAUSE_MIN).await;
+                }
             }
         });
     }
 
-    /// Gives up as many events as the reserve needs, and returns when to look again.
-    async fn look(&self) -> io::Result<Duration> {
-        if self.store.partitions().iter().all(|state| !events::mark(state).is_on) {
-            return Ok(PAUSE_MIN);
+    /// Measures the disk, acts on a shortage, and returns when it is time to look again.
+    async fn look(&self, full: &Notify) -> io::Result<()> {
+        let (disk, store) = (self.environment.disk.clone(), self.store.clone());
+        let measure = move || io::Result::Ok((disk.usage()?, space::needs(&store)?));
+        let (usage, needs) = self.environment.tasks.blocking(measure).await?;
+        let mut reserves = Reserves::of(&usage, needs, self.segment_bytes);
+        if cluster::planted::has("keeps-no-reserve") {
+            reserves.writes = 0;
         }
-        let disk = self.environment.disk.clone();
-        let usage = self.environment.tasks.blocking(move || disk.usage()).await?;
-        let reserve = reserve_bytes(&usage, self.segment_bytes);
+        let freed = self.give_up_events(&usage, reserves.events).await?;
 
+        self.metrics.disk_reserve_bytes.set(reserves.writes);
+        if !self.cluster.keep_free(reserves.writes, usage.free_bytes.saturating_add(freed)) {
+            // Each step of a deletion waits for a flush, and a flush lowers the reserve.
+            self.store.request_flush();
+            full.notify_one();
+        }
+        self.wait_for_less_than((usage.free_bytes / 2).max(2 * reserves.events)).await
+    }
+
+    /// Returns when less than this is free, or after [`PAUSE_MAX`].
+    async fn wait_for_less_than(&self, free_bytes: u64) -> io::Result<()> {
+        let deadline = Instant::now() + PAUSE_MAX;
+        loop {
+            sleep(PAUSE_MIN).await;
+            let disk = self.environment.disk.clone();
+            if self.environment.tasks.blocking(move || disk.free_bytes()).await? < free_bytes
+                || Instant::now() >= deadline
+            {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Gives up as many events as `reserve` needs, and returns the freed bytes.
+    async fn give_up_events(&self, usage: &DiskUsage, reserve: u64) -> io::Result<u64> {
+        if self.store.partitions().iter().all(|state| !events::mark(state).is_on) {
+            return Ok(0);
+        }
         let freed = self.give_up_files(reserve.saturating_sub(usage.free_bytes)).await?;
         self.metrics.events_given_up_bytes.inc_by(freed);
         // Consumers can still read the events in memory, so these go only if they may be what a failed flush has no room for.
@@ -104,9 +141,7 @@ impl DiskWatch {
         if freed > 0 || queued > 0 {
             self.note(usage.free_bytes);
         }
-
-        let spare_bytes = usage.free_bytes.saturating_sub(reserve);
-        Ok(Duration::from_secs(spare_bytes / FILL_BYTES_PER_SECOND).clamp(PAUSE_MIN, PAUSE_MAX))
+        Ok(freed)
     }
 
     /// Removes the oldest files of any partitions until they add up to `bytes`, or none is left. Returns their size.
@@ -132,6 +167,15 @@ impl DiskWatch {
     }
 }
 
+async fn reclaim_when_full(store: Store, full: Arc<Notify>) {
+    loop {
+        full.notified().await;
+        if let Err(error) = space::reclaim(&store).await {
+            tracing::warn!(%error, "cannot compact the row store");
+        }
+    }
+}
+
 /// Expires on all replicas what this node has given up. Otherwise a repair or a snapshot would bring the events back.
 async fn append_missing_marks(cluster: Cluster, store: Store) {
     loop {
@@ -146,9 +190,24 @@ async fn append_missing_marks(cluster: Cluster, store: Store) {
     }
 }
 
-/// Returns how much space retained events must leave free: the log's next segment, and room for the store.
-fn reserve_bytes(usage: &DiskUsage, segment_bytes: u64) -> u64 {
-    segment_bytes + (usage.used_bytes.saturating_add(usage.free_bytes) / 10).min(STORE_RESERVE_BYTES_MAX)
+/// How many bytes must stay free.
+struct Reserves {
+    /// Below this, writes are rejected.
+    writes: u64,
+    /// Below this, retained events are given up. It also covers the log's next segment.
+    events: u64,
+}
+
+impl Reserves {
+    fn of(usage: &DiskUsage, needs: Needs, segment_bytes: u64) -> Reserves {
+        let capacity = usage.used_bytes.saturating_add(usage.free_bytes);
+        // A compaction copies only the rows that a deletion has left, so a very large store need not fit twice.
+        let store = needs.flush + needs.segment.max(needs.rows.min(capacity / 4));
+        Reserves {
+            writes: store + (capacity / 32).min(WRITES_MARGIN_BYTES_MAX),
+            events: store + (capacity / 10).min(EVENTS_MARGIN_BYTES_MAX) + segment_bytes,
+        }
+    }
 }
 
 #[cfg(test)]
@@ -156,10 +215,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_reserve_fits_small_disks_and_is_bounded_on_large_ones() {
-        let reserve_mib = |used: u64, free: u64| {
-            reserve_bytes(&DiskUsage { used_bytes: used << 20, free_bytes: free << 20 }, 64 << 20) >> 20
+    fn the_reserves_fit_small_disks_and_are_bounded_on_large_ones() {
+        let reserves_mib = |used: u64, free: u64, rows: u64| {
+            let needs = Needs { flush: 1 << 20, segment: 2 << 20, rows: rows << 20 };
+            let reserves = Reserves::of(&DiskUsage { used_bytes: used << 20, free_bytes: free << 20 }, needs, 64 << 20);
+            [reserves.writes >> 20, reserves.events >> 20]
         };
-        assert_eq!([reserve_mib(130, 100), reserve_mib(5000, 500_000)], [64 + 23, 64 + 1024]);
+        assert_eq!(reserves_mib(220, 100, 1), [3 + 10, 3 + 32 + 64]);
+        assert_eq!(reserves_mib(220, 100, 200), [81 + 10, 81 + 32 + 64]);
+        assert_eq!(reserves_mib(5000, 500_000, 999), [1000 + 512, 1000 + 1024 + 64]);
     }
 }

@@ -55,7 +55,7 @@ pub struct Arguments {
     /// Read the data directory of a stopped node instead of a cluster. Repeat it for each surviving node
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     from_data_dir: Vec<PathBuf>,
-    /// Leave out the routes, labels and minutes in damaged files, and list what is missing. The hours of all apps are kept
+    /// Leave out what only damaged files have, and list what is missing
     #[arg(long, requires = "from_data_dir")]
     skip_damaged: bool,
     /// Back up a partition as empty if no data directory has it. Its events are lost. Implies --skip-damaged

@@ -134,13 +134,20 @@ async fn request_until_removed(client: &Client, path: &str, give_up: Instant) ->
         };
         if Instant::now() >= give_up {
             let advice = "The removal has not finished. Keep the node and its data, and run the command again.";
-            return Err(Failure::new(Exit::Failed, format!("timed out: {pending}\n{advice}")));
+            let reasons = warnings(client).await;
+            return Err(Failure::new(Exit::Failed, format!("timed out: {pending}{reasons}\n{advice}")));
         }
         if printed.as_ref() != Some(&pending) {
             tell(format_args!("waiting: {pending}"));
             printed = Some(pending);
         }
     }
+}
+
+/// Returns the warnings of all nodes, each after a line break. They say why replicas do not move.
+async fn warnings(client: &Client) -> String {
+    let Ok(view) = cluster_view::fetch(client, RESPONSE_TIMEOUT).await else { return String::new() };
+    crate::warning_view::fetch(client, &view).await.iter().flat_map(|warning| ["\n", warning]).collect()
 }
 
 async fn wait_until_empty(client: &Client, view: &ClusterView, node: &NodeView, arguments: &DrainArguments) -> Outcome {
@@ -168,7 +175,7 @@ async fn wait_until_empty(client: &Client, view: &ClusterView, node: &NodeView, 
                  `hourmark status` shows the progress",
                 view.partitions.len()
             );
-            return Err(Failure::new(Exit::Failed, message));
+            return Err(Failure::new(Exit::Failed, message + &warnings(client).await));
         }
         sleep(LOOK_INTERVAL).await;
     }

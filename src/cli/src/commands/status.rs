@@ -1,7 +1,7 @@
 //! `hourmark status`: shows nodes, partitions, leaders, lag and disk usage.
 
 use crate::cluster_view::{ClusterView, NodeNames, NodeView, PartitionView};
-use crate::{cluster_view, receiver_view, record_view, replication, retention_view, source_view};
+use crate::{cluster_view, receiver_view, record_view, replication, retention_view, source_view, warning_view};
 use futures::future::{join_all, join3};
 use hourmark_api::{
     NodeState, NotificationHealth, ProducerRecords, SourceRecords, SourceStatus, SourceStatuses, ZoneStatus,
@@ -86,6 +86,8 @@ async fn execute(arguments: &Arguments) -> Outcome {
         Ok(events) => status.retained_events = events,
         Err(error) => status.cluster_warnings.push(format!("cannot get the state of retained events: {error}")),
     }
+    status.cluster_warnings.extend(warning_view::fetch(&client, &view).await);
+    status.cluster_warnings.extend(warning_view::shared_names(&view));
     output::print(&match format {
         Format::Table => escaped_lines(&status.to_text()),
         Format::Json => json(&status),

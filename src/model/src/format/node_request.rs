@@ -29,6 +29,8 @@ pub enum NodeRequest {
     Attention = 137,
     /// The apps that have sent spans without a request to a node.
     SpanSenders = 138,
+    /// The replicas of a node that a check has found whole.
+    WholeReplicas = 139,
 }
 
 impl NodeRequest {
@@ -47,6 +49,7 @@ impl NodeRequest {
             136 => Some(NodeRequest::Rehearsal),
             137 => Some(NodeRequest::Attention),
             138 => Some(NodeRequest::SpanSenders),
+            139 => Some(NodeRequest::WholeReplicas),
             _ => None,
         }
     }
@@ -59,7 +62,7 @@ mod tests {
     #[test]
     fn each_request_is_read_from_the_byte_that_it_writes() {
         for byte in 0..=u8::MAX {
-            let expected = matches!(byte, 1 | 128..=138).then_some(byte);
+            let expected = matches!(byte, 1 | 128..=139).then_some(byte);
             assert_eq!(NodeRequest::of(&[byte]).map(|request| request as u8), expected);
         }
     }

@@ -61,6 +61,7 @@ impl Requirement {
                 "/metrics"
                 | "/v1/cluster"
                 | "/v1/cluster/sources"
+                | "/v1/cluster/warnings"
                 | "/v1/cluster/source-records"
                 | "/v1/cluster/producer-records"
                 | "/v1/digest"

@@ -13,6 +13,7 @@ mod routes;
 mod settings;
 mod source;
 mod sources;
+mod warnings;
 
 pub use commands::{CommandSender, Outcome};
 pub use eraser::{Eraser, erase_endpoints};
@@ -27,3 +28,4 @@ pub use routes::templates::{TemplateStore, template_endpoints};
 pub use settings::{MinuteChange, SettingsEdit, SettingsStore, SettingsView};
 pub use source::{Progress, Source};
 pub use sources::{SourceAction, SourceCorrector, SourceError, SourceManager};
+pub use warnings::warning_endpoints;

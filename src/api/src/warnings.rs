@@ -1,0 +1,20 @@
+//! What a node knows to need an operator's attention.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// The warnings of one node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct NodeWarnings {
+    /// Empty if all is well.
+    pub warnings: Vec<NodeWarning>,
+}
+
+/// A condition that lasts until an operator acts.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct NodeWarning {
+    /// `clock_wrong`, `expiry_held`, `files_damaged` or `replica_kept`. Later releases may add codes.
+    pub code: String,
+    /// What is wrong, and what to do.
+    pub detail: String,
+}

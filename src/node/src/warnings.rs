@@ -1,0 +1,80 @@
+//! Collects what needs an operator's attention on this node, for `hourmark status`.
+
+use cluster::Cluster;
+use cluster::environment::{Environment, WallClock};
+use hourmark_api::{NodeWarning, NodeWarnings};
+use hourmark_model::domain::EventTime;
+use hourmark_server::http::Endpoints;
+use hourmark_store::{Store, damaged_files, damaged_row_file};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Smaller differences between two readings of the clock are not worth a warning.
+const CLOCK_DIFFERENCE_MIN_MS: u64 = 5000;
+
+/// Within this time after a start, the nodes have normally compared their clocks.
+const LOG_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Starts to log when expiry is held back, which nothing else would show, and returns the route for all warnings.
+pub fn start(environment: &Environment, cluster: &Cluster, store: &Store) -> Endpoints {
+    let (clock, cluster, store) = (environment.clock.clone(), cluster.clone(), store.clone());
+    environment.tasks.spawn("held expiry", log_held_expiry(clock.clone(), cluster.clone()));
+    hourmark_server::admin::warning_endpoints(Arc::new(move || {
+        let kept =
+            cluster.kept_replicas().into_iter().map(|reason| format!("{reason}; `hourmark verify` has the details"));
+        let all = [
+            ("clock_wrong", Vec::from_iter(wrong_clock(&clock))),
+            ("expiry_held", Vec::from_iter(held_expiry(&clock, &cluster))),
+            ("files_damaged", damage(&store)),
+            ("replica_kept", kept.collect()),
+        ];
+        let warnings = all.into_iter().flat_map(|(code, details)| {
+            details.into_iter().map(|detail| NodeWarning { code: code.to_owned(), detail })
+        });
+        NodeWarnings { warnings: warnings.collect() }
+    }))
+}
+
+async fn log_held_expiry(clock: WallClock, cluster: Cluster) {
+    let mut was_held = false;
+    loop {
+        tokio::time::sleep(LOG_INTERVAL).await;
+        let reason = held_expiry(&clock, &cluster);
+        match (&reason, was_held) {
+            (Some(reason), false) => tracing::warn!(reason, "expiry is held back"),
+            (None, true) => tracing::info!("the time is confirmed, and expiry continues"),
+            _ => {}
+        }
+        was_held = reason.is_some();
+    }
+}
+
+fn wrong_clock(clock: &WallClock) -> Option<String> {
+    let own = EventTime(clock.own_ms());
+    let used = EventTime(clock.now_ms());
+    (own.0.abs_diff(used.0) >= CLOCK_DIFFERENCE_MIN_MS)
+        .then(|| format!("its clock shows {own}, but most other clocks show about {used}; synchronize it with NTP"))
+}
+
+fn held_expiry(clock: &WallClock, cluster: &Cluster) -> Option<String> {
+    let now = EventTime(clock.stamp_ms());
+    let confirmed = EventTime(clock.expiry_ms());
+    (now.0.saturating_sub(confirmed.0) >= CLOCK_DIFFERENCE_MIN_MS).then(|| match cluster.status().nodes.len() {
+        1 => format!(
+            "its clock has jumped from {confirmed} to {now}, or the node was off for that long. Nothing expires by the new time until the \
+             node has run for 24 hours. If the time is wrong, correct it. To trust it now, stop the node and delete its file `clock`"
+        ),
+        _ => format!(
+            "its clock shows {now}, which no majority of the nodes confirms, so nothing expires by that time; synchronize the clocks \
+             with NTP, and start or remove the nodes that are down"
+        ),
+    })
+}
+
+fn damage(store: &Store) -> Vec<String> {
+    let rows = damaged_row_file(store).map(|file| format!("file {} is damaged", file.display()));
+    let damaged = store.partitions().into_iter().filter(|state| damaged_files(state) > 0);
+    let segments = damaged
+        .map(|state| format!("partition {} has damaged segment files, which `hourmark verify` names", state.id()));
+    rows.into_iter().chain(segments).map(|what| format!("{what}; see \"A file is damaged\" in the runbook")).collect()
+}
