@@ -105,6 +105,10 @@ pub const SITUATIONS: &[Situation] = &[
         "the operator changes the replication factor of a cluster with zones and retained events",
     ),
     required("erased_on_full_disk", "an erasure is accepted while full disks reject writes"),
+    required(
+        "filled_by_own_writes",
+        "history fills the disks until writes are rejected, and only an erasure frees them",
+    ),
     required("writes_resumed", "writes resume after space was freed on disks that stayed full"),
     required("served_beside_damage", "all nodes serve the other partitions after one was damaged on every node"),
     required("damaged_file_put_back", "a file stays damaged until the operator puts it back"),

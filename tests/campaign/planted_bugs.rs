@@ -81,6 +81,7 @@ const BUGS: &[(&str, &str, &str)] = &[
     ("replays-erased", "replay", "replayed-once"),
     ("counts-only-rollups", "forgetting", "erased-everywhere"),
     ("commands-need-room", "disks-stay-full", "space-recovers"),
+    ("keeps-no-reserve", "history-fills-disks", "space-recovers"),
     ("damage-stops-node", "files-stay-damaged", "keeps-serving"),
     ("home-by-partition", "upgrade-and-restore", "counted-once"),
     ("acknowledges-before-sending", "evaluator-lost", "notified"),

@@ -242,18 +242,32 @@ fn a_file_of_another_cluster_costs_only_its_own_minutes() {
 }
 
 #[test]
-fn a_lost_row_store_fails_verify_and_a_backup_does_not_silently_use_an_older_replica() {
+fn after_the_loss_of_row_stores_a_backup_does_not_silently_use_an_older_replica() {
     let mut cluster = three_with(FLAGS);
     let sample = Sample::load(&cluster);
     cluster.nodes[2].signal("KILL");
     let event = json!({"app_id": "other", "timestamp": sample.first_second * 1000, "response_time_ms": 1});
     cluster.nodes[0].post_surely("test", 2, &format!("{event}\n"));
     cluster.nodes[0].signal("KILL");
-    (0..2).for_each(|node| fs::remove_file(data_directory(&cluster, node).join("rollups/db")).unwrap());
-    let (code, told) = run(&format!("verify --timeout 5s --server {}", cluster.nodes[1].http));
-    assert!(code != 0 && told.contains("rollups/db is missing"), "{told}");
-
     cluster.nodes[1].signal("KILL");
+    (0..2).for_each(|node| fs::remove_file(data_directory(&cluster, node).join("rollups/db")).unwrap());
     let (code, told) = back_up(&cluster, "");
     assert!(code == 2 && told.contains("may lack its newest writes"), "{told}");
+}
+
+#[test]
+fn a_replacement_that_damaged_survivors_block_says_why() {
+    let mut cluster = three_with(FLAGS);
+    Sample::load(&cluster);
+    cluster.nodes[2].signal("KILL");
+    for node in 0..2 {
+        flip(&segments(&cluster, node)[node]);
+    }
+    eventually("the reasons", || {
+        let (code, told) = run(&format!("remove n3 --force --timeout 1s --server {}", cluster.nodes[0].http));
+        assert_ne!(code, 0, "{told}");
+        (told.contains("partition 0 keeps its replica") && told.matches("has damaged segment files").count() == 2)
+            .then_some(())
+    });
+    assert!(cluster.nodes[0].run(0, "status -o table").contains("has damaged segment files"));
 }

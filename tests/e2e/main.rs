@@ -31,6 +31,7 @@ mod otlp;
 mod query_commands;
 mod requests;
 mod route_names;
+mod row_damage;
 mod schema_check;
 mod security;
 #[cfg(feature = "simulation")]
@@ -40,6 +41,7 @@ mod size_limits;
 mod sources;
 mod streaming;
 mod support;
+mod unmounted;
 mod upgrade;
 mod workers;
 mod zones;

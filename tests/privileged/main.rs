@@ -1,11 +1,13 @@
 //! Tests that need more than an ordinary user may have, so a plain `cargo test` leaves them out.
 //!
 //! Run them with `cargo test --workspace --test privileged`. They need Linux, `unshare` with permission to create user, mount and
-//! network namespaces, and a target directory on a disk whose reads the kernel counts. They fail if any of these is missing.
+//! network namespaces, libfaketime, and a target directory on a disk whose reads the kernel counts. They fail if one is missing.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "tests use the real clock and fail by panicking")]
 
+mod clocks;
 mod default_address;
 mod foreign_files;
+mod history;
 mod node;
 mod page_cache;
 mod small_disk;

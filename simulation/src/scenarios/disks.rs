@@ -102,3 +102,11 @@ pub(super) fn rotten_log(seed: u64) -> Plan {
         .at(55_000, Fault::Join)
         .at(75_000, Fault::PowerCutAll { down_ms: 1000 })
 }
+
+pub(super) fn history_fills_disks(seed: u64) -> Plan {
+    let mut plan = Plan::new("history-fills-disks", seed, 8000);
+    plan.nodes = if seed.is_multiple_of(2) { 1 } else { 3 };
+    plan.load = Load { overfills: true, producers: 1, careless: 0, pause_ms: 2000, ..Load::default() };
+    plan.world.segment_kib = 1024;
+    plan.at(3000, Fault::Kill { who: leader(&mut random(seed)), down_ms: 1000 })
+}

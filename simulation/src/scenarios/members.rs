@@ -91,30 +91,26 @@ pub(super) fn log_reverts(seed: u64) -> Plan {
     let mut random = random(seed);
     let mut plan = Plan::new("log-reverts", seed, 36_000);
     plan.partitions = 8;
-    // At this level, a leader drops a replica without checking the others first. On these slow disks, the check would outlast each drain.
-    plan.first_level = Some(10);
+    // A leader checks the files of the other replicas before it drops one. With many files, the check would outlast each drain.
+    plan.world.write_out_ms = 60_000;
     plan.load = Load { deduplicates: true, careless: 0, pause_ms: 400, events_max: 10, ..Load::default() };
     // The node that joins last is not a voter of the metadata group, so each order changes only the partitions.
     let who = Who::Node(4);
     // The slow link delays the replies, and the leader's search for the end of the node's log.
     let slow_link = Fault::SlowLink { who, latency_ms: random.random_range(70..150), ms: 30_000 };
     plan = plan.at(0, Fault::Join).at(4000, slow_link);
-    // With slow disks, the node closes its replicas one by one, and leaders report the previous members for longer.
-    let extra_ms = random.random_range(130..180);
-    for node in 1..=4 {
-        plan = plan.at(4000, Fault::SlowDisk { who: Who::Node(node), extra_ms, ms: 30_000 });
-    }
+    // With a slow disk, the node closes its replicas one by one.
+    plan = plan.at(4000, Fault::SlowDisk { who, extra_ms: random.random_range(130..180), ms: 30_000 });
     for turn in 0..6 {
         let at_ms = 5000 + turn * 5000 + random.random_range(0..500);
-        plan = plan.at(at_ms, Fault::Drain { who, ms: random.random_range(400..1000) });
+        plan = plan.at(at_ms, Fault::Drain { who, ms: random.random_range(900..1500) });
         // The invariants detect an entry that was committed on too few replicas only when the leader is replaced.
         if turn >= 4 {
             let who = Who::Leader { leader_of: random.random_range(0..8) };
             plan = plan.at(at_ms + 3500, Fault::PowerCut { who, down_ms: 1500 });
         }
     }
-    // This upgrades the nodes that have not restarted yet.
-    plan.at(35_900, Fault::PowerCutAll { down_ms: 500 })
+    plan
 }
 
 pub(super) fn node_removed(seed: u64) -> Plan {

@@ -171,6 +171,11 @@ pub const SCENARIOS: &[Scenario] = &[
         plan: disks::disk_full,
     },
     Scenario {
+        name: "history-fills-disks",
+        about: "the cluster's own history fills all disks, and an erasure must free them",
+        plan: disks::history_fills_disks,
+    },
+    Scenario {
         name: "disks-stay-full",
         about: "all disks stay full; an erasure must be accepted, and writes must resume once there is room",
         plan: disks::disks_stay_full,

@@ -133,7 +133,11 @@ pub struct Load {
     /// Whether one more client puts names into every kind of store, erases them, and looks for them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub forgets: bool,
-    /// How long the four clients above rest after each round, in ms. Each of their erasures starts a scrub, which takes long to simulate.
+    /// Whether one more client fills all disks with history after the faults, and then frees space with an erasure alone.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub overfills: bool,
+    /// How long the clients that annotate, replay, trace and forget rest after each round, in ms.
+    /// Each of their erasures starts a scrub, which takes long to simulate.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub rest_ms: u64,
     /// Clients that send each request once, without identity.
@@ -256,6 +260,7 @@ impl Default for Load {
             replays: false,
             traces: false,
             forgets: false,
+            overfills: false,
             rest_ms: 0,
             careless: 1,
             readers: 1,
@@ -364,7 +369,8 @@ impl Plan {
 
     /// Whether the plan has faults that last until the janitor acts.
     pub fn has_janitor(&self) -> bool {
-        self.has(|fault| matches!(fault, Fault::FillDisk { .. } | Fault::DamageEverywhere { .. }))
+        self.load.overfills
+            || self.has(|fault| matches!(fault, Fault::FillDisk { .. } | Fault::DamageEverywhere { .. }))
     }
 
     fn has(&self, is_wanted: impl Fn(&Fault) -> bool) -> bool {

@@ -52,7 +52,7 @@ impl Plan {
             (!self.load.live_apps || self.load.on_call, "live_apps requires on_call"),
             (
                 !self.has_janitor() || self.allows_janitor(),
-                "fill_disk and damage_everywhere cannot be combined with backup, liveness, on_call, impatient, flip_bit, clone or nodes that leave",
+                "overfills, fill_disk and damage_everywhere cannot be combined with backup, liveness, on_call, impatient, flip_bit, clone or nodes that leave",
             ),
             // After a restore, the clients repeat more requests than a tiny table remembers.
             (

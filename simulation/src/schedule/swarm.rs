@@ -137,6 +137,11 @@ pub fn plan(seed: u64) -> Plan {
     if plan.backup.is_none() {
         plan.world.producer_capacity = pick(random, &[None, Some(1), Some(200)]);
     }
+    // With more nodes, the disks would have different partitions, and fill at different times.
+    if plan.nodes_in_the_end() <= 3 && plan.allows_janitor() && !plan.has_janitor() && !plan.sets_factor() {
+        plan.load.overfills = true;
+        plan.world.segment_kib = 1024;
+    }
 
     assert!(plan.steps.iter().all(|step| step.at_ms < plan.load_ms), "seed {seed} has a fault after the load");
     plan.sorted()
@@ -308,6 +313,7 @@ fn load(random: &mut StdRng, load_ms: u64) -> Load {
     // Clients of long runs send less often, because the real time of a run depends on the number of requests.
     let pause_ms = pick(random, &[150, 300, 600]) * (load_ms / 120_000).clamp(1, 12);
     Load {
+        overfills: false,
         impatient: false,
         on_call: false,
         live_apps: false,

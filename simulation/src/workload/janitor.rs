@@ -31,6 +31,9 @@ pub(super) async fn run(mut actor: Actor) {
     if shared.lasting.borrow_mut().put_files_back(&shared.faulty_disks) {
         coverage::reached("damaged_file_put_back");
     }
+    if shared.plan.load.overfills {
+        shared.report(super::overfill::run(&mut actor).await);
+    }
     shared.end_load();
 }
 

@@ -18,6 +18,7 @@ mod live_apps;
 mod on_call;
 mod operator;
 mod otlp;
+mod overfill;
 mod prober;
 mod producer;
 mod reader;

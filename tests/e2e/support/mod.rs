@@ -105,6 +105,8 @@ fn is_ready_line(line: &str) -> bool {
 pub struct Node {
     pub http: String,
     pub cluster: String,
+    /// Its environment variables from the next start on.
+    pub variables: Vec<(&'static str, String)>,
     arguments: Vec<String>,
     log: PathBuf,
     child: Option<Child>,
@@ -128,7 +130,14 @@ impl Node {
                 .into();
         arguments.extend(join.into_iter().flat_map(|member| ["--join".to_owned(), member.to_owned()]));
         arguments.extend(extra.iter().map(|argument| (*argument).to_owned()));
-        Node { http, cluster, arguments, log: directory.join(format!("{}.log", name.replace('/', "-"))), child: None }
+        Node {
+            http,
+            cluster,
+            variables: Vec::new(),
+            arguments,
+            log: directory.join(format!("{}.log", name.replace('/', "-"))),
+            child: None,
+        }
     }
 
     /// Creates a node for this data directory, with other addresses and without a name.
@@ -168,14 +177,18 @@ impl Node {
     /// Starts it and waits until it reports that it serves. Partitions may have no leader yet: writes and queries wait for one, but
     /// `hourmark status` and `/readyz` fail.
     pub fn start(&mut self) {
-        let offset = self.launch();
-        eventually("the ready line", || {
-            let log = std::fs::read_to_string(&self.log).unwrap();
-            if let Some(status) = self.child.as_mut()?.try_wait().unwrap() {
-                panic!("the node ended with {status}:\n{log}");
-            }
-            log[usize::try_from(offset).unwrap()..].lines().any(is_ready_line).then_some(())
-        });
+        if let Err(status) = self.try_start() {
+            panic!("the node ended with {status}:\n{}", self.told());
+        }
+    }
+
+    /// Like [`Node::start`], but returns the exit status if the node ends instead.
+    pub fn try_start(&mut self) -> Result<(), ExitStatus> {
+        let offset = usize::try_from(self.launch()).unwrap();
+        eventually("the ready line", || match self.child.as_mut()?.try_wait().unwrap() {
+            Some(status) => Some(Err(status)),
+            None => self.told()[offset..].lines().any(is_ready_line).then_some(Ok(())),
+        })
     }
 
     /// Starts its process. Returns where its lines begin in the log.
@@ -196,7 +209,7 @@ impl Node {
     fn spawn(&mut self, log: Stdio) {
         let mut command = Command::new(binary());
         // It would add a second and a half to every test.
-        command.env("HOURMARK_FOUNDING_WAIT", "off");
+        command.env("HOURMARK_FOUNDING_WAIT", "off").envs(self.variables.iter().cloned());
         let child = command.args(&self.arguments).stdin(Stdio::null()).stdout(Stdio::null()).stderr(log).spawn();
         self.child = Some(child.unwrap());
     }
