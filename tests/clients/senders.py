@@ -14,6 +14,7 @@ import argparse
 import contextlib
 import json
 import os
+import re
 import socket
 import subprocess
 import sys
@@ -85,6 +86,10 @@ class Case:
         expect("counted events", self.cluster.result(f"/v1/hours/{HOUR}?app_id={self.app}")["count"], count)
 
 
+def logged_drops(log):
+    return [int(count) for count in re.findall(r"dropped (\d+) events", log)]
+
+
 def exit_flushes_past_a_node_that_is_down(case):
     for _ in range(2):
         driver = case.start(case.closed_url, case.proxy.url)
@@ -105,9 +110,27 @@ def a_full_buffer_drops_events_and_drains_in_batches(case):
     expect("counts in the outage", driver.run("record 9999 1.5"), (0, kept, 10_000 - kept))
     end_outage()
     expect("counts after the outage", driver.run("close"), (kept, 0, 10_000 - kept))
-    assert f"dropped {10_000 - kept} events" in driver.exit()
+    expect("logged drops", sum(logged_drops(driver.exit())), 10_000 - kept)
     assert max(len(attempt.body) for attempt in case.proxy.attempts) < BATCH_BYTES + line_bytes
     case.expect_counted(kept)
+
+
+def a_process_killed_in_an_outage_has_logged_its_drops(case):
+    releases = [threading.Event() for _ in range(4)]
+    for release in releases:
+        case.cleanup.callback(release.set)
+        case.proxy.faults.append(Fault(503, hold=release))
+    driver = case.start(buffer_bytes=250)
+    driver.run("record 1 1.5")
+    assert case.proxy.holding.wait(PATIENCE), "nothing was sent in the background"
+    expect("counts with a full buffer", driver.run("record 1 1.5"), (0, 2, 0))
+    for drops, release in zip([5, 0, 3], releases[:-1], strict=True):
+        driver.run(f"record {drops} 1.5")
+        case.proxy.holding.clear()
+        release.set()
+        assert case.proxy.holding.wait(PATIENCE), "the batch was not retried"
+    driver.process.kill()
+    expect("one line for each attempt with new drops", logged_drops(driver.process.communicate()[1]), [5, 3])
 
 
 def sending_frees_the_buffer(case):
@@ -189,6 +212,7 @@ def a_forked_child_sends_only_its_own_events(case):
 SCENARIOS = [
     exit_flushes_past_a_node_that_is_down,
     a_full_buffer_drops_events_and_drains_in_batches,
+    a_process_killed_in_an_outage_has_logged_its_drops,
     sending_frees_the_buffer,
     retries_count_once,
     a_retry_waits_for_retry_after,

@@ -128,7 +128,7 @@ public final class HourmarkSender implements AutoCloseable {
         try {
             while (!Thread.interrupted()) {
                 var batch = awaitBatch();
-                if (!batch.isEmpty()) settle(batch.size(), producer.deliver(batch));
+                if (!batch.isEmpty()) settle(batch.size(), producer.deliver(batch, this::logDrops));
                 logDrops();
             }
         } catch (InterruptedException e) {
@@ -213,7 +213,7 @@ public final class HourmarkSender implements AutoCloseable {
         }
 
         /** Retries until a response is final. Returns the number of acknowledged events. */
-        int deliver(List<String> batch) throws InterruptedException {
+        int deliver(List<String> batch, Runnable logDrops) throws InterruptedException {
             sequence++;
             for (long backoffMs = BACKOFF_MS_MIN; ; backoffMs = Math.min(2 * backoffMs, BACKOFF_MS_MAX)) {
                 var response = post(String.join("", batch));
@@ -223,6 +223,7 @@ public final class HourmarkSender implements AutoCloseable {
                     return batch.size() - rejected.getAsInt();
                 }
                 if (backoffMs == BACKOFF_MS_MIN) warn("retrying a batch: " + response.status() + " " + response.text());
+                logDrops.run(); // The process may be killed before the outage ends. The backoff limits the rate.
                 Collections.rotate(nodes, -1);
                 long jitteredMs = ThreadLocalRandom.current().nextLong(backoffMs / 2, backoffMs);
                 Thread.sleep(Math.max(jitteredMs, Math.min(response.retryAfterMs(), RETRY_AFTER_MS_MAX)));

@@ -86,7 +86,7 @@ export class Sender {
     while (!this.#closing.signal.aborted || this.#lines.length) {
       if (this.#bufferBytes < BATCH_BYTES) await pause(INTERVAL_MS, this.#closing.signal);
       const batch = this.#takeBatch();
-      const sent = batch.length ? await producer.deliver(batch) : 0;
+      const sent = batch.length ? await producer.deliver(batch, () => this.#logDrops()) : 0;
       this.#counts.sent += sent;
       this.#counts.pending -= batch.length;
       this.#counts.dropped += batch.length - sent;
@@ -134,9 +134,10 @@ class Producer {
   /**
    * Retries until a response is final or the sender stops.
    * @param {string[]} batch
+   * @param {() => void} logDrops
    * @returns {Promise<number>} The number of acknowledged events.
    */
-  async deliver(batch) {
+  async deliver(batch, logDrops) {
     this.#sequence += 1;
     for (let backoffMs = BACKOFF_MS_MIN; !this.#stopped.aborted; backoffMs = Math.min(2 * backoffMs, BACKOFF_MS_MAX)) {
       const response = await this.#post(batch.join(""));
@@ -147,6 +148,7 @@ class Producer {
         return batch.length - rejected;
       }
       if (backoffMs === BACKOFF_MS_MIN) console.warn(`hourmark: retrying a batch: ${summary}`);
+      logDrops(); // The process may be killed before the outage ends. The backoff limits the rate.
       this.#urlIndex = (this.#urlIndex + 1) % this.#urls.length;
       await pause(Math.max(backoffMs * (0.5 + Math.random() / 2), Math.min(response.retryAfterMs, RETRY_AFTER_MS_MAX)), this.#stopped);
     }

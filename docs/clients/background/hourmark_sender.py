@@ -14,7 +14,7 @@ import os
 import random
 import threading
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import NamedTuple
 from urllib.parse import urlsplit
 
@@ -112,7 +112,7 @@ class Sender:
             if self._buffer_bytes < _BATCH_BYTES:
                 self._closing.wait(_INTERVAL_SECONDS)
             batch = self._take_batch()
-            sent = producer.deliver(batch) if batch else 0
+            sent = producer.deliver(batch, self._log_drops) if batch else 0
             with self._lock:
                 if self._stopped.is_set():
                     return
@@ -149,7 +149,7 @@ class _Producer:
         if key := os.environ.get("HOURMARK_KEY", "").strip():
             self._headers["Authorization"] = f"Bearer {key}"
 
-    def deliver(self, batch: list[bytes]) -> int:
+    def deliver(self, batch: list[bytes], log_drops: Callable[[], None]) -> int:
         """Retries until a response is final or the sender stops. Returns the number of acknowledged events."""
         self._sequence += 1
         backoff = _BACKOFF_SECONDS_MIN
@@ -162,6 +162,7 @@ class _Producer:
                 return len(batch) - rejected
             if backoff == _BACKOFF_SECONDS_MIN:
                 _log.warning("hourmark: retrying a batch: %d %.1000s", response.status, response.text)
+            log_drops()  # The process may be killed before the outage ends. The backoff limits the rate.
             self._urls.rotate(-1)
             self._stopped.wait(max(backoff * random.uniform(0.5, 1), min(response.retry_after_seconds, _RETRY_AFTER_SECONDS_MAX)))
             backoff = min(2 * backoff, _BACKOFF_SECONDS_MAX)

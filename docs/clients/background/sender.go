@@ -111,14 +111,17 @@ func (s *Sender) Close() {
 func (s *Sender) run(ctx context.Context, producer *producer) {
 	defer close(s.done)
 	var droppedLogged int64
-	for s.awaitBatch() {
-		if body, events := s.takeBatch(); events > 0 {
-			s.settle(events, producer.deliver(ctx, body, events))
-		}
+	logDrops := func() {
 		if dropped := s.Counts().Dropped; dropped > droppedLogged {
 			log.Printf("hourmark: dropped %d events", dropped-droppedLogged)
 			droppedLogged = dropped
 		}
+	}
+	for s.awaitBatch() {
+		if body, events := s.takeBatch(); events > 0 {
+			s.settle(events, producer.deliver(ctx, body, events, logDrops))
+		}
+		logDrops()
 	}
 }
 
@@ -186,7 +189,7 @@ func newProducer(urls []string) (*producer, error) {
 }
 
 // deliver retries until a response is final or the context ends. It returns the number of acknowledged events.
-func (p *producer) deliver(ctx context.Context, body []byte, events int64) int64 {
+func (p *producer) deliver(ctx context.Context, body []byte, events int64, logDrops func()) int64 {
 	p.sequence++
 	for backoff := backoffMin; ctx.Err() == nil; backoff = atMost(2*backoff, backoffMax) {
 		response := p.post(ctx, body)
@@ -199,6 +202,7 @@ func (p *producer) deliver(ctx context.Context, body []byte, events int64) int64
 		if backoff == backoffMin {
 			log.Printf("hourmark: retrying a batch: %d %.1000s", response.status, response.text)
 		}
+		logDrops() // The process may be killed before the outage ends. The backoff limits the rate.
 		p.urlIndex = (p.urlIndex + 1) % len(p.urls)
 		jittered := backoff/2 + time.Duration(rand.Int63n(int64(backoff/2)))
 		pause(jittered+atMost(response.retryAfter, retryAfterMax), ctx.Done())
