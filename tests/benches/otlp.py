@@ -104,27 +104,36 @@ class Request:
             sent += os.sendfile(connection.fileno(), self.rest, sent, self.rest_bytes - sent)
 
 
-def read_response(reader: BinaryIO) -> tuple[int, bytes]:
-    """Returns the status and the body. `http.client` would take more CPU than sending the request."""
+def read_response(reader: BinaryIO) -> tuple[int, bytes, bool]:
+    """Returns the status, the body, and whether to reconnect. `http.client` would take more CPU than sending the request."""
     status_line = reader.readline()
     if not status_line:
         raise SystemExit("a node closed the connection")
     length = 0
+    is_closing = False
     while line := reader.readline().strip().lower():
         if line.startswith(b"content-length:"):
             length = int(line.partition(b":")[2])
-    return int(status_line.split()[1]), reader.read(length)
+        elif line == b"connection: close":
+            is_closing = True
+    return int(status_line.split()[1]), reader.read(length), is_closing
 
 
 def send(port: int, exports: list[Request], numbers: range) -> None:
-    """Sends one export for each number, which becomes its new span ID."""
-    with socket.create_connection(("127.0.0.1", port)) as connection, connection.makefile("rb") as reader:
-        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        for number, request in zip(numbers, itertools.cycle(exports)):
-            request.send(connection, number)
-            status, body = read_response(reader)
-            if status != 200:
-                raise SystemExit(f"an export failed with status {status}: {body!r}; after 429 or 503, try fewer --connections")
+    """Sends one export for each number, which becomes its new span ID. Reconnects after `Connection: close`."""
+    remaining = zip(numbers, itertools.cycle(exports))
+    while True:
+        with socket.create_connection(("127.0.0.1", port)) as connection, connection.makefile("rb") as reader:
+            connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            for number, request in remaining:
+                request.send(connection, number)
+                status, body, is_closing = read_response(reader)
+                if status != 200:
+                    raise SystemExit(f"an export failed with status {status}: {body!r}; after 429 or 503, try fewer --connections")
+                if is_closing:
+                    break
+            else:
+                return
 
 
 def ingest(cluster: harness.Cluster, exports: list[Request], numbers: range, connections: int) -> int:

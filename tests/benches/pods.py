@@ -25,6 +25,8 @@ INTERVAL_SECONDS = 5
 WARM_UP_SECONDS = 20
 EXPORT_REQUESTS = 10
 
+Connection = tuple[asyncio.StreamReader, asyncio.StreamWriter]
+
 
 def export(pod: int, draw: random.Random) -> bytes:
     names = {"service.name": f"service-{pod // 10}", "service.version": "1.4.0", "service.instance.id": f"pod-{pod}"}
@@ -33,13 +35,18 @@ def export(pod: int, draw: random.Random) -> bytes:
     return otlp.head(body) + body
 
 
-async def post(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, request: bytes) -> None:
-    """Sends an encoded HTTP request, and ends the script unless it succeeds."""
+async def post(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, request: bytes) -> Connection:
+    """Sends an encoded HTTP request, and ends the script unless it succeeds. Returns the connection for the next request."""
     writer.write(request)
     head = (await reader.readuntil(b"\r\n\r\n")).lower()
     body = await reader.readexactly(int(head.partition(b"content-length:")[2].split()[0]))
     if head.split()[1] != b"200":
         raise SystemExit(f"an export failed: {head + body!r}")
+    if b"\r\nconnection: close\r\n" not in head:
+        return reader, writer
+    host, port = writer.get_extra_info("peername")
+    writer.close()
+    return await asyncio.open_connection(host, port)
 
 
 def allow_many_connections() -> None:
@@ -56,7 +63,7 @@ async def run_pod(pod: int, port: int, exports: int, waits: list[float]) -> None
         await asyncio.sleep(first + number * INTERVAL_SECONDS - time.monotonic())
         request = export(pod, draw)
         began = time.monotonic()
-        await post(reader, writer, request)
+        reader, writer = await post(reader, writer, request)
         waits.append(time.monotonic() - began)
     writer.close()
 

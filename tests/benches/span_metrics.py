@@ -108,7 +108,7 @@ def send(system: System, exports: list[Iterable[bytes]], interval_seconds: float
         await asyncio.sleep(due - time.monotonic())
         for request in exports[number]:
             await asyncio.sleep(due - time.monotonic())
-            await post(reader, writer, request)
+            reader, writer = await post(reader, writer, request)
             due += interval_seconds
         writer.close()
 
