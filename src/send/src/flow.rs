@@ -326,6 +326,15 @@ impl Flow<'_> {
         if (is_sequence_rejected || is_too_large) && self.may_fall_back(piece) {
             return Err(Abort::NeedsSmallBodies);
         }
+        if matches!(&error, Error::Refused(response) if response.code == "sequence_expired") {
+            let message = format!(
+                "{} was sent before, but the cluster no longer remembers which of its requests were counted (sequence_expired). \
+                 Nothing has counted twice. If that run did not finish, erase its events, and then send the input with {}.",
+                self.name,
+                if self.is_of_content { "--again" } else { "a new --producer" }
+            );
+            return Err(Abort::Final(Failure::new(Exit::Failed, message)));
+        }
         if is_sequence_rejected && self.is_of_content {
             return Err(Abort::Final(Failure::new(Exit::Failed, format!("{} {SENT_BEFORE}", self.name))));
         }

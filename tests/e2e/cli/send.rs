@@ -12,6 +12,23 @@ use hourmark::format::Batch;
 use serde_json::json;
 use std::sync::Arc;
 
+#[test]
+fn a_forgotten_sequence_gets_no_advice_to_resume() {
+    let expired = || async { (StatusCode::CONFLICT, Json(json!({"code": "sequence_expired", "detail": "forgotten"}))) };
+    let server = crate::support::serve(Router::new().route("/v1/events", post(expired)));
+    let input = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&input, crate::support::event("shop", "2026-03-01T10:15:03Z", "1")).unwrap();
+    for flags in [&[][..], &["--producer", "import"]] {
+        let output =
+            crate::support::hourmark(&[&["send", input.path().to_str().unwrap(), "--server", &server], flags].concat());
+        let told = String::from_utf8(output.stderr).unwrap();
+        assert!(
+            output.status.code() == Some(1) && told.contains("no longer remembers") && !told.contains("resume"),
+            "{told}"
+        );
+    }
+}
+
 /// `count` events, one per line.
 fn events(count: usize) -> String {
     (1_795_378_503_000..)
