@@ -2,7 +2,7 @@
 //!
 //! The node compares its clock with the time that has passed since it last trusted it. After a large jump, it keeps expiring by the old
 //! time for [`WAIT`], so that an operator can correct the clock. The file `clock` carries this across restarts, where a long downtime
-//! looks the same as a jump.
+//! looks the same as a jump. In a larger cluster, the file tells which of two clocks that disagree has jumped.
 
 use crate::membership::file::{self, Kind};
 use crate::node::Node;
@@ -21,7 +21,7 @@ const WAIT: Duration = Duration::from_hours(24);
 
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The file is written again when the trusted time has advanced by this much.
+/// The file is written again when the trusted time has changed by this much.
 const SAVE_INTERVAL: Duration = Duration::from_mins(10);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,8 +40,8 @@ impl Trust {
     /// Returns what holds when the clock shows `now`, after the node has run for `elapsed`.
     fn after(self, elapsed: Duration, now: Duration) -> Trust {
         let next = Trust { reached: self.reached + elapsed, waited: self.waited + elapsed };
-        // A clock that is behind must not make its correction look like a jump.
-        if now > next.reached + JUMP_MAX && next.waited < WAIT { next } else { Trust::of(now.max(next.reached)) }
+        // The trusted time also follows a clock that goes back, because it may have been the earlier reading that was wrong.
+        if now > next.reached + JUMP_MAX && next.waited < WAIT { next } else { Trust::of(now) }
     }
 }
 
@@ -54,28 +54,27 @@ pub async fn start(node: &Arc<Node>) {
     });
     let now = clock.since_epoch();
     let trust = stored.unwrap_or(Trust::of(now)).after(Duration::ZERO, now);
-    clock.confirm(if is_single(node) { trust.reached } else { Duration::ZERO });
+    clock.confirm(if is_single(node) { trust.reached } else { stored.map_or(Duration::ZERO, |stored| stored.reached) });
     node.spawn("clock", run(node.clone(), trust));
 }
 
 async fn run(node: Arc<Node>, mut trust: Trust) {
     let clock = &node.environment().clock;
-    let mut next_save = Duration::ZERO;
+    let mut saved = Duration::ZERO;
     let mut looked = Instant::now();
     loop {
         let elapsed = std::mem::replace(&mut looked, Instant::now()).elapsed();
         if is_single(&node) {
             trust = trust.after(elapsed, Duration::from_millis(clock.own_ms()));
             clock.confirm(trust.reached);
-            if trust.reached >= next_save {
-                next_save = trust.reached + SAVE_INTERVAL;
-                if let Err(error) = file::write(node.environment(), FILE, &trust).await {
-                    tracing::warn!(%error, "cannot record the time; retrying later");
-                }
-            }
         } else {
-            // The other nodes may be removed later.
             trust = Trust::of(Duration::from_millis(clock.expiry_ms()));
+        }
+        if trust.reached.abs_diff(saved) >= SAVE_INTERVAL {
+            saved = trust.reached;
+            if let Err(error) = file::write(node.environment(), FILE, &trust).await {
+                tracing::warn!(%error, "cannot record the time; retrying later");
+            }
         }
         sleep(LOOK_INTERVAL).await;
     }
@@ -98,6 +97,6 @@ mod tests {
         assert_eq!(waiting.reached, hours(1023));
         assert_eq!(waiting.after(hours(1), hours(9001)), Trust::of(hours(9001)));
         assert_eq!(waiting.after(hours(1), hours(1024)), Trust::of(hours(1024)));
-        assert_eq!(start.after(hours(1), hours(0)).after(hours(1), hours(1002)), Trust::of(hours(1002)));
+        assert_eq!(start.after(hours(1), hours(0)).after(hours(1), hours(1002)).reached, hours(1));
     }
 }

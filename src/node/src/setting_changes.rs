@@ -4,7 +4,7 @@ use super::commands::{APPEND_TIMEOUT, REPLICAS_TIMEOUT, not_appended};
 use super::retained;
 use async_trait::async_trait;
 use cluster::Cluster;
-use hourmark_model::domain::Expiry;
+use hourmark_model::domain::{EventTime, Expiry};
 use hourmark_model::format::RetentionMark;
 use hourmark_query::Conditions as _;
 use hourmark_server::admin::{CommandError, SettingsEdit, SettingsStore, SettingsView};
@@ -41,7 +41,8 @@ pub struct StoredSettings {
 impl SettingsStore for StoredSettings {
     fn current(&self) -> SettingsView {
         let Revision { expiry, settings } = self.current.get().unwrap_or_default();
-        self.view(expiry.revision, &settings)
+        // A dry run must also count what expires only once the clock is confirmed.
+        self.view(expiry.revision, &settings, self.current.now())
     }
 
     async fn change(&self, edit: &SettingsEdit, base: Option<u64>) -> Result<SettingsView, CommandError> {
@@ -54,14 +55,14 @@ impl SettingsStore for StoredSettings {
             let mark = RetentionMark::switch(revision, after.events.retains_events(), self.current.now().0);
             retained::mark_all(&self.cluster, mark).await.map_err(not_appended)?;
         }
-        Ok(self.view(revision, &after))
+        Ok(self.view(revision, &after, self.current.expiry_time()))
     }
 }
 
 impl StoredSettings {
-    fn view(&self, revision: u64, settings: &Settings) -> SettingsView {
+    fn view(&self, revision: u64, settings: &Settings, now: EventTime) -> SettingsView {
         SettingsView {
-            expiry: Expiry { revision, retention: settings.retention.clone(), now: self.current.expiry_time().hour() },
+            expiry: Expiry { revision, retention: settings.retention.clone(), now: now.hour() },
             window: settings.window,
             minutes: self.current.has_breakdowns().then_some(settings.minutes),
             labels: self.current.has_labels().then_some(settings.labels),

@@ -65,8 +65,8 @@ fn held_expiry(clock: &WallClock, cluster: &Cluster) -> Option<String> {
              node has run for 24 hours. If the time is wrong, correct it. To trust it now, stop the node and delete its file `clock`"
         ),
         _ => format!(
-            "its clock shows {now}, which no majority of the nodes confirms, so nothing expires by that time; synchronize the clocks \
-             with NTP, and start or remove the nodes that are down"
+            "its clock shows {now}, which no majority of the nodes confirms, so nothing expires by that time. Either this \
+             clock is ahead, or another one is behind. Synchronize them with NTP, and start or remove the nodes that are down"
         ),
     })
 }

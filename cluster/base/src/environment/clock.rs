@@ -15,6 +15,10 @@ use tokio::time::Instant;
 /// How far a clock may be from the others': more than the error of synchronised clocks and the delay of messages together.
 const TOLERANCE: Duration = Duration::from_secs(10);
 
+/// A clock that no majority confirms still stamps log entries if it is at most this far beyond the confirmed time. It is then more likely
+/// that the cluster was down and another clock is behind, and an early stamp would cost events their minutes.
+const PLAUSIBLE_LEAD: Duration = Duration::from_hours(24);
+
 /// Tells the wall-clock time.
 pub trait Clock: Send + Sync + 'static {
     /// Time since the Unix epoch, UTC.
@@ -48,7 +52,7 @@ struct Others {
     bounds: Mutex<Option<Bounds>>,
     /// The latest time that was confirmed, and when. `None` if nobody confirms this clock.
     confirmed: Mutex<Option<(Duration, Instant)>>,
-    /// Whether the confirmed time comes from a majority, and contradicts the time that the node uses.
+    /// Whether the confirmed time comes from a majority, and the node's time is implausibly far beyond it.
     is_disputed: AtomicBool,
 }
 
@@ -112,9 +116,10 @@ impl WallClock {
         let Some(&reached) = clocks.iter().nth_back(majority - 1) else { return };
         let mut confirmed = lock(&self.others.confirmed);
         // Responses arrive one by one, and the first may be from a clock that is behind.
-        let reached = confirmed.map_or(reached, |(time, at)| reached.max(time + at.elapsed()));
+        let reached =
+            confirmed.map_or(reached, |(time, at)| reached.max((time + at.elapsed()).min(self.since_epoch())));
         *confirmed = Some((reached, Instant::now()));
-        self.others.is_disputed.store(self.since_epoch() > reached + TOLERANCE, Ordering::Relaxed);
+        self.others.is_disputed.store(self.since_epoch() > reached + PLAUSIBLE_LEAD, Ordering::Relaxed);
     }
 
     /// What the node's own clock shows, right or wrong, in ms since the Unix epoch: other nodes compare their clocks with it.
@@ -169,6 +174,23 @@ fn whole_ms(time: Duration) -> u64 {
 mod tests {
     use super::*;
     use std::sync::atomic::AtomicU64;
+
+    #[tokio::test(start_paused = true)]
+    async fn of_two_clocks_that_disagree_the_plausible_one_stamps_entries_and_neither_expires_more() {
+        struct Fixed(Duration);
+        impl Clock for Fixed {
+            fn since_epoch(&self) -> Duration {
+                self.0
+            }
+        }
+        for (own, other, expected) in [(9000, 1002, [1002, 1002]), (1002, 9000, [1002, 1002]), (1002, 5, [1002, 1000])]
+        {
+            let clock = WallClock::new(Fixed(Duration::from_hours(own)));
+            clock.confirm(Duration::from_hours(1000));
+            clock.compare(vec![Duration::from_hours(other)], 3);
+            assert_eq!([clock.entry_ms(), clock.expiry_ms()].map(|ms| ms / 3_600_000), expected, "{own}, {other}");
+        }
+    }
 
     const HOUR: u64 = 3600;
 
