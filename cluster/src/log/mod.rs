@@ -48,6 +48,7 @@ pub use error::Error;
 pub use group_state::GroupState;
 pub use record::Record;
 pub use segment::Done;
+pub(crate) use segment::generation_of;
 pub use shared::Activity;
 pub use state::{NeededPurge, Space};
 

@@ -54,11 +54,15 @@ pub async fn inspect(environment: &Environment, config: &Config) -> Result<Found
 
 /// A file or directory that exists only if a node has run here.
 fn data_of_a_node(disk: &dyn Disk, config: &Config) -> io::Result<Option<String>> {
-    for directory in std::iter::once(&config.log.directory).chain(&config.store_directory) {
-        // Hidden files, such as `.keep` and `.DS_Store`, come from other programs.
-        if disk.list(directory)?.iter().any(|name| !name.starts_with('.')) {
-            return Ok(Some(format!("{}/", directory.display())));
-        }
+    let log = &config.log.directory;
+    if disk.list(log)?.iter().any(|name| crate::log::generation_of(name).is_some()) {
+        return Ok(Some(format!("{}/", log.display())));
+    }
+    // Only the product knows the names of its files, but hidden ones, such as `.keep` and `.DS_Store`, come from other programs.
+    if let Some(store) = &config.store_directory
+        && disk.list(store)?.iter().any(|name| !name.starts_with('.'))
+    {
+        return Ok(Some(format!("{}/", store.display())));
     }
     let has_metadata = disk.list(Path::new(""))?.iter().any(|name| name == machine::PATH);
     Ok(has_metadata.then(|| machine::PATH.to_owned()))

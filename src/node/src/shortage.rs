@@ -171,7 +171,7 @@ async fn reclaim_when_full(store: Store, full: Arc<Notify>) {
     loop {
         full.notified().await;
         if let Err(error) = space::reclaim(&store).await {
-            tracing::warn!(%error, "cannot compact the row store");
+            tracing::warn!(%error, "cannot compact the row store; delete more data, or enlarge the disk");
         }
     }
 }
@@ -201,8 +201,8 @@ struct Reserves {
 impl Reserves {
     fn of(usage: &DiskUsage, needs: Needs, segment_bytes: u64) -> Reserves {
         let capacity = usage.used_bytes.saturating_add(usage.free_bytes);
-        // A compaction copies only the rows that a deletion has left, so a very large store need not fit twice.
-        let store = needs.flush + needs.segment.max(needs.rows.min(capacity / 4));
+        // A copy of the rows can be as large as their files. It begins after the segments have been rewritten.
+        let store = needs.flush + needs.segment.max(needs.rows);
         Reserves {
             writes: store + (capacity / 32).min(WRITES_MARGIN_BYTES_MAX),
             events: store + (capacity / 10).min(EVENTS_MARGIN_BYTES_MAX) + segment_bytes,
@@ -222,7 +222,7 @@ mod tests {
             [reserves.writes >> 20, reserves.events >> 20]
         };
         assert_eq!(reserves_mib(220, 100, 1), [3 + 10, 3 + 32 + 64]);
-        assert_eq!(reserves_mib(220, 100, 200), [81 + 10, 81 + 32 + 64]);
+        assert_eq!(reserves_mib(220, 100, 200), [201 + 10, 201 + 32 + 64]);
         assert_eq!(reserves_mib(5000, 500_000, 999), [1000 + 512, 1000 + 1024 + 64]);
     }
 }

@@ -12,7 +12,7 @@ const DIRECTORIES: [&str; 4] = ["log", hourmark_store::DIRECTORY, "rollups.new",
 
 /// The names and the extensions of the files that a backup reads. Others only reserve disk space, or belong to other programs.
 const NAMES: [&str; 4] = ["metadata", "rollups.redo", "conf", "db"];
-const PREFIXES: [&str; 4] = ["rollups.damaged", "rollups.digest", "rollups.manifest-", "snap."];
+const PREFIXES: [&str; 3] = ["rollups.damaged", "rollups.digest", "rollups.manifest-"];
 const EXTENSIONS: [&str; 2] = [".log", ".segment"];
 
 /// Creates a directory that only this user can access.
@@ -75,11 +75,13 @@ fn copy_into(path: &Path, directory: &Path) -> io::Result<()> {
 }
 
 fn is_own(name: &str) -> bool {
-    let is_blob = name == "blobs" || name.parse::<u64>().is_ok();
-    is_blob
+    let is_number = |text: &str| text.split('-').all(|part| part.parse::<u64>().is_ok());
+    name == "blobs"
+        || is_number(name)
+        || hourmark_store::rows::sled::is_snapshot(name)
         || NAMES.contains(&name)
         || PREFIXES.iter().any(|prefix| name.starts_with(prefix))
-        || EXTENSIONS.iter().any(|extension| name.ends_with(extension))
+        || EXTENSIONS.iter().any(|extension| name.strip_suffix(extension).is_some_and(is_number))
 }
 
 #[cfg(test)]

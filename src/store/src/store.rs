@@ -315,7 +315,13 @@ impl Store {
     }
 
     /// Removes stores that were moved aside more than a week ago, if anything was ever erased: they may still have it.
+    /// Also removes the safety copy of a start, once all partitions are verified. No replica may be waiting to be rebuilt.
     pub async fn remove_asides(&self) -> io::Result<()> {
+        if let Some(sled) = self.shared.sled.clone().filter(|_| self.shared.upkeeps_left.load(Ordering::Relaxed) == 0) {
+            let has_removed = self.shared.environment.tasks.blocking(move || sled.rows.remove_safety_copy()).await?;
+            // The copy may have taken the room for a compaction.
+            self.shared.has_swept.fetch_or(has_removed, Ordering::Relaxed);
+        }
         if self.partitions().iter().all(|state| state.account().erased == 0) {
             return Ok(());
         }

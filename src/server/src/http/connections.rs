@@ -62,7 +62,7 @@ struct Socket {
     peeked: Option<u8>,
     /// Whether hyper has read anything since the last response.
     has_read: bool,
-    /// Whether a request has ever arrived before the response to the previous one.
+    /// Whether a whole request has ever been read before the response to the previous one.
     is_pipelined: bool,
 }
 

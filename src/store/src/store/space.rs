@@ -36,10 +36,13 @@ pub fn needs(store: &Store) -> io::Result<Needs> {
 }
 
 /// Returns the space of swept rows to the file system, however little it is. Does nothing if none were swept since the last call.
+/// `StorageFull`: the remaining rows are too large for a copy.
 pub async fn reclaim(store: &Store) -> io::Result<()> {
     if store.shared.has_swept.swap(false, Ordering::Relaxed) {
         let _turn = store.shared.upkeep.lock().await;
-        store.with_rows(|shared| shared.rows.scrub(shared.environment.disk.free_bytes()?)).await?;
+        if !store.with_rows(|shared| shared.rows.scrub(shared.environment.disk.free_bytes()?)).await? {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
     }
     Ok(())
 }

@@ -4,7 +4,7 @@
 //! check rehearses a restart on a copy.
 
 use super::opening::{self, OpenError, is_external};
-use super::{SledRows, copy, digest, files};
+use super::{SledRows, copy, digest, files, inspection};
 use std::io;
 use std::path::PathBuf;
 
@@ -26,9 +26,18 @@ impl SledRows {
         Ok(None)
     }
 
-    /// Returns how much more space a copy of the store can take than one that is in progress has taken already.
+    /// Returns how much more space a copy of the store can take than the temporary copies have taken already.
     pub(crate) fn copy_bytes(&self) -> io::Result<u64> {
-        Ok(files::bytes(&self.directory)?.saturating_sub(files::bytes(&copy::unfinished(&self.directory))?))
+        let taken = files::bytes(&copy::unfinished(&self.directory))?
+            + files::bytes(&inspection::safety_copy(&self.directory))?;
+        Ok(files::bytes(&self.directory)?.saturating_sub(taken))
+    }
+
+    /// Removes the copy that a start has left, and returns whether there was one. All partitions must be verified or rebuilt.
+    pub(crate) fn remove_safety_copy(&self) -> io::Result<bool> {
+        let copy = inspection::safety_copy(&self.directory);
+        let existed = copy.try_exists()?;
+        files::remove_store(&copy).map(|()| existed)
     }
 
     /// Returns the damaged file, if there is one.

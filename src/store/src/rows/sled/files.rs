@@ -13,10 +13,31 @@ const SPARE_BYTES: u64 = 1 << 20;
 
 /// Returns the paths of sled's files in `directory`, in ascending order.
 pub fn list(directory: &Path) -> io::Result<Vec<PathBuf>> {
-    let mut files = named(directory, |name| matches!(name, "conf" | "db") || name.starts_with("snap."))?;
+    let mut files = named(directory, |name| matches!(name, "conf" | "db") || is_snapshot(name))?;
     files.extend(named(&directory.join(BLOBS), |name| name.parse::<u64>().is_ok())?);
     files.sort();
     Ok(files)
+}
+
+/// Returns whether sled could have given this name to a snapshot of its page table.
+pub fn is_snapshot(name: &str) -> bool {
+    let number = name.trim_end_matches(".generating").strip_prefix("snap.");
+    number.is_some_and(|number| number.len() == 16 && u64::from_str_radix(number, 16).is_ok())
+}
+
+/// Renames foreign entries that sled would read as snapshots, and then delete.
+pub fn rename_false_snapshots(directory: &Path) -> io::Result<()> {
+    for path in named(directory, |name| name.starts_with("snap.") && !is_snapshot(name))? {
+        let name = path.file_name().unwrap_or_default().display();
+        rename_foreign(&path, |number| directory.join(format!("foreign-{number}.{name}")))?;
+    }
+    Ok(())
+}
+
+fn rename_foreign(path: &Path, numbered: impl Fn(u32) -> PathBuf) -> io::Result<()> {
+    let unused = (1..u32::MAX).map(numbered).find(|name| !name.exists()).expect("a directory has fewer entries");
+    tracing::warn!(to = %unused.display(), "moving foreign files out of the row store's way");
+    at_path(path, |path| fs::rename(path, unused))
 }
 
 fn named(directory: &Path, is_own: fn(&str) -> bool) -> io::Result<Vec<PathBuf>> {
@@ -40,10 +61,7 @@ pub fn remove_store(directory: &Path) -> io::Result<()> {
     if fs::remove_dir(directory).is_ok() {
         return Ok(());
     }
-    let mut names = (1..u32::MAX).map(|number| directory.with_extension(format!("foreign-{number}")));
-    let unused = names.find(|name| !name.exists()).expect("a directory has fewer entries");
-    tracing::warn!(to = %unused.display(), "moving foreign files out of the row store's directory");
-    at_path(directory, |directory| fs::rename(directory, unused))
+    rename_foreign(directory, |number| directory.with_extension(format!("foreign-{number}")))
 }
 
 /// Returns the size of the store in `directory`. Files that are removed meanwhile do not count.

@@ -3,6 +3,8 @@
 //! When sled opens its files, it overwrites whatever follows a damaged part. So they are first copied to `rollups.unopened`. If the rows
 //! then match their [digest](super::digest), the copy is removed. Otherwise the copy is moved aside, and the node continues with the rows
 //! that can be read, which it must verify before it serves them.
+//!
+//! If there is no digest, as after an upgrade, the copy stays until all partitions were verified in the background.
 
 use super::digest::{self, Digests};
 use super::opening::{self, OpenError, ReservedSpace, is_external};
@@ -22,6 +24,8 @@ pub struct Inspected {
 /// Opens the store in `directory`. After [`OpenError::Unreadable`], the directory has its original files if the disk had room for a copy.
 pub fn open(directory: &Path, now_ms: u64, cache_bytes: u64, reserved: &ReservedSpace) -> Result<Inspected, OpenError> {
     let is_new = files::list(directory)?.is_empty();
+    // Such a copy may be older than the store, or incomplete after a power cut. It neither replaces the store nor is replaced.
+    let is_inherited = safety_copy(directory).try_exists()?;
     let original = if is_new { None } else { preserve(directory)? };
     let blame = || directory.join(files::blame(original.as_deref().unwrap_or(directory))).display().to_string();
     let is_repaired = original.is_some() && remove_damaged_derived_files(directory)?;
@@ -29,7 +33,8 @@ pub fn open(directory: &Path, now_ms: u64, cache_bytes: u64, reserved: &Reserved
     let (db, digest) = match open_readable(directory, cache_bytes, reserved, original.as_deref()) {
         Err(OpenError::Unreadable(reason)) => {
             let reason = format!("file {} is damaged: {reason}", blame());
-            if let Some(original) = &original {
+            if let Some(original) = original.as_ref().filter(|_| !is_inherited) {
+                sync_tree(original)?;
                 files::remove_store(directory)?;
                 fs::rename(original, directory)?;
             }
@@ -38,6 +43,7 @@ pub fn open(directory: &Path, now_ms: u64, cache_bytes: u64, reserved: &Reserved
         // The copy must not take the space that sled needs in order to open.
         Err(OpenError::External(error))
             if is_exhausted(&error)
+                && !is_inherited
                 && let Some(original) = &original =>
         {
             tracing::warn!(%error, "opening the row store without a safety copy");
@@ -47,11 +53,11 @@ pub fn open(directory: &Path, now_ms: u64, cache_bytes: u64, reserved: &Reserved
         opened => opened?,
     };
 
-    // A store of an older release has no record. It is verified in the background, like all others.
-    let digest =
-        digest.filter(|digest| is_new || Digests::beside(directory).is_recorded(*digest).unwrap_or(!is_repaired));
+    let is_recorded = digest.and_then(|digest| Digests::beside(directory).is_recorded(digest));
+    let digest = digest.filter(|_| is_new || is_recorded.unwrap_or(!is_repaired));
     if digest.is_some() {
-        original.as_deref().map(files::remove_store).transpose()?;
+        let is_needless = is_recorded.is_some() && !is_inherited;
+        original.as_deref().map(if is_needless { files::remove_store } else { sync_tree }).transpose()?;
     } else {
         let file = blame();
         original.as_deref().map(sync_tree).transpose()?;
@@ -66,9 +72,14 @@ pub fn open(directory: &Path, now_ms: u64, cache_bytes: u64, reserved: &Reserved
     Ok(Inspected { db, digest })
 }
 
+/// Returns where the store in `directory` is copied before it is opened.
+pub fn safety_copy(directory: &Path) -> PathBuf {
+    directory.with_extension("unopened")
+}
+
 /// Copies the store, and returns the copy; `None` if there is no room. A node must start even then, so that space can be freed.
 fn preserve(directory: &Path) -> io::Result<Option<PathBuf>> {
-    let original = directory.with_extension("unopened");
+    let original = safety_copy(directory);
     // An interrupted start may have changed the store already.
     if original.try_exists()? {
         return Ok(Some(original));

@@ -28,6 +28,7 @@ use super::{Parts, Row, RowBatch, RowStore, Syncs, Visit};
 use crate::error::Error;
 use cluster_base::environment::{has_too_many_files, is_exhausted, lock, read_lock, write_lock};
 use digest::Digests;
+pub use files::is_snapshot;
 use inspection::Inspected;
 pub use opening::sync_path;
 use opening::{OpenError, ReservedSpace, move_aside, panic_text, reread};

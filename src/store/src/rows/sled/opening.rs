@@ -129,6 +129,7 @@ pub fn open_unlocked(
     reread: fn(&Path) -> io::Result<()>,
 ) -> Result<sled::Db, OpenError> {
     if directory.exists() {
+        files::rename_false_snapshots(directory)?;
         let prepared = remove_unfinished_snapshots(directory).and_then(|()| for_each_file(directory, reread));
         prepared.map_err(OpenError::External)?;
     }
@@ -251,13 +252,11 @@ pub fn move_aside(directory: &Path, now_ms: u64, reason: &str) -> io::Result<Opt
     let parent = directory.parent().ok_or_else(|| io::Error::other("a row store needs a parent directory"))?;
     let name = directory.file_stem().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
     let aside = parent.join(format!("{name}.aside-{now_ms:013}-{reason}"));
-    if aside.exists() {
-        fs::remove_dir_all(&aside)?;
-    }
+    files::remove_store(&aside)?;
     fs::rename(directory, &aside)?;
     let mut old = asides(parent, &name)?;
     while old.len() > ASIDE_MAX {
-        fs::remove_dir_all(old.remove(0))?;
+        files::remove_store(&old.remove(0))?;
     }
     sync_path(parent)?;
     Ok(Some(aside))
@@ -268,7 +267,10 @@ pub fn remove_asides(directory: &Path, before_ms: u64) -> io::Result<()> {
     let (Some(parent), Some(name)) = (directory.parent(), directory.file_name()) else { return Ok(()) };
     let name = name.to_string_lossy();
     let first_kept = parent.join(format!("{name}.aside-{before_ms:013}"));
-    asides(parent, &name)?.into_iter().filter(|aside| *aside < first_kept).try_for_each(fs::remove_dir_all)
+    asides(parent, &name)?
+        .into_iter()
+        .filter(|aside| *aside < first_kept)
+        .try_for_each(|aside| files::remove_store(&aside))
 }
 
 /// The directories that were moved aside, oldest first.

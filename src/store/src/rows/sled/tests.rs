@@ -276,3 +276,18 @@ fn nobody_reads_what_a_full_disk_has_left_in_the_cache() {
     assert_eq!(rows.scan(b"a", b"z", 9).unwrap().len(), 1);
     assert!(!rows.has_failed.load(Relaxed), "the read has opened the store again first");
 }
+
+#[test]
+fn without_a_digest_the_original_files_outlast_any_number_of_starts() {
+    let parent = tempfile::tempdir().unwrap();
+    let path = parent.path().join("rollups");
+    let open = || SledRows::open(&path, 0, CACHE_BYTES).unwrap();
+    open().close().unwrap();
+    fs::remove_file(path.with_extension("digest")).unwrap();
+    let original = fs::read(path.join("db")).unwrap();
+    for _ in 0..3 {
+        open().close().unwrap();
+        assert_eq!(fs::read(inspection::safety_copy(&path).join("db")).unwrap(), original);
+    }
+    assert!(open().remove_safety_copy().unwrap());
+}
