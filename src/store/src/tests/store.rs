@@ -340,7 +340,7 @@ async fn a_partition_with_a_damaged_row_begins_anew_and_no_other() {
 }
 
 #[tokio::test]
-async fn a_damaged_page_table_or_a_false_suspicion_costs_no_row() {
+async fn sled_is_moved_aside_only_when_it_does_not_open() {
     let directory = tempfile::tempdir().unwrap();
     let mut environment = environment(&MemoryDisk::default());
     environment.disk = Arc::new(SystemDisk::new(directory.path()).unwrap());
@@ -369,6 +369,14 @@ async fn a_damaged_page_table_or_a_false_suspicion_costs_no_row() {
         );
         store.close().await.unwrap();
     }
+
+    let unknown = b"unknown: configuration\n";
+    let with_checksum = [&unknown[..], &crc32fast::hash(unknown).to_le_bytes()].concat();
+    std::fs::write(directory.path().join("rollups/conf"), with_checksum).unwrap();
+    let (store, rebuilds) = open().await;
+    assert_eq!(rebuilds, 1);
+    assert_eq!(store.open_partition(PartitionId(1)).await.unwrap().durable().position, None);
+    assert!(directory.path().join("rollups.aside-1795464903000-unopenable/db").exists());
 }
 
 fn markers(disk: &MemoryDisk) -> Vec<String> {
