@@ -25,7 +25,8 @@ def a_past_incident_leads_to_its_cause(page, url):
     page.goto(f"{url}/#app=orders&{RANGE}")
     page.reload()
     past = page.get_by_role("region", name="Past incidents").get_by_role("listitem")
-    expect(past).to_contain_text([f"only on instance {ODD_POD} · version 1.10 deployed at {iso(DEPLOY)[11:16]}", "a minute on all routes"])
+    cause = f"caused by instance {ODD_POD} · version 1.10 deployed at {iso(DEPLOY)[11:16]}"
+    expect(past).to_contain_text([cause, "a minute on all routes"])
     expect(past.first).to_contain_text("Origin: redis, which orders calls.")
     expect(chart(page, "Rate")).to_have_attribute("aria-valuetext", re.compile("Quieter orders"))
     click(past.first, f"instance {ODD_POD}")

@@ -56,8 +56,9 @@ export function explanation({ app_id: app, route, cause, deploy, on_all_routes: 
   return [
     route !== null && culprit(cause && !label ? " only on " : " on ", href(app, route, { label: "" }), route),
     route === null && !cause && isOnAllRoutes && h("span", {}, " on all routes"),
-    label && route !== null && h("span.wide", {}, " ·"),
-    label && culprit(" only on ", href(app, "", { label: `${label.label}:${label.value}` }), `${label.label} ${label.value}`),
+    label && h("span", {}, " ·"),
+    // The numbers before these words cover all values of the label, which "only on" would contradict.
+    label && culprit(" caused by ", href(app, "", { label: `${label.label}:${label.value}` }), `${label.label} ${label.value}`),
     deploy && h("span", {}, h("span.wide", {}, " ·"), " ", version, `${how} at ${timeOfDay(Date.parse(deploy.first_seen))}`),
   ];
 }
