@@ -16,6 +16,7 @@ from functools import partial, update_wrapper
 from pathlib import Path
 
 import dashboard_causes
+import dashboard_hours
 import dashboard_incidents
 import dashboard_labels
 import dashboard_layout
@@ -59,6 +60,10 @@ def run_behavior(browser: Browser, axe: str) -> None:
         shop.wait_level(dashboard_causes.LEVEL)
         send(shop.urls[0], dashboard_labels.events())
         run(browser, [*dashboard_labels.TESTS, *dashboard_causes.TESTS], shop.urls[0])
+    with cluster(1, PORT + 80) as single:
+        single.wait_highest_level()
+        send(single.urls[0], dashboard_hours.events())
+        run(browser, dashboard_hours.TESTS, single.urls[0])
     with cluster(1, PORT) as single:
         for tests in dashboard_views.TESTS_BY_TAB:
             run(browser, tests, single.urls[0])

@@ -47,7 +47,8 @@ def a_click_filters_the_page_and_its_downloads(page, url):
     expect(tile(page, "Error rate")).to_have_text("25%")
     assert link_state(page)["label"] == f"instance:{ODD_POD}"
     expect(page.get_by_text("no breakdown by route or version or environment")).to_be_visible()
-    expect(page.get_by_role("table")).to_have_count(1)
+    expect(table(page, "By hour")).to_be_visible()
+    expect(page.get_by_role("table")).to_have_count(2)
     assert downloaded_count(page, "Download CSV") == 400
     page.get_by_role("link", name="Remove the filter").click()
     click(page, "1.10")
@@ -95,7 +96,8 @@ def pages_work_while_label_queries_fail(page, url):
     page.goto(f"{url}/#app=orders&split=version&{RANGE}")
     expect(page.get_by_text("The charts are not split")).to_be_visible()
     expect(chart(page, "Rate")).to_be_visible()
-    expect(page.get_by_role("table")).to_have_count(1)
+    expect(table(page, "By hour")).to_be_visible()
+    expect(page.get_by_role("table")).to_have_count(2)
     assert not page.get_by_role("status").text_content()
 
 

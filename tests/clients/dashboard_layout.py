@@ -83,6 +83,8 @@ LAYOUT_FAULTS = """() => {
     for (const other of pieces.slice(0, index))
       if (one.node !== other.node && one.layer === other.layer && hasArea(common(one.box, other.box)))
         faults.add(`${name(one.node)} overlaps ${name(other.node)}`);
+  for (const table of document.querySelectorAll(".hours table, .versions table"))
+    if (table.parentElement.scrollWidth > table.parentElement.clientWidth) faults.add(`${table.ariaLabel} hides columns`);
   if (document.documentElement.scrollWidth > innerWidth) faults.add("the page scrolls sideways");
   return [...faults];
 }"""
@@ -152,6 +154,7 @@ def views():
     yield "search", {**period, "search": "adjustments"}, ".matches", ".picker"
     yield "no events", {"range": "5m"}, ".dropzone", None
     yield "app", {**period, "app": APP}, ".calls", None
+    yield "hours", {"app": APP, "range": "5m", "date": iso(START)[:10]}, ".hours table", None
     yield "route", {**period, "app": APP, "route": ROUTE, "split": "version"}, ".lines a", None
     yield "label", {**period, "app": APP, "label": f"instance:{POD}"}, ".filter", None
     yield "unknown app", {"app": f"{APP}_2"}, ".message", ".mute"

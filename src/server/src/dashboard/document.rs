@@ -58,6 +58,7 @@ const MODULES: &[&str] = &[
     include_str!("page/upload.js"),
     include_str!("page/controls.js"),
     include_str!("page/table.js"),
+    include_str!("page/hours.js"),
     include_str!("page/labels.js"),
     include_str!("page/versions.js"),
     include_str!("page/incidents.js"),

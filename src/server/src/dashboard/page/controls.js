@@ -72,7 +72,7 @@ function copyLink(event) {
 }
 
 /** @param {string} label @param {string | false} href @param {Child} sign */
-function iconLink(label, href, sign) {
+export function iconLink(label, href, sign) {
   return h("a.square", { href, role: "link", "aria-disabled": !href && "true", "aria-label": label, title: label }, sign);
 }
 

@@ -23,6 +23,9 @@ export const RANGES = {
 /** `/v1/top` returns curves for at most this many rows. */
 export const ROWS_MAX = 200;
 
+/** The days that the API accepts from start to end. */
+export const DATE_LIMITS = { min: "1970-01-01", max: "2261-12-30" };
+
 /** These parameters belong to one app. */
 const NO_LABELS = { label: "", split: "", version: "", baseline: "" };
 
@@ -41,6 +44,7 @@ const VALIDATORS = {
   range: text => Object.hasOwn(RANGES, text),
   from: isTime,
   to: isTime,
+  date: isDate,
   search: () => true,
   by: text => /^(name|count|rate|error_rate|average|median|p95|p99|sum|p95_change)$/.test(text),
   order: text => ["asc", "desc"].includes(text),
@@ -59,6 +63,11 @@ const VALIDATORS = {
 /** @param {string} text */
 function isTime(text) {
   return /^\d{4}-/.test(text) && Date.parse(text) >= 0 && Date.parse(text) < Date.UTC(2262);
+}
+
+/** `Date.parse` alone would turn 30 February into a day in March. @param {string} text */
+export function isDate(text) {
+  return isTime(text) && text <= DATE_LIMITS.max && iso(Date.parse(text)).slice(0, 10) === text;
 }
 
 /** @param {string} zone */
@@ -143,7 +152,7 @@ export function link(changes) {
  * @param {Partial<State>} changes
  */
 export function subjectLink(app = "", route = "", changes = {}) {
-  const reset = app === currentState().app ? {} : { by: "", order: "", rows: "", min: "", slo: "", below: "", ...NO_LABELS };
+  const reset = app === currentState().app ? {} : { by: "", order: "", rows: "", min: "", slo: "", below: "", date: "", ...NO_LABELS };
   return link({ ...reset, view: "", incident: "", around: "", app, route, ...changes });
 }
 

@@ -13,6 +13,7 @@ interface Statistics {
   count: number;
   sum_ms: number;
   average_ms: number;
+  min_ms: number;
   median_ms: number;
   max_ms: number;
   quantiles: { q: number; value_ms: number }[];
@@ -350,6 +351,7 @@ type State = Record<
   | "range"
   | "from"
   | "to"
+  | "date"
   | "search"
   | "by"
   | "order"
@@ -435,12 +437,18 @@ interface Split {
   lines: SplitLine[];
   valueCount: number;
 }
+/** `points` is absent if the query failed. */
+interface HoursResult {
+  points?: Point[];
+  params: Params;
+}
 interface DetailData {
   mutes?: MuteList;
   attention: AttentionResponse;
   totals: SummaryResult;
   series: SeriesResult;
   routes?: RankingResult;
+  hours: HoursResult;
   curves?: { split?: Split };
   labels: LabelsResult;
   versions: VersionsResult;

@@ -15,6 +15,7 @@ import { card, nameText, pageHeading, placeholder } from "../components/widgets.
 import { chartOptions, coverage, scaleToggle, scopeHeading, timeControls } from "../controls.js";
 import { csvButton, fetchCsv } from "../download.js";
 import { exemplarCards, exemplarsSource } from "../exemplars.js";
+import { hoursCard, hoursSource } from "../hours.js";
 import { findingsInView, incidentBands, incidentsSource, pastIncidentsCard } from "../incidents.js";
 import { labelsSource, splitSource, versionsSource } from "../label-sources.js";
 import { filterBar, labelCards, mixedEnvironmentsNotice } from "../labels.js";
@@ -78,6 +79,7 @@ export const detailView = {
     series: seriesSource(state),
     ...(showsRoutes(state) ? { routes: rankingSource(state) } : {}),
     ...(state.split ? { curves: splitSource(state) } : { usual: usualSource(state) }),
+    hours: hoursSource(state),
     labels: labelsSource(state),
     versions: versionsSource(state),
     incidents: incidentsSource(state),
@@ -105,12 +107,16 @@ export const detailView = {
     linkBar(state, links),
   ],
 
-  content(state, { attention, totals, series, routes, curves, usual, labels, versions, incidents, objectives, ...others }) {
+  content(state, { attention, totals, series, routes, hours, curves, usual, labels, versions, incidents, objectives, ...others }) {
     const findings = findingsInView(state, attention?.apps);
     const [worst] = findings;
     const list = attention && worst && [findingList(findings, attention.at, subjectLink), measurementFooter(state, worst)];
     const problem = attentionSection(uncheckedNote(attention), list);
-    if (totals?.latest) return [problem, emptyRange(state, totals.latest), pastIncidentsCard(state, incidents), callCards(state, others)];
+    const byHour = hoursCard(state, hours, downloadName(state));
+    if (totals?.latest) {
+      const hasDay = Boolean(state.date || hours?.points?.length);
+      return [problem, emptyRange(state, totals.latest), hasDay && byHour, pastIncidentsCard(state, incidents), callCards(state, others)];
+    }
     const summary = totals?.summary;
     const timeline = series?.timeline;
     const bands = incidentBands(state, attention, incidents);
@@ -122,6 +128,8 @@ export const detailView = {
       scopeHeading(state, selectionName(state), summary && spanOf(summary)),
       summary ? statisticTiles(summary, rate, COMPARISONS[comparisonOf(state)]) : h("dl.tiles.pending"),
       timeCharts(state, { series, curves }, options),
+      showsRoutes(state) && rankingCard(state, routes, findingsBy("route", findings), routesCsv),
+      byHour,
       h("div.halves", {}, exemplarCards(state, others)),
       pastIncidentsCard(state, incidents),
       h("div.stack", {}, versionsCard(state, versions)),
@@ -139,7 +147,6 @@ export const detailView = {
           summary ? histogram(summary) : placeholder(),
         ),
       ),
-      showsRoutes(state) && rankingCard(state, routes, findingsBy("route", findings), routesCsv),
       h("div.stack", {}, callCards(state, others)),
       statusCards(summary, timeline, options),
       h("div.stack", {}, labelCards(state, labels)),

@@ -1,0 +1,86 @@
+// The table of one day by hour, for an app or a route. Hours are stored in UTC, so the table ignores the page's time zone.
+
+import { ifAvailable, query, serverNow } from "./api.js";
+import { h } from "./components/dom.js";
+import { DAY, duration, iso, spanOf, whole } from "./components/format.js";
+import { errorRateText } from "./components/statistics.js";
+import { amount, card, head, icon, placeholder, table } from "./components/widgets.js";
+import { iconLink } from "./controls.js";
+import { csvButton, fetchCsv } from "./download.js";
+import { DATE_LIMITS, go, isDate, link, selectedSpan } from "./state.js";
+
+/** @type {[label: string, cell: (hour: Point) => Child][]} */
+const HOUR_COLUMNS = [
+  ["Count", hour => `${hour.estimated ? "≈" : ""}${whole(hour.count)}`],
+  ["Average", hour => amount(duration(hour.average_ms))],
+  ["Min", hour => amount(duration(hour.min_ms))],
+  ["Median", hour => amount(duration(hour.median_ms))],
+  ["Max", hour => amount(duration(hour.max_ms))],
+  ["Errors", hour => h(`span.errors.${hour.error_rate ? "" : "plain"}`, {}, errorRateText(hour))],
+];
+
+/** Queries a series, because `/v1/hours` cannot select a route or a label. @param {State} state @returns {Source<HoursResult>} */
+export function hoursSource(state) {
+  const from = Date.parse(selectedDate(state));
+  const params = { app_id: state.app, route: state.route, label: state.label, from: iso(from), to: iso(from + DAY), step: "hour" };
+  return {
+    key: ["hours", params],
+    isOptional: true,
+    load: async signal => ({ params, points: (await ifAvailable(query("v1/series", params, signal)))?.points }),
+  };
+}
+
+/** @param {State} state @param {HoursResult | undefined} hours @param {string} name for the download */
+export function hoursCard(state, hours, name) {
+  const date = selectedDate(state);
+  const load = hours?.points?.length ? () => fetchCsv("v1/series", hours.params) : undefined;
+  const controls = [dateControls(date), csvButton("Download hours as CSV", `${date} ${name}`, load)];
+  return h("div.hours", {}, card("By hour (UTC)", controls, hours ? hoursTable(date, hours) : placeholder()));
+}
+
+/** Returns the chosen date, or else the last day of the time range that has begun. @param {State} state */
+function selectedDate(state) {
+  return state.date || utcDate(state.to ? Math.min(selectedSpan(state).to - 1, serverNow()) : serverNow());
+}
+
+/** @param {number} ms */
+function utcDate(ms) {
+  return iso(ms).slice(0, 10);
+}
+
+/** @param {string} date */
+function dateControls(date) {
+  const [previous, next] = [-DAY, DAY].map(shiftMs => utcDate(Date.parse(date) + shiftMs));
+  return h(
+    "div.segments",
+    {},
+    iconLink("Previous day", date > DATE_LIMITS.min && link({ date: previous }), icon("left")),
+    h("input", {
+      type: "date",
+      "aria-label": "Date",
+      required: true,
+      ...DATE_LIMITS,
+      value: date,
+      // Each key changes the field, so a year that is being typed passes through 0002, 0020 and 0202.
+      onchange: ({ target }) => isDate(target.value) && go({ date: target.value }),
+    }),
+    iconLink("Next day", date < utcDate(serverNow()) && link({ date: next }), icon("right")),
+  );
+}
+
+/** @param {string} date @param {HoursResult} hours */
+function hoursTable(date, { points }) {
+  if (!points) return h("p.remark", {}, "The hours are unavailable at the moment.");
+  if (!points.length) return h("p.remark", {}, `No requests on ${date}.`);
+  const heads = [head("Hour", ""), HOUR_COLUMNS.map(([label]) => head(label))];
+  const rows = points.map(hour => {
+    const cells = HOUR_COLUMNS.map(([, cell]) => h("td.number", {}, cell(hour)));
+    return h("tr", {}, h("th", { scope: "row" }, hour.from.slice(11, 16)), cells);
+  });
+  const notes = [
+    `All hours of ${date} that have requests.`,
+    points.some(hour => spanOf(hour).to > serverNow()) && " The last hour is in progress.",
+    points.some(hour => hour.estimated) && " ≈ marks estimates from sampled requests.",
+  ];
+  return [table("By hour", heads, rows), h("footer", {}, h("span", {}, notes))];
+}
