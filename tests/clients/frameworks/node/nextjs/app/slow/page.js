@@ -1,0 +1,6 @@
+import { setTimeout as sleep } from "node:timers/promises";
+
+export default async function Slow() {
+  await sleep(400);
+  return "slow";
+}
