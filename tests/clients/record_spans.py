@@ -1,28 +1,33 @@
 #!/usr/bin/env python3
-"""Records the spans of real instrumented libraries as the fixtures in tests/spans (see the README there).
+"""Records the spans of real instrumented libraries and web frameworks as the fixtures in tests/spans (see the README there).
 
-    tests/clients/record_spans.py [LIBRARY...]            replaces the fixtures
-    tests/clients/record_spans.py --check [LIBRARY...]    records into a temporary directory, and fails if the shape or the facts differ
-    tests/clients/record_spans.py --install               only installs the libraries and servers
+    tests/clients/record_spans.py [NAME...]              replaces the fixtures
+    tests/clients/record_spans.py --check [NAME...]      records into a temporary directory, and fails if the shape or the facts differ
+    tests/clients/record_spans.py --node [NAME...]       like --check, and also fails if a node gets wrong numbers from a framework
+    tests/clients/record_spans.py --install [NAME...]    only installs and builds
 
-The programs are in instrumented/. They use Redis, RabbitMQ, Kafka and moto's mock of SQS on loopback. Needs micromamba, npm, Java 17 and
-Maven, but no Hourmark.
+The libraries' programs are in instrumented/. They use Redis, RabbitMQ, Kafka and moto's mock of SQS on loopback. The frameworks' apps are
+in frameworks/, and use MySQL. Needs micromamba, npm, Java 17, Maven, Go 1.26 and cargo. Only --node needs Hourmark: HOURMARK_BINARY.
 """
 
 import argparse
+import contextlib
 import json
 import shutil
 import signal
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
+import framework_apps
+import framework_driver
 import span_fixtures
 from span_runs import PROGRAMS, PYTHON, TOOLS, Run
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "acceptance"))
+import harness
 import kafka_cluster
 
 FIXTURES = Path(__file__).resolve().parents[1] / "spans"
@@ -90,9 +95,12 @@ LIBRARIES: dict[str, Callable[[Run], None]] = {
     "grpc": record_grpc,
     "graphql": record_graphql,
 }
+GROUPS = {"libraries": list(LIBRARIES), "frameworks": list(framework_apps.APPS)}
+# Each of these has three ports.
+PORT_OWNERS = [*LIBRARIES, *framework_apps.APPS, "mysql", "node"]
 
 
-def install() -> None:
+def install_libraries() -> None:
     """Installs the pinned libraries and servers, unless they are cached."""
     for program in ["micromamba", "npm", "java", "mvn"]:
         if not shutil.which(program):
@@ -112,46 +120,85 @@ def install() -> None:
     kafka_cluster.class_path()
 
 
-def record(library: str, run: Run) -> None:
+def record_library(name: str, run: Run) -> None:
     """Writes the library's fixture and facts into the directory of the run."""
-    run.directory.mkdir()
-    LIBRARIES[library](run)
+    LIBRARIES[name](run)
     outputs = {path.stem: json.loads(path.read_text()) for path in sorted(run.directory.glob("*.output"))}
-    span_fixtures.write(run.directory, library, outputs)
+    span_fixtures.write(run.directory, name, outputs)
+
+
+def record_framework(name: str, run: Run, database: Run, cluster: harness.Cluster | None) -> list[str]:
+    """Writes the framework's fixture and facts into the directory of the run. Describes the numbers that the cluster has got wrong."""
+    exports, facts = framework_driver.record(name, run, database.port, cluster.nodes[0].http if cluster else None)
+    span_fixtures.write_exports(run.directory, name, exports, facts)
+    return framework_driver.wrong_numbers(name, facts, cluster.result) if cluster else []
+
+
+def record_all(options: argparse.Namespace, directory: Path, servers: contextlib.ExitStack) -> Iterator[str]:
+    """Records the selected names, and replaces or checks their fixtures. Yields a sentence for each failure."""
+    runs = {name: Run(directory / name, options.port + 3 * index) for index, name in enumerate(PORT_OWNERS)}
+    cluster = None
+    if options.frameworks:
+        servers.enter_context(framework_driver.database(runs["mysql"]))
+        if options.node:
+            cluster = servers.enter_context(harness.Cluster(1, runs["node"].port, str(directory)))
+            cluster.wait_highest_level()
+    for name in options.libraries + options.frameworks:
+        run = runs[name]
+        run.directory.mkdir()
+        wrong = []
+        if name in LIBRARIES:
+            record_library(name, run)
+        elif wrong := record_framework(name, run, runs["mysql"], cluster):
+            print(f"wrong numbers: {name}", *wrong, sep="\n  ", flush=True)
+            yield f"the node has wrong numbers for {name}"
+
+        fixtures = FIXTURES if name in LIBRARIES else FIXTURES / "frameworks"
+        if not (options.check or options.node):
+            for path in span_fixtures.paths(run.directory, name):
+                shutil.copy(path, fixtures)
+            print(f"recorded: {name}", flush=True)
+        elif differences := span_fixtures.differences(fixtures, run.directory, name):
+            print(f"differs: {name}", *differences, sep="\n  ", flush=True)
+            yield f"the recording of {name} differs; to accept it, run tests/clients/record_spans.py {name}"
+        elif not wrong:
+            print(f"ok: {name}", flush=True)
+
+
+def parse_options() -> argparse.Namespace:
+    known = [*GROUPS, *LIBRARIES, *framework_apps.APPS]
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("names", nargs="*", metavar="NAME", help=f"{', '.join(known)} (default: all)")
+    parser.add_argument("--check", action="store_true")
+    parser.add_argument("--node", action="store_true")
+    parser.add_argument("--install", action="store_true")
+    parser.add_argument("--port", type=int, default=32000, help=f"the first of {3 * len(PORT_OWNERS)} ports")
+    options = parser.parse_args()
+    if not set(options.names) <= set(known):
+        parser.error(f"the names are {', '.join(known)}")
+    selected = {member for name in options.names or GROUPS for member in GROUPS.get(name, [name])}
+    options.libraries = [name for name in LIBRARIES if name in selected]
+    options.frameworks = [name for name in framework_apps.APPS if name in selected]
+    return options
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("libraries", nargs="*", metavar="LIBRARY", help=f"default: {' '.join(LIBRARIES)}")
-    parser.add_argument("--check", action="store_true")
-    parser.add_argument("--install", action="store_true")
-    parser.add_argument("--port", type=int, default=32000, help=f"the first of {3 * len(LIBRARIES)} ports")
-    options = parser.parse_args()
-    if not set(options.libraries) <= set(LIBRARIES):
-        parser.error(f"the libraries are {', '.join(LIBRARIES)}")
+    options = parse_options()
     # The servers have their own process groups, so they stop only if the `with` blocks end.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
-    install()
+    if options.libraries:
+        install_libraries()
+    if options.frameworks:
+        framework_apps.install(options.frameworks)
     if options.install:
         return
 
     # A failure keeps the logs and the new recordings.
     directory = Path(tempfile.mkdtemp(prefix="hourmark-spans-"))
-    changed = []
-    for library in options.libraries or LIBRARIES:
-        run = Run(directory / library, options.port + 3 * list(LIBRARIES).index(library))
-        record(library, run)
-        if not options.check:
-            for path in span_fixtures.paths(run.directory, library):
-                shutil.copy(path, FIXTURES)
-            print(f"recorded: {library}", flush=True)
-        elif differences := span_fixtures.differences(FIXTURES, run.directory, library):
-            changed.append(library)
-            print(f"differs: {library}", *differences, sep="\n  ", flush=True)
-        else:
-            print(f"ok: {library}", flush=True)
-    if changed:
-        raise SystemExit(f"the recordings in {directory} differ; to accept them, run tests/clients/record_spans.py {' '.join(changed)}")
+    with contextlib.ExitStack() as servers:
+        failures = list(record_all(options, directory, servers))
+    if failures:
+        raise SystemExit("\n".join([*failures, f"the recordings and logs are in {directory}"]))
     shutil.rmtree(directory)
 
 

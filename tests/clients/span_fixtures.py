@@ -7,14 +7,20 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+from span_runs import TOOLS
+
 Json = dict[str, Any]
 
 # Keeps a fixture small enough to review.
-FIXTURE_BYTES_MAX = 60_000
+FIXTURE_BYTES_MAX = 100_000
 # The directories of a source file in a stack trace. A library's file keeps its path within the package.
 DIRECTORIES = re.compile(r'(?:(?<=File ")|(?<=\()|(?<=at )|(?<=at async ))/(?:[^"\n]*/(?:site-packages|node_modules)/|[^"\n]*/)')
+# The directory of cargo's downloads, in the source location of a Rust span.
+CRATES = re.compile(r"^/.*/registry/src/[^/]+/")
 # Celery names the sender of a task by its process ID and host.
 CELERY_SENDER = re.compile(r"^gen\d+@.*")
+# The resource attributes that describe the machine.
+MACHINE_ATTRIBUTE = re.compile(r"host\.(name|id)|container\.id|os\.(description|version)|process\.(command.*|executable\.path|owner)")
 
 
 def paths(directory: Path, library: str) -> tuple[Path, Path]:
@@ -36,14 +42,28 @@ def write(directory: Path, library: str, outputs: dict[str, Json]) -> None:
     spans_path.write_text(re.sub(r'(?=\{"(?:resource|scope)":)', "\n", text) + "\n")
     facts_path.write_text(json.dumps(facts, indent=2, sort_keys=True) + "\n")
 
-    assert spans_path.stat().st_size <= FIXTURE_BYTES_MAX, f"{spans_path} exceeds {FIXTURE_BYTES_MAX} bytes"
-    for local in [Path.home(), Path(__file__).resolve().parent, directory]:
-        assert local == Path("/") or f"{local}/" not in text, f"{spans_path} contains the path {local}"
+    check_file(spans_path)
     recorded = Counter((service, span["name"]) for service, span in spans(export))
     for service in facts:
         for name, overhead in facts[service]["overhead"].items():
             found = recorded[service, name]
             assert overhead["count"] in (None, found), f"{spans_path}: {service} has {found} spans {name!r}, but counted {overhead}"
+
+
+def write_exports(directory: Path, framework: str, exports: list[Json], facts: Json) -> None:
+    """Writes each export of a framework's app on one line, and the driver's facts."""
+    exports = json.loads(json.dumps(exports), object_hook=without_machine_names)
+    spans_path, facts_path = paths(directory, framework)
+    spans_path.write_text("".join(json.dumps(export, separators=(",", ":")) + "\n" for export in exports))
+    sections = [f'  "{name}": [\n    ' + ",\n    ".join(map(json.dumps, rows)) + "\n  ]" for name, rows in facts.items()]
+    facts_path.write_text("{\n" + ",\n".join(sections) + "\n}\n")
+    check_file(spans_path)
+
+
+def check_file(path: Path) -> None:
+    assert path.stat().st_size <= FIXTURE_BYTES_MAX, f"{path} exceeds {FIXTURE_BYTES_MAX} bytes"
+    for local in [Path.home(), Path(__file__).resolve().parent, TOOLS, path.parent]:
+        assert local == Path("/") or f"{local}/" not in path.read_text(), f"{path} contains the path {local}"
 
 
 def differences(committed: Path, recorded: Path, library: str) -> list[str]:
@@ -58,8 +78,11 @@ def differences(committed: Path, recorded: Path, library: str) -> list[str]:
 
 
 def read(directory: Path, library: str) -> tuple[Json, Counter[str]]:
-    """Returns the facts, and the number of spans of each shape. A shape has no IDs, times or attribute values."""
-    export, facts = (json.loads(path.read_text()) for path in paths(directory, library))
+    """Returns the facts without measured times, and the number of spans of each shape. A shape has no IDs, times or attribute values."""
+    spans_path, facts_path = paths(directory, library)
+    # A timer decides where the exports are cut.
+    export = {"resourceSpans": [resource for part in documents(spans_path.read_text()) for resource in part["resourceSpans"]]}
+    facts = json.loads(facts_path.read_text(), object_hook=lambda fields: {key: fields[key] for key in fields if key != "observed_ms"})
     names = {span["spanId"]: f"{service}: {span['name']}" for service, span in spans(export)}
     shapes: Counter[str] = Counter()
     for service, span in spans(export):
@@ -74,11 +97,18 @@ def read(directory: Path, library: str) -> tuple[Json, Counter[str]]:
             "attributes": sorted(attribute["key"] for attribute in span.get("attributes", [])),
         }
         # Timers repeat housekeeping, so its count depends on the speed of the machine.
-        if facts[service]["overhead"].get(span["name"], {}).get("role") == "housekeeping":
+        if facts.get(service, {}).get("overhead", {}).get(span["name"], {}).get("role") == "housekeeping":
             shapes[json.dumps(shape)] = 1
         else:
             shapes[json.dumps(shape)] += 1
     return facts, shapes
+
+
+def documents(text: str) -> Iterator[Json]:
+    while text := text.lstrip():
+        document, end = json.JSONDecoder().raw_decode(text)
+        yield document
+        text = text[end:]
 
 
 def spans(export: Json) -> Iterator[tuple[str, Json]]:
@@ -91,7 +121,9 @@ def spans(export: Json) -> Iterator[tuple[str, Json]]:
 
 
 def without_machine_names(fields: Json) -> Json:
+    if MACHINE_ATTRIBUTE.fullmatch(fields.get("key", "")):
+        fields["value"] = {"stringValue": "removed"}
     for key in ["stringValue", "message"]:
         if key in fields:
-            fields[key] = CELERY_SENDER.sub("gen1@host", DIRECTORIES.sub("", fields[key]))
+            fields[key] = CELERY_SENDER.sub("gen1@host", DIRECTORIES.sub("", CRATES.sub("", fields[key])))
     return fields
