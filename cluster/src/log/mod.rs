@@ -166,8 +166,8 @@ impl Log {
         self.shared.lock().yields_room = yields;
     }
 
-    /// Leaves `reserve_bytes` of the disk to others. The log creates no segment that would reduce them, and reports [`Space::Low`] if
-    /// `free_bytes` is less.
+    /// Leaves `reserve_bytes` of the disk to others. The log takes a segment from them only if it cannot continue without, and reports
+    /// [`Space::Low`] if `free_bytes` is less.
     pub fn keep_free(&self, reserve_bytes: u64, free_bytes: u64) {
         let mut state = self.shared.lock();
         state.kept_free_bytes = reserve_bytes;

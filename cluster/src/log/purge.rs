@@ -95,7 +95,7 @@ async fn work(shared: &Arc<Shared>, chore: SegmentJob) -> io::Result<Option<Arc<
 async fn prepare(shared: &Arc<Shared>, generation: u64, salt: u64) -> io::Result<Option<Segment>> {
     shared.lock().check_room()?;
     let bytes = shared.bounds.segment_bytes;
-    let kept = shared.lock().kept_free_bytes;
+    let kept = shared.lock().bytes_to_leave();
     let begin = move |disk: &dyn Disk, directory: &Path| {
         // Below the size of a segment, the attempt decides, because the log may be on a disk of its own.
         if (bytes..bytes.saturating_add(kept)).contains(&disk.free_bytes()?) {

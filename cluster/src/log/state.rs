@@ -194,6 +194,12 @@ impl State {
         }
     }
 
+    /// Returns how much free space the next segment must leave to others. That is nothing if the log could not continue otherwise: it
+    /// cannot recycle its only segment, and without room for checkpoints and erasures, nobody could use the reserve to free space.
+    pub fn bytes_to_leave(&self) -> u64 {
+        if self.segments.len() > 1 && self.admits(0) { self.kept_free_bytes } else { 0 }
+    }
+
     /// Why a change does not fit a group, or `None` if it does.
     pub fn refusal(&self, group: GroupId, change: &Change) -> Option<String> {
         self.groups.get(&group).map_or_else(|| Group::default().refusal(change), |group| group.refusal(change))

@@ -212,6 +212,29 @@ async fn a_failed_sync_is_not_tried_again_and_stops_the_node() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_reserve_of_others_never_leaves_the_log_without_room_for_maintenance() {
+    let disk = SimulatedDisk::new(1);
+    let (_environment, log) = open(&disk).await.unwrap();
+    settle().await;
+    disk.set_capacity(Some(10 * SEGMENT_BYTES));
+    log.keep_free(8 * SEGMENT_BYTES, 7 * SEGMENT_BYTES);
+    let group = log.group(GroupId(1));
+    while log.space() == Space::Low {
+        assert_eq!(log.bytes(), 2 * SEGMENT_BYTES, "the reserve is the last resort");
+        append(&group, 1, 500).await.unwrap();
+        settle().await;
+    }
+    sleep(Duration::from_secs(10)).await;
+    assert_eq!((log.space(), log.bytes()), (Space::Low, 3 * SEGMENT_BYTES));
+
+    // A scrub deletes all files, which must not leave the log with a single one.
+    group.purge(group.state().last.unwrap()).await.unwrap();
+    tokio::time::timeout(Duration::from_secs(60), log.scrub()).await.unwrap();
+    sleep(Duration::from_secs(10)).await;
+    assert_eq!(log.bytes(), 2 * SEGMENT_BYTES);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_full_disk_is_told_early_and_passes_when_there_is_space() {
     for seed in SEEDS {
         let disk = SimulatedDisk::new(seed);
