@@ -8,8 +8,8 @@ const T: &str = "2026-03-01T10:15:03.123Z";
 #[test]
 fn a_full_disk_refuses_writes_at_once_serves_reads_and_recovers() {
     let test = "node::a_full_disk_refuses_writes_at_once_serves_reads_and_recovers";
-    // Room for two log segments and 15,000 rows; sled writes one or more pages for each row before it frees any.
-    on_small_disk(test, "160m", |disk| {
+    // Room for two log segments, 15,000 rows and the reserve for their copy. sled writes pages for each row before it frees any.
+    on_small_disk(test, "288m", |disk| {
         let logs = tempfile::tempdir().unwrap();
         let mut node = Node::new(logs.path(), "n1", None, &["--partitions", "1", "--segment-bytes", "56mib"]);
         node.set("--data-dir", &disk.join("n1").display().to_string());
@@ -40,6 +40,8 @@ fn a_full_disk_refuses_writes_at_once_serves_reads_and_recovers() {
         node.run(1, "status --check");
 
         std::fs::remove_file(&ballast).unwrap();
+        // The flush raises the reserve, so a write that is accepted before it proves nothing.
+        eventually("the flush", || (node.metric("store_dirty_rows") == Some(0.0)).then_some(()));
         eventually("room again", || node.post(&[], event("checkout", T, "1")).filter(|answer| answer.status == 200));
         eventually("readiness", || node.get("/readyz").filter(|answer| answer.status == 200));
         assert_eq!(node.signal("TERM").code(), Some(0));

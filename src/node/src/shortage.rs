@@ -14,7 +14,7 @@ use futures::future::join_all;
 use hourmark_detect::Notice;
 use hourmark_metrics::Metrics;
 use hourmark_model::format::{LEVEL_0_4, NodeRequest, codec};
-use hourmark_store::space::{self, Needs};
+use hourmark_store::space::{self, Needs, Reclaimer};
 use hourmark_store::{Store, events};
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -168,9 +168,10 @@ impl DiskWatch {
 }
 
 async fn reclaim_when_full(store: Store, full: Arc<Notify>) {
+    let mut reclaimer = Reclaimer::default();
     loop {
         full.notified().await;
-        if let Err(error) = space::reclaim(&store).await {
+        if let Err(error) = reclaimer.reclaim(&store).await {
             tracing::warn!(%error, "cannot compact the row store; delete more data, or enlarge the disk");
         }
     }

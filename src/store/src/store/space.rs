@@ -2,7 +2,7 @@
 //!
 //! Deleting writes first: a flush must make the tombstone durable, files with other data are rewritten, and sled shrinks only by a copy.
 
-use super::Store;
+use super::{Store, StoreShared};
 use std::io;
 use std::sync::atomic::Ordering;
 
@@ -19,8 +19,7 @@ pub struct Needs {
 
 /// Estimates what the store needs now. Blocks.
 pub fn needs(store: &Store) -> io::Result<Needs> {
-    let rows = store.shared.sled.as_ref().map_or(Ok(0), |sled| sled.rows.copy_bytes())?;
-    let mut needs = Needs { rows, ..Needs::default() };
+    let mut needs = Needs { rows: copy_bytes(&store.shared)?, ..Needs::default() };
     for state in store.partitions() {
         let buckets = {
             let inner = state.shared.lock();
@@ -35,14 +34,59 @@ pub fn needs(store: &Store) -> io::Result<Needs> {
     Ok(needs)
 }
 
-/// Returns the space of swept rows to the file system, however little it is. Does nothing if none were swept since the last call.
-/// `StorageFull`: the remaining rows are too large for a copy.
-pub async fn reclaim(store: &Store) -> io::Result<()> {
-    if store.shared.has_swept.swap(false, Ordering::Relaxed) {
+/// Compacts sled on a full disk. A copy is costly, so it is repeated only if its result could differ.
+#[derive(Debug, Default)]
+pub struct Reclaimer {
+    /// The size of sled after the last attempt.
+    rows_bytes: u64,
+    /// The free space that was too little for the last attempt.
+    insufficient_bytes: Option<u64>,
+}
+
+impl Reclaimer {
+    /// Returns the space of swept and replaced rows to the file system. `StorageFull`: the remaining rows are too large for a copy.
+    pub async fn reclaim(&mut self, store: &Store) -> io::Result<()> {
         let _turn = store.shared.upkeep.lock().await;
-        if !store.with_rows(|shared| shared.rows.scrub(shared.environment.disk.free_bytes()?)).await? {
+        let (rows_bytes, free_bytes) = measure(store).await?;
+        if !store.shared.has_swept.swap(false, Ordering::Relaxed) && !self.could_differ(rows_bytes, free_bytes) {
+            return Ok(());
+        }
+        *self = Reclaimer { rows_bytes, insufficient_bytes: Some(free_bytes) };
+        if !store.with_rows(move |shared| shared.rows.scrub(free_bytes)).await? {
             return Err(io::ErrorKind::StorageFull.into());
         }
+        *self = Reclaimer { rows_bytes: measure(store).await?.0, insufficient_bytes: None };
+        Ok(())
     }
-    Ok(())
+
+    fn could_differ(&self, rows_bytes: u64, free_bytes: u64) -> bool {
+        match self.insufficient_bytes {
+            Some(insufficient) => free_bytes > insufficient.saturating_add(insufficient / 4),
+            None => rows_bytes > self.rows_bytes + self.rows_bytes / 2,
+        }
+    }
+}
+
+/// Returns the size of sled and the free space.
+async fn measure(store: &Store) -> io::Result<(u64, u64)> {
+    let shared = store.shared.clone();
+    let read = move || Ok((copy_bytes(&shared)?, shared.environment.disk.free_bytes()?));
+    store.shared.environment.tasks.blocking(read).await
+}
+
+fn copy_bytes(shared: &StoreShared) -> io::Result<u64> {
+    shared.sled.as_ref().map_or(Ok(0), |sled| sled.rows.copy_bytes())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_copy_is_repeated_after_growth_or_with_more_room() {
+        let done = Reclaimer { rows_bytes: 100, insufficient_bytes: None };
+        assert_eq!([done.could_differ(110, 900), done.could_differ(200, 900)], [false, true]);
+        let failed = Reclaimer { rows_bytes: 100, insufficient_bytes: Some(40) };
+        assert_eq!([failed.could_differ(200, 41), failed.could_differ(100, 80)], [false, true]);
+    }
 }
