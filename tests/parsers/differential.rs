@@ -229,7 +229,8 @@ fn number(name: &str, default: u64) -> u64 {
 
 #[test]
 fn quick_ways_agree_with_the_exact_one() {
-    let (lines, seed) = (number("HOURMARK_DIFFERENTIAL_LINES", LINES_DEFAULT), number("HOURMARK_DIFFERENTIAL_SEED", 1));
+    let usual = if std::env::var_os("EXHAUSTIVE").is_some() { LINES_DEFAULT } else { LINES_DEFAULT / 10 };
+    let (lines, seed) = (number("HOURMARK_DIFFERENTIAL_LINES", usual), number("HOURMARK_DIFFERENTIAL_SEED", 1));
     let slots: Vec<PartitionId> = (0..SLOTS).map(|_| PartitionId(0)).collect();
     let latest = EventTime(4_000_000_000_000);
     let (mut good, mut bad) = (0, 0);

@@ -76,11 +76,13 @@ fn exchange(address: &str, method: &str, path: &str, headers: &[(&str, &str)], b
 pub fn eventually<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
     let deadline = Instant::now() + HANG_GUARD;
     loop {
+        let began = Instant::now();
         if let Some(found) = attempt() {
             return found;
         }
         assert!(Instant::now() < deadline, "did not come: {what}");
-        std::thread::sleep(Duration::from_millis(20));
+        // An attempt that starts a command or searches a disk must leave the CPU to the nodes that it waits for.
+        std::thread::sleep((3 * began.elapsed()).clamp(Duration::from_millis(20), Duration::from_secs(1)));
     }
 }
 

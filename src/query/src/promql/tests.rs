@@ -188,7 +188,7 @@ const REGEX_PIECES: &[&str] = &[
 ];
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 2000, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: if std::env::var_os("EXHAUSTIVE").is_some() { 2000 } else { 200 }, ..ProptestConfig::default() })]
 
     #[test]
     fn a_mutated_query_is_rejected_or_served_with_json(

@@ -94,15 +94,16 @@ fn labels_come_from_wrappers_and_from_fields_that_appear_late() {
 
 #[test]
 fn requests_are_found_after_any_messages_and_damaged_ones_are_rejected() {
+    let (rounds_max, step) = if std::env::var_os("EXHAUSTIVE").is_some() { (4000, 1) } else { (200, 7) };
     for form in [JSON, LOGFMT, NGINX] {
-        for rounds in [1, 50, 4000] {
+        for rounds in [1, 50, rounds_max] {
             let text = log(&MESSAGES, 0..rounds) + &log(&[form], 0..4);
             assert_eq!(totals(&text, ""), ["/cart 4 1 80 20".to_owned(), format!("left out Message {}", 5 * rounds)]);
         }
     }
     for form in [JSON, NGINX] {
         let line = log(&[form], 0..1);
-        for part in (12..line.len() - 12).flat_map(|cut| [&line[..cut], &line[cut..]]) {
+        for part in (12..line.len() - 12).step_by(step).flat_map(|cut| [&line[..cut], &line[cut..]]) {
             let (_, found) = results((log(&[form], 0..4) + part).as_bytes(), "").unwrap();
             assert_eq!(found.outcomes.len() as u64 + found.rejected, 5, "{part}");
         }

@@ -146,7 +146,7 @@ fn jmeter_samples_count_unless_others_have_their_time() {
         (&[(0, 10, "T", 1), (2, 4, "a", 2), (10, 7, "b", 1)], ""),
     ] {
         // The labels are decided alike if they first appear after the head.
-        for padding in [0, HEAD_BYTES / 20] {
+        for padding in [0].into_iter().chain(std::env::var_os("EXHAUSTIVE").map(|_| HEAD_BYTES / 20)) {
             let rows = row(&(0, 1, "other", 9)).repeat(padding) + &rows.iter().map(row).collect::<String>();
             let table = format!("timeStamp,elapsed,label,responseMessage,threadName\n{rows}");
             assert_eq!(found(&table, "fixed=shop").totals[1..].concat(), left_out, "{}", &rows[rows.len() - 50..]);

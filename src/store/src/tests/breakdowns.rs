@@ -272,7 +272,7 @@ async fn agrees_with_the_events(steps: Vec<(Option<Erasure>, Vec<Event>, MinuteL
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(64))]
+    #![proptest_config(ProptestConfig::with_cases(if std::env::var_os("EXHAUSTIVE").is_some() { 64 } else { 8 }))]
     #[test]
     fn scans_of_routes_and_minutes_agree_with_the_events(
         steps in prop::collection::vec((some_erasure(), some_events(), some_limits(), 0u8..9), 1..12),

@@ -248,7 +248,7 @@ async fn agrees_with_the_events(steps: Vec<(Erasure, Vec<Event>, u8)>) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(12))]
+    #![proptest_config(ProptestConfig::with_cases(if std::env::var_os("EXHAUSTIVE").is_some() { 12 } else { 3 }))]
     #[test]
     fn scans_of_labels_agree_with_the_events(steps in prop::collection::vec((some_erasure(), some_events(), 0u8..6), 4..9)) {
         tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap().block_on(agrees_with_the_events(steps));

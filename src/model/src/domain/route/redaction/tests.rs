@@ -187,6 +187,7 @@ fn groups_differ_by_codes_but_not_by_ids() {
 }
 
 proptest! {
+    #![proptest_config(if std::env::var_os("EXHAUSTIVE").is_some() { ProptestConfig::default() } else { ProptestConfig::with_cases(32) })]
     #[test]
     fn any_text_becomes_a_short_line_that_a_second_pass_does_not_change(
         text in r#"(password|token|Bearer|select |from |value |SQL: |LINE 1: |\)=\(|Caused by: | … |\n\tat |://|2001:|[ -/:-@\\`“”a1Aé語\n]){0,600}"#
