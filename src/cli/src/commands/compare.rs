@@ -30,9 +30,9 @@ Conditions:
 
 Examples:
   hourmark compare checkout --version 1.5.0 --baseline 1.4.2
-  # Stop a canary that fails more often, or has too few requests to tell
+  # Stop a canary that fails more often, is slower, or has too few requests
   hourmark compare checkout --version 1.5.0 --baseline 1.4.2 --last 15m \\
-    --fail-if 'errors>+1%' --fail-if 'count<1000'")]
+    --fail-if 'errors>+1%' --fail-if 'p95>+20%' --fail-if 'count<1000'")]
 pub struct Arguments {
     /// App name, as listed by `hourmark apps`
     #[arg(value_name = "APP", value_parser = NonEmptyStringValueParser::new())]

@@ -156,12 +156,14 @@ fn in_flags(message: &str) -> Option<String> {
     let why =
         ["from", "to", "last", "compare", "below", "label"].into_iter().fold(why.replace("step=", "--step "), named);
     let why = why.replace("with `route`", "with --route");
-    let older = if matches!(why.as_str(), "unknown parameter" | "is not known here") {
-        "\nThe node may run an older version than this command."
-    } else {
-        ""
-    };
-    Some(format!("{}: {why}{older}", flag(name)))
+    // The node's list of parameters would not help with flags.
+    if why.starts_with("unknown parameter") || why == "is not known here" {
+        return Some(format!(
+            "{}: unknown parameter\nThe node may run an older version than this command.",
+            flag(name)
+        ));
+    }
+    Some(format!("{}: {why}", flag(name)))
 }
 
 #[cfg(test)]

@@ -8,8 +8,9 @@ use hourmark_console::percentile::parse_percentile;
 use hourmark_console::process::quoted;
 use hourmark_model::domain::{Label, LabelError, parse_duration};
 use hourmark_model::zone::Zone;
+use hourmark_query::request::calendar::{Day, HourOfDay};
 use jiff::Timestamp;
-use jiff::civil::Time;
+use jiff::civil::{Date, Time};
 use std::convert::Infallible;
 
 /// The parameters of a query, by name. Parameters without a value are not sent.
@@ -19,6 +20,12 @@ pub type Parameters = Vec<(&'static str, Option<String>)>;
 #[derive(Debug, Default, clap::Args)]
 #[command(next_help_heading = "Time range")]
 pub struct Range {
+    /// One day: 2026-11-22, today or yesterday
+    #[arg(long, conflicts_with_all = ["last", "from", "to", "since"])]
+    date: Option<Day>,
+    /// One hour of --date, or of today: 0 to 23
+    #[arg(long, conflicts_with_all = ["last", "from", "to", "since"])]
+    hour: Option<HourOfDay>,
     /// Time range ending now, rounded to whole windows: 30m, 24h, 7d, 2w
     #[arg(long, value_name = "DURATION", conflicts_with_all = ["from", "to"])]
     last: Option<String>,
@@ -129,20 +136,29 @@ impl Range {
     /// The parameter `from`.
     pub fn from(&self) -> Option<String> {
         let from = self.from.as_deref().or(self.since.as_deref().filter(|_| self.last().is_none()));
-        from.map(|time| self.with_date(time))
+        from.map(|time| self.with_date(time)).or(self.ends_of_date().map(|[from, _]| from))
     }
 
     /// The parameter `to`.
     pub fn to(&self) -> Option<String> {
-        self.to.as_deref().map(|time| self.with_date(time))
+        self.to.as_deref().map(|time| self.with_date(time)).or(self.ends_of_date().map(|[_, to]| to))
+    }
+
+    /// Translates `--date` and `--hour`, so that they also work with older nodes.
+    fn ends_of_date(&self) -> Option<[String; 2]> {
+        (self.date.is_some() || self.hour.is_some())
+            .then(|| self.date.unwrap_or_default().ends(self.hour, self.today()))
+    }
+
+    fn today(&self) -> Date {
+        let now = Timestamp::from_millisecond(WallClock::new(SystemClock).now_ms().cast_signed()).unwrap_or_default();
+        self.clock().at(&now.to_string()).date()
     }
 
     /// Adds today's date to a time of day such as `9:30`.
     fn with_date(&self, time: &str) -> String {
         let Ok(time_of_day) = Time::strptime("%H:%M", time) else { return time.to_owned() };
-        let now = Timestamp::from_millisecond(WallClock::new(SystemClock).now_ms().cast_signed()).unwrap_or_default();
-        let today = self.clock().at(&now.to_string()).date();
-        today.to_datetime(time_of_day).strftime("%FT%R").to_string()
+        self.today().to_datetime(time_of_day).strftime("%FT%R").to_string()
     }
 
     /// The parameter `tz`.

@@ -1,5 +1,6 @@
 //! Parses and validates the parameters of queries. Each error names the parameter.
 
+pub mod calendar;
 pub mod measures;
 pub mod time_range;
 

@@ -4,6 +4,7 @@
 //! that it begins in: just after the full hour it would else have next to nothing. It leaves that window to a range that it is compared
 //! with and follows directly: the same events on both sides would hide a change.
 
+use super::calendar::Day;
 use crate::error::InvalidParameter;
 use crate::scan::PERIODS_MAX;
 use hourmark_model::domain::{EventTime, Hour, Minute, Resolution, Window, parse_duration};
@@ -33,6 +34,11 @@ pub struct RangeParameters {
     /// The time zone for dates, for times without an offset, and for day boundaries. Default: `UTC`.
     #[param(example = "Europe/Paris")]
     pub tz: Option<String>,
+    /// One day: `YYYY-MM-DD`, `today` or `yesterday`. Use it instead of `from` and `to`.
+    pub date: Option<String>,
+    /// One hour of `date`, or of today.
+    #[param(value_type = Option<u8>, minimum = 0, maximum = 23)]
+    pub hour: Option<String>,
 }
 
 /// A range of time, open at an end that was not given.
@@ -92,6 +98,9 @@ impl TimeRange {
             zone,
             now,
         };
+        if parameters.date.is_some() || parameters.hour.is_some() {
+            return range.on_date(parameters);
+        }
         if let Some(last) = &parameters.last {
             if from.or(to).is_some() {
                 return Err(InvalidParameter::new("last", "cannot be combined with `from` or `to`"));
@@ -252,6 +261,20 @@ impl TimeRange {
             start = end;
         }
         Ok((Spans(periods), cut))
+    }
+
+    /// Sets both ends from `date` and `hour`.
+    fn on_date(self, parameters: &RangeParameters) -> Result<TimeRange, InvalidParameter> {
+        let RangeParameters { from, to, last, date, hour, .. } = parameters;
+        let name = if date.is_some() { "date" } else { "hour" };
+        if from.is_some() || to.is_some() || last.is_some() {
+            return Err(InvalidParameter::new(name, "cannot be combined with `from`, `to` or `last`"));
+        }
+        let day =
+            date.as_deref().map_or(Ok(Day::Today), str::parse).map_err(|why| InvalidParameter::new("date", why))?;
+        let hour = hour.as_deref().map(str::parse).transpose().map_err(|why| InvalidParameter::new("hour", why))?;
+        let [from, to] = day.ends(hour, self.date(self.now).unwrap_or(Date::MAX));
+        Ok(TimeRange { from: Some(self.border(name, &from)?), to: Some(self.border(name, &to)?), ..self })
     }
 
     /// Returns the range without its future, if it has begun.

@@ -62,17 +62,6 @@ impl Problem {
         problem
     }
 
-    /// `400` `bad_parameter`: the query string cannot be read. serde's message names the parameter at fault in backticks.
-    pub(super) fn unreadable_query(refusal: &serde_json::Error) -> Problem {
-        let text = refusal.to_string();
-        match text.split('`').nth(1) {
-            Some(name) if text.contains("unknown field") => Problem::bad_parameter(name, "unknown parameter"),
-            Some(name) if text.contains("duplicate field") => Problem::bad_parameter(name, "must not be repeated"),
-            Some(name) => Problem::bad_parameter(name, text.clone()),
-            None => Problem::bad_parameter("query", "the query string is malformed"),
-        }
-    }
-
     /// `400` `bad_parameter`: the parameter `name` in the path cannot be decoded.
     pub fn unreadable_path(name: &str) -> Problem {
         Problem::bad_parameter(name, "the path is not percent-encoded UTF-8")

@@ -22,10 +22,11 @@ mod json;
 mod kind;
 mod limits;
 mod negotiation;
+mod not_found;
 mod origins;
 pub(crate) mod otlp;
 pub(crate) mod pacing;
-mod parameters;
+pub(crate) mod parameters;
 mod routes;
 mod server;
 
@@ -92,14 +93,9 @@ pub fn assemble(all: impl IntoIterator<Item = Endpoints>) -> Routes {
         std::future::ready((json, description.clone()))
     };
     let router = router.route("/openapi.json", get(openapi));
+    let paths: Arc<[String]> = api.paths.paths.into_keys().collect();
+    let no_such_path = move |uri: Uri| std::future::ready(not_found::problem(uri.path(), &paths));
     Routes::new(router.fallback(no_such_path).method_not_allowed_fallback(no_such_method), shortcuts)
-}
-
-async fn no_such_path(uri: Uri) -> impl IntoResponse {
-    let slash = ". Encode a slash in an app name as %2F, or use /v1/hours?app_id=NAME";
-    let hint = if uri.path().starts_with("/v1/apps/") { slash } else { "" };
-    let detail = format!("no endpoint at {}: see /openapi.json for the available endpoints{hint}", uri.path());
-    Problem::new(StatusCode::NOT_FOUND, "not_found", detail)
 }
 
 async fn no_such_method(method: Method, uri: Uri) -> impl IntoResponse {

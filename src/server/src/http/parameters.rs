@@ -3,19 +3,45 @@
 use super::error::Problem;
 use axum::http::Uri;
 use percent_encoding::percent_decode_str;
-use serde::de::DeserializeOwned;
 use serde::de::value::MapDeserializer;
-use serde_json::Value;
+use serde::de::{self, DeserializeOwned, Deserializer, IntoDeserializer, Visitor};
 use std::borrow::Cow;
 
 /// Reads the parameters of a URL into a struct of optional strings. A parameter without a value counts as not given.
 ///
 /// Errors: `bad_parameter`, with its name, for one that is unknown, given twice, or not percent-encoded UTF-8.
 pub fn read_parameters<T: DeserializeOwned>(uri: &Uri) -> Result<T, Problem> {
-    let pairs = uri.query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty());
-    let parameters: Vec<(String, Value)> = pairs.map(parameter).collect::<Result<_, _>>()?;
-    let parameters = MapDeserializer::<_, serde_json::Error>::new(parameters.into_iter());
-    T::deserialize(parameters).map_err(|error| Problem::unreadable_query(&error))
+    deserialize(pairs(uri)?, &[])
+}
+
+/// The name of a parameter, and its value unless that is empty.
+pub(crate) type Pair = (String, Option<String>);
+
+/// Decodes the parameters of a URL, in their order.
+pub(crate) fn pairs(uri: &Uri) -> Result<Vec<Pair>, Problem> {
+    uri.query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty()).map(parameter).collect()
+}
+
+/// Like [`read_parameters`], for a route that also accepts `other_names`, which the caller has removed.
+pub(crate) fn deserialize<T: DeserializeOwned>(pairs: Vec<Pair>, other_names: &[&str]) -> Result<T, Problem> {
+    let map = MapDeserializer::new(pairs.into_iter().map(|(name, value)| (name, Value(value))));
+    T::deserialize(map).map_err(|error| match error {
+        Error::Unknown(name, valid) => unknown(&name, [valid, other_names].concat()),
+        Error::Invalid(problem) => problem,
+    })
+}
+
+/// Returns the error for a parameter that is given twice.
+pub(crate) fn repeated(name: &str) -> Problem {
+    Problem::bad_parameter(name, "must not be repeated")
+}
+
+fn unknown(name: &str, mut valid: Vec<&str>) -> Problem {
+    if valid.is_empty() {
+        return Problem::bad_parameter(name, "unknown parameter; this endpoint has none");
+    }
+    valid.sort_unstable();
+    Problem::bad_parameter(name, format!("unknown parameter; the valid ones are {}", valid.join(", ")))
 }
 
 /// Reads a parameter that is `true` or `false`.
@@ -24,18 +50,77 @@ pub fn flag(name: &str, value: Option<&str>) -> Result<bool, Problem> {
     text.parse().map_err(|_| Problem::bad_parameter(name, format!("must be true or false, not {text:?}")))
 }
 
-fn parameter(pair: &str) -> Result<(String, Value), Problem> {
+fn parameter(pair: &str) -> Result<Pair, Problem> {
     let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
     let (Some(name), Some(value)) = (decode(name), decode(value)) else {
         return Err(Problem::bad_parameter(name, "is not percent-encoded UTF-8"));
     };
-    Ok((name, if value.is_empty() { Value::Null } else { Value::String(value) }))
+    Ok((name, Some(value).filter(|value| !value.is_empty())))
 }
 
 /// Decodes the encoding of forms; `None` if the result is not UTF-8.
 fn decode(text: &str) -> Option<String> {
     let text = text.replace('+', " ");
     percent_decode_str(&text).decode_utf8().ok().map(Cow::into_owned)
+}
+
+/// Keeps the names that serde reports, which other deserializers only put into a message.
+#[derive(Debug, thiserror::Error)]
+#[error("invalid query string")]
+enum Error {
+    Unknown(String, &'static [&'static str]),
+    Invalid(Problem),
+}
+
+impl de::Error for Error {
+    fn custom<T: std::fmt::Display>(message: T) -> Error {
+        Error::Invalid(Problem::bad_parameter("query", format!("the query string is malformed: {message}")))
+    }
+
+    fn unknown_field(name: &str, valid: &'static [&'static str]) -> Error {
+        Error::Unknown(name.to_owned(), valid)
+    }
+
+    fn missing_field(name: &'static str) -> Error {
+        Error::Invalid(Problem::bad_parameter(name, "is missing"))
+    }
+
+    fn duplicate_field(name: &'static str) -> Error {
+        Error::Invalid(repeated(name))
+    }
+}
+
+struct Value(Option<String>);
+
+impl<'de> Deserializer<'de> for Value {
+    type Error = Error;
+
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        match self.0 {
+            Some(text) => visitor.visit_string(text),
+            None => visitor.visit_unit(),
+        }
+    }
+
+    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        match self.0 {
+            Some(text) => visitor.visit_some(text.into_deserializer()),
+            None => visitor.visit_none(),
+        }
+    }
+
+    serde::forward_to_deserialize_any! {
+        bool i8 i16 i32 i64 u8 u16 u32 u64 f32 f64 char str string bytes byte_buf unit unit_struct newtype_struct seq tuple
+        tuple_struct map struct enum identifier ignored_any
+    }
+}
+
+impl IntoDeserializer<'_, Error> for Value {
+    type Deserializer = Value;
+
+    fn into_deserializer(self) -> Value {
+        self
+    }
 }
 
 #[cfg(test)]

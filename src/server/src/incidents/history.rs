@@ -68,7 +68,7 @@ pub async fn list_incidents(
 ) -> Result<Json<IncidentList>, Problem> {
     let Parameters { app_id, prefix, contains, from, to, last, tz, page, open, limit } = read_parameters(&uri)?;
     let filters = apps(&caller, app_id, prefix, contains)?;
-    let range = TimeRange::parse(&RangeParameters { from, to, last, tz }, incidents.now())?;
+    let range = TimeRange::parse(&RangeParameters { from, to, last, tz, date: None, hour: None }, incidents.now())?;
     let period = range.or_last(RANGE_DEFAULT).or_until_now().period(Resolution::Minute);
     let page = page.map(|page| checked_id("page", &page)).transpose()?;
     let is_only_open = flag("open", open.as_deref())?;

@@ -6,7 +6,7 @@ use super::series::apps;
 use super::shared::With;
 use super::{app, consistency};
 use crate::access::Caller;
-use crate::http::{Problem, read_parameters};
+use crate::http::Problem;
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use hourmark_auth::Scope;
@@ -76,7 +76,7 @@ pub struct CallsParameters {
 pub async fn calls(Limited(query): Limited, caller: Caller, uri: Uri, headers: HeaderMap) -> Response {
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
-        let With::<RangeParameters, CallsParameters> { shared, others: given } = read_parameters(&uri)?;
+        let With::<RangeParameters, CallsParameters> { shared, others: given } = With::read(&uri)?;
         given
             .callee
             .as_deref()

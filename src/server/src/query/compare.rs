@@ -5,7 +5,7 @@ use super::respond::{Exchange, to_problem};
 use super::shared::With;
 use super::{app, consistency};
 use crate::access::Caller;
-use crate::http::{Problem, read_parameters};
+use crate::http::Problem;
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use hourmark_model::domain::{AppId, Label, LabelName, Resolution};
@@ -75,7 +75,7 @@ struct Compare {
 pub async fn compare(Limited(query): Limited, caller: Caller, uri: Uri, headers: HeaderMap) -> Response {
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
-        let request = Compare::parse(&query, &caller, read_parameters(&uri)?)?;
+        let request = Compare::parse(&query, &caller, With::read(&uri)?)?;
         let sketch = query.settings().sketch.clone();
         let measures = Measures::parse(None, &MeasureParameters::default(), &sketch)?;
         let found = query.in_finest(&request.range, None, |window| request.read(&query, window)).await;

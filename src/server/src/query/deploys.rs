@@ -5,7 +5,7 @@ use super::respond::{Exchange, to_problem};
 use super::shared::With;
 use super::{app, consistency};
 use crate::access::Caller;
-use crate::http::{Problem, read_parameters};
+use crate::http::Problem;
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use hourmark_query::deploys::DeploysResponse;
@@ -51,7 +51,7 @@ pub struct DeploysParameters {
 pub async fn deploys(Limited(query): Limited, caller: Caller, uri: Uri, headers: HeaderMap) -> Response {
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
-        let With::<RangeParameters, DeploysParameters> { shared, others: given } = read_parameters(&uri)?;
+        let With::<RangeParameters, DeploysParameters> { shared, others: given } = With::read(&uri)?;
         let app = app(&caller, None, given.app_id)?;
         let range = TimeRange::parse(&shared, query.conditions().now())?;
         let range = range.or_last(Duration::from_hours(24)).or_until_now();

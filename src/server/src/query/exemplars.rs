@@ -5,7 +5,7 @@ use super::respond::{Exchange, to_problem};
 use super::shared::With;
 use super::{app, consistency};
 use crate::access::Caller;
-use crate::http::{Problem, read_parameters};
+use crate::http::Problem;
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use hourmark_model::domain::{ExemplarKind, Resolution, Route};
@@ -67,7 +67,7 @@ pub struct ExemplarsParameters {
 pub async fn exemplars(Limited(query): Limited, caller: Caller, uri: Uri, headers: HeaderMap) -> Response {
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
-        let With::<RangeParameters, ExemplarsParameters> { shared, others: given } = read_parameters(&uri)?;
+        let With::<RangeParameters, ExemplarsParameters> { shared, others: given } = With::read(&uri)?;
         let range = TimeRange::parse(&shared, query.conditions().now())?;
         let selection = ExemplarSelection {
             app: app(&caller, None, given.app_id)?,

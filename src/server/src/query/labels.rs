@@ -6,7 +6,7 @@ use super::respond::{Exchange, to_problem};
 use super::series::apps;
 use super::shared::With;
 use crate::access::Caller;
-use crate::http::{Problem, read_parameters};
+use crate::http::Problem;
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use futures::TryStreamExt as _;
@@ -72,7 +72,7 @@ pub struct LabelsParameters {
 pub async fn labels(Limited(query): Limited, caller: Caller, uri: Uri, headers: HeaderMap) -> Response {
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
-        let given: With<RangeParameters, LabelsParameters> = read_parameters(&uri)?;
+        let given: With<RangeParameters, LabelsParameters> = With::read(&uri)?;
         if given.others.name.is_some() {
             return Err(Problem::bad_parameter("name", "use /v1/labels/values to list the values of a label"));
         }
@@ -115,7 +115,7 @@ pub async fn labels(Limited(query): Limited, caller: Caller, uri: Uri, headers: 
 pub async fn label_values(Limited(query): Limited, caller: Caller, uri: Uri, headers: HeaderMap) -> Response {
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
-        let given: With<RangeParameters, LabelsParameters> = read_parameters(&uri)?;
+        let given: With<RangeParameters, LabelsParameters> = With::read(&uri)?;
         let name = given.others.name.clone().ok_or_else(|| Problem::bad_parameter("name", "is missing"))?;
         let label = name.parse::<LabelName>().map_err(|error| Problem::bad_parameter("name", error))?;
         let listing = Listing::parse(&query, &caller, given, LabelFilter::Each(label))?;

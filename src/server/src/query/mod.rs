@@ -265,7 +265,7 @@ async fn hours(
 ) -> Response {
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
-        let With::<RangeParameters, HoursParameters> { shared: range, others: parameters } = read_parameters(&uri)?;
+        let With::<RangeParameters, HoursParameters> { shared: range, others: parameters } = With::read(&uri)?;
         let app = app(&caller, app_path(path)?, parameters.app_id)?;
         let requested = TimeRange::parse(&range, query.conditions().now())?;
         let mut range = requested.hours();

@@ -1,15 +1,12 @@
 //! Adds the parameters that several routes share to a route: to its query string, and to its OpenAPI description.
 
-use crate::http::{Problem, read_parameters};
+use crate::http::{Problem, parameters};
 use axum::http::Uri;
 use hourmark_query::request::FilterParameters;
 use hourmark_query::request::measures::MeasureParameters;
 use hourmark_query::request::time_range::RangeParameters;
 use hourmark_query::scan::not_stored;
-use serde::de::value::MapAccessDeserializer;
-use serde::de::{DeserializeOwned, DeserializeSeed, Error as _, IntoDeserializer as _, MapAccess, Visitor};
-use serde::{Deserialize, Deserializer};
-use std::marker::PhantomData;
+use serde::de::DeserializeOwned;
 use utoipa::IntoParams as _;
 use utoipa::openapi::path::Parameter;
 use utoipa::openapi::{OpenApi, RefOr};
@@ -27,14 +24,14 @@ pub struct With<G, T> {
 
 /// A group of shared parameters.
 pub trait Group: Default {
-    /// Returns the parameter with this name, if the group has one.
-    fn field(&mut self, name: &str) -> Option<(&'static str, &mut Option<String>)>;
+    /// Returns its parameters with their names.
+    fn fields(&mut self) -> Vec<(&'static str, &mut Option<String>)>;
 }
 
 /// The parameters that summaries, series, rankings and exports share.
 #[derive(Default)]
 pub struct Common {
-    /// `from`, `to`, `last` and `tz`.
+    /// The time range.
     pub range: RangeParameters,
     /// `below`, `apdex` and `slo`.
     pub measures: MeasureParameters,
@@ -44,36 +41,49 @@ pub struct Common {
 
 /// Reads the parameters of a route that takes [`Common`]. A second `label` or `group_by` requests a combination that is not stored.
 pub fn read_with_common<T: DeserializeOwned>(uri: &Uri) -> Result<With<Common, T>, Problem> {
-    read_parameters(uri).map_err(|problem| {
-        let is_repeated = |name: &&str| problem == Problem::bad_parameter(name, "must not be repeated");
+    With::read(uri).map_err(|problem| {
+        let is_repeated = |name: &&str| problem == parameters::repeated(name);
         let repeated = ["label", "group_by"].into_iter().find(is_repeated);
         repeated.map_or(problem, |name| not_stored(name).into())
     })
 }
 
-impl Group for RangeParameters {
-    fn field(&mut self, name: &str) -> Option<(&'static str, &mut Option<String>)> {
-        match name {
-            "from" => Some(("from", &mut self.from)),
-            "to" => Some(("to", &mut self.to)),
-            "last" => Some(("last", &mut self.last)),
-            "tz" => Some(("tz", &mut self.tz)),
-            _ => None,
+impl<G: Group, T: DeserializeOwned> With<G, T> {
+    /// Reads the parameters of a URL, like [`parameters::read_parameters`].
+    pub fn read(uri: &Uri) -> Result<With<G, T>, Problem> {
+        let mut shared = G::default();
+        let mut unset = shared.fields();
+        let names: Vec<_> = unset.iter().map(|(name, _)| *name).collect();
+        let mut others = Vec::new();
+        for (name, value) in parameters::pairs(uri)? {
+            if let Some(index) = unset.iter().position(|(own, _)| *own == name) {
+                *unset.swap_remove(index).1 = value;
+            } else if names.contains(&name.as_str()) {
+                // An earlier error comes first.
+                return parameters::deserialize::<T>(others, &names).and(Err(parameters::repeated(&name)));
+            } else {
+                others.push((name, value));
+            }
         }
+        Ok(With { shared, others: parameters::deserialize(others, &names)? })
+    }
+}
+
+impl Group for RangeParameters {
+    fn fields(&mut self) -> Vec<(&'static str, &mut Option<String>)> {
+        let RangeParameters { from, to, last, tz, date, hour } = self;
+        vec![("from", from), ("to", to), ("last", last), ("tz", tz), ("date", date), ("hour", hour)]
     }
 }
 
 impl Group for Common {
-    fn field(&mut self, name: &str) -> Option<(&'static str, &mut Option<String>)> {
-        match name {
-            "below" => Some(("below", &mut self.measures.below)),
-            "apdex" => Some(("apdex", &mut self.measures.apdex)),
-            "slo" => Some(("slo", &mut self.measures.slo)),
-            "route" => Some(("route", &mut self.filter.route)),
-            "outcome" => Some(("outcome", &mut self.filter.outcome)),
-            "label" => Some(("label", &mut self.filter.label)),
-            _ => self.range.field(name),
-        }
+    fn fields(&mut self) -> Vec<(&'static str, &mut Option<String>)> {
+        let MeasureParameters { below, apdex, slo } = &mut self.measures;
+        let FilterParameters { route, outcome, label } = &mut self.filter;
+        let mut fields = self.range.fields();
+        fields.extend([("below", below), ("apdex", apdex), ("slo", slo)]);
+        fields.extend([("route", route), ("outcome", outcome), ("label", label)]);
+        fields
     }
 }
 
@@ -153,12 +163,12 @@ pub fn describe(openapi: &mut OpenApi) {
             let index = if route.path == SERIES.path { position(parameters, "target") } else { parameters.len() };
             parameters.splice(index..index, FilterParameters::into_params(|| None).into_iter().map(RefOr::T));
         }
-        let index = position(parameters, route.before);
-        let range = RangeParameters::into_params(|| None).into_iter().map(|mut parameter| {
+        for mut parameter in RangeParameters::into_params(|| None) {
             parameter.description = parameter.description.take().map(|text| route.description(&parameter.name, &text));
-            RefOr::T(parameter)
-        });
-        parameters.splice(index..index, range);
+            let is_added_later = ["date", "hour"].contains(&parameter.name.as_str());
+            let index = if is_added_later { parameters.len() } else { position(parameters, route.before) };
+            parameters.insert(index, RefOr::T(parameter));
+        }
     }
 }
 
@@ -181,58 +191,6 @@ impl Route {
     }
 }
 
-impl<'de, G: Group, T: Deserialize<'de>> Deserialize<'de> for With<G, T> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_map(WithVisitor::<G, T>(PhantomData))
-    }
-}
-
-struct WithVisitor<G, T>(PhantomData<(G, T)>);
-
-impl<'de, G: Group, T: Deserialize<'de>> Visitor<'de> for WithVisitor<G, T> {
-    type Value = With<G, T>;
-
-    fn expecting(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.write_str("query parameters")
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, parameters: A) -> Result<With<G, T>, A::Error> {
-        let mut filter = GroupFilter { parameters, shared: G::default(), seen: Vec::new() };
-        let others = T::deserialize(MapAccessDeserializer::new(&mut filter))?;
-        Ok(With { shared: filter.shared, others })
-    }
-}
-
-/// Collects the shared parameters of a query string, and passes all other parameters on.
-struct GroupFilter<A, G> {
-    parameters: A,
-    shared: G,
-    /// The shared parameters so far, including those without a value.
-    seen: Vec<&'static str>,
-}
-
-impl<'de, A: MapAccess<'de>, G: Group> MapAccess<'de> for GroupFilter<A, G> {
-    type Error = A::Error;
-
-    fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>, A::Error> {
-        while let Some(key) = self.parameters.next_key::<String>()? {
-            let Some((name, field)) = self.shared.field(&key) else {
-                return seed.deserialize(key.into_deserializer()).map(Some);
-            };
-            if self.seen.contains(&name) {
-                return Err(A::Error::duplicate_field(name));
-            }
-            self.seen.push(name);
-            *field = self.parameters.next_value()?;
-        }
-        Ok(None)
-    }
-
-    fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, A::Error> {
-        self.parameters.next_value_seed(seed)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -240,7 +198,7 @@ mod tests {
     use hourmark_query::testing::Fake;
 
     fn read(query: &str) -> Result<With<RangeParameters, HoursParameters>, Problem> {
-        read_parameters(&format!("/?{query}").parse().unwrap())
+        With::read(&format!("/?{query}").parse().unwrap())
     }
 
     #[test]
@@ -255,7 +213,11 @@ mod tests {
     #[test]
     fn the_first_unknown_or_repeated_parameter_is_reported() {
         for (query, name, reason) in [
-            ("x=1&to=now&to=now", "x", "unknown parameter"),
+            (
+                "x=1&to=now&to=now",
+                "x",
+                "unknown parameter; the valid ones are after, app_id, consistency, cursor, date, from, hour, last, limit, outcome, q, to, tz",
+            ),
             ("to=&to=now&x=1", "to", "must not be repeated"),
             ("q=1&q=1&tz=UTC&tz=UTC", "q", "must not be repeated"),
         ] {

@@ -27,6 +27,9 @@ use show::View;
 Examples:
   # Every hour that has events
   hourmark query checkout
+  # The hours of one day, and one of them
+  hourmark query checkout --date 2026-11-22
+  hourmark query checkout --date 2026-11-22 --hour 20
   # The last 24 hours, with a chart in a terminal
   hourmark query checkout --last 24h
   hourmark query checkout --from yesterday --to today --tz Europe/Paris

@@ -66,7 +66,8 @@ pub struct Arguments {
     /// List the apps that are failing, silent, rejecting requests, slower or quieter than usual, or burning their error budget.
     /// With --to, show the list as it was at that time
     #[arg(long, conflicts_with_all = [
-        "by", "compare", "order", "count_min", "last", "from", "since", "group_by", "route", "outcome", "quantiles",
+        "by", "compare", "order", "count_min", "last", "from", "since", "date", "hour",
+        "group_by", "route", "outcome", "quantiles",
         "below", "slo", "apdex", "labels",
     ])]
     attention: bool,

@@ -10,7 +10,14 @@ const NOW: &str = "2026-10-28T23:10:00Z";
 fn range(query: &str) -> Result<TimeRange, InvalidParameter> {
     let value =
         |name: &str| query.split('&').find_map(|pair| pair.strip_prefix(name)?.strip_prefix('=')).map(str::to_owned);
-    let parameters = RangeParameters { from: value("from"), to: value("to"), last: value("last"), tz: value("tz") };
+    let parameters = RangeParameters {
+        from: value("from"),
+        to: value("to"),
+        last: value("last"),
+        tz: value("tz"),
+        date: value("date"),
+        hour: value("hour"),
+    };
     TimeRange::parse(&parameters, Hour::parse_border(NOW).unwrap())
 }
 
@@ -160,4 +167,20 @@ proptest! {
         let end = periods.0.iter().try_fold(whole.start, |start, period| (period.start == start && !period.is_empty()).then_some(period.end));
         prop_assert_eq!(end, Some(whole.end));
     }
+}
+
+#[test]
+fn a_date_has_the_hours_of_its_time_zone() {
+    let hours = |date: &str, hour: Option<&str>, last: Option<&str>| {
+        let (date, tz) = (Some(date.into()), Some("Europe/Paris".into()));
+        let given =
+            RangeParameters { date, tz, hour: hour.map(Into::into), last: last.map(Into::into), from: None, to: None };
+        let hours = TimeRange::parse(&given, EventTime(0)).ok()?.hours();
+        Some((hours.start.0 % 24, hours.end.0 - hours.start.0))
+    };
+    assert_eq!(hours("2026-11-22", Some("20"), None), Some((19, 1)));
+    assert_eq!(hours("2026-10-25", None, None), Some((22, 25)));
+    assert_eq!(hours("2026-10-25", Some("2"), None), Some((0, 2)));
+    assert_eq!(hours("2026-03-29", Some("2"), None), Some((1, 0)));
+    assert_eq!(hours("2026-11-22", None, Some("1h")), None);
 }
