@@ -7,6 +7,7 @@ use crate::control::replication::{self, FactorChange, Replication};
 use crate::error::Error;
 use crate::log::Activity;
 use crate::membership::command::{Command, Confidential, Outcome};
+use crate::membership::enter::FORMING_MAX;
 use crate::membership::machine;
 use crate::node::Node;
 use crate::partition::{AppendError, Appended, Priority, Replica};
@@ -409,13 +410,17 @@ impl Cluster {
         // If one partition made all nodes unready, a load balancer would cut off the healthy partitions too.
         let serves_none = partitions.iter().all(|partition| partition.leader.is_none());
         let mut needed = partitions.iter().filter(|partition| serves_none || self.replica(partition.id).is_some());
-        match needed.find(|partition| partition.leader.is_none()) {
-            Some(partition) => Err(format!(
-                "partition {} has no leader, or a majority of its replicas is unreachable; {LOST_MAJORITY_ADVICE}",
-                partition.id
-            )),
-            None => Ok(()),
+        let mut forming_since = cluster_base::environment::lock(&self.node.forming_since);
+        let Some(id) = needed.find(|partition| partition.leader.is_none()).map(|partition| partition.id) else {
+            *forming_since = None;
+            return Ok(());
+        };
+        if forming_since.is_some_and(|since| since.elapsed() < FORMING_MAX) {
+            return Err(format!("the cluster is still forming: partition {id} has no leader yet"));
         }
+        Err(format!(
+            "partition {id} has no leader, or a majority of its replicas is unreachable; {LOST_MAJORITY_ADVICE}"
+        ))
     }
 
     /// Returns the partitions that are placed on this node but are not open, each with the reason. Not part of the stable interface.

@@ -50,6 +50,8 @@ pub struct Node {
     pub(crate) trust: Arc<Trust>,
     /// The other cluster that last took this node for a member, and when.
     called_by: Mutex<Option<(ClusterId, Instant)>>,
+    /// When this node started, until it is ready for the first time.
+    pub(crate) forming_since: Mutex<Option<Instant>>,
     host: Arc<dyn Host>,
     pub(crate) donors: Donors,
     replicas: RwLock<BTreeMap<GroupId, Replica>>,
@@ -89,6 +91,7 @@ impl Node {
             incarnations,
             trust,
             called_by: Mutex::default(),
+            forming_since: Mutex::new(Some(Instant::now())),
             host,
             donors: Donors::default(),
             replicas: RwLock::default(),

@@ -31,8 +31,8 @@ const LAST_ANSWERS_WITHIN: Duration = Duration::from_secs(1);
 /// How long a founder lets its predecessor go first, before it asks all nodes again.
 const PREDECESSOR_WAIT_MAX: Duration = Duration::from_secs(30);
 
-/// How long a node waits to join before it logs a warning. Waiting is normal while the nodes of a new cluster start one by one.
-const WARN_AFTER: Duration = Duration::from_secs(30);
+/// Waiting is normal for this long, while the nodes of a cluster start one by one. Warnings and advice about lost nodes come later.
+pub(crate) const FORMING_MAX: Duration = Duration::from_secs(30);
 
 /// How a new node gets its cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -64,7 +64,7 @@ pub async fn enter(
         let mut wait = backoff.next_wait();
 
         // Ask every other node. One member that lets this node in is enough.
-        let mut round = Round::default();
+        let mut round = Round { is_overdue: started.elapsed() >= FORMING_MAX, ..Round::default() };
         for address in config.join.iter().filter(|address| **address != node.cluster) {
             let response = ask(environment, answering.gate(), address, &question, ANSWER_TIMEOUT).await;
             if let Some(entrance) = round.record(config, address, response)? {
@@ -119,6 +119,8 @@ struct Round<'a> {
     new_nodes: BTreeMap<&'a str, NewNode>,
     /// Why the last node that is not known to be new did not let this node in.
     obstacle: Option<String>,
+    /// Whether this node has waited for [`FORMING_MAX`].
+    is_overdue: bool,
 }
 
 impl<'a> Round<'a> {
@@ -156,6 +158,10 @@ impl<'a> Round<'a> {
                 ));
             }
             Ok((_, JoinResponse::New(other))) => drop(self.new_nodes.insert(address, other)),
+            Ok(_) if !self.is_overdue => {
+                self.obstacle =
+                    Some(format!("the cluster at {address} is still forming, and cannot add this node yet"));
+            }
             Ok(_) => {
                 let why = "a majority of its nodes must be running with their data";
                 self.obstacle =
@@ -172,7 +178,7 @@ impl<'a> Round<'a> {
 /// Logs why this node waits, unless the last message had the same reason and level. `last_logged` has that reason, and whether it was a
 /// warning.
 fn log_if_changed(reason: String, waited: Duration, last_logged: &mut Option<(String, bool)>) {
-    let is_overdue = waited >= WARN_AFTER;
+    let is_overdue = waited >= FORMING_MAX;
     let current = Some((reason.clone(), is_overdue));
     if current != *last_logged {
         match is_overdue {

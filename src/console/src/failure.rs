@@ -114,7 +114,9 @@ impl From<client::Error> for Failure {
             }
             // The node has named the cause, and what to do.
             client::Error::Unavailable { last, .. }
-                if last.contains("`hourmark status`") || last.contains(RESTORING_MESSAGE) =>
+                if ["`hourmark status`", RESTORING_MESSAGE, "the node is starting"]
+                    .iter()
+                    .any(|cause| last.contains(cause)) =>
             {
                 Failure::new(Exit::Unavailable, error.to_string())
             }
@@ -157,6 +159,7 @@ mod tests {
             ("no leader", true, 1),
             (cluster_base::LOST_MAJORITY_ADVICE, true, 1),
             (RESTORING_MESSAGE, true, 0),
+            ("the node is starting: opening its files", true, 0),
             ("connection refused", false, 0),
         ] {
             let error = client::Error::Unavailable {
