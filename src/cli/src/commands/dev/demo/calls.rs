@@ -44,7 +44,9 @@ pub fn lines(request: &Event<'_>) -> Option<String> {
         "app_id": service, "target": target, "timestamp": time, "response_time_ms": (ms / 2.0).min(TARGET_MS_MAX), "error": false,
         "operation": operations[time as usize % operations.len()],
     });
-    Some(format!("{incoming}\n{outgoing}\n"))
+    // Browsers request searches directly, so the storefront does not become slower with them.
+    let is_direct = request.details.route == "/search";
+    Some(if is_direct { format!("{outgoing}\n") } else { format!("{incoming}\n{outgoing}\n") })
 }
 
 /// Returns an OTLP export with one more message and its task. Only spans can show that the queue leads to the worker.
@@ -66,4 +68,29 @@ pub fn traced_message(second: u64) -> Value {
         json!({"resource": {"attributes": [text("service.name", app)]}, "scopeSpans": [{"spans": [span]}]})
     };
     json!({"resourceSpans": [resource("checkout", 4, SEND_MS), resource(WORKER, 5, 140.0)]})
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::traffic::{HOUR, Traffic};
+    use super::*;
+    use std::collections::BTreeMap;
+
+    #[test]
+    fn the_calls_of_each_app_fit_into_its_requests_before_and_during_the_faults() {
+        let now = 1_795_316_400;
+        let traffic = Traffic::starting_at(now);
+        for start in [now - HOUR, now] {
+            let mut own_ms = BTreeMap::<String, f64>::new();
+            for (request, _) in (start..start + HOUR / 4).flat_map(|second| traffic.events(second)) {
+                *own_ms.entry(request.app_id.into()).or_default() += request.response_time.as_ms();
+                for line in lines(&request).unwrap_or_default().lines() {
+                    let call: Value = serde_json::from_str(line).unwrap();
+                    *own_ms.entry(call["app_id"].as_str().unwrap().into()).or_default() -=
+                        call["response_time_ms"].as_f64().unwrap();
+                }
+            }
+            assert!(own_ms.values().all(|ms| *ms > 0.0), "{own_ms:?}");
+        }
+    }
 }

@@ -43,7 +43,7 @@ const TRACED_STEP: u64 = 5 * MINUTE;
 const LAG_MAX: u64 = 15;
 
 /// Checkout meets this objective, except during the staged incident.
-const OBJECTIVE: &str = r#"{"app_id": "checkout", "objective": 99, "below_ms": 1000}"#;
+const OBJECTIVE: &str = r#"{"app_id": "checkout", "objective": 99, "below_ms": 2500}"#;
 
 /// How long a query may wait, which includes aggregating the history on a slow machine.
 const TIMEOUT: Duration = Duration::from_secs(300);
@@ -140,6 +140,8 @@ impl Feed {
     /// Sends the seconds before `end`, but stops at a full hour: a batch is grouped by app, so its hours would be out of order.
     async fn send_batch(&mut self, end: u64) -> Result<(), Error> {
         let end = end.min(self.next - self.next % HOUR + HOUR);
+        // A check between the two must not see failed requests without the calls that explain them, or each app would get a page.
+        self.send_calls(end).await;
         self.sequence += 1;
         let events = (self.next..end).flat_map(|second| self.traffic.events(second));
         let batch = labeled_batch(self.sequence, events);
@@ -149,7 +151,6 @@ impl Feed {
             tell(format_args!("warning: the nodes reject some generated events: {}", error.message));
             self.has_warned = true;
         }
-        self.send_calls(end).await;
         self.next = end;
         Ok(())
     }

@@ -44,9 +44,9 @@ pub const SERVICES: &[Service] = &[
         name: "storefront",
         night_rate: 48.0,
         routes: &[
-            Route { cached: 0.5, ..get("/", 0.35, 70.0) },
-            get("/products/{id}", 0.4, 110.0),
-            post("/buy", 0.25, 220.0),
+            Route { cached: 0.5, ..get("/", 0.35, 140.0) },
+            get("/products/{id}", 0.4, 220.0),
+            post("/buy", 0.25, 650.0),
         ],
     },
     Service { name: "search", night_rate: 40.0, routes: &[get("/search", 0.45, 85.0), get("/suggest", 0.55, 14.0)] },
@@ -67,15 +67,15 @@ pub const SERVICES: &[Service] = &[
     Service {
         name: "checkout",
         night_rate: 36.0,
-        routes: &[post("/orders", 0.45, 160.0), get("/orders/{id}", 0.3, 35.0), post("/quotes", 0.25, 80.0)],
+        routes: &[post("/orders", 0.45, 370.0), get("/orders/{id}", 0.3, 35.0), post("/quotes", 0.25, 170.0)],
     },
     Service {
         name: "payments",
         night_rate: 36.0,
         routes: &[
-            Route { client_error: (402, 0.04), ..post("/charges", 0.65, 340.0) },
-            get("/charges/{id}", 0.3, 28.0),
-            post("/charges/{id}/refunds", 0.05, 420.0),
+            Route { client_error: (402, 0.04), ..post("/charges", 0.65, 90.0) },
+            get("/charges/{id}", 0.3, 12.0),
+            post("/charges/{id}/refunds", 0.05, 120.0),
         ],
     },
     Service {
@@ -97,7 +97,7 @@ pub const SERVICES: &[Service] = &[
     Service {
         name: "shipping",
         night_rate: 36.0,
-        routes: &[get("/rates", 0.6, 210.0), get("/shipments/{id}", 0.4, 40.0)],
+        routes: &[get("/rates", 0.6, 60.0), get("/shipments/{id}", 0.4, 20.0)],
     },
     Service {
         name: WORKER,
