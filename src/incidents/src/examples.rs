@@ -2,7 +2,7 @@
 
 use futures::future::{BoxFuture, join_all};
 use hourmark_detect::{Finding, Problem};
-use hourmark_model::domain::{EventTime, ExemplarKind, Minute, Route};
+use hourmark_model::domain::{EventTime, Exemplar, ExemplarKind, Minute, Route};
 use hourmark_notify::{Event, Example, Notification};
 use hourmark_scan::{ExemplarSelection, FoundExemplar};
 use std::sync::Arc;
@@ -50,6 +50,7 @@ async fn find(finding: &Finding, read: &ReadExemplars, links: &[String], now: Ev
     };
     let end = Minute::at(now).0 + 1;
     let period = finding.start.max(Minute(end.saturating_sub(RECENT_MINUTES)))..Minute(end);
+    let status = [finding.latest, finding.peak].into_iter().find_map(|reading| reading?.status);
     for &kind in kinds {
         let selection = ExemplarSelection {
             app: finding.app.clone(),
@@ -59,8 +60,7 @@ async fn find(finding: &Finding, read: &ReadExemplars, links: &[String], now: Ev
             label: None,
             limit: CANDIDATES_MAX,
         };
-        // The failure with the lowest rank is a uniform sample, so it most likely has the most frequent message.
-        if let Some(best) = read(selection).await.iter().min_by_key(|found| found.get().rank(kind)) {
+        if let Some(best) = read(selection).await.iter().min_by_key(|found| preference(found.get(), kind, status)) {
             return Some(Example::new(
                 finding.app.as_str(),
                 best.route.as_ref().map_or("", Route::as_str),
@@ -70,4 +70,33 @@ async fn find(finding: &Finding, read: &ReadExemplars, links: &[String], now: Ev
         }
     }
     None
+}
+
+/// Orders the candidates. A failure should have the `status` that the message names. Among those, the lowest rank is a uniform sample,
+/// which most likely has the most frequent message.
+fn preference(exemplar: Exemplar<'_>, kind: ExemplarKind, status: Option<u16>) -> impl Ord {
+    let is_unusual = kind == ExemplarKind::Failed && status.is_some() && exemplar.outcome.status() != status;
+    (is_unusual, exemplar.rank(kind))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use hourmark_model::domain::{Outcome, ResponseTime, TraceId};
+
+    #[test]
+    fn the_quoted_failure_has_the_status_that_the_message_names() {
+        let failure = |status: u16| Exemplar {
+            time: EventTime(status.into()),
+            response_time: ResponseTime(1),
+            outcome: Outcome::new(Some(status.into()), None),
+            trace_id: TraceId::NONE,
+            message: "failed",
+            labels: "",
+        };
+        for named in (500..505).map(Some) {
+            let quoted = (500..505).min_by_key(|status| preference(failure(*status), ExemplarKind::Failed, named));
+            assert_eq!(quoted, named);
+        }
+    }
 }

@@ -181,7 +181,7 @@ fn gauge(finding: &Finding, readings: [Reading; 2], status: Option<u16>) -> Gaug
     let share = |name: &str, usual: fn(Numbers) -> Option<f64>| {
         // The message has just named a label, but the share is not that of its requests alone.
         let whose = match &finding.cause {
-            Some(Group::Label(label)) if finding.of_route => format!(" counting every {}", label.name),
+            Some(Group::Label(_)) if finding.of_route => " on the route as a whole".to_owned(),
             Some(Group::Label(_)) => " overall".to_owned(),
             _ => String::new(),
         };
