@@ -1,9 +1,12 @@
 //! Renders a run as an HTML page: a lane for each node, with its leaderships, the faults, and what clients were answered.
 
+use crate::coverage::SITUATIONS;
 use crate::report::Report;
 use crate::schedule::{Plan, file};
+use crate::story::story;
 use crate::timeline::Mark;
 use serde::Serialize;
+use std::collections::BTreeMap;
 
 const PAGE: &str = include_str!("timeline.html");
 
@@ -14,6 +17,9 @@ struct Shown<'a> {
     nodes: u64,
     partitions: u16,
     plan: String,
+    story: String,
+    /// What each situation means.
+    situations: BTreeMap<&'static str, &'static str>,
 }
 
 /// Renders the page. It loads nothing from elsewhere.
@@ -25,6 +31,8 @@ pub fn page(plan: &Plan, report: &Report, marks: &[Mark]) -> String {
         nodes: nodes.max(plan.nodes_in_the_end()),
         partitions: partitions.max(plan.partitions),
         plan: file::write(plan),
+        story: story(plan, report, marks),
+        situations: SITUATIONS.iter().map(|situation| (situation.name, situation.about)).collect(),
     };
     let data = serde_json::to_string(&shown).expect("reports hold nothing that JSON cannot");
     // `</` in the data could close the script element that holds it.

@@ -30,12 +30,6 @@
 
 #![warn(clippy::print_stderr, reason = "`eprintln!` panics where nobody reads stderr any more")]
 
-#[cfg(not(tokio_unstable))]
-compile_error!(
-    "the simulator requires --cfg tokio_unstable to seed tokio's random numbers; .cargo/config.toml sets this flag, \
-     but RUSTFLAGS overrides that file, so add the flag to RUSTFLAGS"
-);
-
 mod answer;
 mod client;
 mod counts;
@@ -55,6 +49,7 @@ mod report;
 pub mod scenarios;
 pub mod schedule;
 mod shrink;
+mod story;
 mod timeline;
 mod trace;
 mod workload;
@@ -67,17 +62,22 @@ pub use node_start::{CLUSTER_PORT, HTTP_PORT, NodeStart, StartNode};
 pub use procedure::{Post, Procedure, RunProcedure};
 pub use report::Report;
 pub use shrink::Shrinking;
+pub use story::story;
 pub use timeline::Mark;
 
 use schedule::Plan;
 use world::World;
+
+/// Whether a plan always gives the same run. Tokio picks among the ready branches of `select!` at random, also inside of openraft and
+/// ractor, and only this flag allows to seed that choice. The invariants hold for any choice.
+pub const IS_DETERMINISTIC: bool = cfg!(tokio_unstable);
 
 /// What to record of a run besides its report.
 #[derive(Default)]
 pub struct Recording {
     /// Prints the trace's readable lines, and the product's messages, to stderr as they happen.
     pub is_verbose: bool,
-    /// Keeps the marks that [`page`] shows.
+    /// Keeps the marks for [`page`] and [`story()`].
     pub keeps_timeline: bool,
     /// Where every record of the trace is written, one a line.
     pub sink: Option<Box<dyn std::io::Write>>,
@@ -96,6 +96,7 @@ pub fn run(plan: &Plan, start: &StartNode, run_procedure: RunProcedure, recordin
         let machine = kernel::time::running();
         if ["", "clients"].contains(&machine.as_str()) {
             trace::say(format_args!("the simulator panicked: {panic}"));
+            observe::client_panicked();
         } else if !panic.payload_as_str().is_some_and(|text| text.starts_with("simulated: ")) {
             observe::panicked(&machine, &panic.to_string());
         }

@@ -27,6 +27,7 @@ struct Observer {
     /// How many aggregators are still to panic at their next entry, on a machine or on any (`None`).
     panics_left: BTreeMap<Option<String>, u64>,
     poisons_left: u64,
+    has_client_panicked: bool,
     /// How often each entry has caused a panic, by offset and checksum; poisoned entries are not counted.
     panics: BTreeMap<(Offset, u32), u32>,
     /// Entries at which every aggregator panics, by offset and checksum.
@@ -68,6 +69,16 @@ pub fn panicked(machine: &str, what: &str) {
     if let Some(Ok(mut watch)) = watch.as_deref().map(RefCell::try_borrow_mut) {
         watch.panicked(machine, what);
     }
+}
+
+/// Reports a panic of a simulated client.
+pub fn client_panicked() {
+    OBSERVER.with_borrow_mut(|observer| observer.has_client_panicked = true);
+}
+
+/// Returns whether [`client_panicked`] was called.
+pub fn has_client_panicked() -> bool {
+    OBSERVER.with_borrow(|observer| observer.has_client_panicked)
 }
 
 /// Ends the panics of aggregators, except at poisoned entries.

@@ -1,6 +1,8 @@
 //! Collects what a person wants to see of a run: which nodes were up, who led, faults, acks and reads.
 
 use crate::kernel::time;
+use crate::schedule::Fault;
+use cluster::GroupId;
 use cluster::history::Observation;
 use serde::Serialize;
 use std::cell::RefCell;
@@ -17,10 +19,13 @@ pub struct Mark {
     /// The lane that shows it: a node's name, `faults`, or `clients`.
     pub lane: String,
     /// The kind, which decides its colour: `start`, `down`, `pause`, `resume`, `leads`, `leads_no_more`, `fault`, `end`,
-    /// `ack`, `unknown`, `refused`, `read`, `note`, `violation`.
+    /// `load_end`, `ack`, `unknown`, `refused`, `read`, `note`, `violation`.
     pub kind: &'static str,
     /// For `leads` and `leads_no_more` the number of the group, otherwise any text.
     pub text: String,
+    /// For a fault of the plan, its label on the chart, and how long it lasts in ms.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bar: Option<(String, u64)>,
 }
 
 thread_local! {
@@ -34,11 +39,27 @@ pub fn start() {
 
 /// Adds a mark if marks are collected.
 pub fn mark(lane: &str, kind: &'static str, text: impl FnOnce() -> String) {
+    add(lane, kind, text, None);
+}
+
+/// Adds the mark of a fault, and of the node that it affects, if any.
+pub fn mark_fault(fault: &Fault, node: Option<String>) {
+    let node = node.unwrap_or_default();
+    let label = format!("{} {node}", fault.name().replace('_', " "));
+    add("faults", "fault", || fault.sentence(&node), Some((label, fault.lasts_ms())));
+}
+
+/// Names a Raft group as users know it.
+pub fn group_name(group: GroupId) -> String {
+    group.partition().map_or_else(|| "the metadata".to_owned(), |partition| format!("partition {partition}"))
+}
+
+fn add(lane: &str, kind: &'static str, text: impl FnOnce() -> String, bar: Option<(String, u64)>) {
     MARKS.with_borrow_mut(|marks| {
         let is_answer = ["ack", "read", "refused", "unknown"].contains(&kind);
         if let Some(marks) = marks.as_mut().filter(|marks| !is_answer || marks.len() < MARKS_MAX) {
             let at_ms = u64::try_from(time::now().as_millis()).unwrap_or(u64::MAX);
-            marks.push(Mark { at_ms, lane: lane.to_owned(), kind, text: text() });
+            marks.push(Mark { at_ms, lane: lane.to_owned(), kind, text: text(), bar });
         }
     });
 }
@@ -50,8 +71,12 @@ pub fn on_observation(machine: &str, observation: Observation<'_>) {
         Observation::LeadershipGained { group, .. } => mark(machine, "leads", || group.0.to_string()),
         Observation::LeadershipLost { group } => mark(machine, "leads_no_more", || group.0.to_string()),
         Observation::EntryQuarantined { offset } => note(format_args!("entry {offset} quarantined")),
-        Observation::SnapshotInstalled { group, .. } => note(format_args!("snapshot of group {group} installed")),
-        Observation::MembershipChanging { group } => note(format_args!("changing the members of group {group}")),
+        Observation::SnapshotInstalled { group, .. } => {
+            note(format_args!("installed a snapshot of {}", group_name(group)))
+        }
+        Observation::MembershipChanging { group } => {
+            note(format_args!("changes the replicas of {}", group_name(group)))
+        }
         Observation::NodeJoined => note(format_args!("joined the cluster")),
         Observation::NodeFailed { reason } => note(format_args!("node stopped: {reason}")),
         Observation::ConsumerStopped { partition, reason, .. } => {

@@ -134,16 +134,17 @@ fn the_readme_reads_an_hour_from_another_node_than_it_was_sent_to() {
     let script = with_ports(&script, 3710, base_port);
 
     let printed = run_script(&script, tempfile::tempdir().unwrap().path(), base_port);
-    // The token depends on how soon the nodes have joined, and the hour's state on how long they have been running.
-    let [receipt, .., header, hour] = Vec::from_iter(send_and_read.output.lines())[..] else {
-        panic!("no table is shown")
-    };
-    let printed = printed.split_whitespace().collect::<Vec<_>>().join(" ");
-    for shown in [receipt.split_once(r#""token""#).unwrap().0, header, hour.split_once("open").unwrap().1] {
-        assert!(
-            printed.contains(&shown.split_whitespace().collect::<Vec<_>>().join(" ")),
-            "{shown:?} is missing from\n{printed}"
-        );
+    // The hour's state depends on how long the nodes have been running.
+    assert_shows(&printed, &send_and_read.output.replace("open", "…"));
+    assert!(!printed.contains("permanently"), "{printed}");
+}
+
+/// Asserts that the lines of `shown` were printed in this order. `…` stands for any text, and the width of spaces does not matter.
+fn assert_shows(printed: &str, shown: &str) {
+    let squeezed = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
+    let mut rest = squeezed(printed);
+    for part in shown.split(['…', '\n']).map(squeezed) {
+        rest = rest.split_once(&part).unwrap_or_else(|| panic!("{part:?} is missing from\n{printed}")).1.to_owned();
     }
 }
 
@@ -151,12 +152,18 @@ fn the_readme_reads_an_hour_from_another_node_than_it_was_sent_to() {
 #[test]
 fn the_readme_runs_a_simulation() {
     let block = console_blocks("README.md").pop().unwrap();
-    // The binary that a release check tests has no simulator.
-    let script = block.script.replace("hourmark simulate", concat!("'", env!("CARGO_BIN_EXE_hourmark"), "' simulate"));
-    let printed = run_script(&script, tempfile::tempdir().unwrap().path(), reserve_ports(1));
-    for word in ["passed", "faults", "events acknowledged"] {
-        assert!(block.output.contains(word) && printed.contains(word), "{word:?} is missing from\n{printed}");
+    assert_shows(&run_script(&block.script, tempfile::tempdir().unwrap().path(), reserve_ports(1)), &block.output);
+}
+
+#[cfg(feature = "simulation")]
+#[test]
+fn the_plan_of_the_guide_runs_with_many_seeds_and_has_a_readable_timeline() {
+    let directory = tempfile::tempdir().unwrap();
+    for block in console_blocks("docs/guides/simulating.md") {
+        assert_shows(&run_script(&block.script, directory.path(), reserve_ports(1)), &block.output);
     }
+    let page = fs::read_to_string(directory.path().join("run.html")).unwrap();
+    assert!(page.contains("all nodes lose power") && !page.contains("PowerCutAll") && !page.contains("\"Start("));
 }
 
 #[test]

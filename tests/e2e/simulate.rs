@@ -60,7 +60,7 @@ fn the_ordinary_binary_plants_no_bug() {
 #[test]
 fn scenarios_invariants_and_situations_are_listed() {
     let listed = text(&simulate(&["--list", "-o", "csv"]).stdout);
-    for line in ["scenario,pause-leader,", "invariant,fresh-reads,", "situation,torn_tail_cut,"] {
+    for line in ["scenario,pause-leader,", "invariant,fresh-reads,", "situation,torn_tail_cut,", "fault,kill,"] {
         assert!(listed.contains(line), "{line} in {listed}");
     }
 }

@@ -1,8 +1,8 @@
 //! The faults of a plan.
 //!
-//! To add a fault: add a variant to [`Fault`] and to `Fault::reach`; apply it in `world/faults.rs`; if it lasts, end it in
-//! `world/follow_up.rs`; add a `Kind` to [`swarm`](super::swarm) if random plans are to have it. A new thing that can go wrong with a node's
-//! disk, clock or tasks is implemented in `environment`, one of the network in `kernel`.
+//! To add a fault, add a variant to [`Fault`] and to `Fault::reach`, describe it in `wording.rs`, and apply it in `world/faults.rs`. If it
+//! lasts, end it in `world/follow_up.rs`. Add a `Kind` to [`swarm`](super::swarm) if random plans should have it. A new failure of a
+//! disk, a clock or a task is implemented in `environment`, and one of the network in `kernel`.
 
 use serde::{Deserialize, Serialize};
 
@@ -212,7 +212,7 @@ impl Fault {
             | Fault::Stop { who, down_ms }
             | Fault::FlipBit { who, down_ms, .. } => (Some(who), down_ms),
             Fault::OldCopy { who, after_ms, down_ms } | Fault::OldSnapshot { who, after_ms, down_ms } => {
-                (Some(who), after_ms + down_ms)
+                (Some(who), after_ms.saturating_add(down_ms))
             }
             Fault::Flap { who, every_ms, ms } => (Some(who), every_ms.max(ms)),
             Fault::SlowLink { who, latency_ms, ms } | Fault::DelayLink { who, latency_ms, ms, .. } => {

@@ -3,6 +3,10 @@
 //! Each fault can be changed, moved or deleted by itself. Empty lines and lines that begin with `#` are skipped.
 
 use super::{Plan, Step};
+use serde_json::Value;
+
+/// By default, the load outlasts the faults by this long, so that the run shows the recovery.
+const RECOVERY_MS: u64 = 5000;
 
 /// Writes a plan.
 pub fn write(plan: &Plan) -> String {
@@ -16,12 +20,20 @@ pub fn write(plan: &Plan) -> String {
 
 /// Reads a plan; the error names the line.
 pub fn read(text: &str) -> Result<Plan, String> {
-    let mut lines = text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty() && !line.starts_with('#'));
-    let (number, first) = lines.next().ok_or("the file is empty")?;
-    let mut plan: Plan = serde_json::from_str(first).map_err(|error| flaw(number, &error))?;
+    let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim).enumerate();
+    let mut lines = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#')).peekable();
+    let &(number, first) = lines.peek().ok_or("the file is empty")?;
+    let fields: Value = serde_json::from_str(first).map_err(|error| flaw(number, &error))?;
+    // A plan may consist of faults alone.
+    let header = lines.next_if(|_| fields.get("fault").is_none()).map_or("{}", |(_, line)| line);
+    let mut plan: Plan = serde_json::from_str(header).map_err(|error| flaw(number, &error))?;
     for (number, line) in lines {
         let step: Step = serde_json::from_str(line).map_err(|error| flaw(number, &error))?;
         plan.steps.push(step);
+    }
+    if fields.get("load_ms").is_none() {
+        let ends = plan.steps.iter().map(|step| step.at_ms.saturating_add(step.fault.lasts_ms()));
+        plan.load_ms = ends.max().unwrap_or(0).saturating_add(RECOVERY_MS);
     }
     plan.validate()?;
     Ok(plan.sorted())
@@ -31,7 +43,8 @@ pub fn read(text: &str) -> Result<Plan, String> {
 fn flaw(number: usize, error: &serde_json::Error) -> String {
     let text = error.to_string();
     let what = text.rfind(" at line ").map_or(&*text, |end| &text[..end]);
-    format!("line {}: {what}", number + 1)
+    let advice = if error.is_data() { "" } else { "; each line must be one complete JSON object" };
+    format!("line {}: {what}{advice}", number + 1)
 }
 
 fn json(value: &impl serde::Serialize) -> String {
@@ -56,6 +69,15 @@ mod tests {
         let plan = Plan::new("mine", 7, 1000).at(5, Fault::Pause { who: Who::Leader { leader_of: 1 }, ms: 900 });
         let text = write(&plan);
         assert_eq!(text.lines().nth(1), Some(r#"{"at_ms":5,"fault":"pause","who":{"leader_of":1},"ms":900}"#));
+    }
+
+    #[test]
+    fn the_header_and_each_of_its_fields_are_optional() {
+        let expected = Plan::new("custom", 1, 8000).at(1000, Fault::Kill { who: Who::Node(1), down_ms: 2000 });
+        for header in ["", "\u{feff}{\"nodes\":3}", r#"{"load":{"producers":3},"world":{}}"#] {
+            let text = [header, r#"{"at_ms":1000,"fault":"kill","who":1,"down_ms":2000}"#].join("\r\n");
+            assert_eq!(read(&text), Ok(expected.clone()));
+        }
     }
 
     #[test]

@@ -8,6 +8,7 @@ mod features;
 pub mod file;
 mod rules;
 pub mod swarm;
+pub mod wording;
 
 pub use fault::{Fault, Flaw, Operation, Place, Role, Step, Who};
 use rand::RngExt as _;
@@ -16,7 +17,7 @@ use serde::{Deserialize, Serialize};
 
 /// Everything that decides a run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(default, deny_unknown_fields)]
 pub struct Plan {
     /// The scenario that made it, or any text.
     pub scenario: String,
@@ -96,7 +97,7 @@ pub enum Origin {
 
 /// What clients do.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(default, deny_unknown_fields)]
 pub struct Load {
     /// Clients that send under an identity and retry until they are answered.
     pub producers: u64,
@@ -173,7 +174,7 @@ pub struct Load {
 
 /// Machines and network without faults, and settings of the product.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(default, deny_unknown_fields)]
 pub struct Conditions {
     /// Shortest and longest delay of a message, in ms.
     pub latency_ms: (u64, u64),
@@ -190,10 +191,8 @@ pub struct Conditions {
     /// How often rollups are written to disk, in ms.
     pub write_out_ms: u64,
     /// After how long a silent node's replicas are created again on other nodes, in ms.
-    #[serde(default = "ten_minutes")]
     pub replace_after_ms: u64,
     /// Replicas of each partition, if there are enough nodes.
-    #[serde(default = "three")]
     pub replication_factor: u8,
     /// The number of zones, which take the nodes in turn; 0 for none.
     #[serde(default, skip_serializing_if = "is_zero")]
@@ -237,12 +236,10 @@ fn is_zero(number: &u64) -> bool {
     *number == 0
 }
 
-fn three() -> u8 {
-    3
-}
-
-fn ten_minutes() -> u64 {
-    600_000
+impl Default for Plan {
+    fn default() -> Plan {
+        Plan::new("custom", 1, 0)
+    }
 }
 
 impl Default for Load {
@@ -288,8 +285,8 @@ impl Default for Conditions {
             segment_kib: 256,
             checkpoint_ms: 2000,
             write_out_ms: 5000,
-            replace_after_ms: ten_minutes(),
-            replication_factor: three(),
+            replace_after_ms: 600_000,
+            replication_factor: 3,
             zones: 0,
             wait_for_all_ms: 0,
             certificates: false,

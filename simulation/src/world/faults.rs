@@ -31,10 +31,7 @@ impl World {
         self.faults += 1;
         let node = fault.who().map_or(0, |who| self.resolve(who));
         trace::line(format_args!("fault: {fault:?}{}", if node == 0 { String::new() } else { format!(" at n{node}") }));
-        timeline::mark("faults", "fault", || match node {
-            0 => format!("{fault:?}"),
-            node => format!("n{node}: {fault:?}"),
-        });
+        timeline::mark_fault(fault, (node != 0).then(|| node_name(node)));
         self.shared.waits.borrow_mut().push(Duration::ZERO);
         if node != 0 {
             let until = time::now() + Duration::from_millis(fault.longest_ms()) + AFFECTED_AFTER;

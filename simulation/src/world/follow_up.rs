@@ -40,6 +40,28 @@ pub enum FollowUp {
     RestartLoop { node: u64, times: u64, every_ms: u64 },
 }
 
+impl FollowUp {
+    /// Describes the end of the fault, unless the node's own lane shows it.
+    fn sentence(&self) -> Option<String> {
+        Some(match self {
+            FollowUp::Reconnect(_) | FollowUp::Flap { .. } => "the cut links work again".to_owned(),
+            FollowUp::RestoreQuality(_) => "the links are fast and reliable again".to_owned(),
+            FollowUp::FreeDisk(node) => format!("the disk of n{node} has room again"),
+            FollowUp::ReleaseDisk(node) | FollowUp::RestoreDiskSpeed(node) => {
+                format!("the disk of n{node} is fast again")
+            }
+            FollowUp::WakeAggregators(node) => format!("the aggregators of n{node} continue"),
+            FollowUp::RestoreClock(node) => format!("the clock of n{node} is right again"),
+            FollowUp::MendCertificate(node) => format!("n{node} gets a valid certificate"),
+            FollowUp::Undrain(node) => format!("the operator stops draining n{node}"),
+            FollowUp::Throttle { node, .. } => format!("n{node} runs without stops again"),
+            FollowUp::Start(_) | FollowUp::Resume(_) | FollowUp::RestoreCopy { .. } | FollowUp::RestartLoop { .. } => {
+                return None;
+            }
+        })
+    }
+}
+
 impl World {
     /// Does it, when its time has come.
     pub(super) fn follow_up(&mut self, next: FollowUp) {
@@ -85,7 +107,9 @@ impl World {
     /// Ends a fault at once, without its remaining steps.
     pub(super) fn end_fault(&mut self, next: FollowUp) {
         trace::line(format_args!("ends: {next:?}"));
-        timeline::mark("faults", "end", || format!("{next:?}"));
+        if let Some(sentence) = next.sentence() {
+            timeline::mark("faults", "end", || sentence);
+        }
         match next {
             FollowUp::Reconnect(links) | FollowUp::Flap { links, is_cut: true, .. } => {
                 links.iter().for_each(|(from, to)| self.network.heal(from, to));

@@ -100,6 +100,8 @@ impl World {
         loop {
             self.do_what_is_due();
             let stepped = self.network.step();
+            // Without `tokio_unstable`, turmoil ignores a panic in a client's task, whose checks would then be missing.
+            assert!(!observe::has_client_panicked(), "a simulated client has panicked");
             self.check_disks();
             self.handle_ended_nodes();
             self.shared.takeovers.set(self.watch.borrow().takeovers);
@@ -177,7 +179,7 @@ impl World {
     /// Ends all faults but the lasting ones, and starts all nodes that are down.
     fn end_faults(&mut self) {
         trace::line(format_args!("all faults have ended; clients send no new requests"));
-        timeline::mark("faults", "end", || "all faults have ended; clients send no new requests".to_owned());
+        timeline::mark("faults", "load_end", || "all faults have ended; clients send no new requests".to_owned());
         self.waiting.clear();
         let follow_ups = std::mem::take(&mut self.follow_ups);
         follow_ups.into_values().for_each(|next| self.end_fault(next));

@@ -2,5 +2,5 @@
 //! simulated clusters under faults.
 
 pub mod bench;
-#[cfg_attr(not(all(feature = "simulation", tokio_unstable)), path = "no_simulator.rs")]
+#[cfg_attr(not(feature = "simulation"), path = "no_simulator.rs")]
 pub mod simulate;

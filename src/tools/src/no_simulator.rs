@@ -5,8 +5,7 @@ use std::ffi::OsString;
 
 /// Test simulated clusters under faults
 ///
-/// This build does not include the simulator. Use a release binary, or build with
-/// `RUSTFLAGS="--cfg tokio_unstable" cargo install`.
+/// This build does not include the simulator. Build without `--no-default-features` to get it.
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
     /// Ignored in this build
@@ -16,7 +15,6 @@ pub struct Arguments {
 
 /// Fails with the way to a build that has the simulator.
 pub fn run(_: &Arguments) -> Outcome {
-    let what = "this build does not include the simulator; use a release binary, or build with \
-                `RUSTFLAGS=\"--cfg tokio_unstable\" cargo install …`";
+    let what = "this build does not include the simulator; build without --no-default-features to get it";
     Err(Failure::new(Exit::Usage, what))
 }

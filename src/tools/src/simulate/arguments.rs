@@ -10,8 +10,8 @@ use std::path::PathBuf;
 /// Test simulated clusters under faults
 ///
 /// Runs Hourmark nodes and clients with a simulated network, disks and clocks, and injects faults. Every response and every
-/// step of the replicated log is checked against Hourmark's guarantees. Runs are deterministic: the same seed gives the same
-/// run, byte for byte.
+/// step of the replicated log is checked against Hourmark's guarantees. The same seed gives the same run, byte for byte,
+/// unless the command prints a note that this build cannot repeat runs.
 ///
 /// If an invariant is violated, the exit code is 1 and the output includes the command that reproduces the run.
 #[derive(Debug, clap::Args)]
@@ -34,17 +34,21 @@ Examples:
   hourmark simulate --seed 7 --save plan.jsonl
   hourmark simulate --schedule plan.jsonl --verbose
 
+  # Write a plan, and run it with 20 seeds
+  echo '{\"at_ms\": 2000, \"fault\": \"kill\", \"who\": 1, \"down_ms\": 4000}' > plan.jsonl
+  hourmark simulate --schedule plan.jsonl --runs 20
+
   # Reduce a failing run to the faults that cause the failure
   hourmark simulate --seed 7 --shrink")]
 pub struct Arguments {
-    /// Seed of the run, or an inclusive range of seeds such as `1..20`
-    #[arg(long, value_name = "N|A..B", default_value = "1")]
-    pub(super) seed: Seeds,
+    /// Seed of the run, or an inclusive range of seeds such as `1..20` [default: 1, or the seed in --schedule]
+    #[arg(long, value_name = "N|A..B")]
+    pub(super) seed: Option<Seeds>,
     /// Scenario to run (see --list), or `all` for every scenario
     #[arg(long, value_name = "NAME", default_value = SCENARIOS[0].name, value_parser = scenario, conflicts_with = "schedule")]
     pub(super) scenario: String,
-    /// Run the plan in this file, as written by --save
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["seed", "runs"])]
+    /// Run the plan in this file: a line of JSON for the cluster, and one for each fault (see --list)
+    #[arg(long, value_name = "FILE")]
     pub(super) schedule: Option<PathBuf>,
     /// Number of consecutive seeds to run, starting at --seed
     #[arg(long, value_name = "NUMBER", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
@@ -55,7 +59,7 @@ pub struct Arguments {
     /// Number of nodes [default: set by the scenario]
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(1..=7))]
     pub(super) nodes: Option<u64>,
-    /// List all scenarios, invariants and situations
+    /// List all scenarios, invariants, situations and faults
     #[arg(long)]
     pub(super) list: bool,
     /// Remove the faults that a failure does not depend on, and write the reduced plan to a file
@@ -90,10 +94,11 @@ impl Arguments {
             Ok(bug) => format!("HOURMARK_PLANT={bug} cargo run --features planted-bugs --"),
             Err(_) => "hourmark".to_owned(),
         };
-        match &self.schedule {
-            Some(path) => format!("{program} simulate --schedule {}{nodes} {how}", quoted(&path.display().to_string())),
-            None => format!("{program} simulate --scenario {} --seed {}{nodes} {how}", plan.scenario, plan.seed),
-        }
+        let source = match &self.schedule {
+            Some(path) => format!("--schedule {}", quoted(&path.display().to_string())),
+            None => format!("--scenario {}", plan.scenario),
+        };
+        format!("{program} simulate {source} --seed {}{nodes} {how}", plan.seed)
     }
 }
 

@@ -7,6 +7,7 @@ use futures::StreamExt as _;
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::output;
 use hourmark_console::output::Format;
+use hourmark_console::output::screen::Screen;
 use hourmark_console::process::{cores, tell};
 use indicatif::{ProgressBar, ProgressStyle};
 use simulation::Report;
@@ -101,6 +102,8 @@ impl Sum {
         match arguments.output.format() {
             // Stdout has one report a line and nothing else.
             Format::Json => tell(self.text().trim_end()),
+            // The list of situations would push the results of a few runs off the screen.
+            Format::Table if Screen::of_stdout().is_seen && !is_campaign => output::print(&self.totals())?,
             _ => output::print(&self.text())?,
         }
         if !self.broken.is_empty() {
@@ -133,14 +136,17 @@ impl Sum {
             let runs = self.reached.get(situation.name).copied().unwrap_or(0);
             format!("  {runs:>6} runs  {}: {}\n", situation.name, situation.about)
         });
+        format!("{}Situations reached:\n{}", self.totals(), reached.collect::<String>())
+    }
+
+    fn totals(&self) -> String {
         format!(
-            "{} runs, {} failed; {} simulated, {} events acknowledged, {} faults\nSituations reached:\n{}",
+            "{} runs, {} failed; {} simulated, {} events acknowledged, {} faults\n",
             self.runs,
             self.broken.len(),
             self.simulated(),
             self.acked_events,
             self.faults,
-            reached.collect::<String>()
         )
     }
 }

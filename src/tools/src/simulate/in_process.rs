@@ -6,6 +6,7 @@ use super::{node, procedures};
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::output;
 use hourmark_console::output::Format;
+use hourmark_console::output::screen::Screen;
 use hourmark_console::process::tell;
 use simulation::schedule::{Plan, file};
 use simulation::{Recording, Report};
@@ -19,7 +20,10 @@ pub fn run(arguments: &Arguments, plan: &Plan) -> Outcome {
         write(path, &file::write(plan))?;
     }
     let sink = arguments.trace.as_deref().map(create).transpose()?;
-    let watching = Recording { is_verbose: arguments.verbose, keeps_timeline: arguments.html.is_some(), sink };
+    // Scripts read a single line.
+    let tells_story = arguments.output.format() == Format::Table && Screen::of_stdout().is_seen;
+    let watching =
+        Recording { is_verbose: arguments.verbose, keeps_timeline: tells_story || arguments.html.is_some(), sink };
     // A verbose run may wait for a pager that reads its output.
     let watchdog = (!arguments.verbose).then(Watchdog::start).transpose()?;
     let start: simulation::StartNode = Rc::new(node::start);
@@ -32,6 +36,9 @@ pub fn run(arguments: &Arguments, plan: &Plan) -> Outcome {
         let line = serde_json::to_string(&report).expect("reports hold nothing that JSON cannot");
         output::print(&(line + "\n"))?;
         return outcome(arguments, plan, &report);
+    }
+    if tells_story {
+        output::print(&simulation::story(plan, &report, &marks))?;
     }
     output::print(&line(&report))?;
     if !report.held() && !arguments.verbose {

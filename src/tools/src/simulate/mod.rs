@@ -19,8 +19,11 @@ pub use arguments::Arguments;
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::output;
 use hourmark_console::output::{Format, Table};
+use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
+use seeds::Seeds;
 use simulation::scenarios::SCENARIOS;
+use simulation::schedule::wording::FAULTS;
 use simulation::schedule::{Plan, file};
 
 /// Limit for the runs of a campaign, whose plans are all in memory.
@@ -36,11 +39,14 @@ pub fn run(arguments: &Arguments) -> Outcome {
                     `cargo run --features planted-bugs -- simulate` with the same flags";
         return Err(Failure::new(Exit::Usage, what));
     }
-    if arguments.runs > 1 && arguments.seed.is_range() {
+    if arguments.runs > 1 && arguments.seed.is_some_and(Seeds::is_range) {
         return Err(Failure::new(
             Exit::Usage,
             "--runs cannot be combined with a range of seeds; remove --runs or pass a single seed",
         ));
+    }
+    if !simulation::IS_DETERMINISTIC {
+        check_without_determinism(arguments)?;
     }
     let plans = plans(arguments)?;
     let single = match &plans[..] {
@@ -63,26 +69,38 @@ pub fn run(arguments: &Arguments) -> Outcome {
     }
 }
 
+/// Rejects the flags that compare several runs of a plan. Otherwise, says what this build cannot do.
+fn check_without_determinism(arguments: &Arguments) -> Outcome {
+    let remedy = "use a release binary, or build with RUSTFLAGS=\"--cfg tokio_unstable\"";
+    if arguments.shrink || arguments.check_determinism {
+        let message =
+            format!("--shrink and --check-determinism need a build in which a seed repeats exactly; {remedy}");
+        return Err(Failure::new(Exit::Usage, message));
+    }
+    tell(format_args!(
+        "note: this build checks every invariant, but a seed may not repeat exactly; for that, {remedy}"
+    ));
+    Ok(())
+}
+
 /// Makes the plans to run.
 fn plans(arguments: &Arguments) -> Result<Vec<Plan>, Failure> {
     let mut plans = Vec::new();
+    let seeds = |default| arguments.seed.unwrap_or(Seeds::one(default)).all(arguments.runs);
     if let Some(path) = &arguments.schedule {
         let text = std::fs::read_to_string(path)
             .map_err(|error| Failure::io(format!("reading --schedule {}", path.display()), &error))?;
         let plan = file::read(&text);
-        plans.push(plan.map_err(|error| Failure::new(Exit::Usage, format!("--schedule {}: {error}", path.display())))?);
+        let plan =
+            plan.map_err(|error| Failure::new(Exit::Usage, format!("--schedule {}: {error}", path.display())))?;
+        plans.extend(seeds(plan.seed).map(|seed| Plan { seed, ..plan.clone() }).take(RUNS_MAX + 1));
     } else {
         let chosen =
             SCENARIOS.iter().filter(|scenario| arguments.scenario == "all" || arguments.scenario == scenario.name);
-        for scenario in chosen {
-            plans.extend(arguments.seed.all(arguments.runs).take(RUNS_MAX + 1).map(scenario.plan));
-            if plans.len() > RUNS_MAX {
-                return Err(Failure::new(
-                    Exit::Usage,
-                    format!("a campaign is limited to {RUNS_MAX} runs; pass fewer seeds"),
-                ));
-            }
-        }
+        plans.extend(chosen.flat_map(|scenario| seeds(1).map(scenario.plan)).take(RUNS_MAX + 1));
+    }
+    if plans.len() > RUNS_MAX {
+        return Err(Failure::new(Exit::Usage, format!("a campaign is limited to {RUNS_MAX} runs; pass fewer seeds")));
     }
     for plan in &mut plans {
         plan.nodes = arguments.nodes.unwrap_or(plan.nodes);
@@ -98,6 +116,7 @@ fn list(format: Format) -> Outcome {
     SCENARIOS.iter().for_each(|scenario| row("scenario", scenario.name, scenario.about));
     simulation::INVARIANTS.iter().for_each(|(name, source)| row("invariant", name, source));
     simulation::coverage::SITUATIONS.iter().for_each(|situation| row("situation", situation.name, situation.about));
+    FAULTS.iter().for_each(|(name, about)| row("fault", name, about));
     match format {
         Format::Table => output::print(&table.to_text()),
         Format::Csv => output::print(&table.to_csv()),

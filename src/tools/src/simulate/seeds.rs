@@ -10,6 +10,11 @@ pub struct Seeds {
 }
 
 impl Seeds {
+    /// Returns a single seed.
+    pub fn one(first: u64) -> Seeds {
+        Seeds { first, last: None }
+    }
+
     /// Whether it is a range.
     pub fn is_range(self) -> bool {
         self.last.is_some()
