@@ -37,8 +37,8 @@ RECIPES: dict[str, list[Sequence[str]]] = {
         ["mvn", "-q", "-B", "dependency:copy", "-DoutputDirectory=agent", f"-Dartifact={JAVA_AGENT}", "-Dmdep.stripVersion"],
         ["javac", "-cp", "plain/*", "-d", ".", "Shop.java"],
     ],
-    "go": [["go", "build", "-buildvcs=false", "-o", "shop", "."]],
-    "axum": [["cargo", "build", "--quiet", "--locked", "--target-dir", "target"]],
+    "go": [["go", "build", "-buildvcs=false", "-o", "shop", "."], ["go", "vet", "."]],
+    "axum": [["cargo", "build", "--quiet", "--locked", "--examples", "--target-dir", "target"]],
 }
 
 # Without these, Next.js reports to its vendor, and resource detectors query the metadata addresses of cloud providers.
@@ -104,7 +104,7 @@ APPS = {
     "spring-agent": spring("plain", f"-javaagent:{BUILDS}/spring/agent/opentelemetry-javaagent.jar"),
     "net-http": App("go", [BUILDS / "go/shop", "net-http"], "/items/{slug}"),
     "gin": App("go", [BUILDS / "go/shop", "gin"], "/items/:slug"),
-    "axum": App("axum", [BUILDS / "axum/target/debug/shop"], "/items/{slug}"),
+    "axum": App("axum", [BUILDS / "axum/target/debug/examples/shop"], "/items/{slug}"),
 }
 
 
