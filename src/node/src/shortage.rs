@@ -109,6 +109,9 @@ impl DiskWatch {
             // Each step of a deletion waits for a flush, and a flush lowers the reserve.
             self.store.request_flush();
             full.notify_one();
+            // Writes must resume as soon as there is room, so this does not wait for the space to shrink.
+            sleep(PAUSE_MIN).await;
+            return Ok(());
         }
         self.wait_for_less_than((usage.free_bytes / 2).max(2 * reserves.events)).await
     }
