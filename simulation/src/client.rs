@@ -41,6 +41,7 @@ pub struct Client {
     name: String,
     key: Option<Secret>,
     deduplicates: bool,
+    connect_timeout: Option<Duration>,
     faulty_disks: FaultyDisks,
 }
 
@@ -71,7 +72,18 @@ pub enum NoAnswer {
 impl Client {
     /// Creates a client.
     pub fn new(name: &str, faulty_disks: &FaultyDisks) -> Client {
-        Client { name: name.to_owned(), key: None, deduplicates: false, faulty_disks: Rc::clone(faulty_disks) }
+        Client {
+            name: name.to_owned(),
+            key: None,
+            deduplicates: false,
+            connect_timeout: None,
+            faulty_disks: Rc::clone(faulty_disks),
+        }
+    }
+
+    /// The same client, which gives up sooner on a node that accepts no connection.
+    pub fn with_connect_timeout(self, connect_timeout: Option<Duration>) -> Client {
+        Client { connect_timeout, ..self }
     }
 
     /// The same client with a key.
@@ -273,7 +285,12 @@ impl Client {
         headers: &[(&str, &str)],
         body: Bytes,
     ) -> Result<Answer, String> {
-        let stream = TcpStream::connect((host, HTTP_PORT)).await.map_err(|error| error.to_string())?;
+        let connect = TcpStream::connect((host, HTTP_PORT));
+        let connected = match self.connect_timeout {
+            Some(timeout) => tokio::time::timeout(timeout, connect).await.map_err(|_| "no connection")?,
+            None => connect.await,
+        };
+        let stream = connected.map_err(|error| error.kind().to_string())?;
         let (mut sender, connection) =
             hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(|error| error.to_string())?;
         let mut request = Request::builder().method(method).uri(path).header("host", host);

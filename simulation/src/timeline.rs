@@ -43,10 +43,11 @@ pub fn mark(lane: &str, kind: &'static str, text: impl FnOnce() -> String) {
 }
 
 /// Adds the mark of a fault, and of the node that it affects, if any.
-pub fn mark_fault(fault: &Fault, node: Option<String>) {
+pub fn mark_fault(fault: &Fault, node: Option<String>, is_down: bool) {
     let node = node.unwrap_or_default();
     let label = format!("{} {node}", fault.name().replace('_', " "));
-    add("faults", "fault", || fault.sentence(&node), Some((label, fault.lasts_ms())));
+    let remark = if is_down { format!(" (but {node} is already down)") } else { String::new() };
+    add("faults", "fault", || fault.sentence(&node) + &remark, Some((label, fault.lasts_ms())));
 }
 
 /// Names a Raft group as users know it.

@@ -36,6 +36,21 @@ fn a_run_is_saved_replayed_and_shown() {
 }
 
 #[test]
+fn writes_resume_soon_after_a_failover_and_after_a_full_disk_has_room_again() {
+    let directory = Path::new(env!("CARGO_TARGET_TMPDIR"));
+    for (nodes, fault) in [(3, r#""kill", "down_ms": 9000"#), (1, r#""full_disk", "ms": 2000"#)] {
+        let plan = format!("{{\"nodes\": {nodes}}}\n{{\"at_ms\": 2000, \"who\": 1, \"fault\": {fault}}}");
+        std::fs::write(directory.join("resume.jsonl"), plan).unwrap();
+        let ran = simulate(&["--schedule", "resume.jsonl", "--html", "resume.html"]);
+        assert!(ran.status.success(), "{}", text(&ran.stderr));
+        let page = std::fs::read_to_string(directory.join("resume.html")).unwrap();
+        let (_, pause) = page.split_once("writes pause for ").unwrap();
+        let seconds: f64 = pause.split_once(" s").unwrap().0.parse().unwrap();
+        assert!(seconds < 5.0, "writes paused for {seconds} simulated seconds after {fault}");
+    }
+}
+
+#[test]
 fn wrong_usage_is_told_with_exit_code_2() {
     for arguments in [
         &["--scenario", "no-such"][..],

@@ -18,6 +18,9 @@ pub fn write(plan: &Plan) -> String {
     text + "\n"
 }
 
+/// In a short plan, clients soon leave a node that is down, so that a pause shows the cluster's recovery and not their patience.
+const CONNECT_TIMEOUT_MS: u64 = 100;
+
 /// Reads a plan; the error names the line.
 pub fn read(text: &str) -> Result<Plan, String> {
     let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim).enumerate();
@@ -34,6 +37,10 @@ pub fn read(text: &str) -> Result<Plan, String> {
     if fields.get("load_ms").is_none() {
         let ends = plan.steps.iter().map(|step| step.at_ms.saturating_add(step.fault.lasts_ms()));
         plan.load_ms = ends.max().unwrap_or(0).saturating_add(RECOVERY_MS);
+    }
+    // A saved plan has both objects, and must repeat its run. A slower network could also exceed the timeout.
+    if fields.get("load").is_none() && fields.get("world").is_none() {
+        plan.load.connect_timeout_ms = Some(CONNECT_TIMEOUT_MS);
     }
     plan.validate()?;
     Ok(plan.sorted())
@@ -73,8 +80,9 @@ mod tests {
 
     #[test]
     fn the_header_and_each_of_its_fields_are_optional() {
-        let expected = Plan::new("custom", 1, 8000).at(1000, Fault::Kill { who: Who::Node(1), down_ms: 2000 });
-        for header in ["", "\u{feff}{\"nodes\":3}", r#"{"load":{"producers":3},"world":{}}"#] {
+        let mut expected = Plan::new("custom", 1, 8000).at(1000, Fault::Kill { who: Who::Node(1), down_ms: 2000 });
+        expected.load.connect_timeout_ms = Some(CONNECT_TIMEOUT_MS);
+        for header in ["", "\u{feff}{\"nodes\":3}", r#"{"load":{"connect_timeout_ms":100},"world":{}}"#] {
             let text = [header, r#"{"at_ms":1000,"fault":"kill","who":1,"down_ms":2000}"#].join("\r\n");
             assert_eq!(read(&text), Ok(expected.clone()));
         }

@@ -162,6 +162,9 @@ pub struct Load {
     /// The disk budget for minutes that a client sets at the same time, in KiB. Requires `audits`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub minute_disk_kib: Option<u64>,
+    /// How long a client waits for a connection before it tries another node, in ms. By default, it waits as long as for a response.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub connect_timeout_ms: Option<u64>,
     /// Longest pause of a client between two requests, in ms; the shortest is a twentieth of it.
     pub pause_ms: u64,
     /// Limit for the events of a request.
@@ -267,6 +270,7 @@ impl Default for Load {
             audits: false,
             minute_retention_hours: None,
             minute_disk_kib: None,
+            connect_timeout_ms: None,
             pause_ms: 200,
             events_max: 40,
             apps: 12,

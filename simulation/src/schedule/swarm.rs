@@ -335,6 +335,7 @@ fn load(random: &mut StdRng, load_ms: u64) -> Load {
         audits: true,
         minute_retention_hours: None,
         minute_disk_kib: None,
+        connect_timeout_ms: None,
         pause_ms,
         events_max: pick(random, &[1, 10, 40, 200]),
         apps: pick(random, &[1, 3, 8]),

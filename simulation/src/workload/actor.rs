@@ -37,7 +37,8 @@ impl Actor {
     /// Creates client `number`, whose name begins with `kind`.
     pub fn new(shared: &Rc<Shared>, kind: &str, number: u64) -> Actor {
         let random = StdRng::seed_from_u64(shared.plan.seed ^ number.wrapping_mul(0x9E37_79B9_7F4A_7C15));
-        let client = Client::new(&format!("{kind}-{number}"), &shared.faulty_disks);
+        let client = Client::new(&format!("{kind}-{number}"), &shared.faulty_disks)
+            .with_connect_timeout(shared.plan.load.connect_timeout_ms.map(Duration::from_millis));
         let client = if shared.plan.load.keys { client.with_key(&Secret::new(ADMIN_KEY)) } else { client };
         Actor { shared: shared.clone(), client, number, random, burst: 0 }
     }

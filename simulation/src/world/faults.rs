@@ -31,7 +31,8 @@ impl World {
         self.faults += 1;
         let node = fault.who().map_or(0, |who| self.resolve(who));
         trace::line(format_args!("fault: {fault:?}{}", if node == 0 { String::new() } else { format!(" at n{node}") }));
-        timeline::mark_fault(fault, (node != 0).then(|| node_name(node)));
+        let is_down = self.nodes.get(&node).is_some_and(|node| !node.machine.is_on());
+        timeline::mark_fault(fault, (node != 0).then(|| node_name(node)), is_down);
         self.shared.waits.borrow_mut().push(Duration::ZERO);
         if node != 0 {
             let until = time::now() + Duration::from_millis(fault.longest_ms()) + AFFECTED_AFTER;
