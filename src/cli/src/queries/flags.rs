@@ -144,10 +144,14 @@ impl Range {
         self.to.as_deref().map(|time| self.with_date(time)).or(self.ends_of_date().map(|[_, to]| to))
     }
 
+    /// Whether `--date` or `--hour` selects the range.
+    pub fn has_date(&self) -> bool {
+        self.date.is_some() || self.hour.is_some()
+    }
+
     /// Translates `--date` and `--hour`, so that they also work with older nodes.
     fn ends_of_date(&self) -> Option<[String; 2]> {
-        (self.date.is_some() || self.hour.is_some())
-            .then(|| self.date.unwrap_or_default().ends(self.hour, self.today()))
+        self.has_date().then(|| self.date.unwrap_or_default().ends(self.hour, self.today()))
     }
 
     fn today(&self) -> Date {

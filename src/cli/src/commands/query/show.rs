@@ -24,6 +24,8 @@ pub struct View<'a> {
     pub step: Step,
     /// Whether quantiles were named.
     pub has_quantiles: bool,
+    /// Whether the range is a date or one of its hours. Such a table keeps the average, minimum, median and maximum at any width.
+    pub has_date: bool,
     pub clock: &'a Clock,
     pub screen: Screen,
 }
@@ -71,7 +73,15 @@ impl View<'_> {
                 rows.iter().map(|row| row.context.state.clone().unwrap_or_default()),
             ));
         }
-        columns.extend(Statistic::all(rows).into_iter().map(|statistic| statistic.column(rows, self.has_quantiles)));
+        for statistic in Statistic::all(rows) {
+            let mut column = statistic.column(rows, self.has_quantiles);
+            if self.has_date
+                && matches!(statistic, Statistic::Average | Statistic::Min | Statistic::Median | Statistic::Max)
+            {
+                column.rank = NEEDED;
+            }
+            columns.push(column);
+        }
         columns.extend(status_column(rows));
         let names = Column::left(step.noun(), NEEDED, labels.iter().cloned());
         let title = screen.wrap(&format!(

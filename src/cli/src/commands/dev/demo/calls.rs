@@ -40,8 +40,10 @@ pub fn lines(request: &Event<'_>) -> Option<String> {
             json!({"app_id": caller, "target": service, "timestamp": time, "response_time_ms": ms + NETWORK_MS, "status": status})
         }
     };
+    // The limit varies, or all quantiles of a target would be equal.
+    let limit_ms = TARGET_MS_MAX * f64::midpoint(1.0, ms.fract());
     let outgoing = json!({
-        "app_id": service, "target": target, "timestamp": time, "response_time_ms": (ms / 2.0).min(TARGET_MS_MAX), "error": false,
+        "app_id": service, "target": target, "timestamp": time, "response_time_ms": (ms / 2.0).min(limit_ms), "error": false,
         "operation": operations[time as usize % operations.len()],
     });
     // Browsers request searches directly, so the storefront does not become slower with them.
