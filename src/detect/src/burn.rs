@@ -10,6 +10,7 @@
 //!
 //! Source: Beyer et al., "The Site Reliability Workbook", chapter 5, "Multiwindow, Multi-Burn-Rate Alerts".
 
+use crate::harm::Toll;
 use crate::history::{DAY_MINUTES, Now, hour_of};
 use crate::incident::{Criterion, Ending, Finding, FindingKind, Group, Problem, Reading};
 use crate::objective::Objective;
@@ -20,7 +21,7 @@ use crate::symptom::weight;
 use crate::tuning::{FAST_END_PART, HISTORY_MINUTES, HITS_MIN, MISSED_PART_MAX, SLOW_END_RATE};
 use futures::StreamExt as _;
 use hourmark_model::domain::{AppId, MINUTES, Minute, OutcomeKind, Rollup, Route, SketchConfig};
-use hourmark_scan::{AppFilter, RouteFilter, SeriesRollups};
+use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, SeriesRollups};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -96,7 +97,7 @@ impl Reader<'_> {
         };
         assert_eq!(burn.objective.key(), finding.objective_key(), "the burn belongs to another objective");
 
-        // The severity of an incident never changes, so a new one has to wake someone.
+        // A fast burn has another subject and another start.
         if finding.is_slow_burn() && burn.is_fast() {
             return Some(Ending::Superseded);
         }
@@ -141,12 +142,8 @@ impl Reader<'_> {
 
     /// Returns whether some requests by themselves have the rate of a fast burn.
     pub fn burns_fast_in(&self, finding: &Finding, requests: &Rollup) -> bool {
-        self.objective_of(finding).is_some_and(|objective| {
-            let mut burn = Burn::empty(objective, None);
-            // Every window includes the shortest one.
-            burn.parts[Window::FiveMinutes as usize] = tally(objective, requests, self.sketch());
-            burn.is_fast()
-        })
+        self.objective_of(finding)
+            .is_some_and(|objective| Burn::of(objective, tally(objective, requests, self.sketch())).is_fast())
     }
 
     /// Returns whether most of the bad ones among some requests have failed, instead of being slow.
@@ -160,7 +157,8 @@ impl Reader<'_> {
         let apps = apps.iter().filter_map(|apps| narrowed(apps, objective)).collect();
         let routes = route.clone().map_or(RouteFilter::Merged, RouteFilter::One);
         let periods = spans(&Window::parts(self.now));
-        let mut pages = self.survey(Selection { routes, ..Selection::new(apps, periods) });
+        let labels = objective.target.label().map_or(LabelFilter::Merged, LabelFilter::One);
+        let mut pages = self.survey(Selection { routes, labels, ..Selection::new(apps, periods) });
 
         let mut burns = Burns::new();
         while let Some((_, mut page)) = pages.next().await {
@@ -176,7 +174,14 @@ impl Reader<'_> {
         burns
     }
 
-    fn objective_of(&self, finding: &Finding) -> Option<&Objective> {
+    /// Returns whether the minutes of a burn, or a part of them that ends now, have the rate of a fast one.
+    pub fn burns_fast_by(&self, finding: &Finding, tolls: &[Toll]) -> bool {
+        let tallies: Vec<_> = tolls.iter().map(|toll| Tally { hits: toll.bad, trials: toll.requests }).collect();
+        self.objective_of(finding)
+            .is_some_and(|objective| suffixes(&tallies).any(|(_, sum)| Burn::of(objective, sum).is_fast()))
+    }
+
+    pub fn objective_of(&self, finding: &Finding) -> Option<&Objective> {
         let all = &self.known.objectives;
         all.iter().find(|one| one.key() == finding.objective_key() && one.applies_to(finding.app.as_str(), all))
     }
@@ -213,6 +218,14 @@ impl Burn {
         Burn { objective: objective.clone(), route, parts: Default::default() }
     }
 
+    /// Returns a burn with the same requests in all windows.
+    fn of(objective: &Objective, requests: Tally) -> Burn {
+        let mut burn = Burn::empty(objective, None);
+        // Every window includes the shortest one.
+        burn.parts[Window::FiveMinutes as usize] = requests;
+        burn
+    }
+
     /// Returns it with the requests of a series, whose periods are [`Window::parts`].
     fn with(&self, series: &SeriesRollups, sketch: &SketchConfig) -> Burn {
         let part = |place| series.of(place).map(|rollup| tally(&self.objective, rollup, sketch)).unwrap_or_default();
@@ -220,7 +233,7 @@ impl Burn {
     }
 
     fn scope(&self) -> Option<Group> {
-        self.route.clone().map(Group::Route)
+        self.route.clone().map(Group::Route).or(self.objective.target.label().map(Group::Label))
     }
 
     /// Returns whether both windows of a rule have its rate, which opens an incident.

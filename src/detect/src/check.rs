@@ -1,18 +1,17 @@
 //! Runs the steps of a check, and bounds its work.
 
 use crate::calls::BadCalls;
+use crate::confirmation::Confirmation;
 use crate::history::{DAY_MINUTES, Now, WEEK_DAYS};
-use crate::incident::{Closure, Ending, Finding, Group, Incident, IncidentId, Problem, Subject};
+use crate::incident::{Closure, Ending, Finding, Incident, IncidentId, Problem, Subject};
 use crate::known::Known;
 use crate::notice::Unchecked;
 use crate::reader::Reader;
 use crate::screen::{Screen, Suspicion};
 use crate::source::{Error, RollupSource, partitions_of};
 use crate::sweep::Sweep;
-use crate::tuning::{CURRENT_MINUTES, ESCALATION_FACTOR, YOUNG_MS};
 use crate::turns::{SPARE_WORK, Turns, Urgency};
-use crate::usual::RISES;
-use crate::watch::{DROP_AFTER_MS, SILENCE_AFTER_MS};
+use crate::watch::SILENCE_AFTER_MS;
 use futures::future::join_all;
 use hourmark_model::domain::{AppId, EventTime, Minute};
 use hourmark_scan::AppFilter;
@@ -79,10 +78,10 @@ pub enum Purpose {
 }
 
 struct Check<'a> {
-    reader: Reader<'a>,
+    reader: &'a Reader<'a>,
     apps: &'a [AppFilter],
     purpose: Purpose,
-    screen: Screen,
+    confirmation: Confirmation<'a>,
 }
 
 /// Checks some apps at a time, without any state. All apps are screened as a whole, and the other steps end early in a large cluster.
@@ -114,15 +113,23 @@ pub async fn run(
         cache.routes.forget_baselines();
         cache.calls.forget_names();
     }
-    let check = Check { reader: Reader::new(source, now, known), apps, purpose, screen: Screen::new(now) };
-    let Check { reader, screen, .. } = &check;
-
+    let reader = &Reader::new(source, now, known);
+    let screen = &Screen::new(now);
     let totals = reader.screen_totals(apps, screen).await;
+    // A query can be about a time before the backup.
+    let is_restored = known.is_restored && purpose == Purpose::Round;
+    let check = Check {
+        reader,
+        apps,
+        purpose,
+        confirmation: Confirmation { reader, screen, sending: &totals.sending, is_restored },
+    };
+
     for (partition, hour) in totals.undivided {
         reader.skip_apps_without_minutes(partition, apps, hour).await;
     }
     cache.routes.advance(reader, screen, apps, &totals.versions, check.limit(ROUTINE_WORK_MAX)).await;
-    let suspects = with_worst_routes(totals.suspects, &cache.routes);
+    let suspects = with_worst_routes(totals.suspects, &cache.routes, known);
 
     let mut followed = check.follow_all(&mut cache.following).await;
     let mut findings = check.examine_all(&suspects, &followed, &mut cache.examination).await;
@@ -199,7 +206,7 @@ impl Check<'_> {
         incident.closure = end.map(|(end, ending)| Closure { end: Minute(end), closed: self.reader.now.0, ending });
         if end.is_none()
             && incident.part_of.is_some()
-            && !self.is_excused(SILENCE_AFTER_MS)
+            && !self.confirmation.is_excused(SILENCE_AFTER_MS)
             && self.reader.has_outlasted(incident)
         {
             incident.part_of = None;
@@ -236,7 +243,10 @@ impl Check<'_> {
             (by_app.contains_key(app), suspicions.iter().map(severity).min())
         });
         let items = suspects.into_iter().filter_map(|(app, suspicions)| {
-            let urgency = suspicions.iter().filter_map(|suspicion| self.urgency(suspicion, incidents_of(app))).min()?;
+            let urgency = suspicions
+                .iter()
+                .filter_map(|suspicion| self.confirmation.urgency(suspicion, incidents_of(app)))
+                .min()?;
             Some((app.clone(), urgency, (app, suspicions)))
         });
 
@@ -246,91 +256,11 @@ impl Check<'_> {
         while let Some(batch) = queue.next(self.reader.work(), APPS_AT_ONCE) {
             let mut reads = Vec::new();
             for (app, suspicions) in batch {
-                reads.push(self.reader.attempt(app, self.examine_app(app, suspicions, incidents_of(app))));
+                reads.push(self.reader.attempt(app, self.confirmation.findings(app, suspicions, incidents_of(app))));
             }
             findings.extend(join_all(reads).await.into_iter().flatten().flatten());
         }
         findings
-    }
-
-    async fn examine_app(
-        &self,
-        app: &AppId,
-        suspicions: &[Suspicion],
-        followed: &[&Incident],
-    ) -> Result<Vec<Finding>, Error> {
-        let mut findings: Vec<Finding> = Vec::new();
-        // The next check knows the end of the incident, and examines only the minutes after it.
-        if followed.iter().any(|incident| incident.closure.is_some_and(|closure| closure.ending != Ending::Withdrawn)) {
-            return Ok(findings);
-        }
-        let followed: Vec<&Incident> = followed.iter().copied().filter(|incident| incident.closure.is_none()).collect();
-        for problem in Problem::ALL {
-            let is_news =
-                |suspicion: &&Suspicion| suspicion.problem == problem && self.urgency(suspicion, &followed).is_some();
-            let suspicions: Vec<&Suspicion> = suspicions.iter().filter(is_news).collect();
-            let Some(finding) = self.confirm(app, &suspicions).await? else { continue };
-            let is_covered =
-                followed.iter().map(|incident| &incident.finding).chain(&findings).any(|other| covers(other, &finding));
-            if !is_covered && !self.reader.is_forgotten_pattern(&finding).await? {
-                findings.extend(self.complete(finding).await?);
-            }
-        }
-        Ok(findings)
-    }
-
-    /// Traffic that the cluster could not accept is no evidence about an app.
-    fn has_evidence(&self, suspicion: &Suspicion) -> bool {
-        match suspicion.problem {
-            Problem::Silent if suspicion.scope.is_none() => !self.is_excused(SILENCE_AFTER_MS),
-            Problem::Silent | Problem::Quieter => !self.is_excused(DROP_AFTER_MS),
-            _ => true,
-        }
-    }
-
-    /// Returns whether senders may have been unable to write in the last `ms`.
-    fn is_excused(&self, ms: u64) -> bool {
-        let Reader { known, now, .. } = self.reader;
-        // A query can be about a time before the backup.
-        (known.is_restored && self.purpose == Purpose::Round) || known.watch.had_outage(now.0, ms)
-    }
-
-    /// Returns how urgent it is to examine a suspicion; `None` if that could add nothing to the incidents of its app.
-    fn urgency(&self, suspicion: &Suspicion, incidents: &[&Incident]) -> Option<Urgency> {
-        if !self.has_evidence(suspicion) {
-            return None;
-        }
-        let scope = suspicion.scope.as_ref();
-        let covering = incidents.iter().find(|incident| {
-            incident.closure.is_none()
-                && incident.finding.problem == suspicion.problem
-                && incident.scope_erased.is_none()
-                && !incident.lacks_other_traffic(scope)
-                && !incident.is_exceeded_by(scope, suspicion.excess)
-        });
-        let Some(incident) = covering else {
-            return Some(if suspicion.is_outage { Urgency::Always } else { Urgency::EachMinute });
-        };
-        // The evidence for a cause grows, but nobody waits for it.
-        let is_young = self.reader.now.0.0 < incident.opened.0 + YOUNG_MS;
-        (is_young && incident.finding.cause.is_none() && suspicion.problem != Problem::Silent).then_some(Urgency::Spare)
-    }
-
-    /// Examines the suspicions about one problem: the whole app, then its routes, and then its labels.
-    async fn confirm(&self, app: &AppId, suspicions: &[&Suspicion]) -> Result<Option<Finding>, Error> {
-        for suspicion in suspicions {
-            if !suspicion.is_faint
-                && let Some(finding) = self.reader.examine(app, suspicion).await?
-            {
-                return Ok(Some(finding));
-            }
-        }
-        match suspicions.first() {
-            Some(first) if RISES.contains(&first.problem) => {
-                self.reader.examine_labels(app, first.problem, &self.screen).await
-            }
-            _ => Ok(None),
-        }
     }
 
     /// Closes the incidents of budgets that no longer burn, and returns the findings for new ones.
@@ -359,54 +289,27 @@ impl Check<'_> {
             if self.reader.work() < work_max
                 && let Some(Some(finding)) = self.reader.attempt(app, self.reader.examine_burn(app, burn)).await
             {
-                findings.extend(self.reader.attempt(app, self.complete(finding)).await.flatten());
+                findings.extend(self.reader.attempt(app, self.confirmation.complete(finding, |_| {})).await.flatten());
             }
         }
         findings
     }
-
-    /// Adds the explanation and the numbers, unless closed incidents account for the finding.
-    async fn complete(&self, finding: Finding) -> Result<Option<Finding>, Error> {
-        let Some(mut finding) = self.reader.known.admit(finding, self.reader.now) else { return Ok(None) };
-        self.reader.explain(&mut finding).await?;
-        // The worst of many instances is always somewhat worse than usual, so it must also differ from the others.
-        if matches!(finding.scope, Some(Group::Label(_))) && finding.cause.is_none() {
-            return Ok(None);
-        }
-        self.reader.describe(finding).await.map(Some)
-    }
 }
 
 /// Adds the worst routes of each problem after the suspicions about their whole app.
-fn with_worst_routes(mut suspects: BTreeMap<AppId, Vec<Suspicion>>, routes: &Sweep) -> BTreeMap<AppId, Vec<Suspicion>> {
+fn with_worst_routes(
+    mut suspects: BTreeMap<AppId, Vec<Suspicion>>,
+    routes: &Sweep,
+    known: &Known,
+) -> BTreeMap<AppId, Vec<Suspicion>> {
     for (app, suspicions) in routes.suspects() {
         let mut sorted = Vec::from_iter(suspicions);
         sorted.sort_by(|one, other| one.problem.cmp(&other.problem).then(other.excess.total_cmp(&one.excess)));
         let by_problem = sorted.chunk_by(|one, next| one.problem == next.problem);
-        let worst = by_problem.flat_map(|alike| alike.iter().take(ROUTES_MAX));
+        // Routes that are known to be broken must not use up the places.
+        let worst =
+            by_problem.flat_map(|alike| alike.iter().take(ROUTES_MAX + known.standing(app, alike[0].problem).count()));
         suspects.entry(app.clone()).or_default().extend(worst.map(|suspicion| (*suspicion).clone()));
     }
     suspects
-}
-
-/// Returns whether a finding is only another side of a more severe one, as when an overloaded app is both failing and slow.
-fn covers(severe: &Finding, finding: &Finding) -> bool {
-    // The earlier problems of an app that has died will expire, and nothing would be left to say that it is down.
-    if finding.problem == Problem::Silent && finding.scope.is_none() {
-        return false;
-    }
-    // While a silence ends, its average looks like a drop.
-    if (severe.problem, finding.problem) == (Problem::Silent, Problem::Quieter)
-        && (severe.scope.is_none() || severe.scope == finding.scope)
-    {
-        return true;
-    }
-    let is_simultaneous = finding.began_earlier || severe.start.0.abs_diff(finding.start.0) <= CURRENT_MINUTES;
-    let is_overload = finding.problem == Problem::Slower && RISES.contains(&severe.problem) && !severe.of_route;
-    let is_elsewhere =
-        matches!(finding.scope, Some(Group::Route(_))) && severe.of_route && severe.measured() != finding.scope;
-    severe.problem < finding.problem
-        && is_simultaneous
-        && !is_elsewhere
-        && (is_overload || finding.excess < ESCALATION_FACTOR * severe.excess)
 }

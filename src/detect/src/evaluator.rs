@@ -3,6 +3,7 @@
 use crate::change::Change;
 use crate::check::{self, Cache, Purpose, Report};
 use crate::forgotten;
+use crate::harm::Harm;
 use crate::incident::{Closure, Ending, Finding, Group, Incident};
 use crate::known::Known;
 use crate::latest::LatestRound;
@@ -15,7 +16,6 @@ use crate::watch::Watch;
 use hourmark_model::domain::EventTime;
 use hourmark_scan::AppFilter;
 use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 
 /// Bounds the size of the records.
 const OPEN_MAX: usize = 10_000;
@@ -96,42 +96,72 @@ impl Round {
 /// Returns at most one change for each incident, so that applying the changes twice writes nothing. The worst opening is first.
 fn changes(mut report: Report, known: &Known, at: EventTime) -> Vec<Change> {
     let recorded: BTreeMap<_, _> = known.incidents.iter().map(|incident| (incident.id, incident)).collect();
-    let mut followed: BTreeMap<_, _> = report
-        .followed
-        .iter()
-        .map(|incident| (incident.finding.subject(), refreshed(recorded[&incident.id], incident, known)))
-        .collect();
-    let closed = followed.values().filter(|incident| incident.closure.is_some());
+    let mut followed: BTreeMap<_, Vec<Incident>> = BTreeMap::new();
+    for incident in &report.followed {
+        followed.entry(incident.finding.subject()).or_default().push(refreshed(
+            recorded[&incident.id],
+            incident,
+            known,
+        ));
+    }
+    let closed = followed.values().flatten().filter(|incident| incident.closure.is_some());
     let mut changes: Vec<Change> = closed.cloned().map(Change::Closed).collect();
-    let mut open_count = followed.len() - changes.len();
+    let mut open_count = report.followed.len() - changes.len();
     report.findings.sort_by(Finding::by_urgency);
     for finding in report.findings {
-        match followed.entry(finding.subject()) {
-            Entry::Occupied(entry) if entry.get().closure.is_none() => {
-                let revised = revise(entry.get().clone(), finding, at);
+        let alike = followed.entry(finding.subject()).or_default();
+        match nearest(alike, &finding) {
+            Some(index) if alike[index].closure.is_none() => {
+                let revised = revise(alike[index].clone(), finding, at);
                 if !revised.is_empty() {
-                    entry.remove();
+                    alike.remove(index);
                 }
                 changes.extend(revised);
             }
-            Entry::Vacant(_) if open_count < OPEN_MAX => {
+            None if open_count < OPEN_MAX => {
                 open_count += 1;
                 changes.push(Change::Opened(Incident::open(finding, at)));
             }
             _ => {}
         }
     }
-    followed.retain(|_, incident| incident.closure.is_none() && incident != recorded[&incident.id]);
-    changes.extend(followed.into_values().map(Change::Updated));
+    let open = followed.into_values().flatten().filter(|incident| incident.closure.is_none());
+    changes.extend(open.filter_map(|incident| progress(recorded[&incident.id], incident, at)));
     changes
+}
+
+/// Returns the position of the incident that covers a finding. Of several, it prefers the one with the same route, and then the largest.
+fn nearest(incidents: &[Incident], finding: &Finding) -> Option<usize> {
+    let covering = (0..incidents.len()).filter(|index| incidents[*index].finding.covers(finding));
+    covering.max_by_key(|index| {
+        (incidents[*index].finding.measured() == finding.measured(), incidents[*index].announced_excess as u64)
+    })
+}
+
+/// Returns the change of an open incident for which there is no new finding.
+fn progress(recorded: &Incident, mut incident: Incident, at: EventTime) -> Option<Change> {
+    if recorded.has_become_total(&incident.finding) {
+        incident.note_announced_share();
+        return Some(if recorded.is_settling(at) { Change::Updated(incident) } else { Change::Escalated(incident) });
+    }
+    if incident.finding.is_critical() && !recorded.finding.is_critical() {
+        incident.note_announced_share();
+    }
+    (incident != *recorded).then_some(Change::Updated(incident))
 }
 
 /// Returns a record with what a check has learned by following it.
 fn refreshed(recorded: &Incident, followed: &Incident, known: &Known) -> Incident {
-    let Finding { origin, load, .. } = followed.finding.clone();
-    let mut finding = Finding { origin, load, ..recorded.finding.clone() };
+    let Finding { origin, load, harm, cause, .. } = followed.finding.clone();
+    let mut finding = Finding { origin, load, harm, ..recorded.finding.clone() };
+    // A higher severity is announced, and must not blame what no longer explains the problem.
+    let has_other_harm = harm != recorded.finding.harm;
+    if has_other_harm {
+        finding.cause = cause;
+    }
     // Without a stored peak, the numbers of the recovery would replace those of the problem.
-    if !known.is_upgrading && (followed.closure.is_some() || followed.finding.has_news_for(&finding)) {
+    if !known.is_upgrading && (followed.closure.is_some() || has_other_harm || followed.finding.has_news_for(&finding))
+    {
         finding.copy_readings(&followed.finding);
     }
     Incident { finding, ..followed.clone() }
@@ -152,6 +182,11 @@ fn revise(incident: Incident, mut finding: Finding, at: EventTime) -> Vec<Change
     if let Some(peak) = incident.finding.peak.filter(|_| incident.finding.measured() == finding.measured()) {
         finding.keep_peak(peak);
     }
+    // An incident keeps the way in which it is judged, also if the setting has changed.
+    finding.harm = incident
+        .finding
+        .harm
+        .map(|harm| Harm { reason: finding.reason().map_or(harm.reason, |new| harm.reason.followed_by(new)), ..harm });
     // A much worse problem may be another fault.
     finding.origin = finding.origin.filter(|_| is_exceeded).or_else(|| incident.finding.origin.clone());
     // The erased events are in `(other)`, where no new ones will follow.
@@ -172,5 +207,11 @@ fn revise(incident: Incident, mut finding: Finding, at: EventTime) -> Vec<Change
     }
 
     let finding = Finding { start, began_earlier, ..finding };
-    vec![Change::Escalated(Incident { announced_excess: finding.excess, finding, scope_erased: None, ..incident })]
+    vec![Change::Escalated(Incident {
+        announced_excess: finding.excess,
+        announced_share: finding.failed_share(),
+        finding,
+        scope_erased: None,
+        ..incident
+    })]
 }

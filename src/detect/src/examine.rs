@@ -14,6 +14,7 @@ use crate::tuning::{
     BEFORE_MINUTES, CURRENT_MINUTES, HISTORY_MINUTES, JITTER_MINUTES, LASTING_MINUTES, MOST, NEWEST_MINUTES,
     ROUTE_FRACTION, TOLERATED_FRACTION,
 };
+use crate::veto::Veto;
 use futures::StreamExt as _;
 use hourmark_model::domain::{AppId, Label, Minute, SketchConfig};
 use hourmark_scan::LabelFilter;
@@ -35,7 +36,9 @@ impl Reader<'_> {
             Some(Finding { scope, ..of_rise(app, problem, rise?, &history) })
         };
         match self.compute(find).await {
-            Some(finding) if self.is_change_of_mix(&finding).await? => Ok(None),
+            Some(finding) if self.known.vetoes.apply(Veto::ChangeOfMix, self.is_change_of_mix(&finding).await?) => {
+                Ok(None)
+            }
             found => Ok(found),
         }
     }
@@ -64,7 +67,10 @@ impl Reader<'_> {
             let is_live = own.today.samples(own.now.last(NEWEST_MINUTES)) > 0.0;
             // Regions and machines differ, so a value without a history of its own gets more room.
             let is_large = !own.days.is_empty() || rise.share >= rise.level.for_part().tolerated;
-            (is_added && is_live && is_large).then(|| Finding { scope, ..of_rise(app, problem, rise, &own) })
+            let is_vetoed = own.vetoes.apply(Veto::ReplacedLabel, !is_added)
+                || own.vetoes.apply(Veto::RemovedLabel, !is_live)
+                || own.vetoes.apply(Veto::NewLabel, !is_large);
+            (!is_vetoed).then(|| Finding { scope, ..of_rise(app, problem, rise, &own) })
         };
         Ok(self.compute(find).await)
     }
@@ -105,7 +111,14 @@ impl Reader<'_> {
         let now = self.now;
         let today = self.today(app, scope, HISTORY_MINUTES).await?;
         let days = self.days(app, scope, now.ago(2 * JITTER_MINUTES)..now.end() + JITTER_MINUTES, 0).await?;
-        Ok(History { now, today, days, from: self.known.last_recovery(app), is_part: scope.is_some() })
+        Ok(History {
+            now,
+            today,
+            days,
+            from: self.known.last_recovery(app),
+            is_part: scope.is_some(),
+            vetoes: self.known.vetoes.clone(),
+        })
     }
 
     async fn suspicious_label(&self, app: &AppId, problem: Problem, screen: &Screen) -> Result<Option<Label>, Error> {
@@ -138,7 +151,8 @@ impl Reader<'_> {
         let now = self.now;
         let today = self.today(app, scope.as_ref(), HISTORY_MINUTES).await?;
         let find = if problem == Problem::Silent { traffic::silence } else { traffic::drop };
-        let gap = find(&today, now, &Burstiness::NONE);
+        let vetoes = &self.known.vetoes;
+        let gap = find(&today, now, &Burstiness::NONE, vetoes);
         // Most suspects are jobs, which end here.
         let may_be_absent = problem == Problem::Silent
             && scope.is_none()
@@ -147,7 +161,8 @@ impl Reader<'_> {
             return Ok(None);
         }
         if let (Some(gap), Some(_)) = (gap, &scope)
-            && (!self.has_stopped_alone(app, gap).await? || self.is_replaced(app, gap).await?)
+            && (vetoes.apply(Veto::RouteWithApp, !self.has_stopped_alone(app, gap).await?)
+                || vetoes.apply(Veto::RenamedRoute, self.is_replaced(app, gap).await?))
         {
             return Ok(None);
         }
@@ -155,10 +170,19 @@ impl Reader<'_> {
         if let Some(gap) = gap {
             traffic::remove_days_off(&mut days, gap);
         }
-        let history = History { now, today, days, from: self.known.last_recovery(app), is_part: scope.is_some() };
+        let history = History {
+            now,
+            today,
+            days,
+            from: self.known.last_recovery(app),
+            is_part: scope.is_some(),
+            vetoes: vetoes.clone(),
+        };
         let gap = match gap {
-            Some(gap) => find(&history.today, now, &Burstiness::of(&history, gap.start))
-                .filter(|gap| (gap.left == 0.0 || gap.start >= history.from) && !traffic::is_expected(*gap, &history)),
+            Some(gap) => find(&history.today, now, &Burstiness::of(&history, gap.start), vetoes)
+                .or_else(|| (!vetoes.apply(Veto::UsualDip, true)).then_some(gap))
+                .filter(|gap| gap.left == 0.0 || gap.start >= history.from)
+                .filter(|gap| !vetoes.apply(Veto::DailyGap, traffic::is_expected(*gap, &history))),
             None => traffic::absence(&history),
         };
         Ok(gap.map(|Gap { start, rate, left }| {

@@ -43,11 +43,15 @@ impl Reader<'_> {
         Ok(())
     }
 
+    /// Returns minutes from before a problem. It may have begun within the minute before its start, or at an unknown time today.
+    pub fn healthy_period(&self, finding: &Finding) -> Range<u32> {
+        if finding.began_earlier { hour_of(self.now.ago(DAY_MINUTES)) } else { before(finding.start.0 - 1) }
+    }
+
     /// Returns what has changed, and the periods before and during the problem.
     fn comparison(&self, finding: &Finding) -> (Effect, [Range<u32>; 2]) {
         let start = finding.start.0;
-        // The problem may have begun within the minute before its start.
-        let before = if finding.began_earlier { hour_of(self.now.ago(DAY_MINUTES)) } else { before(start - 1) };
+        let before = self.healthy_period(finding);
         let (effect, end) = match finding.criterion {
             Criterion::Share { symptom, .. } => (Effect::Bad(symptom), self.now.end()),
             Criterion::Budget { .. } => (Effect::Bad(Symptom::Failed), self.now.end()),
@@ -128,6 +132,9 @@ fn choose(finding: &mut Finding, routes: &Breakdown, labels: &[(LabelName, Break
     let label = highest(labels.iter().filter_map(of_label), |(_, evidence)| *evidence);
     let rival = route.clone().map(|(route, evidence)| (Group::Route(route), evidence));
     finding.cause = match (blamed_deploy(finding, labels), label) {
+        _ if matches!((&finding.scope, finding.criterion), (Some(Group::Label(_)), Criterion::Budget { .. })) => {
+            finding.scope.clone()
+        }
         (Some(version), None) => Some(version),
         (Some(version), Some((label, _))) if label == version => Some(version),
         (_, label) => highest(label.into_iter().chain(rival), |(_, evidence)| *evidence).map(|(group, _)| group),

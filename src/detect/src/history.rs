@@ -1,6 +1,7 @@
 //! The minutes of a series, today and at the same time on earlier days.
 
 use crate::tuning::DELAY_MS;
+use crate::veto::Vetoes;
 use hourmark_model::domain::{EventTime, MINUTES, Minute, Resolution, Rollup, SketchConfig};
 use std::ops::Range;
 
@@ -33,6 +34,7 @@ pub struct History {
     pub from: u32,
     /// Whether the series is a route or a label, and not a whole app.
     pub is_part: bool,
+    pub vetoes: Vetoes,
 }
 
 impl Now {

@@ -1,8 +1,9 @@
 //! Findings and incidents.
 //!
-//! `hourmark_incidents` converts the structs to frozen layouts before it stores them. It stores the enums that derive `Serialize` as
-//! they are, so their variants and fields keep their order.
+//! `hourmark_incidents` converts them to frozen layouts before it stores them.
 
+use crate::acknowledgement::Acknowledgement;
+use crate::harm::{Harm, Reason};
 use crate::load::Load;
 use crate::notice::{NOTICE_APP, Notice};
 use crate::objective::fingerprint;
@@ -18,7 +19,7 @@ use utoipa::ToSchema;
 /// How long new events may take to show a problem again whose route or label was erased.
 const REDISCOVERY_MS: u64 = 10 * 60_000;
 
-/// A finding that the cluster has recorded. Each [`Subject`] has at most one open incident.
+/// A finding that the cluster has recorded. It opens only if no open incident [covers](Finding::covers) it.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Incident {
     /// Never changes.
@@ -29,6 +30,8 @@ pub struct Incident {
     pub finding: Finding,
     /// The [`Finding::excess`] when it opened or last escalated.
     pub announced_excess: f64,
+    /// The error rate at that time, if the problem is about failures.
+    pub announced_share: Option<f64>,
     /// `None` while it is open.
     pub closure: Option<Closure>,
     /// The last deploy before it recovered.
@@ -39,6 +42,8 @@ pub struct Incident {
     pub scope_erased: Option<EventTime>,
     /// How many escalations were announced.
     pub escalations: u32,
+    /// The number of the escalation with which it became critical; 0 if its severity has not changed for any receiver.
+    pub critical_from: u32,
     /// The ID of its page, unless that is its own.
     pub page: Option<IncidentId>,
     /// Who has taken it.
@@ -47,18 +52,7 @@ pub struct Incident {
     pub reminder: Option<u64>,
 }
 
-/// Says that someone is working on an incident.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct Acknowledgement {
-    /// The user or the API key, as in the audit log.
-    #[schema(example = "key on-call")]
-    pub by: String,
-    /// When, in UTC.
-    #[schema(format = DateTime)]
-    pub at: String,
-}
-
-/// What a finding is about. A new finding revises the open incident with the same subject.
+/// What a finding is about. Several routes can each have an incident with the same subject.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Subject {
     /// A problem of an app.
@@ -148,6 +142,8 @@ pub struct Finding {
     pub origin: Option<Origin>,
     /// The load that has grown meanwhile.
     pub load: Option<Load>,
+    /// `None` if its severity follows from its kind alone.
+    pub harm: Option<Harm>,
 }
 
 /// What a finding was made from, with the fields that only this kind has.
@@ -192,7 +188,7 @@ pub enum Problem {
 }
 
 /// A part of an app's events.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Group {
     /// Those of a route.
     Route(Route),
@@ -201,7 +197,7 @@ pub enum Group {
 }
 
 /// What was usual before a problem began. It is kept, so that a lasting problem does not become usual.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Criterion {
     /// The share of bad requests has risen.
     Share {
@@ -292,12 +288,14 @@ impl Incident {
             id,
             opened: at,
             announced_excess: finding.excess,
+            announced_share: finding.failed_share(),
             finding,
             closure: None,
             remedy: None,
             part_of: None,
             scope_erased: None,
             escalations: 0,
+            critical_from: 0,
             page: None,
             acknowledged: None,
             reminder: None,
@@ -353,6 +351,7 @@ impl Finding {
             peak: None,
             origin: None,
             load: None,
+            harm: None,
         }
     }
 
@@ -396,8 +395,11 @@ impl Finding {
         }
     }
 
-    /// Returns whether someone should be woken for it. That never changes during an incident.
+    /// Returns whether someone should be woken for it. A critical incident stays so.
     pub fn is_critical(&self) -> bool {
+        if let Some(reason) = self.reason() {
+            return reason.is_critical();
+        }
         match &self.kind {
             FindingKind::Requests | FindingKind::Calls { .. } => {
                 matches!(self.problem, Problem::Failing | Problem::Silent)
@@ -405,6 +407,11 @@ impl Finding {
             FindingKind::Burn { is_slow, .. } => !is_slow,
             FindingKind::Notice(notice) => notice.is_critical(),
         }
+    }
+
+    /// Returns why it is critical or not, if that follows from its harm.
+    pub fn reason(&self) -> Option<Reason> {
+        self.harm.map(|harm| harm.reason)
     }
 
     /// Returns whether the whole app has stopped sending events, and has not returned.
@@ -428,8 +435,12 @@ impl Finding {
 
     /// Orders what people are told. A critical notice comes first, because it says that other problems may go unreported.
     pub fn by_urgency(&self, other: &Finding) -> Ordering {
+        let is_harmful = |finding: &Finding| finding.reason().is_some_and(Reason::is_critical);
         let is_critical_notice = |finding: &Finding| finding.notice().is_some_and(Notice::is_critical);
-        is_critical_notice(other).cmp(&is_critical_notice(self)).then_with(|| self.by_severity(other))
+        is_critical_notice(other)
+            .cmp(&is_critical_notice(self))
+            .then(is_harmful(other).cmp(&is_harmful(self)))
+            .then_with(|| self.by_severity(other))
     }
 
     /// Orders by the problem, and then by the affected requests, the most severe first.
@@ -456,6 +467,10 @@ impl Group {
     /// Returns whether it collects the events of erased or surplus names.
     pub(crate) fn is_other(&self) -> bool {
         self.value().as_str() == LabelValue::OTHER
+    }
+
+    pub(crate) fn route(&self) -> Option<&Route> {
+        if let Group::Route(route) = self { Some(route) } else { None }
     }
 
     pub(crate) fn value(&self) -> &LabelValue {

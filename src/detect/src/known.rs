@@ -1,10 +1,12 @@
 //! What the records of the cluster mean for a new finding. Pure.
 
+use crate::harm::{Reason, is_staging};
 use crate::history::{DAY_MINUTES, Now, WEEK_DAYS};
-use crate::incident::{Closure, Criterion, Ending, Finding, Incident, Subject};
+use crate::incident::{Closure, Criterion, Ending, Finding, Group, Incident, Problem, Subject};
 use crate::notice::Notice;
 use crate::objective::Objective;
-use crate::tuning::LATER_MINUTES;
+use crate::tuning::{LATER_MINUTES, RELAPSE_MINUTES};
+use crate::veto::{Veto, Vetoes};
 use crate::watch::Watch;
 use hourmark_model::domain::{AppId, EventTime, Minute};
 
@@ -27,6 +29,10 @@ pub struct Known {
     pub erasures: u64,
     /// What is wrong with the nodes at the moment. Only the evaluator asks them.
     pub node_notices: Vec<Notice>,
+    /// Whether the severity of new incidents follows their harm. Only the evaluator sets it.
+    pub judges_harm: bool,
+    /// A cluster applies all vetoes.
+    pub vetoes: Vetoes,
 }
 
 impl Known {
@@ -42,8 +48,62 @@ impl Known {
             objectives: self.objectives.clone(),
             watch: self.watch.clone(),
             node_notices: Vec::new(),
+            vetoes: self.vetoes.clone(),
             ..*self
         }
+    }
+
+    /// Returns the findings about a problem that may still last: those that are open, and those that an operator has accepted.
+    pub(crate) fn standing(&self, app: &AppId, problem: Problem) -> impl Iterator<Item = &Finding> {
+        let standing = self
+            .incidents
+            .iter()
+            .filter(|incident| incident.closure.is_none_or(|closure| closure.ending == Ending::Dismissed));
+        standing
+            .map(|incident| &incident.finding)
+            .filter(move |finding| finding.problem == problem && finding.app == *app)
+    }
+
+    /// Returns whether a finding names a route, and the same problem may last elsewhere in its app.
+    pub(crate) fn has_sibling(&self, finding: &Finding) -> bool {
+        let route = finding.named_route();
+        route.is_some() && self.standing(&finding.app, finding.problem).any(|other| other.named_route() != route)
+    }
+
+    /// Returns whether an open incident is critical because a whole app lacks its traffic.
+    pub(crate) fn has_lost_app(&self, app: &AppId) -> bool {
+        let mut open =
+            self.incidents.iter().filter(|incident| incident.closure.is_none()).map(|incident| &incident.finding);
+        open.any(|one| {
+            one.app == *app
+                && one.scope.is_none()
+                && one.is_critical()
+                && matches!(one.criterion, Criterion::Traffic { .. })
+        })
+    }
+
+    /// Returns whether an objective covers the app in production.
+    pub(crate) fn has_objective(&self, app: &AppId) -> bool {
+        let is_of_production = |objective: &&Objective| {
+            !objective.target.environment.as_ref().is_some_and(|name| is_staging(name.as_str()))
+        };
+        self.objectives
+            .iter()
+            .filter(is_of_production)
+            .any(|objective| objective.applies_to(app.as_str(), std::slice::from_ref(objective)))
+    }
+
+    /// Returns whether the same problem has recovered shortly before a finding. A label can disappear, so it could not be followed.
+    pub(crate) fn is_relapse(&self, finding: &Finding) -> bool {
+        let is_recent =
+            |closure: Closure| closure.ending == Ending::Recovered && finding.start.0 < closure.end.0 + RELAPSE_MINUTES;
+        let is_same = |earlier: &Finding| earlier.covers(finding) && earlier.measured() == finding.measured();
+        finding.problem != Problem::Burning
+            && !matches!(finding.scope, Some(Group::Label(_)))
+            && self
+                .incidents
+                .iter()
+                .any(|incident| incident.closure.is_some_and(is_recent) && is_same(&incident.finding))
     }
 
     /// Returns the minute in which an app last recovered; 0 if it never did.
@@ -72,8 +132,12 @@ impl Known {
             let age = now.ago(0).saturating_sub(Minute::at(closed).0);
             if ending == Ending::Withdrawn {
                 delays.extend((age < DAY_MINUTES).then(|| Now(closed).since(incident.finding.start.0)));
-            } else if incident.finding.subject() == finding.subject() && age <= WEEK_DAYS * DAY_MINUTES {
-                let is_same = (finding.began_earlier || finding.start <= end)
+            } else if incident.finding.covers(&finding) && age <= WEEK_DAYS * DAY_MINUTES {
+                // Whoever has accepted a problem of staging has not accepted it for production.
+                let [was_staging, is_staging] =
+                    [&incident.finding, &finding].map(|one| one.reason() == Some(Reason::Staging));
+                let is_same = (is_staging || !was_staging || !self.judges_harm)
+                    && (finding.began_earlier || finding.start <= end)
                     && !incident.is_exceeded_by(finding.scope.as_ref(), finding.excess);
                 if (ending == Ending::Dismissed && is_same) || end.0 >= now.end() {
                     return None;
@@ -89,6 +153,8 @@ impl Known {
             .rev()
             .nth(1)
             .is_some_and(|delay| now.since(finding.start.0) <= delay + f64::from(LATER_MINUTES));
-        Some(finding).filter(|finding| !(is_late && matches!(finding.criterion, Criterion::Traffic { .. })))
+        Some(finding).filter(|finding| {
+            !self.vetoes.apply(Veto::LateSender, is_late && matches!(finding.criterion, Criterion::Traffic { .. }))
+        })
     }
 }

@@ -14,6 +14,7 @@
 //! skipped (`survey`), outages of the cluster (`watch`), and the silence of most apps (`telemetry`). Between its rounds, it keeps
 //! what the routes' earlier hours have shown (`baseline`), and which apps have waited longest (`turns`).
 
+mod acknowledgement;
 mod baseline;
 mod burn;
 mod burstiness;
@@ -21,11 +22,14 @@ mod calls;
 mod cause;
 mod change;
 mod check;
+mod confirmation;
+mod coverage;
 pub mod deploys;
 mod evaluator;
 mod examine;
 mod explain;
 mod forgotten;
+mod harm;
 mod history;
 mod incident;
 mod known;
@@ -50,6 +54,7 @@ mod survey;
 mod sweep;
 mod symptom;
 mod telemetry;
+mod toll;
 mod topology;
 mod totals;
 mod trace;
@@ -57,16 +62,19 @@ mod traffic;
 mod tuning;
 mod turns;
 mod usual;
+mod veto;
 mod view;
 mod watch;
 mod wording;
 
+pub use acknowledgement::{Acknowledgement, KeyScope};
 pub use change::Change;
 pub use check::{Report, check};
 pub use evaluator::{Evaluator, Round};
+pub use harm::{Harm, Reason};
 pub use incident::{
-    Acknowledgement, Closure, Criterion, Deploy, Ending, Finding, FindingKind, Group, Incident, IncidentId, Numbers,
-    Problem, Reading, Subject,
+    Closure, Criterion, Deploy, Ending, Finding, FindingKind, Group, Incident, IncidentId, Numbers, Problem, Reading,
+    Subject,
 };
 pub use known::Known;
 pub use latest::LatestRound;
@@ -81,6 +89,7 @@ pub use statistics::{counts_differ, log_likelihood_ratio};
 pub use symptom::Symptom;
 pub use topology::places;
 pub use tuning::{RECENT_MINUTES, STANDARD_ERRORS};
+pub use veto::{Veto, Vetoes};
 pub use view::{FindingView, IncidentCause, IncidentDeploy, IncidentOrigin, IncidentView, Notified};
 pub use watch::{Lapse, Outages, ROUND_INTERVAL, Watch};
 pub use wording::page_summary;

@@ -1,6 +1,6 @@
 //! More requests or calls than usual. They are no problem by themselves, but can explain one.
 
-use crate::tuning::NOTICEABLE_PART;
+use crate::tuning::REVISED_PART;
 use hourmark_model::domain::{AppId, Route};
 
 /// The load that has grown while an app has a problem.
@@ -34,7 +34,7 @@ impl Load {
     pub(crate) fn has_news_for(&self, recorded: &Load) -> bool {
         (&self.target, &self.sender, self.repetition.is_some())
             != (&recorded.target, &recorded.sender, recorded.repetition.is_some())
-            || (self.factor - recorded.factor).abs() > NOTICEABLE_PART * self.factor.max(recorded.factor)
+            || (self.factor - recorded.factor).abs() > REVISED_PART * self.factor.max(recorded.factor)
     }
 
     /// Returns it without what it says about some apps.

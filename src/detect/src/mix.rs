@@ -1,11 +1,12 @@
-//! Recognizes traffic that has only moved between the routes of an app.
+//! Recognizes traffic that has only moved between the routes of an app, or between its names.
 
+use crate::history::DAY_MINUTES;
 use crate::incident::{Criterion, Finding, Problem};
 use crate::reader::{Reader, select};
 use crate::source::{Error, Selection};
 use crate::symptom::Symptom;
 use crate::traffic::{Gap, before};
-use crate::tuning::{MOST, ROLLOUT_MINUTES};
+use crate::tuning::{LATER_MINUTES, MAJORITY, MOST, ROLLOUT_MINUTES};
 use hourmark_model::domain::{AppId, Rollup};
 use hourmark_scan::{RouteFilter, SeriesRollups};
 use std::ops::Range;
@@ -19,7 +20,7 @@ impl Reader<'_> {
             return Ok(false);
         };
         let start = finding.start.0;
-        let series = self.routes(&finding.app, [before(start - 1), start..self.now.end()]).await?;
+        let series = self.routes(&finding.app, [self.healthy_period(finding), start..self.now.end()]).await?;
         let Some((whole, routes)) = series.split_first() else { return Ok(false) };
         let tally = |series: &SeriesRollups, place: usize| {
             series.of(place).map(|rollup| symptom.tally(rollup, self.sketch())).unwrap_or_default()
@@ -33,10 +34,29 @@ impl Reader<'_> {
     pub async fn is_replaced(&self, app: &AppId, gap: Gap) -> Result<bool, Error> {
         let series = self.routes(app, [before(gap.start - ROLLOUT_MINUTES), gap.start..self.now.end()]).await?;
         // A route that was removed by mistake turns into 404 responses.
-        let is_served = |rollup: &&Rollup| Symptom::Rejected.tally(rollup, self.sketch()).share() < MOST;
+        let is_served = |rollup: &&Rollup| Symptom::Rejected.tally(rollup, self.sketch()).share() < MAJORITY;
         let new = series.iter().filter(|series| series.of(0).is_none()).filter_map(|series| series.of(1));
         let count: u64 = new.filter(is_served).map(Rollup::count).sum();
         Ok(count as f64 / self.now.since(gap.start) >= MOST * gap.rate)
+    }
+
+    /// Returns whether missing traffic has moved from `APP` to `ENVIRONMENT/APP`, or back. `sending` are the apps that have events now.
+    pub async fn is_renamed(&self, finding: &Finding, sending: &[AppId]) -> Result<bool, Error> {
+        if !matches!(finding.criterion, Criterion::Traffic { .. }) {
+            return Ok(false);
+        }
+        let extends = |long: &AppId, short: &AppId| {
+            long.as_str().strip_suffix(short.as_str()).is_some_and(|rest| rest.ends_with('/'))
+        };
+        let start = finding.start.0;
+        let healthy_until = if finding.began_earlier { self.now.ago(DAY_MINUTES) } else { start - LATER_MINUTES };
+        let mut gained = 0.0;
+        for other in sending.iter().filter(|other| extends(other, &finding.app) || extends(&finding.app, other)) {
+            let series = self.routes(other, [before(healthy_until), start..self.now.end()]).await?;
+            let count = |place| series.first().and_then(|whole| whole.of(place)).map_or(0, Rollup::count) as f64;
+            gained += count(1) / self.now.since(start) - count(0) / before(healthy_until).len() as f64;
+        }
+        Ok(gained > MOST * finding.excess)
     }
 
     /// Returns the app and then its routes, or nothing if the earlier period has no minutes.

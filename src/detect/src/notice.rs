@@ -1,8 +1,7 @@
-//! What Hourmark says when it cannot know how apps are doing. Notices are stored with postcard, so fields and variants keep their order.
+//! What Hourmark says when it cannot know how apps are doing.
 
 use crate::source::Error;
 use hourmark_model::domain::{AppId, Minute};
-use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
@@ -25,7 +24,7 @@ pub struct Unchecked {
 }
 
 /// Why some or all apps cannot be judged, or what else is wrong with the cluster.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Notice {
     /// These partitions do not respond.
     Partitions(Vec<u16>),

@@ -1,9 +1,8 @@
-//! Where a problem comes from. A [`Sign`] is stored with postcard, so its variants and fields keep their order.
+//! Where a problem comes from.
 
 use crate::place::{Place, is_generic};
-use crate::tuning::NOTICEABLE_PART;
+use crate::tuning::REVISED_PART;
 use hourmark_model::domain::{AppId, Route};
-use serde::{Deserialize, Serialize};
 
 /// The end of the calls that explain a problem.
 #[derive(Debug, Clone, PartialEq)]
@@ -34,7 +33,7 @@ pub struct Operation {
 }
 
 /// How the calls to an origin have changed. A usual value is `None` if the calls have no history.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Sign {
     /// They fail.
     Failing {
@@ -86,7 +85,7 @@ impl Origin {
             || match (self.sign, recorded.sign) {
                 (Some(Sign::Failing { share: new, .. }), Some(Sign::Failing { share: old, .. }))
                 | (Some(Sign::Slow { ms: new, .. }), Some(Sign::Slow { ms: old, .. })) => {
-                    (new - old).abs() >= NOTICEABLE_PART * new.max(old)
+                    (new - old).abs() >= REVISED_PART * new.max(old)
                 }
                 (new, old) => new != old,
             }

@@ -5,7 +5,7 @@ use crate::incident::{Criterion, Finding, Incident, IncidentId, Problem};
 use crate::known::Known;
 use crate::origin::Origin;
 use crate::place::Place;
-use crate::tuning::{CURRENT_MINUTES, SEPARATE_MINUTES};
+use crate::tuning::{CURRENT_MINUTES, LATER_MINUTES, SEPARATE_MINUTES};
 use hourmark_model::domain::{AppId, EventTime};
 use std::collections::BTreeMap;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -94,12 +94,22 @@ fn minutes_apart(finding: &Finding, members: &[Finding], minutes_max: u32) -> Op
     related.map(|member| member.start.0.abs_diff(finding.start.0)).min().filter(|minutes| *minutes <= minutes_max)
 }
 
-/// Without calls, only a burning budget is known to follow from another problem of its app.
+/// Without calls, only a burning budget is known to follow from another problem of its app, unless both have begun together.
 fn is_related(one: &Finding, other: &Finding) -> bool {
     let causes_burn = |cause: &Finding, burn: &Finding| {
         matches!(cause.problem, Problem::Failing | Problem::Slower) && burn.problem == Problem::Burning
     };
-    one.origin.is_some() || other.origin.is_some() || causes_burn(one, other) || causes_burn(other, one)
+    one.origin.is_some()
+        || other.origin.is_some()
+        || causes_burn(one, other)
+        || causes_burn(other, one)
+        || have_begun_together(one, other)
+}
+
+/// A fault can show on several routes, and as a few errors beside a slowdown. These are found one after the other.
+fn have_begun_together(one: &Finding, other: &Finding) -> bool {
+    let is_alike = one.problem == other.problem || (one.harm.is_some() && one.measured() == other.measured());
+    one.app == other.app && is_alike && one.start.0.abs_diff(other.start.0) <= LATER_MINUTES
 }
 
 /// One app can have two faults: in two of its targets, or on two of its routes.
@@ -112,7 +122,8 @@ fn is_other_fault(one: &Finding, other: &Finding) -> bool {
         }),
     ];
     match (targets, routes) {
-        ([Some(one), Some(other)], _) | (_, [Some(one), Some(other)]) => one != other,
+        ([Some(first), Some(second)], _) => first != second,
+        (_, [Some(first), Some(second)]) => first != second && !have_begun_together(one, other),
         _ => false,
     }
 }

@@ -9,11 +9,13 @@ use crate::reader::Reader;
 use crate::source::Error;
 use crate::statistics::{Tally, highest, suffixes};
 use crate::traffic::daily_rate;
-use crate::tuning::{CERTAIN, CLEAR, CURRENT_MINUTES, FOLLOWED_MINUTES, MISSING_DAYS_MAX, RETURN_DEVIATIONS};
+use crate::tuning::{
+    CERTAIN, CLEAR, CURRENT_MINUTES, FOLLOWED_MINUTES, MISSING_DAYS_MAX, RELAPSE_MINUTES, RETURN_DEVIATIONS,
+};
 use hourmark_model::domain::{Minute, SketchConfig};
 
 // A check must read enough minutes to see that a recovery has lasted.
-const _: () = assert!(CURRENT_MINUTES < FOLLOWED_MINUTES);
+const _: () = assert!(CURRENT_MINUTES < FOLLOWED_MINUTES && RELAPSE_MINUTES <= FOLLOWED_MINUTES);
 
 /// The first minute without a problem, and why it has ended.
 pub type End = (u32, Ending);
@@ -32,6 +34,17 @@ impl Reader<'_> {
         let history = self.followed_history(finding).await?;
         let mut end = end(finding, &history, self.sketch());
 
+        // The app as a whole cannot recover while another of its routes has the same problem.
+        if end.is_none() && finding.scope.is_none() && self.known.has_sibling(finding) {
+            let of_route = Finding { scope: finding.measured(), ..finding.clone() };
+            end = self::end(&of_route, &self.followed_history(&of_route).await?, self.sketch());
+        }
+
+        // A problem that has returned once will probably do so again, and must not page each time.
+        if finding.harm.is_some_and(|harm| harm.is_relapse) {
+            end.take_if(|(minute, ending)| *ending == Ending::Recovered && *minute > self.now.ago(RELAPSE_MINUTES));
+        }
+
         // Missing traffic may have returned before the first minute that was read.
         if let Some((back_from, Ending::Recovered)) = end
             && matches!(finding.criterion, Criterion::Traffic { .. })
@@ -43,6 +56,9 @@ impl Reader<'_> {
         // An expired incident has nothing to measure, and a withdrawn one was no problem.
         if end.is_none_or(|(_, ending)| ending == Ending::Recovered) {
             self.refresh(finding, history).await?;
+        }
+        if end.is_none() {
+            self.judge_again(finding).await?;
         }
         Ok(end)
     }
@@ -112,7 +128,14 @@ impl Reader<'_> {
             let days_skipped = self.age(finding) / DAY_MINUTES;
             days = self.days(&finding.app, scope, self.now.last(minutes), days_skipped).await?;
         }
-        Ok(History { now: self.now, today, days, from: finding.start.0, is_part: scope.is_some() })
+        Ok(History {
+            now: self.now,
+            today,
+            days,
+            from: finding.start.0,
+            is_part: scope.is_some(),
+            vetoes: self.known.vetoes.clone(),
+        })
     }
 
     fn followed_minutes(&self, finding: &Finding) -> u32 {

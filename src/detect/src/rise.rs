@@ -9,10 +9,11 @@ use crate::incident::Problem;
 use crate::statistics::{Tally, change_point, highest, suffixes};
 use crate::tuning::{
     CERTAIN, CURRENT_MINUTES, HITS_MIN, IDLE_MINUTES, LASTING_MINUTES, LIKELY, NOTICEABLE_PART, OUTAGE_MINUTES,
-    OUTAGE_SHARE, OVER, PARTIAL_OUTAGE_MINUTES, PATTERN_MINUTES, REFERENCE_SAMPLES_MIN, TOTAL_OUTAGE_SHARE,
+    OUTAGE_SHARE, OVER, PARTIAL_OUTAGE_MINUTES, PATTERN_MINUTES, REFERENCE_SAMPLES_MIN, TOTAL_FAILURE_SHARE,
     WINDOW_MINUTES_MAX,
 };
 use crate::usual::{FIRST_DAY, Level, OUTAGE, Reference, levels};
+use crate::veto::Veto;
 use hourmark_model::domain::{Rollup, SketchConfig};
 
 /// A share of bad requests that is too high.
@@ -39,10 +40,12 @@ pub fn find(problem: Problem, today: &Timeline, history: &History, sketch: &Sket
     let spikes: Vec<u32> = levels.iter().map(|level| spike_minutes(*level, today, history, sketch)).collect();
     let rises = levels.into_iter().enumerate().filter_map(|(index, level)| {
         // A usual slowdown sometimes reaches the next level too.
-        let minutes_min = lasting_minutes(spikes[index].max(spikes[index.saturating_sub(1)]));
+        let spike = spikes[index].max(spikes[index.saturating_sub(1)]);
+        let minutes_min = lasting_minutes(if history.vetoes.apply(Veto::UsualSpike, spike > 0) { spike } else { 0 });
         above(level, today, history, |window| has_lasted(window, minutes_min), sketch)
     });
-    highest(rises, |rise| rise.evidence).filter(|rise| !is_pattern(rise, history, sketch))
+    highest(rises, |rise| rise.evidence)
+        .filter(|rise| !history.vetoes.apply(Veto::DailyRise, is_pattern(rise, history, sketch)))
 }
 
 /// Like [`find`] for the failures of a whole app, which are also too many if they have been so from its start.
@@ -95,7 +98,7 @@ fn above(
             && level.above_usual(sum) >= CERTAIN
             && level.above_tolerated(sum) >= LIKELY
             && is_serious(&window)
-            && !window.is_over()
+            && !history.vetoes.apply(Veto::RiseIsOver, window.is_over())
     };
     // A window counts only if its first minutes add evidence. Otherwise healthy minutes would make a burst look lasting.
     let mut evidence_max = 0.0;
@@ -134,7 +137,7 @@ fn last_episode(tallies: &[Tally], first: usize, level: Level) -> Option<(usize,
 }
 
 fn is_outage(window: &Window<'_>) -> bool {
-    let minutes_min = if window.sum.share() >= TOTAL_OUTAGE_SHARE { OUTAGE_MINUTES } else { PARTIAL_OUTAGE_MINUTES };
+    let minutes_min = if window.sum.share() >= TOTAL_FAILURE_SHARE { OUTAGE_MINUTES } else { PARTIAL_OUTAGE_MINUTES };
     window.sum.share() >= OUTAGE_SHARE && window.elapsed_minutes >= minutes_min
 }
 

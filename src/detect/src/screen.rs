@@ -8,7 +8,7 @@ use crate::incident::{Group, Problem};
 use crate::statistics::{Tally, evidence_below, highest, suffixes};
 use crate::tuning::{
     CLEAR, CURRENT_MINUTES, FAINT_FACTOR, NEWEST_MINUTES, RECENT_MINUTES, ROUTE_FRACTION, TOLERATED_FRACTION,
-    WINDOW_MINUTES_MAX,
+    TOTAL_FAILURE_SHARE, WINDOW_MINUTES_MAX,
 };
 use crate::usual::{FIRST_DAY, Level, OUTAGE, RISES};
 use hourmark_model::domain::{Route, SketchConfig, UNMATCHED};
@@ -48,6 +48,8 @@ pub struct Suspicion {
     pub is_faint: bool,
     /// Whether the app fails most requests or has just stopped. That can be certain at any second.
     pub is_outage: bool,
+    /// Whether a route fails nearly all requests.
+    pub is_total: bool,
 }
 
 impl Screen {
@@ -74,6 +76,7 @@ impl Screen {
             excess,
             is_faint: false,
             is_outage: false,
+            is_total: false,
         };
         let tolerated = |level: &Level| level.tolerated;
         let mut found = Vec::new();
@@ -88,7 +91,9 @@ impl Screen {
             }
             if let Some(excess) = self.excess(series, &levels, tolerated, sketch) {
                 let is_outage = may_be_outage && self.excess(series, &[OUTAGE], tolerated, sketch).is_some();
-                found.push(Suspicion { is_outage, ..suspicion(problem, excess) });
+                let is_total = problem == Problem::Failing
+                    && self.excess(series, &levels, |_| TOTAL_FAILURE_SHARE, sketch).is_some();
+                found.push(Suspicion { is_outage, is_total, ..suspicion(problem, excess) });
             } else if is_app
                 && let Some(excess) = self.excess(series, &levels, |level| FAINT_FACTOR * level.usual, sketch)
             {

@@ -2,13 +2,12 @@
 
 use crate::statistics::Tally;
 use hourmark_model::domain::{Outcome, OutcomeKind, Quantile, ResponseTime, Rollup, SketchConfig, Statistic};
-use serde::{Deserialize, Serialize};
 
 /// The status that nginx and Traefik log when a client closes its connection before the response.
 const CLIENT_CLOSED_REQUEST: u16 = 499;
 
 /// Which requests are bad.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Symptom {
     /// Failures.
     Failed,
@@ -28,11 +27,9 @@ impl Symptom {
         rollups.iter().map(|rollup| self.weighted_tally(rollup, &sampling, sketch)).collect()
     }
 
-    fn weighted_tally(self, rollup: &Rollup, sampling: &Sampling, sketch: &SketchConfig) -> Tally {
-        if rollup.count() == 0 {
-            return Tally::default();
-        }
-        let (hits, trials) = match self {
+    /// Returns how many requests are bad, and how many could have been.
+    pub(crate) fn counts(self, rollup: &Rollup, sketch: &SketchConfig) -> (u64, u64) {
+        match self {
             Symptom::Failed => (rollup.count_of(OutcomeKind::Error), rollup.outcome_count()),
             Symptom::Rejected => {
                 let rejections = rollup.statuses().iter().filter(|(outcome, _)| is_rejection(*outcome));
@@ -43,7 +40,14 @@ impl Symptom {
                 let slow_failures = rollup.part(OutcomeKind::Error).map_or(0, slow);
                 (slow(rollup).saturating_sub(slow_failures), rollup.count() - rollup.count_of(OutcomeKind::Error))
             }
-        };
+        }
+    }
+
+    fn weighted_tally(self, rollup: &Rollup, sampling: &Sampling, sketch: &SketchConfig) -> Tally {
+        if rollup.count() == 0 {
+            return Tally::default();
+        }
+        let (hits, trials) = self.counts(rollup, sketch);
         let weight =
             sampling.success_weight(rollup) * if self == Symptom::Failed { sampling.error_factor } else { 1.0 };
         Tally { hits: hits as f64 / weight, trials: trials as f64 / weight }

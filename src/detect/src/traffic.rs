@@ -10,6 +10,7 @@ use crate::tuning::{
     DAY_OFF_FRACTION, GAP_CERTAIN, LASTING_MINUTES, LIKELY, NEWEST_MINUTES, PAUSED_FACTOR_MAX, SHIFT_MINUTES,
     SILENT_MINUTES, TOLERATED_FRACTION, UNSEEN_HITS,
 };
+use crate::veto::{Veto, Vetoes};
 use std::ops::Range;
 
 /// Requests that are missing.
@@ -28,7 +29,7 @@ pub fn before(start: u32) -> Range<u32> {
 }
 
 /// Returns the time since the last event as a gap, unless the series often pauses for so long.
-pub fn silence(today: &Timeline, now: Now, burstiness: &Burstiness) -> Option<Gap> {
+pub fn silence(today: &Timeline, now: Now, burstiness: &Burstiness, vetoes: &Vetoes) -> Option<Gap> {
     let active: Vec<u32> = today.active().collect();
     let last = *active.last().filter(|_| active.len() >= BEFORE_MINUTES as usize)?;
     let start = last + 1;
@@ -41,8 +42,10 @@ pub fn silence(today: &Timeline, now: Now, burstiness: &Burstiness) -> Option<Ga
     samples.sort_by(f64::total_cmp);
     let missing = pause * samples[1] / f64::from(CURRENT_MINUTES);
     let may_be_dip = burstiness.dip_minutes > 0 && pause < f64::from(LASTING_MINUTES) && missing < BUSY_SILENCE_SAMPLES;
-    let is_silent =
-        pause >= SILENT_MINUTES && missing >= GAP_CERTAIN && !may_be_dip && pause >= plausible_pause(&active);
+    let is_silent = pause >= SILENT_MINUTES
+        && missing >= GAP_CERTAIN
+        && !may_be_dip
+        && !vetoes.apply(Veto::UsualPause, pause < plausible_pause(&active));
     is_silent.then_some(Gap { start, rate, left: 0.0 })
 }
 
@@ -58,7 +61,7 @@ pub fn absence(history: &History) -> Option<Gap> {
 }
 
 /// Returns the clearest drop that goes on. A drop to nothing is left to [`silence`].
-pub fn drop(today: &Timeline, now: Now, burstiness: &Burstiness) -> Option<Gap> {
+pub fn drop(today: &Timeline, now: Now, burstiness: &Burstiness, vetoes: &Vetoes) -> Option<Gap> {
     let end = now.settled();
     let steady_from = today.active().nth(BEFORE_MINUTES as usize)?;
     let newest_rate = Some(today.rate(end - NEWEST_MINUTES..end)).filter(|rate| *rate > 0.0)?;
@@ -76,11 +79,11 @@ pub fn drop(today: &Timeline, now: Now, burstiness: &Burstiness) -> Option<Gap> 
             && evidence_below(left * independent, TOLERATED_FRACTION * independent) >= LIKELY
             && is_low(rate_in(start))
             && is_low(newest_rate)
-            && median((start..end).map(rate_in)).is_some_and(is_low)
-            // The end of a spike is no drop.
-            && median(earlier_rates).is_some_and(is_below)
-&& median(before(start).map(rate_in)).is_some_and(is_below);
-        has_dropped.then_some((Gap { start, rate, left }, evidence_below(left * expected, expected)))
+            && median((start..end).map(rate_in)).is_some_and(is_low);
+        let is_below_usual =
+            || median(earlier_rates).is_some_and(is_below) && median(before(start).map(rate_in)).is_some_and(is_below);
+        (has_dropped && !vetoes.apply(Veto::EndOfSpike, !is_below_usual()))
+            .then_some((Gap { start, rate, left }, evidence_below(left * expected, expected)))
     };
     let (gap, _) = highest((steady_from..=end - LASTING_MINUTES).filter_map(test), |(_, evidence)| *evidence)?;
     (end - gap.start >= lasting_minutes(burstiness.dip_minutes)).then_some(gap)

@@ -1,7 +1,8 @@
 //! Findings and incidents as JSON. The HTTP API and the notifications share them.
 
-use crate::incident::{Acknowledgement, Deploy, Ending, Finding, Group, Incident, Numbers, Problem};
-use crate::wording::{detail, load_detail, origin_detail, remark, summary};
+use crate::acknowledgement::Acknowledgement;
+use crate::incident::{Deploy, Ending, Finding, Group, Incident, Numbers, Problem};
+use crate::wording::{detail, load_detail, origin_detail, remark, severity_reason, summary};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -15,6 +16,13 @@ pub struct IncidentView {
     /// What was found.
     #[serde(flatten)]
     pub finding: FindingView,
+    /// `critical` or `warning`. A warning can become critical while it is open.
+    #[serde(default)]
+    #[schema(example = "critical")]
+    pub severity: String,
+    /// Why it has this severity, in English. The wording may change.
+    #[serde(default)]
+    pub severity_reason: String,
     /// The first minute without the problem, in UTC. Null while the incident is open.
     #[schema(format = DateTime)]
     pub until: Option<String>,
@@ -179,6 +187,8 @@ impl From<&Incident> for IncidentView {
         IncidentView {
             id: incident.id.to_string(),
             finding,
+            severity: if incident.finding.is_critical() { "critical" } else { "warning" }.to_owned(),
+            severity_reason: severity_reason(&incident.finding),
             until: incident.closure.map(|closure| closure.end.to_string()),
             ending: incident.closure.map(|closure| closure.ending),
             notice: incident.finding.notice().map(|notice| notice.kind().to_owned()),

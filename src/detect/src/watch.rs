@@ -8,7 +8,6 @@ use crate::notice::Notice;
 use crate::source::Forgotten;
 use crate::tuning::{LASTING_MINUTES, SILENT_MINUTES};
 use hourmark_model::domain::{EventTime, MS_PER_MINUTE, Minute};
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -33,8 +32,8 @@ const LASTING_MS: u64 = 90_000;
 /// So many outages in a row are a notice, however short each was, because their grace periods could hide a silence forever.
 const UNSTABLE_OUTAGES: u32 = 3;
 
-/// The evaluator's record. It is stored with postcard.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+/// The evaluator's record.
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct Watch {
     /// The time of the last round. `None` without apps and receivers, so that an idle cluster writes nothing.
     pub checked: Option<EventTime>,
@@ -48,7 +47,7 @@ pub struct Watch {
 }
 
 /// Outages of which each began in the grace period of the one before.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Outages {
     /// When the first was seen.
     pub first: EventTime,
@@ -59,7 +58,7 @@ pub struct Outages {
 }
 
 /// A time in which some apps are not checked. It is kept for the grace period, so that a flapping fault is one lapse.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct Lapse {
     /// What is not checked.
     pub notice: Notice,

@@ -2,8 +2,10 @@
 
 mod causes;
 mod quantities;
+mod severity;
 
 pub use causes::{load_detail, origin_detail};
+pub use severity::severity_reason;
 
 use crate::incident::{Closure, Criterion, Deploy, Ending, Finding, Group, Incident, Numbers, Problem, Reading};
 use crate::notice::Notice;
