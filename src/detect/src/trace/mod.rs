@@ -5,20 +5,22 @@
 
 mod graph;
 mod load;
+mod provenance;
 mod shift;
 mod targets;
+pub(crate) mod topology;
 mod walk;
 
-use crate::history::{DAY_MINUTES, hour_of};
-use crate::incident::{Criterion, Finding, Incident, Problem, Subject};
-use crate::origin::{Origin, Sign};
-use crate::place::is_generic;
-use crate::reader::Reader;
-use crate::source::Error;
-use crate::symptom::Symptom;
-use crate::traffic::before;
+use crate::confirming::traffic::before;
+use crate::input::history::{DAY_MINUTES, hour_of};
+use crate::input::reader::Reader;
+use crate::input::source::Error;
+use crate::measures::symptom::Symptom;
+use crate::records::incident::{Criterion, Finding, Incident, Problem, Subject};
+use crate::records::origin::{Origin, Sign};
+use crate::records::place::is_generic;
+use crate::round::turns::{Turns, Urgency};
 use crate::tuning::{CLEAR, CURRENT_MINUTES, LASTING_MINUTES, SETTLING_MS, TOLERATED_FRACTION, TRACED_MINUTES_MIN};
-use crate::turns::{Turns, Urgency};
 use graph::{Graph, Periods};
 use hourmark_model::domain::AppId;
 use shift::{Harm, Shift};

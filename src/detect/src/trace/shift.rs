@@ -1,13 +1,13 @@
 //! Compares a series of requests or calls during a problem with the time before. Pure.
 
-use crate::load::Repetition;
-use crate::origin::Sign;
-use crate::statistics::{Tally, evidence_below};
-use crate::symptom::{Symptom, weight};
+use crate::measures::statistics::{Tally, evidence_below};
+use crate::measures::symptom::{Symptom, weight};
+use crate::measures::usual::grown;
+use crate::records::load::Repetition;
+use crate::records::origin::Sign;
 use crate::tuning::{
     CLEAR, HITS_MIN, LIKELY, LOAD_FACTOR, MOST, NOTICEABLE_PART, SLOW_STEPS, SLOWDOWN, SLOWDOWN_MS, STOPPED_FRACTION,
 };
-use crate::usual::grown;
 use hourmark_model::domain::{OutcomeKind, Rollup, SketchConfig, ms_from_ns};
 
 /// What a problem adds to a series. Unlike quantiles, these add up along calls.

@@ -2,10 +2,10 @@
 
 use super::graph::{Caller, Graph, NEIGHBORS_MAX, Node, Periods};
 use super::shift::{Harm, Shift};
-use crate::origin::Operation;
-use crate::place::{Place, environment_in_name, is_generic, is_pooled};
-use crate::source::{Edge, Error};
-use crate::statistics::highest;
+use crate::input::source::{Edge, Error};
+use crate::measures::statistics::highest;
+use crate::records::origin::Operation;
+use crate::records::place::{Place, environment_in_name, is_generic, is_pooled};
 use crate::tuning::{MAJORITY, MOST, UNREACHED_FACTOR};
 use hourmark_model::domain::{AppId, OutcomeKind, Route};
 

@@ -3,9 +3,9 @@
 use super::graph::{Graph, NEIGHBORS_MAX, Node, Periods};
 use super::shift::{Harm, Shift};
 use super::targets::Witnesses;
-use crate::origin::{Operation, Origin, Sign};
-use crate::source::Error;
-use crate::statistics::highest;
+use crate::input::source::Error;
+use crate::measures::statistics::highest;
+use crate::records::origin::{Operation, Origin, Sign};
 use crate::tuning::{MAJORITY, MOST, NOTICEABLE_PART, STOPPED_FRACTION};
 use hourmark_model::domain::{AppId, Route, SketchConfig};
 use std::sync::Arc;

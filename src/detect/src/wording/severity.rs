@@ -1,7 +1,7 @@
 //! Says why an incident is critical or not.
 
-use crate::harm::Reason;
-use crate::incident::{Finding, Problem};
+use crate::records::incident::{Finding, Problem};
+use crate::severity::harm::Reason;
 
 /// Returns one or two sentences.
 pub fn severity_reason(finding: &Finding) -> String {

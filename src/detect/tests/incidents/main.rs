@@ -276,7 +276,6 @@ fn staging_spends_no_budget_of_production_and_its_own_burn_wakes_nobody() {
             is_prefix: false,
             route: None,
             environment: Route::new(environment),
-            environment: None,
         };
         shop.known.objectives.push(Objective { target, percent: 99.9, below: None });
         for minute in START..START + 8 {

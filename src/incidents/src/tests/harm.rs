@@ -75,7 +75,6 @@ fn version_9_is_stable_and_is_not_written_during_an_upgrade() {
         is_prefix: false,
         route: None,
         environment: Route::new("production"),
-        environment: None,
     };
     let objective = Objective { target, percent: 99.0, below: None };
     let changes = [Change::Opened(incident.clone())];
