@@ -10,8 +10,7 @@ const TOO_SLOW: Fault = |request| request.ms = 9000.0;
 
 impl Shop {
     fn set_objective(&mut self, route: &str, percent: f64) {
-        let target =
-            ObjectiveTarget { app: "shop".to_owned(), is_prefix: false, route: Route::new(route), environment: None };
+        let target = ObjectiveTarget { app: "shop".to_owned(), is_prefix: false, route: Route::new(route) };
         self.known.objectives.push(Objective { target, percent, below: Some(ResponseTime(5_000_000_000)) });
     }
 

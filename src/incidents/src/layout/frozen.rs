@@ -2,8 +2,7 @@
 //!
 //! Their fields mean the same as those of the live structs in `hourmark_detect`.
 
-use super::enums::{CriterionV1, EndingV1, ProblemV1, ReasonV9, StoredGroup, StoredNotice, StoredSign};
-use hourmark_detect::{Criterion, Ending, IncidentId, Place, Problem, Reason};
+use hourmark_detect::{Criterion, Ending, Group, IncidentId, Notice, Place, Problem, Sign};
 use hourmark_model::domain::{AppId, EventTime, LabelValue, Minute, Route};
 use hourmark_notify::Event;
 use serde::{Deserialize, Serialize};
@@ -33,15 +32,13 @@ pub struct IncidentV1 {
 #[derive(Serialize, Deserialize)]
 pub struct FindingV1 {
     pub app: AppId,
-    #[serde(with = "ProblemV1")]
     pub problem: Problem,
     pub start: Minute,
     pub began_earlier: bool,
-    pub scope: Option<StoredGroup>,
-    #[serde(with = "CriterionV1")]
+    pub scope: Option<Group>,
     pub criterion: Criterion,
     pub excess: f64,
-    pub cause: Option<StoredGroup>,
+    pub cause: Option<Group>,
     pub route: Option<Route>,
     pub on_all_routes: bool,
     pub deploy: Option<DeployV1>,
@@ -55,7 +52,6 @@ pub struct FindingV1 {
 pub struct ClosureV1 {
     pub end: Minute,
     pub closed: EventTime,
-    #[serde(with = "EndingV1")]
     pub ending: Ending,
 }
 
@@ -99,7 +95,7 @@ pub struct FindingV2 {
 pub struct KindV2 {
     pub objective: Option<u32>,
     pub is_slow_burn: bool,
-    pub notice: Option<StoredNotice>,
+    pub notice: Option<Notice>,
 }
 
 #[derive(PartialEq, Serialize, Deserialize)]
@@ -132,7 +128,7 @@ pub struct OriginV4 {
     pub app: AppId,
     pub target: Option<Route>,
     pub via: Vec<AppId>,
-    pub sign: Option<StoredSign>,
+    pub sign: Option<Sign>,
 }
 
 #[derive(PartialEq, Serialize, Deserialize)]
@@ -154,7 +150,7 @@ pub struct IncidentV8 {
 pub struct OriginV8 {
     /// Stands for the sign that version 4 does not know.
     pub has_stopped: bool,
-    pub operation: Option<(Route, StoredSign)>,
+    pub operation: Option<(Route, Sign)>,
     pub place: Option<Place>,
     pub is_shared: bool,
 }
@@ -175,21 +171,4 @@ pub struct LoadV8 {
 pub struct TrackedV8 {
     pub missed: Option<Event>,
     pub notified: Vec<(EventTime, Event)>,
-}
-
-/// What version 9 appends. The default stands for a row of an earlier version.
-#[derive(Default, PartialEq, Serialize, Deserialize)]
-pub struct IncidentV9 {
-    pub harm: Option<HarmV9>,
-    pub announced_share: Option<f64>,
-    pub critical_from: u32,
-    pub acknowledged_scope: Vec<(u32, Option<usize>)>,
-}
-
-#[derive(PartialEq, Serialize, Deserialize)]
-pub struct HarmV9 {
-    #[serde(with = "ReasonV9")]
-    pub reason: Reason,
-    pub floor: Option<f64>,
-    pub is_relapse: bool,
 }

@@ -1,12 +1,12 @@
 //! The two rows that contain an incident: its own record, and a notification in the outbox.
 
-use super::frozen::{IncidentV2, IncidentV4, IncidentV8, IncidentV9, NotificationV1, TrackedV1, TrackedV8};
+use super::frozen::{IncidentV2, IncidentV4, IncidentV8, NotificationV1, TrackedV1, TrackedV8};
 use super::incident::StoredIncident;
 use crate::row::{PLAIN, Row, open};
 use crate::state::Tracked;
 use bytes::Bytes;
 use hourmark_detect::Incident;
-use hourmark_model::format::{LEVEL_0_3, LEVEL_0_4, LEVEL_0_5, codec};
+use hourmark_model::format::{LEVEL_0_3, LEVEL_0_4, codec};
 use hourmark_notify::Notification;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -15,17 +15,13 @@ const WITH_READINGS: u8 = 2;
 const WITH_PAGING: u8 = 4;
 const WITH_MISSED_EVENT: u8 = 6;
 const WITH_CAUSES: u8 = 8;
-const WITH_HARM: u8 = 9;
 
 impl Row for Tracked {
     fn encode(&self) -> Bytes {
         let Tracked { incident, told, missed, notified } = self.clone();
-        let StoredIncident { v1, v2, v4, v8, v9 } = incident.into();
+        let StoredIncident { v1, v2, v4, v8 } = incident.into();
         let row = TrackedV1 { incident: v1, told };
         match missed {
-            _ if v9 != IncidentV9::default() => {
-                codec::seal_value(WITH_HARM, &(row, v2, v4, v8, TrackedV8 { missed, notified }, v9))
-            }
             _ if v8 != IncidentV8::default() || !notified.is_empty() => {
                 codec::seal_value(WITH_CAUSES, &(row, v2, v4, v8, TrackedV8 { missed, notified }))
             }
@@ -35,28 +31,22 @@ impl Row for Tracked {
     }
 
     fn decode(bytes: &[u8]) -> Result<Tracked, codec::Error> {
-        let (earlier, v9) = match bytes.first() {
-            Some(&WITH_HARM) => open(WITH_HARM, bytes)?,
-            Some(&WITH_CAUSES) => (open(WITH_CAUSES, bytes)?, IncidentV9::default()),
+        let ((TrackedV1 { incident: v1, told }, v2, v4), v8, TrackedV8 { missed, notified }) = match bytes.first() {
+            Some(&WITH_CAUSES) => open(WITH_CAUSES, bytes)?,
             Some(&WITH_MISSED_EVENT) => {
                 let (row, event) = open(WITH_MISSED_EVENT, bytes)?;
-                (
-                    (row, IncidentV8::default(), TrackedV8 { missed: Some(event), notified: Vec::new() }),
-                    IncidentV9::default(),
-                )
+                (row, IncidentV8::default(), TrackedV8 { missed: Some(event), notified: Vec::new() })
             }
-            _ => ((decode_versions(bytes)?, IncidentV8::default(), TrackedV8::default()), IncidentV9::default()),
+            _ => (decode_versions(bytes)?, IncidentV8::default(), TrackedV8::default()),
         };
-        let ((TrackedV1 { incident: v1, told }, v2, v4), v8, TrackedV8 { missed, notified }) = earlier;
-        Ok(Tracked { incident: StoredIncident { v1, v2, v4, v8, v9 }.into(), told, missed, notified })
+        Ok(Tracked { incident: StoredIncident { v1, v2, v4, v8 }.into(), told, missed, notified })
     }
 
     fn at_level(self, level: u16) -> Tracked {
-        let incident = at_level(self.incident, level);
         if level >= LEVEL_0_4 {
-            Tracked { incident, ..self }
+            self
         } else {
-            Tracked { told: self.told, ..Tracked::new(incident) }
+            Tracked { told: self.told, ..Tracked::new(at_level(self.incident, level)) }
         }
     }
 }
@@ -65,11 +55,9 @@ impl Row for Notification {
     fn encode(&self) -> Bytes {
         // The example and the page are added just before each delivery.
         let Notification { event, incident, example: _, page: _ } = self.clone();
-        let StoredIncident { v1, v2, v4, v8, v9 } = incident.into();
+        let StoredIncident { v1, v2, v4, v8 } = incident.into();
         let row = NotificationV1 { event, incident: v1 };
-        if v9 != IncidentV9::default() {
-            codec::seal_value(WITH_HARM, &(row, v2, v4, v8, v9))
-        } else if v8 == IncidentV8::default() {
+        if v8 == IncidentV8::default() {
             encode_versions(&row, &v2, &v4)
         } else {
             codec::seal_value(WITH_CAUSES, &(row, v2, v4, v8))
@@ -77,16 +65,15 @@ impl Row for Notification {
     }
 
     fn decode(bytes: &[u8]) -> Result<Notification, codec::Error> {
-        let (((NotificationV1 { event, incident: v1 }, v2, v4), v8), v9) = match bytes.first() {
-            Some(&WITH_HARM) => open(WITH_HARM, bytes)?,
-            Some(&WITH_CAUSES) => (open(WITH_CAUSES, bytes)?, IncidentV9::default()),
-            _ => ((decode_versions(bytes)?, IncidentV8::default()), IncidentV9::default()),
+        let ((NotificationV1 { event, incident: v1 }, v2, v4), v8) = match bytes.first() {
+            Some(&WITH_CAUSES) => open(WITH_CAUSES, bytes)?,
+            _ => (decode_versions(bytes)?, IncidentV8::default()),
         };
-        Ok(Notification::new(event, StoredIncident { v1, v2, v4, v8, v9 }.into()))
+        Ok(Notification::new(event, StoredIncident { v1, v2, v4, v8 }.into()))
     }
 
     fn at_level(self, level: u16) -> Notification {
-        Notification { incident: at_level(self.incident, level), ..self }
+        if level >= LEVEL_0_4 { self } else { Notification { incident: at_level(self.incident, level), ..self } }
     }
 }
 
@@ -113,13 +100,9 @@ fn decode_versions<R: DeserializeOwned>(bytes: &[u8]) -> Result<(R, IncidentV2, 
     }
 }
 
-/// Returns an incident as it would be read from a row of a feature level.
+/// Returns an incident as it would be read from a row of a level before 20.
 fn at_level(incident: Incident, level: u16) -> Incident {
-    if level >= LEVEL_0_5 {
-        return incident;
-    }
-    let StoredIncident { v1, v2, v4, v8, v9: _ } = incident.into();
+    let StoredIncident { v1, v2, v4, v8: _ } = incident.into();
     let (v2, v4) = if level >= LEVEL_0_3 { (v2, v4) } else { Default::default() };
-    let v8 = if level >= LEVEL_0_4 { v8 } else { IncidentV8::default() };
-    StoredIncident { v1, v2, v4, v8, v9: IncidentV9::default() }.into()
+    StoredIncident { v1, v2, v4, v8: IncidentV8::default() }.into()
 }

@@ -65,16 +65,12 @@ impl Peer<'_> {
         if self.operations.contains(&"create") || self.is_overhead(span_name) {
             return false;
         }
-        if self.is_http || has_any(&[self.rpc_service, self.rpc_method]) || self.is_queue() || self.is_model() {
+        if self.is_http || has_any(&[self.rpc_service, self.rpc_method]) || self.is_queue() {
             return true;
-        }
-        // The other spans of a data source hold a connection or read rows.
-        if !self.data_source.is_empty() && !self.is_database() {
-            return has_failed || !self.statement().is_empty();
         }
         let last_word = span_name.rsplit(['.', '-', ' ']).next().unwrap_or_default();
         let is_preparation = span_name.starts_with("dns.")
-            || matches!(span_name, "sql.rows" | "sql.conn.prepare")
+            || span_name == "sql.rows"
             || ["connect", "dial", "acquire", "getConnection", "reset_session"]
                 .iter()
                 .any(|word| word.eq_ignore_ascii_case(last_word));

@@ -51,8 +51,9 @@ export function mixedEnvironmentsNotice(state, labels) {
   if (environments.length < 2 || filterOf(state)?.name === "environment") return undefined;
   const named = environments.slice(0, ENVIRONMENTS_NAMED_MAX).map(shortName).join(", ");
   return h(
-    "p.notice.plain",
+    "p.notice.warn",
     {},
+    icon("alert"),
     h(
       "span",
       {},

@@ -123,8 +123,6 @@ interface Finding {
   target?: string;
 }
 interface Incident extends Finding {
-  severity?: "critical" | "warning";
-  severity_reason?: string;
   page?: string;
   recovered_after?: Finding["deploy"];
   notified?: { at: string; event: string }[];
@@ -145,7 +143,6 @@ interface IncidentList {
 }
 interface ObjectiveStatus {
   route: string | null;
-  environment?: string;
   objective: number;
   below_ms: number | null;
   budget: { days: number; count: number; bad_count: number; remaining: number | null } | null;
