@@ -108,6 +108,7 @@ def run(page, nodes, mailbox):
     opening = mailbox.receive("cart has been failing")
     link = re.search(r"http://\S+", opening.get_content())[0]
     sign_in(page, link, key)
+    expect(page.get_by_role("region", name="Affected apps")).to_contain_text("Severity for cart: critical. It is critical, because")
     page.get_by_label("Your name").fill("<b>équipe")
     press(page, "Acknowledge")
     expect(page.get_by_label("Your name")).to_have_count(0)

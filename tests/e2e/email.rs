@@ -25,6 +25,7 @@ impl Attempt {
 }
 
 /// Knows no `gone@`, hangs up for `closing@`, has no room for `full@` while that flag is set, and filters the messages about the app `filtered`.
+/// While the flag is set, the messages about the app `throttled` exceed the sender's quota.
 struct MailServer {
     port: u16,
     is_full: Arc<AtomicBool>,
@@ -69,9 +70,11 @@ fn converse(mut stream: &TcpStream, is_full: &AtomicBool, attempts: &Sender<Atte
             "DATA" => {
                 stream.write_all(b"354 go on\r\n")?;
                 let text = Vec::from_iter(lines.by_ref().take_while(|line| line != ".")).join("\n");
-                let is_accepted = !text.contains("filtered");
+                let is_over_quota = text.contains("throttled") && is_full.load(Ordering::Relaxed);
+                let rejection = if is_over_quota { "550 5.4.5 private" } else { "550 5.7.1 private" };
+                let is_accepted = !text.contains("filtered") && !is_over_quota;
                 _ = attempts.send(Attempt { greeting: greeting.clone(), to: to.clone(), text, is_accepted });
-                if is_accepted { "250 ok" } else { "550 5.7.1 private" }
+                if is_accepted { "250 ok" } else { rejection }
             }
             _ => "250 ok",
         };
@@ -158,4 +161,15 @@ fn a_filtered_message_is_skipped_and_its_retries_have_the_same_id() {
     }
     assert_eq!(Vec::from_iter(ids.chunk_by(PartialEq::eq).map(<[_]>::len)), [3, 3], "{ids:?}");
     assert_eq!(node.query("/v1/receivers")["receivers"][0]["dropped"], 2);
+}
+
+#[test]
+fn a_used_quota_delays_a_page() {
+    let server = MailServer::start();
+    let cluster = with_receiver(&server, &["healthy"]);
+    fail(&cluster.nodes[0], 1, &["throttled"]);
+    assert!((0..3).all(|_| !server.next().is_accepted));
+    server.is_full.store(false, Ordering::Relaxed);
+    while !server.next().is_accepted {}
+    assert_eq!(cluster.nodes[0].query("/v1/receivers")["receivers"][0]["dropped"], 0);
 }

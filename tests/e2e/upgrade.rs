@@ -248,6 +248,17 @@ fn check_responses(node: &Node, directory: &Path) {
                 entry.as_object_mut().unwrap().remove("shared_as");
             }
         }
+        // Fixtures up to 0.4.0 lack the severity, which must stay that of the incident's kind.
+        for (index, entry) in
+            response.get_mut("incidents").and_then(Value::as_array_mut).into_iter().flatten().enumerate()
+        {
+            if expected["incidents"][index].get("severity").is_none() {
+                let fields = entry.as_object_mut().unwrap();
+                let (severity, reason) =
+                    (fields.remove("severity").unwrap(), fields.remove("severity_reason").unwrap());
+                assert!(reason.as_str().unwrap().contains("always"), "{severity}: {reason}");
+            }
+        }
         assert_eq!(response, *expected, "{path}");
     }
     assert_eq!(node.post_surely("golden", 0, &read("request-0.ndjson")).body["accepted"], 0);

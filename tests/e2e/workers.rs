@@ -1,8 +1,12 @@
 //! The requests, calls and links that a node makes of the spans of workers, queues and meshes.
 
+mod frameworks;
+
 use crate::support::{Node, eventually, hourmark, request, single};
+use flate2::read::GzDecoder;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use std::io::read_to_string;
 use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -11,7 +15,8 @@ fn path(name: &str) -> PathBuf {
 }
 
 fn documents(name: &str) -> Vec<Value> {
-    let text = std::fs::read_to_string(path(name)).unwrap();
+    let file = std::fs::File::open(path(name)).unwrap();
+    let text = if name.ends_with(".gz") { read_to_string(GzDecoder::new(file)) } else { read_to_string(file) }.unwrap();
     serde_json::Deserializer::from_str(&text).into_iter().map(Result::unwrap).collect()
 }
 

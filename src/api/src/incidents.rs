@@ -30,6 +30,9 @@ pub struct ObjectiveDefinition {
     /// A good request has not failed, and took less than this. Null if only failures are bad.
     #[schema(example = 300)]
     pub below_ms: Option<f64>,
+    /// Counts only the events with this value of the label `environment`. It cannot be combined with `route`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub environment: Option<String>,
 }
 
 /// Service level objectives.

@@ -72,6 +72,11 @@ pub struct AllSettings {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false, example = "4GiB")]
     pub event_disk_max: Option<String>,
+    /// Whether new incidents are critical by the harm that they do, instead of by their kind. The default is true in a new cluster, and
+    /// false in one that was upgraded from 0.4.0. If a request omits this field, the value stays unchanged.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub severity_by_harm: Option<bool>,
     /// The number of times that the settings have changed. A request with an outdated revision is rejected.
     pub revision: Option<u64>,
 }

@@ -1,10 +1,15 @@
 //! The flag `--split-environments`, and the steps that follow a change of that setting.
 
+use crate::queries::client::with_query;
+use crate::queries::flags::Parameters;
 use hourmark_api::{SourceChange, SourceState, SourceStatus, SourcesResponse};
 use hourmark_client::{Client, Error, Method};
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::process::tell;
 use hourmark_model::format::SourceDefinition;
+use serde_json::Value;
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// A node that does not know the new setting yet leaves a source as it is. It usually learns of it within one pause.
@@ -22,7 +27,7 @@ pub fn on_or_off(text: &str) -> Result<bool, &'static str> {
 
 /// Reads the setting from a list of labels, because a key for some apps cannot read `/v1/settings`. The prefix keeps the list empty.
 pub async fn is_split(client: &Client, timeout: Duration) -> Result<bool, Error> {
-    match client.ask::<serde_json::Value>("/v1/labels?prefix=~", timeout).await {
+    match client.ask::<Value>("/v1/labels?prefix=~", timeout).await {
         Ok(list) => Ok(list["split_environments"] == true),
         // The node is older than the setting.
         Err(Error::Refused(response)) if response.code == "not_found" => Ok(false),
@@ -30,12 +35,34 @@ pub async fn is_split(client: &Client, timeout: Duration) -> Result<bool, Error>
     }
 }
 
+/// Suggests the setting if an app has had both of the two busiest environments in the last hour. A failed query suggests nothing.
+pub async fn suggestion(client: &Client, timeout: Duration) -> Option<String> {
+    let ask = async |path, mut parameters: Parameters| {
+        parameters.extend([("last", Some("1h".to_owned())), ("limit", Some("1000".to_owned()))]);
+        client.ask::<Value>(&with_query(path, parameters), timeout).await.ok()
+    };
+    let list = ask("/v1/labels/values", vec![("name", Some("environment".to_owned()))]).await?;
+    let mut values = Vec::from_iter(list["values"].as_array().filter(|_| list["split_environments"] == false)?);
+    values.sort_by_key(|value| Reverse(value["count"].as_u64()));
+    let [first, second] = values.first_chunk()?.map(|value| value["value"].as_str().unwrap_or_default());
+    let of_first = ask("/v1/top", vec![("label", Some(format!("environment:{first}")))]).await?;
+    let of_second = ask("/v1/top", vec![("label", Some(format!("environment:{second}")))]).await?;
+    let [of_first, of_second] = [&of_first, &of_second].map(|top| {
+        BTreeSet::from_iter(top["apps"].as_array().into_iter().flatten().filter_map(|app| app["app_id"].as_str()))
+    });
+    Some(format!(
+        "note: the numbers of app {:?} mix the environments {first:?} and {second:?}; to keep them apart, run `hourmark settings \
+         --split-environments on`, which names new data ENVIRONMENT/APP\n",
+        of_first.intersection(&of_second).next()?
+    ))
+}
+
 /// Says what a value of the setting means.
 pub fn explain(is_split: bool) -> String {
     let name = if is_split { "ENVIRONMENT/APP" } else { "APP, not ENVIRONMENT/APP" };
     format!(
-        "With this setting, new events with the label environment count for {name}. Stored events keep their apps, \
-         which will be reported as silent; see `hourmark notify mute` and `hourmark incidents close`.\n\
+        "With this setting, new events with the label environment count for {name}. Stored events keep their apps. \
+         The old names are not reported as silent.\n\
          The scopes and quotas of keys, the limit of apps and retention rules apply to the new names; \
          check `hourmark key list`."
     )

@@ -3,7 +3,7 @@
 //! A deploy is the first appearance of a version, or its return to the *lead*. A version takes the lead with the first window from which
 //! on it has most of the events that have a version.
 
-use crate::statistics::counts_differ;
+use crate::measures::statistics::counts_differ;
 use crate::tuning::{DEPLOY_SAMPLES_ENOUGH, DEPLOY_SAMPLES_MIN, LEAD_SHARE, RETURN_SHARE, SHARE_CHANGE_MIN};
 use hourmark_model::domain::{LabelValue, Minute, Resolution};
 use hourmark_scan::SeriesRollups;

@@ -1,6 +1,7 @@
 //! The thresholds of all decisions about an app. After changing one, run `.ci/release accuracy`.
 //!
-//! Limits of work are beside the code that they limit, and the timing of the cluster's own outages is in `watch`.
+//! Limits of work are beside the code that they limit. The timing of the cluster's own outages is in `round::own_outages`, and the
+//! limits of severity are in `severity::harm`.
 
 use hourmark_model::domain::MS_PER_MINUTE;
 
@@ -39,11 +40,14 @@ pub const UNSEEN_HITS: f64 = 0.5;
 /// Shares are compared within this and [`NEARLY_ALL`]. At 0 or 1, a single request would outweigh all others.
 pub const SHARE_MIN: f64 = 0.0001;
 
-/// Other minutes or days show a rise too if they have this part of it.
+/// Another minute, day or callee shows a rise too if it has this part of it.
 pub const NOTICEABLE_PART: f64 = 1.0 / 3.0;
 
 /// An explanation accounts for a change if it covers this part of the change.
 pub const MOST: f64 = 0.5;
+
+/// More than this share of some callers, operations or requests speaks for all of them.
+pub const MAJORITY: f64 = 0.5;
 
 /// What is beyond this share is negligible.
 pub const NEARLY_ALL: f64 = 0.99;
@@ -151,7 +155,6 @@ pub const OUTAGE_MINUTES: f64 = 0.75;
 /// The first minute of an outage is partly healthy, and would understate it. Unless nearly all requests of that minute have failed, the
 /// check waits for a part of the second minute.
 pub const PARTIAL_OUTAGE_MINUTES: f64 = 1.25;
-pub const TOTAL_OUTAGE_SHARE: f64 = 0.95;
 
 /// The usual and the tolerated error rate that an outage must exceed beyond chance.
 pub const OUTAGE_SHARES: [f64; 2] = [0.1, 0.3];
@@ -254,8 +257,12 @@ pub const BLAMED_MINUTES: u32 = 5;
 
 /// The partly healthy first minute of a problem is left out once so many minutes have followed it.
 pub const TRACED_MINUTES_MIN: f64 = 0.25;
-/// For so long after an incident has opened, its origin can move further along the calls. A later change there is another fault.
-pub const DEEPENING_MS: u64 = 2 * MS_PER_MINUTE;
+/// For so long after an incident has opened, its origin and its size still become clearer. A later change is news.
+pub const SETTLING_MS: u64 = 2 * MS_PER_MINUTE;
+/// Calls or requests count as stopped if at most this fraction of them is left.
+pub const STOPPED_FRACTION: f64 = 0.25;
+/// The numbers of an origin or a load are written again if they have changed by this part.
+pub const REVISED_PART: f64 = 1.0 / 3.0;
 /// A message mentions requests, or calls per request, that have grown by this factor. Daily patterns rarely do so in half an hour.
 pub const LOAD_FACTOR: f64 = 1.5;
 /// A target that some callers still reach is blamed for stopped calls only if so many times more cannot, as when it accepts no further
@@ -304,6 +311,16 @@ pub const YOUNG_MS: u64 = 15 * 60_000;
 
 /// A problem is much worse if it has this many times the affected requests.
 pub const ESCALATION_FACTOR: f64 = 4.0;
+
+/// It is also much worse if its error rate has grown from at most the first share to the second. Noise does not bridge that gap.
+pub const PARTIAL_FAILURE_SHARE: f64 = 0.7;
+pub const TOTAL_FAILURE_SHARE: f64 = 0.95;
+
+/// A problem that returns within this time stays open until it has been absent for as long.
+pub const RELAPSE_MINUTES: u32 = 60;
+
+/// A problem is one of staging if that has this part of its bad requests.
+pub const STAGING_PART: f64 = 0.8;
 
 /// A much worse problem is an incident of its own if it begins so many minutes after the open one.
 pub const SEPARATE_MINUTES: u32 = 15;

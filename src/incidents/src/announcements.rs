@@ -9,10 +9,19 @@ use crate::state::{Receiver, State, Tracked};
 use crate::views::in_seconds;
 use cluster::planted;
 use hourmark_api::{ReceiverKind, Severity};
-use hourmark_detect::{Ending, Finding, Incident, IncidentId, Notice, Problem, Sign};
+use hourmark_detect::{Ending, Finding, Incident, IncidentId, Notice, Problem, Reason, Sign};
 use hourmark_model::domain::{AppId, EventTime};
 use hourmark_notify::{Event, Notification, Page};
 use std::collections::{BTreeMap, BTreeSet};
+
+/// Why an incident escalates.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Growth {
+    /// Its problem has become much larger.
+    Worse,
+    /// Its problem has lasted long enough to be critical.
+    Harm,
+}
 
 impl State {
     /// Announces the open incidents that are new, or that a receiver has missed because it was new, muted or too far behind. The
@@ -38,7 +47,11 @@ impl State {
             tracked.incident.escalations += u32::from(is_escalation);
             tracked.incident.acknowledged.take_if(|_| is_escalation);
             self.incidents.put(&tracked.incident.id.to_string(), tracked.clone());
-            if is_escalation { self.announce_escalation(&tracked) } else { self.announce_origin(&tracked, now) }
+            if is_escalation {
+                self.announce_escalation(&tracked, Growth::Worse)
+            } else {
+                self.announce_origin(&tracked, now)
+            }
         }
     }
 
@@ -89,15 +102,21 @@ impl State {
         }
     }
 
-    /// The incidents of a page usually get worse together, so only the first one to do so wakes anyone again.
-    pub(crate) fn announce_escalation(&mut self, Tracked { incident, told, .. }: &Tracked) {
+    /// Returns whether another open incident of its page is critical.
+    pub(crate) fn has_critical_neighbor(&self, incident: &Incident) -> bool {
+        beside(&self.incidents, incident)
+            .iter()
+            .any(|other| other.incident.closure.is_none() && other.incident.finding.is_critical())
+    }
+
+    pub(crate) fn announce_escalation(&mut self, Tracked { incident, told, .. }: &Tracked, growth: Growth) {
         let rows = self.incidents.rows();
         let others = beside(&rows, incident);
         for (name, receiver) in self.receivers.rows().iter().filter(|(_, receiver)| told.contains(&receiver.id)) {
             if !self.has_room(name) {
                 self.count_dropped(name);
             } else if !receiver.is_paged()
-                || told_among(&others, receiver).all(|other| other.escalations < incident.escalations)
+                || wakes_again(incident, growth, &Vec::from_iter(told_among(&others, receiver)))
             {
                 self.enqueue(name, Event::Escalated, incident);
             }
@@ -167,6 +186,7 @@ impl State {
     pub(crate) fn concerns(&self, receiver: &Receiver, incident: &Incident, now: EventTime) -> bool {
         let has_app = |app: &AppId| receiver.recipient.covers(app.as_str()) && !self.is_muted(app.as_str(), now);
         receiver.is_notified()
+            && (receiver.recipient.kind == ReceiverKind::Webhook || incident.finding.reason() != Some(Reason::Demand))
             && (receiver.recipient.policy.severity_min == Severity::Warning || incident.finding.is_critical())
             && match incident.finding.notice() {
                 None => incident.part_of.is_none() && has_app(&incident.finding.app),
@@ -218,10 +238,23 @@ pub(crate) fn told_among<'a>(members: &[&'a Tracked], receiver: &Receiver) -> im
     members.iter().filter(|tracked| tracked.told.contains(&receiver.id)).map(|tracked| &tracked.incident)
 }
 
+/// Returns whether an escalation is news for someone whose page also has the `others`.
+fn wakes_again(incident: &Incident, growth: Growth, others: &[&Incident]) -> bool {
+    let makes_page_critical = incident.critical_from == incident.escalations && !is_critical(others);
+    // The incidents of a page usually get worse together, so one alert is enough until someone takes it.
+    let is_ringing = |other: &&Incident| {
+        other.acknowledged.is_none()
+            && other.escalations > other.critical_from
+            && other.escalations >= incident.escalations
+    };
+    makes_page_critical || (growth == Growth::Worse && !others.iter().any(is_ringing))
+}
+
 /// Returns whether someone has taken a page with these open incidents, the foremost first.
 ///
 /// An acknowledgement extends to the other incidents of its app, and that of the origin to the whole page. One caller of a shared target
 /// does not speak for the others, except for those that join the page later. Whoever has taken a warning has not taken a critical incident.
+/// No key speaks for an app outside its scope that joins later.
 pub(crate) fn is_taken(members: &[&Incident]) -> bool {
     let taken = Vec::from_iter(members.iter().filter(|incident| incident.acknowledged.is_some()));
     if taken.is_empty() || planted::has("acknowledges-whole-page") {
@@ -231,7 +264,9 @@ pub(crate) fn is_taken(members: &[&Incident]) -> bool {
         let is_peer = taken.finding.shares_place_with(&other.finding) && *other.finding.source() != taken.finding.app;
         let is_later = || taken.acknowledged.as_ref().is_some_and(|taken| in_seconds(other.opened) > taken.at);
         let is_origin = taken.finding.is_at_source() && if is_peer { is_later() } else { taken.id == members[0].id };
-        (is_origin || taken.finding.app == other.finding.app)
+        let is_unseen =
+            is_later() && taken.acknowledged.as_ref().is_some_and(|taken| !taken.scope.has(&other.finding.app));
+        ((is_origin && !is_unseen) || taken.finding.app == other.finding.app)
             && (taken.finding.is_critical() || !other.finding.is_critical())
     };
     members.iter().all(|other| taken.iter().any(|taken| extends_to(taken, other)))
@@ -274,6 +309,7 @@ fn foremost<'a>(incidents: impl Iterator<Item = &'a Incident>) -> Option<&'a Inc
 /// A hanging origin will be found silent within a minute, which would wake someone a second time.
 fn is_critical(incidents: &[&Incident]) -> bool {
     incidents.iter().map(|incident| &incident.finding).any(|finding| {
-        finding.is_critical() || finding.origin.as_ref().is_some_and(|origin| origin.sign == Some(Sign::Hanging))
+        let hangs = finding.origin.as_ref().is_some_and(|origin| origin.sign == Some(Sign::Hanging));
+        finding.is_critical() || (hangs && finding.reason() != Some(Reason::Staging))
     })
 }

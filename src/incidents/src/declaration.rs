@@ -110,7 +110,8 @@ fn compare<T: PartialEq>(
 
 fn title(Objective { target, .. }: &Objective) -> String {
     let route = target.route.as_ref().map(|route| format!(" on {route}")).unwrap_or_default();
-    format!("{}{route}", Apps { text: target.app.clone(), is_prefix: target.is_prefix })
+    let environment = target.environment.as_ref().map(|environment| format!(" in {environment}")).unwrap_or_default();
+    format!("{}{route}{environment}", Apps { text: target.app.clone(), is_prefix: target.is_prefix })
 }
 
 fn describe_objective(objective: &Objective) -> String {

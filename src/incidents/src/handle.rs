@@ -11,7 +11,7 @@ use cluster::{AppendError, Cluster};
 use futures::future::join_all;
 use futures::{StreamExt as _, stream};
 use hourmark_api::{Link, ReceiverStatus, ReceiverTest};
-use hourmark_detect::{Acknowledgement, IncidentId, Known, LatestRound, Objective, ObjectiveTarget};
+use hourmark_detect::{Acknowledgement, IncidentId, KeyScope, Known, LatestRound, Objective, ObjectiveTarget};
 use hourmark_model::domain::{ErasedSeries, EventTime, Selection};
 use hourmark_model::format::{LEVEL_0_3, LEVEL_INCIDENTS};
 use hourmark_notify::{Destination, Sender};
@@ -102,9 +102,9 @@ impl Incidents {
     }
 
     /// Records who has taken some incidents of one page. The first one to do so stays.
-    pub async fn acknowledge(&self, ids: &[IncidentId], by: String) -> Result<(), Error> {
+    pub async fn acknowledge(&self, ids: &[IncidentId], by: String, scope: KeyScope) -> Result<(), Error> {
         self.require(LEVEL_0_3)?;
-        let acknowledgement = Acknowledgement { by, at: in_seconds(self.now()) };
+        let acknowledgement = Acknowledgement { by, at: in_seconds(self.now()), scope };
         self.change(|state| state.acknowledge(ids, &acknowledgement)).await
     }
 

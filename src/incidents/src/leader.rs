@@ -33,6 +33,9 @@ pub trait RoundInputs: Send + Sync {
     /// Returns the rollups; `None` while the cluster keeps no minutes.
     fn rollups(&self) -> Option<Box<dyn RollupSource>>;
 
+    /// Returns the setting `severity_by_harm`.
+    fn judges_harm(&self) -> bool;
+
     /// Asks the nodes what is wrong with them.
     async fn node_notices(&self) -> Vec<Notice>;
 }
@@ -115,10 +118,7 @@ async fn evaluate(
 async fn round(incidents: &Incidents, evaluator: &mut Evaluator, inputs: &Arc<dyn RoundInputs>) -> Result<(), Error> {
     let node_notices = inputs.node_notices().await;
     let at = incidents.now();
-    let mut known = incidents.known();
-    if !node_notices.is_empty() {
-        Arc::make_mut(&mut known).node_notices = node_notices;
-    }
+    let known = Known { node_notices, judges_harm: inputs.judges_harm(), ..incidents.state().known(at) };
     let (mut round, failure) = match check(evaluator, inputs, at, &known).await {
         Ok(round) => {
             let failure = round.unchecked.partitions.values().next().map(ToString::to_string);

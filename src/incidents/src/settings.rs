@@ -4,8 +4,8 @@ use crate::error::Error;
 use crate::state::{Apps, Mute, Receiver, State};
 use crate::table::Table;
 use hourmark_detect::{Objective, ObjectiveTarget};
-use hourmark_model::domain::{EventTime, Route};
-use hourmark_model::format::LEVEL_0_4;
+use hourmark_model::domain::EventTime;
+use hourmark_model::format::{LEVEL_0_4, LEVEL_0_5};
 
 /// Each receiver has a task and a connection on the leader, and each round compares it with the open incidents.
 pub const RECEIVERS_MAX: usize = 500;
@@ -98,6 +98,9 @@ impl State {
     }
 
     pub(crate) fn set_objective(&mut self, objective: &Objective) -> Result<(), Error> {
+        if objective.target.environment.is_some() && self.level < LEVEL_0_5 {
+            return Err(Error::FeatureLevel(LEVEL_0_5));
+        }
         let key = objective_key(&objective.target);
         check_room(&self.objectives, &key, OBJECTIVES_MAX, "objectives")?;
         self.objectives.put(&key, objective.clone());
@@ -128,7 +131,7 @@ impl State {
 /// No app has a line break in its name.
 pub fn objective_key(target: &ObjectiveTarget) -> String {
     let apps = Apps { text: target.app.clone(), is_prefix: target.is_prefix };
-    format!("{}\n{}", apps.key(), target.route.as_ref().map_or("", Route::as_str))
+    format!("{}\n{}", apps.key(), target.part())
 }
 
 fn check_room<T>(table: &Table<T>, key: &str, rows_max: usize, plural: &'static str) -> Result<(), Error> {

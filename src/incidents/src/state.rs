@@ -323,9 +323,7 @@ impl Mute {
     }
 }
 
-impl PlainRow for Objective {}
 impl PlainRow for Mute {}
-impl PlainRow for Watch {}
 impl PlainRow for Trace {}
 impl PlainRow for String {}
 impl PlainRow for u64 {}

@@ -1,7 +1,8 @@
 //! Opens, changes, closes and expires incidents. No I/O.
 //!
-//! Each subject has at most one open incident, and a closed incident never changes.
+//! No incident opens while another one covers it, and a closed incident never changes.
 
+use crate::announcements::Growth;
 use crate::state::{State, Tracked};
 use cluster::planted;
 use hourmark_api::ReceiverKind;
@@ -30,7 +31,7 @@ impl State {
                         self.announce(&[&tracked], now);
                     }
                 }
-                Change::Escalated(incident) => self.escalate(incident, now),
+                Change::Escalated(incident) => self.escalate(incident, Growth::Worse, now),
                 Change::Updated(incident) => self.revise(incident, now),
                 Change::Closed(incident) => self.close(incident, now),
             }
@@ -82,8 +83,9 @@ impl State {
         // The evaluator cannot have known of a closing after the start of its round.
         let contradicts = |other: &Incident| {
             other.closure.is_none_or(|closure| closure.closed > incident.opened)
-                && other.finding.app == incident.finding.app
-                && other.finding.subject() == incident.finding.subject()
+                && other.finding.covers(&incident.finding)
+                // A problem of the whole app supersedes only one of the incidents of its routes.
+                && (!other.finding.of_route || other.finding.route == incident.finding.route || other.closure.is_some())
         };
         if self.incidents.contains_key(&key) || self.incidents().any(contradicts) {
             return None;
@@ -97,20 +99,29 @@ impl State {
         self.incidents().filter(move |incident| incident.part_of == Some(id) && incident.closure.is_none())
     }
 
-    fn escalate(&mut self, incident: &Incident, now: EventTime) {
+    fn escalate(&mut self, incident: &Incident, growth: Growth, now: EventTime) {
         let Some(mut stored) = self.find_open(incident.id) else { return };
+        let turns_critical = turns_critical(&stored.incident, incident);
         let is_repeat = stored.incident.announced_excess == incident.announced_excess
-            && stored.incident.finding.scope == incident.finding.scope;
+            && stored.incident.finding.scope == incident.finding.scope
+            && !turns_critical;
         let is_news = !is_repeat && !stored.told.is_empty();
         let is_announced = is_news && !self.is_muted(incident.finding.app.as_str(), now);
         let escalations = stored.incident.escalations + u32::from(is_announced);
-        // The escalation is a new alert, which someone has to take again.
-        stored.incident.acknowledged.take_if(|_| is_announced);
+        let critical_from =
+            if turns_critical && is_news { stored.incident.escalations + 1 } else { stored.incident.critical_from };
+        // The escalation is a new alert, which someone has to take again, unless it only joins a page that is critical already.
+        let is_new_alert = growth == Growth::Worse || !self.has_critical_neighbor(incident);
+        stored.incident.acknowledged.take_if(|_| is_new_alert && (is_announced || turns_critical));
         let missed =
             if is_news { self.holding_back(Event::Escalated).filter(|_| !is_announced) } else { stored.missed };
-        let tracked = self.replace(Tracked { missed, ..stored }, Incident { escalations, ..incident.clone() }, now);
+        let tracked = self.replace(
+            Tracked { missed, ..stored },
+            Incident { escalations, critical_from, ..incident.clone() },
+            now,
+        );
         if is_announced {
-            self.announce_escalation(&tracked);
+            self.announce_escalation(&tracked, growth);
         }
     }
 
@@ -124,13 +135,17 @@ impl State {
         let Some(stored) = stored.filter(|stored| stored.incident.announced_excess <= incident.announced_excess) else {
             return;
         };
+        if turns_critical(&stored.incident, incident) {
+            return self.escalate(incident, Growth::Harm, now);
+        }
         let place =
             |finding: &Finding| (finding.source().clone(), finding.origin.clone().and_then(|origin| origin.target));
         let has_new_origin = place(&stored.incident.finding) != place(&incident.finding);
         let is_missed = has_new_origin && !stored.told.is_empty() && self.is_muted(incident.finding.app.as_str(), now);
         let missed = stored.missed.or(self.holding_back(Event::Updated).filter(|_| is_missed));
         // A mute may have ended during the round.
-        let incident = Incident { escalations: stored.incident.escalations, ..incident.clone() };
+        let Incident { escalations, critical_from, .. } = stored.incident;
+        let incident = Incident { escalations, critical_from, ..incident.clone() };
         let tracked = self.replace(Tracked { missed, ..stored }, incident, now);
         if has_new_origin {
             self.announce_origin(&tracked, now);
@@ -171,4 +186,8 @@ impl State {
     pub(crate) fn find_open(&self, id: IncidentId) -> Option<Tracked> {
         self.incidents.get(&id.to_string()).filter(|tracked| tracked.incident.closure.is_none()).cloned()
     }
+}
+
+fn turns_critical(stored: &Incident, next: &Incident) -> bool {
+    next.finding.is_critical() && !stored.finding.is_critical()
 }

@@ -81,7 +81,7 @@ impl State {
             has_receivers: self.receivers.values().any(Receiver::is_notified),
             is_restored: self.is_restored(now),
             erasures: self.erasures(),
-            node_notices: Vec::new(),
+            ..Known::default()
         }
     }
 }

@@ -92,7 +92,9 @@ impl IncidentMetrics {
 
     /// Replaces the apps and problems of the open incidents. The most severe ones must come first.
     pub fn show_open(&self, open: impl IntoIterator<Item = (String, &'static str)>) {
-        *lock(&self.open) = open.into_iter().take(OPEN_MAX).collect();
+        // Several routes or objectives can have the same problem, but a series must not appear twice.
+        let mut seen = std::collections::BTreeSet::new();
+        *lock(&self.open) = open.into_iter().filter(|labels| seen.insert(labels.clone())).take(OPEN_MAX).collect();
     }
 }
 

@@ -11,6 +11,7 @@ use hourmark_metrics::Metrics;
 use hourmark_model::format::LEVEL_0_4;
 use hourmark_query::request::Consistency;
 use hourmark_query::{AskEvaluator, Query};
+use hourmark_settings::current_settings::CurrentSettings;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -32,7 +33,8 @@ pub fn start(
         Incidents::new(environment, cluster, &format!("{scheme}://{http_address}"), exemplars_of(query.clone()));
     let recorded = incidents.clone();
     let query = query.with_incidents(Arc::new(move || recorded.known()), evaluator_of(cluster.clone()));
-    let inputs = Arc::new(Inputs { query: query.clone(), cluster: cluster.clone() });
+    let settings = CurrentSettings::new(cluster, environment);
+    let inputs = Arc::new(Inputs { query: query.clone(), cluster: cluster.clone(), settings });
     hourmark_incidents::start(incidents.clone(), inputs, metrics.incidents.clone());
     (incidents, query)
 }
@@ -40,12 +42,17 @@ pub fn start(
 struct Inputs {
     query: Query,
     cluster: Cluster,
+    settings: CurrentSettings,
 }
 
 #[async_trait]
 impl RoundInputs for Inputs {
     fn rollups(&self) -> Option<Box<dyn RollupSource>> {
         Some(Box::new(self.query.detection_source()?))
+    }
+
+    fn judges_harm(&self) -> bool {
+        self.settings.severity_by_harm(&self.settings.get().unwrap_or_default().settings) == Some(true)
     }
 
     async fn node_notices(&self) -> Vec<Notice> {

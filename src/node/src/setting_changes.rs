@@ -67,18 +67,20 @@ impl StoredSettings {
             minutes: self.current.has_breakdowns().then_some(settings.minutes),
             labels: self.current.has_labels().then_some(settings.labels),
             events: self.current.with_defaults(settings.events),
+            severity_by_harm: self.current.severity_by_harm(settings),
         }
     }
 }
 
 fn edited(settings: Settings, edit: &SettingsEdit) -> Settings {
-    let SettingsEdit { retention, window, minutes, labels, events } = edit;
+    let SettingsEdit { retention, window, minutes, labels, events, severity_by_harm } = edit;
     Settings {
         retention: retention.clone(),
         window: window.unwrap_or(settings.window),
         minutes: minutes.applied_to(settings.minutes),
         labels: labels.applied_to(settings.labels),
         events: events.applied_to(settings.events),
+        severity_by_harm: severity_by_harm.or(settings.severity_by_harm),
         ..settings
     }
 }

@@ -21,6 +21,13 @@ pub fn complete(url: &mut Url) {
 pub fn alerts(entry: &Entry, now: EventTime) -> impl Iterator<Item = Value> {
     (0..=entry.escalations).map(move |escalation| {
         let mut alert = alert(entry, now);
+        // The alerts from before the incident became critical keep their labels, and end once the critical one exists.
+        if escalation < entry.incident.critical_from {
+            alert["labels"]["severity"] = json!("warning");
+            if entry.incident.critical_from <= entry.escalations {
+                alert["endsAt"] = alert["startsAt"].clone();
+            }
+        }
         if escalation > 0 {
             alert["labels"]["escalation"] = json!(escalation.to_string());
         }

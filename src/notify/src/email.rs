@@ -249,9 +249,24 @@ async fn within<T>(limit: Duration, work: impl Future<Output = T>) -> Result<T, 
 /// Only a permanent reply to the content counts as a rejection of this message. Earlier ones are about a setting that someone can fix.
 async fn transfer(connection: &mut AsyncSmtpConnection, message: &Message) -> Result<(), SendError> {
     connection.command(commands::Data).await.map_err(|error| failure("the message", &error))?;
-    let rejection =
-        |error: smtp::Error| SendError { is_rejected: error.is_permanent(), ..failure("the message", &error) };
+    let rejection = |error: smtp::Error| SendError { is_rejected: is_final(&error), ..failure("the message", &error) };
     connection.message(&message.formatted()).await.map(drop).map_err(rejection)
+}
+
+/// Returns whether a retry is useless. Providers report a used quota with a permanent code, although it ends within a day.
+fn is_final(error: &smtp::Error) -> bool {
+    error.is_permanent() && !is_quota(&error.to_string())
+}
+
+/// Gmail has a code for its daily limit. Exchange uses 5.2.0 for filtered content too, so its words decide.
+fn is_quota(reply: &str) -> bool {
+    let words = reply.to_ascii_lowercase();
+    match enhanced_code(reply) {
+        Some("5.4.5" | "5.1.90") => true,
+        // This quota is that of the recipient's mailbox.
+        Some("5.2.2") => false,
+        _ => ["quota", "sending limit", "daily limit", "rate limit"].iter().any(|phrase| words.contains(phrase)),
+    }
 }
 
 fn mailbox(text: &str) -> Result<Mailbox, String> {
@@ -280,4 +295,23 @@ fn enhanced_code(error: &str) -> Option<&str> {
     let code = error.split_once(": ")?.1.split_whitespace().next()?;
     let is_number = |part: &str| (1..=3).contains(&part.len()) && part.bytes().all(|byte| byte.is_ascii_digit());
     (code.split('.').count() == 3 && code.split('.').all(is_number)).then_some(code)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_quota_of_the_sender_is_worth_waiting_for() {
+        for (reply, expected) in [
+            ("5.4.5 try again tomorrow", true),
+            ("5.2.0 STOREDRV.Submission.Exception:SubmissionQuotaExceededException", true),
+            ("you have reached your daily limit", true),
+            ("5.2.0 STOREDRV.Submission.Exception:OutboundSpamException", false),
+            ("5.2.2 the mailbox is over its quota", false),
+            ("5.7.1 rejected as spam", false),
+        ] {
+            assert_eq!(is_quota(&format!("permanent error (554): {reply}")), expected, "{reply}");
+        }
+    }
 }

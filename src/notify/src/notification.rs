@@ -63,7 +63,8 @@ pub struct Entry {
     #[serde(flatten)]
     pub view: IncidentView,
     pub url: String,
-    /// A severity that PagerDuty accepts.
+    /// A severity that PagerDuty accepts. For people, it is that of the whole page.
+    #[serde(skip)]
     pub severity: &'static str,
     /// Tells a second escalation from a repetition of the first.
     pub escalations: u32,
@@ -128,6 +129,7 @@ impl Entry {
             _ if page.as_ref().map_or(incident.finding.is_critical(), |page| page.is_critical) => "critical",
             _ => "warning",
         };
+        severity.clone_into(&mut view.severity);
         Entry {
             event,
             view,
@@ -156,7 +158,15 @@ impl Entry {
                 self.incident.acknowledged.as_ref().map_or("someone", |taken| &taken.by)
             ),
         };
-        let end = if has_recovered { " The page stays open until the error budget stops burning." } else { "" };
+        let Incident { escalations, critical_from, .. } = self.incident;
+        let end = match self.event {
+            _ if has_recovered => " The page stays open until the error budget stops burning.",
+            // The numbers may not have changed since the warning.
+            Event::Escalated if critical_from > 0 && escalations == critical_from => {
+                &format!(" {}", self.view.severity_reason)
+            }
+            _ => "",
+        };
         match &self.page {
             Some(page) => format!("{mark}{}{end}", page_summary(&self.incident, &page.others)),
             None => format!("{mark}{}", self.view.finding.summary),

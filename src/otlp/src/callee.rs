@@ -3,13 +3,16 @@
 use crate::rules::Rules;
 use hourmark_model::domain::OWN_APP_TARGET;
 use hourmark_readers::calls::Peer;
-use hourmark_readers::spans::Attributes;
+use hourmark_readers::spans::{AttributeSink, Attributes, Key};
+use xxhash_rust::xxh3::xxh3_64;
 
 /// The other side of a call, and how its span counts.
 #[derive(Debug, Default)]
 pub struct Callee {
     pub target: String,
     pub operation: String,
+    /// The hash of its query.
+    pub statement: Option<u64>,
     pub kind: Kind,
     pub status: Option<u64>,
     /// Whether the attributes report a failure. The status of the span can do so too.
@@ -39,14 +42,6 @@ pub struct CalleeBuilder<'a> {
     peer: Peer<'a>,
 }
 
-/// What the decoders give the attributes of a span to.
-pub trait AttributeSink<'a> {
-    /// Returns false for a key that the setters ignore.
-    fn may_read(key: &[u8]) -> bool;
-    fn set_text(&mut self, key: &str, value: &'a str);
-    fn set_number(&mut self, key: &str, value: u64);
-}
-
 impl Callee {
     /// Returns the app to which a sidecar passes its requests.
     pub fn own_app() -> Callee {
@@ -64,7 +59,7 @@ impl<'a> CalleeBuilder<'a> {
         let [mut target, mut operation] = [String::new(), String::new()];
         peer.write_target(&mut target);
         peer.write_operation(&mut operation);
-        let request = self.attributes.request(span_name);
+        let request = self.attributes.request("");
         // The name of a producer span may end with that of its queue, which says nothing about the operation.
         let name = if is_producer { "" } else { span_name };
         let is_call = peer.is_call(name, false);
@@ -76,6 +71,7 @@ impl<'a> CalleeBuilder<'a> {
                 (true, _) => Kind::OtherProducer,
                 (false, false) => Kind::Client,
             },
+            statement: (!peer.statement().is_empty()).then(|| xxh3_64(peer.statement().as_bytes())),
             status: request.status,
             has_failed: request.has_failed,
             is_call: [is_call, is_call || peer.is_call(name, true)],
@@ -100,38 +96,16 @@ impl Kind {
     }
 }
 
-impl<'a> AttributeSink<'a> for Attributes<'a> {
-    #[inline]
-    fn may_read(key: &[u8]) -> bool {
-        Attributes::may_read(key)
-    }
-
-    #[inline]
-    fn set_text(&mut self, key: &str, value: &'a str) {
-        Attributes::set_text(self, key, value);
-    }
-
-    #[inline]
-    fn set_number(&mut self, key: &str, value: u64) {
-        Attributes::set_number(self, key, value);
-    }
-}
-
 impl<'a> AttributeSink<'a> for CalleeBuilder<'a> {
     #[inline]
-    fn may_read(key: &[u8]) -> bool {
-        Peer::may_read(key) || Attributes::may_read(key)
+    fn text(&mut self, key: Key, value: &'a str) {
+        self.attributes.text(key, value);
+        self.peer.text(key, value);
     }
 
     #[inline]
-    fn set_text(&mut self, key: &str, value: &'a str) {
-        self.attributes.set_text(key, value);
-        self.peer.set_text(key, value);
-    }
-
-    #[inline]
-    fn set_number(&mut self, key: &str, value: u64) {
-        self.attributes.set_number(key, value);
-        self.peer.set_number(key, value);
+    fn number(&mut self, key: Key, value: u64) {
+        self.attributes.number(key, value);
+        self.peer.number(key, value);
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! - A library that uses another one, such as a database driver over HTTP, has a client span within its own. Only the outer one counts,
 //!   because it names the target best. It takes the link of the innermost one whose ID the other side can have received.
+//! - If both an ORM and its driver are instrumented, a query can have two spans with the same parent. Only the outer one counts.
 //! - A call without a parent is background work, such as a poll or a stream, if its app has requests. No request has waited for it, so it
 //!   is left out, unless it sends a message. The calls of a script or a load generator are all the work that it does, and they count.
 
@@ -15,9 +16,13 @@ use hourmark_model::domain::{Details, Event, Outcome, OutcomeKind};
 use hourmark_model::format::LabelSet;
 use hourmark_readers::Sink;
 use hourmark_readers::spans::SWITCHING_PROTOCOLS;
-use std::collections::{BTreeMap, BTreeSet};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 use std::rc::Rc;
+
+/// With this error, a driver of Go asks its caller to prepare the statement. Nothing was sent, and another span has the query.
+const SKIPPED_QUERY: &str = "driver: skip fast-path";
 
 /// The calls of one export.
 pub struct Calls<'r> {
@@ -33,6 +38,8 @@ struct Call {
     event: Event<'static>,
     labels: LabelSet,
     times_ns: Range<u64>,
+    scope: u64,
+    is_internal: bool,
     own_link: Option<u64>,
     parent_link: Option<u64>,
     /// The link that the request which it causes has.
@@ -51,8 +58,12 @@ impl Calls<'_> {
         Calls { rules, encoding, calls: Vec::new() }
     }
 
-    /// Adds a client or producer span if it is a valid call.
+    /// Adds a span if it is a valid call.
     pub fn add(&mut self, resource: &Resource<'_>, span: &Span<'_>, callee: &Rc<Callee>, sink: &mut Sink<'_>) {
+        let is_query = callee.kind.is_database() && !callee.operation.is_empty();
+        if (span.is_internal && !is_query) || (!span.failure.is_empty() && span.failure.contains(SKIPPED_QUERY)) {
+            return;
+        }
         let outcome = (callee.status, callee.has_failed || span.attributes.has_failed());
         let Some(mut call) = self.call(resource, span, callee, outcome, sink) else { return };
         let is_call = callee.is_call(call.event.details.outcome.kind() == Some(OutcomeKind::Error));
@@ -80,6 +91,7 @@ impl Calls<'_> {
     /// Gives `sink` the calls that count. The set has the stored names of the apps with requests in this export.
     pub fn push_to(mut self, sink: &mut Sink<'_>, apps_with_requests: &BTreeSet<String>) {
         self.find_nested();
+        self.find_repeated_queries();
         self.find_transports_of_tasks();
         for call in self.calls.iter().filter(|call| !call.is_left_out) {
             if call.background_of.as_ref().is_some_and(|app| apps_with_requests.contains(app) || sink.knows_app(app)) {
@@ -116,6 +128,8 @@ impl Calls<'_> {
             event: Event { app_id: "", time: span.time(), response_time, details },
             labels: resource.labels(&self.rules.labels, &SelectedLabels::default(), sink.label_sets()),
             times_ns: span.start_ns..span.end_ns,
+            scope: span.scope,
+            is_internal: span.is_internal,
             own_link,
             parent_link: span.link(span.parent_id, self.encoding),
             link: own_link,
@@ -140,6 +154,11 @@ impl Calls<'_> {
             let (_, parent) = by_link[found];
             // A callback makes the next call a child of the last one, so the times must agree too.
             if parent != index && call.is_within(&self.calls[parent]) {
+                // An internal span, such as that of a transaction, only stands in for the queries that have no span.
+                if self.calls[parent].is_internal && call.callee.kind.is_database() {
+                    self.calls[parent].is_left_out = true;
+                    continue;
+                }
                 // A message has the ID of a producer span, whatever carries it.
                 let has_link = call.callee.kind.is_producer()
                     || (call.callee.kind == Kind::Client && !self.calls[parent].callee.kind.is_producer());
@@ -148,6 +167,33 @@ impl Calls<'_> {
                 if has_link {
                     self.calls[parent].inner = Some(index);
                 }
+            }
+        }
+    }
+
+    /// Pairs the spans that two libraries have made for one query. Parallel queries also overlap, but their spans are of one library.
+    fn find_repeated_queries(&mut self) {
+        let is_query = |call: &Call| call.callee.statement.is_some() && call.parent_link.is_some() && !call.is_left_out;
+        let mut scopes = self.calls.iter().filter(|call| is_query(call)).map(|call| call.scope);
+        if scopes.next().is_none_or(|first| scopes.all(|scope| scope == first)) {
+            return;
+        }
+        let key = |call: &Call| (call.parent_link, call.callee.statement);
+        let mut queries: Vec<&mut Call> = self.calls.iter_mut().filter(|call| is_query(call)).collect();
+        queries.sort_by_key(|call| (key(call), call.times_ns.start, Reverse(call.times_ns.end)));
+        let mut unpaired = VecDeque::<&Call>::new();
+        for call in queries {
+            while unpaired
+                .front()
+                .is_some_and(|outer| key(outer) != key(call) || outer.times_ns.end <= call.times_ns.start)
+            {
+                unpaired.pop_front();
+            }
+            if unpaired.front().is_some_and(|outer| outer.scope != call.scope && call.is_within(outer)) {
+                unpaired.pop_front();
+                call.is_left_out = true;
+            } else {
+                unpaired.push_back(call);
             }
         }
     }

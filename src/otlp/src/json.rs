@@ -1,12 +1,12 @@
 //! Decodes the spans that [`hourmark_readers::spans::json`] finds in an `ExportTraceServiceRequest`.
 
-use crate::callee::{AttributeSink, CalleeBuilder};
+use crate::callee::CalleeBuilder;
 use crate::protocol::{Encoding, Malformed};
 use crate::resource::{Resource, ResourceBuilder, SelectedLabels};
 use crate::rules::Rules;
-use crate::span::{Detail, PRODUCER, Span, Visitor, link_of, whole};
+use crate::span::{Detail, INTERNAL, PRODUCER, Span, Visitor, link_of, whole};
 use hourmark_readers::spans::json::{self, OtlpSpan, checked_fields, fields};
-use hourmark_readers::spans::{Kind, elements, scalar};
+use hourmark_readers::spans::{AttributeSink, Key, Kind, elements, scalar};
 use std::borrow::Cow;
 use std::rc::Rc;
 
@@ -67,17 +67,17 @@ fn visit_span(found: &OtlpSpan<'_>, detail: Detail, rules: &Rules, resource: &Re
         is_failed_operation: found.is_failed_operation(&failure),
         failure,
         is_producer: kind == PRODUCER,
+        is_internal: kind == INTERNAL,
+        scope: found.scope,
         ..Span::empty()
     };
-    let has_callee = detail.has_callee(kind);
-    if (detail != Detail::Ids && span.is_request()) || has_callee {
+    let has_callee = !span.may_be_request() && detail.has_callee(kind, found.attributes.as_bytes());
+    if (detail != Detail::Ids && span.may_be_request()) || has_callee {
         for_each_attribute(found.attributes, &mut |key, value| {
             if SelectedLabels::needs(&rules.labels, key.as_bytes()) {
                 span.labels.set(&rules.labels, key.as_bytes(), value.text());
             }
-            if CalleeBuilder::may_read(key.as_bytes()) {
-                pairs.push((key, value));
-            }
+            pairs.extend(Key::of(key.as_bytes()).map(|key| (key, value)));
         });
         if has_callee {
             let builder: CalleeBuilder<'_> = read_attributes(&pairs);
@@ -88,7 +88,7 @@ fn visit_span(found: &OtlpSpan<'_>, detail: Detail, rules: &Rules, resource: &Re
         if found.has_error_status() {
             span.attributes.set_failed();
         }
-        span.set_parent_remote(found.is_parent_remote());
+        span.finish(found.is_parent_remote());
         elements(found.links, &mut |link| {
             let [trace_id, span_id] = fields(link, ["traceId", "spanId"]).map(scalar);
             span.add_link(link_of(trace_id.as_bytes(), span_id.as_bytes(), Encoding::Json));
@@ -97,12 +97,12 @@ fn visit_span(found: &OtlpSpan<'_>, detail: Detail, rules: &Rules, resource: &Re
     visit(resource, Some(&span));
 }
 
-fn read_attributes<'a, S: AttributeSink<'a> + Default>(pairs: &'a [(Cow<'_, str>, Scalar<'_>)]) -> S {
+fn read_attributes<'a, S: AttributeSink<'a> + Default>(pairs: &'a [(Key, Scalar<'_>)]) -> S {
     let mut sink = S::default();
-    for (key, value) in pairs.iter().filter(|(key, _)| S::may_read(key.as_bytes())) {
+    for (key, value) in pairs {
         match value {
-            Scalar::Text(text) => sink.set_text(key, text),
-            Scalar::Integer(number @ 0..) => sink.set_number(key, number.cast_unsigned()),
+            Scalar::Text(text) => sink.text(*key, text),
+            Scalar::Integer(number @ 0..) => sink.number(*key, number.cast_unsigned()),
             Scalar::Integer(_) => {}
         }
     }

@@ -3,22 +3,24 @@
 //! The field numbers are those of `trace.proto`, `resource.proto` and `common.proto` in opentelemetry-proto 1.x. A field with an unexpected
 //! wire type counts as unknown.
 
-use crate::callee::{AttributeSink, Callee, CalleeBuilder};
+use crate::callee::{Callee, CalleeBuilder};
 use crate::memo::Memo;
 use crate::protocol::{Encoding, Malformed};
 use crate::resource::{Resource, ResourceBuilder, SelectedLabels};
 use crate::rules::Rules;
-use crate::span::{Detail, PRODUCER, Span, Visitor, link_of, whole};
+use crate::span::{Detail, INTERNAL, PRODUCER, Span, Visitor, link_of, whole};
 use crate::wire::{BYTES, FIXED_32, FIXED_64, Fields, VARINT, Value, tag};
 use hourmark_readers::LabelField;
-use hourmark_readers::spans::{Attributes, Exception, Kind, is_graphql, is_parent_remote};
+use hourmark_readers::spans::{AttributeSink, Attributes, Exception, Key, Kind, is_operation, is_parent_remote};
 use std::borrow::Cow;
 use std::rc::Rc;
+use xxhash_rust::xxh3::xxh3_64;
 
 const REQUEST_RESOURCE_SPANS: u64 = 1;
 const RESOURCE_SPANS_RESOURCE: u64 = 1;
 const RESOURCE_SPANS_SCOPE_SPANS: u64 = 2;
 const RESOURCE_ATTRIBUTES: u64 = 1;
+const SCOPE_SPANS_SCOPE: u64 = 1;
 const SCOPE_SPANS_SPANS: u64 = 2;
 
 const SPAN_TRACE_ID: u64 = 1;
@@ -80,10 +82,14 @@ pub fn for_each_span(body: &[u8], rules: &Rules, detail: Detail, visit: &mut Vis
         let resource = read_resource(resource_spans, rules, detail).unwrap_or_default();
         let mut scopes = Fields(resource_spans);
         while let Some(scope_spans) = scopes.find(RESOURCE_SPANS_SCOPE_SPANS)? {
+            // A malformed field is reported below, with every detail.
+            let scope = (detail == Detail::Calls).then(|| Fields(scope_spans).find(SCOPE_SPANS_SCOPE).ok()?);
+            let scope = scope.flatten().map_or(0, xxh3_64);
             let mut spans = Fields(scope_spans);
             while let Some(message) = spans.find(SCOPE_SPANS_SPANS)? {
                 // A span is large, so it is filled in place.
                 let mut span = Span::empty();
+                span.scope = scope;
                 let is_valid = decoder.read(message, &mut span).is_ok();
                 visit(&resource, is_valid.then_some(&span));
             }
@@ -134,6 +140,7 @@ impl<'a> Decoder<'_, 'a> {
         let rest = read_fields(message, span)?;
         span.kind = Kind::from_number(rest.kind);
         span.is_producer = rest.kind == PRODUCER;
+        span.is_internal = rest.kind == INTERNAL;
         // A status that has only its code takes two bytes.
         if rest.has_events
             || rest.status.len() > 2
@@ -144,14 +151,14 @@ impl<'a> Decoder<'_, 'a> {
             span.is_failed_operation =
                 Kind::is_own_work(rest.kind) && is_failed_operation(message, &span.failure) == Ok(true);
         }
-        if self.detail != Detail::Ids && span.is_request() {
+        if self.detail != Detail::Ids && span.may_be_request() {
             span.attributes =
                 self.requests.get((&[], rest.attributes, 0), || read_attributes(rest.attributes))?.clone();
             rest.decode(message, span)?;
             if !self.rules.labels.is_empty() {
                 span.labels = read_labels(rest.attributes, &self.rules.labels)?;
             }
-        } else if self.detail.has_callee(rest.kind) && rest.decode(message, span).is_ok() {
+        } else if self.detail.has_callee(rest.kind, rest.attributes) && rest.decode(message, span).is_ok() {
             let read = || {
                 let builder: CalleeBuilder<'_> = read_attributes(rest.attributes)?;
                 Ok::<_, Malformed>(Rc::new(builder.finish(span.name, span.is_producer, self.rules)))
@@ -228,7 +235,7 @@ impl<'a> Undecoded<'a> {
             // A malformed link rejects no span.
             span.add_link(read_link(link));
         }
-        span.set_parent_remote(is_parent_remote(self.flags));
+        span.finish(is_parent_remote(self.flags));
         Ok(())
     }
 }
@@ -278,21 +285,21 @@ fn read_failure(span: &[u8]) -> Result<String, Malformed> {
         .describe(&String::from_utf8_lossy(status)))
 }
 
-/// Returns whether an internal or server span is a failed part of a GraphQL operation. `failure` is its message.
+/// Returns whether an internal or server span is a failed operation. `failure` is its message.
 #[cold]
 fn is_failed_operation(span: &[u8], failure: &str) -> Result<bool, Malformed> {
     let mut has_failed = !failure.is_empty();
-    let mut is_operation = false;
+    let mut is_found = false;
     let mut fields = Fields(span);
     while let Some(field) = fields.read()? {
         match field {
             (SPAN_STATUS, Value::Bytes(status)) => has_failed |= is_error(status)?,
-            (SPAN_NAME, Value::Bytes(name)) => is_operation |= is_graphql(name),
-            (SPAN_ATTRIBUTES, Value::Bytes(attribute)) => is_operation |= is_graphql(key_and_value(attribute)?.0),
+            (SPAN_NAME, Value::Bytes(name)) => is_found |= is_operation(name),
+            (SPAN_ATTRIBUTES, Value::Bytes(attribute)) => is_found |= is_operation(key_and_value(attribute)?.0),
             _ => {}
         }
     }
-    Ok(has_failed && is_operation)
+    Ok(has_failed && is_found)
 }
 
 /// Protobuf allows a message to be split over several fields, so a later part must not hide the error of an earlier one.
@@ -316,11 +323,10 @@ fn read_attributes<'a, S: AttributeSink<'a> + Default>(fields: &'a [u8]) -> Resu
     let mut fields = Fields(fields);
     while let Some(attribute) = fields.find(SPAN_ATTRIBUTES)? {
         let (key, value) = key_and_value(attribute)?;
-        if S::may_read(key) {
-            let key = str::from_utf8(key).unwrap_or_default();
+        if let Some(key) = Key::of(key) {
             match scalar(value)? {
-                Scalar::Text(text) => sink.set_text(key, str::from_utf8(text).unwrap_or_default()),
-                Scalar::Integer(number @ 0..) => sink.set_number(key, number.cast_unsigned()),
+                Scalar::Text(text) => sink.text(key, str::from_utf8(text).unwrap_or_default()),
+                Scalar::Integer(number @ 0..) => sink.number(key, number.cast_unsigned()),
                 Scalar::Integer(_) | Scalar::Other => {}
             }
         }

@@ -8,7 +8,7 @@ use crate::resource::Resource;
 use crate::rules::Rules;
 use crate::span::{Detail, Span, Visitor};
 use crate::{json, protobuf};
-use hourmark_readers::spans::{Causes, Family, Marks, Nesting};
+use hourmark_readers::spans::{Causes, Family, Marks, Nesting, may_have_pages};
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
@@ -26,7 +26,8 @@ pub struct Body<'b> {
 /// The relations among the spans of one body.
 pub struct Relatives<'b> {
     body: Body<'b>,
-    /// The marks of all requests; empty if none is the parent of another.
+    /// Whether any request may replace another. Otherwise, there are no marks.
+    has_nesting: bool,
     marks: Marks,
     /// The requests that are the parent of another one, by their keys.
     outer: BTreeMap<u64, Outer>,
@@ -62,6 +63,7 @@ impl<'b> Relatives<'b> {
     pub fn find(body: Body<'b>) -> Result<Relatives<'b>, Malformed> {
         let mut found = Relatives {
             body,
+            has_nesting: false,
             marks: Marks::default(),
             outer: BTreeMap::new(),
             has_messages: false,
@@ -81,7 +83,8 @@ impl<'b> Relatives<'b> {
         requests.sort_unstable();
         let outer = parents.into_iter().filter(|parent| requests.binary_search(parent).is_ok());
         found.outer = outer.map(|key| (key, Outer::default())).collect();
-        if !found.outer.is_empty() {
+        found.has_nesting = !found.outer.is_empty() || may_have_pages(body.bytes);
+        if found.has_nesting {
             body.for_each_valid_span(Detail::Requests, |app, span| found.add_request(app, span))?;
         }
         Ok(found)
@@ -89,7 +92,7 @@ impl<'b> Relatives<'b> {
 
     /// Returns whether another span counts for the same work.
     pub fn is_replaced(&self, app: &str, span: &Span<'_>) -> bool {
-        !self.outer.is_empty() && nesting(app, span).and_then(|nesting| self.marks.left_out(nesting)).is_some()
+        self.has_nesting && nesting(app, span).and_then(|nesting| self.marks.left_out(nesting)).is_some()
     }
 
     /// Returns the link of the call that has caused a request. A nested request without span links has that of the outer one.
@@ -103,11 +106,10 @@ impl<'b> Relatives<'b> {
         std::iter::successors(parent, next).take(DEPTH_MAX).last().map_or(own, |outermost| outermost.link)
     }
 
-    /// Returns whether a GraphQL operation has failed within a request, or a span that the request replaces has.
+    /// Returns whether an operation has failed within a request, or a span that the request replaces has.
     pub fn has_failed_relative(&self, app: &str, span: &Span<'_>) -> bool {
         (self.has_failed_operations && self.causes().has_failed_operation(app, span.ids()))
-            || (!self.outer.is_empty()
-                && nesting(app, span).is_some_and(|nesting| self.marks.replaces_failure(nesting)))
+            || (self.has_nesting && nesting(app, span).is_some_and(|nesting| self.marks.replaces_failure(nesting)))
     }
 
     /// Returns the error message of a request's nearest descendant that has one.
@@ -140,6 +142,5 @@ impl<'b> Relatives<'b> {
 }
 
 fn nesting(app: &str, span: &Span<'_>) -> Option<Nesting> {
-    let keys = Nesting::keys(span.kind, app, span.ids())?;
-    Some(Nesting::new(keys, span.kind, span.name, &span.attributes, [span.start_ns, span.end_ns]))
+    Nesting::new(span.kind, app, span.ids(), span.name, &span.attributes, [span.start_ns, span.end_ns])
 }

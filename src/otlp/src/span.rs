@@ -5,11 +5,12 @@ use crate::protocol::Encoding;
 use crate::resource::{Resource, SelectedLabels};
 use crate::rules::Rules;
 use hourmark_model::domain::{EventTime, Link, NS_PER_MS, ResponseTime, Weight};
-use hourmark_readers::spans::{Attributes, Kind};
+use hourmark_readers::spans::{Attributes, Kind, is_job, may_name_database, set_exception};
 use hourmark_readers::{Field, Reason, sampling};
 use std::rc::Rc;
 
 /// The numbers of the kinds of spans that can be calls.
+pub const INTERNAL: u64 = 1;
 const CLIENT: u64 = 3;
 pub const PRODUCER: u64 = 4;
 
@@ -32,13 +33,16 @@ pub struct Span<'a> {
     pub labels: SelectedLabels<'a>,
     /// What its status or its first exception says.
     pub failure: String,
-    /// Whether it is a failed part of a GraphQL operation.
+    /// Whether it is a failed [operation](hourmark_readers::spans::is_operation).
     pub is_failed_operation: bool,
     pub is_producer: bool,
+    pub is_internal: bool,
+    /// A hash of the library that has made it. It can only be compared within a request.
+    pub scope: u64,
     pub is_parent_remote: Option<bool>,
     /// The lowest [link](Link) among its span links. Only the lowest ones are stored, so it is the likeliest to find a match.
     pub lowest_link: Option<u64>,
-    /// Present for a readable client or producer span, with [`Detail::Calls`].
+    /// Present for a readable span that [may be a call](Detail::has_callee).
     pub callee: Option<Rc<Callee>>,
 }
 
@@ -61,6 +65,8 @@ impl<'a> Span<'a> {
             failure: String::new(),
             is_failed_operation: false,
             is_producer: false,
+            is_internal: false,
+            scope: 0,
             is_parent_remote: None,
             lowest_link: None,
             callee: None,
@@ -93,9 +99,12 @@ impl<'a> Span<'a> {
         self.lowest_link = self.lowest_link.into_iter().chain(link).min();
     }
 
-    /// Must be called once its parent's ID is set.
-    pub fn set_parent_remote(&mut self, is_remote: Option<bool>) {
+    /// Completes its attributes with what its flags, its parent's ID and its failure say.
+    pub fn finish(&mut self, is_remote: Option<bool>) {
         self.is_parent_remote = is_remote;
+        if !self.failure.is_empty() {
+            set_exception(&mut self.attributes);
+        }
         if !self.parent_id.is_empty() {
             self.attributes.set_parent(is_remote);
         }
@@ -127,7 +136,12 @@ impl<'a> Span<'a> {
 
     /// Unlike in trace files, having no parent is not enough: SDKs export background work, such as a DNS lookup, as root spans.
     pub fn is_request(&self) -> bool {
-        matches!(self.kind, Kind::Server | Kind::Consumer)
+        self.may_be_request() && (!self.is_internal || is_job(&self.attributes))
+    }
+
+    /// Like [`Span::is_request`], before its attributes are read.
+    pub fn may_be_request(&self) -> bool {
+        matches!(self.kind, Kind::Server | Kind::Consumer) || (self.is_internal && self.parent_id.is_empty())
     }
 }
 
@@ -143,9 +157,11 @@ pub enum Detail {
 }
 
 impl Detail {
-    /// Returns whether a span of the kind with this number gets a [`Span::callee`].
-    pub fn has_callee(self, kind: u64) -> bool {
-        self == Detail::Calls && matches!(kind, CLIENT | PRODUCER)
+    /// Returns whether a span with this number of a kind, and with these encoded attributes, gets a [`Span::callee`].
+    pub fn has_callee(self, kind: u64, attributes: &[u8]) -> bool {
+        // Some clients of databases, such as Elasticsearch's for Python, leave their spans internal.
+        self == Detail::Calls
+            && (matches!(kind, CLIENT | PRODUCER) || (kind == INTERNAL && may_name_database(attributes)))
     }
 }
 

@@ -1,6 +1,7 @@
 //! Requests are written as JSON, converted to protobuf, and decoded in both encodings.
 
 mod causes;
+mod frameworks;
 mod workers;
 
 use crate::wire::{bytes_field, varint_field};
@@ -43,6 +44,8 @@ fn protobuf_field(name: &str, value: &Value, is_reversed: bool) -> Vec<u8> {
         "scopeSpans" | "spans" | "value" => message(2),
         "attributes" => message(9),
         "status" => message(15),
+        "scope" => message(1),
+        "message" => bytes_field(2, text.as_bytes()),
         "traceId" => id(1),
         "spanId" => id(2),
         "links" => message(13),

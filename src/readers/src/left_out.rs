@@ -45,6 +45,10 @@ pub enum LeftOut {
     Invocation,
     /// It is a call to a database or a queue, in a span without a parent.
     BackgroundCall,
+    /// It is one of several server spans that a framework makes for one request.
+    PartialSpan,
+    /// It is a span without a parent that starts a framework or a connection.
+    SetupSpan,
 }
 
 impl LeftOut {
@@ -79,6 +83,8 @@ impl LeftOut {
             LeftOut::NestedMessage => ("nested consumer span", "the outer span of the same service is the request"),
             LeftOut::Invocation => ("function invocation", "the request within the invocation is counted instead"),
             LeftOut::BackgroundCall => ("background call", "a call to a database or a queue is not a request"),
+            LeftOut::PartialSpan => ("partial span", "another span of the same request has its route and its outcome"),
+            LeftOut::SetupSpan => ("setup span", "the start of a framework or a connection is not a request"),
             LeftOut::OutboundSidecar => {
                 ("outbound sidecar record", "the inbound record of the same request is counted instead")
             }

@@ -3,7 +3,7 @@
 //! the earlier versions stand for its default. Version 4, from feature level 8 on, adds [`RouteTemplates`]. Version 5, from feature
 //! level 9 on, adds [`LabelSettings`]. The others need level 19: version 6 adds [`OtlpSettings`], version 7 adds [`EventSettings`] and
 //! [`Settings::is_handed_over`], and version 8 adds [`EventSettings::retention`]. Version 9, from level 20 on, adds
-//! [`OtlpSettings::excluded_targets`].
+//! [`OtlpSettings::excluded_targets`]. Version 10, from level 21 on, adds [`Settings::severity_by_harm`].
 
 use crate::fixed::ClusterSettings;
 use bytes::Bytes;
@@ -14,7 +14,7 @@ use hourmark_model::domain::{
     Window,
 };
 use hourmark_model::format;
-use hourmark_model::format::{LEVEL_0_3, LEVEL_0_4, LEVEL_BREAKDOWNS, LEVEL_LABELS, LEVEL_SCANS, codec};
+use hourmark_model::format::{LEVEL_0_3, LEVEL_0_4, LEVEL_0_5, LEVEL_BREAKDOWNS, LEVEL_LABELS, LEVEL_SCANS, codec};
 use hourmark_model::segment::LEVEL_SEGMENTS;
 use hourmark_query::Conditions;
 use std::collections::BTreeSet;
@@ -29,7 +29,8 @@ const VERSION_WITH_LABELS: u8 = 5;
 const VERSION_WITH_OTLP: u8 = 6;
 const VERSION_WITH_EVENTS: u8 = 7;
 const VERSION_WITH_RETAINED_EVENTS: u8 = 8;
-const VERSION: u8 = 9;
+const VERSION_WITH_TARGETS: u8 = 9;
+const VERSION: u8 = 10;
 
 /// The settings of one revision.
 #[derive(Clone, Default)]
@@ -59,6 +60,8 @@ pub struct Settings {
     pub events: EventSettings,
     /// Whether the former shared home of bodies has forgotten its last request, so that nodes need not ask it any more.
     pub is_handed_over: bool,
+    /// Whether the severity of incidents follows their harm; `None` for the cluster's default.
+    pub severity_by_harm: Option<bool>,
 }
 
 /// The settings by this node's copy of them, and what has expired by its clock. Cheap to clone.
@@ -107,6 +110,12 @@ impl CurrentSettings {
         events.calls.get_or_insert(is_on_by_default);
         events.retention.get_or_insert_default();
         Some(events)
+    }
+
+    /// Returns [`Settings::severity_by_harm`] or its default; `None` until all nodes support it. An upgrade must not change who is paged.
+    pub fn severity_by_harm(&self, settings: &Settings) -> Option<bool> {
+        let default = || ClusterSettings::founding_level(&self.cluster.settings()) >= Some(LEVEL_0_5);
+        (self.cluster.feature_level() >= LEVEL_0_5).then(|| settings.severity_by_harm.unwrap_or_else(default))
     }
 
     /// Returns whether all nodes store routes and minutes in segments.
@@ -185,11 +194,15 @@ impl Conditions for CurrentSettings {
 
 /// Writes the settings in the oldest version that has them.
 pub fn encode(settings: &Settings) -> Bytes {
-    let Settings { retention, window, minutes, templates, labels, otlp, events, is_handed_over } = settings;
+    let Settings { retention, window, minutes, templates, labels, otlp, events, is_handed_over, severity_by_harm } =
+        settings;
     let with_events = (retention, window, minutes, templates, labels, &**otlp, events, is_handed_over);
     match window {
+        _ if severity_by_harm.is_some() => {
+            codec::seal_value(VERSION, &(with_events, events.retention, &otlp.excluded_targets, severity_by_harm))
+        }
         _ if !otlp.excluded_targets.is_empty() => {
-            codec::seal_value(VERSION, &(with_events, events.retention, &otlp.excluded_targets))
+            codec::seal_value(VERSION_WITH_TARGETS, &(with_events, events.retention, &otlp.excluded_targets))
         }
         _ if events.retention.is_some() => {
             codec::seal_value(VERSION_WITH_RETAINED_EVENTS, &(with_events, events.retention))
@@ -244,9 +257,12 @@ pub fn decode(bytes: &[u8]) -> Result<Settings, format::Error> {
             read = Settings { retention, window, minutes, templates, labels, otlp: Arc::new(otlp), ..read };
         }
         _ => {
-            let (earlier, kept, excluded_targets) = match version {
-                Some(VERSION_WITH_EVENTS) => (reader.last_value()?, None, BTreeSet::new()),
-                Some(_) => reader.last_value().map(|(earlier, kept)| (earlier, kept, BTreeSet::new()))?,
+            let ((earlier, kept, excluded_targets), severity_by_harm) = match version {
+                Some(VERSION_WITH_EVENTS) => ((reader.last_value()?, None, BTreeSet::new()), None),
+                Some(VERSION_WITH_RETAINED_EVENTS) => {
+                    (reader.last_value().map(|(earlier, kept)| (earlier, kept, BTreeSet::new()))?, None)
+                }
+                Some(_) => (reader.last_value()?, None),
                 None => reader.last_value()?,
             };
             let (retention, window, minutes, templates, labels, otlp, events, is_handed_over) = earlier;
@@ -260,6 +276,7 @@ pub fn decode(bytes: &[u8]) -> Result<Settings, format::Error> {
                 otlp: Arc::new(OtlpSettings { excluded_targets, ..otlp }),
                 events,
                 is_handed_over,
+                severity_by_harm,
             };
         }
     }
@@ -294,6 +311,7 @@ mod tests {
             ("changeable-settings-v4", Settings { templates, ..hours.clone() }),
             ("changeable-settings-v5", Settings { labels, ..hours.clone() }),
             ("changeable-settings-v9", Settings { otlp: with_targets, ..hours.clone() }),
+            ("changeable-settings-v10", Settings { severity_by_harm: Some(true), ..hours.clone() }),
             ("changeable-settings-v6", Settings { otlp, ..hours.clone() }),
             (
                 "changeable-settings-v7",

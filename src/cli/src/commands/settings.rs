@@ -96,6 +96,9 @@ pub struct Arguments {
     /// Disk space that these events may use on each node, such as 4GiB
     #[arg(long, value_name = "SIZE", conflicts_with = "change")]
     event_disk_max: Option<String>,
+    /// Make new incidents critical by the harm that they do, instead of by their kind. This is on in a new cluster, and off in an upgraded one
+    #[arg(long, value_name = "on|off", value_parser = environments::on_or_off, conflicts_with = "change")]
+    severity_by_harm: Option<bool>,
     /// Number of nodes that keep a copy of each partition. The command waits for the copies. A lower number needs a confirmation, and all
     /// nodes that have copies must be running
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=i64::from(cluster::REPLICATION_FACTOR_MAX)))]
@@ -116,8 +119,9 @@ pub fn run(arguments: &Arguments) -> Outcome {
 async fn execute(arguments: &Arguments) -> Outcome {
     let (client, confirmation) =
         (arguments.connection.client_with(arguments.confirmation.timeout)?, &arguments.confirmation);
-    let current: AllSettings =
-        client.ask("/v1/settings?minutes=true&labels=true&exemplars=true", confirmation.timeout.duration).await?;
+    let current: AllSettings = client
+        .ask("/v1/settings?minutes=true&labels=true&exemplars=true&incidents=true", confirmation.timeout.duration)
+        .await?;
     let settings = match (arguments.changed(current.clone())?, arguments.replication_factor) {
         (None, None) => return show(&current, arguments.output.format()),
         (None, Some(factor)) => {
@@ -198,6 +202,9 @@ impl Arguments {
         if self.calls.is_some() && settings.calls.is_none() {
             return Err(too_old_for("calls"));
         }
+        if self.severity_by_harm.is_some() && settings.severity_by_harm.is_none() {
+            return Err(too_old_for("the harm of incidents"));
+        }
         let has_exemplars = self.error_messages.is_some() || self.exemplar_disk_max.is_some();
         if has_exemplars && settings.exemplar_disk_max.is_none() {
             return Err(too_old_for("exemplars"));
@@ -210,6 +217,7 @@ impl Arguments {
             (None, None)
                 if self.window.is_none()
                     && self.calls.is_none()
+                    && self.severity_by_harm.is_none()
                     && !has_minutes
                     && !has_labels
                     && !has_exemplars
@@ -228,6 +236,7 @@ impl Arguments {
                 settings.event_retention = self.event_retention.clone().or(settings.event_retention);
                 settings.event_disk_max = self.event_disk_max.clone().or(settings.event_disk_max);
                 settings.calls = self.calls.or(settings.calls);
+                settings.severity_by_harm = self.severity_by_harm.or(settings.severity_by_harm);
                 settings.error_messages = self.error_messages.or(settings.error_messages);
                 settings.exemplar_disk_max = self.exemplar_disk_max.clone().or(settings.exemplar_disk_max);
             }
@@ -292,6 +301,9 @@ fn show(settings: &AllSettings, format: Format) -> Outcome {
         .as_ref()
         .map_or(String::new(), |kept| format!("instance retention: {kept}\nsplit environments: {split}\n"));
     let calls = settings.calls.map_or("", |is_on| if is_on { "calls: on\n" } else { "calls: off\n" });
+    let harm = settings
+        .severity_by_harm
+        .map_or("", |is_on| if is_on { "severity by harm: on\n" } else { "severity by harm: off\n" });
     let messages = if settings.error_messages == Some(true) { "on" } else { "off" };
     let exemplars = settings
         .exemplar_disk_max
@@ -300,7 +312,7 @@ fn show(settings: &AllSettings, format: Format) -> Outcome {
     output::print(&match format {
         Format::Table => {
             format!(
-                "{}\nwindow: {}\n{minutes}{labels}{exemplars}{calls}{events}",
+                "{}\nwindow: {}\n{minutes}{labels}{exemplars}{calls}{events}{harm}",
                 table.to_text(),
                 settings.window.unwrap_or_default()
             )

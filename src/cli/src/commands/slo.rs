@@ -27,6 +27,8 @@ Examples:
   hourmark slo set checkout --objective 99.9 --below 300ms
   # An objective for one route
   hourmark slo set checkout --route 'POST /orders' --objective 99 --below 1s
+  # Errors in staging should not spend the budget
+  hourmark slo set checkout --environment production --objective 99.9
   # In each app of the shop, 99.5% of requests should succeed
   hourmark slo set --prefix shop- --objective 99.5
   # Show the remaining error budgets of an app
@@ -73,6 +75,9 @@ struct Target {
     /// Only this route, such as 'POST /orders'
     #[arg(long, value_name = "NAME")]
     route: Option<String>,
+    /// Only this value of the label environment, such as production
+    #[arg(long, value_name = "NAME")]
+    environment: Option<String>,
     #[command(flatten)]
     connection: Connection,
 }
@@ -94,6 +99,7 @@ impl Target {
             app_id: self.app.clone(),
             prefix: self.prefix.clone(),
             route: self.route.clone(),
+            environment: self.environment.clone(),
             objective,
             below_ms,
         };
@@ -107,7 +113,12 @@ impl Target {
     }
 
     async fn remove(&self) -> Outcome {
-        let target = vec![("app_id", self.app.clone()), ("prefix", self.prefix.clone()), ("route", self.route.clone())];
+        let target = vec![
+            ("app_id", self.app.clone()),
+            ("prefix", self.prefix.clone()),
+            ("route", self.route.clone()),
+            ("environment", self.environment.clone()),
+        ];
         let client = self.connection.client()?;
         let _: ObjectiveList = client.change(Method::Delete, &with_query(PATH, target), DEFAULT_TIMEOUT).await?;
         tell(format_args!("removed the objective of {}", self.description()));
@@ -116,7 +127,9 @@ impl Target {
 
     fn description(&self) -> String {
         let route = self.route.as_ref().map(|route| format!(" (route {route})")).unwrap_or_default();
-        describe_apps(self.app.as_deref(), self.prefix.as_deref()) + &route
+        describe_apps(self.app.as_deref(), self.prefix.as_deref())
+            + &route
+            + &in_environment(self.environment.as_deref())
     }
 }
 
@@ -144,7 +157,7 @@ fn text(objectives: &[ObjectiveStatus]) -> String {
     for ObjectiveStatus { definition, budget } in objectives {
         let pattern = || format!("{}*", definition.prefix.as_deref().unwrap_or_default());
         let mut row = vec![
-            definition.app_id.clone().unwrap_or_else(pattern),
+            definition.app_id.clone().unwrap_or_else(pattern) + &in_environment(definition.environment.as_deref()),
             definition.route.clone().unwrap_or_default(),
             format!("{}%", definition.objective),
             cell(definition.below_ms),
@@ -153,6 +166,10 @@ fn text(objectives: &[ObjectiveStatus]) -> String {
         table.rows.push(row);
     }
     table.fitted(2)
+}
+
+fn in_environment(environment: Option<&str>) -> String {
+    environment.map(|environment| format!(" in {environment}")).unwrap_or_default()
 }
 
 fn describe_budget(ErrorBudget { days, count, bad_count, remaining }: ErrorBudget) -> String {
@@ -178,6 +195,13 @@ fn csv(objectives: &[ObjectiveStatus]) -> String {
             cell(budget.and_then(|budget| budget.remaining)),
         ]
     }));
+    // Scripts that know no environments keep their columns.
+    if objectives.iter().any(|objective| objective.definition.environment.is_some()) {
+        table.header.push("environment".to_owned());
+        for (row, objective) in table.rows.iter_mut().zip(objectives) {
+            row.push(cell(objective.definition.environment.as_deref().map(escape_formula)));
+        }
+    }
     table.to_csv()
 }
 

@@ -15,7 +15,7 @@ use hourmark_console::output::{Format, Output, Table, json};
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
 use hourmark_model::domain::format_bytes;
-use hourmark_model::format::{LEVEL_INCIDENTS, LEVEL_KAFKA};
+use hourmark_model::format::{LEVEL_0_5, LEVEL_INCIDENTS, LEVEL_KAFKA};
 use hourmark_query::events::RetainedEvents;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -98,6 +98,9 @@ async fn execute(arguments: &Arguments) -> Outcome {
     }
     let (all, led) = (view.partitions.len(), cluster_view::led(&view));
     if led == all {
+        if format == Format::Table && view.nodes.iter().all(|node| node.feature_level >= Some(LEVEL_0_5)) {
+            output::print(&crate::environments::suggestion(&client, NODE_TIMEOUT).await.unwrap_or_default())?;
+        }
         return match arguments.check && !status.problems.is_empty() {
             true => Err(Failure::new(Exit::Failed, format!("the cluster is degraded: {}", status.problems.join("; ")))),
             false => Ok(()),

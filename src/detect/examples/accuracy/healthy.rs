@@ -33,8 +33,8 @@ pub struct Healthy {
 
 impl Healthy {
     /// Evaluates one service for a day, and returns a line for each incident. Successive numbers have different traffic levels.
-    pub fn run(&self, number: usize, world: World) -> Vec<String> {
-        let World { seed, history_days, .. } = world;
+    pub fn run(&self, number: usize, world: &World) -> Vec<String> {
+        let World { seed, history_days, .. } = *world;
         let mut random = Random::named(&format!("{seed} {} {number}", self.name));
         let mut service = Service::draw(RATES[number % RATES.len()], &mut random);
         let days: Vec<f64> = (0..=history_days).rev().map(|days| f64::from(TODAY - days * DAY)).collect();

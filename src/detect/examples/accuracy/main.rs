@@ -24,6 +24,7 @@ use clap::Parser;
 use clap::builder::PossibleValuesParser;
 use faults::FAULTS;
 use healthy::HEALTHY;
+use hourmark_detect::{Veto, Vetoes};
 use service::{Harm, RATES};
 use simulation::World;
 use std::sync::OnceLock;
@@ -58,6 +59,9 @@ struct Flags {
     /// Fails if there are more false incidents in 100 service-days.
     #[arg(long)]
     false_max: Option<f64>,
+    /// Repeats each healthy day without each veto that it has used, and prints the days that need one.
+    #[arg(long)]
+    vetoes: bool,
     /// Prints a line for each mistake.
     #[arg(long)]
     verbose: bool,
@@ -68,7 +72,7 @@ struct Flags {
 
 impl Flags {
     fn world(&self) -> World {
-        World { seed: self.seed, history_days: self.history_days, is_bursty: self.bursty }
+        World { seed: self.seed, history_days: self.history_days, is_bursty: self.bursty, vetoes: Vetoes::default() }
     }
 
     fn selects(&self, name: &str) -> bool {
@@ -105,7 +109,7 @@ fn run_trials(flags: &Flags) -> f64 {
             }
         }
     }
-    let scores = in_parallel(&trials, |trial| trial.run(flags.world()));
+    let scores = in_parallel(&trials, |trial| trial.run(&flags.world()));
     if flags.verbose {
         scores.iter().flat_map(|score| &score.mistakes).for_each(|line| println!("{line}"));
     }
@@ -121,7 +125,16 @@ fn run_trials(flags: &Flags) -> f64 {
 fn run_healthy(flags: &Flags) -> f64 {
     let kinds = HEALTHY.iter().filter(|kind| flags.selects(kind.name));
     let services: Vec<_> = kinds.flat_map(|kind| (0..flags.healthy).map(move |number| (kind, number))).collect();
-    let days = in_parallel(&services, |(kind, number)| (kind.name, kind.run(*number, flags.world())));
+    let days = in_parallel(&services, |(kind, number)| {
+        let world = flags.world();
+        let incidents = kind.run(*number, &world);
+        for veto in Veto::ALL.iter().filter(|veto| flags.vetoes && world.vetoes.was_used(**veto)) {
+            if kind.run(*number, &World { vetoes: Vetoes::without(*veto), ..flags.world() }).len() > incidents.len() {
+                println!("{veto:?} is needed by {} #{number}", kind.name);
+            }
+        }
+        (kind.name, incidents)
+    });
     if flags.verbose {
         days.iter().flat_map(|(_, incidents)| incidents).for_each(|line| println!("{line}"));
     }

@@ -21,7 +21,7 @@ struct Event {
 /// Reads NDJSON with RFC 3339 timestamps, runs a round in each minute, and prints all incidents at the end.
 pub fn replay(input: impl BufRead, seed: u64) -> io::Result<()> {
     let mut random = Random::named(&seed.to_string());
-    let mut watch = Watch::start();
+    let mut watch = Watch::start(Default::default());
     let mut next_round = None;
     let mut app_days = BTreeSet::new();
     let mut accepted = 0_u64;

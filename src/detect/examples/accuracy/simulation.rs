@@ -25,8 +25,9 @@ pub struct Simulation {
 }
 
 /// What all simulations of a run share.
-#[derive(Clone, Copy)]
 pub struct World {
+    /// The vetoes of the detector.
+    pub vetoes: hourmark_detect::Vetoes,
     /// Selects the services and their traffic.
     pub seed: u64,
     /// The days of history before the evaluated day.
@@ -53,7 +54,7 @@ struct Request {
 
 impl Simulation {
     /// Starts without events.
-    pub fn new(service: Service, world: World, mut random: Random) -> Simulation {
+    pub fn new(service: Service, world: &World, mut random: Random) -> Simulation {
         let mut draw = |low: f64, high: f64| {
             [Noise::new(random.between(low, high), random.magnitude(3.0, 20.0)), Noise::new(low, 600.0)]
         };
@@ -67,7 +68,7 @@ impl Simulation {
         let batches = vec![Vec::new(); service.groups.len()];
         Simulation {
             service,
-            watch: Watch::start(),
+            watch: Watch::start(world.vetoes.clone()),
             affected: Vec::new(),
             app,
             random,

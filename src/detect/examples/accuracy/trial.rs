@@ -76,8 +76,8 @@ pub enum Closing {
 
 impl Trial {
     /// Simulates and scores it.
-    pub fn run(self, world: World) -> Score {
-        let World { seed, history_days, .. } = world;
+    pub fn run(self, world: &World) -> Score {
+        let World { seed, history_days, .. } = *world;
         let name = format!("{} {} at {}/min #{}", self.fault.name, self.size, self.rate, self.number);
         let mut random = Random::named(&format!("{seed} {name}"));
         let start = f64::from(TODAY) + random.between(0.0, f64::from(DAY));

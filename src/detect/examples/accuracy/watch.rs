@@ -1,7 +1,7 @@
 //! Runs the evaluator and keeps its incidents, as a cluster would.
 
 use crate::memory::Memory;
-use hourmark_detect::{Change, Evaluator, Finding, FindingView, Incident, Known};
+use hourmark_detect::{Change, Evaluator, Finding, FindingView, Incident, Known, Vetoes};
 use hourmark_model::domain::{EventTime, MS_PER_HOUR};
 use tokio::runtime::{Builder, Runtime};
 
@@ -21,12 +21,12 @@ pub struct Watch {
 
 impl Watch {
     /// Starts without events.
-    pub fn start() -> Watch {
+    pub fn start(vetoes: Vetoes) -> Watch {
         let runtime = Builder::new_current_thread().enable_time().build().expect("it needs no threads or sockets");
         Watch {
             memory: Memory::default(),
             incidents: Vec::new(),
-            known: Known::default(),
+            known: Known { vetoes, ..Known::default() },
             evaluator: Evaluator::default(),
             runtime,
         }

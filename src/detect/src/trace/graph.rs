@@ -1,11 +1,11 @@
 //! The numbers of who calls whom. Those of an app are read when a walk first reaches it.
 
 use super::shift::Shift;
-use crate::incident::Group;
-use crate::place::environment_in_name;
-use crate::reader::{Reader, select};
-use crate::source::{Edge, Error, Selection};
-use crate::topology::Topology;
+use crate::input::reader::{Reader, select};
+use crate::input::source::{Edge, Error, Selection};
+use crate::records::incident::Group;
+use crate::records::place::environment_in_name;
+use crate::trace::topology::Topology;
 use crate::tuning::NEWEST_MINUTES;
 use hourmark_model::domain::{AppId, LabelName, OWN_APP_TARGET, Rollup, Route};
 use hourmark_scan::{LabelFilter, RouteFilter};

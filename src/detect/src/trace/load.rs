@@ -2,10 +2,10 @@
 
 use super::graph::{Caller, Graph, Node, Periods};
 use super::shift::{Harm, Shift};
-use crate::incident::{Finding, Problem};
-use crate::load::Load;
-use crate::source::Error;
-use crate::statistics::highest;
+use crate::input::source::Error;
+use crate::measures::statistics::highest;
+use crate::records::incident::{Finding, Problem};
+use crate::records::load::Load;
 use crate::tuning::{MOST, NOTICEABLE_PART};
 use hourmark_model::domain::Route;
 use std::sync::Arc;

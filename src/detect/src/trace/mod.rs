@@ -5,20 +5,22 @@
 
 mod graph;
 mod load;
+mod provenance;
 mod shift;
 mod targets;
+pub(crate) mod topology;
 mod walk;
 
-use crate::history::{DAY_MINUTES, hour_of};
-use crate::incident::{Criterion, Finding, Incident, Problem, Subject};
-use crate::origin::{Origin, Sign};
-use crate::place::is_generic;
-use crate::reader::Reader;
-use crate::source::Error;
-use crate::symptom::Symptom;
-use crate::traffic::before;
-use crate::tuning::{CLEAR, CURRENT_MINUTES, DEEPENING_MS, LASTING_MINUTES, TOLERATED_FRACTION, TRACED_MINUTES_MIN};
-use crate::turns::{Turns, Urgency};
+use crate::confirming::traffic::before;
+use crate::input::history::{DAY_MINUTES, hour_of};
+use crate::input::reader::Reader;
+use crate::input::source::Error;
+use crate::measures::symptom::Symptom;
+use crate::records::incident::{Criterion, Finding, Incident, Problem, Subject};
+use crate::records::origin::{Origin, Sign};
+use crate::records::place::is_generic;
+use crate::round::turns::{Turns, Urgency};
+use crate::tuning::{CLEAR, CURRENT_MINUTES, LASTING_MINUTES, SETTLING_MS, TOLERATED_FRACTION, TRACED_MINUTES_MIN};
 use graph::{Graph, Periods};
 use hourmark_model::domain::AppId;
 use shift::{Harm, Shift};
@@ -62,7 +64,7 @@ impl Reader<'_> {
             open.filter(|finding| finding.problem != Problem::Burning).map(|finding| finding.app.clone()).collect();
         let mut wanted: Vec<_> = new.into_iter().map(|finding| (finding, Occasion::New)).collect();
         for Incident { finding, opened, .. } in followed.iter_mut().filter(|incident| incident.closure.is_none()) {
-            if self.now.0.0 < opened.0 + DEEPENING_MS {
+            if self.now.0.0 < opened.0 + SETTLING_MS {
                 wanted.push((finding, Occasion::Young));
             } else if !finding.is_at_source() && !troubled.contains(finding.source()) {
                 wanted.push((finding, Occasion::Orphaned));

@@ -1,13 +1,13 @@
 //! Compares a series of requests or calls during a problem with the time before. Pure.
 
-use crate::load::Repetition;
-use crate::origin::Sign;
-use crate::statistics::{Tally, evidence_below};
-use crate::symptom::{Symptom, weight};
+use crate::measures::statistics::{Tally, evidence_below};
+use crate::measures::symptom::{Symptom, weight};
+use crate::measures::usual::grown;
+use crate::records::load::Repetition;
+use crate::records::origin::Sign;
 use crate::tuning::{
-    CLEAR, HITS_MIN, LIKELY, LOAD_FACTOR, MOST, NOTICEABLE_PART, ROUTE_FRACTION, SLOW_STEPS, SLOWDOWN, SLOWDOWN_MS,
+    CLEAR, HITS_MIN, LIKELY, LOAD_FACTOR, MOST, NOTICEABLE_PART, SLOW_STEPS, SLOWDOWN, SLOWDOWN_MS, STOPPED_FRACTION,
 };
-use crate::usual::grown;
 use hourmark_model::domain::{OutcomeKind, Rollup, SketchConfig, ms_from_ns};
 
 /// What a problem adds to a series. Unlike quantiles, these add up along calls.
@@ -138,7 +138,7 @@ impl Shift {
     pub fn confirms(&self, calls: &Shift, harm: Harm, sketch: &SketchConfig) -> f64 {
         let part = |own: Harm, theirs: Harm| self.added(own, sketch) / calls.added(theirs, sketch).max(1.0);
         match harm {
-            _ if self.has_fallen_to(ROUTE_FRACTION) => 1.0,
+            _ if self.has_fallen_to(STOPPED_FRACTION) => 1.0,
             Harm::Time => part(harm, harm),
             // The callee does not know that its caller has stopped waiting.
             _ if calls.has_slow_errors(harm, sketch) => part(Harm::Rejections, harm).max(part(Harm::Time, Harm::Time)),
@@ -173,12 +173,12 @@ impl Shift {
 
     /// Returns whether their app still makes these calls for a fair part of its `requests`.
     pub fn goes_on(&self, requests: &Shift) -> bool {
-        self.before.count() > 0 && self.left() > ROUTE_FRACTION * requests.left()
+        self.before.count() > 0 && self.left() > STOPPED_FRACTION * requests.left()
     }
 
     /// Returns whether these calls have almost ceased, although their app still has `requests`.
     pub fn has_stopped(&self, requests: &Shift) -> bool {
-        requests.during.count() > 0 && self.has_fallen_to(ROUTE_FRACTION * requests.left().min(1.0))
+        requests.during.count() > 0 && self.has_fallen_to(STOPPED_FRACTION * requests.left().min(1.0))
     }
 
     /// Returns its rate as a fraction of the usual one; 1 if that is unknown.

@@ -2,11 +2,11 @@
 
 use super::graph::{Caller, Graph, NEIGHBORS_MAX, Node, Periods};
 use super::shift::{Harm, Shift};
-use crate::origin::Operation;
-use crate::place::{Place, environment_in_name, is_generic, is_pooled};
-use crate::source::{Edge, Error};
-use crate::statistics::highest;
-use crate::tuning::{MOST, UNREACHED_FACTOR};
+use crate::input::source::{Edge, Error};
+use crate::measures::statistics::highest;
+use crate::records::origin::Operation;
+use crate::records::place::{Place, environment_in_name, is_generic, is_pooled};
+use crate::tuning::{MAJORITY, MOST, UNREACHED_FACTOR};
 use hourmark_model::domain::{AppId, OutcomeKind, Route};
 
 /// How many apps with a target of the same name are tested for being in the same environment.
@@ -122,7 +122,7 @@ impl<'a> Graph<'a> {
         let others = operations.iter().filter(|(other, _)| *other != name).map(|(_, calls)| calls);
         let explains = name.as_str() != Route::OTHER
             && worst.added(harm, sketch) >= MOST * node.calls[target].added(harm, sketch)
-            && Shift::bad_share(others, harm, sketch).is_none_or(|share| share <= MOST);
+            && Shift::bad_share(others, harm, sketch).is_none_or(|share| share <= MAJORITY);
         Ok(worst.sign(harm, sketch).filter(|_| explains).map(|sign| Operation { name: name.clone(), sign }))
     }
 }

@@ -3,10 +3,10 @@
 use super::graph::{Graph, NEIGHBORS_MAX, Node, Periods};
 use super::shift::{Harm, Shift};
 use super::targets::Witnesses;
-use crate::origin::{Operation, Origin, Sign};
-use crate::source::Error;
-use crate::statistics::highest;
-use crate::tuning::{MOST, NOTICEABLE_PART, ROUTE_FRACTION};
+use crate::input::source::Error;
+use crate::measures::statistics::highest;
+use crate::records::origin::{Operation, Origin, Sign};
+use crate::tuning::{MAJORITY, MOST, NOTICEABLE_PART, STOPPED_FRACTION};
 use hourmark_model::domain::{AppId, Route, SketchConfig};
 use std::sync::Arc;
 
@@ -190,7 +190,7 @@ impl<'g, 'a> Walk<'g, 'a> {
                 others.push(calls);
             }
         }
-        Ok(Shift::bad_share(others.into_iter(), harm, self.sketch).is_none_or(|share| share <= MOST))
+        Ok(Shift::bad_share(others.into_iter(), harm, self.sketch).is_none_or(|share| share <= MAJORITY))
     }
 
     /// Returns the app behind a target whose own requests show the harm to the calls.
@@ -221,7 +221,7 @@ impl<'g, 'a> Walk<'g, 'a> {
         let mut witnesses = self.graph.callers(&callee.app, self.periods).await?;
         witnesses.retain(|(caller, _)| caller.app != self.here.app);
         let agreeing = Shift::bad_share(witnesses.iter().map(|(_, calls)| calls), harm, self.sketch);
-        Ok(agreeing.map_or(stands_out, |share| share >= MOST).then(|| callee.clone()))
+        Ok(agreeing.map_or(stands_out, |share| share >= MAJORITY).then(|| callee.clone()))
     }
 
     /// Looks for the fault among the calls that were not reported, because none of the reported ones explains it.
@@ -239,14 +239,14 @@ impl<'g, 'a> Walk<'g, 'a> {
     /// A call that never finishes is never reported. So a slow app is waiting for a callee if that one alone has stopped.
     async fn enter_hanging(&mut self) -> Result<(), Error> {
         let caller = self.here.clone();
-        let left_max = ROUTE_FRACTION.min(MOST * caller.requests.left());
+        let left_max = STOPPED_FRACTION.min(MOST * caller.requests.left());
         let mut stopped = Vec::new();
         for (target, calls) in &caller.calls {
             if left_max > 0.0 && calls.has_fallen_to(left_max) {
                 stopped.extend(self.callees(target).await?);
             }
         }
-        stopped.retain(|callee| callee.requests.has_fallen_to(ROUTE_FRACTION));
+        stopped.retain(|callee| callee.requests.has_fallen_to(STOPPED_FRACTION));
         if let Some(first) = stopped.first().filter(|first| stopped.iter().all(|other| other.app == first.app)) {
             self.sign = Some(Sign::Hanging);
             self.enter(first.clone());

@@ -1,9 +1,9 @@
 //! Describes what lies behind a problem: its origin, and more load.
 
 use super::quantities::{duration, percent, rounded, start_of};
-use crate::incident::{Closure, Finding};
-use crate::load::{Load, Repetition};
-use crate::origin::{Origin, Sign};
+use crate::records::incident::{Closure, Finding};
+use crate::records::load::{Load, Repetition};
+use crate::records::origin::{Origin, Sign};
 use hourmark_model::domain::{AppId, Route};
 
 /// Returns what the calls to an origin show, such as `calls to postgresql for SELECT orders take 1 s, usually 20 ms`.

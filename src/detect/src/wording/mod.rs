@@ -2,12 +2,16 @@
 
 mod causes;
 mod quantities;
+mod severity;
 
 pub use causes::{load_detail, origin_detail};
+pub use severity::severity_reason;
 
-use crate::incident::{Closure, Criterion, Deploy, Ending, Finding, Group, Incident, Numbers, Problem, Reading};
-use crate::notice::Notice;
-use crate::symptom::Symptom;
+use crate::measures::symptom::Symptom;
+use crate::records::incident::{
+    Closure, Criterion, Deploy, Ending, Finding, Group, Incident, Numbers, Problem, Reading,
+};
+use crate::records::notice::Notice;
 use causes::{origin_summary, shared_summary};
 use hourmark_model::domain::{AppId, Minute};
 use quantities::{duration, percent, rounded, span, start_of, time_of_day};

@@ -1,6 +1,6 @@
 //! Writes times, durations and shares as people read them.
 
-use crate::incident::Finding;
+use crate::records::incident::Finding;
 use hourmark_model::domain::{MINUTES, Minute};
 
 pub fn start_of(finding: &Finding) -> String {

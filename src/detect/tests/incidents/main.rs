@@ -249,6 +249,51 @@ fn a_small_or_dismissed_incident_does_not_hide_an_outage() {
 }
 
 #[test]
+fn each_failing_route_has_its_own_incident_and_its_own_end() {
+    let ping: Fault = |request| request.respond_if(request.route == "/ping", Some(500));
+    for ending in [None, Some(Ending::Dismissed)] {
+        let mut shop = Shop::new();
+        shop.live(START..START + 8, ping);
+        let end = Minute(START + 8);
+        shop.known.incidents[0].closure = ending.map(|ending| Closure { end, closed: end.start(), ending });
+        shop.live(START + 8..START + 14, |request| request.respond_if(request.route != "/list", Some(500)));
+        shop.live(START + 14..START + 24, ping);
+        let mut views = Vec::from_iter(shop.known.incidents.iter().map(IncidentView::from));
+        views.sort_by_key(|view| view.finding.since.clone());
+        let found = Vec::from_iter(views.iter().map(|view| (view.finding.route.as_deref(), view.ending)));
+        assert_eq!(found, [(Some("/ping"), ending), (Some("/pay"), Some(Ending::Recovered))]);
+        assert_ne!(views[0].page, views[1].page);
+    }
+}
+
+#[test]
+fn staging_spends_no_budget_of_production_and_its_own_burn_wakes_nobody() {
+    for (environment, burns) in [("production", 0), ("staging", 1), ("", 1)] {
+        let mut shop = Shop::empty();
+        shop.known.judges_harm = true;
+        let target = ObjectiveTarget {
+            app: "shop".to_owned(),
+            is_prefix: false,
+            route: None,
+            environment: Route::new(environment),
+        };
+        shop.known.objectives.push(Objective { target, percent: 99.9, below: None });
+        for minute in START..START + 8 {
+            for (name, status) in [("production", 200), ("staging", 500)].repeat(30) {
+                shop.record(minute, None, &[Label::new("environment", name).unwrap()], 10.0, status);
+            }
+            shop.round(minute + 1);
+        }
+        assert_eq!(
+            shop.endings().iter().filter(|(problem, _)| *problem == Problem::Burning).count(),
+            burns,
+            "{environment}"
+        );
+        assert!(shop.known.incidents.iter().all(|incident| !incident.finding.is_critical()), "{environment}");
+    }
+}
+
+#[test]
 fn a_stopped_route_does_not_hide_what_stops_later() {
     for fault in [SILENT, |request| request.respond_if(request.route != "/list", None)] {
         let mut shop = Shop::new();
@@ -339,7 +384,7 @@ fn a_problem_in_late_events_is_found_in_the_next_round() {
 #[test]
 fn the_most_specific_objective_decides_whether_a_budget_burns() {
     let objective = |app: &str, is_prefix, below_ms: u64| {
-        let target = ObjectiveTarget { app: app.to_owned(), is_prefix, route: None };
+        let target = ObjectiveTarget { app: app.to_owned(), is_prefix, route: None, environment: None };
         Objective { target, percent: 99.9, below: Some(ResponseTime(below_ms * 1_000_000)) }
     };
     let mut shop = Shop::new();

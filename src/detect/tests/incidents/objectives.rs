@@ -10,7 +10,8 @@ const TOO_SLOW: Fault = |request| request.ms = 9000.0;
 
 impl Shop {
     fn set_objective(&mut self, route: &str, percent: f64) {
-        let target = ObjectiveTarget { app: "shop".to_owned(), is_prefix: false, route: Route::new(route) };
+        let target =
+            ObjectiveTarget { app: "shop".to_owned(), is_prefix: false, route: Route::new(route), environment: None };
         self.known.objectives.push(Objective { target, percent, below: Some(ResponseTime(5_000_000_000)) });
     }
 

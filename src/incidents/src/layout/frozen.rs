@@ -2,7 +2,8 @@
 //!
 //! Their fields mean the same as those of the live structs in `hourmark_detect`.
 
-use hourmark_detect::{Criterion, Ending, Group, IncidentId, Notice, Place, Problem, Sign};
+use super::enums::{CriterionV1, EndingV1, ProblemV1, ReasonV9, StoredGroup, StoredNotice, StoredSign};
+use hourmark_detect::{Criterion, Ending, IncidentId, Place, Problem, Reason};
 use hourmark_model::domain::{AppId, EventTime, LabelValue, Minute, Route};
 use hourmark_notify::Event;
 use serde::{Deserialize, Serialize};
@@ -32,13 +33,15 @@ pub struct IncidentV1 {
 #[derive(Serialize, Deserialize)]
 pub struct FindingV1 {
     pub app: AppId,
+    #[serde(with = "ProblemV1")]
     pub problem: Problem,
     pub start: Minute,
     pub began_earlier: bool,
-    pub scope: Option<Group>,
+    pub scope: Option<StoredGroup>,
+    #[serde(with = "CriterionV1")]
     pub criterion: Criterion,
     pub excess: f64,
-    pub cause: Option<Group>,
+    pub cause: Option<StoredGroup>,
     pub route: Option<Route>,
     pub on_all_routes: bool,
     pub deploy: Option<DeployV1>,
@@ -52,6 +55,7 @@ pub struct FindingV1 {
 pub struct ClosureV1 {
     pub end: Minute,
     pub closed: EventTime,
+    #[serde(with = "EndingV1")]
     pub ending: Ending,
 }
 
@@ -95,7 +99,7 @@ pub struct FindingV2 {
 pub struct KindV2 {
     pub objective: Option<u32>,
     pub is_slow_burn: bool,
-    pub notice: Option<Notice>,
+    pub notice: Option<StoredNotice>,
 }
 
 #[derive(PartialEq, Serialize, Deserialize)]
@@ -128,7 +132,7 @@ pub struct OriginV4 {
     pub app: AppId,
     pub target: Option<Route>,
     pub via: Vec<AppId>,
-    pub sign: Option<Sign>,
+    pub sign: Option<StoredSign>,
 }
 
 #[derive(PartialEq, Serialize, Deserialize)]
@@ -150,7 +154,7 @@ pub struct IncidentV8 {
 pub struct OriginV8 {
     /// Stands for the sign that version 4 does not know.
     pub has_stopped: bool,
-    pub operation: Option<(Route, Sign)>,
+    pub operation: Option<(Route, StoredSign)>,
     pub place: Option<Place>,
     pub is_shared: bool,
 }
@@ -171,4 +175,21 @@ pub struct LoadV8 {
 pub struct TrackedV8 {
     pub missed: Option<Event>,
     pub notified: Vec<(EventTime, Event)>,
+}
+
+/// What version 9 appends. The default stands for a row of an earlier version.
+#[derive(Default, PartialEq, Serialize, Deserialize)]
+pub struct IncidentV9 {
+    pub harm: Option<HarmV9>,
+    pub announced_share: Option<f64>,
+    pub critical_from: u32,
+    pub acknowledged_scope: Vec<(u32, Option<usize>)>,
+}
+
+#[derive(PartialEq, Serialize, Deserialize)]
+pub struct HarmV9 {
+    #[serde(with = "ReasonV9")]
+    pub reason: Reason,
+    pub floor: Option<f64>,
+    pub is_relapse: bool,
 }

@@ -1,12 +1,13 @@
 //! Converts an incident to the frozen structs of all versions, and back.
 
+use super::enums::{StoredGroup, StoredNotice, StoredSign};
 use super::frozen::{
-    AcknowledgementV4, ClosureV1, DeployV1, DeployV2, FindingV1, FindingV2, IncidentV1, IncidentV2, IncidentV4,
-    IncidentV8, KindV2, LoadV8, NumbersV1, OriginV4, OriginV8, ReadingV2,
+    AcknowledgementV4, ClosureV1, DeployV1, DeployV2, FindingV1, FindingV2, HarmV9, IncidentV1, IncidentV2, IncidentV4,
+    IncidentV8, IncidentV9, KindV2, LoadV8, NumbersV1, OriginV4, OriginV8, ReadingV2,
 };
 use hourmark_detect::{
-    Acknowledgement, Closure, Deploy, Finding, FindingKind, Incident, Load, Numbers, Operation, Origin, Problem,
-    Reading, Repetition, Sign,
+    Acknowledgement, Closure, Deploy, Finding, FindingKind, Harm, Incident, KeyScope, Load, Numbers, Operation, Origin,
+    Problem, Reading, Repetition, Sign,
 };
 
 /// An incident, divided among the versions that store its fields.
@@ -15,6 +16,7 @@ pub struct StoredIncident {
     pub v2: IncidentV2,
     pub v4: IncidentV4,
     pub v8: IncidentV8,
+    pub v9: IncidentV9,
 }
 
 /// The parts of a [`StoredIncident`] that belong to its finding.
@@ -23,6 +25,7 @@ struct StoredFinding {
     v2: FindingV2,
     kind: KindV2,
     origin: Option<OriginV4>,
+    harm: Option<HarmV9>,
     v8: IncidentV8,
 }
 
@@ -41,26 +44,35 @@ impl From<Incident> for StoredIncident {
             page,
             acknowledged,
             reminder,
+            announced_share,
+            critical_from,
         } = incident;
-        let StoredFinding { v1, v2, kind, origin, v8 } = finding.into();
+        let StoredFinding { v1, v2, kind, origin, v8, harm } = finding.into();
+        let (acknowledged, scope) =
+            acknowledged.map(|Acknowledgement { by, at, scope }| (AcknowledgementV4 { by, at }, scope.0)).unzip();
         StoredIncident {
             v1: IncidentV1 { id, opened, finding: v1, announced_excess, closure: closure.map(Into::into) },
             v2: IncidentV2 { finding: v2, remedy: remedy.map(Into::into), kind, part_of, scope_erased, escalations },
-            v4: IncidentV4 { origin, page, acknowledged: acknowledged.map(Into::into), reminder },
+            v4: IncidentV4 { origin, page, acknowledged, reminder },
             v8,
+            v9: IncidentV9 { harm, announced_share, critical_from, acknowledged_scope: scope.unwrap_or_default() },
         }
     }
 }
 
 impl From<StoredIncident> for Incident {
-    fn from(StoredIncident { v1, v2, v4, v8 }: StoredIncident) -> Incident {
+    fn from(StoredIncident { v1, v2, v4, v8, v9 }: StoredIncident) -> Incident {
         let IncidentV1 { id, opened, finding: finding_v1, announced_excess, closure } = v1;
         let IncidentV2 { finding: finding_v2, remedy, kind, part_of, scope_erased, escalations } = v2;
         let IncidentV4 { origin, page, acknowledged, reminder } = v4;
+        let IncidentV9 { harm, announced_share, critical_from, acknowledged_scope } = v9;
+        let scope = KeyScope(acknowledged_scope);
         Incident {
             id,
             opened,
-            finding: StoredFinding { v1: finding_v1, v2: finding_v2, kind, origin, v8 }.into(),
+            finding: StoredFinding { v1: finding_v1, v2: finding_v2, kind, origin, v8, harm }.into(),
+            announced_share,
+            critical_from,
             announced_excess,
             closure: closure.map(Into::into),
             remedy: remedy.map(Into::into),
@@ -68,7 +80,7 @@ impl From<StoredIncident> for Incident {
             scope_erased,
             escalations,
             page,
-            acknowledged: acknowledged.map(Into::into),
+            acknowledged: acknowledged.map(|AcknowledgementV4 { by, at }| Acknowledgement { by, at, scope }),
             reminder,
         }
     }
@@ -98,7 +110,9 @@ impl From<Finding> for StoredFinding {
             peak,
             origin,
             load,
+            harm,
         } = finding;
+        let [scope, cause] = [scope, cause].map(|group| group.map(StoredGroup));
         let deploy = deploy.map(DeployV2::from);
         let is_deploy_rollback = deploy.as_ref().is_some_and(|stored| stored.is_rollback);
         let v1 = FindingV1 {
@@ -131,6 +145,7 @@ impl From<Finding> for StoredFinding {
             v1,
             v2: FindingV2 { usual_median_ms, latest, peak, is_deploy_rollback },
             kind: kind.into(),
+            harm: harm.map(|Harm { reason, floor, is_relapse }| HarmV9 { reason, floor, is_relapse }),
             origin,
             v8,
         }
@@ -138,7 +153,7 @@ impl From<Finding> for StoredFinding {
 }
 
 impl From<StoredFinding> for Finding {
-    fn from(StoredFinding { v1, v2, kind, origin, v8 }: StoredFinding) -> Finding {
+    fn from(StoredFinding { v1, v2, kind, origin, v8, harm }: StoredFinding) -> Finding {
         let FindingV1 {
             app,
             problem,
@@ -158,8 +173,10 @@ impl From<StoredFinding> for Finding {
         } = v1;
         let FindingV2 { usual_median_ms, latest, peak, is_deploy_rollback } = v2;
         let IncidentV8 { origin: origin_v8, load, latest_status, peak_status } = v8;
+        let [scope, cause] = [scope, cause].map(|group| group.map(|stored| stored.0));
         Finding {
             kind: live_kind(kind, problem),
+            harm: harm.map(|HarmV9 { reason, floor, is_relapse }| Harm { reason, floor, is_relapse }),
             app,
             problem,
             start,
@@ -190,14 +207,16 @@ impl From<FindingKind> for KindV2 {
             // Calls open no incidents, so no version has a place for their target.
             FindingKind::Requests | FindingKind::Calls { target: _ } => KindV2::default(),
             FindingKind::Burn { objective, is_slow } => KindV2 { objective, is_slow_burn: is_slow, notice: None },
-            FindingKind::Notice(notice) => KindV2 { objective: None, is_slow_burn: false, notice: Some(notice) },
+            FindingKind::Notice(notice) => {
+                KindV2 { objective: None, is_slow_burn: false, notice: Some(StoredNotice(notice)) }
+            }
         }
     }
 }
 
 fn live_kind(KindV2 { objective, is_slow_burn, notice }: KindV2, problem: Problem) -> FindingKind {
     match notice {
-        Some(notice) => FindingKind::Notice(notice),
+        Some(StoredNotice(notice)) => FindingKind::Notice(notice),
         None if objective.is_some() || is_slow_burn => FindingKind::Burn { objective, is_slow: is_slow_burn },
         // Version 1 has burns too, and marks them only by their problem.
         None => FindingKind::of(problem),
@@ -252,22 +271,22 @@ fn join_reading(reading: ReadingV2, status: Option<u16>) -> Reading {
 
 fn split_origin(Origin { app, target, via, sign, operation, place, is_shared }: Origin) -> (OriginV4, OriginV8) {
     let has_stopped = sign == Some(Sign::Stopped);
-    let operation = operation.map(|Operation { name, sign }| (name, sign));
+    let operation = operation.map(|Operation { name, sign }| (name, StoredSign(sign)));
     (
-        OriginV4 { app, target, via, sign: sign.filter(|_| !has_stopped) },
+        OriginV4 { app, target, via, sign: sign.filter(|_| !has_stopped).map(StoredSign) },
         OriginV8 { has_stopped, operation, place, is_shared },
     )
 }
 
 fn join_origin(OriginV4 { app, target, via, sign }: OriginV4, v8: OriginV8) -> Origin {
     let OriginV8 { has_stopped, operation, place, is_shared } = v8;
-    let sign = if has_stopped { Some(Sign::Stopped) } else { sign };
+    let sign = if has_stopped { Some(Sign::Stopped) } else { sign.map(|stored| stored.0) };
     Origin {
         app,
         target,
         via,
         sign,
-        operation: operation.map(|(name, sign)| Operation { name, sign }),
+        operation: operation.map(|(name, StoredSign(sign))| Operation { name, sign }),
         place,
         is_shared,
     }
@@ -296,17 +315,5 @@ impl From<LoadV8> for Load {
             repetition: repetition.map(|(now, usual)| Repetition { now, usual }),
             operation,
         }
-    }
-}
-
-impl From<Acknowledgement> for AcknowledgementV4 {
-    fn from(Acknowledgement { by, at }: Acknowledgement) -> AcknowledgementV4 {
-        AcknowledgementV4 { by, at }
-    }
-}
-
-impl From<AcknowledgementV4> for Acknowledgement {
-    fn from(AcknowledgementV4 { by, at }: AcknowledgementV4) -> Acknowledgement {
-        Acknowledgement { by, at }
     }
 }

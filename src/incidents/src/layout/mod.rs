@@ -9,6 +9,9 @@
 //! | 4 | 19 | | version 2, and `IncidentV4` |
 //! | 6 | 20 | an incident | version 4, and the event that a mute has held back |
 //! | 8 | 20 | an incident or a notification | version 4, `IncidentV8`, and for an incident `TrackedV8` |
+//! | 9 | 21 | | version 8, and `IncidentV9` |
+//! | 1 | 10 | an objective | its target without an environment, its percentage and its limit |
+//! | 2 | 21 | | version 1, and the environment |
 //! | 1 | 10 | a receiver | `ReceiverV1` |
 //! | 3 | 19 | | version 1, and `ReceiverV3` |
 //! | 5 | 19 | | version 3, and `ReceiverV5` |
@@ -16,9 +19,12 @@
 //!
 //! Postcard writes fields in their order, without names or lengths, so a frozen struct never changes. The conversions name every field,
 //! and have no `..`. A new field of a live struct therefore fails to compile until it is stored in a new version, or is left out on
-//! purpose. Names, times and enums are stored as they are; golden files pin the numbers and fields of the variants.
+//! purpose. Names and times are stored as they are, and `enums` has the stored form of the detector's enums.
 
+mod enums;
 mod frozen;
 mod incident;
+mod objective;
 mod receiver;
 mod rows;
+mod watch;

@@ -1,12 +1,12 @@
 //! The two rows that contain an incident: its own record, and a notification in the outbox.
 
-use super::frozen::{IncidentV2, IncidentV4, IncidentV8, NotificationV1, TrackedV1, TrackedV8};
+use super::frozen::{IncidentV2, IncidentV4, IncidentV8, IncidentV9, NotificationV1, TrackedV1, TrackedV8};
 use super::incident::StoredIncident;
 use crate::row::{PLAIN, Row, open};
 use crate::state::Tracked;
 use bytes::Bytes;
 use hourmark_detect::Incident;
-use hourmark_model::format::{LEVEL_0_3, LEVEL_0_4, codec};
+use hourmark_model::format::{LEVEL_0_3, LEVEL_0_4, LEVEL_0_5, codec};
 use hourmark_notify::Notification;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -15,13 +15,17 @@ const WITH_READINGS: u8 = 2;
 const WITH_PAGING: u8 = 4;
 const WITH_MISSED_EVENT: u8 = 6;
 const WITH_CAUSES: u8 = 8;
+const WITH_HARM: u8 = 9;
 
 impl Row for Tracked {
     fn encode(&self) -> Bytes {
         let Tracked { incident, told, missed, notified } = self.clone();
-        let StoredIncident { v1, v2, v4, v8 } = incident.into();
+        let StoredIncident { v1, v2, v4, v8, v9 } = incident.into();
         let row = TrackedV1 { incident: v1, told };
         match missed {
+            _ if v9 != IncidentV9::default() => {
+                codec::seal_value(WITH_HARM, &(row, v2, v4, v8, TrackedV8 { missed, notified }, v9))
+            }
             _ if v8 != IncidentV8::default() || !notified.is_empty() => {
                 codec::seal_value(WITH_CAUSES, &(row, v2, v4, v8, TrackedV8 { missed, notified }))
             }
@@ -31,22 +35,28 @@ impl Row for Tracked {
     }
 
     fn decode(bytes: &[u8]) -> Result<Tracked, codec::Error> {
-        let ((TrackedV1 { incident: v1, told }, v2, v4), v8, TrackedV8 { missed, notified }) = match bytes.first() {
-            Some(&WITH_CAUSES) => open(WITH_CAUSES, bytes)?,
+        let (earlier, v9) = match bytes.first() {
+            Some(&WITH_HARM) => open(WITH_HARM, bytes)?,
+            Some(&WITH_CAUSES) => (open(WITH_CAUSES, bytes)?, IncidentV9::default()),
             Some(&WITH_MISSED_EVENT) => {
                 let (row, event) = open(WITH_MISSED_EVENT, bytes)?;
-                (row, IncidentV8::default(), TrackedV8 { missed: Some(event), notified: Vec::new() })
+                (
+                    (row, IncidentV8::default(), TrackedV8 { missed: Some(event), notified: Vec::new() }),
+                    IncidentV9::default(),
+                )
             }
-            _ => (decode_versions(bytes)?, IncidentV8::default(), TrackedV8::default()),
+            _ => ((decode_versions(bytes)?, IncidentV8::default(), TrackedV8::default()), IncidentV9::default()),
         };
-        Ok(Tracked { incident: StoredIncident { v1, v2, v4, v8 }.into(), told, missed, notified })
+        let ((TrackedV1 { incident: v1, told }, v2, v4), v8, TrackedV8 { missed, notified }) = earlier;
+        Ok(Tracked { incident: StoredIncident { v1, v2, v4, v8, v9 }.into(), told, missed, notified })
     }
 
     fn at_level(self, level: u16) -> Tracked {
+        let incident = at_level(self.incident, level);
         if level >= LEVEL_0_4 {
-            self
+            Tracked { incident, ..self }
         } else {
-            Tracked { told: self.told, ..Tracked::new(at_level(self.incident, level)) }
+            Tracked { told: self.told, ..Tracked::new(incident) }
         }
     }
 }
@@ -55,9 +65,11 @@ impl Row for Notification {
     fn encode(&self) -> Bytes {
         // The example and the page are added just before each delivery.
         let Notification { event, incident, example: _, page: _ } = self.clone();
-        let StoredIncident { v1, v2, v4, v8 } = incident.into();
+        let StoredIncident { v1, v2, v4, v8, v9 } = incident.into();
         let row = NotificationV1 { event, incident: v1 };
-        if v8 == IncidentV8::default() {
+        if v9 != IncidentV9::default() {
+            codec::seal_value(WITH_HARM, &(row, v2, v4, v8, v9))
+        } else if v8 == IncidentV8::default() {
             encode_versions(&row, &v2, &v4)
         } else {
             codec::seal_value(WITH_CAUSES, &(row, v2, v4, v8))
@@ -65,15 +77,16 @@ impl Row for Notification {
     }
 
     fn decode(bytes: &[u8]) -> Result<Notification, codec::Error> {
-        let ((NotificationV1 { event, incident: v1 }, v2, v4), v8) = match bytes.first() {
-            Some(&WITH_CAUSES) => open(WITH_CAUSES, bytes)?,
-            _ => (decode_versions(bytes)?, IncidentV8::default()),
+        let (((NotificationV1 { event, incident: v1 }, v2, v4), v8), v9) = match bytes.first() {
+            Some(&WITH_HARM) => open(WITH_HARM, bytes)?,
+            Some(&WITH_CAUSES) => (open(WITH_CAUSES, bytes)?, IncidentV9::default()),
+            _ => ((decode_versions(bytes)?, IncidentV8::default()), IncidentV9::default()),
         };
-        Ok(Notification::new(event, StoredIncident { v1, v2, v4, v8 }.into()))
+        Ok(Notification::new(event, StoredIncident { v1, v2, v4, v8, v9 }.into()))
     }
 
     fn at_level(self, level: u16) -> Notification {
-        if level >= LEVEL_0_4 { self } else { Notification { incident: at_level(self.incident, level), ..self } }
+        Notification { incident: at_level(self.incident, level), ..self }
     }
 }
 
@@ -100,9 +113,13 @@ fn decode_versions<R: DeserializeOwned>(bytes: &[u8]) -> Result<(R, IncidentV2, 
     }
 }
 
-/// Returns an incident as it would be read from a row of a level before 20.
+/// Returns an incident as it would be read from a row of a feature level.
 fn at_level(incident: Incident, level: u16) -> Incident {
-    let StoredIncident { v1, v2, v4, v8: _ } = incident.into();
+    if level >= LEVEL_0_5 {
+        return incident;
+    }
+    let StoredIncident { v1, v2, v4, v8, v9: _ } = incident.into();
     let (v2, v4) = if level >= LEVEL_0_3 { (v2, v4) } else { Default::default() };
-    StoredIncident { v1, v2, v4, v8: IncidentV8::default() }.into()
+    let v8 = if level >= LEVEL_0_4 { v8 } else { IncidentV8::default() };
+    StoredIncident { v1, v2, v4, v8, v9: IncidentV9::default() }.into()
 }

@@ -29,7 +29,7 @@ fn each_receiver_gets_all_notifications_of_its_apps_once_and_in_order() {
         stored.change(|state| state.record_round(&[], &Watch { checked: Some(at), ..Watch::default() }, 0, at));
     }
     stored.round(&[escalated("cart")], NOW);
-    let acknowledgement = Acknowledgement { by: String::new(), at: String::new() };
+    let acknowledgement = Acknowledgement { by: String::new(), at: String::new(), ..Default::default() };
     stored.change(|state| state.acknowledge(&[incident("cart").id], &acknowledgement));
     stored.round(&[closed("cart")], LATER);
     stored.change(|state| state.erase(&all_of("shop-1"), None, LATER));

@@ -1,5 +1,6 @@
 //! Runs the transitions through the stored bytes.
 
+mod harm;
 mod mail;
 mod many_receivers;
 mod pages;
@@ -268,7 +269,7 @@ fn settings_are_bounded() {
     let mut state = State::empty();
     for number in 0..=OBJECTIVES_MAX {
         let name = number.to_string();
-        let target = ObjectiveTarget { app: name.clone(), is_prefix: false, route: None };
+        let target = ObjectiveTarget { app: name.clone(), is_prefix: false, route: None, environment: None };
         assert_eq!(
             state.set_objective(&Objective { target, percent: 99.0, below: None }).is_ok(),
             number < OBJECTIVES_MAX
@@ -284,7 +285,8 @@ fn settings_are_bounded() {
 fn a_scoped_key_leaves_room_for_the_objectives_of_others() {
     let mut state = State::empty();
     let mut set = |prefix: &str, number: usize| {
-        let target = ObjectiveTarget { app: format!("{prefix}{number}"), is_prefix: false, route: None };
+        let target =
+            ObjectiveTarget { app: format!("{prefix}{number}"), is_prefix: false, route: None, environment: None };
         let objective = Objective { target, percent: 99.0, below: None };
         state.set_scoped_objective(&objective, |target| target.app.starts_with(prefix))
     };
@@ -352,7 +354,7 @@ fn the_layouts_of_records_are_stable() {
         }),
         ..incident("cart").finding
     };
-    let target = ObjectiveTarget { app: "c".to_owned(), is_prefix: true, route };
+    let target = ObjectiveTarget { app: "c".to_owned(), is_prefix: true, route, environment: None };
     let objective = Objective { target, percent: 99.9, below: Some(ResponseTime(300)) };
     let mut stored = Stored::new();
     stored.round(&[Change::Opened(Incident::open(finding, NOW)), opened("login"), closed("login")], NOW);

@@ -26,7 +26,7 @@ pub fn member(app: &str) -> Incident {
 }
 
 /// Returns an incident of an app whose own calls to a shared database are slow, with everything that version 8 adds.
-fn caller(app: &str) -> Incident {
+pub fn caller(app: &str) -> Incident {
     let mut caller = member(app);
     let target = Route::new("postgresql shop-db");
     let sign = Sign::Slow { ms: 1000.0, usual: Some(20.0) };
@@ -201,7 +201,8 @@ fn the_page_of_a_shared_database_names_only_the_apps_and_queries_of_each_team() 
 fn a_shared_page_is_taken_only_with_all_its_callers_and_a_later_one_wakes_nobody() {
     let mut stored = Stored::new();
     stored.round(&["orders", "stock"].map(|app| Change::Opened(caller(app))), NOW);
-    let acknowledgement = Acknowledgement { by: "key".to_owned(), at: crate::views::in_seconds(NOW) };
+    let acknowledgement =
+        Acknowledgement { by: "key".to_owned(), at: crate::views::in_seconds(NOW), ..Default::default() };
     stored.change(|state| state.acknowledge(&[caller("orders").id], &acknowledgement));
     assert_eq!(stored.pending("ops"), ["Opened orders"]);
     stored.change(|state| state.acknowledge(&[caller("stock").id], &acknowledgement));

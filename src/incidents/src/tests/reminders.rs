@@ -39,7 +39,9 @@ fn a_page_is_repeated_until_it_is_acknowledged_and_a_round_keeps_the_acknowledge
     rounds(&mut stored, &[0, 9, 10, 10, 11, 45], &[]);
     let id = member("payments").id;
     for by in ["first", "second"] {
-        stored.change(|state| state.acknowledge(&[id], &Acknowledgement { by: by.to_owned(), at: NOW.to_string() }));
+        stored.change(|state| {
+            state.acknowledge(&[id], &Acknowledgement { by: by.to_owned(), at: NOW.to_string(), ..Default::default() })
+        });
     }
     rounds(&mut stored, &[50, 60], &[Change::Updated(member("payments"))]);
     assert_eq!(
@@ -64,14 +66,17 @@ fn an_acknowledged_warning_does_not_silence_a_critical_incident_on_its_page() {
     let mut stored = with_policy();
     let mut slow = member("payments");
     slow.finding.problem = Problem::Slower;
-    slow.acknowledged = Some(Acknowledgement { by: "first".to_owned(), at: NOW.to_string() });
+    slow.acknowledged = Some(Acknowledgement { by: "first".to_owned(), at: NOW.to_string(), ..Default::default() });
     rounds(&mut stored, &[0, 11], &[Change::Opened(slow), Change::Opened(member("checkout"))]);
     assert_eq!(stored.pending("team"), ["Opened checkout", "Reminder checkout"]);
 }
 
 fn acknowledge(stored: &mut Stored, app: &str) {
     stored.change(|state| {
-        state.acknowledge(&[member(app).id], &Acknowledgement { by: app.to_owned(), at: NOW.to_string() })
+        state.acknowledge(
+            &[member(app).id],
+            &Acknowledgement { by: app.to_owned(), at: NOW.to_string(), ..Default::default() },
+        )
     });
 }
 

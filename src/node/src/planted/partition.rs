@@ -24,6 +24,7 @@ pub fn partition(partition: Arc<dyn Partition>) -> Arc<dyn Partition> {
 
 struct Wrong(Arc<dyn Partition>);
 
+#[deny(clippy::missing_trait_methods)]
 #[async_trait]
 impl Partition for Wrong {
     fn applied(&self) -> watch::Receiver<Option<Offset>> {
@@ -61,6 +62,10 @@ impl Partition for Wrong {
 
     fn expiry(&self) -> Expiry {
         self.0.expiry()
+    }
+
+    fn expired_exemplars(&self) -> Option<Hour> {
+        self.0.expired_exemplars()
     }
 
     fn window(&self) -> Window {

@@ -13,18 +13,18 @@ const IS_LOCAL: u64 = 0x100;
 const IS_REMOTE: u64 = 0x300;
 
 /// A span with a kind, a parent unless that is 0, flags and links.
-fn child(id: u64, (kind, parent, flags, links): (u64, u64, u64, &[u64]), pairs: &Value) -> Value {
+pub(super) fn child(id: u64, (kind, parent, flags, links): (u64, u64, u64, &[u64]), pairs: &Value) -> Value {
     let parent = if parent == 0 { String::new() } else { format!("{parent:016x}") };
     let link = |id: &u64| json!({"traceId": format!("{TRACE_ID:032x}"), "spanId": format!("{id:016x}")});
     let links = Value::from_iter(links.iter().map(link));
     span(id, pairs, &json!({"kind": kind, "parentSpanId": parent, "flags": flags, "links": links}))
 }
 
-fn of(service: &str, spans: &[Value]) -> Decoded {
+pub(super) fn of(service: &str, spans: &[Value]) -> Decoded {
     read(&[resource(&json!({"service.name": service}), spans)], &Rules::default())
 }
 
-fn of_file(service: &str, spans: &[Value]) -> Decoded {
+pub(super) fn of_file(service: &str, spans: &[Value]) -> Decoded {
     let export = json!({"resourceSpans": [resource(&json!({"service.name": service}), spans)]});
     let text = export.to_string().replace("resourceAttributes", "attributes");
     let plan = Options::default().recognise(text.as_bytes(), true).unwrap();

@@ -59,7 +59,8 @@ impl EventFilter {
 
 /// Returns the error for a combination of routes and labels that is not stored.
 pub fn not_stored(parameter: &'static str) -> InvalidParameter {
-    let stored = "each label by itself, the route by itself, and the route together with the label `version`";
+    let stored = "each label by itself, the route by itself, and the route together with the label `version`. \
+                  To break down one environment, run `hourmark settings --split-environments on`";
     InvalidParameter::new(parameter, format!("this combination is not stored. The stored ones are: {stored}"))
 }
 

@@ -5,6 +5,7 @@ mod overhead;
 
 use super::address::Address;
 use crate::options::matches_wildcards;
+use crate::spans::{AttributeSink, Key};
 use hourmark_model::domain::{ROUTE_BYTES_MAX, Route, redact};
 
 /// The target of a call whose span has no usable address.
@@ -46,83 +47,64 @@ pub struct Peer<'a> {
     was_temporary: bool,
     is_task: bool,
     is_proxy: bool,
+    /// The name of a JDBC data source, whose spans do not say what kind of database it is.
+    data_source: &'a str,
+    model_provider: &'a str,
+    /// The operation and the name of a language model.
+    model: [&'a str; 2],
+}
+
+impl<'a> AttributeSink<'a> for Peer<'a> {
+    #[inline]
+    fn text(&mut self, key: Key, value: &'a str) {
+        match key {
+            Key::PeerService => self.service = value,
+            Key::Database => self.database = value,
+            Key::DataSource => self.data_source = value,
+            Key::Broker => self.broker = value,
+            Key::DestinationTemplate => self.destinations[0] = value,
+            Key::Destination => self.destinations[1] = value,
+            Key::IsTemporary => self.is_temporary |= value == "true",
+            Key::WasTemporary => self.was_temporary = value == "true",
+            Key::MessageOperation => self.operations[0] = value,
+            Key::MessageOperationName => self.operations[1] = value,
+            Key::Command => self.commands[0] = value,
+            Key::Statement => self.commands[1] = value,
+            Key::Summary => self.summary = value,
+            Key::Collection => self.collection = value,
+            Key::ModelProvider => self.model_provider = value,
+            Key::ModelOperation => self.model[0] = value,
+            Key::Model => self.model[1] = value,
+            Key::CeleryTask => self.is_task = true,
+            Key::Upstream => self.is_proxy = true,
+            Key::RpcService => self.rpc_service = value,
+            Key::RpcMethod | Key::RpcPath => self.rpc_method = value,
+            Key::Host => self.addresses[0] = value,
+            Key::Url if has_host(value) => self.addresses[1] = value,
+            Key::Ip => self.addresses[2] = value,
+            Key::Port => self.port = value.parse().ok(),
+            Key::Url | Key::Method => self.is_http = true,
+            _ => {}
+        }
+    }
+
+    #[inline]
+    fn number(&mut self, key: Key, value: u64) {
+        if key == Key::Port {
+            self.port = u16::try_from(value).ok();
+        }
+    }
 }
 
 impl<'a> Peer<'a> {
-    /// Returns false for a key that the setters ignore, so that a reader need not decode its value.
-    #[inline]
-    pub fn may_read(key: &[u8]) -> bool {
-        matches!(
-            key.first_chunk::<4>(),
-            Some(
-                b"serv"
-                    | b"peer"
-                    | b"db.s"
-                    | b"db.c"
-                    | b"db.m"
-                    | b"db.o"
-                    | b"db.q"
-                    | b"mess"
-                    | b"rpc."
-                    | b"net."
-                    | b"netw"
-                    | b"http"
-                    | b"url."
-                    | b"grpc"
-                    | b"upst"
-                    | b"cele"
-            )
-        )
-    }
-
     /// Returns the peer that a client has named itself. `operation` may be a name, a statement or empty.
     pub(super) fn named(service: &'a str, operation: &'a str) -> Peer<'a> {
         Peer { service, summary: operation, ..Peer::default() }
     }
 
-    /// Reads an attribute that is a string or a boolean.
-    pub fn set_text(&mut self, key: &str, value: &'a str) {
-        match key {
-            "service.peer.name" | "peer.service" => self.service = value,
-            "db.system.name" | "db.system" => self.database = value,
-            "messaging.system" => self.broker = value,
-            "messaging.destination.template" => self.destinations[0] = value,
-            "messaging.destination.name" | "messaging.destination" => self.destinations[1] = value,
-            "messaging.destination.temporary" | "messaging.destination.anonymous" => {
-                self.is_temporary |= value == "true"
-            }
-            "messaging.temp_destination" => self.was_temporary = value == "true",
-            "messaging.operation.type" | "messaging.operation" => self.operations[0] = value,
-            "messaging.operation.name" => self.operations[1] = value,
-            "db.operation.name" | "db.operation" => self.commands[0] = value,
-            "db.query.text" | "db.statement" => self.commands[1] = value,
-            "db.query.summary" => self.summary = value,
-            "db.collection.name"
-            | "db.sql.table"
-            | "db.mongodb.collection"
-            | "db.cassandra.table"
-            | "db.cosmosdb.container" => self.collection = value,
-            "celery.task_name" => self.is_task = true,
-            "upstream_cluster" | "upstream_cluster.name" => self.is_proxy = true,
-            "rpc.service" => self.rpc_service = value,
-            // Envoy uses the second name.
-            "rpc.method" | "grpc.path" => self.rpc_method = value,
-            "server.address" | "net.peer.name" | "http.host" => self.addresses[0] = value,
-            "url.full" | "http.url" if has_host(value) => self.addresses[1] = value,
-            "network.peer.address" | "server.socket.address" | "net.sock.peer.addr" | "net.peer.ip" => {
-                self.addresses[2] = value
-            }
-            "server.port" | "net.peer.port" => self.port = value.parse().ok(),
-            "url.full" | "http.url" | "http.request.method" | "http.method" => self.is_http = true,
-            _ => {}
-        }
-    }
-
-    /// Reads an attribute that is an integer.
-    pub fn set_number(&mut self, key: &str, value: u64) {
-        if matches!(key, "server.port" | "net.peer.port") {
-            self.port = u16::try_from(value).ok();
-        }
+    /// Returns the text of its query; empty if there is none.
+    pub fn statement(&self) -> &'a str {
+        self.commands[1]
     }
 
     /// Returns whether it is a database, which reports no requests of its own.
@@ -165,6 +147,10 @@ impl<'a> Peer<'a> {
             name.push_str(rpc_service);
         } else if let Some(address) = self.address() {
             address.push_to(name);
+        } else if self.is_model() {
+            name.extend(self.model_provider.chars().map(|letter| letter.to_ascii_lowercase()));
+        } else {
+            push_service(self.data_source, name);
         }
         name.truncate(name.floor_char_boundary(ROUTE_BYTES_MAX));
         name.truncate(name.trim_ascii_end().len());
@@ -178,6 +164,11 @@ impl<'a> Peer<'a> {
         let (service, method) = self.rpc();
         let is_method = || !method.is_empty() && matches_wildcards(pattern, &[service, "/", method].concat());
         matches_wildcards(pattern, target) || (pattern.contains('/') && is_method())
+    }
+
+    /// An agent or a tool runs in the app itself, and its span would hide the calls within it.
+    fn is_model(&self) -> bool {
+        !self.model_provider.is_empty() && !self.model[0].starts_with("invoke_") && self.model[0] != "execute_tool"
     }
 
     fn is_queue(&self) -> bool {
@@ -248,8 +239,7 @@ mod tests {
     fn peer(attributes: &str) -> Peer<'_> {
         let mut peer = Peer::default();
         for (key, value) in attributes.split(' ').filter_map(|pair| pair.split_once('=')) {
-            assert!(Peer::may_read(key.as_bytes()), "{key}");
-            peer.set_text(key, value);
+            peer.text(Key::of(key.as_bytes()).expect(key), value);
         }
         peer
     }
@@ -293,6 +283,8 @@ mod tests {
             ("http.url=users/42", "(unknown)"),
             ("messaging.system=jms messaging.destination=reply-550e8400-e29b-41d4-a716-446655440000", "jms {id}"),
             ("peer.service=a\nb", "(unknown)"),
+            ("gen_ai.system=OpenAI", "openai"),
+            ("gen_ai.provider.name=openai server.address=llm.example", "llm.example"),
         ] {
             peer(attributes).write_target(&mut name);
             assert_eq!(name, target, "{attributes}");
@@ -320,6 +312,9 @@ mod tests {
             ("send orders.commit", "messaging.system=kafka messaging.operation.name=send", true, true),
             ("RPOP", "db.system=redis", true, true),
             ("work", "", false, false),
+            ("sql.conn.prepare", "db.system=mysql", false, true),
+            ("connection", "jdbc.datasource.name=shop", false, true),
+            ("agent", "gen_ai.system=openai gen_ai.operation.name=invoke_agent", false, false),
             ("shop.Chat.Connect", "rpc.service=shop.Chat", true, true),
             ("POST", "http.url=http://bank", true, true),
         ] {

@@ -43,6 +43,9 @@ const MODIFIERS: &[&str] = &[
     "FAIL",
 ];
 
+/// The schemas that a database has from the start. Any other one may be named after a tenant.
+const BUILT_IN_SCHEMAS: &[&str] = &["dbo", "public", "sys", "pg_catalog", "information_schema"];
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Token<'a> {
     Word(&'a str),
@@ -61,8 +64,16 @@ struct Tokens<'a>(&'a str);
 
 /// Appends a summary such as `SELECT orders`, or nothing if the text is not SQL. A query without a table names its function.
 pub fn push_summary(statement: &str, name: &mut String) {
-    let mut tokens = Tokens(statement);
+    let mut tokens = Tokens(after_leading_comments(statement));
+    if let Some((verb, procedure)) = tokens.procedure_without_verb() {
+        name.push_str(verb);
+        return procedure.push_table(name);
+    }
     let Some(mut first) = tokens.first_word() else { return };
+    if let Some(inner) = tokens.inner_statement(first) {
+        tokens = inner;
+        first = tokens.first_word().unwrap_or(first);
+    }
     let preparation = first.among(PREPARING_VERBS);
     while first.among(PREPARING_VERBS).is_some() && tokens.any(|token| token == Token::Semicolon) {
         first = tokens.first_word().unwrap_or(Token::Other);
@@ -78,6 +89,7 @@ pub fn push_summary(statement: &str, name: &mut String) {
             .and_then(|query| query.after_from(true))
             .or_else(|| tokens.clone().after_from(false).or_else(|| Some(tokens).filter(Tokens::is_at_function))),
         "UPDATE" | "DELETE" => Some(tokens.after_modifiers()).map(|table| table.behind_alias().unwrap_or(table)),
+        "EXEC" | "EXECUTE" => Some(tokens.after_assignment().unwrap_or(tokens)),
         _ => Some(tokens),
     };
     if let Some(table) = table {
@@ -85,10 +97,88 @@ pub fn push_summary(statement: &str, name: &mut String) {
     }
 }
 
+/// Gives the summaries of one query the same spelling: the verb in upper case, no name in upper case, and no schema of a tenant.
+pub fn normalize(name: &mut String) {
+    let (verb, tables) = name.split_at(name.bytes().position(|byte| byte == b' ').unwrap_or(name.len()));
+    let has_lower_case = |text: &str| text.bytes().any(|byte| byte.is_ascii_lowercase());
+    if !has_lower_case(verb) && !tables.bytes().any(|byte| byte == b'.' || byte.is_ascii_uppercase()) {
+        return;
+    }
+    let as_verb = |word| {
+        [VERBS_WITH_TABLES, PREPARING_VERBS, OTHER_VERBS].iter().find_map(|verbs| Token::Word(word).among(verbs))
+    };
+    let Some(verb) = as_verb(verb) else { return };
+    // What precedes the name of a procedure is often its package.
+    let is_procedure = matches!(verb, "CALL" | "EXEC" | "EXECUTE");
+    let mut normal = verb.to_owned();
+    for word in tables.split_ascii_whitespace() {
+        let table = if is_procedure { word } else { without_tenant(word) };
+        normal.push(' ');
+        let start = normal.len();
+        normal.push_str(table);
+        // A library's summary can have further keywords, as in `INSERT a SELECT b` and `CREATE TABLE a`.
+        if !has_lower_case(table) && as_verb(table).is_none() && VERBS_WITH_TABLES.contains(&verb) {
+            normal[start..].make_ascii_lowercase();
+        }
+    }
+    *name = normal;
+}
+
+fn without_tenant(name: &str) -> &str {
+    let Some((prefix, table)) = name.rsplit_once('.').filter(|(_, table)| !table.is_empty()) else { return name };
+    let start = prefix.rfind('.').map_or(0, |dot| dot + 1);
+    if Token::Word(&prefix[start..]).among(BUILT_IN_SCHEMAS).is_some() { &name[start..] } else { table }
+}
+
+/// No statement begins with a minus sign, so two of them are a comment there in every dialect.
+fn after_leading_comments(statement: &str) -> &str {
+    let mut rest = statement.trim_ascii_start();
+    while rest.starts_with("--") {
+        rest = rest.split_once('\n').map_or("", |(_, next)| next.trim_ascii_start());
+    }
+    rest
+}
+
 impl<'a> Tokens<'a> {
-    /// Skips the parentheses of a union, and JDBC's `{? =`.
+    /// Skips the parentheses of a union, JDBC's `{? =`, and empty statements.
     fn first_word(&mut self) -> Option<Token<'a>> {
-        self.find(|token| !matches!(token, Token::Open | Token::Other))
+        self.find(|token| !matches!(token, Token::Open | Token::Other | Token::Semicolon))
+    }
+
+    /// Returns a verb and the position of the procedure in Oracle's `BEGIN a.b(…); END;`, and in ADO.NET's `a.b`.
+    fn procedure_without_verb(&self) -> Option<(&'static str, Tokens<'a>)> {
+        let mut rest = self.clone();
+        let first = rest.next()?;
+        if first.is("BEGIN") {
+            return rest.is_at_function().then_some(("CALL", rest));
+        }
+        let is_name = first.identifier().is_some() && rest.0.starts_with('.') && rest.nth(1)?.identifier().is_some();
+        (is_name && rest.0.trim_ascii().is_empty()).then(|| ("EXEC", self.clone()))
+    }
+
+    /// Returns the position of the query of a cursor, or of a change whose result `WITH` only selects. It is after the word `first`.
+    fn inner_statement(&self, first: Token<'a>) -> Option<Tokens<'a>> {
+        let mut rest = self.clone();
+        if first.is("DECLARE") {
+            let mut declaration = rest.by_ref().take_while(|token| *token != Token::Semicolon);
+            let is_cursor = declaration.any(|token| token.is("CURSOR")) && declaration.any(|token| token.is("FOR"));
+            return is_cursor.then_some(rest);
+        }
+        if first.is("WITH") && self.clone().main_verb() == Some("SELECT") {
+            while rest.any(|token| token == Token::Open) {
+                if rest.clone().next()?.among(&["INSERT", "UPDATE", "DELETE"]).is_some() && !rest.is_at_function() {
+                    return Some(rest);
+                }
+            }
+        }
+        None
+    }
+
+    /// Skips `@result =`.
+    fn after_assignment(&self) -> Option<Tokens<'a>> {
+        let mut rest = Tokens(self.0.trim_ascii_start().strip_prefix('@')?);
+        rest.next()?;
+        rest.0.trim_ascii_start().strip_prefix('=').map(Tokens)
     }
 
     /// Skips the common table expressions after `WITH`.
@@ -132,7 +222,7 @@ impl<'a> Tokens<'a> {
         let mut queries: u64 = 1;
         let mut depth = 0;
         let mut previous = Token::Other;
-        let mut of_subquery = None;
+        let [mut of_subquery, mut earlier] = [None, None];
         while let Some(token) = self.next() {
             depth += token.nesting();
             match token {
@@ -145,11 +235,15 @@ impl<'a> Tokens<'a> {
                     }
                     of_subquery.get_or_insert_with(|| self.clone());
                 }
+                // A derived table says more than a subquery among the columns.
+                _ if token.is("FROM") && depth == 0 && self.clone().next() == Some(Token::Open) => {
+                    earlier = earlier.or(of_subquery.take());
+                }
                 _ => {}
             }
             previous = token;
         }
-        of_subquery
+        of_subquery.or(earlier)
     }
 
     fn is_at_identifier(&self) -> bool {
@@ -309,6 +403,14 @@ mod tests {
             ),
             ("BEGIN; UPDATE OR REPLACE stock SET count = 1; COMMIT", "UPDATE stock"),
             ("BEGIN;", "BEGIN"),
+            ("WITH moved AS (UPDATE jobs SET a = 1 RETURNING *) SELECT * FROM moved", "UPDATE jobs"),
+            ("SELECT t.Id, (SELECT COUNT(*) FROM Items) FROM (SELECT Id FROM Orders) AS t", "SELECT Orders"),
+            ("BEGIN billing.close_day(:1); END;", "CALL billing.close_day"),
+            ("EXEC @rc = dbo.GetOpenOrders", "EXEC dbo.GetOpenOrders"),
+            ("dbo.GetOpenOrders", "EXEC dbo.GetOpenOrders"),
+            ("DECLARE c NO SCROLL CURSOR WITH HOLD FOR SELECT * FROM books", "SELECT books"),
+            (";WITH c AS (SELECT * FROM books) SELECT * FROM c", "SELECT books"),
+            ("--get book\nSELECT * FROM books", "SELECT books"),
             ("UPDATE TOP (10) [o] SET [o].[Paid] = 1 FROM [dbo].[Order Details] AS [o]", "UPDATE dbo.Order Details"),
             ("DELETE FROM [o] FROM [Orders] AS [o]", "DELETE Orders"),
             ("UPDATE orders SET paid = true FROM payments p", "UPDATE orders"),

@@ -1,13 +1,15 @@
 //! Explains a request by its descendants in the same export.
 //!
 //! Express records an exception only on the handler's span. A GraphQL server responds with status 200 if an operation has failed, and only
-//! the span of the operation or of a resolver shows the failure.
+//! the span of the operation or of a resolver shows the failure. So does Next.js if a page fails after its first part was sent.
 
 use super::failure::{bounded_message, is_generic};
 use super::server_key;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
+
+const OPERATION_PREFIXES: [&[u8]; 3] = [b"graphql.", b"gql.", b"render route ("];
 
 /// The parents and failures of an export's spans. Nothing passes to another app, whose readers may not see it.
 #[derive(Default)]
@@ -25,9 +27,14 @@ pub struct Causes {
     failed: BTreeSet<u64>,
 }
 
-/// Returns whether the name of a span, or the key of one of its attributes, belongs to GraphQL.
-pub fn is_graphql(name_or_key: &[u8]) -> bool {
-    name_or_key.starts_with(b"graphql.") || name_or_key.starts_with(b"gql.")
+/// Returns whether the name of a span, or the key of one of its attributes, shows an *operation*: work whose failure fails its request.
+pub fn is_operation(name_or_key: &[u8]) -> bool {
+    OPERATION_PREFIXES.iter().any(|prefix| name_or_key.starts_with(prefix))
+}
+
+/// Returns false if no span in these bytes is an [operation](is_operation).
+pub fn may_have_operations(bytes: &[u8]) -> bool {
+    OPERATION_PREFIXES.iter().any(|prefix| memchr::memmem::find(bytes, prefix).is_some())
 }
 
 impl Family {
@@ -44,7 +51,7 @@ impl Family {
         }
     }
 
-    /// Records that a span is a failed part of a GraphQL operation, which fails its request.
+    /// Records that a span is a failed operation, which fails its request.
     pub fn add_failed_operation(&mut self, app: &str, [trace, _, parent]: [&[u8]; 3]) {
         self.parents_of_failed_operations.push(server_key(app, trace, parent));
     }
@@ -78,7 +85,7 @@ impl Causes {
         self.messages.get(&server_key(app, trace, own)).map_or("", |message| message)
     }
 
-    /// Returns whether a GraphQL operation has failed within a span.
+    /// Returns whether an operation has failed within a span.
     pub fn has_failed_operation(&self, app: &str, [trace, own, _]: [&[u8]; 3]) -> bool {
         !self.failed.is_empty() && self.failed.contains(&server_key(app, trace, own))
     }

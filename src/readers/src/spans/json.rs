@@ -2,10 +2,11 @@
 //!
 //! Callers decide which spans are requests and how numbers are read, because files and requests have different rules for both.
 
-use super::{Exception, Kind, is_error_status, is_graphql, is_parent_remote};
+use super::{Exception, Kind, is_error_status, is_operation, is_parent_remote};
 use crate::json::scalar;
 use crate::json_members::{elements, entries};
 use std::borrow::Cow;
+use xxhash_rust::xxh3::xxh3_64;
 
 /// The fields of a span. Absent ones are empty.
 #[derive(Debug, Default)]
@@ -24,6 +25,8 @@ pub struct OtlpSpan<'a> {
     pub attributes: &'a str,
     /// The list of its links to other spans.
     pub links: &'a str,
+    /// The hash of the instrumentation scope, which names the library that has made the span.
+    pub scope: u64,
     flags: &'a str,
     status: &'a str,
     events: &'a str,
@@ -45,13 +48,13 @@ impl<'a> OtlpSpan<'a> {
         is_parent_remote(scalar(self.flags).parse().ok()?)
     }
 
-    /// Returns whether it is a failed part of a GraphQL operation that its service runs. `failure` is its [message](Self::failure).
+    /// Returns whether it is a failed operation that its service runs. `failure` is its [message](Self::failure).
     pub fn is_failed_operation(&self, failure: &str) -> bool {
         if (failure.is_empty() && !self.has_error_status()) || !Kind::is_own_work(self.kind_number()) {
             return false;
         }
-        let mut is_found = is_graphql(self.name.as_bytes());
-        for_each_attribute(self.attributes, |key, _| is_found |= is_graphql(key.as_bytes()));
+        let mut is_found = is_operation(self.name.as_bytes());
+        for_each_attribute(self.attributes, |key, _| is_found |= is_operation(key.as_bytes()));
         is_found
     }
 
@@ -84,7 +87,7 @@ impl<'a> OtlpSpan<'a> {
         Exception { kind: &kind, message: &message, stack_trace: &stack_trace }.describe(&status)
     }
 
-    fn parse(object: &'a str) -> Option<OtlpSpan<'a>> {
+    fn parse(object: &'a str, scope: u64) -> Option<OtlpSpan<'a>> {
         let names = [
             "name",
             "kind",
@@ -102,13 +105,29 @@ impl<'a> OtlpSpan<'a> {
         ];
         let [texts @ .., start, end, attributes, status, events, links, flags] = checked_fields(object, names)?;
         let [name, kind, trace_state, ids @ ..] = texts.map(scalar);
-        Some(OtlpSpan { name, kind, ids, trace_state, times: [start, end], attributes, links, flags, status, events })
+        Some(OtlpSpan {
+            name,
+            kind,
+            ids,
+            trace_state,
+            times: [start, end],
+            attributes,
+            links,
+            scope,
+            flags,
+            status,
+            events,
+        })
     }
 }
 
 /// Calls `each` for every span in a list of scopes, with `None` for a span that is not an object.
 pub fn for_each_span<'a>(scopes: &'a str, mut each: impl FnMut(Option<OtlpSpan<'a>>)) {
-    elements(scopes, &mut |scope| elements(fields(scope, ["spans"])[0], &mut |span| each(OtlpSpan::parse(span))));
+    elements(scopes, &mut |scope_spans| {
+        let [scope, spans] = fields(scope_spans, ["scope", "spans"]);
+        let scope = xxh3_64(scope.as_bytes());
+        elements(spans, &mut |span| each(OtlpSpan::parse(span, scope)));
+    });
 }
 
 /// Calls `each` with the key of every attribute, and the JSON of its string, integer, boolean and double. Absent values are empty.

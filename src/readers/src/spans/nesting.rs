@@ -5,7 +5,12 @@
 //! | The invocation of a function | Any | The inner one, which has the route and the status | Yes |
 //! | A consumer span that does not process messages itself | Consumer | The inner one | Yes |
 //! | A consumer span that does, such as that of a batch | Another such span, which begins before the outer one ends | The outer one | Yes |
-//! | Any other server span | Server | The outer one | No, because it has the response that the client got |
+//! | An HTTP span without a route | A page | The inner one, which has the route | Yes |
+//! | An HTTP span without a route | A server span that begins after the outer one has ended | The inner one | No |
+//! | Any other server span | A server span that begins before the outer one ends | The outer one | No, because it has the client's response |
+//!
+//! A *page* is a server span of Next.js. Its parent is often the span of the middleware, which never counts, and can be in an earlier
+//! export. So a page also finds the span around it by the trace and the path that they share.
 //!
 //! The spans may come in any order. So each span first leaves *marks*, and later looks for those that concern it.
 
@@ -20,6 +25,8 @@ pub struct Nesting {
     pub own: u64,
     /// The key of its parent.
     pub parent: Option<u64>,
+    /// The key of its trace and its path.
+    exchange: Option<u64>,
     kind: Kind,
     role: Role,
     has_failed: bool,
@@ -36,8 +43,12 @@ enum Role {
     Invocation,
     Receipt,
     Work,
-    /// It does not count, and so replaces nothing.
+    /// Work for an HTTP request whose route the span does not know.
+    Unrouted,
+    Page,
+    /// These two do not count, and so replace nothing.
     Poll,
+    Middleware,
 }
 
 /// What a mark says about the span with its key.
@@ -48,6 +59,10 @@ enum Mark {
     /// It has failed, and a child of this kind would replace it.
     FailsChild(Kind),
     HasFailedMessage,
+    ReplacesPage,
+    HasPage,
+    /// It is unrouted. This mark has the key of its parent instead of a time.
+    HasParent,
 }
 
 impl Nesting {
@@ -60,21 +75,30 @@ impl Nesting {
         Some((server_key(service, trace, own), parent))
     }
 
-    /// Describes the span with these [keys](Nesting::keys).
+    /// Describes a span that has [keys](Nesting::keys).
     pub fn new(
-        (own, parent): (u64, Option<u64>),
         kind: Kind,
+        service: &str,
+        ids: [&[u8]; 3],
         name: &str,
         attributes: &Attributes<'_>,
         times: [u64; 2],
-    ) -> Nesting {
+    ) -> Option<Nesting> {
+        let (own, parent) = Nesting::keys(kind, service, ids)?;
+        let (method, route, status) = attributes.http();
         let role = match kind {
             _ if is_queue_poll(kind, name, attributes) => Role::Poll,
             Kind::Consumer if matches!(attributes.operation, "" | "receive") => Role::Receipt,
             Kind::Server if attributes.is_invocation => Role::Invocation,
+            // With another status, the middleware has responded itself.
+            Kind::Server if attributes.is_of_middleware && status < Some(300) => Role::Middleware,
+            Kind::Server if attributes.is_of_next && !attributes.is_of_middleware => Role::Page,
+            Kind::Server if route.is_empty() && !method.is_empty() => Role::Unrouted,
             _ => Role::Work,
         };
-        Nesting { own, parent, kind, role, has_failed: attributes.request("").has_failed, times }
+        let path = attributes.path.split('?').next().filter(|path| !path.is_empty() && kind == Kind::Server);
+        let exchange = path.map(|path| server_key(service, ids[0], path.as_bytes()));
+        Some(Nesting { own, parent, exchange, kind, role, has_failed: attributes.request("").has_failed, times })
     }
 
     /// Returns whether no mark can concern the span.
@@ -85,32 +109,44 @@ impl Nesting {
 
 impl Marks {
     /// The most marks that one span leaves.
-    pub const OF_SPAN_MAX: usize = 4;
+    pub const OF_SPAN_MAX: usize = 5;
 
     /// Adds the marks of a span, and calls `each` with those that are new.
     pub fn add(&mut self, span: Nesting, mut each: impl FnMut(u64)) {
         let [start, end] = span.times;
-        let mut add = |mark: Mark, key: u64, time: u64| {
-            self.0.entry(mark.on(key)).or_insert_with_key(|mark| {
-                each(*mark);
-                time
-            });
+        let mut add = |mark: Mark, keys: &[Option<u64>], value: u64| {
+            for key in keys.iter().flatten() {
+                self.0.entry(mark.on(*key)).or_insert_with_key(|mark| {
+                    each(*mark);
+                    value
+                });
+            }
         };
+        let own = Some(span.own);
         match span.role {
             Role::Poll => return,
-            Role::Work => add(Mark::IsWork(span.kind), span.own, end),
+            // An invocation around it is replaced by the page that follows.
+            Role::Middleware => return add(Mark::HasChild(span.kind), &[span.parent], start),
+            Role::Work if span.kind == Kind::Server => add(Mark::ReplacesPage, &[own, span.exchange], end),
+            Role::Work if span.has_failed => add(Mark::HasFailedMessage, &[span.parent], start),
+            Role::Page => {
+                add(Mark::ReplacesPage, &[own], end);
+                add(Mark::HasPage, &[span.parent, span.exchange], start);
+            }
+            Role::Unrouted => {
+                span.parent.into_iter().for_each(|parent| add(Mark::HasParent, &[own], parent));
+                add(Mark::FailsChild(Kind::Server), &[span.exchange.filter(|_| span.has_failed)], end);
+            }
             Role::Invocation | Role::Receipt if span.has_failed => {
-                add(Mark::FailsChild(Kind::Consumer), span.own, end);
-                add(Mark::FailsChild(span.kind), span.own, end);
+                add(Mark::FailsChild(Kind::Consumer), &[own], end);
+                add(Mark::FailsChild(span.kind), &[own], end);
             }
-            Role::Invocation | Role::Receipt => {}
+            Role::Work | Role::Invocation | Role::Receipt => {}
         }
-        if let Some(parent) = span.parent {
-            add(Mark::HasChild(span.kind), parent, start);
-            if span.has_failed && span.kind == Kind::Consumer && span.role == Role::Work {
-                add(Mark::HasFailedMessage, parent, start);
-            }
+        if !matches!(span.role, Role::Invocation | Role::Receipt) {
+            add(Mark::IsWork(span.kind), &[own], end);
         }
+        add(Mark::HasChild(span.kind), &[span.parent], start);
     }
 
     /// Forgets a mark.
@@ -121,9 +157,14 @@ impl Marks {
     /// Returns why a span is left out for another one.
     pub fn left_out(&self, span: Nesting) -> Option<LeftOut> {
         let has_child = |kind: Kind| self.time(Mark::HasChild(kind), Some(span.own)).is_some();
+        let has = |mark: Mark, key: Option<u64>| self.time(mark, key).or(self.time(mark, span.exchange)).is_some();
+        let precedes_child = || self.time(Mark::HasChild(Kind::Server), Some(span.own)) > Some(span.times[1]);
         match (span.role, self.time(Mark::IsWork(span.kind), span.parent)) {
             (Role::Poll, _) => None,
-            (_, Some(_)) if span.kind == Kind::Server => Some(LeftOut::NestedSpan),
+            (Role::Middleware, _) => Some(LeftOut::PartialSpan),
+            (Role::Page, _) => has(Mark::ReplacesPage, span.parent).then_some(LeftOut::PartialSpan),
+            (_, Some(_)) if span.kind == Kind::Server && self.is_within_server(span) => Some(LeftOut::NestedSpan),
+            (Role::Unrouted, _) if has(Mark::HasPage, Some(span.own)) || precedes_child() => Some(LeftOut::PartialSpan),
             // A context that leaks makes each message a child of the one before.
             (Role::Work, Some(outer_end)) if span.times[0] < outer_end => Some(LeftOut::NestedMessage),
             (Role::Invocation, _) if has_child(Kind::Server) || has_child(Kind::Consumer) => Some(LeftOut::Invocation),
@@ -138,6 +179,18 @@ impl Marks {
             || self.time(Mark::HasFailedMessage, Some(span.own)).is_some_and(|start| start < span.times[1]);
         self.time(Mark::FailsChild(span.kind), span.parent).is_some()
             || (span.kind == Kind::Consumer && has_failed_message())
+            || (span.role == Role::Page && self.fails_page(span))
+    }
+
+    /// A retry has the same trace and path, but begins after the failed attempt has ended.
+    fn fails_page(&self, span: Nesting) -> bool {
+        self.time(Mark::FailsChild(Kind::Server), span.exchange) > Some(span.times[0])
+    }
+
+    /// Returns whether a server span begins before the end of its parent, or of the span around an unrouted parent.
+    fn is_within_server(&self, span: Nesting) -> bool {
+        let outer = [span.parent, self.time(Mark::HasParent, span.parent)];
+        outer.into_iter().any(|key| self.time(Mark::IsWork(Kind::Server), key) >= Some(span.times[0]))
     }
 
     fn time(&self, mark: Mark, key: Option<u64>) -> Option<u64> {
@@ -153,6 +206,9 @@ impl Mark {
             Mark::HasChild(kind) => 4 * kind as u64 + 1,
             Mark::FailsChild(kind) => 4 * kind as u64 + 2,
             Mark::HasFailedMessage => 3,
+            Mark::ReplacesPage => 12,
+            Mark::HasPage => 13,
+            Mark::HasParent => 14,
         })
     }
 }

@@ -96,16 +96,23 @@ impl SettingsStore for Adapter {
     fn current(&self) -> SettingsView {
         // The revision is read first, so that a request based on this view cannot undo a change in between.
         let expiry = self.0.expiry();
-        SettingsView { expiry, window: self.0.window(), minutes: self.0.minutes(), labels: None, events: None }
+        SettingsView {
+            expiry,
+            window: self.0.window(),
+            minutes: self.0.minutes(),
+            labels: None,
+            events: None,
+            severity_by_harm: None,
+        }
     }
 
     async fn change(&self, edit: &SettingsEdit, base: Option<u64>) -> Result<SettingsView, CommandError> {
-        let SettingsEdit { retention, window, minutes, labels, events } = edit;
-        if !labels.is_empty() || !events.is_empty() {
-            return Err(CommandError::Unavailable("this node cannot store labels or exemplars".to_owned()));
+        let SettingsEdit { retention, window, minutes, labels, events, severity_by_harm } = edit;
+        if !labels.is_empty() || !events.is_empty() || severity_by_harm.is_some() {
+            return Err(CommandError::Unavailable("this node cannot store labels, exemplars or incidents".to_owned()));
         }
         let (revision, window, minutes) = self.0.set_with_minutes(retention, *window, *minutes, base).await?;
         let expiry = Expiry { revision, retention: retention.clone(), ..self.0.expiry() };
-        Ok(SettingsView { expiry, window, minutes: Some(minutes), labels: None, events: None })
+        Ok(SettingsView { expiry, window, minutes: Some(minutes), labels: None, events: None, severity_by_harm: None })
     }
 }

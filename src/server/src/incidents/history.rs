@@ -8,7 +8,7 @@ use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, Uri};
 use hourmark_api::IncidentList;
-use hourmark_detect::{Ending, Incident, IncidentId, IncidentView};
+use hourmark_detect::{Ending, Incident, IncidentId, IncidentView, KeyScope};
 use hourmark_incidents::{Error, Incidents};
 use hourmark_model::domain::Resolution;
 use hourmark_query::request::parse_limit;
@@ -162,7 +162,8 @@ pub async fn acknowledge_incident(
     let page = visible(&state, &caller, id)?.page_id();
     let members = state.incidents().filter(|incident| incident.page_id() == page && is_visible(incident, &caller));
     let ids: Vec<IncidentId> = members.map(|incident| incident.id).collect();
-    incidents.acknowledge(&ids, who(&headers, caller.0.key_name())).await?;
+    let scope = caller.0.scope().map(|scope| KeyScope::of(&scope.texts())).unwrap_or_default();
+    incidents.acknowledge(&ids, who(&headers, caller.0.key_name()), scope).await?;
     find(&incidents, &caller, id)
 }
 

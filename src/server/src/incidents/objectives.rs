@@ -12,7 +12,7 @@ use axum::http::{HeaderMap, Uri};
 use hourmark_api::{ErrorBudget, ObjectiveDefinition, ObjectiveList, ObjectiveStatus};
 use hourmark_detect::{Objective, ObjectiveTarget};
 use hourmark_incidents::{Apps, Incidents};
-use hourmark_model::domain::{AppId, Hour, Minute, NS_PER_MS, ResponseTime, Route};
+use hourmark_model::domain::{AppId, Hour, Label, LabelName, Minute, NS_PER_MS, ResponseTime, Route};
 use hourmark_query::Query;
 use hourmark_query::request::Consistency;
 use hourmark_query::scan::EventFilter;
@@ -42,6 +42,9 @@ struct Removal {
     /// The objective's route, if it has one.
     #[serde(default, deserialize_with = "keep_empty")]
     route: Option<String>,
+    /// The objective's environment, if it has one.
+    #[serde(default, deserialize_with = "keep_empty")]
+    environment: Option<String>,
 }
 
 /// Lists the objectives.
@@ -80,7 +83,7 @@ struct Strict {
 
 /// Sets an objective.
 ///
-/// It replaces the objective with the same app or prefix and the same route.
+/// It replaces the objective with the same app or prefix and the same route or environment.
 #[utoipa::path(put, path = "/v1/objectives", tag = "incidents", request_body = ObjectiveDefinition, responses(
     (status = 200, description = "All objectives", body = ObjectiveList),
     (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
@@ -126,7 +129,7 @@ pub async fn remove_objective(
 ) -> Result<Json<ObjectiveList>, Problem> {
     let given: Removal = read_parameters(&uri)?;
     let apps = apps(given.app_id, given.prefix)?;
-    let target = target(&apps, given.route.as_deref())?;
+    let target = target(&apps, given.route.as_deref(), given.environment.as_deref())?;
     audit.begin(&format!("remove an objective of {}", audited(&apps)), false).await?;
     incidents.remove_objective(&target).await?;
     Ok(list(&incidents, &caller))
@@ -143,14 +146,22 @@ pub fn checked(given: ObjectiveDefinition) -> Result<(Apps, Objective), Problem>
     if below.is_some_and(|below| below.0 == 0 || below > ResponseTime::MAX) {
         return Err(Problem::bad_parameter("below_ms", "must be a response time above 0"));
     }
-    let objective = Objective { target: target(&apps, given.route.as_deref())?, percent, below };
+    let objective =
+        Objective { target: target(&apps, given.route.as_deref(), given.environment.as_deref())?, percent, below };
     Ok((apps, objective))
 }
 
-fn target(apps: &Apps, route: Option<&str>) -> Result<ObjectiveTarget, Problem> {
+fn target(apps: &Apps, route: Option<&str>, environment: Option<&str>) -> Result<ObjectiveTarget, Problem> {
+    if route.is_some() && environment.is_some() {
+        let why = "cannot be combined with a route, because routes are not stored by environment; \
+                   `hourmark settings --split-environments on` makes each environment an app of its own";
+        return Err(Problem::bad_parameter("environment", why));
+    }
+    let label = environment.map(|value| Label::new(LabelName::ENVIRONMENT, value)).transpose();
+    let environment = label.map_err(|error| Problem::bad_parameter("environment", error))?.map(|label| label.value);
     let invalid = || Problem::bad_parameter("route", "must be the name of a route, such as GET /cart");
     let route = route.map(|name| Route::new(name).ok_or_else(invalid)).transpose()?;
-    Ok(ObjectiveTarget { app: apps.text.clone(), is_prefix: apps.is_prefix, route })
+    Ok(ObjectiveTarget { app: apps.text.clone(), is_prefix: apps.is_prefix, route, environment })
 }
 
 /// Lists the objectives that can apply to an app of the key.
@@ -171,6 +182,7 @@ fn status(objective: &Objective, budget: Option<ErrorBudget>) -> ObjectiveStatus
         app_id: (!target.is_prefix).then(|| target.app.clone()),
         prefix: target.is_prefix.then(|| target.app.clone()),
         route: target.route.as_ref().map(ToString::to_string),
+        environment: target.environment.as_ref().map(ToString::to_string),
         objective: objective.percent,
         below_ms: objective.below.map(ResponseTime::as_ms),
     };
@@ -179,7 +191,7 @@ fn status(objective: &Objective, budget: Option<ErrorBudget>) -> ObjectiveStatus
 
 async fn budget(query: &Query, app: &AppId, objective: &Objective, now: Hour) -> Result<ErrorBudget, Problem> {
     let period = Minute::of(Hour(now.0.saturating_sub(BUDGET_DAYS * 24)))..Minute::all_of(now).end;
-    let filter = EventFilter { route: objective.target.route.clone(), ..EventFilter::default() };
+    let filter = EventFilter { route: objective.target.route.clone(), label: objective.target.label(), outcome: None };
     let found = query.summary(app, period, &filter, &Consistency::Linearizable).await;
     let (summary, _) = found.map_err(|error| to_problem(&error))?;
     let count = summary.rollup.count();

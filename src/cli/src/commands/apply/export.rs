@@ -25,6 +25,7 @@ pub async fn text(client: &Client) -> Result<String, Failure> {
             ("app_id", one.app_id.map(Value::from)),
             ("prefix", one.prefix.map(Value::from)),
             ("route", one.route.map(Value::from)),
+            ("environment", one.environment.map(Value::from)),
             ("objective", Some(one.objective.into())),
             ("below_ms", one.below_ms.map(Value::from)),
         ];

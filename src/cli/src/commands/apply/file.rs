@@ -62,6 +62,7 @@ struct Objective {
     app_id: Option<String>,
     prefix: Option<String>,
     route: Option<String>,
+    environment: Option<String>,
     objective: f64,
     below_ms: Option<f64>,
 }
@@ -131,7 +132,7 @@ impl File {
                 to,
             });
         }
-        for (index, Objective { app_id, prefix, route, objective, below_ms }) in
+        for (index, Objective { app_id, prefix, route, environment, objective, below_ms }) in
             self.content.objectives.iter().cloned().enumerate()
         {
             // JSON would turn these into null.
@@ -145,7 +146,7 @@ impl File {
                     "the objective must be a percentage above 1, such as 99.9",
                 ));
             }
-            request.objectives.push(ObjectiveDefinition { app_id, prefix, route, objective, below_ms });
+            request.objectives.push(ObjectiveDefinition { app_id, prefix, route, environment, objective, below_ms });
         }
         request.links.extend(self.content.links.iter().cloned().map(|NamedUrl { name, url }| Link { name, url }));
         Ok(request)

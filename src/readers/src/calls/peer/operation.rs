@@ -1,7 +1,7 @@
 //! Names what a database call or a remote procedure call asks for, without any of its values.
 
 use super::Peer;
-use crate::calls::statement::push_summary;
+use crate::calls::statement::{normalize, push_summary};
 use hourmark_model::domain::{LabelValue, ROUTE_BYTES_MAX};
 
 /// The statements of these databases are a command and its arguments.
@@ -17,7 +17,9 @@ impl Peer<'_> {
     /// Replaces `name` by that of the operation, which is a valid label value or empty.
     pub fn write_operation(&self, name: &mut String) {
         name.clear();
-        if self.is_database() || !self.summary.is_empty() {
+        if self.is_model() {
+            name.push_str(self.model.join(" ").trim_ascii());
+        } else if self.is_database() || !self.summary.is_empty() || !self.data_source.is_empty() {
             self.push_query(name);
             if name.bytes().filter(u8::is_ascii_digit).count() >= ID_DIGITS_MIN {
                 *name = without_ids(name);
@@ -47,19 +49,28 @@ impl Peer<'_> {
             name.extend(command.filter(|word| word.bytes().all(|byte| byte.is_ascii_alphabetic() || byte == b'.')));
             return name.make_ascii_uppercase();
         }
+        let is_sql = !DOCUMENT_DATABASES.contains(&kind);
+        // PyMongo's statement is the command, which values can follow.
+        let command = || statement.split(' ').next().filter(|word| kind == "mongodb" && is_word(word));
         // Nothing stops a client from putting a whole statement where a name belongs.
-        if is_name(self.summary) && !has_clause(self.summary) {
-            return name.push_str(self.summary);
-        }
-        let operation = Some(operation).filter(|operation| is_name(operation) && !has_clause(operation));
-        if let Some(operation) = operation.filter(|_| is_name(self.collection)) {
-            return name.extend([operation, " ", self.collection]);
-        }
-        if !DOCUMENT_DATABASES.contains(&kind) {
+        let is_plain = |text: &&str| is_name(text) && !has_clause(text);
+        let operation = Some(operation).filter(is_plain).or_else(command);
+        if is_plain(&self.summary) {
+            name.push_str(self.summary);
+            // A name that a client has chosen in JSON stays as it is.
+            if !self.is_database() {
+                return;
+            }
+        } else if let Some(operation) = operation.filter(|_| is_name(self.collection)) {
+            name.extend([operation, " ", self.collection]);
+        } else if is_sql {
             push_summary(if statement.is_empty() { self.summary } else { statement }, name);
         }
         if name.is_empty() {
             name.extend(operation);
+        }
+        if is_sql {
+            normalize(name);
         }
     }
 }
@@ -70,19 +81,27 @@ fn is_name(text: &str) -> bool {
     !text.is_empty() && text.chars().all(is_allowed)
 }
 
+fn is_word(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphabetic())
+}
+
 fn has_clause(text: &str) -> bool {
     text.split(' ').skip(1).any(|word| ["FROM", "INTO", "WHERE"].iter().any(|clause| clause.eq_ignore_ascii_case(word)))
 }
 
-/// Turns `tenant_4821.orders_2026_11` into `tenant_{id}.orders_{id}_{id}`.
+/// Turns `orders_2026_11` into `orders_{id}_{id}`.
 fn without_ids(name: &str) -> String {
+    let is_hex = |part: &str| part.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let is_of_uuid = |part: &str| matches!(part.len(), 4 | 8 | 12) && is_hex(part);
+    let has_uuid = name.split(|letter: char| !letter.is_alphanumeric()).filter(|part| is_of_uuid(part)).count() >= 5;
     let mut result = String::new();
     for piece in name.split_inclusive(|letter: char| !letter.is_alphanumeric()) {
         let part = piece.trim_end_matches(|letter: char| !letter.is_alphanumeric());
         match part.find(|letter: char| letter.is_ascii_digit()) {
+            _ if has_uuid && is_of_uuid(part) => result.extend(["{id}", &piece[part.len()..]]),
+            _ if matches!(part, "i18n" | "l10n" | "a11y") => result.push_str(piece),
             Some(first) if part.bytes().filter(u8::is_ascii_digit).count() >= ID_DIGITS_MIN => {
-                let is_hex = part.bytes().all(|byte| byte.is_ascii_hexdigit());
-                result.extend([if is_hex { "" } else { &part[..first] }, "{id}", &piece[part.len()..]]);
+                result.extend([if is_hex(part) { "" } else { &part[..first] }, "{id}", &piece[part.len()..]]);
             }
             _ => result.push_str(piece),
         }
@@ -93,6 +112,7 @@ fn without_ids(name: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::spans::{AttributeSink, Key};
 
     #[test]
     fn operations_come_from_the_best_attribute_and_have_no_values() {
@@ -105,7 +125,19 @@ mod tests {
             ("db.system=mongodb|db.operation=ping|db.statement={\"ping\": \"secret\"}", "ping"),
             ("db.system=mongodb|db.statement={\"find\": \"secret\"}", ""),
             ("db.system=postgresql|db.operation=SELECT|db.statement=SELECT * FROM orders", "SELECT orders"),
-            ("db.system=postgresql|db.statement=DELETE FROM t_4821.oauth2_2026_a3f9", "DELETE t_{id}.oauth2_{id}_{id}"),
+            ("db.system=postgresql|db.statement=DELETE FROM t_4821.oauth2_2026_a3f9", "DELETE oauth2_{id}_{id}"),
+            (
+                "db.system=mysql|db.statement=SELECT * FROM a_5642ef87_2d3b_48b5_acce_c8fd4b0c69c0",
+                "SELECT a_{id}_{id}_{id}_{id}_{id}",
+            ),
+            ("db.system=mysql|db.statement=SELECT * FROM i18n_texts", "SELECT i18n_texts"),
+            ("db.system=mysql|db.operation=select|db.sql.table=redfox.books", "SELECT books"),
+            ("db.system=mysql|db.query.summary=Select redfox.BOOKS", "SELECT books"),
+            ("db.system=mssql|db.statement=SELECT * FROM redfox.dbo.Orders", "SELECT dbo.Orders"),
+            ("db.system=oracle|db.statement=CALL billing.close_day()", "CALL billing.close_day"),
+            ("db.system=mongodb|db.statement=update {'a': 'secret'}|db.mongodb.collection=fs.files", "update fs.files"),
+            ("peer.service=cart|db.query.summary=update cart.items", "update cart.items"),
+            ("gen_ai.system=openai|gen_ai.operation.name=chat|gen_ai.request.model=large-2026", "chat large-2026"),
             ("db.system=postgresql|db.statement=SELECT * FROM shard017", "SELECT shard{id}"),
             ("db.system=redis|db.statement=set session secret", "SET"),
             ("db.system=redis|db.operation=GET secret", "GET"),
@@ -120,8 +152,7 @@ mod tests {
         ] {
             let mut peer = Peer::default();
             for (key, value) in attributes.split('|').filter_map(|pair| pair.split_once('=')) {
-                assert!(Peer::may_read(key.as_bytes()), "{key}");
-                peer.set_text(key, value);
+                peer.text(Key::of(key.as_bytes()).expect(key), value);
             }
             peer.write_operation(&mut name);
             assert_eq!(name, operation, "{attributes}");

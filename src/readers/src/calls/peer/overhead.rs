@@ -65,12 +65,16 @@ impl Peer<'_> {
         if self.operations.contains(&"create") || self.is_overhead(span_name) {
             return false;
         }
-        if self.is_http || has_any(&[self.rpc_service, self.rpc_method]) || self.is_queue() {
+        if self.is_http || has_any(&[self.rpc_service, self.rpc_method]) || self.is_queue() || self.is_model() {
             return true;
+        }
+        // The other spans of a data source hold a connection or read rows.
+        if !self.data_source.is_empty() && !self.is_database() {
+            return has_failed || !self.statement().is_empty();
         }
         let last_word = span_name.rsplit(['.', '-', ' ']).next().unwrap_or_default();
         let is_preparation = span_name.starts_with("dns.")
-            || span_name == "sql.rows"
+            || matches!(span_name, "sql.rows" | "sql.conn.prepare")
             || ["connect", "dial", "acquire", "getConnection", "reset_session"]
                 .iter()
                 .any(|word| word.eq_ignore_ascii_case(last_word));

@@ -7,12 +7,14 @@ use crate::spans::{Marks, Nesting};
 use std::collections::VecDeque;
 
 /// The fields that mark the lines of spans that are left out. The first two are those of release 0.3.0.
-pub const LEFT_OUT_FIELDS: [(&str, LeftOut); 5] = [
+pub const LEFT_OUT_FIELDS: [(&str, LeftOut); 7] = [
     ("span.is_nested", LeftOut::NestedSpan),
     ("span.is_poll", LeftOut::QueuePoll),
     ("span.is_nested_message", LeftOut::NestedMessage),
     ("span.is_invocation", LeftOut::Invocation),
     ("span.is_background_call", LeftOut::BackgroundCall),
+    ("span.is_partial", LeftOut::PartialSpan),
+    ("span.is_setup", LeftOut::SetupSpan),
 ];
 
 /// The field that says whether a span has failed.

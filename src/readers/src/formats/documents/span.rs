@@ -4,7 +4,10 @@ use super::queue::{ERROR_FIELD, LEFT_OUT_FIELDS, Queue, field_of, leave_out};
 use crate::json::scalar;
 use crate::left_out::LeftOut;
 use crate::optional::OptionalField;
-use crate::spans::{Attributes, Kind, Nesting, StandardLabels, UNKNOWN_SERVICE, bounded_message, is_queue_poll};
+use crate::spans::{
+    Attributes, Key, Kind, Nesting, StandardLabels, UNKNOWN_SERVICE, bounded_message, is_queue_poll, is_setup,
+    set_exception,
+};
 use crate::stages::{HELD_BYTES_MAX, put_json_string};
 use hourmark_model::domain::{APP_ID_BYTES_MAX, RouteKind, Weight};
 use std::borrow::Cow;
@@ -81,6 +84,7 @@ pub struct Span<'a> {
     pub start: Option<i128>,
     pub duration: Option<i128>,
     pub has_error_status: bool,
+    pub has_exception: bool,
     /// What its status or its events say about a failure.
     pub failure: String,
     /// What those of its nearest descendant say, if that is known.
@@ -101,17 +105,17 @@ impl Span<'_> {
         }
     }
 
-    /// Other root spans count, because those of a load generator are its requests.
-    fn is_background_call(&self) -> bool {
-        let names_system = |key: &str| matches!(key, "db.system" | "db.system.name" | "messaging.system");
-        self.kind == Kind::Other && self.attributes.iter().any(|(key, _)| names_system(key))
+    /// Returns why a span without a parent is no request. Most of them count, because those of a load generator are its requests.
+    fn left_out_as_root(&self, attributes: &Attributes<'_>) -> Option<LeftOut> {
+        let names_system = |key: &str| matches!(Key::of(key.as_bytes()), Some(Key::Database | Key::Broker));
+        match self.kind {
+            Kind::Other if self.attributes.iter().any(|(key, _)| names_system(key)) => Some(LeftOut::BackgroundCall),
+            Kind::Other if is_setup(&self.name, attributes) => Some(LeftOut::SetupSpan),
+            _ => None,
+        }
     }
 
-    /// Adds its line to the queue.
-    pub fn write(&self, names: Names, queue: &mut Queue, out: &mut Vec<u8>) {
-        if out.len() > HELD_BYTES_MAX {
-            return;
-        }
+    fn read_attributes(&self) -> Attributes<'_> {
         let mut attributes = Attributes::default();
         for (key, value) in &self.attributes {
             attributes.set_text(key, value);
@@ -119,16 +123,29 @@ impl Span<'_> {
         if self.has_error_status {
             attributes.set_failed();
         }
+        if self.has_exception {
+            set_exception(&mut attributes);
+        }
         if !self.ids[2].is_empty() {
             attributes.set_parent(self.is_parent_remote);
         }
+        attributes
+    }
+
+    /// Adds its line to the queue.
+    pub fn write(&self, names: Names, queue: &mut Queue, out: &mut Vec<u8>) {
+        if out.len() > HELD_BYTES_MAX {
+            return;
+        }
+        let attributes = self.read_attributes();
         let (request, route_kind) = attributes.request_and_kind(&self.name);
         let number = |number: Option<i128>| number.map_or(String::new(), |number| number.to_string());
         let [route, method, status, error, labels, trace_id, message] = OPTIONAL_FIELDS.map(|(_, name)| name);
         let route_name = request.route.concat();
         let template = (route_kind == RouteKind::Template).then_some((TEMPLATE_FIELD, "true"));
-        // The route of release 0.3.0 may have been shorter.
-        let is_route_counted = !attributes.has_new_route();
+        // An earlier release may have written a shorter route, or a shorter method, status and error too.
+        let is_new = attributes.has_new_request(&self.name);
+        let is_route_counted = !is_new && !attributes.has_new_route();
         let routes = [(route, route_name.as_str())].into_iter().chain(template);
         let own: [(&str, &str); 7] = [
             (names.app, &self.service.name),
@@ -150,7 +167,8 @@ impl Span<'_> {
                 && LEFT_OUT_FIELDS.iter().all(|(name, _)| name != key)
         });
         let mut line = Vec::with_capacity(512);
-        let counted = own.into_iter().chain(routes.clone().filter(|_| is_route_counted));
+        let (counted, corrected) = own.split_at(if is_new { 4 } else { own.len() });
+        let counted = counted.iter().copied().chain(routes.clone().filter(|_| is_route_counted));
         put_object(&mut line, counted.chain(weight).chain(poll).chain(others));
         if !self.service.labels.is_empty() {
             line.pop();
@@ -166,20 +184,22 @@ impl Span<'_> {
         let id = &self.ids[0][..self.ids[0].ceil_char_boundary(TRACE_ID_BYTES_MAX)];
         let error_message = bounded_message(&error_message);
         let uncounted = [(trace_id, id), (message, &*error_message)];
-        for (name, value) in uncounted.into_iter().chain(routes.filter(|_| !is_route_counted)) {
+        for (name, value) in
+            uncounted.into_iter().chain(corrected.iter().copied()).chain(routes.filter(|_| !is_route_counted))
+        {
             line.extend_from_slice(b"\t,");
             put_json_string(&mut line, name);
             line.push(b':');
             put_json_string(&mut line, value);
         }
         line.extend_from_slice(b"\t}");
-        if !is_poll && self.is_background_call() {
-            leave_out(&mut line, LeftOut::BackgroundCall);
+        if let Some(reason) = self.left_out_as_root(&attributes).filter(|_| !is_poll) {
+            leave_out(&mut line, reason);
         }
         let start = self.start.unwrap_or_default();
         let times = [start, start.saturating_add(self.duration.unwrap_or_default())].map(|time| time as u64);
-        let keys = Nesting::keys(self.kind, &self.service.name, self.ids.map(str::as_bytes));
-        queue.push(line, keys.map(|keys| Nesting::new(keys, self.kind, &self.name, &attributes, times)), out);
+        let ids = self.ids.map(str::as_bytes);
+        queue.push(line, Nesting::new(self.kind, &self.service.name, ids, &self.name, &attributes, times), out);
     }
 }
 

@@ -6,7 +6,7 @@ use crate::json::scalar;
 use crate::json_members::{elements, entries};
 use crate::sampling;
 use crate::spans::json::{OtlpSpan, fields, for_each_attribute, for_each_span};
-use crate::spans::{Causes, Family, Kind};
+use crate::spans::{Causes, Family, Kind, may_have_operations};
 use hourmark_model::domain::{EventTime, NS_PER_MS, ResponseTime};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -59,11 +59,10 @@ fn otlp_resource(resource: &str, scope_lists: [&str; 2], queue: &mut Queue, out:
     }
 }
 
-/// Finds the requests in which a GraphQL operation has failed. That takes another pass, so other services are spared it.
+/// Finds the requests in which an operation has failed. That takes another pass, so other services are spared it.
 fn failed_operations(scopes: &str, service: &str) -> Causes {
     let mut family = Family::default();
-    if ["\"graphql.", "\"gql."].iter().any(|start| memchr::memmem::find(scopes.as_bytes(), start.as_bytes()).is_some())
-    {
+    if may_have_operations(scopes.as_bytes()) {
         for_each_span(scopes, |span| {
             let span = span.unwrap_or_default();
             let failure = span.failure();
@@ -90,6 +89,7 @@ fn otlp_span(found: &OtlpSpan<'_>, service: &Service, causes: &Causes, queue: &m
     });
     let has_error_status = found.has_error_status() || causes.has_failed_operation(service.name(), found.id_bytes());
     let attributes = otlp_attributes(found.attributes);
+    let failure = found.failure();
     let span = Span {
         service,
         name: found.name.clone(),
@@ -99,7 +99,8 @@ fn otlp_span(found: &OtlpSpan<'_>, service: &Service, causes: &Causes, queue: &m
         duration,
         weight,
         has_error_status,
-        failure: found.failure(),
+        has_exception: !failure.is_empty(),
+        failure,
         failure_of_descendant: causes.message(service.name(), found.id_bytes()),
         is_parent_remote: found.is_parent_remote(),
         attributes,
@@ -126,9 +127,21 @@ pub fn zipkin(record: &str, queue: &mut Queue, out: &mut Vec<u8>) -> bool {
 }
 
 fn zipkin_span(span: &str, queue: &mut Queue, out: &mut Vec<u8>) -> bool {
-    let [name, kind, trace, own, parent, start, duration, endpoint, shared, tags] = fields(
+    let [name, kind, trace, own, parent, start, duration, endpoint, shared, tags, events] = fields(
         span,
-        ["name", "kind", "traceid", "id", "parentid", "timestamp", "duration", "localendpoint", "shared", "tags"],
+        [
+            "name",
+            "kind",
+            "traceid",
+            "id",
+            "parentid",
+            "timestamp",
+            "duration",
+            "localendpoint",
+            "shared",
+            "tags",
+            "annotations",
+        ],
     );
     if own.is_empty() {
         return false;
@@ -148,6 +161,7 @@ fn zipkin_span(span: &str, queue: &mut Queue, out: &mut Vec<u8>) -> bool {
         name: scalar(name),
         kind,
         ids: [&scalar(trace), &scalar(own), parent],
+        has_exception: has_exception(events),
         start: time(start),
         duration: integer(duration),
         is_parent_remote: None,
@@ -189,9 +203,20 @@ fn jaeger_tags(list: &str) -> Pairs<'_> {
 }
 
 fn jaeger_span(span: &str, services: &BTreeMap<String, Service>, queue: &mut Queue, out: &mut Vec<u8>) {
-    let [name, trace, own, references, start, duration, process_id, process, tags] = fields(
+    let [name, trace, own, references, start, duration, process_id, process, tags, events] = fields(
         span,
-        ["operationname", "traceid", "spanid", "references", "starttime", "duration", "processid", "process", "tags"],
+        [
+            "operationname",
+            "traceid",
+            "spanid",
+            "references",
+            "starttime",
+            "duration",
+            "processid",
+            "process",
+            "tags",
+            "logs",
+        ],
     );
     let attributes = jaeger_tags(tags);
     let kind = attributes.iter().find(|(key, _)| key == "span.kind");
@@ -215,6 +240,7 @@ fn jaeger_span(span: &str, services: &BTreeMap<String, Service>, queue: &mut Que
         name: scalar(name),
         kind,
         ids: [&scalar(trace), &scalar(own), &scalar(parent)],
+        has_exception: has_exception(events),
         start: time(start),
         duration: integer(duration),
         is_parent_remote: None,
@@ -225,6 +251,11 @@ fn jaeger_span(span: &str, services: &BTreeMap<String, Service>, queue: &mut Que
         attributes,
     };
     span.write(JAEGER, queue, out);
+}
+
+/// Each exporter to Zipkin writes an event as another text, but all keep the names of its attributes.
+fn has_exception(events: &str) -> bool {
+    events.contains("exception.type") || events.contains("exception.message")
 }
 
 /// A time of 0 is one that was not set.

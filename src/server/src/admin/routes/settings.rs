@@ -36,18 +36,20 @@ struct Parameters {
     minutes: Option<String>,
     labels: Option<String>,
     exemplars: Option<String>,
+    incidents: Option<String>,
 }
 
 /// Returns the retention and time resolution settings.
 ///
 /// `minute_retention` and `minute_disk_max` are included only with `minutes=true`, `instance_retention` and `split_environments`
 /// only with `labels=true`, and `error_messages`, `exemplar_disk_max`, `calls`, `event_retention` and `event_disk_max` only with
-/// `exemplars=true`, because older clients reject unknown fields.
+/// `exemplars=true`, because older clients reject unknown fields. Likewise, `severity_by_harm` needs `incidents=true`.
 #[utoipa::path(get, path = "/v1/settings", tag = "erase",
     params(
         ("minutes" = Option<bool>, Query, description = "Include the settings for minutes. They are still omitted until all nodes are upgraded"),
         ("labels" = Option<bool>, Query, description = "Include the settings for labels. They are still omitted until all nodes are upgraded"),
-        ("exemplars" = Option<bool>, Query, description = "Include the settings for exemplars, calls and retained events. They are still omitted until all nodes are upgraded")
+        ("exemplars" = Option<bool>, Query, description = "Include the settings for exemplars, calls and retained events. They are still omitted until all nodes are upgraded"),
+        ("incidents" = Option<bool>, Query, description = "Include the setting for incidents. It is still omitted until all nodes are upgraded")
     ),
     responses(
         (status = 200, description = "The settings that this node knows", body = AllSettings),
@@ -55,17 +57,19 @@ struct Parameters {
     )
 )]
 pub(super) async fn settings(State(parts): State<Parts>, uri: Uri) -> Result<Json<AllSettings>, Problem> {
-    let Parameters { minutes, labels, exemplars } = read_parameters(&uri)?;
+    let Parameters { minutes, labels, exemplars, incidents } = read_parameters(&uri)?;
+    let has_incidents = flag("incidents", incidents.as_deref())?;
     let has_minutes = flag("minutes", minutes.as_deref())?;
     let has_labels = flag("labels", labels.as_deref())?;
     let has_exemplars = flag("exemplars", exemplars.as_deref())?;
-    let SettingsView { expiry, window, minutes, labels, events } = parts.store.current();
+    let SettingsView { expiry, window, minutes, labels, events, severity_by_harm } = parts.store.current();
     Ok(Json(written(&SettingsView {
         expiry,
         window,
         minutes: minutes.filter(|_| has_minutes),
         labels: labels.filter(|_| has_labels),
         events: events.filter(|_| has_exemplars),
+        severity_by_harm: severity_by_harm.filter(|_| has_incidents),
     })))
 }
 
@@ -107,6 +111,7 @@ pub(super) async fn change_settings(
         minutes: minute_change(&wanted)?,
         labels: label_change(&wanted)?,
         events: event_change(&wanted)?,
+        severity_by_harm: wanted.severity_by_harm,
     };
     let current = parts.store.current();
     let must_scrub = !dry_run && turns_off_details(&edit.events, &current, wanted.revision);
@@ -136,7 +141,7 @@ fn turns_off_details(change: &EventChange, current: &SettingsView, base: Option<
 
 /// Describes a change for the audit log.
 fn described(wanted: &AllSettings, edited: &SettingsView) -> String {
-    let SettingsView { expiry: _, window, minutes, labels, events } = *edited;
+    let SettingsView { expiry: _, window, minutes, labels, events, severity_by_harm } = *edited;
     let by_prefix: String = wanted
         .retention_by_prefix
         .iter()
@@ -158,7 +163,7 @@ fn described(wanted: &AllSettings, edited: &SettingsView) -> String {
             what += &format!(", event retention {} within {}", event_retention(kept), size_text(kept.bytes_max));
         }
     }
-    what
+    what + severity_by_harm.map_or("", |is_on| if is_on { ", severity by harm" } else { ", severity by kind" })
 }
 
 fn retention(settings: &AllSettings) -> Result<Retention, Problem> {
@@ -236,7 +241,7 @@ fn hours(name: &str, text: &str) -> Result<Option<u32>, Problem> {
 }
 
 fn written(view: &SettingsView) -> AllSettings {
-    let SettingsView { ref expiry, window, minutes, labels, events } = *view;
+    let SettingsView { ref expiry, window, minutes, labels, events, severity_by_harm } = *view;
     let kept = events.and_then(|events| events.retention);
     let mut rules = expiry.retention.0.clone();
     AllSettings {
@@ -252,6 +257,7 @@ fn written(view: &SettingsView) -> AllSettings {
         calls: events.and_then(|events| events.calls),
         event_retention: kept.map(event_retention),
         event_disk_max: kept.map(|kept| size_text(kept.bytes_max)),
+        severity_by_harm,
         revision: Some(expiry.revision),
     }
 }

@@ -51,9 +51,8 @@ export function mixedEnvironmentsNotice(state, labels) {
   if (environments.length < 2 || filterOf(state)?.name === "environment") return undefined;
   const named = environments.slice(0, ENVIRONMENTS_NAMED_MAX).map(shortName).join(", ");
   return h(
-    "p.notice.warn",
+    "p.notice.plain",
     {},
-    icon("alert"),
     h(
       "span",
       {},

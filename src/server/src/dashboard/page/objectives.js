@@ -5,8 +5,9 @@ import { getOptional } from "./api.js";
 import { h } from "./components/dom.js";
 import { MINUTE } from "./components/format.js";
 import { errorBudget, storedBudget } from "./components/outcomes.js";
-import { card } from "./components/widgets.js";
-import { currentState, go, link } from "./state.js";
+import { card, dropdown } from "./components/widgets.js";
+import { nameChoices } from "./labels.js";
+import { currentState, filterOf, go, link } from "./state.js";
 
 /** @param {State} state @returns {Source<ObjectiveList | undefined>} */
 export function objectivesSource({ app }) {
@@ -24,16 +25,41 @@ export function objectiveOf(state) {
   return { slo: state.slo || "99", below: state.below || "1000" };
 }
 
+/** The form's environment is the view's filter, so that its budget counts the same requests. @param {State} state */
+function environmentOf(state) {
+  const filter = filterOf(state);
+  return filter?.name === "environment" ? filter.value : "";
+}
+
+/**
+ * Returns the form's values for the objective with exactly this route and environment, if there is one.
+ * @param {ObjectiveStatus[]} stored @param {string} route @param {string} environment
+ */
+function storedValues(stored, route, environment) {
+  const own = stored.find(one => (one.route ?? "") === route && (one.environment ?? "") === environment);
+  return own && { slo: String(own.objective), below: String(own.below_ms ?? "") };
+}
+
+/** Routes are not stored by environment. @param {State} state @param {ObjectiveStatus[]} stored @param {string[]} environments */
+function environmentField(state, stored, environments) {
+  const chosen = environmentOf(state);
+  const choices = nameChoices([...environments, ...stored.map(one => one.environment ?? ""), chosen]);
+  if (state.route || !choices.length) return undefined;
+  const choose = (/** @type {string} */ name) => go({ label: name && `environment:${name}`, ...storedValues(stored, "", name) });
+  return [" in", dropdown("Scope of the objective", [["", "all environments"], ...choices], chosen, choose)];
+}
+
 /** Reads the state at the click, because leaving a field has only just changed it. */
 function saveObjective() {
   const state = currentState();
   const { slo, below } = objectiveOf(state);
-  const body = { app_id: state.app, route: state.route || null, objective: Number(slo), below_ms: Number(below) };
+  const target = { app_id: state.app, route: state.route || null, environment: environmentOf(state) || undefined };
+  const body = { ...target, objective: Number(slo), below_ms: Number(below) };
   perform(change("PUT", "v1/objectives", body), "The objective was saved.");
 }
 
-/** @param {State} state @param {SummaryResponse | undefined} summary */
-function sloCard(state, summary) {
+/** @param {State} state @param {SummaryResponse | undefined} summary @param {Child} environment */
+function sloCard(state, summary, environment) {
   const objective = objectiveOf(state);
   const field = (/** @type {"slo" | "below"} */ name, /** @type {string} */ label, /** @type {Attributes} */ limits) =>
     h("input.control", {
@@ -55,20 +81,24 @@ function sloCard(state, summary) {
       "% of requests succeed in under",
       field("below", "Latency limit in ms", { min: 0.001, max: 999_999_999, step: "any" }),
       "ms",
+      environment,
     ),
     summary && errorBudget(summary, isChosen ? "chosen" : "example"),
     h("p.remark.actions", {}, h("button.control", { onclick: saveObjective }, "Save objective"), "A saved objective opens incidents."),
   );
 }
 
-/** @param {State} state @param {ObjectiveList | undefined} list @param {SummaryResponse | undefined} summary */
-export function objectiveCards(state, list, summary) {
+/**
+ * @param {State} state @param {ObjectiveList | undefined} list
+ * @param {SummaryResponse | undefined} summary @param {LabelsResult | undefined} labels
+ */
+export function objectiveCards(state, list, summary, labels) {
   const stored = (list?.objectives ?? []).filter(({ route }) => !state.route || !route || route === state.route);
-  const own = stored.find(({ route }) => (route ?? "") === state.route);
-  const edit = h("a", { href: link({ slo: String(own?.objective ?? 99), below: String(own?.below_ms ?? "") }) }, "Edit");
+  const environment = environmentField(state, stored, labels?.environments ?? []);
+  const edit = h("a", { href: link(storedValues(stored, state.route, environmentOf(state)) ?? { slo: "99" }) }, "Edit");
   const note = state.label && h("span.unit", {}, "These budgets ignore the filter.");
   return [
-    (state.slo || state.below || !stored.length) && sloCard(state, summary),
+    (state.slo || state.below || !stored.length) && sloCard(state, summary, environment),
     stored.length > 0 && card("Objectives", [note, !state.slo && !state.below && edit], stored.map(storedBudget)),
   ];
 }

@@ -123,6 +123,8 @@ interface Finding {
   target?: string;
 }
 interface Incident extends Finding {
+  severity?: "critical" | "warning";
+  severity_reason?: string;
   page?: string;
   recovered_after?: Finding["deploy"];
   notified?: { at: string; event: string }[];
@@ -143,6 +145,7 @@ interface IncidentList {
 }
 interface ObjectiveStatus {
   route: string | null;
+  environment?: string;
   objective: number;
   below_ms: number | null;
   budget: { days: number; count: number; bad_count: number; remaining: number | null } | null;

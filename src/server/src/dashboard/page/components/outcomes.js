@@ -115,9 +115,9 @@ export function errorBudget(statistics, origin) {
 }
 
 /** @param {ObjectiveStatus} status */
-export function storedBudget({ route, objective, below_ms: belowMs, budget }) {
+export function storedBudget({ route, environment, objective, below_ms: belowMs, budget }) {
   const goal = `: ${objective}% of requests succeed${belowMs ? ` in under ${durationText(belowMs)}` : ""}`;
-  const title = h("p", {}, h("b", {}, route ? nameText(route) : "Whole app"), goal);
+  const title = h("p", {}, h("b", {}, route ? nameText(route) : "Whole app", environment && [" in ", nameText(environment)]), goal);
   if (budget?.remaining == null) return h("div.budget", {}, title, budget && h("p", {}, `No requests in the last ${budget.days} days.`));
   const [tone, verdict] = budget.remaining < 0 ? ["bad", "Missed"] : ["good", "Met"];
   return h(

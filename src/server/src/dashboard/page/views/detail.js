@@ -150,7 +150,7 @@ export const detailView = {
       h("div.stack", {}, callCards(state, others)),
       statusCards(summary, timeline, options),
       h("div.stack", {}, labelCards(state, labels)),
-      h("div.halves", {}, objectiveCards(state, objectives, summary)),
+      h("div.halves", {}, objectiveCards(state, objectives, summary, labels)),
     ];
   },
 };

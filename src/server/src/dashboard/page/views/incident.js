@@ -32,6 +32,11 @@ function incidentTitle(incident) {
   return origin?.shared ? ["Incident in ", nameText(origin.target ?? "")] : [nameText(app), ` · ${problemOf(incident).label}`];
 }
 
+/** An older node reports no severity. @param {Incident} incident */
+function severityNote({ app_id: app, severity, severity_reason: reason }) {
+  return severity && h("p.remark", {}, h("b", {}, "Severity for ", nameText(app), `: ${severity}.`), " ", reason);
+}
+
 /** @param {Story} story */
 function affectedCard({ incident, members, href }) {
   const shown = originFirst(members).slice(0, MEMBERS_SHOWN);
@@ -44,6 +49,7 @@ function affectedCard({ incident, members, href }) {
     "section.card.attention",
     { "aria-label": "Affected apps" },
     h("header", {}, h("h2", {}, "Who is affected")),
+    severityNote(incident),
     h("ul.findings", {}, rows),
     members.length > shown.length && h("footer", {}, `${whole(members.length - shown.length)} more`),
   );

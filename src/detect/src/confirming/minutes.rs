@@ -1,0 +1,219 @@
+//! Reads the minutes that confirm or refute a suspicion.
+
+use crate::confirming::rise::{self, Rise};
+use crate::confirming::traffic::{self, Gap, before};
+use crate::confirming::veto::Veto;
+use crate::input::history::{History, Timeline, merged};
+use crate::input::reader::{Reader, select};
+use crate::input::source::{Error, Selection};
+use crate::measures::burstiness::Burstiness;
+use crate::measures::statistics::{Tally, highest};
+use crate::measures::symptom::{Symptom, quantile_ms};
+use crate::records::incident::{Criterion, Finding, Group, Numbers, Problem};
+use crate::screening::suspects::{Screen, Suspicion, recent_count};
+use crate::tuning::{
+    BEFORE_MINUTES, CURRENT_MINUTES, HISTORY_MINUTES, JITTER_MINUTES, LASTING_MINUTES, MOST, NEWEST_MINUTES,
+    ROUTE_FRACTION, TOLERATED_FRACTION,
+};
+use futures::StreamExt as _;
+use hourmark_model::domain::{AppId, Label, Minute, SketchConfig};
+use hourmark_scan::LabelFilter;
+
+impl Reader<'_> {
+    /// Returns the finding behind a suspicion, without an explanation and without numbers.
+    pub async fn examine(&self, app: &AppId, suspicion: &Suspicion) -> Result<Option<Finding>, Error> {
+        let Suspicion { problem, scope, .. } = suspicion.clone();
+        if matches!(problem, Problem::Silent | Problem::Quieter) {
+            return self.examine_traffic(app, problem, scope).await;
+        }
+        let history = self.history(app, scope.as_ref()).await?;
+        let app = app.clone();
+        let find = move |sketch: &SketchConfig| {
+            let rise = match (problem, &scope) {
+                (Problem::Failing, None) => rise::find_failures(&history, sketch),
+                _ => rise::find(problem, &history.today, &history, sketch),
+            };
+            Some(Finding { scope, ..of_rise(app, problem, rise?, &history) })
+        };
+        match self.compute(find).await {
+            Some(finding) if self.known.vetoes.apply(Veto::ChangeOfMix, self.is_change_of_mix(&finding).await?) => {
+                Ok(None)
+            }
+            found => Ok(found),
+        }
+    }
+
+    /// Looks for a value of a label that has a problem, although its app is within the tolerance.
+    pub async fn examine_labels(
+        &self,
+        app: &AppId,
+        problem: Problem,
+        screen: &Screen,
+    ) -> Result<Option<Finding>, Error> {
+        let Some(label) = self.suspicious_label(app, problem, screen).await? else { return Ok(None) };
+        let scope = Some(Group::Label(label));
+        let own = self.history(app, scope.as_ref()).await?;
+        let whole = History { is_part: true, ..self.history(app, None).await? };
+        let app = app.clone();
+        let find = move |sketch: &SketchConfig| {
+            let rise = rise::find(problem, &own.today, if own.days.is_empty() { &whole } else { &own }, sketch)?;
+            let tally = |timeline: &Timeline, minutes| {
+                rise.level.symptom.tallies(timeline.within(minutes), sketch).into_iter().sum::<Tally>()
+            };
+            let during = rise.start..own.now.end();
+            // A new instance that only replaces an equally slow one adds no bad requests to its app.
+            let added = tally(&whole.today, during.clone()).excess(tally(&whole.today, before(rise.start)).share());
+            let is_added = added >= MOST * tally(&own.today, during).excess(rise.level.usual);
+            let is_live = own.today.samples(own.now.last(NEWEST_MINUTES)) > 0.0;
+            // Regions and machines differ, so a value without a history of its own gets more room.
+            let is_large = !own.days.is_empty() || rise.share >= rise.level.for_part().tolerated;
+            let is_vetoed = own.vetoes.apply(Veto::ReplacedLabel, !is_added)
+                || own.vetoes.apply(Veto::RemovedLabel, !is_live)
+                || own.vetoes.apply(Veto::NewLabel, !is_large);
+            (!is_vetoed).then(|| Finding { scope, ..of_rise(app, problem, rise, &own) })
+        };
+        Ok(self.compute(find).await)
+    }
+
+    /// Fills in the current and the usual numbers of an explained finding.
+    pub async fn describe(&self, mut finding: Finding) -> Result<Finding, Error> {
+        let history = self.history(&finding.app, finding.measured().as_ref()).await?;
+        let describe = move |sketch: &SketchConfig| {
+            let earlier = history.today.within(before(finding.start.0));
+            let mut references: Vec<_> = rise::reference_minutes(&history)
+                .into_iter()
+                .map(|minutes| (merged(minutes, sketch), minutes.len()))
+                .collect();
+            let symptom = match finding.criterion {
+                Criterion::Share { symptom, .. } => symptom,
+                Criterion::Traffic { .. } | Criterion::Budget { .. } => Symptom::Failed,
+            };
+            references.sort_by(|one, other| {
+                symptom.tally(&one.0, sketch).share().total_cmp(&symptom.tally(&other.0, sketch).share())
+            });
+            let has_past = !history.days.is_empty() || earlier.iter().any(|minute| minute.count() > 0);
+            if let Some((usual, length)) = references.get(references.len() / 2).filter(|_| has_past) {
+                finding.span_minutes = *length as f64;
+                finding.usual_median_ms = Some(quantile_ms(usual, 0.5, sketch));
+                let mut usual = Numbers::of(usual, sketch);
+                if let Criterion::Traffic { rate, .. } = finding.criterion {
+                    usual.count = (rate * finding.span_minutes).round() as u64;
+                }
+                finding.usual = Some(usual);
+            }
+            finding.measure(&history, sketch);
+            finding
+        };
+        Ok(self.compute(describe).await)
+    }
+
+    async fn history(&self, app: &AppId, scope: Option<&Group>) -> Result<History, Error> {
+        let now = self.now;
+        let today = self.today(app, scope, HISTORY_MINUTES).await?;
+        let days = self.days(app, scope, now.ago(2 * JITTER_MINUTES)..now.end() + JITTER_MINUTES, 0).await?;
+        Ok(History {
+            now,
+            today,
+            days,
+            from: self.known.last_recovery(app),
+            is_part: scope.is_some(),
+            vetoes: self.known.vetoes.clone(),
+        })
+    }
+
+    async fn suspicious_label(&self, app: &AppId, problem: Problem, screen: &Screen) -> Result<Option<Label>, Error> {
+        let mut suspects = Vec::new();
+        for name in self.label_names(app, self.now.last(CURRENT_MINUTES)).await? {
+            let values = Selection { labels: LabelFilter::Each(name.clone()), ..select(app, None, &screen.periods) };
+            let series = self.survey(values).map(|(_, page)| page.series).concat().await;
+            let screen = screen.clone();
+            let worst = move |sketch: &SketchConfig| {
+                let (whole, values) = series.split_first()?;
+                let excesses = values
+                    .iter()
+                    .filter_map(|value| Some((value, screen.excess_of_value(problem, value, whole, sketch)?)));
+                let (value, excess) = highest(excesses, |(_, excess)| *excess)?;
+                // Of a bad instance and its region, the instance has the same excess in fewer requests.
+                let score = excess * excess / recent_count(value);
+                Some((Label { name, value: value.route.clone()? }, score))
+            };
+            suspects.extend(self.compute(worst).await);
+        }
+        Ok(highest(suspects, |(_, score)| *score).map(|(label, _)| label))
+    }
+
+    async fn examine_traffic(
+        &self,
+        app: &AppId,
+        problem: Problem,
+        scope: Option<Group>,
+    ) -> Result<Option<Finding>, Error> {
+        let now = self.now;
+        let today = self.today(app, scope.as_ref(), HISTORY_MINUTES).await?;
+        let find = if problem == Problem::Silent { traffic::silence } else { traffic::drop };
+        let vetoes = &self.known.vetoes;
+        let gap = find(&today, now, &Burstiness::NONE, vetoes);
+        // Most suspects are jobs, which end here.
+        let may_be_absent = problem == Problem::Silent
+            && scope.is_none()
+            && today.samples(now.last(HISTORY_MINUTES - BEFORE_MINUTES)) == 0.0;
+        if gap.is_none() && !may_be_absent {
+            return Ok(None);
+        }
+        if let (Some(gap), Some(_)) = (gap, &scope)
+            && (vetoes.apply(Veto::RouteWithApp, !self.has_stopped_alone(app, gap).await?)
+                || vetoes.apply(Veto::RenamedRoute, self.is_replaced(app, gap).await?))
+        {
+            return Ok(None);
+        }
+        let mut days = self.days(app, scope.as_ref(), now.ago(HISTORY_MINUTES)..now.end() + JITTER_MINUTES, 0).await?;
+        if let Some(gap) = gap {
+            traffic::remove_days_off(&mut days, gap);
+        }
+        let history = History {
+            now,
+            today,
+            days,
+            from: self.known.last_recovery(app),
+            is_part: scope.is_some(),
+            vetoes: vetoes.clone(),
+        };
+        let gap = match gap {
+            Some(gap) => find(&history.today, now, &Burstiness::of(&history, gap.start), vetoes)
+                .or_else(|| (!vetoes.apply(Veto::UsualDip, true)).then_some(gap))
+                .filter(|gap| gap.left == 0.0 || gap.start >= history.from)
+                .filter(|gap| !vetoes.apply(Veto::DailyGap, traffic::is_expected(*gap, &history))),
+            None => traffic::absence(&history),
+        };
+        Ok(gap.map(|Gap { start, rate, left }| {
+            let scale = traffic::daily_rate(&history.days, &before(start))
+                .filter(|daily| *daily > 0.0)
+                .map(|daily| rate / daily);
+            let finding = Finding::new(app.clone(), problem, Minute(start), Criterion::Traffic { rate, scale, left });
+            Finding { scope, began_earlier: start == history.today.start, excess: rate * (1.0 - left), ..finding }
+        }))
+    }
+
+    /// Returns whether a route has all but stopped, while the rest of its app has gone on.
+    async fn has_stopped_alone(&self, app: &AppId, gap: Gap) -> Result<bool, Error> {
+        if gap.left > ROUTE_FRACTION || self.now.since(gap.start) < f64::from(LASTING_MINUTES) {
+            return Ok(false);
+        }
+        let whole = self.today(app, None, HISTORY_MINUTES).await?;
+        let rest_before = whole.rate(before(gap.start)) - gap.rate;
+        Ok(rest_before > 0.0
+            && whole.rate(gap.start..self.now.settled()) - gap.left * gap.rate > TOLERATED_FRACTION * rest_before)
+    }
+}
+
+fn of_rise(app: AppId, problem: Problem, rise: Rise, history: &History) -> Finding {
+    let History { now, today, .. } = history;
+    let Rise { level, start, share, .. } = rise;
+    let criterion =
+        Criterion::Share { symptom: level.symptom, usual: level.usual, tolerated: level.tolerated, found: share };
+    let rate = today.rate(start..now.end()) * f64::from(now.end() - start) / now.since(start);
+    // The first minutes of a long problem may look normal by chance.
+    let began_earlier = start < today.start + LASTING_MINUTES;
+    let start = Minute(if began_earlier { today.start } else { start });
+    Finding { began_earlier, excess: (share - level.usual) * rate, ..Finding::new(app, problem, start, criterion) }
+}

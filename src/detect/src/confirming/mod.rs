@@ -1,0 +1,11 @@
+//! Confirms or refutes each suspect with its minutes, today and on earlier days.
+
+pub(crate) mod burn;
+pub(crate) mod coverage;
+pub(crate) mod findings;
+pub(crate) mod forgotten;
+pub(crate) mod minutes;
+pub(crate) mod mix;
+pub(crate) mod rise;
+pub(crate) mod traffic;
+pub(crate) mod veto;

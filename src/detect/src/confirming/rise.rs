@@ -1,0 +1,178 @@
+//! Decides from the minutes of a series whether its share of bad requests has risen, and since when. Pure.
+//!
+//! A rise must be certain, which protects quiet series, and larger than tolerated, which protects busy ones: their traffic varies far
+//! more than independent samples would. It must also have lasted, go on, and be no daily pattern.
+
+use crate::confirming::veto::Veto;
+use crate::input::history::{History, Timeline, merged};
+use crate::measures::burstiness::{lasting_minutes, usual_episode_minutes};
+use crate::measures::statistics::{Tally, change_point, highest, suffixes};
+use crate::measures::usual::{FIRST_DAY, Level, OUTAGE, Reference, levels};
+use crate::records::incident::Problem;
+use crate::tuning::{
+    CERTAIN, CURRENT_MINUTES, HITS_MIN, IDLE_MINUTES, LASTING_MINUTES, LIKELY, NOTICEABLE_PART, OUTAGE_MINUTES,
+    OUTAGE_SHARE, OVER, PARTIAL_OUTAGE_MINUTES, PATTERN_MINUTES, REFERENCE_SAMPLES_MIN, TOTAL_FAILURE_SHARE,
+    WINDOW_MINUTES_MAX,
+};
+use hourmark_model::domain::{Rollup, SketchConfig};
+
+/// A share of bad requests that is too high.
+#[derive(Debug, Clone, Copy)]
+pub struct Rise {
+    pub level: Level,
+    pub start: u32,
+    pub share: f64,
+    evidence: f64,
+}
+
+/// Returns the periods that show what is usual: the earlier days, and the older half of today's minutes.
+pub fn reference_minutes(history: &History) -> Vec<&[Rollup]> {
+    let today = &history.today;
+    let older_half =
+        today.active().next().map(|first| today.within(first..first.midpoint(history.now.ago(LASTING_MINUTES))));
+    let periods = history.days.iter().map(|day| day.minutes.as_slice()).chain(older_half);
+    periods.filter(|minutes| minutes.iter().map(Rollup::events).sum::<u64>() >= REFERENCE_SAMPLES_MIN).collect()
+}
+
+/// Returns the clearest rise of `today` above what is usual in `history`.
+pub fn find(problem: Problem, today: &Timeline, history: &History, sketch: &SketchConfig) -> Option<Rise> {
+    let levels = usual_levels(problem, history, sketch);
+    let spikes: Vec<u32> = levels.iter().map(|level| spike_minutes(*level, today, history, sketch)).collect();
+    let rises = levels.into_iter().enumerate().filter_map(|(index, level)| {
+        // A usual slowdown sometimes reaches the next level too.
+        let spike = spikes[index].max(spikes[index.saturating_sub(1)]);
+        let minutes_min = lasting_minutes(if history.vetoes.apply(Veto::UsualSpike, spike > 0) { spike } else { 0 });
+        above(level, today, history, |window| has_lasted(window, minutes_min), sketch)
+    });
+    highest(rises, |rise| rise.evidence)
+        .filter(|rise| !history.vetoes.apply(Veto::DailyRise, is_pattern(rise, history, sketch)))
+}
+
+/// Like [`find`] for the failures of a whole app, which are also too many if they have been so from its start.
+pub fn find_failures(history: &History, sketch: &SketchConfig) -> Option<Rise> {
+    let today = &history.today;
+    let first_day = history.days.is_empty().then_some(FIRST_DAY);
+    // An outage comes first, so that it gets its own start even if it follows a smaller rise.
+    if let Some(outage) = above(OUTAGE, today, history, is_outage, sketch) {
+        // The app has to return to its own level, unless that is an outage too.
+        let mut levels = usual_levels(Problem::Failing, history, sketch).into_iter().chain(first_day);
+        return Some(Rise { level: levels.find(|level| level.tolerated < OUTAGE_SHARE).unwrap_or(OUTAGE), ..outage });
+    }
+    find(Problem::Failing, today, history, sketch)
+        .or_else(|| above(first_day?, today, history, |window| has_lasted(window, LASTING_MINUTES), sketch))
+}
+
+fn usual_levels(problem: Problem, history: &History, sketch: &SketchConfig) -> Vec<Level> {
+    let in_blocks = |minutes: &[Rollup]| {
+        let blocks: Vec<Rollup> = minutes.chunks(LASTING_MINUTES as usize).map(|block| merged(block, sketch)).collect();
+        (merged(&blocks, sketch), blocks)
+    };
+    let periods: Vec<_> = reference_minutes(history).into_iter().map(in_blocks).collect();
+    let references: Vec<_> = periods.iter().map(|(whole, blocks)| Reference { whole, blocks }).collect();
+    let levels = levels(problem, &references, sketch);
+    if history.is_part { levels.into_iter().map(Level::for_part).collect() } else { levels }
+}
+
+/// The minutes from a possible start until now.
+struct Window<'a> {
+    tallies: &'a [Tally],
+    sum: Tally,
+    elapsed_minutes: f64,
+    usual: f64,
+}
+
+/// Tests every window that ends now, and takes the one with the most evidence.
+fn above(
+    level: Level,
+    today: &Timeline,
+    history: &History,
+    is_serious: impl Fn(&Window<'_>) -> bool,
+    sketch: &SketchConfig,
+) -> Option<Rise> {
+    today.active().next_back().filter(|last| *last >= history.now.ago(IDLE_MINUTES))?;
+    let tallies = level.symptom.tallies(&today.minutes, sketch);
+    let has_risen = |&(index, sum): &(usize, Tally)| {
+        let elapsed_minutes = history.now.since(today.start + index as u32);
+        let window = Window { tallies: &tallies[index..], sum, elapsed_minutes, usual: level.usual };
+        sum.hits >= HITS_MIN
+            && level.above_usual(sum) >= CERTAIN
+            && level.above_tolerated(sum) >= LIKELY
+            && is_serious(&window)
+            && !history.vetoes.apply(Veto::RiseIsOver, window.is_over())
+    };
+    // A window counts only if its first minutes add evidence. Otherwise healthy minutes would make a burst look lasting.
+    let mut evidence_max = 0.0;
+    let adds_evidence = |(_, sum): &(usize, Tally)| {
+        let adds = level.above_usual(*sum) > evidence_max;
+        evidence_max = level.above_usual(*sum).max(evidence_max);
+        adds
+    };
+    let length_max = today.end().saturating_sub(history.from).min(WINDOW_MINUTES_MAX);
+    let (index, sum) = suffixes(&tallies).take(length_max as usize).filter(adds_evidence).filter(has_risen).last()?;
+    let evidence = level.above_usual(sum);
+    let (index, sum) = last_episode(&tallies, index, level).unwrap_or((index, sum));
+    let start = today.start + change_point(&tallies[..index], level.usual, sum.share()) as u32;
+    Some(Rise { level, start, share: sum.share(), evidence })
+}
+
+/// Returns for how long a series usually exceeds its tolerance by a noticeable part of what it does now; 0 if it does not.
+fn spike_minutes(level: Level, today: &Timeline, history: &History, sketch: &SketchConfig) -> u32 {
+    let newest = level.symptom.tally(&merged(today.within(history.now.last(LASTING_MINUTES)), sketch), sketch);
+    let share_min = level.tolerated.max(NOTICEABLE_PART * newest.share());
+    let spikes = |minutes: &[Rollup]| {
+        let tallies = level.symptom.tallies(minutes, sketch).into_iter();
+        tallies.map(|tally| tally.share() > share_min && level.above_usual(tally) >= LIKELY).collect()
+    };
+    usual_episode_minutes(reference_minutes(history).into_iter().map(spikes))
+}
+
+/// Returns the newest episode of a window that begins at `first`, if the series had recovered from an earlier one.
+fn last_episode(tallies: &[Tally], first: usize, level: Level) -> Option<(usize, Tally)> {
+    let follows_recovery = |&(index, sum): &(usize, Tally)| {
+        let Some(from) = index.checked_sub(CURRENT_MINUTES as usize).filter(|from| *from > first) else { return false };
+        let before: Tally = tallies[from..index].iter().copied().sum();
+        level.above_usual(sum) >= CERTAIN && before.share() <= level.tolerated && sum.evidence_above(before) >= CERTAIN
+    };
+    highest(suffixes(tallies).filter(follows_recovery), |(_, sum)| level.above_usual(*sum))
+}
+
+fn is_outage(window: &Window<'_>) -> bool {
+    let minutes_min = if window.sum.share() >= TOTAL_FAILURE_SHARE { OUTAGE_MINUTES } else { PARTIAL_OUTAGE_MINUTES };
+    window.sum.share() >= OUTAGE_SHARE && window.elapsed_minutes >= minutes_min
+}
+
+/// The rise must remain without its worst minutes, or healthy minutes after a spike would make that spike look lasting.
+fn has_lasted(window: &Window<'_>, minutes_min: u32) -> bool {
+    let mut tallies = window.tallies.to_vec();
+    tallies.sort_by(|one, other| other.excess(window.usual).total_cmp(&one.excess(window.usual)));
+    let rest: Tally = tallies.into_iter().skip(minutes_min as usize - 1).sum();
+    window.elapsed_minutes >= f64::from(minutes_min)
+        && window.shows_in(rest)
+        && rest.evidence_for(rest.share(), window.usual) >= LIKELY
+}
+
+impl Window<'_> {
+    /// Returns whether some of its minutes have a noticeable part of its rise.
+    fn shows_in(&self, part: Tally) -> bool {
+        part.excess(self.usual + (self.sum.share() - self.usual) * NOTICEABLE_PART) >= 0.0
+    }
+
+    fn is_over(&self) -> bool {
+        let length = (self.tallies.len() as f64 * NOTICEABLE_PART) as usize + 1;
+        let newest_part = self.tallies.iter().rev().take(length).copied().sum();
+        !self.shows_in(newest_part)
+            || suffixes(self.tallies).any(|(_, newest)| newest.evidence_for(self.usual, self.sum.share()) >= OVER)
+    }
+}
+
+/// Returns whether earlier days had a noticeable part of the rise at about this time.
+fn is_pattern(rise: &Rise, history: &History, sketch: &SketchConfig) -> bool {
+    let Level { symptom, usual, .. } = rise.level;
+    let length = (history.now.since(rise.start) as usize).clamp(1, PATTERN_MINUTES);
+    let is_alike = |minutes: &[Tally]| {
+        let sum: Tally = minutes.iter().copied().sum();
+        sum.share() >= usual + (rise.share - usual) * NOTICEABLE_PART
+            && rise.level.above_usual(sum) >= CERTAIN * NOTICEABLE_PART
+    };
+    history.is_pattern(|day| symptom.tallies(&day.minutes, sketch).windows(length).any(is_alike))
+}

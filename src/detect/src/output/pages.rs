@@ -1,0 +1,129 @@
+//! Puts the incidents of one fault on one *page*: one alert for the people on call. Pure.
+
+use crate::records::change::Change;
+use crate::records::incident::{Criterion, Finding, Incident, IncidentId, Problem};
+use crate::records::known::Known;
+use crate::records::origin::Origin;
+use crate::records::place::Place;
+use crate::tuning::{CURRENT_MINUTES, LATER_MINUTES, SEPARATE_MINUTES};
+use hourmark_model::domain::{AppId, EventTime};
+use std::collections::BTreeMap;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+/// The open incidents by their page.
+type Members = BTreeMap<IncidentId, Vec<Finding>>;
+
+/// The pages that have an incident with each source, and with each place.
+#[derive(Default)]
+struct Pages {
+    by_source: BTreeMap<AppId, Members>,
+    by_place: BTreeMap<Place, Members>,
+}
+
+/// Chooses the pages of the new incidents, and of those whose problem now comes from elsewhere.
+pub fn assign(changes: &mut [Change], known: &Known, at: EventTime) {
+    let open = known.incidents.iter().filter(|incident| incident.closure.is_none());
+    let mut unchanged: BTreeMap<IncidentId, &Incident> = open.map(|incident| (incident.id, incident)).collect();
+    let mut pages = Pages::default();
+    let mut arrivals = Vec::new();
+    for incident in changes.iter_mut().map(Change::incident_mut) {
+        match unchanged.remove(&incident.id) {
+            _ if incident.closure.is_some() => {}
+            None => arrivals.push(incident),
+            Some(recorded) if has_moved(&recorded.finding, &incident.finding) => {
+                // Its own ID may be that of the page which it leaves.
+                incident.page = Some(IncidentId(xxh3_64_with_seed(&incident.id.0.to_le_bytes(), at.0)));
+                arrivals.push(incident);
+            }
+            Some(_) => add(&mut pages, incident),
+        }
+    }
+    unchanged.into_values().for_each(|incident| add(&mut pages, incident));
+    arrivals.sort_by(|one, other| one.finding.by_precedence(&other.finding));
+    for incident in arrivals.into_iter().filter(|incident| can_share(incident)) {
+        incident.page = page_for(&incident.finding, &pages).or(incident.page);
+        add(&mut pages, incident);
+    }
+}
+
+fn add(pages: &mut Pages, incident: &Incident) {
+    if can_share(incident) {
+        let finding = &incident.finding;
+        let of_source = pages.by_source.entry(finding.source().clone()).or_default();
+        let of_place = finding
+            .origin
+            .as_ref()
+            .and_then(|origin| origin.place)
+            .map(|place| pages.by_place.entry(place).or_default());
+        for members in of_place.into_iter().chain([of_source]) {
+            members.entry(incident.page_id()).or_default().push(finding.clone());
+        }
+    }
+}
+
+fn can_share(incident: &Incident) -> bool {
+    incident.finding.notice().is_none() && incident.part_of.is_none() && !incident.finding.is_slow_burn()
+}
+
+fn has_moved(recorded: &Finding, current: &Finding) -> bool {
+    current.origin.as_ref().is_some_and(|origin| recorded.is_displaced_by(origin))
+}
+
+/// Returns the page of the same fault. Of several, it takes the one with the nearest start.
+fn page_for(finding: &Finding, pages: &Pages) -> Option<IncidentId> {
+    let is_shared = finding.origin.as_ref().is_some_and(|origin| origin.is_shared);
+    // Consequences can take a while. A later problem of the source itself is news.
+    let is_consequence = !finding.is_at_source() || finding.problem == Problem::Burning;
+    let minutes_max = |can_lag: bool| if can_lag { SEPARATE_MINUTES } else { CURRENT_MINUTES };
+
+    let of_source = pages.by_source.get(finding.source()).into_iter().flatten();
+    let of_source = of_source
+        .filter(|(_, members)| !members.iter().any(|member| is_other_fault(member, finding)))
+        .filter_map(|(id, members)| Some((minutes_apart(finding, members, minutes_max(is_consequence))?, *id)));
+    let place = finding.origin.as_ref().and_then(Origin::common_place);
+    let of_place = place.and_then(|place| pages.by_place.get(&place)).into_iter().flatten();
+    let of_place = of_place.filter_map(|(id, members)| {
+        Some((minutes_apart(finding, members, minutes_max(is_consequence || is_shared))?, *id))
+    });
+    of_place.min().or_else(|| of_source.min()).map(|(_, id)| id)
+}
+
+/// Returns how far the start of a finding is from that of the nearest related member, unless that is too far.
+fn minutes_apart(finding: &Finding, members: &[Finding], minutes_max: u32) -> Option<u32> {
+    let related = members.iter().filter(|member| is_related(member, finding));
+    related.map(|member| member.start.0.abs_diff(finding.start.0)).min().filter(|minutes| *minutes <= minutes_max)
+}
+
+/// Without calls, only a burning budget is known to follow from another problem of its app, unless both have begun together.
+fn is_related(one: &Finding, other: &Finding) -> bool {
+    let causes_burn = |cause: &Finding, burn: &Finding| {
+        matches!(cause.problem, Problem::Failing | Problem::Slower) && burn.problem == Problem::Burning
+    };
+    one.origin.is_some()
+        || other.origin.is_some()
+        || causes_burn(one, other)
+        || causes_burn(other, one)
+        || have_begun_together(one, other)
+}
+
+/// A fault can show on several routes, and as a few errors beside a slowdown. These are found one after the other.
+fn have_begun_together(one: &Finding, other: &Finding) -> bool {
+    let is_alike = one.problem == other.problem || (one.harm.is_some() && one.measured() == other.measured());
+    one.app == other.app && is_alike && one.start.0.abs_diff(other.start.0) <= LATER_MINUTES
+}
+
+/// One app can have two faults: in two of its targets, or on two of its routes.
+fn is_other_fault(one: &Finding, other: &Finding) -> bool {
+    let [targets, routes] = [
+        [one, other].map(|finding| finding.origin.as_ref()?.target.as_ref()),
+        [one, other].map(|finding| {
+            let is_of_traffic = matches!(finding.criterion, Criterion::Traffic { .. });
+            finding.route.as_ref().filter(|_| finding.is_at_source() && !is_of_traffic)
+        }),
+    ];
+    match (targets, routes) {
+        ([Some(first), Some(second)], _) => first != second,
+        (_, [Some(first), Some(second)]) => first != second && !have_begun_together(one, other),
+        _ => false,
+    }
+}

@@ -1,0 +1,121 @@
+//! Orders the problems of many apps for a list. Pure.
+
+use crate::records::incident::{Finding, IncidentId, Problem};
+use crate::records::place::Place;
+use crate::tuning::{
+    CONSEQUENCE_WEIGHT, OUTAGE_SHARE, OUTAGE_SHARES, RANKED_SHARE_MAX, RANKED_SLOWDOWN_MIN, SLOWDOWN_MS,
+};
+use hourmark_model::domain::AppId;
+use std::cmp::Ordering;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// What the problems that stand together in a list come from.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Source {
+    App(AppId),
+    SharedTarget(Place),
+}
+
+/// What all problems with one source add up to.
+struct Impact {
+    /// The most severe one. Calls alone are never worse than a slowdown.
+    problem: Problem,
+    /// Whether most requests fail in one of the apps that usually work.
+    has_outage: bool,
+    /// The sum of the weights of those that have an origin.
+    weight: f64,
+    /// The position of the first one, by severity.
+    position: usize,
+    /// Whether more than calls are affected.
+    has_requests: bool,
+}
+
+/// Keeps the worst problem of each app. Those with one origin are next to each other, beginning with the origin's own.
+///
+/// Of equal problems, the first one stays.
+pub fn rank(mut problems: Vec<(Finding, Option<IncidentId>)>) -> Vec<(Finding, Option<IncidentId>)> {
+    let mut impacts: BTreeMap<Source, Impact> = BTreeMap::new();
+    for (finding, _) in &problems {
+        let nothing = Impact {
+            problem: Problem::Burning,
+            has_outage: false,
+            weight: 0.0,
+            position: usize::MAX,
+            has_requests: false,
+        };
+        impacts.entry(source(finding)).or_insert(nothing).weight += weight(finding);
+    }
+    // The other problems of an app that has died are out of date.
+    let kind =
+        |finding: &Finding| (finding.target().is_some(), !finding.is_dead(), finding.problem, finding.is_slow_burn());
+    let call_weight = |finding: &Finding| finding.target().map_or(0.0, |_| impacts[&source(finding)].weight);
+    problems.sort_by(|(one, _), (other, _)| {
+        kind(one).cmp(&kind(other)).then(call_weight(other).total_cmp(&call_weight(one)))
+    });
+    let mut listed = BTreeSet::new();
+    problems.retain(|(finding, _)| listed.insert(finding.app.clone()));
+
+    problems.sort_by(|one, other| one.0.by_severity(&other.0));
+    for (position, (finding, _)) in problems.iter().enumerate() {
+        let impact = impacts.get_mut(&source(finding)).expect("each source has been added");
+        impact.problem = impact.problem.min(if finding.target().is_some() { Problem::Slower } else { finding.problem });
+        impact.has_outage |= is_outage(finding);
+        impact.has_requests |= finding.target().is_none();
+        impact.position = impact.position.min(position);
+    }
+    // A slowdown of many apps comes before a few errors of one, but never before an outage.
+    let mut traced: Vec<&mut Impact> =
+        impacts.values_mut().filter(|impact| impact.weight > 0.0 && impact.has_requests).collect();
+    traced.sort_by(|one, other| one.weight.total_cmp(&other.weight));
+    for index in 1..traced.len() {
+        traced[index].problem = traced[index].problem.min(traced[index - 1].problem);
+    }
+    problems.sort_by(|(one, _), (other, _)| {
+        impacts[&source(one)].compare(&impacts[&source(other)]).then(one.distance().cmp(&other.distance()))
+    });
+    problems
+}
+
+impl Impact {
+    fn compare(&self, other: &Impact) -> Ordering {
+        self.problem
+            .cmp(&other.problem)
+            .then(other.has_outage.cmp(&self.has_outage))
+            .then(other.weight.total_cmp(&self.weight))
+            .then(self.position.cmp(&other.position))
+    }
+}
+
+/// An app that fails often in any case must not hide the faults of others, so it is ranked by its weight alone.
+fn is_outage(finding: &Finding) -> bool {
+    let usual_share = finding.usual.and_then(|usual| usual.error_rate).unwrap_or(0.0);
+    finding.problem == Problem::Failing
+        && usual_share < OUTAGE_SHARES[0]
+        && finding.target().is_none()
+        && finding.origin.is_some()
+        && finding.reading().degree >= OUTAGE_SHARE
+}
+
+fn source(finding: &Finding) -> Source {
+    let place = finding.origin.as_ref().and_then(|origin| origin.place.filter(|_| origin.is_shared));
+    place.map_or_else(|| Source::App(finding.source().clone()), Source::SharedTarget)
+}
+
+/// Returns the logarithm of the factor by which requests are slower, or good ones are fewer.
+fn weight(finding: &Finding) -> f64 {
+    let reading = finding.reading();
+    let loss = |share: f64| -(1.0 - share.min(RANKED_SHARE_MAX)).ln();
+    match finding.problem {
+        _ if finding.origin.is_none() => 0.0,
+        Problem::Failing | Problem::Rejecting => loss(reading.degree),
+        Problem::Silent if finding.is_dead() && finding.is_at_source() => loss(1.0),
+        Problem::Slower => {
+            let medians = reading.median_ms.zip(finding.usual_median_ms);
+            medians
+                .map_or(1.0, |(now, usual)| (now + SLOWDOWN_MS) / (usual + SLOWDOWN_MS))
+                .max(RANKED_SLOWDOWN_MIN)
+                .ln()
+        }
+        Problem::Silent | Problem::Quieter | Problem::Burning => CONSEQUENCE_WEIGHT,
+    }
+}

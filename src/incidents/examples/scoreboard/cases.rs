@@ -1,0 +1,152 @@
+//! What happens to the generated apps. Whether a story is a fault, and its deadline, are model-labelled.
+
+use crate::stage::{Stage, Stream};
+
+pub struct Story {
+    pub name: &'static str,
+    /// The minutes within which it must page. `None` if it should wake nobody.
+    pub deadline: Option<i32>,
+    /// How long it is watched.
+    pub minutes: i32,
+    /// Whether the app behaves as usual before it, so that it can be the second fault of a pair.
+    pub can_follow: bool,
+    pub play: fn(&mut Stage),
+}
+
+const fn ordinary(name: &'static str, play: fn(&mut Stage)) -> Story {
+    Story { name, deadline: None, minutes: 180, can_follow: false, play }
+}
+
+const fn fault(name: &'static str, deadline: i32, play: fn(&mut Stage)) -> Story {
+    Story { name, deadline: Some(deadline), minutes: deadline + 15, can_follow: true, play }
+}
+
+const fn long_fault(name: &'static str, deadline: i32, play: fn(&mut Stage)) -> Story {
+    Story { deadline: Some(deadline), ..ordinary(name, play) }
+}
+
+const BROKEN_STAGING: Story = ordinary("broken-staging", |app| {
+    let errors = if app.has_begun() { app.sized(0.4, 1.0) } else { 0.0 };
+    app.copy(0.15, |stream| Stream { environment: "staging", instance: "s", errors, ..stream });
+});
+const RETIRED_ROUTE: Story =
+    ordinary("retired-route", |app| app.route("/export", app.has_begun(), |route| route.rate = 0.0));
+const LASTING_SLOWDOWN: Story = ordinary("lasting-slowdown", |app| app.slow(app.has_begun(), app.sized(1.8, 2.4)));
+const CRAWLER: Story = ordinary("crawler", |app| {
+    let rate = if app.is_in(0..100) { app.sized(10.0, 60.0) } else { 0.0 };
+    app.streams.push(Stream { rejections: 0.95, ..Stream::new("/admin", rate, app.streams[0].median_ms) });
+});
+
+pub const ORDINARY: &[Story] = &[
+    BROKEN_STAGING,
+    RETIRED_ROUTE,
+    LASTING_SLOWDOWN,
+    CRAWLER,
+    ordinary("steady", |_| {}),
+    ordinary("evening", |app| app.office(17, 2)),
+    ordinary("saturday", |app| app.office(8, 5)),
+    ordinary("monday", |app| app.office(8, 0)),
+    ordinary("holiday", |app| {
+        app.office(8, 3);
+        app.scale(app.day == 0, 0.0);
+    }),
+    ordinary("clock-change", |app| app.office(if app.day == 0 { 17 } else { 16 }, 0)),
+    ordinary("nightly-backup", |app| {
+        app.slow((0..15 + (15.0 * app.daily) as i32).contains(&app.clock), app.sized(2.0, 3.0))
+    }),
+    ordinary("nightly-batch", |app| app.scale(!(0..50 + (80.0 * app.daily) as i32).contains(&app.clock), 0.0)),
+    ordinary("weekly-batch", |app| app.scale(app.day % 7 != 0 || !(0..50 - 10 * app.day).contains(&app.clock), 0.0)),
+    ordinary("monthly-import", |app| {
+        app.streams.push(Stream::new("/import", if app.is_in(0..70) { 35.0 } else { 0.0 }, 30.0))
+    }),
+    ordinary("scale-to-zero", |app| app.scale(app.is_episode(50, 110), 0.0)),
+    ordinary("short-pauses", |app| app.scale(app.is_episode(3, 12), 0.0)),
+    ordinary("short-dips", |app| app.scale(app.is_episode(4, 25), 0.3)),
+    ordinary("short-spikes", |app| app.slow(app.is_episode(4, 25), 3.0)),
+    ordinary("burst-of-errors", |app| app.fail(app.is_in(0..2), app.sized(0.1, 0.3))),
+    ordinary("campaign", |app| app.scale(app.is_in(0..20), 4.0)),
+    ordinary("campaign-on-first-day", |app| {
+        app.scale(app.day < 0 || app.is_in(0..20), if app.day < 0 { 0.0 } else { 4.0 })
+    }),
+    ordinary("warm-up", |app| {
+        app.slow(app.has_begun(), 1.0 + app.sized(3.0, 8.0) * (-f64::from(app.clock) / 2.5).exp())
+    }),
+    ordinary("preview", |app| {
+        app.all(true, |stream| stream.environment = "pr-17");
+        app.scale(!app.is_in(0..80), 0.0);
+    }),
+    ordinary("flapping-route", |app| {
+        app.route("/export", app.has_begun() && app.is_episode(6, 40), |route| route.errors = 0.3)
+    }),
+    ordinary("lasting-drop", |app| app.scale(app.has_begun(), app.sized(0.35, 0.6))),
+    ordinary("renamed-route", |app| app.route("/items", app.has_begun(), |route| route.route = "/v2/items")),
+    ordinary("split-environments", |app| app.all(app.has_begun(), |stream| stream.app = "production/shop")),
+    ordinary("more-exports", |app| {
+        app.route("/export", true, |route| route.median_ms *= 5.0);
+        app.route("/export", app.has_begun(), |route| route.rate *= 8.0);
+    }),
+    ordinary("distant-region", |app| {
+        let part = if app.has_begun() { 0.4 } else { 0.0 };
+        app.copy(part, |stream| Stream { instance: "far", median_ms: 1.9 * stream.median_ms, ..stream });
+    }),
+    ordinary("replaced-slow-machine", |app| {
+        let instance = if app.has_begun() { "c" } else { "b" };
+        app.copy(0.15, |stream| Stream { instance, median_ms: 4.0 * stream.median_ms, ..stream });
+        app.slow(app.day == 0, 1.45);
+    }),
+];
+
+pub const FAULTS: &[Story] = &[
+    fault("outage", 3, |app| app.fail(app.has_begun(), 1.0)),
+    fault("crash", 5, |app| app.scale(app.has_begun(), 0.0)),
+    fault("many-errors", 15, |app| app.fail(app.has_begun(), app.sized(0.15, 0.3))),
+    fault("broken-route", 12, |app| app.route("/orders", app.has_begun(), |route| route.errors = 1.0)),
+    fault("slow-database", 15, |app| app.slow(app.has_begun(), app.sized(6.0, 20.0))),
+    fault("overload", 15, |app| {
+        app.slow(app.has_begun(), app.sized(6.0, 20.0));
+        app.fail(app.has_begun(), 0.04);
+    }),
+    fault("expired-key", 15, |app| app.all(app.has_begun(), |stream| stream.rejections = 0.9)),
+    fault("only-probes", 15, |app| {
+        app.scale(app.has_begun(), 0.0);
+        app.streams.push(Stream::new("/status", 3.0, 2.0));
+    }),
+    fault("unreachable-route", 15, |app| app.route("/items", app.has_begun(), |route| route.rate = 0.0)),
+    long_fault("few-errors-for-hours", 45, |app| app.fail(app.has_begun(), app.sized(0.03, 0.05))),
+    long_fault("relapsing-outage", 3, |app| app.fail(app.is_in(0..100) && app.clock % 20 < 6, 0.8)),
+    long_fault("partial-becomes-total", 3, |app| app.fail(app.is_in(-20..30), if app.has_begun() { 1.0 } else { 0.3 })),
+    long_fault("route-fails-amid-errors", 12, |app| {
+        app.fail(app.is_in(-30..30), 0.15);
+        app.route("/orders", app.is_in(0..30), |route| route.errors = 1.0);
+    }),
+    long_fault("outage-of-quiet-app", 6, |app| {
+        app.scale(true, 0.1);
+        app.fail(app.is_in(0..30), 1.0);
+    }),
+    long_fault("crash-in-office-hours", 5, |app| {
+        app.office(12, 1);
+        app.scale(app.is_in(0..40), 0.0);
+    }),
+    long_fault("outage-of-review-service", 3, |app| {
+        app.all(true, |stream| (stream.app, stream.environment) = ("review/api", "production"));
+        app.fail(app.is_in(0..30), 1.0);
+    }),
+    long_fault("crash-before-office-hours", 130, |app| {
+        app.scale(app.day < 0 && (-80..-40).contains(&app.clock), 0.0);
+        app.scale(app.has_begun(), 0.0);
+    }),
+    long_fault("failing-batch", 3, |app| {
+        app.scale(!(-20..60).contains(&app.clock), 0.0);
+        app.fail(app.has_begun(), 0.9);
+    }),
+];
+
+/// The first incidents of pairs.
+pub const UNRELATED: &[Story] = &[
+    BROKEN_STAGING,
+    RETIRED_ROUTE,
+    LASTING_SLOWDOWN,
+    CRAWLER,
+    ordinary("broken-export", |app| app.route("/export", app.has_begun(), |route| route.errors = 1.0)),
+    ordinary("slow-export", |app| app.route("/export", app.has_begun(), |route| route.median_ms *= 10.0)),
+];

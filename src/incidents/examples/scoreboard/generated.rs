@@ -1,0 +1,90 @@
+//! Plays a story on a generated app, with a round at the end of each minute.
+
+use crate::cases::Story;
+use crate::memory::Memory;
+use crate::random::{Noise, Random};
+use crate::score::{ONSET, Score, check};
+use crate::stage::{Stage, Stream};
+use hourmark_incidents::Rehearsal;
+use hourmark_model::domain::Minute;
+use std::f64::consts::TAU;
+
+const DAY_MINUTES: i32 = 1440;
+
+/// Checks compare with about the same time of earlier days, so only this many minutes around the watched ones are generated.
+const MARGIN_MINUTES: i32 = 170;
+
+/// The unrelated incident of a pair begins, and is handled, so many minutes before the fault.
+const EARLIER_MINUTES: i32 = 40;
+const HANDLED_MINUTES: i32 = 10;
+
+/// What an operator does with the first incident of a pair.
+#[derive(Debug, Clone, Copy)]
+pub enum Handling {
+    Open,
+    Acknowledged,
+    Closed,
+}
+
+#[derive(Clone, Copy)]
+pub struct Trial {
+    pub seed: u64,
+    pub story: &'static Story,
+    pub earlier: Option<(&'static Story, Handling)>,
+    pub history_days: i32,
+}
+
+impl Handling {
+    pub const ALL: [Handling; 3] = [Handling::Open, Handling::Acknowledged, Handling::Closed];
+}
+
+impl Trial {
+    pub fn name(&self) -> String {
+        let earlier = self.earlier.map(|(first, handling)| format!(" after {} ({handling:?})", first.name));
+        format!("{}{}", self.story.name, earlier.unwrap_or_default())
+    }
+
+    pub fn run(&self, rehearsal: &mut Rehearsal) -> Score {
+        let mut random = Random::named(&format!("{} {}", self.seed, self.story.name));
+        let rate = random.between(40.0, 70.0);
+        let median_ms = random.magnitude(30.0, 150.0);
+        let [size, phase] = [(); 2].map(|()| random.between(0.0, 1.0));
+        let mut drift = Noise::new(0.05, 20.0);
+        let mut memory = Memory::default();
+        for day in -self.history_days..=0 {
+            let daily = random.between(0.0, 1.0);
+            for clock in -MARGIN_MINUTES..self.story.minutes + if day < 0 { MARGIN_MINUTES } else { 0 } {
+                let minute = Minute(ONSET.0.strict_add_signed(day * DAY_MINUTES + clock));
+                let rhythm = 1.0 + 0.3 * (TAU * (phase + f64::from(clock) / f64::from(DAY_MINUTES))).sin();
+                let noise = drift.at(minute.0.into(), &mut random);
+                let routes = [("/items", 0.6, 1.0), ("/orders", 0.28, 1.5), ("/export", 0.12, 2.0)];
+                let streams = routes.map(|(route, share, cost)| {
+                    Stream::new(route, share * rate * rhythm * noise, cost * median_ms * noise)
+                });
+                for stream in self.play(Stage { day, clock, size, daily, streams: streams.into() }) {
+                    stream.record(minute, &mut memory, &mut random);
+                }
+                if day == 0 && clock >= -EARLIER_MINUTES {
+                    let end = Minute(minute.0 + 1).start();
+                    check(rehearsal, &memory, end);
+                    match self.earlier.filter(|_| clock == -HANDLED_MINUTES) {
+                        Some((_, Handling::Acknowledged)) => rehearsal.acknowledge(end),
+                        Some((_, Handling::Closed)) => rehearsal.dismiss(end),
+                        _ => {}
+                    }
+                }
+            }
+        }
+        Score::of(rehearsal, self.story.deadline)
+    }
+
+    fn play(&self, mut stage: Stage) -> Vec<Stream> {
+        if let Some((first, _)) = self.earlier {
+            stage.clock += EARLIER_MINUTES;
+            (first.play)(&mut stage);
+            stage.clock -= EARLIER_MINUTES;
+        }
+        (self.story.play)(&mut stage);
+        stage.streams
+    }
+}

@@ -1,0 +1,107 @@
+//! What the pagers have got in one or more cases.
+
+use crate::memory::Memory;
+use futures::FutureExt as _;
+use hourmark_detect::IncidentView;
+use hourmark_incidents::Rehearsal;
+use hourmark_model::domain::{EventTime, MS_PER_MINUTE, Minute};
+use std::fmt;
+
+/// The minute in which the story of each case begins: 2026-11-22T20:17.
+pub const ONSET: Minute = Minute(498_716 * 60 + 17);
+
+#[derive(Default)]
+pub struct Score {
+    pub cases: usize,
+    pub incidents: usize,
+    /// The triggers of a pager that also gets warnings.
+    pub alerts: usize,
+    pub false_pages: usize,
+    /// The faults that have not paged by their deadline.
+    pub missed: usize,
+    /// The pages after the first one of a fault.
+    pub repeats: usize,
+    pub wrong_origins: usize,
+    /// The minutes until each fault's first page.
+    pub delays: Vec<f64>,
+}
+
+impl Score {
+    /// Scores the pages after [`ONSET`]. With a deadline in minutes, the case is a fault.
+    pub fn of(rehearsal: &Rehearsal, deadline: Option<i32>) -> Score {
+        let after_onset = rehearsal.pages.iter().filter(|(at, _)| *at > ONSET.start());
+        let mut delays: Vec<f64> =
+            after_onset.map(|(at, _)| (at.0 - ONSET.start().0) as f64 / MS_PER_MINUTE as f64).collect();
+        let score = Score {
+            cases: 1,
+            incidents: rehearsal.incidents().count(),
+            alerts: rehearsal.alerts.len(),
+            ..Score::default()
+        };
+        let Some(deadline) = deadline else { return Score { false_pages: rehearsal.pages.len(), ..score } };
+        let repeats = delays.len().saturating_sub(1);
+        delays.truncate(1);
+        Score {
+            missed: delays.first().is_none_or(|delay| *delay > f64::from(deadline)).into(),
+            repeats,
+            delays,
+            ..score
+        }
+    }
+
+    pub fn add(&mut self, other: Score) {
+        self.cases += other.cases;
+        self.incidents += other.incidents;
+        self.alerts += other.alerts;
+        self.false_pages += other.false_pages;
+        self.missed += other.missed;
+        self.repeats += other.repeats;
+        self.wrong_origins += other.wrong_origins;
+        self.delays.extend(other.delays);
+    }
+
+    pub fn has_mistakes(&self) -> bool {
+        !self.is_within(0, 0)
+    }
+
+    pub fn is_within(&self, false_max: usize, repeats_max: usize) -> bool {
+        self.cases > 0
+            && self.missed + self.wrong_origins == 0
+            && self.false_pages <= false_max
+            && self.repeats <= repeats_max
+    }
+
+    pub fn is_noisier_than(&self, other: &Score) -> bool {
+        self.incidents > other.incidents || self.alerts > other.alerts
+    }
+}
+
+impl fmt::Display for Score {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Score { cases, incidents, alerts, false_pages, missed, repeats, wrong_origins, .. } = self;
+        write!(
+            f,
+            "{cases} cases, {incidents} incidents, {alerts} alerts; {false_pages} false pages, {missed} missed, "
+        )?;
+        write!(f, "{repeats} repeated, {wrong_origins} wrong origins")?;
+        let mut delays = self.delays.clone();
+        delays.sort_by(f64::total_cmp);
+        delays.last().map_or(Ok(()), |worst| {
+            write!(f, "; minutes to a page: median {:.1}, worst {worst:.1}", delays[delays.len() / 2])
+        })
+    }
+}
+
+/// Runs a round.
+pub fn check(rehearsal: &mut Rehearsal, memory: &Memory, at: EventTime) {
+    rehearsal.round(memory, at).now_or_never().expect("memory never waits").expect("memory never fails");
+}
+
+pub fn print_incidents(rehearsal: &Rehearsal) {
+    for view in rehearsal.incidents().map(IncidentView::from) {
+        println!("    {} {}", view.finding.summary, view.severity_reason);
+    }
+    for (at, incident) in &rehearsal.pages {
+        println!("    page {} at {at}: {}", incident.page_id(), IncidentView::from(incident).finding.summary);
+    }
+}

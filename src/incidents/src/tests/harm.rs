@@ -1,0 +1,95 @@
+//! Incidents whose severity grows, and pages that someone has taken.
+
+use super::pages::{caller, member};
+use super::{LATER, NOW, Stored, receiver};
+use crate::views::in_seconds;
+use hourmark_api::{ReceiverKind, Severity};
+use hourmark_detect::{Acknowledgement, Change, Harm, Incident, KeyScope, Objective, ObjectiveTarget, Reason};
+use hourmark_model::domain::Route;
+use hourmark_model::format::{LEVEL_0_4, codec, golden};
+
+fn judged(app: &str, reason: Reason) -> Incident {
+    let mut incident = member(app);
+    incident.finding.harm = Some(Harm { reason, floor: Some(40.0), is_relapse: true });
+    incident
+}
+
+fn acknowledge(stored: &mut Stored, apps: &[&str], scope: &str) {
+    let taken = Acknowledgement {
+        by: "key".to_owned(),
+        at: in_seconds(NOW),
+        scope: KeyScope::of(&[scope.to_owned()]),
+        ..Default::default()
+    };
+    stored.change(|state| state.acknowledge(&Vec::from_iter(apps.iter().map(|app| member(app).id)), &taken));
+}
+
+#[test]
+fn each_receiver_hears_of_a_page_at_its_own_severity_and_is_woken_once() {
+    let mut stored = Stored::new();
+    stored.add("hook", 2, ReceiverKind::Webhook);
+    let mut pager = receiver(3, "");
+    pager.recipient.policy.severity_min = Severity::Critical;
+    stored.change(|state| state.add_receiver("pager", &pager, NOW).unwrap());
+    let counts = |stored: &Stored| ["hook", "ops", "pager"].map(|name| stored.pending(name).len());
+    let both = |reason| ["payments", "checkout"].map(|app| judged(app, reason));
+    stored.round(&both(Reason::Demand).map(Change::Opened), NOW);
+    assert_eq!(counts(&stored), [2, 0, 0]);
+    stored.round(&both(Reason::Minor).map(Change::Updated), NOW);
+    assert_eq!(counts(&stored), [2, 1, 0]);
+    stored.round(&both(Reason::Silence).map(Change::Updated), NOW);
+    assert_eq!(counts(&stored), [4, 2, 1]);
+    assert_eq!(stored.round(&both(Reason::Silence).map(Change::Updated), NOW), 0);
+}
+
+#[test]
+fn an_acknowledged_page_triggers_again_for_each_member_that_escalates() {
+    let mut stored = Stored::new();
+    let apps = ["mailer", "orders"];
+    stored.round(&apps.map(|app| Change::Opened(caller(app))), NOW);
+    for app in apps {
+        acknowledge(&mut stored, &apps, "*");
+        stored.round(&[Change::Escalated(Incident { announced_excess: 9.0, ..caller(app) })], LATER);
+        assert_eq!(stored.pending("ops").pop(), Some(format!("Escalated {app}")));
+    }
+}
+
+#[test]
+fn a_key_does_not_silence_an_app_that_it_cannot_see() {
+    for (kind, first) in [(caller as fn(&str) -> Incident, "pay-api"), (member, "payments")] {
+        for (joining, event) in [("pay-web", "Updated"), ("search", "Escalated")] {
+            let mut stored = Stored::new();
+            stored.round(&[Change::Opened(kind(first))], NOW);
+            acknowledge(&mut stored, &[first], "pay*");
+            stored.round(&[Change::Opened(Incident { opened: LATER, ..kind(joining) })], LATER);
+            assert!(stored.pending("ops")[2].starts_with(event), "{joining} after {first}");
+        }
+    }
+}
+
+#[test]
+fn version_9_is_stable_and_is_not_written_during_an_upgrade() {
+    let incident = Incident { announced_share: Some(0.3), critical_from: 1, ..judged("payments", Reason::Budget) };
+    let target = ObjectiveTarget {
+        app: "a".to_owned(),
+        is_prefix: false,
+        route: None,
+        environment: Route::new("production"),
+    };
+    let objective = Objective { target, percent: 99.0, below: None };
+    let changes = [Change::Opened(incident.clone())];
+    let mut stored = Stored::new();
+    stored.round(&changes, NOW);
+    stored.change(|state| state.set_objective(&objective).unwrap());
+    assert_eq!((stored.state().incident(incident.id), &stored.state().objectives()[0]), (Some(&incident), &objective));
+    acknowledge(&mut stored, &["payments"], "pay*");
+    golden::check("incident-records-v9", &codec::seal_value(1, &stored.0));
+
+    let mut upgrading = Stored::new();
+    upgrading.change(|state| {
+        state.set_level(LEVEL_0_4);
+        state.apply(&changes, NOW);
+        assert!(state.set_objective(&objective).is_err());
+    });
+    assert!(upgrading.0.values().all(|value| value[0] <= 8));
+}
