@@ -45,8 +45,8 @@ pub const SERVICES: &[Service] = &[
         night_rate: 48.0,
         routes: &[
             Route { cached: 0.5, ..get("/", 0.35, 140.0) },
-            get("/products/{id}", 0.4, 220.0),
-            post("/buy", 0.25, 650.0),
+            get("/products/{id}", 0.4, 260.0),
+            post("/buy", 0.25, 750.0),
         ],
     },
     Service { name: "search", night_rate: 40.0, routes: &[get("/search", 0.45, 85.0), get("/suggest", 0.55, 14.0)] },
