@@ -25,7 +25,7 @@ impl Attempt {
 }
 
 /// Knows no `gone@`, hangs up for `closing@`, has no room for `full@` while that flag is set, and filters the messages about the app `filtered`.
-/// While the flag is set, the messages about the app `throttled` exceed the sender's quota.
+/// While the flag is set, the messages about the app `throttled` and those to `limited@` exceed the sender's quota.
 struct MailServer {
     port: u16,
     is_full: Arc<AtomicBool>,
@@ -63,6 +63,7 @@ fn converse(mut stream: &TcpStream, is_full: &AtomicBool, attempts: &Sender<Atte
             "RCPT" if line.contains("<closing@") => return stream.write_all(b"421 4.7.0 private\r\n"),
             "RCPT" if line.contains("<gone@") => "550 5.1.1 private",
             "RCPT" if line.contains("<full@") && is_full.load(Ordering::Relaxed) => "452 4.2.2 private",
+            "RCPT" if line.contains("<limited@") && is_full.load(Ordering::Relaxed) => "550 5.4.5 private",
             "RCPT" => {
                 to.push(line.split(['<', '@']).nth(1).unwrap().to_owned());
                 "250 ok"
@@ -172,4 +173,15 @@ fn a_used_quota_delays_a_page() {
     server.is_full.store(false, Ordering::Relaxed);
     while !server.next().is_accepted {}
     assert_eq!(cluster.nodes[0].query("/v1/receivers")["receivers"][0]["dropped"], 0);
+}
+
+#[test]
+fn a_used_quota_that_is_reported_for_the_recipient_delays_a_page() {
+    let server = MailServer::start();
+    let cluster = with_receiver(&server, &["limited"]);
+    fail(&cluster.nodes[0], 1, &["cart"]);
+    let status = || cluster.nodes[0].query("/v1/receivers")["receivers"][0].clone();
+    eventually("the error", || status()["error"].as_str()?.contains("5.4.5").then_some(()));
+    server.is_full.store(false, Ordering::Relaxed);
+    assert!(server.next().is_accepted && status()["dropped"] == 0);
 }

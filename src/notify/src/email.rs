@@ -228,6 +228,10 @@ async fn name_recipients(
         let what = format!("the recipient {address}");
         let (message, code) = match within(limit, connection.command(commands::Rcpt::new(address, Vec::new()))).await {
             Ok(Ok(_)) => continue,
+            // A used quota is not the fault of this recipient, so the whole message waits.
+            Ok(Err(error)) if error.is_permanent() && is_sending_limit(&error.to_string()) => {
+                return Err(failure("the sender", &error));
+            }
             Ok(Err(error)) if error.status().is_some() => {
                 (failure(&what, &error).message, error.status().map(u16::from))
             }
@@ -258,15 +262,16 @@ fn is_final(error: &smtp::Error) -> bool {
     error.is_permanent() && !is_quota(&error.to_string())
 }
 
-/// Gmail has a code for its daily limit. Exchange uses 5.2.0 for filtered content too, so its words decide.
+/// Exchange uses 5.2.0 for filtered content too, so its words decide. 5.2.2 is about the quota of the recipient's mailbox.
 fn is_quota(reply: &str) -> bool {
+    is_sending_limit(reply) || (enhanced_code(reply) != Some("5.2.2") && reply.to_ascii_lowercase().contains("quota"))
+}
+
+/// Returns whether a reply is clearly about the sender's quota. Gmail and Exchange have codes for their daily limits.
+fn is_sending_limit(reply: &str) -> bool {
     let words = reply.to_ascii_lowercase();
-    match enhanced_code(reply) {
-        Some("5.4.5" | "5.1.90") => true,
-        // This quota is that of the recipient's mailbox.
-        Some("5.2.2") => false,
-        _ => ["quota", "sending limit", "daily limit", "rate limit"].iter().any(|phrase| words.contains(phrase)),
-    }
+    matches!(enhanced_code(reply), Some("5.4.5" | "5.1.90"))
+        || ["sending limit", "sending quota", "daily limit", "rate limit"].iter().any(|phrase| words.contains(phrase))
 }
 
 fn mailbox(text: &str) -> Result<Mailbox, String> {
