@@ -113,11 +113,12 @@ fn action_path<'a>(template: &str, path: &'a str) -> Option<&'a str> {
     let is_parameter = |segment: &str, name: &str| {
         segment.strip_prefix(name).is_some_and(|rest| rest.starts_with(['}', '=', ':', '?']))
     };
-    // Other frameworks begin their templates with a slash, and may have an ordinary parameter of this name.
-    if template.is_empty() || template.starts_with('/') || !path.starts_with('/') {
+    // Other frameworks begin their templates with a slash, and may have an ordinary parameter named `action`.
+    let is_of_mvc = template.strip_prefix('/').is_none_or(|rest| rest.contains("{controller"));
+    if template.is_empty() || !path.starts_with('/') || !is_of_mvc {
         return None;
     }
-    let segments = template.split('/').zip(1..);
+    let segments = template.trim_start_matches('/').split('/').zip(1..);
     let (_, count) = segments
         .filter(|(segment, _)| is_parameter(segment, "{controller") || is_parameter(segment, "{action"))
         .last()?;
@@ -175,6 +176,7 @@ mod tests {
                 "|/Admin/Items/Show|0|ok",
             ),
             ("http.route=/jobs/{action} url.path=/jobs/stop error.type=none", "|/jobs/{action}|0|ok"),
+            ("http.route=/{controller}/{action}/{id?} url.path=/Items/Show/pear", "|/Items/Show|0|ok"),
             ("http.method=GET error=false", "|name|0|ok"),
         ] {
             let mut attributes = Attributes::default();
