@@ -30,14 +30,16 @@ pub struct Target {
     app: Option<String>,
     prefix: Option<String>,
     route: Option<String>,
+    environment: Option<String>,
 }
 
 impl Target {
     pub fn of_objective(objective: &ObjectiveDefinition) -> Target {
-        let ObjectiveDefinition { app_id, prefix, route, .. } = objective.clone();
+        let ObjectiveDefinition { app_id, prefix, route, environment, .. } = objective.clone();
         let target = Target::new("the objective of", app_id, prefix);
         let place = route.as_ref().map(|route| format!(" (route {route})")).unwrap_or_default();
-        Target { description: target.description + &place, route, ..target }
+        let place = place + &environment.as_ref().map(|name| format!(" in {name}")).unwrap_or_default();
+        Target { description: target.description + &place, route, environment, ..target }
     }
 
     /// Returns one for each of a receiver's `apps`, or one for its prefix if it has no such list.
@@ -73,6 +75,7 @@ impl Target {
             app,
             prefix,
             route: None,
+            environment: None,
         }
     }
 
@@ -87,6 +90,11 @@ impl Target {
     }
 
     async fn is_unmatched(&self, client: &Client) -> Result<bool, Error> {
+        if let Some(environment) = &self.environment
+            && !self.environments(client, "1h").await?.contains(environment)
+        {
+            return Ok(true);
+        }
         if self.route.is_none() && ["", NOTICE_APP].contains(&self.text()) {
             return Ok(false);
         }
@@ -95,13 +103,16 @@ impl Target {
         Ok(self.query(client, "/v1/top", parameters).await?["app_count"] == 0)
     }
 
+    async fn environments(&self, client: &Client, last: &str) -> Result<Vec<String>, Error> {
+        let parameters = vec![("name", Some("environment".to_owned())), ("last", Some(last.to_owned()))];
+        let response = self.query(client, "/v1/labels/values", parameters).await?;
+        let values = response["values"].as_array().into_iter().flatten();
+        Ok(values.filter_map(|entry| entry["value"].as_str()).map(str::to_owned).collect())
+    }
+
     /// Returns whether it would lose events like those of the last day if environments were split, or no longer split.
     async fn is_disconnected(&self, client: &Client, is_split: bool) -> Result<bool, Error> {
-        let parameters = vec![("name", Some("environment".to_owned())), ("last", Some("24h".to_owned()))];
-        let response = self.query(client, "/v1/labels/values", parameters).await?;
-        let mut environments =
-            response["values"].as_array().into_iter().flatten().filter_map(|entry| entry["value"].as_str());
-        Ok(environments.any(|environment| {
+        Ok(self.environments(client, "24h").await?.iter().any(|environment| {
             let start = format!("{environment}/");
             let matches_split_names =
                 self.text().starts_with(&start) || (self.app.is_none() && start.starts_with(self.text()));

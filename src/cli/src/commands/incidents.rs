@@ -131,7 +131,7 @@ fn text(incidents: &[IncidentView], clock: &Clock, screen: &Screen) -> String {
             Cell { text: format!("open{}", taken.unwrap_or_default()), tone: Color::Bad }
         }
     });
-    let columns = [
+    let mut columns = vec![
         Column::left("app", NEEDED, findings().map(|finding| finding.app_id.clone())),
         Column::left(
             "problem",
@@ -143,6 +143,10 @@ fn text(incidents: &[IncidentView], clock: &Clock, screen: &Screen) -> String {
         Column::left("cause", NEEDED, findings().map(finding_view::cause)),
         Column::left("detail", NEEDED, findings().map(|finding| finding.detail.clone())),
     ];
+    // An older node reports no severity.
+    if incidents.iter().any(|incident| !incident.severity.is_empty()) {
+        columns.insert(2, Column::left("severity", NEEDED, incidents.iter().map(|incident| incident.severity.clone())));
+    }
     table::text(&Column::left("id", NEEDED, incidents.iter().map(|incident| incident.id.clone())), &columns, screen)
 }
 

@@ -53,7 +53,10 @@ impl Confirmation<'_> {
             };
             // What an incident already says must not keep the other routes from being examined.
             for suspicion in &elsewhere {
-                if !found.as_ref().is_some_and(is_news) {
+                // Beside a route that is known to be broken, a second one does not stand out in the app as a whole.
+                let lacks_route =
+                    |finding: &Finding| elsewhere.len() == 1 && finding.cause.is_none() && !finding.on_all_routes;
+                if found.as_ref().is_none_or(|finding| !is_news(finding) || lacks_route(finding)) {
                     found =
                         self.further_route(app, suspicion, elsewhere.len(), &known).await?.filter(is_news).or(found);
                 }

@@ -2,6 +2,7 @@
 
 use crate::records::incident::{Finding, IncidentId, Problem};
 use crate::records::place::Place;
+use crate::severity::harm::Reason;
 use crate::tuning::{
     CONSEQUENCE_WEIGHT, OUTAGE_SHARE, OUTAGE_SHARES, RANKED_SHARE_MAX, RANKED_SLOWDOWN_MIN, SLOWDOWN_MS,
 };
@@ -28,6 +29,8 @@ struct Impact {
     position: usize,
     /// Whether more than calls are affected.
     has_requests: bool,
+    /// Whether all of them are known to be in staging, or to be changes of demand.
+    is_harmless: bool,
 }
 
 /// Keeps the worst problem of each app. Those with one origin are next to each other, beginning with the origin's own.
@@ -42,12 +45,14 @@ pub fn rank(mut problems: Vec<(Finding, Option<IncidentId>)>) -> Vec<(Finding, O
             weight: 0.0,
             position: usize::MAX,
             has_requests: false,
+            is_harmless: true,
         };
         impacts.entry(source(finding)).or_insert(nothing).weight += weight(finding);
     }
     // The other problems of an app that has died are out of date.
-    let kind =
-        |finding: &Finding| (finding.target().is_some(), !finding.is_dead(), finding.problem, finding.is_slow_burn());
+    let kind = |finding: &Finding| {
+        (finding.target().is_some(), is_harmless(finding), !finding.is_dead(), finding.problem, finding.is_slow_burn())
+    };
     let call_weight = |finding: &Finding| finding.target().map_or(0.0, |_| impacts[&source(finding)].weight);
     problems.sort_by(|(one, _), (other, _)| {
         kind(one).cmp(&kind(other)).then(call_weight(other).total_cmp(&call_weight(one)))
@@ -60,6 +65,7 @@ pub fn rank(mut problems: Vec<(Finding, Option<IncidentId>)>) -> Vec<(Finding, O
         let impact = impacts.get_mut(&source(finding)).expect("each source has been added");
         impact.problem = impact.problem.min(if finding.target().is_some() { Problem::Slower } else { finding.problem });
         impact.has_outage |= is_outage(finding);
+        impact.is_harmless &= is_harmless(finding);
         impact.has_requests |= finding.target().is_none();
         impact.position = impact.position.min(position);
     }
@@ -78,8 +84,9 @@ pub fn rank(mut problems: Vec<(Finding, Option<IncidentId>)>) -> Vec<(Finding, O
 
 impl Impact {
     fn compare(&self, other: &Impact) -> Ordering {
-        self.problem
-            .cmp(&other.problem)
+        self.is_harmless
+            .cmp(&other.is_harmless)
+            .then(self.problem.cmp(&other.problem))
             .then(other.has_outage.cmp(&self.has_outage))
             .then(other.weight.total_cmp(&self.weight))
             .then(self.position.cmp(&other.position))
@@ -94,6 +101,10 @@ fn is_outage(finding: &Finding) -> bool {
         && finding.target().is_none()
         && finding.origin.is_some()
         && finding.reading().degree >= OUTAGE_SHARE
+}
+
+fn is_harmless(finding: &Finding) -> bool {
+    matches!(finding.reason(), Some(Reason::Staging | Reason::Demand))
 }
 
 fn source(finding: &Finding) -> Source {

@@ -4,7 +4,7 @@ use crate::confirming::forgotten;
 use crate::input::source::{Error, RollupSource};
 use crate::output::pages;
 use crate::records::change::Change;
-use crate::records::incident::{Closure, Ending, Finding, Group, Incident};
+use crate::records::incident::{Closure, Ending, Finding, Group, Incident, IncidentId};
 use crate::records::known::Known;
 use crate::records::notice::{Notice, Unchecked};
 use crate::round::latest::LatestRound;
@@ -12,10 +12,10 @@ use crate::round::own_outages::Watch;
 use crate::round::stages::{self, Cache, Purpose, Report};
 use crate::round::telemetry;
 use crate::severity::harm::Harm;
-use crate::tuning::{LASTING_MINUTES, SEPARATE_MINUTES};
+use crate::tuning::{LASTING_MINUTES, SEPARATE_MINUTES, SETTLING_MS};
 use hourmark_model::domain::EventTime;
 use hourmark_scan::AppFilter;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Bounds the size of the records.
 const OPEN_MAX: usize = 10_000;
@@ -24,6 +24,8 @@ const OPEN_MAX: usize = 10_000;
 #[derive(Default)]
 pub struct Evaluator {
     cache: Cache,
+    /// The warnings that have just become critical, and when. Losing this can only repeat a page.
+    newly_critical: BTreeMap<IncidentId, EventTime>,
 }
 
 /// The result of a round.
@@ -61,11 +63,30 @@ impl Evaluator {
             forgotten::refresh(&mut round.watch.forgotten, source, at, &round.unchecked).await;
         }
         round.changes.extend(changes(report, known, at));
+        self.settle(&mut round.changes, known, at);
         telemetry::group(&mut round.changes, known, at);
         if !known.is_upgrading {
             pages::assign(&mut round.changes, known, at);
         }
         Ok(round)
+    }
+
+    /// Keeps an incident that has just paged from paging again while its numbers catch up with its fault.
+    fn settle(&mut self, changes: &mut [Change], known: &Known, at: EventTime) {
+        self.newly_critical.retain(|_, since| at.0 < since.0 + SETTLING_MS);
+        let open = known.incidents.iter().filter(|incident| incident.closure.is_none());
+        let warnings: BTreeSet<IncidentId> = open.filter(|one| !one.finding.is_critical()).map(|one| one.id).collect();
+        for change in changes.iter_mut().filter(|change| change.incident().finding.is_critical()) {
+            let id = change.incident().id;
+            if warnings.contains(&id) {
+                self.newly_critical.insert(id, at);
+            } else if let Change::Escalated(incident) = change
+                && incident.acknowledged.is_none()
+                && self.newly_critical.contains_key(&id)
+            {
+                *change = Change::Updated(incident.clone());
+            }
+        }
     }
 }
 
@@ -187,6 +208,7 @@ fn revise(incident: Incident, mut finding: Finding, at: EventTime) -> Vec<Change
         .finding
         .harm
         .map(|harm| Harm { reason: finding.reason().map_or(harm.reason, |new| harm.reason.followed_by(new)), ..harm });
+    finding.stop_blaming_staging();
     // A much worse problem may be another fault.
     finding.origin = finding.origin.filter(|_| is_exceeded).or_else(|| incident.finding.origin.clone());
     // The erased events are in `(other)`, where no new ones will follow.

@@ -4,10 +4,10 @@ use crate::input::history::{DAY_MINUTES, WEEK_DAYS, hour_of};
 use crate::input::reader::{Reader, select};
 use crate::input::source::{Error, Selection};
 use crate::measures::symptom::Symptom;
-use crate::records::incident::{Criterion, Finding, Problem};
+use crate::records::incident::{Criterion, Finding, Group, Problem};
 use crate::records::place::environment_in_name;
 use crate::severity::harm::{self, HARMFUL_SLOWDOWN, Harm, Loss, Reason, Toll, is_staging};
-use crate::tuning::{FOLLOWED_MINUTES, STAGING_PART};
+use crate::tuning::{FOLLOWED_MINUTES, GAP_CERTAIN, SILENT_MINUTES, STAGING_PART};
 use hourmark_model::domain::{AppId, LabelName, MINUTES, Minute, NS_PER_MS, ResponseTime, Rollup};
 use hourmark_scan::LabelFilter;
 use std::ops::Range;
@@ -30,7 +30,6 @@ struct Counts {
     /// These two are of production, which includes the events without an environment.
     requests: f64,
     bad: f64,
-    staging_requests: f64,
     staging_bad: f64,
 }
 
@@ -63,6 +62,7 @@ impl Reader<'_> {
             finding.cause = None;
         }
         finding.harm = Some(Harm { reason: harm.reason.followed_by(reason), ..harm });
+        finding.stop_blaming_staging();
         Ok(())
     }
 
@@ -81,8 +81,7 @@ impl Reader<'_> {
             Problem::Slower => harm::of_slowdown(&tolls[..whole_minutes]),
             Problem::Burning => return Ok(self.reason_of_burn(finding, &tolls, &counts)),
             Problem::Silent | Problem::Quieter | Problem::Rejecting => {
-                let idle =
-                    counts.iter().rev().take_while(|minute| minute.requests + minute.staging_requests == 0.0).count();
+                let idle = counts.iter().rev().take_while(|minute| minute.requests == 0.0).count();
                 let silent_minutes = self.now.since(minutes.end - idle as u32);
                 return self.reason_of_loss(finding, &tolls[..whole_minutes], silent_minutes, floor).await;
             }
@@ -100,11 +99,18 @@ impl Reader<'_> {
         let loss = match (finding.problem, &finding.scope) {
             (Problem::Silent, None) => Loss::App(silent_minutes),
             (Problem::Silent, Some(_)) => Loss::Route(finding.excess),
+            // The requests of staging keep an app from being silent, although production has stopped.
+            (Problem::Quieter, None)
+                if silent_minutes >= SILENT_MINUTES
+                    && floor.is_some_and(|floor| floor * silent_minutes >= GAP_CERTAIN) =>
+            {
+                Loss::App(silent_minutes)
+            }
             _ => Loss::Part,
         };
         let reason = harm::of_loss(loss, tolls, floor);
         // An app that is nearly dead can be both silent and quieter, which must not page twice.
-        if reason == Reason::LostTraffic && self.known.has_lost_app(&finding.app) {
+        if reason.is_critical() && !finding.is_dead() && self.known.has_lost_app(&finding.app) {
             return Ok(Reason::Minor);
         }
         if finding.began_earlier || finding.start.0 >= self.now.ago(FLOOR_REACH_MINUTES) {
@@ -234,7 +240,6 @@ impl Reader<'_> {
                     Some(environment) if is_staging(environment.as_str()) => {
                         sum.requests = (sum.requests - requests).max(0.0);
                         sum.bad = (sum.bad - bad).clamp(0.0, sum.requests);
-                        sum.staging_requests += requests;
                         sum.staging_bad += bad;
                     }
                     Some(_) => {}
@@ -242,6 +247,17 @@ impl Reader<'_> {
             }
         }
         Ok(counts)
+    }
+}
+
+impl Finding {
+    /// Removes a cause in staging once production is affected. Staging still stands out for a while if it has failed for longer.
+    pub(crate) fn stop_blaming_staging(&mut self) {
+        let blames_staging = matches!(&self.cause, Some(Group::Label(label))
+            if label.name.as_str() == LabelName::ENVIRONMENT && is_staging(label.value.as_str()));
+        if blames_staging && self.reason().is_some_and(Reason::is_critical) {
+            self.cause = None;
+        }
     }
 }
 

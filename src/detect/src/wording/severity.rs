@@ -7,11 +7,13 @@ use crate::severity::harm::Reason;
 pub fn severity_reason(finding: &Finding) -> String {
     let Some(harm) = finding.harm else {
         let severity = if finding.is_critical() { "critical" } else { "a warning" };
-        return format!("This kind of problem is always {severity}.");
+        return format!("It is {severity}, because of its kind.");
     };
     let why = match (harm.reason, finding.problem) {
         (Reason::Outage, _) => "It is critical, because at least half of the app's requests have failed.",
-        (Reason::Errors, _) => "It is critical, because its errors within an hour equal 52 seconds of a total outage.",
+        (Reason::Errors, _) => {
+            "It is critical, because its errors within an hour equal at least 52 seconds of a total outage."
+        }
         (Reason::Slowdown, _) => {
             "It is critical, because most requests took four times the usual median for ten minutes."
         }
@@ -19,7 +21,7 @@ pub fn severity_reason(finding: &Finding) -> String {
             "It is critical, because the app should have traffic at this time, and had none for three minutes."
         }
         (Reason::LostTraffic, _) => {
-            "It is critical, because the app served far fewer requests than it dependably does, for ten minutes."
+            "It is critical, because the app served far fewer requests for ten minutes than on a quiet day."
         }
         (Reason::Budget, _) => "It is critical, because the error budget burns quickly.",
         (Reason::Staging, _) => "It is a warning, because it affects a staging or preview environment.",
@@ -33,7 +35,7 @@ pub fn severity_reason(finding: &Finding) -> String {
             "It is a warning until the app has been silent for three minutes."
         }
         (Reason::Minor, _) => {
-            "It is a warning until the app serves far fewer requests than it dependably does, for ten minutes."
+            "It is a warning until the app serves far fewer requests for ten minutes than on a quiet day."
         }
         (Reason::Demand, _) if harm.floor.is_none() => {
             "It counts as a change of demand, because the app has no dependable production traffic at this time. Only webhooks get it."

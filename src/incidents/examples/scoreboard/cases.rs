@@ -127,6 +127,10 @@ pub const FAULTS: &[Story] = &[
         app.office(12, 1);
         app.scale(app.is_in(0..40), 0.0);
     }),
+    long_fault("crash-beside-staging", 8, |app| {
+        app.copy(0.15, |stream| Stream { environment: "staging", instance: "s", ..stream });
+        app.all(app.is_in(0..40), |stream| stream.rate *= f64::from(stream.environment == "staging"));
+    }),
     long_fault("outage-of-review-service", 3, |app| {
         app.all(true, |stream| (stream.app, stream.environment) = ("review/api", "production"));
         app.fail(app.is_in(0..30), 1.0);

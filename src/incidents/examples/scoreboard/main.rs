@@ -155,6 +155,28 @@ mod tests {
     }
 
     #[test]
+    fn a_page_does_not_blame_what_an_earlier_incident_has_named() {
+        let story = |name: &str| FAULTS.iter().chain(UNRELATED).find(|story| story.name == name).unwrap();
+        for (first, fault, route) in
+            [("broken-staging", "outage", None), ("broken-export", "broken-route", Some("/orders"))]
+        {
+            for handling in [Handling::Open, Handling::Closed] {
+                let trial =
+                    Trial { seed: 1, story: story(fault), earlier: Some((story(first), handling)), history_days: 1 };
+                let mut rehearsal = Rehearsal::new(true, Vetoes::default());
+                assert_eq!(trial.run(&mut rehearsal).missed, 0, "{}", trial.name());
+                let page = hourmark_detect::IncidentView::from(&rehearsal.pages.last().unwrap().1).finding;
+                assert!(
+                    !page.summary.contains("staging") && page.route.as_deref() == route,
+                    "{}: {}",
+                    trial.name(),
+                    page.summary
+                );
+            }
+        }
+    }
+
+    #[test]
     fn staging_and_its_new_name_wake_nobody_and_a_relapse_keeps_its_page() {
         for (name, pages) in [("broken-staging", 0), ("split-environments", 0), ("relapsing-outage", 2)] {
             let story = ORDINARY.iter().chain(FAULTS).find(|story| story.name == name).unwrap();

@@ -21,7 +21,7 @@
 //! and have no `..`. A new field of a live struct therefore fails to compile until it is stored in a new version, or is left out on
 //! purpose. Names and times are stored as they are, and `enums` has the stored form of the detector's enums.
 
-mod enums;
+pub(crate) mod enums;
 mod frozen;
 mod incident;
 mod objective;

@@ -70,12 +70,8 @@ fn a_key_does_not_silence_an_app_that_it_cannot_see() {
 #[test]
 fn version_9_is_stable_and_is_not_written_during_an_upgrade() {
     let incident = Incident { announced_share: Some(0.3), critical_from: 1, ..judged("payments", Reason::Budget) };
-    let target = ObjectiveTarget {
-        app: "a".to_owned(),
-        is_prefix: false,
-        route: None,
-        environment: Route::new("production"),
-    };
+    let target =
+        ObjectiveTarget { app: "a".to_owned(), is_prefix: false, route: None, environment: Route::new("production") };
     let objective = Objective { target, percent: 99.0, below: None };
     let changes = [Change::Opened(incident.clone())];
     let mut stored = Stored::new();

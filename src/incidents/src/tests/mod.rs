@@ -372,6 +372,13 @@ fn the_layouts_of_records_are_stable() {
 
 #[test]
 fn stored_variants_keep_their_numbers_and_fields() {
+    #[derive(serde::Serialize)]
+    struct StoredCriterion(#[serde(with = "crate::layout::enums::CriterionV1")] Criterion);
+    #[derive(serde::Serialize)]
+    struct StoredProblem(#[serde(with = "crate::layout::enums::ProblemV1")] Problem);
+    #[derive(serde::Serialize)]
+    struct StoredEnding(#[serde(with = "crate::layout::enums::EndingV1")] Ending);
+
     let url = || "url".to_owned();
     let receivers = [
         (ReceiverKind::Webhook, Destination::Webhook { url: url(), secret: "secret".to_owned() }),
@@ -389,7 +396,17 @@ fn stored_variants_keep_their_numbers_and_fields() {
     let events = [Event::Opened, Event::Escalated, Event::Closed];
     golden::check(
         "incident-variants-v1",
-        &codec::seal_value(1, &(receivers, shares, budget, problems, endings, events)),
+        &codec::seal_value(
+            1,
+            &(
+                receivers,
+                shares.map(StoredCriterion),
+                StoredCriterion(budget),
+                problems.map(StoredProblem),
+                endings.map(StoredEnding),
+                events,
+            ),
+        ),
     );
 }
 
