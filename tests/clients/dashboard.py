@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks the types of the dashboard's scripts, and runs its tests in Chromium.
+"""Checks the types of the dashboard's scripts, and runs its tests in Node.js and Chromium.
 
     TOOLS/python/bin/python tests/clients/dashboard.py TOOLS [--layout]
 
@@ -76,6 +76,7 @@ def main() -> None:
     with subprocess.Popen([tools / "node_modules/.bin/tsc", "--project", project]) as types, chromium() as browser:
         run_layout(browser, axe)
         if "--layout" not in sys.argv:
+            subprocess.run(["node", "--test", Path(__file__).with_name("dashboard_queries.mjs")], check=True)
             run_behavior(browser, axe)
     assert types.returncode == 0, "the scripts have type errors"
 

@@ -23,6 +23,23 @@ export async function listApps(app, signal) {
 }
 
 /**
+ * Returns whether more than `count` apps may have events in a span. It uses their first and last hours, to avoid a scan.
+ * @param {number} count @param {Span} span @param {AbortSignal} signal
+ */
+export async function hasMoreAppsThan(count, { from, to }, signal) {
+  let found = 0;
+  let cursor = "";
+  for (let page = 0; page < PAGES_MAX && found <= count; page++) {
+    /** @type {AppsResponse} */
+    const { apps, next } = await query("v1/apps", { cursor }, signal);
+    found += apps.filter(app => Date.parse(app.first_hour) < to && Date.parse(app.last_hour) + HOUR > from).length;
+    if (!next) return found > count;
+    cursor = next;
+  }
+  return true;
+}
+
+/**
  * Returns the span from the first event to the last, as far as minutes can tell. Only a short span starts to the minute. Every span ends
  * to the minute, because apps would be listed as silent at the end of their last hour.
  * @param {AppsResponse["apps"]} apps

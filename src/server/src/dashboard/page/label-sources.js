@@ -65,17 +65,18 @@ export function versionsSource(state) {
     isOptional: true,
     async load(signal) {
       const values = await readValues(state, "version", signal);
-      /** @type {{deploys: Deploy[]} | undefined} */
+      /** @type {DeploysResponse | undefined} */
       const response = values.length ? await readIfAvailable(state, "v1/deploys", {}, signal) : undefined;
       const deploys = response?.deploys ?? [];
+      const deploysFrom = response?.truncated ? Date.parse(response.from) : undefined;
       // The names decide the order only for versions that were deployed before the range.
       const choices = [...new Set([...values, ...deploys.map(deploy => deploy.version)].toReversed())];
       const version = state.version || choices[0];
       const previous = deploys.findLast(deploy => deploy.version === version)?.previous;
       const baseline = [state.baseline, previous, choices[choices.indexOf(version) + 1], ...choices].find(one => one && one !== version);
-      if (!canCompare || !version || !baseline) return { deploys, choices };
+      if (!canCompare || !version || !baseline) return { deploys, deploysFrom, choices };
       const comparison = await readIfAvailable(state, "v1/compare", { version, baseline }, signal);
-      return { deploys, choices, pair: { version, baseline }, comparison };
+      return { deploys, deploysFrom, choices, pair: { version, baseline }, comparison };
     },
   };
 }

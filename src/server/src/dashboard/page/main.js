@@ -8,7 +8,7 @@ import { renderHeader, syncSearchField } from "./header.js";
 import { setNotice } from "./notices.js";
 import { LOCAL_ZONE, currentState, go, link } from "./state.js";
 import { handleDrag } from "./upload.js";
-import { clusterView, fetchCluster, healthOf } from "./views/cluster.js";
+import { clusterView, fetchCluster, healthOf, refreshWarnings } from "./views/cluster.js";
 import { detailView } from "./views/detail.js";
 import { incidentView } from "./views/incident.js";
 import { loginForm, signInButton } from "./views/login.js";
@@ -190,6 +190,14 @@ function isLeaderless(cluster) {
   return cluster?.partitions.some(partition => partition.leader === null);
 }
 
+/** Nothing waits for the warnings, because a node that hangs can delay them. */
+async function showWarnings() {
+  if (!(await refreshWarnings())) return;
+  renderHeader(currentState(), knownCluster);
+  const showsView = shownSubject && !["login", "error"].includes(shownSubject);
+  if (showsView && viewOf(currentState()) === clusterView) render();
+}
+
 /** Has its own timer, so that slow queries delay neither the news of an outage nor the news of its end. */
 async function watchHealth() {
   clearTimeout(healthTimer);
@@ -197,6 +205,7 @@ async function watchHealth() {
   const hasLostLeader = isLeaderless(cluster) && !isLeaderless(knownCluster);
   knownCluster = cluster;
   renderHeader(currentState(), cluster);
+  if (cluster) showWarnings();
   if (shownSubject === "login") return;
   if (hasLostLeader && !session.isLocal) {
     // The queries in flight would wait for their deadline.

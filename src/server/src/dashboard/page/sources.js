@@ -5,7 +5,7 @@ import { DAY, HOUR, MINUTE, iso, spanOf, timeZone } from "./components/format.js
 import { rowName } from "./components/ranking.js";
 import { QUANTILES } from "./components/statistics.js";
 import { activeTime, isDense, loadsOf, timelineOf, totalCount } from "./components/timeline.js";
-import { findExtent } from "./extent.js";
+import { findExtent, hasMoreAppsThan } from "./extent.js";
 import { RANGES, ROWS_MAX, absoluteRange, comparisonOf, prefixOf, rangeName, selectedSpan, sortingOf, widen } from "./state.js";
 
 /** @type {Record<string, number>} */
@@ -25,6 +25,8 @@ const BURST_QUERIES_MAX = 4;
 
 /** Settles when the latest query for the attention list has ended. @type {Promise<unknown>} */
 let attentionLoaded = Promise.resolve();
+/** The result of `hasManyApps` for each round of queries, whose sources share a signal. @type {WeakMap<AbortSignal, Promise<boolean>>} */
+const crowdedByRound = new WeakMap();
 
 /** Returns the finest step that divides a span into at most `count` parts. @param {Span} span @param {number} count */
 function stepFor({ from, to }, count) {
@@ -80,9 +82,12 @@ async function measureSeries(timeline, step, selection, signal) {
   return activeTime(loads, serverNow());
 }
 
-/** Returns whether the view covers so many apps that its queries compete for the CPU. @param {State} state @param {AbortSignal} signal */
+/** Returns whether the range has so many apps that its queries compete for the CPU. @param {State} state @param {AbortSignal} signal */
 async function hasManyApps(state, signal) {
-  return !state.app && Boolean((await query("v1/apps", { limit: FEW_APPS }, signal)).next);
+  if (state.app) return false;
+  const isCrowded = crowdedByRound.get(signal) ?? hasMoreAppsThan(FEW_APPS, selectedSpan(state), signal);
+  crowdedByRound.set(signal, isCrowded);
+  return isCrowded;
 }
 
 /** @param {State} state @param {boolean} isCrowded whether the view has many apps */
@@ -171,6 +176,8 @@ export function usualSource(state) {
  */
 export async function readRange(state, read) {
   const { from, to } = selectedSpan(state);
+  // Minutes are kept for at most 31 days, so requesting them first would read the range twice.
+  if (to - from > HOURLY_CHART_MS_MAX) return read(rangeParams(state, HOUR), HOUR);
   const response = await unless(400, read(rangeParams(state, MINUTE), MINUTE));
   const isShifted = state.from && response?.cut && (from % HOUR || to % HOUR);
   return response && !isShifted ? response : read(rangeParams(state, HOUR), HOUR);

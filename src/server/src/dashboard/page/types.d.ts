@@ -85,6 +85,10 @@ interface Deploy {
   took_over: string | null;
   previous: string | null;
 }
+interface DeploysResponse extends Period {
+  deploys: Deploy[];
+  truncated: boolean;
+}
 interface VersionRow {
   route?: string;
   current: Statistics | null;
@@ -236,6 +240,13 @@ interface ClusterResponse {
   disk_used_bytes: number | null;
   settings: { relative_accuracy: number; replication_factor: number };
   security: { needs_key: boolean; https: boolean; nodes_encrypted: boolean; warnings: string[] };
+}
+interface ClusterWarning {
+  code: string;
+  /** Commands are between backticks. */
+  detail: string;
+  /** Absent if the warning is about the whole cluster. */
+  node?: string;
 }
 interface SourceStatus {
   name: string;
@@ -426,6 +437,8 @@ type VersionPair = Record<"version" | "baseline", string>;
 /** `choices` has the newest version first. `pair` is absent if there is nothing to compare, and `comparison` also if its query failed. */
 interface VersionsResult {
   deploys: Deploy[];
+  /** Present if the deploys before this time were omitted. */
+  deploysFrom?: number;
   choices: string[];
   pair?: VersionPair;
   comparison?: CompareResponse;
@@ -479,6 +492,8 @@ interface Evidence {
   /** All requests of the origin's app, to which `deploys` belong too. */
   origin?: Timeline;
   deploys?: Deploy[];
+  /** Present if the deploys before this time were omitted. */
+  deploysFrom?: number;
   failed?: ExemplarList;
   slowest?: ExemplarList;
 }

@@ -69,6 +69,11 @@ function deployText({ first_seen: firstSeen, took_over: tookOver }) {
   return ` First seen ${moment(Date.parse(firstSeen))}${tookOver ? `; took over ${moment(Date.parse(tookOver))}` : ""}.`;
 }
 
+/** Says that the charts lack earlier deploys. @param {number | undefined} from absent if the charts have all deploys */
+export function omittedDeploysNote(from) {
+  return from !== undefined && h("p.lines", {}, `Deploys are shown from ${moment(from)}. To see earlier deploys, select an earlier range.`);
+}
+
 /** @param {State} state @param {VersionsResult | undefined} versions */
 export function versionsCard(state, versions) {
   if (!versions?.pair) return undefined;

@@ -63,7 +63,7 @@ async function readEvidence(around, incident, members, signal) {
     ifAvailable(readBlamed(around, incident, members, signal)),
     ifAvailable(readSeries(around, {}, signal)),
   ]);
-  return { failed, slowest, deploys: versions?.deploys, symptom, blamed, origin };
+  return { failed, slowest, deploys: versions?.deploys, deploysFrom: versions?.deploysFrom, symptom, blamed, origin };
 }
 
 /**

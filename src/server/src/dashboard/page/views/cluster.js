@@ -1,4 +1,4 @@
-// The view of the cluster: nodes, partitions, sources, notifications, lag, disk and quarantine.
+// The view of the cluster: warnings, nodes, partitions, sources, notifications, lag, disk and quarantine.
 
 import { get, getOptional, unless } from "../api.js";
 import { h } from "../components/dom.js";
@@ -6,6 +6,24 @@ import { MINUTE, bytes, compact, counted, moment, sentence, visibleName, whole }
 import { amount, card, head, message, nameText, pageHeading, statusText, table, tile } from "../components/widgets.js";
 import { csvButton } from "../download.js";
 import { subjectLink } from "../state.js";
+
+/** The request goes to every node, and limits fill up over days. */
+const WARNINGS_KEEP_MS = 30_000;
+
+/** The header and the view show the same list. @type {ClusterWarning[]} */
+let clusterWarnings = [];
+/** On the clock of `performance.now`. It is infinite while a request is in flight. */
+let warningsDueAt = 0;
+
+/** Loads the warnings if they are due, and returns whether it did. After any error, there are no warnings to show. */
+export async function refreshWarnings() {
+  if (performance.now() < warningsDueAt) return false;
+  warningsDueAt = Infinity;
+  const response = await get("v1/cluster/warnings", { all: "true" }).catch(() => undefined);
+  clusterWarnings = response?.warnings ?? [];
+  warningsDueAt = performance.now() + WARNINGS_KEEP_MS;
+  return true;
+}
 
 /** Returns nothing if the API key is limited to some apps. @param {AbortSignal} signal */
 export async function fetchCluster(signal) {
@@ -23,7 +41,17 @@ export function healthOf({ nodes, partitions }) {
   const down = dead.length === 1 ? `${dead[0].name} is down` : `${dead.length} of ${nodes.length} nodes are down`;
   if (leaderless) return { tone: "bad", text: dead.length ? down : `${counted(leaderless, "partition")} without a leader` };
   if (dead.length) return { tone: "warn", text: down };
-  return behind ? { tone: "warn", text: `${counted(behind, "partition")} catching up` } : { tone: "good", text: "Cluster healthy" };
+  if (behind) return { tone: "warn", text: `${counted(behind, "partition")} catching up` };
+  if (clusterWarnings.length) return { tone: "warn", text: counted(clusterWarnings.length, "cluster warning") };
+  return { tone: "good", text: "Cluster healthy" };
+}
+
+/** @param {ClusterWarning} warning */
+function warningRemark({ node, detail }) {
+  // The text may begin with a name, so its first letter stays as it is.
+  const parts = visibleName(detail).split(/`([^`]+)`/);
+  const text = parts.map((part, index) => (index % 2 ? h("code", {}, part) : part));
+  return h("p.remark.warn", {}, h("b", {}, node ? nameText(node) : "Cluster"), ": ", text);
 }
 
 /** @param {number} count @param {number} all */
@@ -282,6 +310,7 @@ export const clusterView = {
     }
     return [
       clusterTiles(cluster),
+      h("div.stack", {}, clusterWarnings.length > 0 && card("Warnings", null, clusterWarnings.map(warningRemark))),
       nodesCard(cluster),
       h("div.stack", {}, notifications && notificationsCard(notifications, uncovered)),
       partitionsCard(cluster),

@@ -25,7 +25,7 @@ import { lastMinutes } from "../present.js";
 import { attentionSource, rankingSource, seriesSource, summarySource, usualSource } from "../sources.js";
 import { absoluteRange, canGroupBy, comparisonOf, link, subjectLink } from "../state.js";
 import { COMPARISONS, rankingCard, rankingCsv } from "../table.js";
-import { versionsCard } from "../versions.js";
+import { omittedDeploysNote, versionsCard } from "../versions.js";
 import { emptyRange } from "./empty.js";
 
 /** @param {string} href @param {Child} name */
@@ -128,6 +128,7 @@ export const detailView = {
       scopeHeading(state, selectionName(state), summary && spanOf(summary)),
       summary ? statisticTiles(summary, rate, COMPARISONS[comparisonOf(state)]) : h("dl.tiles.pending"),
       timeCharts(state, { series, curves }, options),
+      h("div.stack", {}, omittedDeploysNote(versions?.deploysFrom)),
       showsRoutes(state) && rankingCard(state, routes, findingsBy("route", findings), routesCsv),
       byHour,
       h("div.halves", {}, exemplarCards(state, others)),

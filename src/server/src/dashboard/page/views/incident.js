@@ -16,6 +16,7 @@ import { causeCard, symptomCard } from "../fault/story.js";
 import { incidentBands, incidentSpan } from "../incidents.js";
 import { linkBar, linksSource } from "../links.js";
 import { link, subjectLink } from "../state.js";
+import { omittedDeploysNote } from "../versions.js";
 
 const MEMBERS_SHOWN = 20;
 
@@ -108,6 +109,7 @@ export const incidentView = {
       evidence?.origin && [
         scopeHeading(around, ["All routes of ", appAnchor(around.app, story.href)], evidence.origin),
         redCharts(evidence.origin, story.optionsFor(around.app, evidence.origin), {}),
+        omittedDeploysNote(evidence.deploysFrom),
       ],
     ];
   },
