@@ -256,7 +256,7 @@ fn check_responses(node: &Node, directory: &Path) {
                 let fields = entry.as_object_mut().unwrap();
                 let (severity, reason) =
                     (fields.remove("severity").unwrap(), fields.remove("severity_reason").unwrap());
-                assert!(reason.as_str().unwrap().contains("always"), "{severity}: {reason}");
+                assert!(reason.as_str().unwrap().contains("its kind"), "{severity}: {reason}");
             }
         }
         assert_eq!(response, *expected, "{path}");

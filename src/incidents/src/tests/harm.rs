@@ -15,12 +15,7 @@ fn judged(app: &str, reason: Reason) -> Incident {
 }
 
 fn acknowledge(stored: &mut Stored, apps: &[&str], scope: &str) {
-    let taken = Acknowledgement {
-        by: "key".to_owned(),
-        at: in_seconds(NOW),
-        scope: KeyScope::of(&[scope.to_owned()]),
-        ..Default::default()
-    };
+    let taken = Acknowledgement { by: "key".to_owned(), at: in_seconds(NOW), scope: KeyScope::of(&[scope.to_owned()]) };
     stored.change(|state| state.acknowledge(&Vec::from_iter(apps.iter().map(|app| member(app).id)), &taken));
 }
 

@@ -240,22 +240,22 @@ mod tests {
         let openapi = serde_json::to_value(crate::query::endpoints(Fake::new(1).query()).openapi).unwrap();
         for (path, last) in [
             ("/v1/hours/{hour}", "q consistency after If-None-Match outcome"),
-            ("/v1/hours", "q consistency after If-None-Match outcome"),
+            ("/v1/hours", "q consistency after If-None-Match outcome date hour"),
             (
                 "/v1/summary",
-                "tz below apdex slo compare q consistency after If-None-Match histogram route outcome label",
+                "tz below apdex slo compare q consistency after If-None-Match histogram route outcome label date hour",
             ),
             (
                 "/v1/series",
-                "step q below apdex slo consistency after If-None-Match histogram route outcome label target operation",
+                "step q below apdex slo consistency after If-None-Match histogram route outcome label target operation date hour",
             ),
-            ("/v1/calls", "q limit from to last tz consistency after If-None-Match operations"),
+            ("/v1/calls", "q limit from to last tz consistency after If-None-Match operations date hour"),
             (
                 "/v1/top",
                 "q below apdex slo compare curve consistency after If-None-Match app_id group_by curve_step histogram \
-                 route outcome label",
+                 route outcome label date hour",
             ),
-            ("/v1/export", "step q below apdex slo consistency after group_by route outcome label"),
+            ("/v1/export", "step q below apdex slo consistency after group_by route outcome label date hour"),
         ] {
             let parameters = openapi["paths"][path]["get"]["parameters"].as_array().unwrap();
             let names: Vec<_> = parameters.iter().map(|parameter| parameter["name"].as_str().unwrap()).collect();

@@ -27,7 +27,8 @@ Examples:
   hourmark notify add team --slack @slack-url.txt
   hourmark notify test team
   # Page for the apps of the shop
-  hourmark notify add shop --pagerduty @key.txt --apps 'shop-*,checkout' --min-severity critical
+  hourmark notify add shop --pagerduty @key.txt --apps 'shop-*,checkout' \\
+    --min-severity critical
   # Call a webhook, and save the secret that signs its requests
   hourmark notify add bot --webhook https://bot.example.com/hook > secret.txt
   # Mute an app during maintenance
