@@ -78,7 +78,7 @@ def dashboard_paths() -> dict[str, str]:
     app = "app_id=svc-00000"
     return {
         "cluster": "/v1/cluster",
-        "overview, app list": "/v1/apps?limit=200",
+        "overview, app list": "/v1/apps",
         "overview, attention": "/v1/attention?limit=100",
         "overview, first table": f"/v1/top?q=0.95,0.99&by=sum&order=desc&{span(hour - HOUR_SECONDS, hour + HOUR_SECONDS)}&limit=25",
         "overview, table": DASHBOARD_RANKING,

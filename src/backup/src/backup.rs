@@ -5,6 +5,7 @@
 use crate::buffers::{Buffers, Place};
 use crate::chunk::{Chunk, ChunkReference};
 use crate::cluster::{ClusterError, EXPORT_IDLE_MAX, Export, ExportPage, Metadata, Source};
+use crate::earlier::EarlierBackup;
 use crate::error::Error;
 use crate::hash::Sha256;
 use crate::inventory::{AppNumbers, Contents};
@@ -14,14 +15,16 @@ use crate::name;
 use crate::run::{Context, Progress, Stage, TRANSFERS_MAX, backoff};
 use crate::target::CHUNKS;
 use crate::verify::check_chunk;
+use cluster_base::PartitionId;
 use cluster_base::environment::lock;
 use futures::channel::mpsc::{self, Sender};
 use futures::future::BoxFuture;
 use futures::future::try_join;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, SinkExt as _, StreamExt as _, TryStreamExt as _};
-use hourmark_model::format::{PartitionHead, Record, RecordTotals, SourceDefinitions};
-use std::collections::BTreeSet;
+use hourmark_model::format::{PartitionHead, Period, Record, RecordTotals, SourceDefinitions};
+use hourmark_model::segment::{Checksum, PeriodSummary, record_chunk};
+use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -75,7 +78,9 @@ async fn write(context: &Context, source: &dyn Source, lock: &Lock<'_>) -> Resul
     let backups = name::list_backups(context).await?;
     let name = name::generate(context, backups.first().map(|newest| newest.name.as_str()));
     let stored = list_chunks(context).await?;
+    let earlier = context.call(|| source.metadata()).await?;
     let transfer = Transfer {
+        last_backup: EarlierBackup::find(context, &earlier.cluster_id).await?,
         context,
         source,
         lock,
@@ -89,7 +94,6 @@ async fn write(context: &Context, source: &dyn Source, lock: &Lock<'_>) -> Resul
         chunks_written: AtomicU64::new(0),
         bytes_written: AtomicU64::new(0),
     };
-    let earlier = context.call(|| source.metadata()).await?;
     let copies = transfer.copy_all().await?;
     let (mut metadata, incidents) = context.call(|| source.metadata_and_incidents()).await?;
     metadata.warnings.extend(corrected_sources(&earlier, &metadata));
@@ -176,6 +180,7 @@ struct Transfer<'a> {
     turn: Semaphore,
     /// The chunks that the target listed at the start.
     stored: BTreeSet<Sha256>,
+    last_backup: EarlierBackup,
     /// A partition that is exported again yields most of its chunks again.
     queued: Mutex<BTreeSet<Sha256>>,
     reused: Mutex<BTreeSet<Sha256>>,
@@ -227,6 +232,8 @@ impl Transfer<'_> {
 
     async fn read(&self, export: Export, uploads: &mut Sender<Chunk>) -> Result<PartitionCopy, ClusterError> {
         let ExportPage::Head(head) = self.page(export, 0).await? else { return Err(unexpected()) };
+        let checksums = self.skip_unchanged(export).await?;
+        let checksum_of = &|period: Period| Some((export.partition, *checksums.get(&period)?));
         let mut buffers = Buffers::default();
         let mut chunks = Vec::new();
         let mut number = 0;
@@ -236,12 +243,40 @@ impl Transfer<'_> {
                 ExportPage::Head(_) => return Err(unexpected()),
                 ExportPage::Records(records) => {
                     self.report(&records);
-                    chunks.extend(self.keep_open(export, number, self.store(buffers.add(records), uploads)).await);
+                    chunks.extend(
+                        self.keep_open(export, number, self.store(buffers.add(records), checksum_of, uploads)).await,
+                    );
                 }
                 ExportPage::End(totals) => {
-                    chunks.extend(self.store(buffers.end_all(), uploads).await);
+                    chunks.extend(self.store(buffers.end_all(), checksum_of, uploads).await);
+                    let shared = self.last_backup.unchanged(export.partition, &checksums, &mut lock(&self.apps));
+                    lock(&self.reused).extend(shared.iter().map(|(_, chunk, _)| chunk.sha256));
+                    chunks.extend(shared);
                     return Ok(PartitionCopy { head, totals, chunks });
                 }
+            }
+        }
+    }
+
+    /// Has the cluster leave out what the last backup has, and returns the checksums of the export's periods.
+    async fn skip_unchanged(&self, export: Export) -> Result<BTreeMap<Period, Checksum>, ClusterError> {
+        let earlier = self.last_backup.summaries(export.partition);
+        let attempts = AtomicU64::new(0);
+        let attempt = || {
+            attempts.fetch_add(1, Ordering::Relaxed);
+            self.source.skip_unchanged(export, &earlier)
+        };
+        loop {
+            match self.context.call(attempt).await {
+                Ok(Some(checksums)) => return Ok(checksums.into_iter().collect()),
+                Ok(None) => {}
+                // An older cluster exports everything.
+                Err(ClusterError::Rejected(_)) if earlier.is_empty() || attempts.load(Ordering::Relaxed) == 1 => {
+                    return Ok(BTreeMap::new());
+                }
+                // An attempt whose response was lost may have left records out.
+                Err(ClusterError::Rejected(reason)) => return Err(ClusterError::ExportLost(reason)),
+                Err(error) => return Err(error),
             }
         }
     }
@@ -265,11 +300,16 @@ impl Transfer<'_> {
     async fn store(
         &self,
         ended: Vec<(Place, Vec<Record>)>,
+        checksum_of: &(dyn Fn(Period) -> Option<(PartitionId, Checksum)> + Sync),
         uploads: &mut Sender<Chunk>,
     ) -> Vec<(Place, ChunkReference, Contents)> {
         let mut references = Vec::new();
         for (place, records) in ended {
-            let contents = lock(&self.apps).contents(&records);
+            let mut contents = lock(&self.apps).contents(&records);
+            contents.source = contents.period.and_then(|period| {
+                let (partition, checksum) = checksum_of(period)?;
+                Some((partition, PeriodSummary { period, checksum, rollups: records.iter().map(rollup_count).sum() }))
+            });
             let chunk = self.context.tasks.blocking(move || Chunk::new(&records)).await;
             references.push((place, chunk.reference, contents));
             let is_new = lock(&self.queued).insert(chunk.reference.sha256);
@@ -308,6 +348,13 @@ impl Transfer<'_> {
         let bytes = self.bytes_read.fetch_add(added, Ordering::Relaxed) + added;
         (self.context.report)(Progress { stage: Stage::Copying, bytes, bytes_total: None });
     }
+}
+
+/// Counts the rollups in a record of routes or minutes. A record that cannot be read fails the verification of its backup.
+fn rollup_count(record: &Record) -> u64 {
+    let Record::Rollups(record) = record else { return 0 };
+    let windows = record_chunk(record).ok().flatten().and_then(|(_, _, chunk)| chunk.windows().ok());
+    windows.map_or(0, |windows| windows.count_ones().into())
 }
 
 fn unexpected() -> ClusterError {

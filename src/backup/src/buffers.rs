@@ -13,8 +13,8 @@ const BYTES_MAX: usize = 256 << 20;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place {
     /// `None` for requests.
-    period: Option<Period>,
-    index: u64,
+    pub period: Option<Period>,
+    pub index: u64,
 }
 
 /// The unfinished chunk of each period.

@@ -3,12 +3,16 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::{NodeId, PartitionId};
-use hourmark_model::format::{PartitionHead, Record, RecordTotals, RestoreId, RestorePhase, RestoreStep};
+use hourmark_model::format::{PartitionHead, Period, Record, RecordTotals, RestoreId, RestorePhase, RestoreStep};
+use hourmark_model::segment::{Checksum, PeriodSummary};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 /// A node closes an export of which no page was requested for this long, because an open export holds memory and blocks sweeps.
 pub const EXPORT_IDLE_MAX: Duration = Duration::from_secs(60);
+
+/// The checksums of some periods of routes and minutes.
+pub type Checksums = Vec<(Period, Checksum)>;
 
 /// A running cluster, or the data directories of stopped nodes.
 #[async_trait]
@@ -21,6 +25,16 @@ pub trait Source: Send + Sync {
     #[doc(hidden)]
     async fn open_chunks(&self, partition: Option<PartitionId>) -> Result<Vec<Export>, ClusterError> {
         self.open(partition).await
+    }
+
+    /// Returns the checksums of an export's periods, as far as they are known, and leaves out the records of those that `earlier` has
+    /// with the same checksum. To be called before page 1, until it returns `Some`. An older cluster rejects the call.
+    async fn skip_unchanged(
+        &self,
+        _export: Export,
+        _earlier: &[PeriodSummary],
+    ) -> Result<Option<Checksums>, ClusterError> {
+        Ok(Some(Checksums::new()))
     }
 
     /// Returns a page of an export. `number` begins with 0, and is that of the last call or the next one.

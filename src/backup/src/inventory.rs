@@ -1,7 +1,9 @@
 //! Says which apps and hours each chunk has, so that the loss of a chunk can be described without it.
 
+use cluster_base::PartitionId;
 use hourmark_model::domain::{AppId, is_companion};
 use hourmark_model::format::{Period, Record};
+use hourmark_model::segment::PeriodSummary;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,9 +23,12 @@ pub struct Inventory {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Contents {
     /// `None` for remembered requests.
-    period: Option<Period>,
+    pub(crate) period: Option<Period>,
     /// The first and the last index of each run of [`Inventory::apps`].
     apps: Vec<(usize, usize)>,
+    /// Present if a later backup may share the chunk without reading its period again. The summary counts this chunk's rollups.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) source: Option<(PartitionId, PeriodSummary)>,
 }
 
 /// Numbers the apps of a backup.
@@ -41,14 +46,22 @@ impl AppNumbers {
         for record in records {
             if let Record::Rollups(record) = record {
                 self.has_calls |= is_companion(record.app.as_str());
-                let next = self.apps.len();
-                numbers.insert(*self.apps.entry(record.app.owner()).or_insert(next));
+                numbers.insert(self.number(record.app.owner()));
                 period = Some(record.period);
             }
         }
-        let numbers = Vec::from_iter(numbers);
-        let runs = numbers.chunk_by(|one, next| one + 1 == *next);
-        Contents { period, apps: runs.map(|run| (run[0], run[run.len() - 1])).collect() }
+        Contents { period, apps: runs(numbers), source: None }
+    }
+
+    /// Returns the contents of a chunk of an earlier backup, with the numbers of this one.
+    pub fn renumber(&mut self, earlier: &Inventory, contents: &Contents) -> Contents {
+        let numbers = earlier.apps_in(&contents.apps).map(|app| self.number(app.clone())).collect();
+        Contents { apps: runs(numbers), ..*contents }
+    }
+
+    fn number(&mut self, app: AppId) -> usize {
+        let next = self.apps.len();
+        *self.apps.entry(app).or_insert(next)
     }
 
     pub fn into_inventory(self, chunks: Vec<Contents>) -> Inventory {
@@ -60,7 +73,7 @@ impl AppNumbers {
 impl Inventory {
     /// Returns what the chunk at this index has, in words.
     pub fn describe(&self, index: usize) -> String {
-        let Some(Contents { period, apps }) = self.chunks.get(index) else {
+        let Some(Contents { period, apps, .. }) = self.chunks.get(index) else {
             return "apps and hours that a backup of this older version does not list".to_owned();
         };
         let Some(period) = period else {
@@ -71,8 +84,16 @@ impl Inventory {
             Period::RouteHours(_) => "routes",
             Period::Minutes(_) => "minutes",
         };
-        let apps = apps.iter().filter_map(|(first, last)| self.apps.get(*first..=*last)).flatten();
-        let names = Vec::from_iter(apps.map(|app| format!("{:?}", app.as_str())));
+        let names = Vec::from_iter(self.apps_in(apps).map(|app| format!("{:?}", app.as_str())));
         format!("{kind} from {} to {} of {}", period.hours().start, period.hours().end, names.join(", "))
     }
+
+    fn apps_in(&self, runs: &[(usize, usize)]) -> impl Iterator<Item = &AppId> {
+        runs.iter().filter_map(|(first, last)| self.apps.get(*first..=*last)).flatten()
+    }
+}
+
+fn runs(numbers: BTreeSet<usize>) -> Vec<(usize, usize)> {
+    let numbers = Vec::from_iter(numbers);
+    numbers.chunk_by(|one, next| one + 1 == *next).map(|run| (run[0], run[run.len() - 1])).collect()
 }

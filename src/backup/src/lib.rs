@@ -17,6 +17,7 @@ mod buffers;
 mod catalog;
 pub mod chunk;
 pub mod cluster;
+mod earlier;
 mod error;
 mod hash;
 mod inventory;

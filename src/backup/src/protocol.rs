@@ -3,11 +3,14 @@
 //! Each route is a `POST`. Its request is the arguments of the method and its response the result, both as a sealed layout (version 1,
 //! CRC32C) in postcard. An error is a problem document with status 503, 410 or 409, in the order of [`ClusterError`]'s variants.
 
-use crate::cluster::{ClusterError, Destination, Export, ExportPage, Metadata, PartitionStatus, Plan, Source};
+use crate::cluster::{
+    Checksums, ClusterError, Destination, Export, ExportPage, Metadata, PartitionStatus, Plan, Source,
+};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::PartitionId;
 use hourmark_model::format::{RestorePhase, RestoreStep, codec};
+use hourmark_model::segment::PeriodSummary;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -15,6 +18,8 @@ use serde::de::DeserializeOwned;
 pub const OPEN: &str = "/v1/backup/exports";
 /// The same route for [`Source::open_chunks`]. Nodes below feature level 8 ignore the parameter.
 pub const OPEN_CHUNKS: &str = "/v1/backup/exports?chunks=true";
+/// The route of [`Source::skip_unchanged`].
+pub const UNCHANGED: &str = "/v1/backup/unchanged";
 /// The route of [`Source::page`].
 pub const PAGE: &str = "/v1/backup/pages";
 /// The route of [`Source::metadata`].
@@ -76,6 +81,14 @@ impl Source for Remote {
 
     async fn open_chunks(&self, partition: Option<PartitionId>) -> Result<Vec<Export>, ClusterError> {
         decode(&self.0.post(OPEN_CHUNKS, encode(&partition)).await?)
+    }
+
+    async fn skip_unchanged(
+        &self,
+        export: Export,
+        earlier: &[PeriodSummary],
+    ) -> Result<Option<Checksums>, ClusterError> {
+        decode(&self.0.post(UNCHANGED, encode(&(export, earlier))).await?)
     }
 
     async fn page(&self, export: Export, number: u64) -> Result<ExportPage, ClusterError> {

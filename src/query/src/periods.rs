@@ -46,8 +46,9 @@ impl Query {
             return Ok(Periods::default());
         }
         let total = vec![Rollup::default(); scan.periods.0.len()];
+        let groups = wanted.iter().filter_map(|(_, group)| group.clone()).collect();
         let mut found = Periods { series: wanted.into_iter().map(|key| (key, total.clone())).collect(), total };
-        let mut pages = self.pages(Scan { reduction: Reduction::Apps, ..scan }, consistency).await?;
+        let mut pages = self.pages(Scan { reduction: Reduction::Apps, groups, ..scan }, consistency).await?;
         loop {
             let page = match pages.try_next().await {
                 Ok(Some((page, _))) => page,

@@ -8,7 +8,8 @@ use cluster::{Offset, PartitionId};
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, Shared};
 use hourmark_aggregate::Aggregation;
-use hourmark_backup::cluster::{ClusterError, EXPORT_IDLE_MAX, ExportPage};
+use hourmark_backup::cluster::{Checksums, ClusterError, EXPORT_IDLE_MAX, ExportPage};
+use hourmark_model::segment::PeriodSummary;
 use hourmark_store::{Exporter, PartitionState, SeriesLayout};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -80,6 +81,22 @@ impl Exports {
         page
     }
 
+    /// Continues the comparison of an export with an earlier backup. The export must still be at its head.
+    pub async fn skip_unchanged(
+        &self,
+        id: u128,
+        earlier: Vec<PeriodSummary>,
+    ) -> Result<Option<Checksums>, ClusterError> {
+        self.page(id, 0).await?;
+        let found = lock(&self.open).get(&id).map(|export| (export.partition, export.exporter.clone()));
+        let (partition, slot) = found.ok_or_else(closed)?;
+        let step = move || {
+            hourmark_store::skip_unchanged(lock(&slot).as_mut().ok_or_else(closed)?, &earlier)
+                .map_err(|error| ClusterError::ExportLost(cannot_export(partition, &error)))
+        };
+        self.tasks.background(step).await.inspect_err(|_| _ = lock(&self.open).remove(&id))
+    }
+
     /// Closes the exports that were not used for [`EXPORT_IDLE_MAX`].
     pub fn close_idle(&self) {
         lock(&self.open).retain(|_, export| export.used_at.elapsed() < EXPORT_IDLE_MAX);
@@ -101,7 +118,6 @@ impl Exports {
 
     fn turn_to(&self, id: u128, number: u64) -> Result<SharedPage, ClusterError> {
         let mut open = lock(&self.open);
-        let closed = || ClusterError::ExportLost("the export was closed, or its node has restarted".to_owned());
         let export = open.get_mut(&id).ok_or_else(closed)?;
         if number == export.number + 1 && export.page.peek().is_some() && !export.has_ended() {
             let (partition, exporter, tasks) = (export.partition, export.exporter.clone(), self.tasks.clone());
@@ -145,6 +161,10 @@ fn read_page(partition: PartitionId, slot: &Mutex<Option<Exporter>>) -> Result<E
         Ok(None) => Ok(ExportPage::End(exporter.totals())),
         Err(error) => Err(ClusterError::ExportLost(cannot_export(partition, &error))),
     }
+}
+
+fn closed() -> ClusterError {
+    ClusterError::ExportLost("the export was closed, or its node has restarted".to_owned())
 }
 
 fn cannot_export(partition: PartitionId, error: &hourmark_store::Error) -> String {

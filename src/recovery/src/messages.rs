@@ -8,6 +8,7 @@ use cluster::{Cluster, LOST_MAJORITY_ADVICE, PartitionId, Target};
 use hourmark_backup::cluster::ClusterError;
 use hourmark_model::format::codec::{self, Reader};
 use hourmark_model::format::{FEATURE_LEVEL, LEVEL_BACKUPS, NodeRequest, RecordTotals, RestorePhase};
+use hourmark_model::segment::PeriodSummary;
 use hourmark_server::admin::CommandError;
 use hourmark_settings::feature_level;
 use serde::de::DeserializeOwned;
@@ -25,7 +26,7 @@ pub const TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// A request to a replica.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Request {
     /// Opens an export on the leader. The response is the leader's ID.
     Open { id: u128 },
@@ -35,6 +36,8 @@ pub enum Request {
     Status,
     /// Like `Open`, with routes and minutes as chunks. Needs [`hourmark_model::segment::LEVEL_SEGMENTS`].
     OpenChunks { id: u128 },
+    /// Leaves out of an export what an earlier backup has. Needs [`hourmark_model::format::LEVEL_0_5`].
+    SkipUnchanged { id: u128, earlier: Vec<PeriodSummary> },
 }
 
 /// The state of a partition's leader after a read barrier.

@@ -7,8 +7,9 @@ use bytes::Bytes;
 use cluster::environment::Environment;
 use cluster::{Cluster, NodeId, PartitionId, Target};
 use futures::future::try_join_all;
-use hourmark_backup::cluster::{ClusterError, Export, ExportPage, Metadata, Source};
-use hourmark_model::segment::LEVEL_SEGMENTS;
+use hourmark_backup::cluster::{Checksums, ClusterError, Export, ExportPage, Metadata, Source};
+use hourmark_model::format::LEVEL_0_5;
+use hourmark_model::segment::{LEVEL_SEGMENTS, PeriodSummary};
 use hourmark_server::access::KeyGate;
 use hourmark_settings::ClusterSettings;
 use hourmark_store::SeriesLayout;
@@ -47,6 +48,18 @@ impl Source for OnlineSource {
 
     async fn open_chunks(&self, partition: Option<PartitionId>) -> Result<Vec<Export>, ClusterError> {
         self.open_as(partition, SeriesLayout::Chunks).await
+    }
+
+    async fn skip_unchanged(
+        &self,
+        export: Export,
+        earlier: &[PeriodSummary],
+    ) -> Result<Option<Checksums>, ClusterError> {
+        if self.cluster.feature_level() < LEVEL_0_5 {
+            return Err(ClusterError::Rejected("some nodes are too old to compare backups".to_owned()));
+        }
+        let request = Request::SkipUnchanged { id: export.id, earlier: earlier.to_vec() };
+        messages::call(&self.cluster, export.partition, Target::Node(export.node), request).await
     }
 
     async fn page(&self, export: Export, number: u64) -> Result<ExportPage, ClusterError> {

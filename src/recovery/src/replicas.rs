@@ -49,6 +49,9 @@ impl Replicas {
                 respond(partition, self.open(partition, id, SeriesLayout::Chunks)).await
             }
             Some(Request::Page { id, number }) => respond(partition, self.exports.page(id, number)).await,
+            Some(Request::SkipUnchanged { id, earlier }) => {
+                respond(partition, self.exports.skip_unchanged(id, earlier)).await
+            }
             Some(Request::Status) => respond(partition, self.status(partition)).await,
             None => Bytes::new(),
         }

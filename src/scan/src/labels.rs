@@ -29,6 +29,9 @@ pub struct PageSelection {
     pub series: SeriesSelection,
     /// The labels. They must be [stored](LabelFilter::is_stored_with) together with the routes.
     pub labels: LabelFilter,
+    /// The only groups that are needed, ascending. If it is empty, all are. Older nodes do not know it, so a message has it separately.
+    #[serde(skip)]
+    pub groups: Vec<LabelValue>,
 }
 
 impl LabelFilter {
@@ -90,12 +93,15 @@ impl PageSelection {
 
     /// Returns the group in which a series counts, if any.
     pub fn group_of<'a>(&self, series: SeriesParts<'a>) -> Option<&'a [u8]> {
-        match &self.labels {
+        let group = match &self.labels {
             _ if !self.selects(series) => None,
             LabelFilter::Each(name) => series.value_of(name),
             LabelFilter::Names => series.label.map(|(name, _)| name),
             LabelFilter::Merged | LabelFilter::One(_) => series.route.filter(|_| self.has_groups()),
-        }
+        }?;
+        let is_needed = self.groups.is_empty()
+            || self.groups.binary_search_by(|other| other.as_str().as_bytes().cmp(group)).is_ok();
+        is_needed.then_some(group)
     }
 
     /// Returns whether a series is the `(other)` of the routes or of a label that the scan is about.
@@ -108,7 +114,7 @@ impl PageSelection {
 
 impl From<SeriesSelection> for PageSelection {
     fn from(series: SeriesSelection) -> PageSelection {
-        PageSelection { series, labels: LabelFilter::Merged }
+        PageSelection { series, labels: LabelFilter::Merged, groups: Vec::new() }
     }
 }
 

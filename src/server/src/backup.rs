@@ -36,6 +36,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 pub fn endpoints(source: Arc<dyn Source>, destination: Arc<dyn Destination>) -> Endpoints {
     let backup: Router = Router::new()
         .route(protocol::OPEN, post(open_backup_exports))
+        .route(protocol::UNCHANGED, post(skip_unchanged_periods))
         .route(protocol::PAGE, post(read_backup_page))
         .route(protocol::METADATA, post(read_backup_metadata))
         .route(protocol::COMPLETE, post(complete_backup))
@@ -50,8 +51,8 @@ pub fn endpoints(source: Arc<dyn Source>, destination: Arc<dyn Destination>) -> 
 
 #[derive(OpenApi)]
 #[openapi(
-    paths(open_backup_exports, read_backup_page, read_backup_metadata, complete_backup, begin_restore,
-        add_restore_records, finish_restore),
+    paths(open_backup_exports, skip_unchanged_periods, read_backup_page, read_backup_metadata, complete_backup,
+        begin_restore, add_restore_records, finish_restore),
     tags((name = "backup", description = "Used by `hourmark backup` and `hourmark restore`. The bodies are internal to Hourmark"))
 )]
 struct Api;
@@ -75,6 +76,20 @@ async fn open_backup_exports(
     audit.begin(&format!("back up {what}"), false).await?;
     let accepts_chunks = uri.path_and_query().is_some_and(|path| path == protocol::OPEN_CHUNKS);
     respond(if accepts_chunks { source.open_chunks(partition).await } else { source.open(partition).await })
+}
+
+/// Leaves the days and hours that an earlier backup has out of an export.
+#[utoipa::path(post, path = "/v1/backup/unchanged", tag = "backup",
+    request_body(content = Binary, content_type = "application/octet-stream"),
+    responses(
+        (status = 200, description = "The checksums", body = Binary, content_type = "application/octet-stream"),
+        (status = 409, description = "`conflict`", body = Problem, content_type = "application/problem+json"),
+        (status = 410, description = "`export_lost`", body = Problem, content_type = "application/problem+json")
+    )
+)]
+async fn skip_unchanged_periods(State(source): State<Arc<dyn Source>>, body: Body) -> Result<Response, Problem> {
+    let (export, earlier): (Export, Vec<_>) = read(body, LARGE_BODY_BYTES_MAX).await?;
+    respond(source.skip_unchanged(export, &earlier).await)
 }
 
 /// Returns a page of an export.

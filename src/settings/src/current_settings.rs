@@ -171,6 +171,10 @@ impl Conditions for CurrentSettings {
         self.cluster.feature_level() >= LEVEL_LABELS
     }
 
+    fn selects_groups(&self) -> bool {
+        self.cluster.feature_level() >= LEVEL_0_5
+    }
+
     fn has_operations(&self) -> bool {
         self.cluster.feature_level() >= LEVEL_0_4
     }

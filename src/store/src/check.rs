@@ -5,8 +5,12 @@
 
 use crate::error::{Error, damaged};
 use crate::segments::list::Listed;
+use crate::segments::summation::Summation;
+use crate::snapshot::install::Checker;
 use crate::state::{Condition, PartitionState};
+use cluster_base::environment::lock;
 use hourmark_model::segment::Bucket;
+use tokio::time::Instant;
 
 /// An error names at most this many files. The log has all of them.
 const NAMED_FILES_MAX: usize = 5;
@@ -24,6 +28,13 @@ pub fn is_stuck(state: &PartitionState) -> bool {
 impl PartitionState {
     /// Checks every segment file, and then [verifies](PartitionState::verify) the whole state. Damage to the files of events is only noted.
     pub(crate) async fn check_stored(&self) -> Result<(), Error> {
+        let begun = Instant::now();
+        let outcome = self.check_files_and_rows().await;
+        *lock(&self.shared.last_check) = Some(begun..Instant::now());
+        outcome
+    }
+
+    async fn check_files_and_rows(&self) -> Result<(), Error> {
         self.check_events().await?;
         let buckets: Vec<Bucket> = self.shared.lock().segments.buckets().keys().copied().collect();
         let mut found = Vec::new();
@@ -35,7 +46,7 @@ impl PartitionState {
             }
         }
         if found.is_empty() {
-            return self.verify().await.map(drop);
+            return self.verify_with(Checker::skip_summed_buckets).await.map(drop);
         }
         if found.len() > NAMED_FILES_MAX {
             let more = found.split_off(NAMED_FILES_MAX).len();
@@ -46,12 +57,25 @@ impl PartitionState {
 
     async fn damage_of(&self, bucket: Bucket, listed: &Listed) -> Result<Option<String>, Error> {
         let Some(number) = listed.segment.number() else { return Ok(None) };
-        let files = self.shared.files.clone();
-        match self.shared.environment.tasks.background(move || files.check(bucket, number)).await {
+        match self.read_file(bucket, number, listed).await {
             // The files of a closed replica may have been removed.
             _ if self.shared.lock().condition == Condition::Closed => Err(Error::Closed),
             Err(Error::Damaged { what, .. }) => Ok(Some(what)),
-            checked => checked.map(|_| None),
+            checked => checked.map(|()| None),
         }
+    }
+
+    /// Reads from the disk, because the page cache could hide damage.
+    async fn read_file(&self, bucket: Bucket, number: u64, listed: &Listed) -> Result<(), Error> {
+        let tasks = &self.shared.environment.tasks;
+        let files = self.shared.files.clone();
+        tasks.background(move || files.bypass_cache(number).and_then(|()| files.load(bucket, number))).await?;
+        let mut unfinished = Some(Summation::new(bucket, listed.segment.clone(), &self.shared.sketch));
+        while let Some(mut summation) = unfinished {
+            unfinished =
+                tasks.background(move || summation.step().map(|has_more| has_more.then_some(summation))).await?;
+        }
+        self.shared.files.note_intact(number);
+        Ok(())
     }
 }

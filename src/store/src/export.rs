@@ -9,12 +9,13 @@ use crate::dedup::sequence_windows::{Owner, SequenceWindow};
 use crate::dedup::{self, ProducerSlot};
 use crate::error::{Error, damaged};
 use crate::rows::series::Series;
+use crate::segments::summation::Summation;
 use crate::snapshot::Capture;
 use crate::snapshot::totals::Totals;
 use crate::state::{PartitionState, Shared};
 use hourmark_model::domain::{Coverage, Hour};
 use hourmark_model::format::{Baseline, PartitionHead, Period, Record, RecordTotals, RollupsRecord, StoredRollup};
-use hourmark_model::segment::{self, Bucket, Chunk, SeriesKey};
+use hourmark_model::segment::{self, Bucket, Checksum, Chunk, PeriodSummary, SeriesKey};
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::Arc;
@@ -27,6 +28,9 @@ const KEPT_BYTES_MAX: usize = 64 << 20;
 
 /// Larger chunks are divided, so that their records fit into the entries of a small log.
 const CHUNK_BYTES_MAX: usize = 12 << 10;
+
+/// One request for checksums takes this many steps of a few milliseconds.
+const SUMMATION_STEPS: usize = 32;
 
 /// How an export writes routes and minutes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,6 +61,10 @@ pub struct Exporter {
     totals: RecordTotals,
     /// [`RowStore::losses`](crate::rows::RowStore::losses) before the capture.
     losses: u64,
+    /// The segment whose checksum [`skip_unchanged`] is computing.
+    summation: Option<Box<Summation>>,
+    /// The result of that function, which a repeated request gets again.
+    checksums: Option<Vec<(Period, Checksum)>>,
 }
 
 /// The rollups of a series in a period.
@@ -79,7 +87,7 @@ impl PartitionState {
         let mut capture = self.capture()?;
         // The exports of all partitions may wait on one node, and one that fails before its turn is cheap to open again.
         capture.limit_kept_bytes(KEPT_BYTES_MAX / usize::from(partitions));
-        capture.skip_exemplars();
+        capture.segments().skip_exemplars();
         capture.skip_events();
         let producers = capture.take_producers();
         let summary = capture.summary();
@@ -109,8 +117,38 @@ impl PartitionState {
             rows: Some(Totals::new(&self.shared.sketch)),
             totals: RecordTotals::default(),
             losses,
+            summation: None,
+            checksums: None,
         })
     }
+}
+
+/// Leaves out the periods that an earlier backup has with their current checksums, and returns all known checksums. The totals still
+/// include these periods. Returns `None` if it has to be called again. To be called before the first records. Blocks.
+pub fn skip_unchanged(
+    exporter: &mut Exporter,
+    earlier: &[PeriodSummary],
+) -> Result<Option<Vec<(Period, Checksum)>>, Error> {
+    if exporter.layout != SeriesLayout::Chunks {
+        return Ok(Some(Vec::new()));
+    }
+    exporter.capture.limit_kept_bytes(KEPT_BYTES_MAX);
+    if exporter.checksums.is_none() && exporter.sum_segments()? {
+        let earlier: BTreeMap<_, _> = earlier.iter().map(|summary| (summary.period, summary)).collect();
+        let Exporter { capture, rows: Some(rows), totals, .. } = exporter else { return Err(Error::Closed) };
+        let mut checksums = Vec::new();
+        capture.segments().skip_known(|bucket, checksum| {
+            let period = segment::period_of(bucket);
+            checksums.push((period, checksum));
+            let Some(same) = earlier.get(&period).filter(|summary| summary.checksum == checksum) else { return false };
+            // The export still ends with a comparison of all checksums with the digest.
+            rows.add_bucket(bucket, checksum);
+            *totals += RecordTotals { rollups: same.rollups, events: 0 };
+            true
+        });
+        exporter.checksums = Some(checksums);
+    }
+    Ok(exporter.checksums.clone())
 }
 
 impl Exporter {
@@ -138,6 +176,20 @@ impl Exporter {
     /// Returns the totals of all records, once [`Exporter::next_records`] has returned `None`.
     pub fn totals(&self) -> RecordTotals {
         self.totals
+    }
+
+    /// Reads some of the segments that no check has read since they were written. Returns whether none is left.
+    fn sum_segments(&mut self) -> Result<bool, Error> {
+        let buckets = self.capture.segments().buckets().iter();
+        let mut unsummed = buckets
+            .flat_map(|(bucket, all)| all.iter().map(move |listed| (*bucket, listed)))
+            .filter(|(_, listed)| listed.tombstones.is_empty() && listed.segment.checksum.get().is_none())
+            .map(|(bucket, listed)| Box::new(Summation::new(bucket, listed.segment.clone(), &self.shared.sketch)));
+        for _ in 0..SUMMATION_STEPS {
+            let Some(mut summation) = self.summation.take().or_else(|| unsummed.next()) else { return Ok(true) };
+            self.summation = summation.step()?.then_some(summation);
+        }
+        Ok(false)
     }
 
     /// Reads a window of requests or a page of rollups. Returns whether there was anything left to do.

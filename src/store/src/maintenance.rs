@@ -9,6 +9,7 @@ use super::rows::{RowBatch, flush_since};
 use super::state::{Condition, PartitionState, Shared};
 use crate::blocks::packing::Packing;
 use crate::rows::keys;
+use crate::snapshot::Capture;
 use crate::snapshot::install::Checker;
 use crate::state::load::encode_current;
 use crate::state::summary::Digest;
@@ -55,12 +56,18 @@ impl PartitionState {
     /// Reads the whole state in the background, and compares it with the digest that is updated at every change. If they differ,
     /// the rows are damaged and the node stops.
     pub async fn verify(&self) -> Result<Digest, Error> {
+        self.verify_with(|_, _| {}).await
+    }
+
+    /// Like [`PartitionState::verify`], but `prepare` may account for parts of the state, which are then not read.
+    pub(crate) async fn verify_with(&self, prepare: fn(&mut Checker, &mut Capture)) -> Result<Digest, Error> {
         let (shared, tasks) = (&self.shared, &self.shared.environment.tasks);
         let losses = shared.rows.losses();
         let (state, mut checker) =
             (self.clone(), Checker::new(shared.lock().identities_at_consumed.limits().clone(), &shared.sketch));
         let mut capture = tasks.blocking(move || state.capture()).await?;
         capture.limit_kept_bytes(OVERLAY_BYTES_MAX);
+        prepare(&mut checker, &mut capture);
         let said = capture.summary().digest();
         let read = loop {
             let read;

@@ -417,26 +417,28 @@ impl Store {
 
     /// Checks all partitions again and again, so that damage is found while other replicas are still whole.
     async fn run_checks(self) {
-        let mut reading = Duration::ZERO;
         // The start has checked the files.
-        let mut files_checked = Instant::now();
+        let mut files_due = Instant::now() + FILE_CHECK_PAUSE_MIN;
         loop {
-            tokio::time::sleep((CHECK_PAUSE_FACTOR * reading).clamp(CHECK_PAUSE_MIN, CHECK_PAUSE_MAX)).await;
-            reading = Duration::ZERO;
-            if files_checked.elapsed() >= FILE_CHECK_PAUSE_MIN {
-                files_checked = Instant::now();
+            tokio::time::sleep(CHECK_PAUSE_MIN).await;
+            let begun = Instant::now();
+            if begun >= files_due {
                 if let Err(error) = check_row_files(&self).await {
                     tracing::warn!(%error, "cannot check the files of the row store; retrying later");
                 }
-                reading += files_checked.elapsed();
+                files_due = begun + (CHECK_PAUSE_FACTOR * begun.elapsed()).clamp(FILE_CHECK_PAUSE_MIN, CHECK_PAUSE_MAX);
             }
-            for state in self.partitions() {
+            let states = self.partitions();
+            let factor = CHECK_PAUSE_FACTOR * states.len() as u32;
+            for state in states {
                 let _turn = self.shared.upkeep.lock().await;
-                let begun = Instant::now();
-                if let Err(Error::Rows(error)) = state.check_stored().await {
+                // The checks after a start and on request count too.
+                let last = lock(&state.shared.last_check).clone();
+                if last.is_none_or(|last| last.end.elapsed() >= (factor * (last.end - last.start)).min(CHECK_PAUSE_MAX))
+                    && let Err(Error::Rows(error)) = state.check_stored().await
+                {
                     tracing::warn!(partition = state.id().0, %error, "cannot check the stored rollups; retrying later");
                 }
-                reading += begun.elapsed();
             }
         }
     }

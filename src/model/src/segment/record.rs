@@ -73,7 +73,19 @@ pub fn record_totals(record: &RollupsRecord) -> Result<RecordTotals, Error> {
     Ok(totals)
 }
 
-fn period_of(bucket: Bucket) -> Period {
+/// What a backup has of one bucket. While the bucket keeps this checksum, later backups can share its chunks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct PeriodSummary {
+    /// The period of the bucket.
+    pub period: Period,
+    /// The checksum of its cells, which is the same on all replicas.
+    pub checksum: super::checksum::Checksum,
+    /// The number of rollups in its records.
+    pub rollups: u64,
+}
+
+/// Returns the period in which a backup has the records of a bucket. The bucket must have no exemplars.
+pub fn period_of(bucket: Bucket) -> Period {
     match bucket {
         Bucket::Day(day) => Period::RouteHours(day),
         Bucket::Minutes(hour) => Period::Minutes(hour),

@@ -22,6 +22,8 @@ use hourmark_model::domain::{AppId, Resolution};
 use hourmark_scan::{AppFilter, RouteFilter, SeriesRollups, Spans};
 use hourmark_table::Times;
 use resolver::Resolver;
+use response::CallTotals;
+use std::collections::BTreeMap;
 
 /// The memory for an entry of the result.
 const ENTRY_BYTES: usize = 1024;
@@ -49,8 +51,8 @@ pub struct CallSelection {
 struct Listing {
     selection: CallSelection,
     resolver: Resolver,
-    /// At most one more than the limit.
-    calls: Vec<(Edge, Calls)>,
+    /// At most one more than the limit. Their numbers per request are still missing.
+    calls: Vec<(Edge, Calls, CallTotals)>,
 }
 
 impl Query {
@@ -78,23 +80,17 @@ impl Query {
         let enabled = self.conditions().event_settings().and_then(|events| events.calls).ok_or_else(too_old)?;
         let period = selection.range.period(window);
         let periods = Spans(vec![period.clone()]);
-        let companions: Vec<_> = selection.callers.iter().cloned().map(AppFilter::calls).collect();
-        let of_apps = Scan::new(companions.clone(), periods.clone(), Reduction::Totals);
-        let (totals, as_of) = self.run_scan(of_apps.clone(), consistency).await?;
+        let (listing, as_of) = self.list_calls(selection, &periods, consistency).await?;
         let mut calls = Vec::new();
         let mut requests = None;
-        // The rest reads all apps, which the pages of a cluster without calls should not pay for.
-        if totals.total(0).is_some() {
-            let resolver = self.resolver(&companions, &selection.scope, periods.clone(), consistency).await?;
-            let mut listing = Listing { selection: selection.clone(), resolver, calls };
-            let of_targets = Scan { routes: RouteFilter::Each, reduction: Reduction::Apps, ..of_apps };
-            let mut pages = self.pages(of_targets, consistency).await?;
-            while let Some((page, _)) = pages.try_next().await? {
-                listing = self.compute(move || listing.add_calls(&page.series)).await;
-                self.reserve(listing.resolver.bytes() + listing.calls.len() * ENTRY_BYTES)?;
+        if let Some(Listing { mut resolver, calls: entries, .. }) = listing {
+            let callers = entries.iter().map(|(edge, ..)| edge.caller.to_string()).collect();
+            self.look_up(&mut resolver, callers, consistency).await?;
+            for (edge, mut entry, totals) in entries {
+                requests = resolver.requests.get(&edge.caller).copied();
+                entry.dependency.per_request = PerRequest::of_totals(totals, requests);
+                calls.push((edge, entry));
             }
-            calls = listing.calls;
-            requests = calls.first().and_then(|(edge, _)| listing.resolver.requests.get(&edge.caller)).copied();
         }
         let truncated = calls.len() > selection.limit;
         calls.truncate(selection.limit);
@@ -105,14 +101,60 @@ impl Query {
         let (times, cut) = (Times::from(&period), selection.range.cut(window));
         Ok((CallsResponse { times, calls, truncated, enabled, cut, as_of: None }, as_of))
     }
+
+    /// Reads the targets of the callers. Returns no listing if there are none, so that a cluster without calls reads no links.
+    async fn list_calls(
+        &self,
+        selection: &CallSelection,
+        periods: &Spans,
+        consistency: &Consistency,
+    ) -> Result<(Option<Listing>, Vec<AsOf>), Error> {
+        let companions: Vec<_> = selection.callers.iter().cloned().map(AppFilter::calls).collect();
+        let scan =
+            Scan { routes: RouteFilter::Each, ..Scan::new(companions.clone(), periods.clone(), Reduction::Apps) };
+        // No page may be in flight during a lookup, or it would run into its deadline.
+        let mut rounds = self.rounds_of_pages(scan, consistency).await?;
+        let mut result: Option<Listing> = None;
+        let mut as_of = BTreeMap::new();
+        while let Some(pages) = rounds.try_next().await? {
+            let mut series = Vec::new();
+            for (page, at) in pages {
+                series.extend(page.series);
+                if let Some(at) = at {
+                    as_of.entry(at.partition).or_insert(at);
+                }
+            }
+            let mut listing = match result.take() {
+                Some(listing) => listing,
+                None if series.is_empty() => continue,
+                None => {
+                    let resolver = self.resolver(&companions, &selection.scope, periods.clone(), consistency).await?;
+                    Listing { selection: selection.clone(), resolver, calls: Vec::new() }
+                }
+            };
+            let names = listing.needed_names(&series);
+            self.look_up(&mut listing.resolver, names, consistency).await?;
+            listing = self.compute(move || listing.add_calls(&series)).await;
+            self.reserve(listing.resolver.bytes() + listing.calls.len() * ENTRY_BYTES)?;
+            result = Some(listing);
+        }
+        Ok((result, as_of.into_values().collect()))
+    }
 }
 
 impl Listing {
+    fn needed_names(&self, page: &[SeriesRollups]) -> Vec<String> {
+        page.iter()
+            .filter_map(|series| Some(self.resolver.needed_names(&series.app, series.route.as_ref()?)))
+            .flatten()
+            .collect()
+    }
+
     fn add_calls(mut self, page: &[SeriesRollups]) -> Listing {
         let entries: Vec<_> = page.iter().filter_map(|series| self.entry(series)).collect();
         self.calls.extend(entries);
         let time = |calls: &Calls| calls.measured.numbers.sum_ms.as_f64();
-        self.calls.sort_by(|(_, one), (_, other)| {
+        self.calls.sort_by(|(_, one, _), (_, other, _)| {
             time(other).total_cmp(&time(one)).then_with(|| {
                 (&one.dependency.caller, &one.dependency.target)
                     .cmp(&(&other.dependency.caller, &other.dependency.target))
@@ -122,7 +164,7 @@ impl Listing {
         self
     }
 
-    fn entry(&self, series: &SeriesRollups) -> Option<(Edge, Calls)> {
+    fn entry(&self, series: &SeriesRollups) -> Option<(Edge, Calls, CallTotals)> {
         let (target, rollup) = series.route.as_ref().zip(series.of(0))?;
         let caller = series.app.owner();
         let mut apps = self.resolver.apps(&series.app, target)?;
@@ -135,11 +177,11 @@ impl Listing {
                 app_id: apps.first().filter(|_| is_one_app).map(AppId::to_string),
                 app_ids: apps.iter().map(AppId::to_string).collect(),
                 shared_as: None,
-                per_request: PerRequest::new(rollup, self.resolver.requests.get(&caller).copied()),
+                per_request: PerRequest::new(rollup, None),
             })?;
         let calls =
             Calls { dependency, measured: self.selection.measures.of(rollup), operations: Operations::default() };
-        Some((Edge { caller, target: target.clone(), apps }, calls))
+        Some((Edge { caller, target: target.clone(), apps }, calls, (rollup.count(), rollup.sum_ns())))
     }
 }
 

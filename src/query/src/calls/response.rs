@@ -151,11 +151,18 @@ impl Operation {
     }
 }
 
+/// The number of calls, and the sum of their times in ns.
+pub(super) type CallTotals = (u64, u128);
+
 impl PerRequest {
     pub(super) fn new(calls: &Rollup, requests: Option<u64>) -> PerRequest {
+        PerRequest::of_totals((calls.count(), calls.sum_ns()), requests)
+    }
+
+    pub(super) fn of_totals((count, sum_ns): CallTotals, requests: Option<u64>) -> PerRequest {
         PerRequest {
-            calls_per_request: requests.map(|requests| calls.count() as f64 / requests as f64),
-            ms_per_request: requests.map(|requests| ms_from_ns(calls.sum_ns()) / requests as f64),
+            calls_per_request: requests.map(|requests| count as f64 / requests as f64),
+            ms_per_request: requests.map(|requests| ms_from_ns(sum_ns) / requests as f64),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Derives the deploys of an app from its label `version`. Nothing is stored for them.
 //!
-//! A scan by version goes through all series of the app once for every few versions. So the search uses short scans, newest first:
+//! An app can have a new version every few minutes. So the search uses short scans, newest first:
 //!
 //! 1. It reads the hours of the range, and stops early if they have too many versions.
 //! 2. It reads the history before the range, to tell new versions from old ones.
@@ -37,7 +37,7 @@ const VERSIONS_MAX: usize = 400;
 /// The same for the counts of all versions and hours, which then take a few MB.
 const COUNTS_MAX: usize = 100_000;
 
-/// With up to this many versions, a scan of the hours of a week is a single pass.
+/// With up to this many versions, a scan of the hours of a week fits into one page.
 const FEW_VERSIONS: usize = 24;
 
 /// The history of a quiet app is extended until it has this many received events.

@@ -77,6 +77,8 @@ pub enum LeaderRequest {
     Links(LinkSelection),
     /// Retained events. From feature level 19 on.
     Events(EventSelection),
+    /// Like `Page`, with its [`PageSelection::groups`]. From feature level 21 on.
+    Groups(PageSelection, Vec<hourmark_model::domain::LabelValue>, Reduction),
 }
 
 /// A request for hours of an app.

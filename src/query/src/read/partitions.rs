@@ -36,6 +36,11 @@ pub trait Conditions: Send + Sync + 'static {
     /// Whether all nodes understand labels.
     fn has_labels(&self) -> bool;
 
+    /// Whether all nodes can limit a scan to some of its groups.
+    fn selects_groups(&self) -> bool {
+        false
+    }
+
     /// Whether all nodes understand the operations of calls.
     fn has_operations(&self) -> bool {
         false

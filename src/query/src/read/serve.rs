@@ -84,6 +84,10 @@ impl PartitionReader {
             LeaderRequest::Series(selection, reduction) => {
                 self.serve_scan(partition, selection.into(), reduction, deadline).await.map(LeaderResponse::Series)
             }
+            LeaderRequest::Groups(selection, groups, reduction) => {
+                let selection = PageSelection { groups, ..selection };
+                self.serve_scan(partition, selection, reduction, deadline).await.map(LeaderResponse::Series)
+            }
             LeaderRequest::Page(selection, reduction) => {
                 self.serve_scan(partition, selection, reduction, deadline).await.map(LeaderResponse::Series)
             }

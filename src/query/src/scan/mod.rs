@@ -14,8 +14,9 @@ pub use pages::{ReducedPage, SCAN_TIME_MAX};
 use crate::error::InvalidParameter;
 use accumulator::Reduction;
 use hourmark_auth::Scope;
-use hourmark_model::domain::{Label, OutcomeKind, Route};
+use hourmark_model::domain::{Label, LabelValue, OutcomeKind, Route};
 use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, Spans};
+use std::collections::BTreeSet;
 
 /// The maximum number of periods in a scan. A response between nodes has all periods of at least one app.
 pub const PERIODS_MAX: usize = 2500;
@@ -29,6 +30,8 @@ pub struct Scan {
     pub routes: RouteFilter,
     /// Their labels. A combination with `routes` that is not stored fails the scan.
     pub labels: LabelFilter,
+    /// The only groups that are needed; all if it is empty. During an upgrade, the result may still have others.
+    pub groups: BTreeSet<LabelValue>,
     /// Whether the one route that is selected may be a raw path. If no route has exactly this name, its IDs are then replaced.
     pub may_be_path: bool,
     /// Only the successes or only the failures; `None` for all events.
@@ -71,6 +74,7 @@ impl Scan {
             apps,
             routes: RouteFilter::Merged,
             labels: LabelFilter::Merged,
+            groups: BTreeSet::new(),
             may_be_path: false,
             outcome: None,
             periods,

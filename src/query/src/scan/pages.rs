@@ -197,7 +197,7 @@ impl Query {
             return Err(not_stored("label").into());
         }
         let routes = self.resolve_routes(&scan, consistency).await?;
-        let Scan { apps, labels, outcome, periods, reduction, .. } = scan;
+        let Scan { apps, labels, groups, outcome, periods, reduction, .. } = scan;
         let is_local = matches!(consistency, Consistency::Local(_));
         if !is_local && !self.conditions().can_scan() {
             return Err(old_nodes());
@@ -230,7 +230,8 @@ impl Query {
                     periods,
                     reads_max,
                 };
-                let selection = PageSelection { series, labels: labels.clone() };
+                let selection =
+                    PageSelection { series, labels: labels.clone(), groups: groups.iter().cloned().collect() };
                 divided.push(Part { partition, selection, first_place });
             }
         }
@@ -295,7 +296,9 @@ impl Query {
             let kept = self.compute(move || Accumulator::of(page, &selection, &reduction, &sketch)).await;
             return Ok((PartialPage { page: (kept, Some(AsOf::new(partition, &at))), undivided }, through));
         }
-        let request = if self.conditions().has_labels() {
+        let request = if !selection.groups.is_empty() && self.conditions().selects_groups() {
+            LeaderRequest::Groups(selection.clone(), selection.groups.clone(), reduction.clone())
+        } else if self.conditions().has_labels() {
             LeaderRequest::Page(selection.clone(), reduction.clone())
         } else if selection.labels != LabelFilter::Merged {
             return Err(old_nodes());

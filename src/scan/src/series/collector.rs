@@ -85,6 +85,11 @@ impl<'a> Collector<'a> {
         self.reads += reads;
     }
 
+    /// Returns the work so far: one for each rollup that was added to a period, plus what was counted.
+    pub fn reads(&self) -> usize {
+        self.reads
+    }
+
     /// Returns whether the page should end after the current series.
     pub fn is_full(&self) -> bool {
         self.reads >= self.selection.reads_max

@@ -97,7 +97,7 @@ impl Requirement {
 /// Whether a request belongs in the audit.
 pub fn changes_something(method: &Method, path: &str, need: Requirement) -> bool {
     // One backup or restore has thousands of these. They have an effect only after a request that is recorded.
-    let is_transfer = matches!(path, protocol::PAGE | protocol::ADD);
+    let is_transfer = matches!(path, protocol::UNCHANGED | protocol::PAGE | protocol::ADD);
     !method.is_safe() && !is_transfer && !matches!(need, Requirement::ForItsApps(Right::Write | Right::Read))
 }
 

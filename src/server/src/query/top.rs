@@ -274,8 +274,7 @@ impl Top {
         })
     }
 
-    /// One scan reads all groups of an app. Their rollups would not fit into the memory of a query, so each page is reduced to the
-    /// values of the ranked series as it arrives.
+    /// The rollups of all steps would not fit into the memory of a query, so each page is reduced to its values as it arrives.
     async fn read_curves(
         &self,
         query: &Query,
@@ -288,7 +287,9 @@ impl Top {
         let mut curves = Curves { times: Some(times), values };
         let mut named: Vec<AppFilter> = ranked.iter().map(|series| AppFilter::named(&series.app)).collect();
         named.dedup();
-        let mut pages = query.pages(self.scan(named, periods, Reduction::Apps), &self.consistency).await?;
+        let groups = ranked.iter().filter_map(|series| series.route.clone()).collect();
+        let scan = Scan { groups, ..self.scan(named, periods, Reduction::Apps) };
+        let mut pages = query.pages(scan, &self.consistency).await?;
         while let Some((page, _)) = pages.try_next().await? {
             let sketch = query.settings().sketch.clone();
             let add = move || {

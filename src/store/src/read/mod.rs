@@ -13,6 +13,7 @@ mod key_ranges;
 pub mod links;
 mod page;
 pub mod scan;
+mod scattered;
 mod slices;
 pub mod usage;
 

@@ -1,13 +1,14 @@
 //! Builds a page of a scan from the hours of apps, and from their routes, labels and minutes in segments. All calls block.
 
 use super::key_ranges;
+use super::scattered::ScatteredGroups;
 use super::slices::Slices;
 use crate::error::Error;
-use crate::segments::cursor::Cursors;
+use crate::segments::cursor::{Cursors, damage_among};
 use hourmark_model::domain::{AppId, Hour, LabelValue, Minute, Rollup, SketchConfig};
 use hourmark_model::segment::{Bucket, Chunk, SeriesKey, WindowSet};
 use hourmark_scan::{Collector, Cursor, PageSelection, SeriesPage, group_name};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 /// Decoding this many bytes of chunks takes about as long as reading an hour of an app.
@@ -19,8 +20,9 @@ const READ_EVENTS: u64 = 400;
 /// With more events in an hour, the minutes of an app are sketches and hardly grow.
 const HOUR_EVENTS_MAX: u64 = 4000;
 
-/// The most groups that are added up in one pass over the keys of an app. Each has its own accumulators.
-const GROUPS_PER_PASS_MAX: usize = 128;
+/// Each page opens all buckets of its app again, so it gets one more budget of reads for this many buckets, up to a limit.
+const BUCKETS_PER_BUDGET: usize = 32;
+const BUDGETS_MAX: usize = 8;
 
 /// Whether a page keeps its apps apart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,8 +41,8 @@ pub struct PageBuilder<'a> {
     minutes_from: Hour,
     collector: Collector<'a>,
     cursors: Cursors,
-    /// For each sum that is read at the same time, those of its minutes and of its hours. Many scans need none.
-    slices: Vec<[Slices; 2]>,
+    /// Those of the minutes and of the hours of the current sum. Many scans need none.
+    slices: Option<Box<[Slices; 2]>>,
     /// With [`Grouping::Total`], the first app.
     first_app: Option<AppId>,
     /// What to read of apps as a whole: of the current one, or with [`Grouping::Total`] of all so far.
@@ -68,7 +70,7 @@ impl<'a> PageBuilder<'a> {
             minutes_from,
             collector: Collector::new(&selection.series, sketch),
             cursors,
-            slices: Vec::new(),
+            slices: None,
             first_app: None,
             app_minutes: Vec::new(),
             series_windows: BTreeMap::new(),
@@ -102,13 +104,25 @@ impl<'a> PageBuilder<'a> {
         if self.days.is_empty() {
             return Ok(None);
         }
-        self.find_overflow(app)?;
         let selection = self.selection;
-        if selection.is_filtered() && selection.series.last_route(app).is_none() {
-            self.read_series(&key_ranges::of_total(app, selection), |key| selection.selects(key.parts()).then_some(0))?;
-            self.collect(0, app, None);
+        let ordered = key_ranges::of_ordered_groups(app, selection);
+        if ordered.is_none() {
+            // The pass over scattered groups sees these hours anyway.
+            for (day, windows) in &mut self.days {
+                *windows &= !self.series_windows.get(day).unwrap_or(&0);
+            }
         }
-        let last = if selection.has_groups() { self.add_groups(app) } else { Ok(None) };
+        self.find_overflow(app)?;
+        if selection.is_filtered() && selection.series.last_route(app).is_none() {
+            let buckets = Vec::from_iter(self.series_windows.keys().copied());
+            self.read_series(&buckets, &key_ranges::of_total(app, selection), |key| selection.selects(key.parts()))?;
+            self.collect(app, None);
+        }
+        let last = match ordered {
+            Some(prefix) if selection.has_groups() => self.add_ordered_groups(app, &prefix),
+            Some(_) => Ok(None),
+            None => self.add_scattered_groups(app),
+        };
         self.series_windows.clear();
         self.days.clear();
         self.incomplete.clear();
@@ -163,9 +177,9 @@ impl<'a> PageBuilder<'a> {
                 let counts = |key: SeriesKey<'_>, chunk: Chunk<'_>| {
                     key.0.starts_with(&whole) && (chunk.counts_in_app() || key.0 == whole)
                 };
-                self.read((Bucket::Minutes(*hour), *windows), &whole, counts, |_| Some(0))?;
+                self.read((Bucket::Minutes(*hour), *windows), &whole, counts, |_| true)?;
             }
-            self.collect(0, name, None);
+            self.collect(name, None);
         }
         Ok(())
     }
@@ -184,120 +198,158 @@ impl<'a> PageBuilder<'a> {
         Ok(())
     }
 
-    /// Adds the groups of an app. Returns the last one if the page is full before the end.
-    fn add_groups(&mut self, app: &AppId) -> Result<Option<LabelValue>, Error> {
+    /// Adds the groups that follow `prefix` in the keys of an app. Returns the last one if the page is full before the end.
+    fn add_ordered_groups(&mut self, app: &AppId, prefix: &[u8]) -> Result<Option<LabelValue>, Error> {
         let selection = self.selection;
-        let mut groups = self.next_groups(app, selection.series.last_route(app))?;
-        let mut own_reads = 0;
-        while let Some(last) = groups.last().cloned() {
-            let sum_of = |key: SeriesKey<'_>| {
-                let group = selection.group_of(key.parts())?;
-                groups.binary_search_by(|other| other.as_str().as_bytes().cmp(group)).ok()
-            };
-            own_reads += self.read_series(&key_ranges::of_group(app, selection, &last), sum_of)?;
-            own_reads += groups.len() * selection.series.periods.0.len();
-            groups.iter().enumerate().for_each(|(sum, group)| self.collect(sum, app, Some(group)));
-            groups = self.next_groups(app, Some(&last))?;
+        // Each bucket waits at its next group, so a short-lived instance costs only the days that have it.
+        let mut waiting = BTreeMap::new();
+        let all = Vec::from_iter(self.series_windows.keys().copied());
+        let budgets = (all.len() / BUCKETS_PER_BUDGET).clamp(1, BUDGETS_MAX);
+        self.seek_groups(&all, prefix, selection.series.last_route(app), &mut waiting)?;
+        let mut reads = 0;
+        let mut rollups = 0;
+        while let Some((name, buckets)) = waiting.pop_first() {
+            let group = group_name(&name);
+            let is_own = |key: SeriesKey<'_>| selection.group_of(key.parts()) == Some(name.as_slice());
+            reads += self.read_series(&buckets, &key_ranges::of_group(app, selection, &group), is_own)?;
+            rollups += self.collect(app, Some(&group));
+            self.seek_groups(&buckets, prefix, Some(&group), &mut waiting)?;
             // A page ends between apps unless one is large, because an export cannot read other partitions in the middle of an app.
-            if self.collector.is_full() && own_reads >= selection.series.reads_max && !groups.is_empty() {
-                return Ok(Some(last));
+            if self.collector.is_full()
+                && reads / budgets + rollups >= selection.series.reads_max
+                && !waiting.is_empty()
+            {
+                return Ok(Some(group));
             }
         }
         Ok(None)
     }
 
-    /// Returns the next groups of an app after `after`, ascending. They have the same range of keys, and may have no wanted events.
-    fn next_groups(&mut self, app: &AppId, after: Option<&LabelValue>) -> Result<Vec<LabelValue>, Error> {
-        let after = after.map(|after| after.as_str().as_bytes());
-        match key_ranges::of_ordered_groups(app, self.selection) {
-            Some(prefix) => Ok(Vec::from_iter(self.next_ordered_group(&prefix, after)?)),
-            None => self.next_scattered_groups(app, after),
+    /// Lists each bucket in `waiting` under its first group after `after`. It may have no wanted events of that group.
+    fn seek_groups(
+        &mut self,
+        buckets: &[Bucket],
+        prefix: &[u8],
+        after: Option<&LabelValue>,
+        waiting: &mut BTreeMap<Vec<u8>, Vec<Bucket>>,
+    ) -> Result<(), Error> {
+        if !self.selection.groups.is_empty() {
+            let next = self.selection.groups.iter().find(|group| Some(*group) > after);
+            waiting.extend(next.map(|group| (group.as_str().as_bytes().to_vec(), buckets.to_vec())));
+            return Ok(());
         }
-    }
-
-    /// Seeks the first group after `after` among keys in which the group follows `prefix`.
-    fn next_ordered_group(&mut self, prefix: &[u8], after: Option<&[u8]>) -> Result<Option<LabelValue>, Error> {
         // A zero byte ends the group in a key, so this is after all of its series, and before any longer name.
-        let from = [prefix, after.unwrap_or_default(), &[1]].concat();
-        let mut first: Option<Vec<u8>> = None;
-        for bucket in self.series_windows.keys() {
-            for cursor in self.cursors.of(*bucket) {
-                cursor.seek(&from)?;
-                let rest = cursor.entry().and_then(|(key, _)| key.0.strip_prefix(prefix));
-                if let Some(rest) = rest.filter(|rest| first.as_deref().is_none_or(|first| *rest < first)) {
-                    rest.clone_into(first.get_or_insert_default());
-                }
+        let from = [prefix, after.map_or("", LabelValue::as_str).as_bytes(), &[1]].concat();
+        for bucket in buckets {
+            let cursors = self.cursors.of(*bucket);
+            cursors.iter_mut().try_for_each(|cursor| cursor.seek(&from))?;
+            let rests = cursors.iter().filter_map(|cursor| cursor.entry()?.0.0.strip_prefix(prefix));
+            let Some(group) = rests.min().and_then(|rest| rest.split(|byte| *byte == 0).next()) else { continue };
+            match waiting.get_mut(group) {
+                Some(others) => others.push(*bucket),
+                None => _ = waiting.insert(group.to_vec(), vec![*bucket]),
             }
         }
-        Ok(first.and_then(|rest| rest.split(|byte| *byte == 0).next().map(group_name)))
+        Ok(())
     }
 
-    /// Goes through all keys of the app in its days, and keeps as many of the groups after `after` as a page has room for.
-    fn next_scattered_groups(&mut self, app: &AppId, after: Option<&[u8]>) -> Result<Vec<LabelValue>, Error> {
-        let series = &self.selection.series;
-        let groups_max = (series.reads_max / series.periods.0.len().max(1)).clamp(1, GROUPS_PER_PASS_MAX);
+    /// Adds the groups of an app in one pass over all of its keys. Returns the last one if the page has no room for all.
+    fn add_scattered_groups(&mut self, app: &AppId) -> Result<Option<LabelValue>, Error> {
+        let selection = self.selection;
+        let after = selection.series.last_route(app).map(|after| after.as_str().as_bytes());
         let prefix = SeriesKey::encode(app, None);
-        let mut groups: BTreeSet<Vec<u8>> = BTreeSet::new();
-        for (day, windows) in &self.days {
-            self.cursors.visit_prefix((*day, *windows), &prefix, &mut |key, chunk, windows| {
-                if let Some(group) = self.selection.group_of(key.parts())
-                    && Some(group) > after
-                    && !groups.contains(group)
-                    && chunk.windows()? & windows != 0
-                {
-                    groups.insert(group.to_vec());
-                    if groups.len() > groups_max {
-                        groups.pop_last();
-                    }
+        // Periods may overlap, so that one slice becomes many rollups.
+        let periods = &selection.series.periods;
+        let overlap = periods.0.iter().take_while(|period| period.start < periods.0[0].end).count().max(1);
+        let mut groups = ScatteredGroups::new(periods, selection.series.reads_max / overlap, self.sketch);
+        let mut bytes = 0;
+        for (&bucket, &windows) in &self.series_windows {
+            self.cursors.visit_prefix((bucket, windows), &prefix, &mut |key, chunk, windows| {
+                bytes += chunk.0.len();
+                let parts = key.parts();
+                if selection.is_overflow(parts) && chunk.windows()? & windows != 0 {
+                    self.collector.note_overflow();
                 }
-                Ok(())
+                let group = selection.group_of(parts).filter(|group| Some(*group) > after);
+                group.map_or(Ok(()), |group| groups.add(bucket, group, chunk, windows))
             })?;
+            groups.flush(bucket).map_err(|error| damage_among(self.cursors.of(bucket), &error))?;
         }
-        Ok(groups.iter().map(|group| group_name(group)).collect())
+        self.collector.count_reads(1 + bytes / READ_BYTES);
+        let mut last = None;
+        for (name, [minutes, hours]) in groups.sums {
+            last = Some(group_name(&name));
+            self.add_sums(app, last.as_ref(), minutes, hours);
+        }
+        Ok(groups.end.and(last))
     }
 
-    /// Adds the series with a prefix to the sums that `sum_of` chooses. Returns how many reads that took.
-    fn read_series(&mut self, prefix: &[u8], sum_of: impl Fn(SeriesKey<'_>) -> Option<usize>) -> Result<usize, Error> {
-        let wanted = std::mem::take(&mut self.series_windows);
+    /// Adds the wanted series with a prefix to the current sum. Returns how many reads that took.
+    fn read_series(
+        &mut self,
+        buckets: &[Bucket],
+        prefix: &[u8],
+        is_wanted: impl Fn(SeriesKey<'_>) -> bool,
+    ) -> Result<usize, Error> {
         let mut bytes = 0;
-        for (bucket, windows) in &wanted {
-            bytes += self.read((*bucket, *windows), prefix, |key, _| key.0.starts_with(prefix), &sum_of)?;
+        for bucket in buckets {
+            bytes += self.read(
+                (*bucket, self.series_windows[bucket]),
+                prefix,
+                |key, _| key.0.starts_with(prefix),
+                &is_wanted,
+            )?;
         }
-        self.series_windows = wanted;
         let reads = 1 + bytes / READ_BYTES;
         self.collector.count_reads(reads);
         Ok(reads)
     }
 
-    /// Adds entries to the sums that `sum_of` chooses, from the key `from` on and as long as they are near. Returns their size.
+    /// Adds the wanted entries to the current sum, from the key `from` on and as long as they are near. Returns their size.
     fn read(
         &mut self,
         (bucket, windows): (Bucket, WindowSet),
         from: &[u8],
         is_near: impl Fn(SeriesKey<'_>, Chunk<'_>) -> bool,
-        sum_of: impl Fn(SeriesKey<'_>) -> Option<usize>,
+        is_wanted: impl Fn(SeriesKey<'_>) -> bool,
     ) -> Result<usize, Error> {
         let mut bytes = 0;
         self.cursors.visit((bucket, windows), from, is_near, &mut |key, chunk, windows| {
             bytes += chunk.0.len();
-            let Some(sum) = sum_of(key) else { return Ok(()) };
-            while self.slices.len() <= sum {
-                self.slices.push([(); 2].map(|()| Slices::new(&self.selection.series.periods)));
+            if !is_wanted(key) {
+                return Ok(());
             }
-            self.slices[sum][usize::from(matches!(bucket, Bucket::Day(_)))].add(bucket, chunk, windows, self.sketch)
+            let slices = self
+                .slices
+                .get_or_insert_with(|| Box::new([(); 2].map(|()| Slices::new(&self.selection.series.periods))));
+            slices[usize::from(matches!(bucket, Bucket::Day(_)))].add(bucket, chunk, windows, self.sketch)
         })?;
         Ok(bytes)
     }
 
-    /// Moves a sum into the page, as a group of an app or as its total.
-    fn collect(&mut self, sum: usize, app: &AppId, group: Option<&LabelValue>) {
-        let Some([minutes, hours]) = self.slices.get_mut(sum) else { return };
+    /// Moves the current sum into the page, as a group of an app or as its total. Returns the number of its rollups.
+    fn collect(&mut self, app: &AppId, group: Option<&LabelValue>) -> usize {
+        let Some(mut slices) = self.slices.take() else { return 0 };
+        let [minutes, hours] = &mut *slices;
+        let before = self.collector.reads();
+        self.add_sums(app, group, minutes.drain(self.sketch), hours.drain(self.sketch));
+        self.slices = Some(slices);
+        self.collector.reads() - before
+    }
+
+    fn add_sums(
+        &mut self,
+        app: &AppId,
+        group: Option<&LabelValue>,
+        minutes: impl IntoIterator<Item = (Minute, Rollup)>,
+        hours: impl IntoIterator<Item = (Minute, Rollup)>,
+    ) {
         let mut in_minutes: BTreeMap<Hour, u64> = self.incomplete.iter().map(|hour| (*hour, 0)).collect();
-        for (start, rollup) in minutes.drain(self.sketch) {
+        for (start, rollup) in minutes {
             in_minutes.entry(start.hour()).and_modify(|count| *count += rollup.count());
             self.collector.add_minute(app, group, start, &rollup);
         }
-        for (start, mut rollup) in hours.drain(self.sketch) {
+        for (start, mut rollup) in hours {
             rollup.set_has_minutes(in_minutes.get(&start.hour()).is_none_or(|count| *count == rollup.count()));
             self.collector.add_hour(app, group, start.hour(), &rollup, self.minutes_from);
         }

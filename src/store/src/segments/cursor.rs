@@ -88,11 +88,6 @@ impl Cursor {
         }
     }
 
-    /// Returns whether its segment is a run.
-    pub fn is_run(&self) -> bool {
-        self.listed.is_run()
-    }
-
     /// Returns the error for a chunk of its segment that cannot be read.
     pub fn damaged(&self, error: impl Display) -> Error {
         self.listed.segment.damaged(error)
@@ -110,6 +105,12 @@ impl Cursor {
         self.page = page;
         Ok(())
     }
+}
+
+/// Returns the error for chunks that pass the checksums of their pages, but cannot be added up. Any of the segments may be at fault.
+pub fn damage_among(cursors: &[Cursor], error: &format::Error) -> Error {
+    let blamed = cursors.iter().min_by_key(|cursor| cursor.listed.is_run()).expect("the chunks came from a cursor");
+    blamed.damaged(format!("{error}, in this or another segment of its bucket"))
 }
 
 impl Cursors {

@@ -15,13 +15,13 @@ use cluster_base::PartitionId;
 use cluster_base::environment::{Access, Disk, File, lock, os_error, with_path};
 use hourmark_model::format;
 use hourmark_model::format::codec::{self, put_bytes, put_varint};
-use hourmark_model::segment::{Bucket, Chunk, PageReader, PageWriter, SeriesKey};
+use hourmark_model::segment::{Bucket, Checksum, Chunk, PageReader, PageWriter, SeriesKey};
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 
 /// The directory of the segments, in the node's data directory.
 pub const SEGMENTS_DIRECTORY: &str = "segments";
@@ -81,6 +81,8 @@ pub struct Segment {
     location: Location,
     /// Whether it is known to have no instances that could expire.
     pub lacks_instances: AtomicBool,
+    /// The checksum of its cells, once all of them have been read.
+    pub checksum: OnceLock<Checksum>,
 }
 
 /// Where the pages of a segment are.
@@ -132,8 +134,13 @@ impl Files {
         self.bypass_cache(number)?;
         let segment = self.load(bucket, number)?;
         (0..segment.pages()).try_for_each(|page| segment.read(page).map(drop))?;
-        lock(&self.damage).remove(&number);
+        self.note_intact(number);
         Ok(segment)
+    }
+
+    /// Notes that a file has passed a check.
+    pub fn note_intact(&self, number: u64) {
+        lock(&self.damage).remove(&number);
     }
 
     /// Returns a message for each file in which a read has found damage, until the file passes a check or is removed.
@@ -209,7 +216,13 @@ impl Files {
     }
 
     fn segment(&self, index: Index, location: Location) -> Segment {
-        Segment { files: self.clone(), index, location, lacks_instances: AtomicBool::new(false) }
+        Segment {
+            files: self.clone(),
+            index,
+            location,
+            lacks_instances: AtomicBool::new(false),
+            checksum: OnceLock::new(),
+        }
     }
 
     /// Creates an empty file with a new number.

@@ -1,12 +1,12 @@
 //! Reads several segments as one, without what is erased. All calls block.
 
-use super::cursor::Cursor;
+use super::cursor::{Cursor, damage_among};
 use super::file::{Files, SegmentWriter};
 use super::list::{Buckets, Listed};
+use super::summation::known_checksum;
 use crate::error::Error;
 use hourmark_model::domain::SketchConfig;
-use hourmark_model::format;
-use hourmark_model::segment::{Bucket, Chunk, Entries, Merger, SeriesKey};
+use hourmark_model::segment::{Bucket, Checksum, Chunk, Entries, Merger, SeriesKey};
 
 /// A step merges whole apps, until they have this many bytes: about a millisecond of work.
 const STEP_BYTES: usize = 128 << 10;
@@ -62,15 +62,9 @@ impl Merge {
                 }
             }
             bytes += self.entries.bytes();
-            self.merger.merge(&mut self.entries, out).map_err(|error| self.damaged(error))?;
+            self.merger.merge(&mut self.entries, out).map_err(|error| damage_among(&self.cursors, &error))?;
         }
         Ok(bytes > 0)
-    }
-
-    /// Returns the error for chunks that pass the checksums of their pages, but cannot be added up. Any of the inputs may be at fault.
-    fn damaged(&self, error: format::Error) -> Error {
-        let blamed = self.cursors.iter().min_by_key(|cursor| cursor.is_run()).expect("the chunks came from a cursor");
-        blamed.damaged(format!("{error}, in this or another segment of its bucket"))
     }
 }
 
@@ -100,6 +94,16 @@ impl AllEntries {
         AllEntries { sketch: sketch.clone(), buckets, begun: None, splitter: Merger::new(sketch) }
     }
 
+    /// Returns the buckets that are not begun yet.
+    pub fn buckets(&self) -> &Buckets {
+        &self.buckets
+    }
+
+    /// Calls `is_skipped` for each of those buckets whose checksum is known, and leaves the bucket out if that returns true.
+    pub fn skip_known(&mut self, mut is_skipped: impl FnMut(Bucket, Checksum) -> bool) {
+        self.buckets.retain(|bucket, all| !known_checksum(all).is_some_and(|checksum| is_skipped(*bucket, checksum)));
+    }
+
     /// Leaves out the exemplars.
     pub fn skip_exemplars(&mut self) {
         self.buckets.retain(|bucket, _| !bucket.has_exemplars());
@@ -123,7 +127,7 @@ impl AllEntries {
                 split = self.splitter.split(chunk, bytes_max, &mut |piece| out(*bucket, key, piece));
             }
         })?;
-        split.map_err(|error| merge.damaged(error))?;
+        split.map_err(|error| damage_among(&merge.cursors, &error))?;
         if !has_read {
             self.begun = None;
         }

@@ -25,3 +25,4 @@ pub mod loader;
 pub mod merge;
 pub mod publish;
 pub mod runs;
+pub mod summation;

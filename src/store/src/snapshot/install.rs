@@ -90,6 +90,14 @@ impl Checker {
         chunk.as_deref().map(|chunk| self.read(chunk)).transpose().map(|rows| rows.is_some())
     }
 
+    /// Counts the buckets of a capture by their known checksums, so that their files are not read again.
+    pub fn skip_summed_buckets(&mut self, capture: &mut Capture) {
+        capture.segments().skip_known(|bucket, checksum| {
+            self.totals.add_bucket(bucket, checksum);
+            true
+        });
+    }
+
     fn read_chunk(&mut self, chunk: &[u8]) -> Result<Vec<Row>, String> {
         let text = |error: hourmark_model::format::Error| error.to_string();
         let mut reader = codec::open("snapshot chunk", VERSION, chunk).map_err(text)?;

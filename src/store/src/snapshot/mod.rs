@@ -217,9 +217,9 @@ impl Capture {
         has_read.inspect_err(|error| self.shared.report(self.generation, error))
     }
 
-    /// Leaves out the exemplars, which are in no digest.
-    pub fn skip_exemplars(&mut self) {
-        self.segments.skip_exemplars();
+    /// Returns the segments that are still to be read.
+    pub fn segments(&mut self) -> &mut AllEntries {
+        &mut self.segments
     }
 
     /// Leaves out the retained events, so that their files can expire meanwhile.

@@ -6,7 +6,7 @@ use crate::state::recent_row::rollup_hash;
 use crate::state::summary::StateSummary;
 use hourmark_model::domain::{Hour, SketchConfig};
 use hourmark_model::format::{Error, StoredRollup};
-use hourmark_model::segment::{Bucket, Checksummer, Chunk, SeriesKey};
+use hourmark_model::segment::{Bucket, Checksum, Checksummer, Chunk, SeriesKey};
 
 /// The totals of the rollups that were read so far.
 #[derive(Debug)]
@@ -40,6 +40,11 @@ impl Totals {
     pub fn add_chunk(&mut self, bucket: Bucket, key: SeriesKey<'_>, chunk: Chunk<'_>) -> Result<(), Error> {
         self.breakdowns.add(bucket, self.checksummer.check(bucket, key, chunk)?);
         Ok(())
+    }
+
+    /// Counts a whole bucket whose chunks have been checked before.
+    pub fn add_bucket(&mut self, bucket: Bucket, checksum: Checksum) {
+        self.breakdowns.add(bucket, checksum);
     }
 
     /// Checks that exactly the rollups of the summary were counted. The error says what differs.

@@ -94,6 +94,8 @@ pub(crate) struct Shared {
     pub writing: Arc<tokio::sync::Mutex<()>>,
     /// Locked while segments are merged, or a file of events is rewritten.
     pub compacting: tokio::sync::Mutex<()>,
+    /// When the last check of the stored data began and ended.
+    pub last_check: Mutex<Option<std::ops::Range<tokio::time::Instant>>>,
     pub consumed: watch::Sender<Consumed>,
     pub durable: watch::Sender<Option<LogPosition>>,
 }

@@ -155,6 +155,7 @@ impl StoredPartition {
             inner: Mutex::new(inner),
             long_holds: AtomicUsize::new(0),
             writing: Arc::default(),
+            last_check: Mutex::default(),
             compacting: tokio::sync::Mutex::default(),
             consumed: watch::channel(consumed).0,
             durable: watch::channel(durable_position).0,

@@ -331,3 +331,36 @@ async fn invalid_and_repeated_records_are_not_counted() {
     }
     world.verify().await;
 }
+
+#[tokio::test]
+async fn an_export_leaves_out_exactly_the_periods_that_have_not_changed_on_any_replica() {
+    let export_after = |replica: &Replica, earlier: &[hourmark_model::segment::PeriodSummary]| {
+        let mut exporter = replica.state.export_as(PARTITIONS, SeriesLayout::Chunks).unwrap();
+        while crate::skip_unchanged(&mut exporter, earlier).unwrap().is_none() {}
+        let checksums = crate::skip_unchanged(&mut exporter, earlier).unwrap().unwrap();
+        (checksums, rollups(std::iter::from_fn(|| exporter.next_records().unwrap()).flatten().collect()))
+    };
+    let mut world = World::new();
+    world.push_events(0, (0..4_u8).flat_map(|app| (0..110_u8).map(move |hour| (app, hour, 5))).collect());
+    world.checkpoint(Hour(0));
+    world.replicas[1].state.flush().await.unwrap();
+    let (before, old) = export_after(&world.replicas[0], &[]);
+    let summary = |&(period, checksum)| hourmark_model::segment::PeriodSummary { period, checksum, rollups: 0 };
+    let earlier: Vec<_> = before.iter().map(summary).collect();
+
+    world.push_events(1, (0..4_u8).map(|app| (app, 3, 7)).collect());
+    world.checkpoint(Hour(0));
+    let erased = Command::Erase(Selection::Prefix("app 2".to_owned(), Hour(490_050)..Hour(490_052)));
+    let envelope = Envelope { edge: 2, edge_sequence: 0, stamp_ms: 1, identities: vec![None] };
+    world.log.push(Payload::Data(Entry::Command(CommandEntry { envelope, command: erased }).encode()));
+    world.feed();
+    world.checkpoint(Hour(0));
+
+    for replica in &world.replicas {
+        let (after, new) = export_after(replica, &earlier);
+        let unchanged: Vec<_> = after.iter().filter(|entry| before.contains(entry)).map(|entry| entry.0).collect();
+        assert!(unchanged.len() > 1 && unchanged.len() < before.len(), "{} of {}", unchanged.len(), before.len());
+        let shared = old.iter().filter(|record| unchanged.contains(&record.period)).cloned();
+        assert_eq!(rollups(shared.chain(new).map(Record::Rollups).collect()), rollups(export(replica).unwrap().1));
+    }
+}

@@ -46,6 +46,7 @@ struct State {
     names: BTreeMap<PathBuf, Arc<Mutex<Content>>>,
     synced_names: BTreeMap<PathBuf, Arc<Mutex<Content>>>,
     operations: u64,
+    bytes_read: usize,
     cut_at: Option<u64>,
     is_full: bool,
     fails_sync: bool,
@@ -73,6 +74,11 @@ impl MemoryDisk {
         }
         state.operations += 1;
         Ok(state)
+    }
+
+    /// Returns how many bytes were read since the last call.
+    pub fn take_bytes_read(&self) -> usize {
+        std::mem::take(&mut self.state().bytes_read)
     }
 
     /// How many operations there were.
@@ -175,6 +181,7 @@ impl File for MemoryFile {
     }
 
     fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<()> {
+        self.disk.state().bytes_read += buffer.len();
         let content = self.content.lock().unwrap();
         let from = usize::try_from(position).unwrap();
         let bytes = content.now.get(from..from + buffer.len()).ok_or(io::ErrorKind::UnexpectedEof)?;

@@ -122,7 +122,12 @@ impl World {
                     let apps = AppFilter { text: String::new(), is_prefix: true, part: String::new() };
                     let series =
                         SeriesSelection { routes: routes.clone(), ..SeriesSelection::new(apps, spans, reads_max) };
-                    self.compare(replica, PageSelection { series, labels: labels.clone() });
+                    let all = PageSelection { series, labels: labels.clone(), groups: Vec::new() };
+                    if reads_max == 4 && all.has_groups() {
+                        let groups = ["a", "absent", "version"].into_iter().filter_map(Route::new).collect();
+                        self.compare(replica, PageSelection { groups, ..all.clone() });
+                    }
+                    self.compare(replica, all);
                 }
             }
         }
@@ -172,7 +177,9 @@ fn groups(event: &Event, selection: &PageSelection) -> Vec<Option<Route>> {
         LabelFilter::Each(name) => Vec::from_iter(value_of(name.as_str())),
         _ => Vec::from_iter(value_of("route").filter(|_| selection.series.routes == RouteFilter::Each)),
     };
-    groups.into_iter().map(Route::new).chain([None]).collect()
+    let is_needed =
+        |group: &&str| selection.groups.is_empty() || selection.groups.iter().any(|one| one.as_str() == *group);
+    groups.into_iter().filter(is_needed).map(Route::new).chain([None]).collect()
 }
 
 fn runs(added: &[Event]) -> Runs {
@@ -289,4 +296,48 @@ async fn instances_expire_without_a_scrub_even_if_they_arrive_late_but_not_by_ou
     }
     world.verify().await;
     assert!(state.is_swept(2) && !remains::begin_scrub(&*state.shared.rows).unwrap());
+}
+
+#[tokio::test]
+async fn scans_and_checks_read_each_byte_about_once_however_many_values_have_come_and_gone() {
+    const DAYS: u32 = 20;
+    let mut world = World::new();
+    let routes: Vec<&'static str> = (0..100).map(|route| &*format!("/{route}").leak()).collect();
+    let mut added = Vec::new();
+    for deploy in 0..DAYS * 24 {
+        let commit: &'static str = format!("{:08x}", deploy.wrapping_mul(0x9E37_79B9)).leak();
+        let labels = |route| [("route", route), ("version", commit), ("instance", commit)].into();
+        added.extend(routes.iter().map(|route| Event {
+            app: 0,
+            minute: deploy * 60,
+            value: 5,
+            labels: labels(*route),
+        }));
+    }
+    added.chunks(2400).for_each(|day| world.add(day));
+    world.settle().await;
+    let Replica { disk, state, .. } = &world.replicas[1];
+    let buckets = state.shared.lock().segments.buckets().clone();
+    let size = |is_wanted: fn(&Bucket) -> bool| -> usize {
+        buckets
+            .iter()
+            .filter(|(bucket, _)| is_wanted(bucket))
+            .flat_map(|(_, all)| all)
+            .map(|one| one.segment.bytes() as usize)
+            .sum()
+    };
+
+    for name in ["version", "instance"] {
+        let days = Spans((0..DAYS).map(|day| minute(day * 1440)..minute((day + 1) * 1440)).collect());
+        let apps = AppFilter { text: String::new(), is_prefix: true, part: String::new() };
+        let whole = PageSelection::from(SeriesSelection::new(apps, days, 4096));
+        disk.take_bytes_read();
+        world.compare(&world.replicas[1], PageSelection { labels: LabelFilter::Each(name.parse().unwrap()), ..whole });
+        let read = disk.take_bytes_read();
+        let stored = size(|bucket| matches!(bucket, Bucket::Day(_)));
+        assert!((1..stored * 3 / 2).contains(&read), "{name}: {read} of {stored} bytes");
+    }
+    state.check_stored().await.unwrap();
+    let read = disk.take_bytes_read();
+    assert!((size(|_| true) / 2..size(|_| true) * 3 / 2).contains(&read), "{read} bytes");
 }

@@ -1,0 +1,56 @@
+//! Computes the checksum of a segment's cells. A segment never changes, so it keeps the result for later checks and backups.
+
+use super::file::Segment;
+use super::list::Listed;
+use crate::error::Error;
+use hourmark_model::domain::SketchConfig;
+use hourmark_model::segment::{Bucket, Checksum, Checksummer};
+use std::sync::Arc;
+
+/// A step takes a few milliseconds.
+const STEP_PAGES: usize = 16;
+
+/// Reads and checks all pages of a segment, step by step. After an error it must be dropped.
+pub struct Summation {
+    bucket: Bucket,
+    segment: Arc<Segment>,
+    checksummer: Checksummer,
+    next_page: usize,
+    sum: Checksum,
+}
+
+impl Summation {
+    /// Begins at the first page.
+    pub fn new(bucket: Bucket, segment: Arc<Segment>, sketch: &SketchConfig) -> Summation {
+        Summation { bucket, segment, checksummer: Checksummer::new(sketch), next_page: 0, sum: Checksum::default() }
+    }
+
+    /// Reads the next pages. Returns false once the segment has its checksum. Blocks.
+    pub fn step(&mut self) -> Result<bool, Error> {
+        let segment = &self.segment;
+        let end = segment.pages().min(self.next_page + STEP_PAGES);
+        for page in self.next_page..end {
+            let mut reader = segment.read(page)?;
+            loop {
+                let checked = self.checksummer.check(self.bucket, reader.key(), reader.chunk());
+                self.sum += checked.map_err(|error| segment.damaged(error))?;
+                if !reader.advance().map_err(|error| segment.damaged(error))? {
+                    break;
+                }
+            }
+        }
+        self.next_page = end;
+        if end == segment.pages() && *segment.checksum.get_or_init(|| self.sum) != self.sum {
+            return Err(segment.damaged("its content has changed"));
+        }
+        Ok(end < segment.pages())
+    }
+}
+
+/// Returns the checksum of a bucket, if each of its segments has been summed and nothing in them is erased.
+pub fn known_checksum(segments: &[Listed]) -> Option<Checksum> {
+    segments.iter().try_fold(Checksum::default(), |mut sum, listed| {
+        sum += *listed.segment.checksum.get().filter(|_| listed.tombstones.is_empty())?;
+        Some(sum)
+    })
+}
