@@ -12,6 +12,7 @@ time, such as the daily compaction, do not fire more often than usual.
 import argparse
 import contextlib
 import glob
+import itertools
 import json
 import os
 import random
@@ -41,6 +42,7 @@ PREVIEW_RETENTION = 7 * DAY
 INSTANCE_RETENTION = 10 * DAY
 OUTAGE_DAYS = 14
 BASE_PORT = 25900
+SEQUENCES = itertools.count()
 WAIT_SECONDS = 120
 # Small caches are full early in the year, so that they do not look like a leak.
 FLAGS = ("--write-out-interval", "200ms", "--checkpoint-interval", "100ms", "--memory-max", "256MiB", "--cache-bytes", "1MiB")
@@ -170,8 +172,9 @@ def send_day(cluster: Cluster, day: int, now: datetime) -> list[Event]:
                   "route": event.route, "labels": {"version": event.version, "instance": event.instance},
                   "trace_id": draw.randbytes(16).hex()} for event in events]
         url = cluster.urls[(day + number) % 3]
-        wait(cluster, failed_write, f"{url}/v1/events", f"{app}-{day}", lines)
-        wait(cluster, failed_write, f"{url}/v1/calls", f"{app}-{day}-calls", [line | {"target": "postgresql"} for line in lines])
+        # One producer sends everything. Idle ones would stay until their table is half full, which has its own tests.
+        wait(cluster, failed_write, f"{url}/v1/events", next(SEQUENCES), lines)
+        wait(cluster, failed_write, f"{url}/v1/calls", next(SEQUENCES), [line | {"target": "postgresql"} for line in lines])
         sent += events
     return sent
 
@@ -207,8 +210,8 @@ def unconfirmed_step(cluster: Cluster, before: set[tuple[int, bytes]]) -> str | 
     return "a node's time has not advanced: is the binary linked dynamically?" if before & trusted_times(cluster) else None
 
 
-def failed_write(_: Cluster, url: str, producer: str, lines: list[dict]) -> str | None:
-    headers = {"Content-Type": "application/json", "Hourmark-Producer": producer, "Hourmark-Sequence": "0"}
+def failed_write(_: Cluster, url: str, sequence: int, lines: list[dict]) -> str | None:
+    headers = {"Content-Type": "application/json", "Hourmark-Producer": "year", "Hourmark-Sequence": str(sequence)}
     with urllib.request.urlopen(urllib.request.Request(url, json.dumps(lines).encode(), headers), timeout=WAIT_SECONDS) as response:
         receipt = json.load(response)
     return None if receipt["accepted"] + receipt["duplicate"] == len(lines) else f"{url} rejects events: {receipt}"
