@@ -1,6 +1,7 @@
 //! Tests of the built binary with real processes, sockets and kills.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "tests live in the real world, and end with it")]
 
+mod aging;
 mod apply;
 mod backup;
 mod bad_records;

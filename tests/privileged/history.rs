@@ -1,7 +1,7 @@
 //! Disks that the cluster's own history has filled.
 
 use crate::small_disk::on_small_disk;
-use crate::support::{Node, Nodes, event, eventually};
+use crate::support::{Node, Nodes, event, eventually, hourmark};
 use jiff::Timestamp;
 use std::path::Path;
 use std::process::Command;
@@ -69,6 +69,12 @@ fn fill(cluster: &Nodes, oldest: i64) -> i64 {
 fn fill_and_free(root: &Path, count: usize, command: fn(i64) -> String) {
     let cluster = start(root, count);
     let newest = fill(&cluster, OLDEST_DAY);
+    eventually("the warnings", || {
+        let status = hourmark(&["status", "-o", "table", "--server", &cluster.nodes[0].http]);
+        let text = String::from_utf8_lossy(&status.stdout);
+        // Equal disks fill at slightly different times, so only a single node certainly rejects all writes.
+        (text.contains("enlarge the disk") && (count > 1 || text.contains("stops writes"))).then_some(())
+    });
     let free = |node: &Node| node.metric("disk_free_bytes").unwrap();
     let before = Vec::from_iter(cluster.nodes.iter().map(free));
     cluster.nodes[0].run(0, &command(newest));

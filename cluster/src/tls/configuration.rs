@@ -41,6 +41,7 @@ pub enum Purpose {
 /// What is made of a [`Pem`].
 pub(super) struct Configuration {
     pub certificate: Certificate,
+    pub authority_expires: Option<std::time::Duration>,
     pub server: Arc<ServerConfig>,
     /// Only for [`Purpose::Nodes`].
     pub client: Option<Arc<ClientConfig>>,
@@ -58,6 +59,9 @@ impl Configuration {
         let (provider, time) = (provider(), Arc::new(Time(clock.clone())));
         let (own, certificate) = certified_key(pem, &provider)?;
         let roots = pem.authority.as_deref().map(roots).transpose()?;
+        // During a rotation, the file has the old CA and the new one. An intermediate certificate has no substitute.
+        let trusted_until = ends(pem.authority.as_deref().unwrap_or_default()).max();
+        let authority_expires = ends(&pem.certificate).skip(1).chain(trusted_until).min();
         let callers = match &roots {
             Some(roots) => WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone())
                 .build()
@@ -74,7 +78,7 @@ impl Configuration {
         }
         if purpose == Purpose::Http {
             server.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-            return Ok(Configuration { certificate, server: Arc::new(server), client: None });
+            return Ok(Configuration { certificate, authority_expires, server: Arc::new(server), client: None });
         }
         let roots = roots.ok_or_else(|| {
             Error::Authority("nodes need a certificate authority (CA) to authenticate each other".to_owned())
@@ -86,7 +90,7 @@ impl Configuration {
         let mut client =
             client.dangerous().with_custom_certificate_verifier(callees).with_client_cert_resolver(resolver);
         client.resumption = Resumption::disabled();
-        Ok(Configuration { certificate, server: Arc::new(server), client: Some(Arc::new(client)) })
+        Ok(Configuration { certificate, authority_expires, server: Arc::new(server), client: Some(Arc::new(client)) })
     }
 }
 
@@ -101,6 +105,11 @@ fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
         }
         false => Ok(all),
     }
+}
+
+/// Returns when the certificates of a file expire, since 1970.
+fn ends(pem: &[u8]) -> impl Iterator<Item = std::time::Duration> {
+    certificates(pem).into_iter().flatten().filter_map(|der| Some(Certificate::read(&der)?.expires))
 }
 
 fn without_byte_order_mark(text: &[u8]) -> &[u8] {

@@ -55,6 +55,11 @@ impl Tls {
         read_lock(&self.current).certificate.clone()
     }
 
+    /// Returns when the newest trusted CA or an intermediate certificate expires, since 1970; `None` if the files have neither.
+    pub fn authority_expires(&self) -> Option<std::time::Duration> {
+        read_lock(&self.current).authority_expires
+    }
+
     /// Waits for the first byte, and answers the handshake if it begins one. Otherwise the stream comes back as the inner error.
     pub(crate) async fn accept(&self, stream: Box<dyn Stream>) -> io::Result<Result<Encrypted, Box<dyn Stream>>> {
         let mut stream = BufReader::with_capacity(BUFFER_BYTES, stream);

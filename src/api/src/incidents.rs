@@ -287,8 +287,8 @@ pub struct NotificationHealth {
 /// Something that keeps incidents from being found.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct DetectionWarning {
-    /// `partitions_unchecked`, `apps_unchecked`, `checks_failing`, `minutes_off`, `unstable`, `disk_short`, `overdue`, `grace_period` or
-    /// `minutes_lost`. Later releases may add values.
+    /// `partitions_unchecked`, `apps_unchecked`, `checks_failing`, `minutes_off`, `unstable`, `disk_short`, `writes_rejected`,
+    /// `overdue`, `grace_period` or `minutes_lost`. Later releases may add values.
     pub kind: String,
     /// What is affected, in English. The wording may change.
     pub detail: String,

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// The warnings of one node.
+/// The warnings of one node, or of all.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct NodeWarnings {
     /// Empty if all is well.
@@ -13,8 +13,11 @@ pub struct NodeWarnings {
 /// A condition that lasts until an operator acts.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct NodeWarning {
+    /// `disk_low`, `certificate_expiring`, `key_expiring`, `producers_near_limit`, `apps_near_limit`, `routes_overflowed`,
     /// `clock_wrong`, `expiry_held`, `files_damaged` or `replica_kept`. Later releases may add codes.
     pub code: String,
     /// What is wrong, and what to do.
     pub detail: String,
+    /// The name of the node. Null if the warning concerns the whole cluster.
+    pub node: Option<String>,
 }

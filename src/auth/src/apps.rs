@@ -87,6 +87,16 @@ impl KnownApps {
         KnownApps(shared)
     }
 
+    /// Returns how many apps count against the limit on this node, and the limit.
+    pub fn usage(&self) -> (usize, usize) {
+        (lock(&self.0.known).count(), self.0.apps_max)
+    }
+
+    /// Asks for a recount, after which erased and expired apps no longer count.
+    pub fn request_recount(&self) {
+        self.0.wanted.notify_one();
+    }
+
     /// Those of these apps that may be new.
     pub fn unknown<'a>(&self, apps: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
         let known = lock(&self.0.known);

@@ -5,11 +5,12 @@ use futures::future::join_all;
 use hourmark_api::NodeWarnings;
 use hourmark_client::Client;
 use hourmark_model::format::LEVEL_0_5;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 const NODE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Asks each running node that is new enough. Each warning begins with the name of its node.
+/// Asks each running node that is new enough. A warning begins with the name of its node, unless it concerns the whole cluster.
 pub async fn fetch(client: &Client, view: &ClusterView) -> Vec<String> {
     let names = &NodeNames::of(view);
     let asked = view.nodes.iter().filter(|node| node.alive && node.feature_level >= Some(LEVEL_0_5));
@@ -18,9 +19,13 @@ pub async fn fetch(client: &Client, view: &ClusterView) -> Vec<String> {
         // `status` reports a node that does not respond as a problem of its own.
         let response: NodeWarnings = of_node.ask("/v1/cluster/warnings", NODE_TIMEOUT).await.ok()?;
         let name = names.name_and_number(node.id);
-        Some(response.warnings.into_iter().map(move |warning| format!("{name}: {}", warning.detail)))
+        Some(response.warnings.into_iter().map(move |warning| match warning.node {
+            Some(_) => format!("{name}: {}", warning.detail),
+            None => warning.detail,
+        }))
     });
-    join_all(responses).await.into_iter().flatten().flatten().collect()
+    let mut seen = BTreeSet::new();
+    join_all(responses).await.into_iter().flatten().flatten().filter(|text| seen.insert(text.clone())).collect()
 }
 
 /// Explains each node that is down while another one runs under its name.

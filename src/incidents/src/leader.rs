@@ -114,7 +114,8 @@ async fn evaluate(
     }
 }
 
-/// Checks the apps, and records the result. Fails if a partition or every app was skipped, which stops the heartbeats.
+/// Checks the apps, and records the result. Fails if a partition or every app was skipped, or if the cluster cannot take events. That
+/// stops the heartbeats.
 async fn round(incidents: &Incidents, evaluator: &mut Evaluator, inputs: &Arc<dyn RoundInputs>) -> Result<(), Error> {
     let node_notices = inputs.node_notices().await;
     let at = incidents.now();
@@ -153,7 +154,8 @@ async fn round(incidents: &Incidents, evaluator: &mut Evaluator, inputs: &Arc<dy
             "minutes that detection needs have been removed; run `hourmark status` to see the largest apps"
         );
     }
-    failure.map_or(Ok(()), |why| Err(Error::Unavailable(why)))
+    let rejection = known.node_notices.iter().find(|notice| notice.stops_writes()).map(ToString::to_string);
+    failure.or(rejection).map_or(Ok(()), |why| Err(Error::Unavailable(why)))
 }
 
 /// The error has the notice for receivers, and the reason for the log.

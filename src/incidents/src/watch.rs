@@ -3,7 +3,7 @@
 use crate::state::State;
 use crate::views::in_seconds;
 use hourmark_api::DetectionWarning;
-use hourmark_detect::{Forgotten, Watch};
+use hourmark_detect::{Forgotten, Notice, Watch};
 use hourmark_model::domain::{EventTime, Minute};
 
 /// The key of the table's only row.
@@ -38,7 +38,9 @@ impl State {
                 format!("no check for incidents has finished since {}", in_seconds(since)),
             )];
         }
-        let mut warnings = Vec::from_iter(watch.current().map(|lapse| DetectionWarning {
+        // The nodes report their limits themselves, with more details.
+        let lapses = watch.current().filter(|lapse| !matches!(lapse.notice, Notice::RunningOut(..)));
+        let mut warnings = Vec::from_iter(lapses.map(|lapse| DetectionWarning {
             degraded: lapse.notice.is_critical() && lapse.has_lasted(now),
             ..warning(lapse.notice.kind(), format!("{} (since {})", lapse.notice, in_seconds(lapse.since)))
         }));

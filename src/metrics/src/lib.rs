@@ -11,6 +11,7 @@ mod exposition;
 mod gauges;
 mod incidents;
 mod kafka;
+mod limits;
 mod otlp;
 mod overload;
 mod producers;
@@ -25,6 +26,7 @@ pub use gauges::{
 };
 pub use incidents::IncidentMetrics;
 pub use kafka::{KafkaMetrics, RecordMetrics};
+pub use limits::LimitMetrics;
 pub use otlp::OtlpMetrics;
 pub use overload::{Overload, Resource};
 pub use producers::ProducerMetrics;
@@ -63,6 +65,8 @@ pub struct Metrics {
     pub store: StoreMetrics,
     /// The tables of producers.
     pub producers: ProducerMetrics,
+    /// What can run out.
+    pub limits: LimitMetrics,
     /// Bytes of retained events that this node has deleted early for lack of disk space.
     pub events_given_up_bytes: Counter,
     /// The free bytes below which this node rejects writes.
@@ -194,6 +198,7 @@ impl Metrics {
         );
         let help = "The free disk space below which this node rejects writes, so that it can still delete data";
         let disk_reserve_bytes = byte_metric(&mut registry, "disk_reserve", help);
+        let limits = LimitMetrics::register(&mut registry);
         let queries = registry.sub_registry_with_prefix("query");
         let query = QueryMetrics::register(queries);
         let query_memory_bytes =
@@ -214,6 +219,7 @@ impl Metrics {
             producers,
             events_given_up_bytes,
             disk_reserve_bytes,
+            limits,
             query,
             query_memory_bytes,
             incidents,
@@ -419,6 +425,7 @@ mod tests {
         metrics.board.show_events([(0, MinuteGauges { bytes: 0, start_seconds: Some(0) })].into());
         metrics.kafka_records.add("shop", &[("read", 1)]);
         metrics.board.show_last_backup(0);
+        metrics.limits.show_warnings(["disk_low".to_owned()].into());
         metrics.incidents.show_open([("shop".to_owned(), "failing")]);
         let source = SourceGauges { lag_records: Some(0), ..SourceGauges::default() };
         metrics.board.show_sources([("shop".to_owned(), source)].into());

@@ -4,7 +4,7 @@ use cluster::environment::Environment;
 use cluster::history::{self, Observation};
 use cluster::tls::{Error, Pem, Purpose, Tls};
 use hourmark_config::Config;
-use hourmark_metrics::Level;
+use hourmark_metrics::Metrics;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -47,19 +47,21 @@ impl Files {
         Some(Files { purpose: Purpose::Nodes, certificate, key, authority, read: read.clone() })
     }
 
-    /// Loads the files, and follows them from then on. `expiry` shows when the certificate in use ends.
-    pub async fn follow(self, environment: &Environment, expiry: Level) -> Result<Tls, String> {
+    /// Loads the files, and follows them from then on. The metrics show when the certificate in use and its CA expire.
+    pub async fn follow(self, environment: &Environment, metrics: &Metrics) -> Result<Tls, String> {
         let pem = self.read(environment).await?;
         let tls = Tls::new(self.purpose, &pem, &environment.clock).map_err(|error| self.blame(&error))?;
-        environment.tasks.spawn("certificates", self.renew(environment.clone(), tls.clone(), pem, expiry));
+        environment.tasks.spawn("certificates", self.renew(environment.clone(), tls.clone(), pem, metrics.clone()));
         Ok(tls)
     }
 
-    async fn renew(self, environment: Environment, tls: Tls, used: Pem, expiry: Level) {
+    async fn renew(self, environment: Environment, tls: Tls, used: Pem, metrics: Metrics) {
+        let port = usize::from(self.purpose == Purpose::Nodes);
         let (file, mut seen, mut warned_at) = (&self.certificate.1, Ok(used), None);
         loop {
             let expires = tls.certificate().expires;
-            expiry.set(expires.as_secs());
+            metrics.access.expiry[port].set(expires.as_secs());
+            metrics.limits.authority_expiry[port].set(tls.authority_expires().unwrap_or_default().as_secs());
             let left = expires.checked_sub(environment.clock.since_epoch());
             let days = left.map(|left| left.as_secs() / 86_400);
             if left.is_none_or(|left| left < WARNED_BEFORE) && warned_at.replace(days) != Some(days) {

@@ -5,6 +5,7 @@ use super::checks::{Checks, is_whole_at};
 use super::rehearsal::Rehearsals;
 use super::senders::Senders;
 use super::shortage::Shortage;
+use super::warnings::{DiskOutlook, Warnings};
 use super::{outcomes, retained};
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -49,6 +50,8 @@ pub struct ProductHost {
     checks: OnceLock<Checks>,
     cluster: OnceLock<Cluster>,
     rehearsals: Rehearsals,
+    warnings: OnceLock<Arc<Warnings>>,
+    pub disk: Arc<DiskOutlook>,
     pub shortage: Shortage,
     pub metric_senders: Senders,
     pub span_senders: Senders,
@@ -82,6 +85,8 @@ impl ProductHost {
             checks: OnceLock::new(),
             cluster: OnceLock::new(),
             rehearsals: Rehearsals::default(),
+            warnings: OnceLock::new(),
+            disk: Arc::default(),
             shortage: Shortage::default(),
             metric_senders: Senders::of_metrics(),
             span_senders: Senders::of_spans(),
@@ -143,6 +148,11 @@ impl ProductHost {
     /// Gives other nodes the attention list of this node's latest round from now on.
     pub fn serve_attention(&self, query: Query, incidents: Incidents) {
         self.attention.get_or_init(|| (query, incidents));
+    }
+
+    /// Gives other nodes the warnings of this one from now on.
+    pub fn serve_warnings(&self, warnings: Arc<Warnings>) {
+        self.warnings.get_or_init(|| warnings);
     }
 
     /// Starts to serve the queries of other nodes.
@@ -222,6 +232,7 @@ impl Host for ProductHost {
                 None => Bytes::new(),
             },
             Some(NodeRequest::DiskShortage) => self.shortage.serve(),
+            Some(NodeRequest::Warnings) => self.warnings.get().map(|warnings| warnings.serve()).unwrap_or_default(),
             Some(NodeRequest::Rehearsal) => match self.store.get() {
                 Some(store) => self.rehearsals.serve(store, &self.environment.tasks, partition, &request).await,
                 None => Bytes::new(),

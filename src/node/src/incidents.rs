@@ -1,6 +1,7 @@
 //! Connects incidents with queries: the evaluator reads rollups, and `/v1/attention` reads its records and rounds.
 
 use super::shortage::Shortage;
+use super::warnings;
 use async_trait::async_trait;
 use cluster::Cluster;
 use cluster::environment::Environment;
@@ -56,7 +57,10 @@ impl RoundInputs for Inputs {
     }
 
     async fn node_notices(&self) -> Vec<Notice> {
-        Vec::from_iter(Shortage::notice(&self.cluster).await)
+        let (shortage, mut notices) =
+            futures::future::join(Shortage::notice(&self.cluster), warnings::notices(&self.cluster)).await;
+        notices.extend(shortage);
+        notices
     }
 }
 

@@ -126,9 +126,7 @@ async fn bind(
     // The readers name the flags of `hourmark send`, and the settings have the same names with a prefix.
     let mapper = Mapper::new(&options).map_err(|why| OpenError::Configuration(why.replace("--", "--kafka-")))?;
     let tls = match Files::of_http(&config.base, read_file) {
-        Some(files) => {
-            Some(files.follow(environment, metrics.access.expiry[0].clone()).await.map_err(OpenError::Configuration)?)
-        }
+        Some(files) => Some(files.follow(environment, metrics).await.map_err(OpenError::Configuration)?),
         None => None,
     };
     let cannot_listen = |error: std::io::Error| {

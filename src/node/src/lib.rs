@@ -65,7 +65,7 @@ use hourmark_incidents::Incidents;
 use hourmark_ingest::{EventLog, Intake, intake};
 use hourmark_kafka::consumer::Writer;
 use hourmark_limits::Workers;
-use hourmark_metrics::{Level, Metrics, Resource};
+use hourmark_metrics::{Metrics, Resource};
 use hourmark_model::format::ProducerCapacity;
 use hourmark_query::{PartitionReader, Query};
 use hourmark_server::access::KeyGate;
@@ -83,6 +83,7 @@ use shortage::DiskWatch;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use warnings::Warnings;
 
 /// The name and addresses of a node that serves.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -255,7 +256,7 @@ impl Node {
 
         // The cluster opens this node's replicas. They need the store, which the host opens once the cluster's settings are known.
         let host = Arc::new(ProductHost::new(environment, node_config, engine, &metrics, starting, gate.clone()));
-        let tls = tls(Files::of_cluster(config, &read_file), environment, &metrics.access.expiry[1]).await?;
+        let tls = tls(Files::of_cluster(config, &read_file), environment, &metrics).await?;
         let (cluster, settings, store) = join(node_config, environment, &http_address, tls, &host).await?;
         let current = CurrentSettings::new(&cluster, environment);
 
@@ -284,7 +285,7 @@ impl Node {
             apps: apps.clone(),
             query: query.clone(),
         });
-        let log = append(ClusterAppend::new(environment, &cluster, &current, apps), environment);
+        let log = append(ClusterAppend::new(environment, &cluster, &current, apps.clone()), environment);
         let (intake, writer) = start_writes(config, environment, log, &metrics, &kafka);
         let (supervisor, [sources, corrections]) =
             hourmark_sources::start(environment, &cluster, &store, writer, &metrics.board);
@@ -293,6 +294,8 @@ impl Node {
 
         // Operators can now back up, check and inspect this node.
         host.serve_backups(hourmark_recovery::Replicas::start(environment, &cluster, &store, &aggregation));
+        let warnings = Warnings::start(environment, &cluster, &store, &query, apps, &host.disk, &metrics);
+        host.serve_warnings(warnings.clone());
         let source = NodeSource {
             cluster: cluster.clone(),
             query: query.clone(),
@@ -317,7 +320,7 @@ impl Node {
             hourmark_server::query::endpoints(query.clone()),
             hourmark_server::incidents::endpoints(incidents, query),
             admin,
-            warnings::start(environment, &cluster, &store),
+            hourmark_server::admin::warning_endpoints(warnings),
             hourmark_server::admin::command_endpoints(commands, stored_settings),
             templates::endpoints(&cluster, &current),
             sources,
@@ -415,7 +418,7 @@ async fn start_http(
     metrics: &Metrics,
 ) -> Result<(http::Server, KeyGate), Error> {
     let config = &node_config.base;
-    let tls = tls(Files::of_http(config, read_file), environment, &metrics.access.expiry[0]).await?;
+    let tls = tls(Files::of_http(config, read_file), environment, metrics).await?;
     let mut server = BoundServer::listen(environment, &config.http_addr).await.map_err(|error| {
         Error::Failed(format!("cannot listen for HTTP on {}: {error}; choose another --http-addr", config.http_addr))
     })?;
@@ -438,9 +441,9 @@ async fn start_http(
     Ok((server.serve(starting.clone().routes(metrics.clone()), limits, guard), gate))
 }
 
-async fn tls(files: Option<Files>, environment: &Environment, expiry: &Level) -> Result<Option<Tls>, Error> {
+async fn tls(files: Option<Files>, environment: &Environment, metrics: &Metrics) -> Result<Option<Tls>, Error> {
     let Some(files) = files else { return Ok(None) };
-    files.follow(environment, expiry.clone()).await.map(Some).map_err(Error::Configuration)
+    files.follow(environment, metrics).await.map(Some).map_err(Error::Configuration)
 }
 
 async fn start_aggregation(
@@ -486,6 +489,7 @@ fn start_retention(
         cluster: cluster.clone(),
         store: store.clone(),
         shortage: host.shortage.clone(),
+        outlook: host.disk.clone(),
         metrics: metrics.clone(),
         segment_bytes: config.segment_bytes as u64,
     };

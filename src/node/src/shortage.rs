@@ -6,6 +6,7 @@
 //!
 //! Between nodes, the request is a sealed layout (version 135, CRC32C) without content. The response has a boolean in postcard.
 
+use super::warnings::DiskOutlook;
 use super::{peers, retained};
 use bytes::Bytes;
 use cluster::Cluster;
@@ -50,6 +51,7 @@ pub struct DiskWatch {
     pub cluster: Cluster,
     pub store: Store,
     pub shortage: Shortage,
+    pub outlook: Arc<DiskOutlook>,
     pub metrics: Metrics,
     /// The size of a segment of the log.
     pub segment_bytes: u64,
@@ -105,7 +107,11 @@ impl DiskWatch {
         let freed = self.give_up_events(&usage, reserves.events).await?;
 
         self.metrics.disk_reserve_bytes.set(reserves.writes);
-        if !self.cluster.keep_free(reserves.writes, usage.free_bytes.saturating_add(freed)) {
+        let free_bytes = usage.free_bytes.saturating_add(freed);
+        let accepts_writes = self.cluster.keep_free(reserves.writes, free_bytes);
+        let room_bytes = if accepts_writes { free_bytes.saturating_sub(reserves.writes) } else { 0 };
+        self.outlook.record(self.environment.clock.now_ms(), usage.used_bytes, room_bytes);
+        if !accepts_writes {
             // Each step of a deletion waits for a flush, and a flush lowers the reserve.
             self.store.request_flush();
             full.notify_one();

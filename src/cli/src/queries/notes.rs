@@ -27,8 +27,9 @@ pub fn overflow(overflowed: Option<bool>, filter: &Filter, group_by: Option<&str
         Some(name) => (name, format!("{LABEL_VALUES_MAX} values of a label")),
     };
     (overflowed == Some(true)).then(|| {
+        let reasons = if group == LabelName::INSTANCE { "has expired, it was erased," } else { "was erased" };
         format!(
-            "note: some events count in {} instead of their {group}, because it was erased or the app exceeded the limit of \
+            "note: some events count in {} instead of their {group}, because it {reasons} or the app exceeded the limit of \
              {limit}",
             Route::OTHER
         )

@@ -33,7 +33,8 @@ pub struct IncidentView {
     #[schema(nullable = false)]
     pub recovered_after: Option<IncidentDeploy>,
     /// Present if this is a notice about Hourmark itself: `no_telemetry`, `interrupted`, `partitions_unchecked`, `apps_unchecked`,
-    /// `unstable`, `disk_short`, `checks_failing` or `minutes_off`. Its `app_id` is then `(hourmark)`, and its `problem` is `silent`.
+    /// `unstable`, `disk_short`, `writes_rejected`, `checks_failing`, `minutes_off`, or the code of a limit, such as `disk_low`.
+    /// Its `app_id` is then `(hourmark)`, and its `problem` is `silent`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub notice: Option<String>,

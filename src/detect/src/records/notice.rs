@@ -57,6 +57,41 @@ pub enum Notice {
     Unstable,
     /// The nodes with these names delete retained events early, because their disks are almost full.
     DiskShort(Vec<String>),
+    /// A limit will soon stop writes. The names are those of nodes, or for [`Limit::Key`] those of keys.
+    RunningOut(Limit, Vec<String>),
+    /// The cluster cannot take events, because the nodes with these names have reached a limit.
+    WritesRejected(Vec<String>),
+}
+
+/// Something that stops writes when it runs out.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Limit {
+    /// The free space of a disk.
+    Disk,
+    /// The validity of a certificate, or of its CA.
+    Certificate,
+    /// The validity of an API key.
+    Key,
+    /// The producer IDs that a partition remembers.
+    Producers,
+    /// The setting `apps_max`.
+    Apps,
+}
+
+impl Limit {
+    /// All limits.
+    pub const ALL: [Limit; 5] = [Limit::Disk, Limit::Certificate, Limit::Key, Limit::Producers, Limit::Apps];
+
+    /// Returns the code of its warning, which is also the kind of its notice.
+    pub fn code(self) -> &'static str {
+        match self {
+            Limit::Disk => "disk_low",
+            Limit::Certificate => "certificate_expiring",
+            Limit::Key => "key_expiring",
+            Limit::Producers => "producers_near_limit",
+            Limit::Apps => "apps_near_limit",
+        }
+    }
 }
 
 impl Notice {
@@ -80,12 +115,25 @@ impl Notice {
             Notice::NoTelemetry { .. } => "no_telemetry",
             Notice::Unstable => "unstable",
             Notice::DiskShort(_) => "disk_short",
+            Notice::RunningOut(limit, _) => limit.code(),
+            Notice::WritesRejected(_) => "writes_rejected",
         }
     }
 
     /// Returns whether it needs a repair. The others end by themselves, or are an operator's choice.
     pub fn is_critical(&self) -> bool {
-        matches!(self, Notice::Partitions(_) | Notice::Failing | Notice::Unstable | Notice::NoTelemetry { .. })
+        self.stops_writes() || matches!(self, Notice::Failing | Notice::Unstable | Notice::NoTelemetry { .. })
+    }
+
+    /// Returns whether senders may be unable to write.
+    pub fn stops_writes(&self) -> bool {
+        matches!(self, Notice::Partitions(_) | Notice::WritesRejected(_))
+    }
+
+    /// Returns whether it needs a message of its own after an earlier notice. Keys expire one by one, and often belong to different teams.
+    pub(crate) fn adds_to(&self, earlier: &Notice) -> bool {
+        matches!((self, earlier), (Notice::RunningOut(Limit::Key, keys), Notice::RunningOut(Limit::Key, known))
+            if keys.iter().any(|key| !known.contains(key)))
     }
 
     /// Returns what a message to a receiver may say: it names only a few apps, and only the receiver's own.
@@ -115,6 +163,9 @@ impl Notice {
             }
             Notice::Failing | Notice::Unstable => "Run `hourmark status`, and read the logs of the nodes.",
             Notice::DiskShort(_) => "Enlarge the disk, or lower `hourmark settings --event-disk-max`.",
+            Notice::RunningOut(..) | Notice::WritesRejected(_) => {
+                "Run `hourmark status` for the details and the remedy."
+            }
             Notice::MinutesOff => "Run `hourmark settings --minute-retention 8d`.",
             Notice::NoTelemetry { .. } => {
                 "Check what they share: a collector, an API key, a gateway, the network, or a setting that renames apps."
@@ -147,6 +198,23 @@ impl fmt::Display for Notice {
                 write!(
                     f,
                     "the oldest retained events are deleted early to keep space free on {}",
+                    listed("node", nodes, nodes.len())
+                )
+            }
+            Notice::RunningOut(limit, names) => {
+                let (what, noun) = match limit {
+                    Limit::Disk => ("disk space is running out on", "node"),
+                    Limit::Certificate => ("a certificate or its CA is expiring on", "node"),
+                    Limit::Key => ("the expiry date is near for", "API key"),
+                    Limit::Producers => ("there is little room for new producer IDs on", "node"),
+                    Limit::Apps => ("there is little room for new apps on", "node"),
+                };
+                write!(f, "{what} {}", listed(noun, names, names.len()))
+            }
+            Notice::WritesRejected(nodes) => {
+                write!(
+                    f,
+                    "a full disk or an expired certificate stops writes on {}",
                     listed("node", nodes, nodes.len())
                 )
             }

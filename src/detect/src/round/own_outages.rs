@@ -116,9 +116,8 @@ impl Watch {
             lapse.until = lapse.until.or(gap_start).or(Some(at));
         }
         // A partition that misses a single round was away for less than the longest gap, or was only busy.
-        let is_of_partitions = |notice: &Notice| matches!(notice, Notice::Partitions(_));
         let is_down =
-            notices.iter().any(is_of_partitions) && next.lapses.iter().any(|lapse| is_of_partitions(&lapse.notice));
+            notices.iter().any(Notice::stops_writes) && next.lapses.iter().any(|lapse| lapse.notice.stops_writes());
         if is_down || gap_start.is_some() {
             next.note_outage(at);
         }
@@ -128,7 +127,7 @@ impl Watch {
         for notice in notices {
             next.add(notice, at, None);
         }
-        let is_announced = next.lapses.iter().any(|lapse| is_of_partitions(&lapse.notice) && lapse.has_lasted(at));
+        let is_announced = next.lapses.iter().any(|lapse| lapse.notice.stops_writes() && lapse.has_lasted(at));
         match &mut next.outages {
             Some(outages) if is_announced => outages.count = 1,
             &mut Some(Outages { first, count: UNSTABLE_OUTAGES.., .. }) => next.add(Notice::Unstable, first, None),
@@ -171,6 +170,7 @@ impl Watch {
     }
 
     fn add(&mut self, notice: Notice, since: EventTime, until: Option<EventTime>) {
+        self.lapses.retain(|lapse| !notice.adds_to(&lapse.notice));
         match self.lapses.iter_mut().find(|lapse| lapse.notice.kind() == notice.kind()) {
             Some(lapse) => {
                 let paused_ms = lapse.paused_ms + since.0.saturating_sub(lapse.until.unwrap_or(since).0);

@@ -14,7 +14,7 @@ use crate::records::incident::{
 use crate::records::notice::Notice;
 use causes::{origin_summary, shared_summary};
 use hourmark_model::domain::{AppId, Minute};
-use quantities::{duration, percent, rounded, span, start_of, time_of_day};
+use quantities::{duration, interval, percent, rounded, span, start_of, time_of_day};
 
 /// A percentile describes a slowdown if it has grown by this factor.
 const GROWN_FACTOR: f64 = 1.5;
@@ -84,7 +84,10 @@ fn problem_summary(finding: &Finding, closure: Option<Closure>) -> String {
     };
     let start = start_of(finding);
     let mut text = match closure {
-        Some(Closure { end, .. }) => format!("{app} was {state} from {start} to {} UTC", time_of_day(end)),
+        Some(Closure { end, .. }) => {
+            let before = if finding.began_earlier { "before " } else { "" };
+            format!("{app} was {state} from {before}{} UTC", interval(finding.start, end))
+        }
         None => match finding.target() {
             Some(target) => format!("The calls of {app} to {target} have been {state} since {start} UTC"),
             None => format!("{app} has been {state} since {start} UTC"),
@@ -168,13 +171,14 @@ fn notice_summary(notice: &Notice, start: Minute, closure: Option<Closure>) -> S
         Notice::Interrupted { until } => ("Hourmark", "unavailable", Some(*until)),
         Notice::Partitions(_) | Notice::Apps { .. } => ("Hourmark", "unable to check some apps", None),
         Notice::DiskShort(_) => ("Hourmark", "short of disk space", None),
+        Notice::RunningOut(..) => ("Hourmark", "near a limit", None),
+        Notice::WritesRejected(_) => ("Hourmark", "unable to accept events", None),
         Notice::Unstable => ("Hourmark", "unstable", None),
         Notice::Failing | Notice::MinutesOff => ("Hourmark", "unable to check apps", None),
     };
-    let start = time_of_day(start);
     let text = match end.or(closure.map(|closure| closure.end)) {
-        Some(end) => format!("{subject} was {state} from {start} to {} UTC", time_of_day(end)),
-        None => format!("{subject} has been {state} since {start} UTC"),
+        Some(end) => format!("{subject} was {state} from {} UTC", interval(start, end)),
+        None => format!("{subject} has been {state} since {} UTC", time_of_day(start)),
     };
     if closure.is_some() { format!("{text}.") } else { format!("{text}: {notice}. {}", notice.advice()) }
 }

@@ -26,6 +26,16 @@ pub fn time_of_day(minute: Minute) -> String {
     format!("{:02}:{:02}", minute.0 / MINUTES % 24, minute.place())
 }
 
+/// Returns a text such as `18:00 to 19:30`. From a length of one day on, both times have their dates.
+pub fn interval(start: Minute, end: Minute) -> String {
+    let needs_dates = end.0.saturating_sub(start.0) >= 24 * MINUTES;
+    let written = |minute: Minute| match minute.to_string().split_once('T') {
+        Some((date, _)) if needs_dates => format!("{date} {}", time_of_day(minute)),
+        _ => time_of_day(minute),
+    };
+    format!("{} to {}", written(start), written(end))
+}
+
 pub fn percent(share: f64) -> String {
     format!("{}%", rounded(share * 100.0))
 }
@@ -40,4 +50,15 @@ pub fn rounded(value: f64) -> f64 {
         1.0
     };
     (value * scale).round() / scale
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_interval_of_days_has_dates() {
+        assert_eq!(interval(Minute(1080), Minute(1500)), "18:00 to 01:00");
+        assert_eq!(interval(Minute(1080), Minute(1080 + 14 * 1440)), "1970-01-01 18:00 to 1970-01-15 18:00");
+    }
 }

@@ -2,7 +2,7 @@
 //!
 //! serde's remote derive numbers the variants and orders the fields as they stand here, and fails to compile if a live enum differs.
 
-use hourmark_detect::{Criterion, Ending, Group, Notice, Problem, Reason, Sign, Symptom};
+use hourmark_detect::{Criterion, Ending, Group, Limit, Notice, Problem, Reason, Sign, Symptom};
 use hourmark_model::domain::{AppId, Label, Minute, ResponseTime, Route};
 use serde::{Deserialize, Serialize};
 
@@ -74,6 +74,18 @@ enum NoticeV2 {
     NoTelemetry { stopped: usize, steady: usize, names: Vec<AppId> },
     Unstable,
     DiskShort(Vec<String>),
+    RunningOut(#[serde(with = "LimitV9")] Limit, Vec<String>),
+    WritesRejected(Vec<String>),
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "Limit")]
+enum LimitV9 {
+    Disk,
+    Certificate,
+    Key,
+    Producers,
+    Apps,
 }
 
 #[derive(Serialize, Deserialize)]

@@ -31,6 +31,8 @@ pub enum NodeRequest {
     SpanSenders = 138,
     /// The replicas of a node that a check has found whole.
     WholeReplicas = 139,
+    /// What needs an operator's attention on a node.
+    Warnings = 140,
 }
 
 impl NodeRequest {
@@ -50,6 +52,7 @@ impl NodeRequest {
             137 => Some(NodeRequest::Attention),
             138 => Some(NodeRequest::SpanSenders),
             139 => Some(NodeRequest::WholeReplicas),
+            140 => Some(NodeRequest::Warnings),
             _ => None,
         }
     }
@@ -62,7 +65,7 @@ mod tests {
     #[test]
     fn each_request_is_read_from_the_byte_that_it_writes() {
         for byte in 0..=u8::MAX {
-            let expected = matches!(byte, 1 | 128..=139).then_some(byte);
+            let expected = matches!(byte, 1 | 128..=140).then_some(byte);
             assert_eq!(NodeRequest::of(&[byte]).map(|request| request as u8), expected);
         }
     }

@@ -28,4 +28,4 @@ pub use routes::templates::{TemplateStore, template_endpoints};
 pub use settings::{MinuteChange, SettingsEdit, SettingsStore, SettingsView};
 pub use source::{Progress, Source};
 pub use sources::{SourceAction, SourceCorrector, SourceError, SourceManager};
-pub use warnings::warning_endpoints;
+pub use warnings::{WarningSource, warning_endpoints};

@@ -1,18 +1,35 @@
 //! `GET /v1/cluster/warnings`.
 
-use crate::http::Endpoints;
+use crate::http::{Endpoints, Problem, flag, read_parameters};
+use async_trait::async_trait;
 use axum::extract::State;
+use axum::http::Uri;
 use axum::routing::get;
 use axum::{Json, Router};
-use hourmark_api::NodeWarnings;
+use hourmark_api::{NodeWarning, NodeWarnings};
+use serde::Deserialize;
 use std::sync::Arc;
 use utoipa::OpenApi;
 
-type Report = Arc<dyn Fn() -> NodeWarnings + Send + Sync>;
+/// Where the warnings come from.
+#[async_trait]
+pub trait WarningSource: Send + Sync {
+    /// Returns those that this node has.
+    fn own(&self) -> Vec<NodeWarning>;
+
+    /// Also asks the running nodes that have replicas.
+    async fn all(&self) -> Vec<NodeWarning>;
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Parameters {
+    all: Option<String>,
+}
 
 /// Returns the routes of this module.
-pub fn warning_endpoints(report: Report) -> Endpoints {
-    let routes = Router::new().route("/v1/cluster/warnings", get(warnings)).with_state(report);
+pub fn warning_endpoints(source: Arc<dyn WarningSource>) -> Endpoints {
+    let routes = Router::new().route("/v1/cluster/warnings", get(warnings)).with_state(source);
     Endpoints { routes, openapi: Api::openapi(), shortcut: None }
 }
 
@@ -21,9 +38,15 @@ pub fn warning_endpoints(report: Report) -> Endpoints {
 struct Api;
 
 /// Returns what needs an operator's attention on this node.
-#[utoipa::path(get, path = "/v1/cluster/warnings", tag = "operation", responses(
-    (status = 200, description = "The warnings", body = NodeWarnings)
-))]
-async fn warnings(State(report): State<Report>) -> Json<NodeWarnings> {
-    Json(report())
+#[utoipa::path(get, path = "/v1/cluster/warnings", tag = "operation",
+    params(("all" = Option<bool>, Query, description = "Also ask the other running nodes that have replicas")),
+    responses(
+        (status = 200, description = "The warnings", body = NodeWarnings),
+        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json")
+    )
+)]
+async fn warnings(State(source): State<Arc<dyn WarningSource>>, uri: Uri) -> Result<Json<NodeWarnings>, Problem> {
+    let Parameters { all } = read_parameters(&uri)?;
+    let warnings = if flag("all", all.as_deref())? { source.all().await } else { source.own() };
+    Ok(Json(NodeWarnings { warnings }))
 }

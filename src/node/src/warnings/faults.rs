@@ -1,12 +1,9 @@
-//! Collects what needs an operator's attention on this node, for `hourmark status`.
+//! The warnings about wrong clocks, damaged files, and replicas that cannot be dropped.
 
 use cluster::Cluster;
-use cluster::environment::{Environment, WallClock};
-use hourmark_api::{NodeWarning, NodeWarnings};
+use cluster::environment::WallClock;
 use hourmark_model::domain::EventTime;
-use hourmark_server::http::Endpoints;
 use hourmark_store::{Store, damaged_files, damaged_row_file};
-use std::sync::Arc;
 use std::time::Duration;
 
 /// Smaller differences between two readings of the clock are not worth a warning.
@@ -15,27 +12,20 @@ const CLOCK_DIFFERENCE_MIN_MS: u64 = 5000;
 /// Within this time after a start, the nodes have normally compared their clocks.
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Starts to log when expiry is held back, which nothing else would show, and returns the route for all warnings.
-pub fn start(environment: &Environment, cluster: &Cluster, store: &Store) -> Endpoints {
-    let (clock, cluster, store) = (environment.clock.clone(), cluster.clone(), store.clone());
-    environment.tasks.spawn("held expiry", log_held_expiry(clock.clone(), cluster.clone()));
-    hourmark_server::admin::warning_endpoints(Arc::new(move || {
-        let kept =
-            cluster.kept_replicas().into_iter().map(|reason| format!("{reason}; `hourmark verify` has the details"));
-        let all = [
-            ("clock_wrong", Vec::from_iter(wrong_clock(&clock))),
-            ("expiry_held", Vec::from_iter(held_expiry(&clock, &cluster))),
-            ("files_damaged", damage(&store)),
-            ("replica_kept", kept.collect()),
-        ];
-        let warnings = all.into_iter().flat_map(|(code, details)| {
-            details.into_iter().map(|detail| NodeWarning { code: code.to_owned(), detail })
-        });
-        NodeWarnings { warnings: warnings.collect() }
-    }))
+/// Returns the code and the text of each warning.
+pub fn all(clock: &WallClock, cluster: &Cluster, store: &Store) -> Vec<(&'static str, String)> {
+    let kept = cluster.kept_replicas().into_iter().map(|reason| format!("{reason}; `hourmark verify` has the details"));
+    let all = [
+        ("clock_wrong", Vec::from_iter(wrong_clock(clock))),
+        ("expiry_held", Vec::from_iter(held_expiry(clock, cluster))),
+        ("files_damaged", damage(store)),
+        ("replica_kept", kept.collect()),
+    ];
+    all.into_iter().flat_map(|(code, details)| details.into_iter().map(move |detail| (code, detail))).collect()
 }
 
-async fn log_held_expiry(clock: WallClock, cluster: Cluster) {
+/// Logs when expiry is held back, and when it continues.
+pub async fn log_held_expiry(clock: WallClock, cluster: Cluster) {
     let mut was_held = false;
     loop {
         tokio::time::sleep(LOG_INTERVAL).await;

@@ -1,0 +1,140 @@
+//! Decides which limits are near, and says what to do. Pure. `docs/operations/monitoring.md` has these rules as one table.
+
+use super::disk::Room;
+use hourmark_detect::Limit;
+use hourmark_model::domain::{EventTime, MS_PER_HOUR};
+
+const DAY_MS: u64 = 24 * MS_PER_HOUR;
+
+/// `status` warns this long before the end.
+const WARNING_MS: u64 = 30 * DAY_MS;
+
+/// Receivers are told later, because automatic renewals of certificates usually begin 30 days before the end.
+const NOTICE_MS: u64 = 14 * DAY_MS;
+
+/// An expired key stays listed for this long, so that it explains its rejected sender.
+const EXPIRED_KEY_MS: u64 = 7 * DAY_MS;
+
+/// From this use on, a limit is near.
+const NEAR_PERCENT: u128 = 80;
+
+/// A limit that is near.
+#[derive(Debug, PartialEq)]
+pub struct NearLimit {
+    pub limit: Limit,
+    /// The name of the key. Without one, it is a limit of the node.
+    pub key: Option<String>,
+    /// What is wrong, and what to do.
+    pub detail: String,
+    /// Whether receivers should be told.
+    pub is_urgent: bool,
+}
+
+pub fn disk(Room { used_bytes, left_bytes, full_at_ms }: Room, now_ms: u64) -> Option<NearLimit> {
+    let left_ms = full_at_ms.map(|end| end.saturating_sub(now_ms));
+    let is_low = is_near(used_bytes, used_bytes.saturating_add(left_bytes));
+    let is_within = |ms: u64| is_low || left_ms.is_some_and(|left| left <= ms);
+    let state = match left_ms {
+        _ if left_bytes == 0 => "its disk is full".to_owned(),
+        Some(ms) => {
+            format!("its disk has room for {} MiB more, which is {} at the current growth", left_bytes >> 20, days(ms))
+        }
+        None => format!("its disk has room for only {} MiB more", left_bytes >> 20),
+    };
+    let detail = format!("{state}; enlarge the disk, or keep less history with `hourmark settings --retention`");
+    is_within(WARNING_MS).then(|| NearLimit { limit: Limit::Disk, key: None, detail, is_urgent: is_within(NOTICE_MS) })
+}
+
+/// `end_seconds` is 0 if there is no such certificate.
+pub fn certificate(what: &str, end_seconds: u64, now_ms: u64) -> Option<NearLimit> {
+    let end_ms = end_seconds.checked_mul(1000).filter(|end| (1..=now_ms + WARNING_MS).contains(end))?;
+    let detail = format!("{what} {}; see \"A certificate is expiring\" in the runbook", expiry(end_ms, now_ms));
+    Some(NearLimit { limit: Limit::Certificate, key: None, detail, is_urgent: end_ms <= now_ms + NOTICE_MS })
+}
+
+pub fn key(name: &str, created_ms: u64, end_ms: u64, now_ms: u64) -> Option<NearLimit> {
+    (now_ms.saturating_sub(EXPIRED_KEY_MS)..=now_ms + WARNING_MS).contains(&end_ms).then(|| NearLimit {
+        limit: Limit::Key,
+        key: Some(name.to_owned()),
+        detail: format!(
+            "the API key {name} {}; give its users a new one from `hourmark key create`, and then remove it",
+            expiry(end_ms, now_ms)
+        ),
+        // Whoever creates a key for a few days knows when it ends.
+        is_urgent: end_ms <= now_ms + NOTICE_MS && end_ms > created_ms + NOTICE_MS,
+    })
+}
+
+pub fn producers(count: u64, max: u64) -> Option<NearLimit> {
+    let remedy = "use one producer ID for each process, and not for each request";
+    counted(
+        Limit::Producers,
+        count,
+        max,
+        format!("a partition remembers {count} producer IDs, and rejects new ones at {max}; {remedy}"),
+    )
+}
+
+pub fn apps((count, max): (usize, usize)) -> Option<NearLimit> {
+    let remedy = "erase unused apps, set a retention, or raise `apps_max`";
+    counted(
+        Limit::Apps,
+        count as u64,
+        max as u64,
+        format!("it knows {count} apps, and rejects new ones at {max}; {remedy}"),
+    )
+}
+
+fn counted(limit: Limit, count: u64, max: u64, detail: String) -> Option<NearLimit> {
+    (count > 0 && is_near(count, max)).then_some(NearLimit { limit, key: None, detail, is_urgent: true })
+}
+
+fn is_near(used: u64, max: u64) -> bool {
+    100 * u128::from(used) >= NEAR_PERCENT * u128::from(max)
+}
+
+fn expiry(end_ms: u64, now_ms: u64) -> String {
+    let end = EventTime(end_ms - end_ms % 1000);
+    end_ms
+        .checked_sub(now_ms)
+        .map_or_else(|| format!("expired at {end}"), |left| format!("expires in {}, at {end}", days(left)))
+}
+
+fn days(ms: u64) -> String {
+    match ms / DAY_MS {
+        0 => "less than a day".to_owned(),
+        1 => "1 day".to_owned(),
+        days => format!("{days} days"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NOW: u64 = 1000 * DAY_MS;
+
+    fn urgency(near: Option<NearLimit>) -> Option<bool> {
+        Some(near?.is_urgent)
+    }
+
+    #[test]
+    fn an_end_is_a_warning_for_30_days_and_a_notice_for_14() {
+        for (days, expected) in [(31, None), (30, Some(false)), (14, Some(true)), (-1, Some(true))] {
+            let end = NOW.strict_add_signed(days * DAY_MS as i64);
+            let room = Room { used_bytes: 1, left_bytes: 9, full_at_ms: Some(end) };
+            let all = [disk(room, NOW), certificate("it", end / 1000, NOW), key("shop", 0, end, NOW)];
+            assert_eq!(all.map(urgency), [expected; 3], "{days}");
+        }
+        assert_eq!([certificate("it", 0, NOW), key("old", 0, NOW - 8 * DAY_MS, NOW)], [None, None]);
+        assert_eq!(urgency(key("temporary", NOW, NOW + DAY_MS, NOW)), Some(false));
+    }
+
+    #[test]
+    fn a_quantity_is_urgent_from_four_fifths_on() {
+        for (used, expected) in [(79, None), (80, Some(true)), (100, Some(true))] {
+            let room = Room { used_bytes: used, left_bytes: 100 - used, full_at_ms: None };
+            assert_eq!([disk(room, NOW), producers(used, 100), apps((used as usize, 100))].map(urgency), [expected; 3]);
+        }
+    }
+}
