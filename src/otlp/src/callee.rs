@@ -42,6 +42,16 @@ pub struct CalleeBuilder<'a> {
     peer: Peer<'a>,
 }
 
+/// With sqlcommenter, each library appends its own comment to the same query.
+fn without_last_comment(statement: &str) -> &str {
+    let statement = statement.trim_end_matches(';');
+    statement
+        .strip_suffix("*/")
+        .and_then(|rest| rest.rsplit_once("/*"))
+        .map_or(statement, |(query, _)| query)
+        .trim_ascii_end()
+}
+
 impl Callee {
     /// Returns the app to which a sidecar passes its requests.
     pub fn own_app() -> Callee {
@@ -71,7 +81,8 @@ impl<'a> CalleeBuilder<'a> {
                 (true, _) => Kind::OtherProducer,
                 (false, false) => Kind::Client,
             },
-            statement: (!peer.statement().is_empty()).then(|| xxh3_64(peer.statement().as_bytes())),
+            statement: (!peer.statement().is_empty())
+                .then(|| xxh3_64(without_last_comment(peer.statement()).as_bytes())),
             status: request.status,
             has_failed: request.has_failed,
             is_call: [is_call, is_call || peer.is_call(name, true)],

@@ -22,7 +22,13 @@ fn a_request_counts_once_in_any_order_in_an_export_and_in_a_file() {
     let mut render = timed(3, 1, 2, [4, 8], &json!({}));
     (render["name"], render["status"]) = (json!("render route (app) /a/[x]"), json!({"code": 2}));
     let late = timed(2, 2, 1, [3, 9], &routed);
+    let middleware = timed(8, 2, 1, [1, 2], &json!({"http.method": "GET", "url.path": "/a/b", "next.bubble": true}));
+    let mut rewritten = page.clone();
+    rewritten["http.target"] = json!("/en/a/b");
+    let rewritten = timed(2, 2, 8, [3, 9], &rewritten);
     for (mut spans, expected) in [
+        (vec![timed(1, 2, 0, [0, 9], &bare), middleware.clone(), rewritten.clone()], vec!["GET /a/[x]|0|ok"]),
+        (vec![timed(1, 2, 0, [0, 9], &routed), middleware, rewritten], vec!["GET /a/:x|0|ok"]),
         (vec![timed(1, 2, 0, [0, 2], &bare), late.clone()], vec!["GET /a/:x|0|ok"]),
         (vec![timed(1, 2, 0, [0, 2], &routed), late.clone()], vec!["GET /a/:x|0|ok"; 2]),
         (vec![timed(7, 2, 0, [0, 9], &bare), timed(1, 2, 7, [0, 2], &bare), late], vec!["GET /a/b|0|ok"]),
@@ -73,7 +79,9 @@ fn a_query_counts_once_whichever_libraries_report_it() {
     let mut skipped = query(1, [0, 1]);
     skipped["status"] = json!({"code": 2, "message": "driver: skip fast-path; continue as if unimplemented"});
     let internal = timed(9, 1, 8, [0, 9], &pairs);
+    let commented = json!({"db.system": "mysql", "db.statement": "SELECT * FROM stock /*db_driver='a'*/"});
     for (orm, driver, count) in [
+        (vec![query(1, [0, 9])], vec![timed(2, 3, 9, [1, 8], &commented)], 1),
         (vec![query(1, [0, 9])], vec![query(2, [1, 8])], 1),
         (vec![query(1, [0, 9]), query(2, [1, 9])], vec![query(3, [2, 8]), query(4, [3, 8])], 2),
         (vec![query(1, [0, 4])], vec![query(2, [5, 9]), query(3, [6, 8])], 3),

@@ -61,8 +61,10 @@ enum Mark {
     HasFailedMessage,
     ReplacesPage,
     HasPage,
-    /// It is unrouted. This mark has the key of its parent instead of a time.
+    /// It is unrouted, or a middleware. This mark has the key of its parent instead of a time.
     HasParent,
+    /// This mark has the key of the middleware's span.
+    HasMiddleware,
 }
 
 impl Nesting {
@@ -126,7 +128,12 @@ impl Marks {
         match span.role {
             Role::Poll => return,
             // An invocation around it is replaced by the page that follows.
-            Role::Middleware => return add(Mark::HasChild(span.kind), &[span.parent], start),
+            Role::Middleware => {
+                // A rewrite gives the page another path, so only the middleware connects it with the span around both.
+                add(Mark::HasMiddleware, &[span.parent], span.own);
+                span.parent.into_iter().for_each(|parent| add(Mark::HasParent, &[own], parent));
+                return add(Mark::HasChild(span.kind), &[span.parent], start);
+            }
             Role::Work if span.kind == Kind::Server => add(Mark::ReplacesPage, &[own, span.exchange], end),
             Role::Work if span.has_failed => add(Mark::HasFailedMessage, &[span.parent], start),
             Role::Page => {
@@ -158,13 +165,18 @@ impl Marks {
     pub fn left_out(&self, span: Nesting) -> Option<LeftOut> {
         let has_child = |kind: Kind| self.time(Mark::HasChild(kind), Some(span.own)).is_some();
         let has = |mark: Mark, key: Option<u64>| self.time(mark, key).or(self.time(mark, span.exchange)).is_some();
+        let has_near = |mark: Mark, key: Option<u64>, link: Mark| has(mark, key) || has(mark, self.time(link, key));
         let precedes_child = || self.time(Mark::HasChild(Kind::Server), Some(span.own)) > Some(span.times[1]);
         match (span.role, self.time(Mark::IsWork(span.kind), span.parent)) {
             (Role::Poll, _) => None,
             (Role::Middleware, _) => Some(LeftOut::PartialSpan),
-            (Role::Page, _) => has(Mark::ReplacesPage, span.parent).then_some(LeftOut::PartialSpan),
+            (Role::Page, _) => {
+                has_near(Mark::ReplacesPage, span.parent, Mark::HasParent).then_some(LeftOut::PartialSpan)
+            }
             (_, Some(_)) if span.kind == Kind::Server && self.is_within_server(span) => Some(LeftOut::NestedSpan),
-            (Role::Unrouted, _) if has(Mark::HasPage, Some(span.own)) || precedes_child() => Some(LeftOut::PartialSpan),
+            (Role::Unrouted, _) if has_near(Mark::HasPage, Some(span.own), Mark::HasMiddleware) || precedes_child() => {
+                Some(LeftOut::PartialSpan)
+            }
             // A context that leaks makes each message a child of the one before.
             (Role::Work, Some(outer_end)) if span.times[0] < outer_end => Some(LeftOut::NestedMessage),
             (Role::Invocation, _) if has_child(Kind::Server) || has_child(Kind::Consumer) => Some(LeftOut::Invocation),
@@ -209,6 +221,7 @@ impl Mark {
             Mark::ReplacesPage => 12,
             Mark::HasPage => 13,
             Mark::HasParent => 14,
+            Mark::HasMiddleware => 15,
         })
     }
 }

@@ -103,7 +103,9 @@ impl<'a> Attributes<'a> {
         let method = span_name[..span_name.len() - template.len()].trim_ascii_end();
         let path = first(&[self.path, self.url]).filter(|_| !self.is_message())?;
         let placeholder = template.split('/').find(|segment| segment.starts_with(['{', ':', '[', '<']))?;
-        let has_method = method.is_empty() || method.eq_ignore_ascii_case(self.method);
+        // A host can follow the method, and a handler for `GET` also serves `HEAD`.
+        let is_method = |word: &str| word.eq_ignore_ascii_case(self.method) || (word, self.method) == ("GET", "HEAD");
+        let has_method = method.is_empty() || method.split(' ').any(is_method);
         (has_method && !path.contains(placeholder)).then_some(template)
     }
 }
@@ -120,9 +122,15 @@ fn action_path<'a>(template: &str, path: &'a str) -> Option<&'a str> {
     }
     let segments = template.trim_start_matches('/').split('/').zip(1..);
     let (_, count) = segments
+        .clone()
         .filter(|(segment, _)| is_parameter(segment, "{controller") || is_parameter(segment, "{action"))
         .last()?;
-    Some(path.match_indices('/').nth(count).map_or(path, |(end, _)| &path[..end]))
+    // The value of any other parameter, such as a tenant, must not become a part of the route.
+    let is_fixed = |segment: &str| {
+        !segment.contains('{') || ["{area", "{controller", "{action"].iter().any(|name| is_parameter(segment, name))
+    };
+    let start = path.match_indices('/').nth(count).map_or(path, |(end, _)| &path[..end]);
+    segments.take(count).all(|(segment, _)| is_fixed(segment)).then_some(start)
 }
 
 fn first<'a>(texts: &[&'a str]) -> Option<&'a str> {
@@ -139,6 +147,8 @@ mod tests {
             ("GET /items/{slug}", "/items/pear", "/items/{slug}"),
             ("/items/:slug", "/items/pear", "/items/:slug"),
             ("GET /items/{a}", "/shop/items/{a}", "/shop/items/{a}"),
+            ("GET shop.example/items/{slug}", "/items/pear", "/items/{slug}"),
+            ("RSC GET /items/[slug]", "/items/pear", "/items/[slug]"),
             ("GET /", "/items/pear", "/items/pear"),
             ("load /{slug}", "/pear", "/pear"),
         ] {
@@ -177,6 +187,7 @@ mod tests {
             ),
             ("http.route=/jobs/{action} url.path=/jobs/stop error.type=none", "|/jobs/{action}|0|ok"),
             ("http.route=/{controller}/{action}/{id?} url.path=/Items/Show/pear", "|/Items/Show|0|ok"),
+            ("http.route=jobs/{name}/{action} url.path=/jobs/acme/stop", "|jobs/{name}/{action}|0|ok"),
             ("http.method=GET error=false", "|name|0|ok"),
         ] {
             let mut attributes = Attributes::default();
