@@ -29,6 +29,10 @@ fn limits_that_are_near_appear_in_status_and_in_the_metrics() {
     let routes = (0..1100).map(|number| line("wide", &format!("/{}", letters(number)), 0));
     node.post_surely("test", 1, &routes.chain(["a", "b", "c"].map(|app| line(app, "/", 0))).collect::<String>());
 
+    // A node must find the limits again by itself.
+    node.signal("TERM");
+    node.start();
+
     let codes = ["apps_near_limit", "certificate_expiring", "key_expiring", "routes_overflowed"];
     for code in codes {
         eventually(code, || node.metric(&format!("node_warning{{code=\"{code}\"}}")));

@@ -34,12 +34,13 @@ pub fn disk(Room { used_bytes, left_bytes, full_at_ms }: Room, now_ms: u64) -> O
     let left_ms = full_at_ms.map(|end| end.saturating_sub(now_ms));
     let is_low = is_near(used_bytes, used_bytes.saturating_add(left_bytes));
     let is_within = |ms: u64| is_low || left_ms.is_some_and(|left| left <= ms);
+    let mib = left_bytes.div_ceil(1 << 20);
     let state = match left_ms {
         _ if left_bytes == 0 => "its disk is full".to_owned(),
         Some(ms) => {
-            format!("its disk has room for {} MiB more, which is {} at the current growth", left_bytes >> 20, days(ms))
+            format!("its disk has room for {mib} MiB more, which is {} at the current growth", days(ms))
         }
-        None => format!("its disk has room for only {} MiB more", left_bytes >> 20),
+        None => format!("its disk has room for only {mib} MiB more"),
     };
     let detail = format!("{state}; enlarge the disk, or keep less history with `hourmark settings --retention`");
     is_within(WARNING_MS).then(|| NearLimit { limit: Limit::Disk, key: None, detail, is_urgent: is_within(NOTICE_MS) })

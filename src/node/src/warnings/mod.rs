@@ -141,11 +141,12 @@ impl Warnings {
 
     async fn survey(self: Arc<Self>, query: Query) {
         let mut duration = Duration::ZERO;
+        let mut is_first = true;
         loop {
             sleep((SURVEY_PAUSE_FACTOR * duration).clamp(SURVEY_PAUSE_MIN, SURVEY_PAUSE_MAX)).await;
             let begun = Instant::now();
-            // Otherwise the warning would outlast its remedy.
-            if limits::apps(self.apps.usage()).is_some() {
+            // A node starts without knowing the idle apps, and later does not notice that some were erased.
+            if std::mem::take(&mut is_first) || limits::apps(self.apps.usage()).is_some() {
                 self.apps.request_recount();
             }
             let hour = EventTime(self.clock.now_ms()).hour();
@@ -190,16 +191,25 @@ pub async fn notices(cluster: &Cluster) -> Vec<Notice> {
     };
     let mut notices: Vec<Notice> = Limit::ALL.into_iter().filter_map(of_limit).collect();
 
-    // A full node hands its partitions over if another replica has room, and a sender can use any node that it still trusts.
     let status = cluster.status();
+    let full: BTreeSet<NodeId> =
+        reports.iter().filter(|(_, report)| report.is_disk_full).map(|(node, _)| *node).collect();
+    let is_stopped =
+        status.partitions.iter().any(|partition| lacks_room(&partition.voters, &full, |node| cluster.is_alive(node)));
+    // A sender can use any node that it still trusts.
     let is_none_trusted = reports.values().all(|report| report.is_untrusted);
-    let leads = |node: NodeId| status.partitions.iter().any(|partition| partition.leader == Some(node));
     let rejects =
-        |node: NodeId| reports.get(&node).is_some_and(|report| is_none_trusted || (report.is_disk_full && leads(node)));
+        |node: NodeId| reports.contains_key(&node) && (is_none_trusted || (is_stopped && full.contains(&node)));
     let rejecting: Vec<String> =
         status.nodes.iter().filter(|node| rejects(node.id)).map(|node| node.name.clone()).collect();
     notices.extend((!rejecting.is_empty()).then_some(Notice::WritesRejected(rejecting)));
     notices
+}
+
+/// Returns whether full disks keep a partition from having a majority that accepts writes.
+fn lacks_room(voters: &[NodeId], full: &BTreeSet<NodeId>, is_alive: impl Fn(NodeId) -> bool) -> bool {
+    let usable = voters.iter().filter(|node| is_alive(**node) && !full.contains(node)).count();
+    voters.iter().any(|node| full.contains(node)) && 2 * usable <= voters.len()
 }
 
 async fn reports(cluster: &Cluster) -> BTreeMap<NodeId, Report> {
@@ -207,4 +217,17 @@ async fn reports(cluster: &Cluster) -> BTreeMap<NodeId, Report> {
         return BTreeMap::new();
     }
     peers::ask_holders(cluster, NodeRequest::Warnings, Instant::now() + CALL_TIMEOUT).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn writes_stop_once_full_and_dead_nodes_are_a_majority() {
+        let stops = |full: &[u64], dead: u64| {
+            lacks_room(&[1, 2, 3].map(NodeId), &full.iter().copied().map(NodeId).collect(), |node| node.0 != dead)
+        };
+        assert_eq!([stops(&[1], 0), stops(&[1, 4], 0), stops(&[1, 2], 0), stops(&[1], 2)], [false, false, true, true]);
+    }
 }
