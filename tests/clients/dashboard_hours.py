@@ -61,8 +61,9 @@ def the_hours_and_their_csv_equal_the_api(page, url):
 
 def routes_and_hours_follow_the_charts(page, url):
     page.goto(f"{url}/#app=shop&{RANGE}")
-    expect(page.locator(".tiles + .charts + .card h2")).to_have_text("2 routes")
-    expect(page.locator(".tiles + .charts + .card + * h2")).to_have_text("By hour (UTC)")
+    headings = page.locator(".tiles + .charts ~ * h2:visible")
+    expect(headings.nth(0)).to_have_text("2 routes")
+    expect(headings.nth(1)).to_have_text("By hour (UTC)")
 
 
 def links_keep_the_chosen_date(page, url):
