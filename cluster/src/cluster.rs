@@ -1,5 +1,7 @@
 //! The interface of this crate: a node of a cluster.
 
+mod health;
+
 use crate::access::Access;
 use crate::config::{Config, FIRST_LEVEL};
 use crate::control::removal;
@@ -7,7 +9,6 @@ use crate::control::replication::{self, FactorChange, Replication};
 use crate::error::Error;
 use crate::log::Activity;
 use crate::membership::command::{Command, Confidential, Outcome};
-use crate::membership::enter::FORMING_MAX;
 use crate::membership::machine;
 use crate::node::Node;
 use crate::partition::{AppendError, Appended, Priority, Replica};
@@ -18,7 +19,7 @@ use bytes::Bytes;
 use cluster_base::environment::Environment;
 use cluster_base::history::{self, Observation};
 use cluster_base::label::GroupLabel;
-use cluster_base::{ClusterId, GroupId, Host, LOST_MAJORITY_ADVICE, NodeId, NodeState, Offset, PartitionId, Term};
+use cluster_base::{ClusterId, GroupId, Host, NodeId, NodeState, Offset, PartitionId, Term};
 use futures::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -391,50 +392,10 @@ impl Cluster {
         self.node.status()
     }
 
-    /// Checks that this node can serve some partition, and every partition of which it has a replica. The error says why not.
-    pub fn ready(&self) -> Result<(), String> {
-        if let Some(reason) = self.conflict() {
-            return Err(reason);
-        }
-        if !self.node.context.log.accepts_appends() {
-            return Err(
-                "the disk is full or too many files are open, so writes are rejected; lower the retention, erase \
-                 data, free some space, or raise the open file limit"
-                    .to_owned(),
-            );
-        }
-        if let Some((_, reason)) = self.closed_replicas().pop_first() {
-            return Err(reason);
-        }
-        let partitions = self.node.status().partitions;
-        // If one partition made all nodes unready, a load balancer would cut off the healthy partitions too.
-        let serves_none = partitions.iter().all(|partition| partition.leader.is_none());
-        let mut needed = partitions.iter().filter(|partition| serves_none || self.replica(partition.id).is_some());
-        let mut forming_since = cluster_base::environment::lock(&self.node.forming_since);
-        let Some(id) = needed.find(|partition| partition.leader.is_none()).map(|partition| partition.id) else {
-            *forming_since = None;
-            return Ok(());
-        };
-        if forming_since.is_some_and(|since| since.elapsed() < FORMING_MAX) {
-            return Err(format!("the cluster is still forming: partition {id} has no leader yet"));
-        }
-        Err(format!(
-            "partition {id} has no leader, or a majority of its replicas is unreachable; {LOST_MAJORITY_ADVICE}"
-        ))
-    }
-
-    /// Returns the partitions that are placed on this node but are not open, each with the reason. Not part of the stable interface.
-    #[doc(hidden)]
-    pub fn closed_replicas(&self) -> BTreeMap<PartitionId, String> {
-        let reason = |partition| match self.node.obstacle(partition) {
-            Some(obstacle) => format!("partition {partition} is not open on this node: {obstacle}"),
-            None => format!("partition {partition} is being opened or rebuilt on this node"),
-        };
-        let placed = self.node.state().placed_on(self.node.id()).into_iter();
-        placed
-            .filter(|partition| self.replica(*partition).is_none())
-            .map(|partition| (partition, reason(partition)))
-            .collect()
+    /// Returns the most replicas that any node should hold. A node's budgets are divided by this number.
+    pub fn replicas_per_node(&self) -> usize {
+        let state = self.node.state();
+        state.members().into_iter().map(|id| state.placed_on(id).len()).fold(1, usize::max)
     }
 
     /// Returns whether no entry of a partition has been purged from this node's log. Not part of the stable interface.

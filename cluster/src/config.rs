@@ -95,7 +95,8 @@ pub struct Config {
     /// needs no snapshot. Default 128.
     pub log_entries_kept: u64,
     /// Bytes of entries that a leader keeps for members that are alive but behind, although its own state does not need them.
-    /// Beyond that they are purged, and the member gets a snapshot. Default 512 MiB per partition.
+    /// Beyond that they are kept only while the member makes progress and the disk has room. Otherwise the member gets a snapshot.
+    /// Default 512 MiB per partition.
     pub log_bytes_held_max: u64,
     /// The write-ahead log.
     pub log: LogConfig,

@@ -20,7 +20,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, RwLock};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 /// How often to check whether all nodes have reported a change.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -50,6 +50,9 @@ pub struct Node {
     pub(crate) trust: Arc<Trust>,
     /// The other cluster that last took this node for a member, and when.
     called_by: Mutex<Option<(ClusterId, Instant)>>,
+    started: Instant,
+    /// Why the next connection to some running nodes would fail, since this node's certificate or CA was replaced.
+    pub(crate) certificate_mismatches: Mutex<Vec<String>>,
     /// When this node started, until it is ready for the first time.
     pub(crate) forming_since: Mutex<Option<Instant>>,
     host: Arc<dyn Host>,
@@ -91,6 +94,8 @@ impl Node {
             incarnations,
             trust,
             called_by: Mutex::default(),
+            started: Instant::now(),
+            certificate_mismatches: Mutex::default(),
             forming_since: Mutex::new(Some(Instant::now())),
             host,
             donors: Donors::default(),
@@ -189,6 +194,13 @@ impl Node {
         tasks.push(handle);
     }
 
+    /// Waits for the next multiple of `period` since the start, so that the timers of all groups wake the node only once.
+    pub async fn next_tick(&self, period: Duration) {
+        let now = Instant::now();
+        let past_ns = (now - self.started).as_nanos() % period.as_nanos();
+        sleep_until(now + period - Duration::from_nanos(past_ns as u64)).await;
+    }
+
     /// Ends the tasks of this node.
     pub fn end_tasks(&self) {
         for task in self.tasks().drain(..) {
@@ -280,6 +292,13 @@ impl Node {
     pub fn is_reached(&self, node: NodeId) -> bool {
         let answered = || self.transport().last_answered(node);
         node == self.id() || answered().is_some_and(|at| at.elapsed() < self.config().alive_timeout)
+    }
+
+    /// Returns the members that are down while a newer member runs at their address.
+    pub fn superseded(&self) -> BTreeSet<NodeId> {
+        let state = self.state();
+        let running = state.members().into_iter().filter(|id| self.is_alive(*id));
+        running.flat_map(|id| state.predecessors(id)).filter(|old| !self.is_alive(*old)).collect()
     }
 
     /// Returns whether a node has recently responded to this one within `limit`; always true for this node.

@@ -5,7 +5,8 @@ use crate::envelope;
 use crate::membership::command::{Command, NodeAddress};
 use crate::membership::join::{JoinRequest, JoinResponse};
 use crate::membership::machine;
-use crate::membership::protection::{AuditRecord, invitation};
+use crate::membership::protection::{AuditRecord, JoinToken, invitation};
+use crate::membership::state::State;
 use crate::node::Node;
 use crate::tls::Certificate;
 use cluster_base::{GroupId, PROTECTION_LEVEL, SecretHash};
@@ -15,6 +16,9 @@ use tokio::time::Instant;
 
 /// How long this node tries to get the metadata group's decision on a node that asks.
 pub const DECISION_TIMEOUT: Duration = Duration::from_secs(4);
+
+/// How long the token of a successor is valid. It never leaves this node, which uses it immediately.
+const SUCCESSOR_TOKEN_MS: u64 = 60_000;
 
 /// Answers an [`JoinRequest::Enter`]. `header` has the question and what follows it; `certificate` is what the new node has shown.
 pub async fn answer(
@@ -46,18 +50,27 @@ pub async fn answer(
         let others = state.nodes.iter().filter(|(id, other)| other.entry != entry && node.is_alive(**id));
         others.filter_map(|(id, _)| state.protection.certified.get(id)).any(|other| other == name)
     };
+    let deadline = Instant::now() + DECISION_TIMEOUT;
     let command = match name.clone() {
         // The first node is still creating the cluster.
         _ if state.cluster.is_none() => return JoinResponse::NotNow,
         Some(_) if !state.protection.is_encrypted() => return JoinResponse::NotEncrypted,
         Some(name) if is_taken(&name) => return JoinResponse::NameTaken,
+        // The holder of this certificate could speak as the old member anyway, so a token would protect nothing.
+        Some(name) if has_member(&state, &name, &new.cluster) => {
+            let hash = SecretHash::of(&node.environment().entropy.next_u128().to_le_bytes());
+            let token = JoinToken { expires_ms: now_ms + SUCCESSOR_TOKEN_MS, uses: 1 };
+            if decide(node, &Command::AddToken { hash, token, now_ms }, deadline).await != JoinResponse::Noted {
+                return JoinResponse::NotNow;
+            }
+            Command::AddCertifiedNode { entry, node: new.clone(), name, tokens: vec![hash], now_ms }
+        }
         Some(name) => {
             let tokens = token.into_iter().chain([invitation(&new.cluster)]).collect();
             Command::AddCertifiedNode { entry, node: new.clone(), name, tokens, now_ms }
         }
         None => Command::AddNode { entry, node: new.clone() },
     };
-    let deadline = Instant::now() + DECISION_TIMEOUT;
     let id = match decide(node, &command, deadline).await {
         JoinResponse::Entered(id) if level >= PROTECTION_LEVEL => id,
         JoinResponse::Refused if name.is_some() => return JoinResponse::NeedsToken,
@@ -77,6 +90,14 @@ pub async fn answer(
         JoinResponse::Noted => JoinResponse::Entered(id),
         _ => JoinResponse::NotNow,
     }
+}
+
+/// Returns whether a member has this certificate name and this cluster address.
+fn has_member(state: &State, name: &String, address: &str) -> bool {
+    state
+        .members()
+        .iter()
+        .any(|id| state.protection.certified.get(id) == Some(name) && state.nodes[id].address.cluster == address)
 }
 
 /// Has the metadata group decide.

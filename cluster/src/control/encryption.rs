@@ -9,14 +9,21 @@ use crate::membership::command::Command;
 use crate::membership::protection::{JoinToken, invitation};
 use crate::membership::state::State;
 use crate::node::Node;
+use crate::tls::Tls;
 use crate::transport::try_certificates;
+use cluster_base::environment::lock;
 use cluster_base::history::{self, Observation};
 use cluster_base::{GroupId, NodeId, NodeState, PROTECTION_LEVEL, SecretHash};
+use futures::future::join_all;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// How long nodes that create a cluster together have to enter it, in ms. They all ran a moment ago.
 const INVITED_FOR_MS: u64 = 3_600_000;
+
+/// How often new certificates are tried while any node rejects them.
+const RENEWAL_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Runs on a node that has a certificate.
 pub async fn run(node: Arc<Node>) {
@@ -44,6 +51,30 @@ pub async fn run(node: Arc<Node>) {
         }
         tokio::time::sleep(node.config().report_interval).await;
     }
+}
+
+/// Tries new files with each running member. Open connections keep the old ones, so a mismatch would otherwise split the cluster only at
+/// some later restart.
+pub async fn check_renewals(node: Arc<Node>, tls: Tls) {
+    loop {
+        node.next_tick(RENEWAL_CHECK_INTERVAL).await;
+        let state = node.state();
+        let is_due = tls.take_replaced() || !lock(&node.certificate_mismatches).is_empty();
+        if is_due && state.protection.is_encrypted() {
+            let others = state.members().into_iter().filter(|id| *id != node.id() && node.is_alive(*id));
+            let mismatches = join_all(others.map(|id| mismatch(&node, id))).await;
+            *lock(&node.certificate_mismatches) = mismatches.into_iter().flatten().collect();
+        }
+    }
+}
+
+async fn mismatch(node: &Node, id: NodeId) -> Option<String> {
+    let why = try_certificates(node.environment(), node.transport().gate(), &node.machine.address(id)?).await.err()?;
+    Some(format!(
+        "with its new certificate files, it cannot connect to {} again: {why}; restart no node until the CA files of all nodes have both \
+         the old CA and the new one",
+        node.label(id)
+    ))
 }
 
 /// An error if the other nodes would refuse this one for its certificate, or for having none.

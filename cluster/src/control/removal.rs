@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 pub const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The feature level of [`Command::RemoveDrained`].
-const REMOVE_DRAINED_LEVEL: u16 = 8;
+pub const REMOVE_DRAINED_LEVEL: u16 = 8;
 
 /// The most groups that a message lists.
 const GROUPS_LISTED_MAX: usize = 8;
@@ -56,6 +56,11 @@ pub async fn remove(node: &Node, id: NodeId, deadline: Instant) -> Result<bool, 
         }
         sleep(POLL_INTERVAL).await;
     }
+}
+
+/// Returns whether any group counts on a node, or may do so.
+pub fn is_needed(node: &Node, state: &State, id: NodeId) -> bool {
+    !groups_that_need(node, state, id, Duration::MAX).is_empty()
 }
 
 /// Says what the removal of a node is waiting for; `None` if the node is not draining, or no group needs it.

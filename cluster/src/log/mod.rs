@@ -172,6 +172,14 @@ impl Log {
         let mut state = self.shared.lock();
         state.kept_free_bytes = reserve_bytes;
         state.is_disk_short = free_bytes < reserve_bytes;
+        // The other half is for the store, which grows meanwhile, and for snapshots that this node receives.
+        state.held_bytes_max = free_bytes.saturating_sub(reserve_bytes).saturating_add(state.bytes()) / 2;
+    }
+
+    /// Returns whether the disk has room for the entries that members need to catch up, even beyond the log's usual limit.
+    pub(crate) fn has_room_to_hold(&self) -> bool {
+        let state = self.shared.lock();
+        !state.is_disk_full && state.bytes() < state.held_bytes_max
     }
 
     /// Whether this node should propose new entries: leaders ask *before* they propose, see the module.
@@ -200,8 +208,8 @@ impl Log {
         self.shared.lock().needed_purges()
     }
 
-    /// Whether old entries have to be purged even if followers still need them: more than twice `bytes_max` is in use, or the disk
-    /// is full.
+    /// Whether old entries have to be purged even if followers still need them, unless those are catching up: more than twice
+    /// `bytes_max` is in use, or the disk is full.
     pub fn must_shrink(&self) -> bool {
         self.shared.lock().must_shrink()
     }

@@ -101,6 +101,8 @@ pub(super) struct State {
     pub kept_free_bytes: u64,
     /// Whether less than that is free.
     pub is_disk_short: bool,
+    /// The size up to which the log may grow for members that are catching up; 0 until the disk has been measured.
+    pub held_bytes_max: u64,
     pub is_closing: bool,
     pub failure: Option<String>,
     /// Pairs of LSN and generation: once everything up to that LSN is synced, segments below that generation are not needed.
@@ -160,6 +162,7 @@ impl State {
             yields_room: false,
             kept_free_bytes: 0,
             is_disk_short: false,
+            held_bytes_max: 0,
             is_closing: false,
             failure: None,
             releases: VecDeque::new(),

@@ -5,7 +5,7 @@ use super::founding::NewNode;
 use super::founding_responder::FoundingResponder;
 use super::join::{JoinRequest, JoinResponse, ask};
 use crate::config::Config;
-use crate::transport::Identity;
+use crate::transport::{Gate, Identity, try_certificates};
 use cluster_base::LOST_MAJORITY_ADVICE;
 use cluster_base::environment::{Backoff, Environment};
 use cluster_base::{ClusterId, Host, NodeId, Secret};
@@ -77,7 +77,11 @@ pub async fn enter(
         let founder = answering.node();
         let is_founding =
             round.obstacle.is_none() && round.new_nodes.values().all(|other| other.nodes == founder.nodes);
-        let reason = match (round.obstacle, founder.check_may_create(&round.new_nodes)) {
+        let mut may_create = founder.check_may_create(&round.new_nodes);
+        if may_create.is_ok() && agreed_since.is_none() {
+            may_create = check_certificates_differ(environment, config, answering.gate(), &founder).await;
+        }
+        let reason = match (round.obstacle, may_create) {
             (None, Ok(())) => {
                 let since = *agreed_since.get_or_insert(begun);
                 if begun >= since + NEW_FOR && begun.elapsed() <= LAST_ANSWERS_WITHIN {
@@ -110,6 +114,28 @@ pub async fn enter(
             None => sleep(wait).await,
         }
     }
+}
+
+/// Checks that no two founders have the same certificate name. The cluster would admit only one of them, and accept writes without the other.
+async fn check_certificates_differ(
+    environment: &Environment,
+    config: &Config,
+    gate: &Gate,
+    founder: &NewNode,
+) -> Result<(), String> {
+    let Some(tls) = &config.tls else { return Ok(()) };
+    let mut owners = BTreeMap::from([(tls.certificate().name.unwrap_or_default(), &founder.address)]);
+    for address in founder.nodes.iter().filter(|address| **address != founder.address) {
+        let (_, certificate) =
+            try_certificates(environment, gate, address).await.map_err(|why| format!("{address}: {why}"))?;
+        let name = certificate.name.unwrap_or_default();
+        if let Some(other) = owners.insert(name.clone(), address) {
+            return Err(format!(
+                "{other} and {address} both have a certificate for {name}; give each node a certificate with its own first DNS name"
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// What a new node has learned by asking each node of `--join` once.

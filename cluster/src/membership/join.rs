@@ -6,7 +6,9 @@
 
 use super::command::{NodeAddress, Outcome};
 use super::founding::NewNode;
-use crate::transport::{CallError, Gate, Identity, Incarnation, IncarnationRefusal, Request, call_as_unknown_peer};
+use crate::transport::{
+    CallError, Gate, Identity, Incarnation, IncarnationRefusal, Request, call_as_unknown_peer, look_up,
+};
 use crate::{envelope, message};
 use cluster_base::environment::Environment;
 use cluster_base::{ClusterId, GroupId, LogPosition, NodeId, NodeState};
@@ -80,6 +82,8 @@ pub async fn ask(
     ask: &impl Serialize,
     timeout: Duration,
 ) -> Result<(Identity, JoinResponse), String> {
+    // The call finds the result of a slow lookup in the cache, and so has the whole timeout for the member.
+    look_up(&*environment.network, address).await.map_err(|error| error.to_string())?;
     let header = envelope::encode(ask);
     let request = Request { kind: message::JOIN, group: GroupId::METADATA, header, body: Vec::new() };
     let answered = call_as_unknown_peer(environment, gate, address, request, Instant::now() + timeout).await;

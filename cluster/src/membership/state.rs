@@ -188,6 +188,13 @@ impl State {
         self.nodes.iter().filter(|(_, node)| node.standing != NodeState::Left).map(|(id, _)| *id).collect()
     }
 
+    /// Returns the older members that have the cluster address of this node.
+    pub fn predecessors(&self, id: NodeId) -> Vec<NodeId> {
+        let Some(own) = self.nodes.get(&id) else { return Vec::new() };
+        let older = self.nodes.range(..id).filter(|(_, old)| old.standing != NodeState::Left);
+        older.filter(|(_, old)| old.address.cluster == own.address.cluster).map(|(id, _)| *id).collect()
+    }
+
     /// The nodes that should hold partitions: the active ones, or all members if none is active.
     pub fn takers(&self) -> BTreeSet<NodeId> {
         let active = self.nodes.iter().filter(|(_, node)| node.standing == NodeState::Active);

@@ -32,6 +32,9 @@ const BEHIND_ENTRIES_MAX: usize = 256;
 /// writes if the member becomes its leader.
 const BEHIND_BYTES_MAX: u64 = 8 << 20;
 
+/// The most entries that are kept for a member that is catching up. The log's index has each of them in memory.
+const HELD_ENTRIES_MAX: u64 = 1 << 22;
+
 /// Wait before a purge is tried again that members who still need the log have held up.
 const PURGE_RETRY: Duration = Duration::from_secs(1);
 
@@ -211,11 +214,24 @@ impl Inner {
 
     /// How far the log may be purged now, at most up to `wanted`.
     fn purgeable(&self, wanted: Offset) -> Option<Offset> {
+        let view = self.group.view();
         let too_much = self.holds_too_much();
-        if self.group.is_sending_snapshot() && !too_much {
+        if too_much && self.context.log.has_room_to_hold() {
+            return self.purgeable_beside_catch_ups(&view, wanted);
+        }
+        if !too_much && !self.group.catch_ups().snapshots().is_empty() {
             return None;
         }
-        purgeable(&self.group.view(), wanted, |member| self.context.is_alive(member), too_much)
+        purgeable(&view, wanted, |member| self.context.is_alive(member), too_much)
+    }
+
+    /// Keeps what the members that make progress still need. Otherwise a member would get one snapshot after another for as long as too
+    /// much arrives during each of them.
+    fn purgeable_beside_catch_ups(&self, view: &View, wanted: Offset) -> Option<Offset> {
+        let alive = view.matched.iter().filter(|(member, _)| self.context.is_alive(**member));
+        let needed = alive.filter_map(|(member, matched)| self.group.catch_ups().first_needed(*member, *matched));
+        let first_kept = needed.filter(|first| wanted.0 < first.0 + HELD_ENTRIES_MAX).fold(wanted.next(), Offset::min);
+        first_kept.0.checked_sub(1).map(Offset)
     }
 
     fn is_unpurged(&self, offset: Offset) -> bool {

@@ -1,6 +1,7 @@
 //! One Raft group on this node: what the rest of the crate may do with it, in the crate's own types.
 
 use super::applier::{Applier, Raft};
+use super::catch_ups::CatchUps;
 use super::confirmation::{Leadership, follows};
 use super::context::GroupContext;
 use super::log_store::LogStore;
@@ -15,8 +16,8 @@ use bytes::Bytes;
 use cluster_base::history::{self, Observation};
 use cluster_base::label::GroupLabel;
 use cluster_base::{GroupId, LogPosition, NodeId, Offset, StateMachine, Term};
-use futures::StreamExt;
 use futures::stream::{self, BoxStream};
+use futures::{FutureExt, StreamExt};
 use openraft::alias::WatchReceiverOf;
 use openraft::async_runtime::{Instant as _, WatchReceiver};
 use openraft::errors::{ClientWriteError, ForwardToLeader, LinearizableReadError, RaftError};
@@ -27,9 +28,9 @@ use openraft::{ChangeMembers, EmptyNode, Precondition, RaftMetrics, ReadPolicy, 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
+use tokio::task::unconstrained;
 use tokio::time::{Instant, timeout};
 
 /// Wait before openraft is asked again to look how far the state is durable.
@@ -98,7 +99,7 @@ impl Group {
             entropy: environment.entropy.clone(),
             stall_timeout: context.config.stall_timeout,
             lease: context.config.lease(),
-            sending: Arc::new(AtomicUsize::new(0)),
+            catch_ups: CatchUps::default(),
             log: log.clone(),
             levels: context.levels.clone(),
             is_holding_snapshot: Arc::default(),
@@ -365,9 +366,17 @@ impl Group {
         Err(io::Error::other("the entries are still in use"))
     }
 
-    /// Whether this node is sending a snapshot to a follower, which will need the entries after it.
-    pub fn is_sending_snapshot(&self) -> bool {
-        self.network.sending.load(Ordering::Relaxed) > 0
+    /// Returns how far the other members are with catching up.
+    pub fn catch_ups(&self) -> &CatchUps {
+        &self.network.catch_ups
+    }
+
+    /// Sends a heartbeat to each member if this node leads. Never waits, so that a blocked group cannot delay the others.
+    pub fn send_heartbeats(&self) {
+        if self.leader() == Some(self.node) {
+            // This fails only if the group has stopped, or is so overloaded that another node should lead it.
+            let _ = unconstrained(self.raft.trigger().heartbeat()).now_or_never();
+        }
     }
 
     /// Says whether this node may stand for election when the leader is silent. A replica that has come back may do so only once it
@@ -429,6 +438,8 @@ fn raft_config(config: &Config, group: GroupId, is_whole: bool) -> io::Result<Ar
     let raft_config = openraft::Config {
         cluster_name: format!("group {group}"),
         heartbeat_interval: millis(config.heartbeat_interval),
+        // One timer of the node calls `Group::send_heartbeats` for all groups. Each group still has its own election timer.
+        enable_tick: false,
         // Both timeouts are shortened alike, and openraft uses the longer one as the lease.
         election_timeout_min: millis(config.election_timeout_min) * 7 / 8,
         election_timeout_max: millis(config.lease()),

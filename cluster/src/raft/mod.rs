@@ -28,6 +28,7 @@
 //! - It counts late replies of a replica that has dropped its log since: [`reversion`] explains why they commit nothing.
 
 mod applier;
+mod catch_ups;
 mod confirmation;
 mod context;
 mod deferred;

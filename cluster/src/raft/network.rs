@@ -7,6 +7,7 @@
 //! - The deadline of an append is the stall timeout, not the heartbeat interval: a follower whose fsync takes a moment must not be
 //!   cut off. A missed deadline drops the connection, which may be dead.
 
+use super::catch_ups::CatchUps;
 use super::context::FeatureLevels;
 use super::reversion::Acknowledged;
 use super::snapshot_turns::SnapshotTurns;
@@ -34,7 +35,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -67,8 +68,7 @@ pub struct Network {
     pub stall_timeout: Duration,
     /// See [`crate::Config::lease`].
     pub lease: Duration,
-    /// Snapshots under way from this node: while there are any, the log they connect to is not purged.
-    pub sending: Arc<AtomicUsize>,
+    pub catch_ups: CatchUps,
     /// The group's log on this node.
     pub log: GroupLog,
     pub levels: FeatureLevels,
@@ -196,11 +196,11 @@ impl Client {
     }
 
     async fn send_snapshot(&self, vote: Vote, snapshot: Snapshot) -> Result<Vote, StreamingError<TypeConfig>> {
-        let _sending = Sending::start(&self.network.sending);
         let transfer = self.network.entropy.next_u64();
         let (Some(last), SnapshotData(Some(mut chunks))) = (snapshot.meta.last_log_id, snapshot.snapshot) else {
             return Err(streaming(unreachable(&io::Error::other("there is no snapshot to send"))));
         };
+        let progress = self.network.catch_ups.begin_snapshot(self.target, Offset(last.index));
         self.check_level(chunks.feature_level())?;
         let turn = self.network.snapshot_turns.wait(self.network.group).await;
         // Each partition of a dead node would keep its turn until a timeout.
@@ -220,6 +220,7 @@ impl Client {
         let mut sequence = 0;
         while let SnapshotAnswer::Received = answer {
             let Some(chunk) = chunks.next().await.map_err(|error| streaming(unreachable(&error)))? else { break };
+            progress.add(chunk.len());
             answer = self.snapshot_step(&SnapshotStep::Chunk { transfer, sequence }, vec![chunk], timeout).await?;
             sequence += 1;
         }
@@ -238,22 +239,6 @@ impl Client {
             SnapshotAnswer::Installed(vote) => Ok(vote.into()),
             _ => Err(streaming(unreachable(&io::Error::other("the follower lost the snapshot")))),
         }
-    }
-}
-
-/// Counts a snapshot as under way until it is dropped.
-struct Sending(Arc<AtomicUsize>);
-
-impl Sending {
-    fn start(count: &Arc<AtomicUsize>) -> Sending {
-        count.fetch_add(1, Ordering::Relaxed);
-        Sending(count.clone())
-    }
-}
-
-impl Drop for Sending {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::Relaxed);
     }
 }
 

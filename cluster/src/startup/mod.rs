@@ -4,7 +4,7 @@ pub mod offline;
 mod rejoin;
 
 use crate::config::Config;
-use crate::control::{announce, clock, controller, encryption, hosting, level, space};
+use crate::control::{announce, clock, controller, encryption, heartbeats, hosting, level, space, succession};
 use crate::error::Error;
 use crate::membership::command::{Command, NodeAddress, Outcome};
 use crate::membership::directory;
@@ -23,7 +23,7 @@ use crate::partition::{self, Replica};
 use crate::raft::{self, GroupContext};
 use crate::requests::RequestHandler;
 use crate::status::Reports;
-use crate::transport::{self, Gate, Limits, Transport};
+use crate::transport::{self, Gate, Limits, LookupCache, Transport};
 use cluster_base::environment::{Environment, Listener, is_exhausted};
 use cluster_base::history::{self, Observation};
 use cluster_base::ip_of;
@@ -80,6 +80,7 @@ pub async fn start(environment: Environment, config: Config, host: Arc<dyn Host>
         ));
     }
     let config = Arc::new(config);
+    let environment = Environment { network: Arc::new(LookupCache::new(environment.network)), ..environment };
     environment.disk.lock().map_err(|error| match error.kind() {
         io::ErrorKind::WouldBlock => Error::InUse,
         _ => disk("cannot lock the data directory")(error),
@@ -120,13 +121,14 @@ pub async fn start(environment: Environment, config: Config, host: Arc<dyn Host>
     unless_stopped(&node, begin_incarnation(&node, &requests)).await?;
     node.spawn("incarnations", remember_incarnations(node.clone()));
     node.spawn("find others", announce::find_others(node.clone()));
-    let opened = unless_stopped(&node, open_metadata(&node, &own)).await;
-    opened?;
+    node.spawn("heartbeats", heartbeats::run(node.clone()));
+    unless_stopped(&node, open_metadata(&node, &own)).await?;
     level::check_own(&node).map_err(Error::Refused)?;
     clock::start(&node).await;
     node.spawn("level", level::run(node.clone()));
     node.spawn("zone", announce::announce_zone(node.clone()));
-    if config.tls.is_some() {
+    if let Some(tls) = &config.tls {
+        node.spawn("renewals", encryption::check_renewals(node.clone(), tls.clone()));
         node.spawn("encryption", encryption::run(node.clone()));
     }
     // Groups that are open ack entries, so the others have to hear how far the log goes.
@@ -140,6 +142,7 @@ pub async fn start(environment: Environment, config: Config, host: Arc<dyn Host>
         identity::write(&environment, member).await.map_err(disk("cannot write the `identity` file"))?;
     }
     node.spawn("decide", controller::decide(node.clone()));
+    node.spawn("succession", succession::run(node.clone()));
     node.spawn("hosting", hosting::run(node.clone(), opening));
     node.spawn("announce", announce::announce(node.clone()));
     Ok(node)

@@ -7,6 +7,7 @@ use cluster_base::environment::{Stream, WallClock, read_lock, write_lock};
 use rustls::CommonState;
 use rustls::pki_types::ServerName;
 use std::net::{IpAddr, Ipv4Addr};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, RwLock};
 use std::{fmt, io};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
@@ -27,13 +28,14 @@ pub struct Tls {
     purpose: Purpose,
     clock: WallClock,
     current: Arc<RwLock<Configuration>>,
+    replaced: Arc<AtomicBool>,
 }
 
 impl Tls {
     /// Checks that the files belong together.
     pub fn new(purpose: Purpose, pem: &Pem, clock: &WallClock) -> Result<Tls, Error> {
         let current = Arc::new(RwLock::new(Configuration::new(purpose, pem, clock)?));
-        Ok(Tls { purpose, clock: clock.clone(), current })
+        Ok(Tls { purpose, clock: clock.clone(), current, replaced: Arc::default() })
     }
 
     /// Uses other files for new connections. After an error all is as before.
@@ -47,7 +49,13 @@ impl Tls {
             )));
         }
         *write_lock(&self.current) = next;
+        self.replaced.store(true, Ordering::Release);
         Ok(())
+    }
+
+    /// Returns whether the files were replaced since the last call.
+    pub(crate) fn take_replaced(&self) -> bool {
+        self.replaced.swap(false, Ordering::Acquire)
     }
 
     /// The own certificate.

@@ -3,6 +3,7 @@
 use super::gate::Gate;
 use super::handshake::{Hello, Welcome, greet};
 use super::limits::Limits;
+use super::lookup::look_up;
 use super::reader::{Buffers, FrameReader, ReadError};
 use super::shared::with_sources;
 use super::stats::Counters;
@@ -67,8 +68,7 @@ impl Dialler<'_> {
         hello: &Hello,
         tls: Option<&Tls>,
     ) -> Result<Dialled, DialError> {
-        let connected = timeout(self.limits.connect_timeout, self.environment.network.connect(address)).await;
-        let stream = connected.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())).map_err(DialError::Connect)?;
+        let stream = self.connect(address).await.map_err(DialError::Connect)?;
         let (stream, encryption) = match tls {
             Some(tls) => self.encrypt(tls, stream).await?,
             None => (stream, Encryption::Plain),
@@ -91,6 +91,20 @@ impl Dialler<'_> {
                 welcome.identity.node
             ))),
         }
+    }
+
+    /// Tries each IP address of the host, and returns the last error if none works.
+    async fn connect(&self, address: &str) -> io::Result<Box<dyn Stream>> {
+        let network = &*self.environment.network;
+        let mut error = io::Error::other("the host name has no address");
+        for candidate in look_up(network, address).await? {
+            error = match timeout(self.limits.connect_timeout, network.connect(&candidate)).await {
+                Ok(Ok(stream)) => return Ok(stream),
+                Ok(Err(error)) => error,
+                Err(_) => ErrorKind::TimedOut.into(),
+            };
+        }
+        Err(error)
     }
 
     async fn encrypt(&self, tls: &Tls, stream: Box<dyn Stream>) -> Result<(Box<dyn Stream>, Encryption), DialError> {

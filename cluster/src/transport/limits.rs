@@ -29,7 +29,7 @@ pub struct Limits {
     pub connections_max: usize,
     /// Connections without a node's identity, including those that have not sent a hello yet.
     pub strangers_max: usize,
-    /// How long connecting may take, name resolution included.
+    /// How long connecting to one IP address may take. The DNS lookup has its own limit.
     pub connect_timeout: Duration,
     /// How long the handshake may take, from the connection to the answer. So it also bounds the wait for the first byte.
     pub handshake_timeout: Duration,

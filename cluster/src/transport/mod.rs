@@ -21,6 +21,7 @@ mod handler;
 mod handshake;
 mod heard;
 mod limits;
+mod lookup;
 mod message;
 mod reader;
 mod reply;
@@ -36,6 +37,7 @@ pub use frame::{BODY_BYTES_MAX, HEADER_BYTES_MAX};
 pub use gate::{Gate, Roster};
 pub use handler::{Directory, Handler};
 pub use limits::Limits;
+pub(crate) use lookup::{LookupCache, look_up};
 pub use message::{
     CallError, EARLIER_INCARNATIONS_MAX, Identity, Incarnation, IncarnationRefusal, IncarnationWatch, Lane, Peer,
     Pending, Request, Response,

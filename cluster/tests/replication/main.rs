@@ -7,12 +7,14 @@ mod advice;
 mod backpressure;
 mod directory;
 mod founding;
+mod growing;
 mod incarnations;
 mod leaving;
 mod levels;
 mod lost_store;
 mod ports;
 mod slow;
+mod slow_dns;
 mod space;
 mod support;
 

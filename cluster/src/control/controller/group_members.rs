@@ -1,7 +1,7 @@
 //! Changes the voters and learners of each group that this node leads, one step at a time, until they match the metadata.
 
+use super::STEP_TIMEOUT;
 use super::clearance::{Clearance, has_room};
-use super::{STEP_TIMEOUT, ticks};
 use crate::membership::reconcile::{Step, Wanted, needs_vote_of, next_step};
 use crate::membership::state::State;
 use crate::node::Node;
@@ -20,10 +20,8 @@ const METADATA_VOTERS_MAX: usize = 5;
 
 /// Changes the members of a group to those that it should have, whenever this node leads it; ends when the replica is closed.
 pub async fn tend(node: Arc<Node>, replica: Replica) {
-    let mut ticks = ticks(node.config().report_interval);
     let mut clearance = Clearance::new();
     while !replica.is_closing() {
-        ticks.tick().await;
         let mut objection = None;
         while replica.leading().is_some() {
             let view = replica.view();
@@ -74,6 +72,7 @@ pub async fn tend(node: Arc<Node>, replica: Replica) {
             }
         }
         publish_objection(&node, &replica, objection);
+        node.next_tick(node.config().report_interval).await;
     }
     publish_objection(&node, &replica, None);
 }
@@ -122,7 +121,7 @@ async fn apply(replica: &Replica, seen: Option<LogPosition>, step: &Step) -> io:
 }
 
 /// The members that a group should have; `None` before the metadata says so.
-pub(super) fn wanted(state: &State, group: GroupId) -> Option<Wanted> {
+pub fn wanted(state: &State, group: GroupId) -> Option<Wanted> {
     let members = state.members();
     match group.partition() {
         Some(partition) => {

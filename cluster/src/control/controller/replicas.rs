@@ -33,8 +33,9 @@ pub(super) async fn replace(
     *newcomer_since = has_successor.then(|| waiting.unwrap_or_else(|| (entered, Instant::now())));
     let since = newcomer_since.map(|(_, since)| since);
     let after = if has_successor { Some(node.config().alive_timeout) } else { node.config().replace_after };
-    let Some(after) = after else { return false };
-    let silent = silence.longer_than(after, Instant::now());
+    let mut silent = after.map(|after| silence.longer_than(after, Instant::now())).unwrap_or_default();
+    // A node cannot return while another one listens at its address.
+    silent.extend(node.superseded().intersection(&missed));
     if let Some((id, from, to)) = next_node_state(&state, &silent, is_there) {
         match to {
             NodeState::Away => {

@@ -1,0 +1,157 @@
+//! What probes and `hourmark status` ask a node: whether it can serve, whether the cluster can count on it, and what it waits for.
+
+use super::Cluster;
+use crate::control::{controller, removal, succession};
+use crate::membership::enter::FORMING_MAX;
+use crate::partition::Replica;
+use cluster_base::environment::lock;
+use cluster_base::label::GroupLabel;
+use cluster_base::{GroupId, LOST_MAJORITY_ADVICE, NodeId, NodeState, PartitionId};
+use std::collections::{BTreeMap, BTreeSet};
+
+impl Cluster {
+    /// Checks that this node can serve some partition, and every partition of which it has a replica. The error says why not.
+    pub fn ready(&self) -> Result<(), String> {
+        if let Some(reason) = self.conflict() {
+            return Err(reason);
+        }
+        if !self.node.context.log.accepts_appends() {
+            return Err(
+                "the disk is full or too many files are open, so writes are rejected; lower the retention, erase \
+                 data, free some space, or raise the open file limit"
+                    .to_owned(),
+            );
+        }
+        if let Some((_, reason)) = self.closed_replicas().pop_first() {
+            return Err(reason);
+        }
+        let partitions = self.node.status().partitions;
+        // If one partition made all nodes unready, a load balancer would cut off the healthy partitions too.
+        let serves_none = partitions.iter().all(|partition| partition.leader.is_none());
+        let mut needed = partitions.iter().filter(|partition| serves_none || self.replica(partition.id).is_some());
+        let mut forming_since = lock(&self.node.forming_since);
+        let Some(id) = needed.find(|partition| partition.leader.is_none()).map(|partition| partition.id) else {
+            *forming_since = None;
+            return Ok(());
+        };
+        if forming_since.is_some_and(|since| since.elapsed() < FORMING_MAX) {
+            return Err(format!("the cluster is still forming: partition {id} has no leader yet"));
+        }
+        Err(format!(
+            "partition {id} has no leader, or a majority of its replicas is unreachable; {LOST_MAJORITY_ADVICE}"
+        ))
+    }
+
+    /// Returns the partitions that are placed on this node but are not open, each with the reason. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn closed_replicas(&self) -> BTreeMap<PartitionId, String> {
+        let reason = |partition| match self.node.obstacle(partition) {
+            Some(obstacle) => format!("partition {partition} is not open on this node: {obstacle}"),
+            None => format!("partition {partition} is being opened or rebuilt on this node"),
+        };
+        let placed = self.node.state().placed_on(self.node.id()).into_iter();
+        placed
+            .filter(|partition| self.replica(*partition).is_none())
+            .map(|partition| (partition, reason(partition)))
+            .collect()
+    }
+
+    /// Checks that this node is ready, and does its whole part, so that another node may be stopped. The error says what is missing.
+    ///
+    /// This needs only a majority of each group, and no other node's probe, so nodes that start together never wait for each other.
+    pub fn caught_up(&self) -> Result<(), String> {
+        self.ready()?;
+        self.missing_founders().map_or(Ok(()), Err)?;
+        self.check_metadata()?;
+
+        let state = self.node.state();
+        let own = self.node_id();
+        // A new node has no replica that could be behind, until the controller has noticed it.
+        if state.node_state(own) == NodeState::Away || state.next_placement().as_ref() != Some(&state.placement) {
+            return Err("the cluster has not assigned the partitions to its current nodes yet".to_owned());
+        }
+        let placed = state.placed_on(own);
+        for partition in self.status().partitions {
+            if (placed.contains(&partition.id) || partition.voters.contains(&own)) && !partition.replicas.contains(&own)
+            {
+                return Err(format!("this node's replica of partition {} has not caught up yet", partition.id));
+            }
+        }
+        // Some replicas of a predecessor may go to other nodes than this one.
+        let is_missed = |old: &NodeId| !self.is_alive(*old) && removal::is_needed(&self.node, &state, *old);
+        match state.predecessors(own).into_iter().find(is_missed) {
+            Some(old) => Err(format!(
+                "the replicas of {}, which had this node's address, have not all moved yet; see `hourmark status`",
+                self.node.label(old)
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// Checks that this node has the current metadata, and votes in its group if it should.
+    fn check_metadata(&self) -> Result<(), String> {
+        let own = self.node_id();
+        let wanted = controller::wanted(&self.node.state(), GroupId::METADATA);
+        let should_vote = wanted.is_some_and(|wanted| wanted.voters.contains(&own));
+        let is_current = |replica: Replica| {
+            let view = replica.view();
+            let applied = view.applied.map(|at| at.offset);
+            let has_all =
+                replica.leading().is_some() || replica.last_committed().is_some_and(|(_, last)| Some(last) <= applied);
+            has_all && (!should_vote || view.committed_voters.contains(&own))
+        };
+        match self.node.replica_of(GroupId::METADATA).is_some_and(is_current) {
+            true => Ok(()),
+            false => Err("this node has not caught up with the cluster metadata yet".to_owned()),
+        }
+    }
+
+    /// Names the nodes of `join` that have never joined, if there are any.
+    pub fn missing_founders(&self) -> Option<String> {
+        let state = self.node.state();
+        let known: BTreeSet<&String> = state.nodes.values().map(|node| &node.address.cluster).collect();
+        let listed: BTreeSet<&String> = self.node.config().join.iter().chain([&self.node.address.cluster]).collect();
+        let missing: Vec<&str> = listed.difference(&known).map(|address| address.as_str()).collect();
+        // A list that lacks some nodes may have other names for them, so it proves nothing.
+        (known.is_subset(&listed) && !missing.is_empty()).then(|| {
+            format!(
+                "these nodes of --join have never joined: {}; start them and read their logs, or correct --join",
+                missing.join(", ")
+            )
+        })
+    }
+
+    /// Says which running nodes this one could not connect to again, since its certificate files were replaced.
+    pub fn certificate_mismatches(&self) -> Vec<String> {
+        lock(&self.node.certificate_mismatches).clone()
+    }
+
+    /// Returns the members that are down, and need no attention because they were replaced at their own address.
+    pub fn replaced_nodes(&self) -> BTreeSet<NodeId> {
+        succession::replaced(&self.node)
+    }
+
+    /// Describes the progress of each running replica that is far behind, in the groups that this node leads.
+    pub fn catch_ups(&self) -> Vec<String> {
+        let mut all = Vec::new();
+        for replica in self.node.replicas() {
+            let view = replica.view();
+            let snapshots = replica.inner.group.catch_ups().snapshots();
+            let behind = view.matched.iter().filter(|(id, _)| self.is_alive(**id) && !replica.is_caught_up(**id));
+            for (id, matched) in behind {
+                let progress = match (snapshots.get(id), matched.zip(view.committed)) {
+                    (Some(bytes), _) => format!("has received {} KiB of a snapshot", bytes >> 10),
+                    (None, Some((at, committed))) if at >= committed.offset => continue,
+                    (None, Some((at, committed))) => format!("is {} log entries behind", committed.offset.0 - at.0),
+                    (None, None) => "has accepted nothing yet".to_owned(),
+                };
+                all.push(format!(
+                    "{} is catching up with {}, and {progress}",
+                    self.node.label(*id),
+                    GroupLabel(replica.inner.group.id())
+                ));
+            }
+        }
+        all
+    }
+}

@@ -1,0 +1,38 @@
+//! Removes the members that were replaced at their own address, such as a pod that has lost its volume.
+//!
+//! The controller moves their replicas immediately, which can be undone. The removal cannot, so it waits for `replace_after`. Until then,
+//! an operator can still mount a forgotten disk, and `hourmark remove NAME` still means the old node.
+
+use super::{controller, removal};
+use crate::membership::command::Command;
+use crate::membership::silence::Silence;
+use crate::node::Node;
+use cluster_base::{GroupId, NodeId, NodeState};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use tokio::time::Instant;
+
+/// Runs until the node stops. Every node keeps the time, so that a new leader need not start it again.
+pub async fn run(node: Arc<Node>) {
+    let Some(after) = node.config().replace_after else { return };
+    let mut silence = Silence::default();
+    loop {
+        node.next_tick(node.config().report_interval).await;
+        let state = node.state();
+        silence.update(Instant::now(), replaced(&node).into_iter());
+        if node.leaderships.of(GroupId::METADATA).is_none() || state.features.level < removal::REMOVE_DRAINED_LEVEL {
+            continue;
+        }
+        let due = silence.longer_than(after, Instant::now());
+        if let Some(id) = due.into_iter().find(|id| !removal::is_needed(&node, &state, *id)) {
+            tracing::info!(node = %node.label(id), "removing a node that was replaced at its address");
+            controller::propose(&node, &Command::RemoveDrained { id, base: state.placement_version }).await;
+        }
+    }
+}
+
+/// Returns the members whose address and share of the partitions have both gone to other nodes.
+pub fn replaced(node: &Node) -> BTreeSet<NodeId> {
+    let state = node.state();
+    node.superseded().into_iter().filter(|id| state.node_state(*id) != NodeState::Active).collect()
+}
