@@ -104,15 +104,15 @@ impl ErasureTasks {
     /// Only a checkpoint expires minutes, and a partition without new events has none. The checkpoint of a settings change is not
     /// enough either: its leader may not know the new settings yet.
     async fn expire_minutes(self) {
-        let partitions = self.cluster.partitions().len();
         // One checkpoint for each hour and each change of the limits is enough.
         let mut applied = BTreeMap::new();
         loop {
             sleep(LOOK_INTERVAL).await;
             let Some(retention) = self.settings.minutes() else { continue };
             let now = self.settings.expiry_time().hour();
-            let minutes = MinuteLimits::at(now, retention.share(partitions));
-            let exemplars = self.settings.events().unwrap_or_default().exemplar_share(partitions);
+            let replicas = self.cluster.replicas_per_node();
+            let minutes = MinuteLimits::at(now, retention.share(replicas));
+            let exemplars = self.settings.events().unwrap_or_default().exemplar_share(replicas);
             let limits = (minutes, exemplars);
             let led = self.cluster.leaderships().borrow().clone();
             for id in led.into_keys() {

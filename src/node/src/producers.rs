@@ -4,7 +4,7 @@ use cluster::Cluster;
 use cluster::environment::Environment;
 use hourmark_metrics::ProducerMetrics;
 use hourmark_model::format::{LEVEL_0_5, ProducerCapacity};
-use hourmark_store::{PRODUCERS_MAX, ProducerUsage, Store, producer_usage};
+use hourmark_store::{PRODUCERS_MAX, ProducerUsage, Store, capacity_share, producer_usage};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -26,8 +26,9 @@ pub fn start(
 
 async fn watch(cluster: Cluster, store: Store, capacity: ProducerCapacity, metrics: ProducerMetrics) {
     metrics.producers_max.set(PRODUCERS_MAX);
-    metrics.sequences_max.set(capacity.0);
     loop {
+        let capacity = capacity_share(capacity, cluster.replicas_per_node());
+        metrics.sequences_max.set(capacity.0);
         let tables: Vec<_> = store.partitions().iter().map(|state| (state.id(), producer_usage(state))).collect();
         metrics.producers.set(tables.iter().map(|(_, usage)| usage.producers).max().unwrap_or(0));
         metrics.sequences.set(tables.iter().map(|(_, usage)| usage.size).max().unwrap_or(0));
@@ -46,7 +47,7 @@ async fn watch(cluster: Cluster, store: Store, capacity: ProducerCapacity, metri
     }
 }
 
-/// Without a capacity, a table rejects new producers at half of that size, so a sixteenth leaves ample time. Most tables never get there.
+/// Without a capacity, a table rejects new producers at half of the full one, so a sixteenth leaves ample time. Most tables never get there.
 fn needs(usage: ProducerUsage, capacity: ProducerCapacity) -> bool {
     usage.capacity < Some(capacity) && usage.size >= capacity.0 / 16
 }

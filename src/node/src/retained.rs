@@ -58,13 +58,13 @@ pub async fn append(cluster: &Cluster, partition: PartitionId, mark: RetentionMa
 }
 
 async fn mark_led_partitions(cluster: Cluster, store: Store, settings: CurrentSettings) {
-    let partitions = cluster.partitions().len() as u64;
     loop {
         sleep(LOOK_INTERVAL).await;
+        let replicas = cluster.replicas_per_node() as u64;
         let led = cluster.leaderships().borrow().clone();
         let due = led
             .into_keys()
-            .filter_map(|id| Some(append(&cluster, id, due_mark(&store.find(id)?, &settings, partitions)?)));
+            .filter_map(|id| Some(append(&cluster, id, due_mark(&store.find(id)?, &settings, replicas)?)));
         for error in join_all(due).await.into_iter().filter_map(Result::err) {
             tracing::debug!(%error, "cannot apply the retention of events at the moment");
         }
@@ -72,7 +72,7 @@ async fn mark_led_partitions(cluster: Cluster, store: Store, settings: CurrentSe
 }
 
 /// Returns the mark that a partition lacks. The setting itself is missing after a restore, or if the node that changed it has crashed.
-fn due_mark(state: &PartitionState, settings: &CurrentSettings, partitions: u64) -> Option<RetentionMark> {
+fn due_mark(state: &PartitionState, settings: &CurrentSettings, replicas: u64) -> Option<RetentionMark> {
     let known = events::mark(state);
     let current = settings.get().filter(|current| current.expiry.revision >= known.revision)?;
     let revision = current.expiry.revision;
@@ -82,7 +82,7 @@ fn due_mark(state: &PartitionState, settings: &CurrentSettings, partitions: u64)
         return Some(RetentionMark::switch(revision, retention.is_on(), now_ms));
     }
     let since_ms = settings.expiry_time().0.saturating_sub(retention.period.as_millis() as u64);
-    events::expiry(state, since_ms, retention.bytes_max / partitions).map(|mark| RetentionMark { revision, ..mark })
+    events::expiry(state, since_ms, retention.bytes_max / replicas).map(|mark| RetentionMark { revision, ..mark })
 }
 
 async fn repair(cluster: Cluster, store: Store, tasks: Tasks) {

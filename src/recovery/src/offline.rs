@@ -310,7 +310,8 @@ fn read_metadata(stored: &offline::Metadata) -> io::Result<(Metadata, replay::Se
         sketch: fixed.sketch(),
         lateness: Duration::from_millis(fixed.lateness_ms),
         window,
-        minutes: (stored.feature_level >= LEVEL_BREAKDOWNS).then(|| minutes.share(usize::from(stored.partitions))),
+        // In a large cluster, one partition can have the whole disk budget, and a replay must not drop what it has stored.
+        minutes: (stored.feature_level >= LEVEL_BREAKDOWNS).then_some(minutes),
     };
     let metadata = metadata::describe(stored.cluster, fixed, changeable, stored.keys.clone(), &stored.sources);
     Ok((metadata.map_err(io::Error::other)?, settings))

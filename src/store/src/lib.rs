@@ -53,7 +53,7 @@ mod store;
 mod tests;
 
 pub use check::{damaged_files, is_stuck};
-pub use dedup::{EDGE_SPAN, IDLE_HOURS, PRODUCER_CAPACITY, PRODUCERS_MAX, ProducerUsage};
+pub use dedup::{EDGE_SPAN, IDLE_HOURS, PRODUCER_CAPACITY, PRODUCERS_MAX, ProducerUsage, capacity_share};
 pub use delete::instances::days_with_instances;
 pub use delete::rehearsal::needed_damage;
 pub use delete::survey::survey;

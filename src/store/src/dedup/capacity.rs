@@ -1,6 +1,6 @@
 //! Keeps the table of producers within its size. Pure.
 //!
-//! 1. From [`REMEMBERED_MAX`] on, producers that were silent for [`IDLE_HOURS`] are forgotten, longest silence first. A producer is
+//! 1. From half of the capacity on, producers that were silent for [`IDLE_HOURS`] are forgotten, longest silence first. A producer is
 //!    never forgotten earlier, because its retries would count twice.
 //! 2. Above the [`ProducerCapacity`], the oldest sequences of all clients are forgotten, except for each client's highest
 //!    [`SEQUENCES_KEPT`]. The floor of the window rises with them, so a retry of a forgotten sequence is expired, and never counts.
@@ -27,6 +27,18 @@ pub const PRODUCERS_MAX: u64 = REMEMBERED_MAX / PRODUCER_WEIGHT;
 pub const SEQUENCES_KEPT: u64 = 8;
 
 const _: () = assert!(PRODUCERS_MAX * (PRODUCER_WEIGHT + SEQUENCES_KEPT) < PRODUCER_CAPACITY.0);
+
+/// A node's tables together take as much memory as this many full ones, which is the default number of partitions.
+const FULL_TABLES_PER_NODE: u64 = 3;
+
+/// No table gets less than this fraction of the full capacity, because one app can have most of the producers.
+const SHARES_MAX: u64 = 8;
+
+/// Returns the capacity for each table of a node that has this many replicas.
+pub fn capacity_share(full: ProducerCapacity, replicas: usize) -> ProducerCapacity {
+    let replicas = (replicas as u64).clamp(FULL_TABLES_PER_NODE, SHARES_MAX * FULL_TABLES_PER_NODE);
+    ProducerCapacity((FULL_TABLES_PER_NODE * full.0).div_ceil(replicas))
+}
 
 /// The capacity is the floor of an empty window, so it is stored, snapshotted and digested like any other. No producer has this name.
 const CAPACITY: &[u8] = b"\x02";
@@ -123,7 +135,13 @@ impl Identities {
     }
 
     fn forget_idle(&mut self) {
-        while self.size() >= self.limits.remembered_max
+        // Idle producers must not fill a small table, and so shorten the windows of the active ones.
+        let most = self.limits.remembered_max;
+        let is_crowded = |table: &Identities| {
+            table.size() >= most / SHARES_MAX
+                && table.size() >= table.capacity().map_or(most, |capacity| most.min(capacity.0 / 2))
+        };
+        while is_crowded(self)
             && let Some((seen_hour, idle)) = self.producers.oldest()
             && self.hour() >= seen_hour.saturating_add(IDLE_HOURS)
         {

@@ -36,7 +36,7 @@ mod slot;
 mod sources;
 
 pub use body_page::BodyPage;
-pub use capacity::{PRODUCER_CAPACITY, PRODUCERS_MAX, ProducerUsage};
+pub use capacity::{PRODUCER_CAPACITY, PRODUCERS_MAX, ProducerUsage, capacity_share};
 pub use producer_slot::ProducerSlot;
 pub use restore::{body_records, requests_records, source_offsets};
 

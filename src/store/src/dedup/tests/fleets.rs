@@ -31,6 +31,17 @@ fn only_the_number_of_recent_producers_rejects_a_new_one() {
 }
 
 #[test]
+fn more_replicas_share_the_capacity_and_idle_producers_make_room_in_a_share() {
+    let share = |replicas| capacity_share(ProducerCapacity(2000), replicas).0;
+    assert_eq!([1, 3, 12, 1024].map(share), [2000, 2000, 500, 250]);
+    let mut log = log(1000, Some(share(12)));
+    (0..28).for_each(|pod| assert_eq!(log.send(&format!("pod-{pod}"), 0, 0), Accepted));
+    log.now_ms += 25 * HOUR_MS;
+    assert!((0..400).all(|sequence| log.send("busy", sequence, 0) == Accepted));
+    assert_eq!(log.send("busy", 0, 0), repeat(29));
+}
+
+#[test]
 fn the_windows_of_kafka_and_of_bodies_are_not_shortened() {
     let mut log = log(1000, Some(0));
     for _ in 0..2 {
