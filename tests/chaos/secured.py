@@ -92,7 +92,7 @@ def only_probes_work_without_a_key(admin: str) -> None:
     asked = [(method, re.sub(r"\{.*?\}", "1", path)) for path, item in paths.items() for method in item]
     for number in 1, 2, 3:
         answers = {path: requests.request(method, url(number) + path, verify=CA).status_code for method, path in asked}
-        assert {path for path, status in answers.items() if status != 401} == {"/healthz", "/readyz"}, answers
+        assert {path for path, status in answers.items() if status != 401} == {"/healthz", "/readyz", "/startupz"}, answers
         for probe in url(number) + "/readyz", url(number).replace("https", "http") + "/readyz":
             eventually(probe, lambda probe=probe: requests.get(probe, verify=CA).json() == {"status": "ready"})
 

@@ -64,7 +64,7 @@ fn no_operation_passes_without_a_key_that_is_meant_for_it() {
     let others = ["GET /openapi.json", "HEAD /metrics", "GET /nowhere", "PATCH /v1/events"].map(str::to_owned);
     for line in all.iter().chain(&others).filter(|line| *line != "GET /healthz") {
         let (without, wrong) = (ask(node, "", line, ""), ask(node, &admin[..admin.len() - 1], line, ""));
-        if line == "GET /readyz" {
+        if line == "GET /readyz" || line == "GET /startupz" {
             assert_eq!(wrong.status, 401);
             eventually("readiness without a key", || (ask(node, "", line, "").status == 200).then_some(()));
             continue;
@@ -75,7 +75,8 @@ fn no_operation_passes_without_a_key_that_is_meant_for_it() {
     assert_eq!(ask(node, "", "GET /healthz", "").status, 200);
     let passing = |key: &str| {
         let is_let_in = |line: &&String| {
-            !["GET /", "GET /healthz", "GET /readyz"].contains(&line.as_str()) && ask(node, key, line, "").status != 403
+            !["GET /", "GET /healthz", "GET /readyz", "GET /startupz"].contains(&line.as_str())
+                && ask(node, key, line, "").status != 403
         };
         all.iter().filter(is_let_in).map(String::as_str).collect::<Vec<_>>()
     };

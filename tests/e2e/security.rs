@@ -193,6 +193,70 @@ fn nodes_with_certificates_create_a_cluster_together_at_the_addresses_they_adver
     assert!(bare.ended().contains("nodes with different TLS settings are connecting to this node"));
 }
 
+/// Launches three founders with the certificates of these names.
+fn founders(directory: &Path, certs: &Certs, names: [&str; 3]) -> [Node; 3] {
+    let flags = ["--replace-after", "5s", "--allow-plain-http", "true"];
+    let mut nodes = ["n0", "n1", "n2"].map(|name| Node::new(directory, name, None, &flags));
+    let all = nodes.each_ref().map(|node| node.cluster.as_str()).join(",");
+    for (node, name) in nodes.iter_mut().zip(names) {
+        certs.for_both(node, name);
+        node.set("--join", &all);
+        node.launch();
+    }
+    nodes
+}
+
+fn wait_started(node: &Node) {
+    eventually("the startup probe", || node.get("/startupz").filter(|probe| probe.status == 200));
+}
+
+#[test]
+fn founders_that_share_a_certificate_create_no_cluster() {
+    let directory = tempfile::tempdir().unwrap();
+    let certs = Certs::make(&directory.path().join("certs"), &["own", "shared"]);
+    let nodes = founders(directory.path(), &certs, ["own", "shared", "shared"]);
+    eventually("the reason", || nodes.iter().find(|node| node.told().contains("both have a certificate for shared")));
+    assert!(nodes.iter().all(|node| node.get("/readyz").unwrap().status == 503));
+}
+
+#[test]
+fn all_volumes_are_replaced_in_turn_without_a_token_or_a_command() {
+    let directory = tempfile::tempdir().unwrap();
+    let certs = Certs::make(&directory.path().join("certs"), &["n0", "n1", "n2"]);
+    let mut nodes = founders(directory.path(), &certs, ["n0", "n1", "n2"]);
+    let all = nodes.each_ref().map(|node| node.cluster.as_str()).join(",");
+    nodes.iter().for_each(wait_started);
+    nodes[0].post_surely("p", 0, &event("a", "2026-01-01T12:00:00Z", "1"));
+    for node in &mut nodes {
+        node.start_emptied(&all);
+        wait_started(node);
+    }
+    assert_eq!(nodes[0].query("/v1/apps/a/summary")["count"], 1);
+    eventually("a healthy cluster of three", || {
+        let status: Value = serde_json::from_str(&certs.run(&nodes[0], &["status", "--check"]).ok()?).unwrap();
+        (status["nodes"].as_array()?.len() == 3).then_some(())
+    });
+}
+
+#[test]
+fn the_check_fails_while_a_renewed_ca_would_split_the_cluster() {
+    let directory = tempfile::tempdir().unwrap();
+    let certs = Certs::make(&directory.path().join("certs"), &["n0", "n1", "n2"]);
+    let renewed = Certs::make(&directory.path().join("renewed"), &["n0"]);
+    let nodes = founders(directory.path(), &certs, ["n0", "n1", "n2"]);
+    nodes.iter().for_each(wait_started);
+    let check = || outcome(&["status", "--check", "--server", &nodes[1].http]);
+    let both = [&certs, &renewed].map(|certs| std::fs::read(certs.file("ca.pem")).unwrap()).concat();
+
+    // The other nodes keep their old files, because the new CA has not signed their own certificates.
+    for file in ["ca.pem", "n0.pem", "n0.key"] {
+        std::fs::copy(renewed.file(file), certs.file(file)).unwrap();
+    }
+    eventually("the warning", || check().err().filter(|message| message.contains("restart no node")));
+    std::fs::write(certs.file("ca.pem"), both).unwrap();
+    eventually("its end", || check().ok());
+}
+
 #[test]
 fn a_first_node_that_has_lost_its_directory_takes_nothing() {
     let mut cluster = three();

@@ -14,7 +14,8 @@ pub struct NodeWarnings {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct NodeWarning {
     /// `disk_low`, `certificate_expiring`, `key_expiring`, `producers_near_limit`, `apps_near_limit`, `routes_overflowed`,
-    /// `clock_wrong`, `expiry_held`, `files_damaged` or `replica_kept`. Later releases may add codes.
+    /// `clock_wrong`, `expiry_held`, `files_damaged`, `replica_kept`, `replica_catching_up`, `no_room_to_replace`, `founders_missing` or
+    /// `certificate_mismatch`. Later releases may add codes.
     pub code: String,
     /// What is wrong, and what to do.
     pub detail: String,

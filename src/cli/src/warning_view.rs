@@ -1,8 +1,8 @@
 //! The warnings of all nodes, for `status` and for commands that wait in vain.
 
-use crate::cluster_view::{ClusterView, NodeNames};
+use crate::cluster_view::{ClusterView, NodeNames, NodeView};
 use futures::future::join_all;
-use hourmark_api::NodeWarnings;
+use hourmark_api::{NodeState, NodeWarnings};
 use hourmark_client::Client;
 use hourmark_model::format::LEVEL_0_5;
 use std::collections::BTreeSet;
@@ -10,8 +10,19 @@ use std::time::Duration;
 
 const NODE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Asks each running node that is new enough. A warning begins with the name of its node, unless it concerns the whole cluster.
-pub async fn fetch(client: &Client, view: &ClusterView) -> Vec<String> {
+/// The codes of the warnings with which no node should be stopped.
+const PROBLEMS: [&str; 2] = ["founders_missing", "certificate_mismatch"];
+
+/// A warning as it is printed.
+pub struct Warning {
+    /// It begins with the name of its node, unless it concerns the whole cluster.
+    pub text: String,
+    /// Whether it fails `status --check`.
+    pub is_problem: bool,
+}
+
+/// Asks each running node that is new enough.
+pub async fn fetch(client: &Client, view: &ClusterView) -> Vec<Warning> {
     let names = &NodeNames::of(view);
     let asked = view.nodes.iter().filter(|node| node.alive && node.feature_level >= Some(LEVEL_0_5));
     let responses = asked.map(|node| async move {
@@ -19,25 +30,44 @@ pub async fn fetch(client: &Client, view: &ClusterView) -> Vec<String> {
         // `status` reports a node that does not respond as a problem of its own.
         let response: NodeWarnings = of_node.ask("/v1/cluster/warnings", NODE_TIMEOUT).await.ok()?;
         let name = names.name_and_number(node.id);
-        Some(response.warnings.into_iter().map(move |warning| match warning.node {
-            Some(_) => format!("{name}: {}", warning.detail),
-            None => warning.detail,
+        Some(response.warnings.into_iter().map(move |warning| Warning {
+            is_problem: PROBLEMS.contains(&warning.code.as_str()),
+            text: match warning.node {
+                Some(_) => format!("{name}: {}", warning.detail),
+                None => warning.detail,
+            },
         }))
     });
     let mut seen = BTreeSet::new();
-    join_all(responses).await.into_iter().flatten().flatten().filter(|text| seen.insert(text.clone())).collect()
+    join_all(responses)
+        .await
+        .into_iter()
+        .flatten()
+        .flatten()
+        .filter(|warning| seen.insert(warning.text.clone()))
+        .collect()
+}
+
+/// Returns whether a node is down, and has lost both its share of the partitions and its address to newer nodes.
+pub fn is_replaced(view: &ClusterView, old: &NodeView) -> bool {
+    let is_successor = |new: &NodeView| new.alive && new.id > old.id && new.cluster_addr == old.cluster_addr;
+    !old.alive && old.standing != NodeState::Active && view.nodes.iter().any(is_successor)
 }
 
 /// Explains each node that is down while another one runs under its name.
 pub fn shared_names(view: &ClusterView) -> impl Iterator<Item = String> {
     view.nodes.iter().filter(|node| !node.alive).filter_map(|down| {
         let running = view.nodes.iter().find(|other| other.alive && other.name == down.name)?;
+        let remedy = match is_replaced(view, down) {
+            true => "the cluster removes the node that is down after `replace_after`".to_owned(),
+            false => format!("remove the node that is down with `hourmark remove {} --force`", down.id),
+        };
         Some(format!(
-            "nodes {old} and {} are both named {}, because one of them joined with an empty data directory. Check that the right disk \
-             is mounted. If it is, remove the node that is down with `hourmark remove {old} --force`",
+            "nodes {} and {} are both named {}, because one of them joined with an empty data directory. Check that the right disk \
+             is mounted. If it is, {remedy}",
+            down.id,
             running.id,
             down.name,
-            old = down.id
         ))
     })
 }

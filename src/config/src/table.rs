@@ -383,8 +383,8 @@ pub const SETTINGS: &[Setting] = &[
     },
     Setting {
         name: "partitions",
-        what: "Number of log partitions among which apps are divided. Increase it only if more than three nodes should \
-               be leaders. Fixed when the cluster is created; joining nodes ignore it. To change it, restore a backup \
+        what: "Number of log partitions among which apps are divided. Use 12 for a cluster that may grow to \
+               36 nodes. Fixed when the cluster is created; joining nodes ignore it. To change it, restore a backup \
                into a new cluster.",
         why: "The default is one partition for each node of a three-node cluster. One partition handles about ten \
               million events per second. Each additional partition makes log entries smaller and costs CPU time. \
@@ -507,7 +507,8 @@ pub const SETTINGS: &[Setting] = &[
     Setting {
         name: "replace_after",
         what: "How long a node can be unreachable before its replicas are recreated on other nodes, if there are \
-               enough of them. Set to `off` to never move replicas for this reason.",
+               enough of them. A node that was replaced at its own address is removed after this time. Set to `off` to \
+               do neither.",
         why: "The default is longer than a restart or an upgrade, and short enough that a second failure in that time \
               is unlikely. A node that returns receives replicas again.",
         empty_default: "",

@@ -236,8 +236,15 @@ impl Source for NodeSource {
             let replicas_in_sync = partition.replicas.len() as u64;
             (partition.id.0, ReplicationGauges { has_leader: partition.leader.is_some(), replicas_in_sync })
         });
+        // A replaced node must not page anyone while it waits for its removal.
+        let replaced = self.cluster.replaced_nodes();
         let health = HealthGauges {
-            members: status.nodes.iter().map(|node| (node.id.0, member(node))).collect(),
+            members: status
+                .nodes
+                .iter()
+                .filter(|node| !replaced.contains(&node.id))
+                .map(|node| (node.id.0, member(node)))
+                .collect(),
             replicas_wanted: status.nodes.len().min(self.cluster.replication_factor().into()) as u64,
             is_ready: self.cluster.ready().is_ok(),
             memory_bytes: self.environment.tasks.resident_bytes(),

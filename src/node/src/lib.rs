@@ -321,6 +321,7 @@ impl Node {
             hourmark_server::incidents::endpoints(incidents, query),
             admin,
             hourmark_server::admin::warning_endpoints(warnings),
+            hourmark_server::admin::startup_endpoints(cluster.clone()),
             hourmark_server::admin::command_endpoints(commands, stored_settings),
             templates::endpoints(&cluster, &current),
             sources,
@@ -460,11 +461,10 @@ async fn start_aggregation(
     let bounds = hourmark_aggregate::Settings::new(settings.sketch(), lateness, config.checkpoint_interval)
         .within(config.checkpoints_bytes(), cluster.partitions().len());
     let (found, stored, current) = (cluster.clone(), store.clone(), CurrentSettings::new(cluster, environment));
-    let partitions = cluster.partitions().len();
     let find: hourmark_aggregate::FindPartition = Arc::new(move |id| {
         let (replica, state) = (found.replica(id)?, stored.find(id)?);
         let partition: Arc<dyn hourmark_aggregate::Partition> =
-            Arc::new(LedPartition { replica, state, settings: current.clone(), partitions });
+            Arc::new(LedPartition { replica, state, settings: current.clone(), cluster: found.clone() });
         #[cfg(feature = "planted-bugs")]
         let partition = planted::partition(partition);
         Some(partition)

@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use cluster::{AppendError, Committed, Offset, ReaderPosition, Replica, Term};
+use cluster::{AppendError, Cluster, Committed, Offset, ReaderPosition, Replica, Term};
 use hourmark_aggregate::ProposeError;
 use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, Label, MinuteRetention, Route, Window};
 use hourmark_model::format::{Checkpoint, CheckpointResult, Consumed, MinuteLimits};
@@ -24,8 +24,8 @@ pub struct LedPartition {
     pub state: PartitionState,
     /// The cluster's settings.
     pub settings: CurrentSettings,
-    /// The number of partitions in the cluster. A node may have a replica of each.
-    pub partitions: usize,
+    /// Knows among how many replicas a node's disk budgets are divided.
+    pub cluster: Cluster,
 }
 
 #[async_trait]
@@ -74,7 +74,7 @@ impl hourmark_aggregate::Partition for LedPartition {
     }
 
     fn minute_retention(&self) -> Option<MinuteRetention> {
-        Some(self.settings.minutes()?.share(self.partitions))
+        Some(self.settings.minutes()?.share(self.cluster.replicas_per_node()))
     }
 
     fn minutes_from(&self) -> Hour {
@@ -86,7 +86,7 @@ impl hourmark_aggregate::Partition for LedPartition {
     }
 
     fn expired_exemplars(&self) -> Option<Hour> {
-        let share = self.settings.events()?.exemplar_share(self.partitions);
+        let share = self.settings.events()?.exemplar_share(self.cluster.replicas_per_node());
         hourmark_store::exemplars_beyond(&self.state.reader(), share)
     }
 

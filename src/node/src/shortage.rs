@@ -111,6 +111,7 @@ impl DiskWatch {
         let accepts_writes = self.cluster.keep_free(reserves.writes, free_bytes);
         let room_bytes = if accepts_writes { free_bytes.saturating_sub(reserves.writes) } else { 0 };
         self.outlook.record(self.environment.clock.now_ms(), usage.used_bytes, room_bytes);
+        self.outlook.record_largest_replica(needs.replica, free_bytes);
         if !accepts_writes {
             // Each step of a deletion waits for a flush, and a flush lowers the reserve.
             self.store.request_flush();
@@ -227,7 +228,7 @@ mod tests {
     #[test]
     fn the_reserves_fit_small_disks_and_are_bounded_on_large_ones() {
         let reserves_mib = |used: u64, free: u64, rows: u64| {
-            let needs = Needs { flush: 1 << 20, segment: 2 << 20, rows: rows << 20 };
+            let needs = Needs { flush: 1 << 20, segment: 2 << 20, rows: rows << 20, replica: 0 };
             let reserves = Reserves::of(&DiskUsage { used_bytes: used << 20, free_bytes: free << 20 }, needs, 64 << 20);
             [reserves.writes >> 20, reserves.events >> 20]
         };

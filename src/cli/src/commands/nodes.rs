@@ -147,7 +147,7 @@ async fn request_until_removed(client: &Client, path: &str, give_up: Instant) ->
 /// Returns the warnings of all nodes, each after a line break. They say why replicas do not move.
 async fn warnings(client: &Client) -> String {
     let Ok(view) = cluster_view::fetch(client, RESPONSE_TIMEOUT).await else { return String::new() };
-    crate::warning_view::fetch(client, &view).await.iter().flat_map(|warning| ["\n", warning]).collect()
+    crate::warning_view::fetch(client, &view).await.iter().flat_map(|warning| ["\n", &warning.text]).collect()
 }
 
 async fn wait_until_empty(client: &Client, view: &ClusterView, node: &NodeView, arguments: &DrainArguments) -> Outcome {

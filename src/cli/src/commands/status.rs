@@ -54,7 +54,8 @@ pub struct Arguments {
     #[command(flatten)]
     output: Output,
     /// Exit with code 1 if a node is down, has a full disk or does not respond over HTTP, if a replica is missing or behind, if a
-    /// source is retrying or stopped, if the nodes' Kafka mappings differ, or if the checks for incidents keep failing
+    /// founding node has never joined, if nodes reject each other's new certificates, if a source is retrying or stopped, if the nodes'
+    /// Kafka mappings differ, or if the checks for incidents keep failing
     #[arg(long)]
     check: bool,
     /// Maximum time to wait for a response
@@ -86,7 +87,10 @@ async fn execute(arguments: &Arguments) -> Outcome {
         Ok(events) => status.retained_events = events,
         Err(error) => status.cluster_warnings.push(format!("cannot get the state of retained events: {error}")),
     }
-    status.cluster_warnings.extend(warning_view::fetch(&client, &view).await);
+    for warning in warning_view::fetch(&client, &view).await {
+        let list = if warning.is_problem { &mut status.problems } else { &mut status.cluster_warnings };
+        list.push(warning.text);
+    }
     status.cluster_warnings.extend(warning_view::shared_names(&view));
     output::print(&match format {
         Format::Table => escaped_lines(&status.to_text()),
@@ -169,7 +173,7 @@ fn problems(view: &ClusterView, own_views: &BTreeMap<u64, ClusterView>) -> Vec<S
     let of_node = |node: &NodeView| {
         let name = names.name_and_number(node.id);
         if !node.alive {
-            return Some(format!("{name} is down"));
+            return (!warning_view::is_replaced(view, node)).then(|| format!("{name} is down"));
         }
         let has_responded = node.id == view.node_id || own_views.contains_key(&node.id);
         (!has_responded)

@@ -11,6 +11,10 @@ const HOURS_MAX: u64 = 7 * 24;
 /// The measurements are compared in three parts, each of which needs this many hours.
 const PART_HOURS_MIN: usize = 2;
 
+/// A node keeps a received snapshot in a file, and installs it only with three times its size free. The installed replica then takes the
+/// place of that file, so a replacement needs this many times the largest replica in addition to what its peers use.
+const REPLACEMENT_FACTOR: u64 = 3;
+
 /// The measurements of a disk.
 #[derive(Default)]
 pub struct DiskOutlook(Mutex<Measurements>);
@@ -29,6 +33,7 @@ pub struct Room {
 #[derive(Default)]
 struct Measurements {
     latest: Option<Room>,
+    replacement_lacks_bytes: u64,
     /// The most room in each hour. Compactions and the log borrow space only for a while.
     hours: BTreeMap<u64, u64>,
 }
@@ -36,13 +41,29 @@ struct Measurements {
 impl DiskOutlook {
     /// Adds a measurement.
     pub fn record(&self, now_ms: u64, used_bytes: u64, left_bytes: u64) {
-        let Measurements { latest, hours } = &mut *lock(&self.0);
+        let Measurements { latest, hours, .. } = &mut *lock(&self.0);
         let hour = now_ms / MS_PER_HOUR;
         hours.retain(|other, _| *other <= hour && hour < *other + HOURS_MAX);
         hours.entry(hour).and_modify(|most| *most = left_bytes.max(*most)).or_insert(left_bytes);
         let hours_left = left_bytes.checked_div(bytes_per_hour(hours));
         let full_at_ms = hours_left.and_then(|hours| hours.checked_mul(MS_PER_HOUR)?.checked_add(now_ms));
         *latest = Some(Room { used_bytes, left_bytes, full_at_ms });
+    }
+
+    /// Records the size of the node's largest replica, and the free space beside it.
+    pub fn record_largest_replica(&self, replica_bytes: u64, free_bytes: u64) {
+        lock(&self.0).replacement_lacks_bytes = (REPLACEMENT_FACTOR * replica_bytes).saturating_sub(free_bytes);
+    }
+
+    /// Returns a warning if an empty disk of the same size could not receive this node's replicas.
+    pub fn replacement_warning(&self) -> Option<String> {
+        let mib = lock(&self.0).replacement_lacks_bytes.div_ceil(1 << 20);
+        (mib > 0).then(|| {
+            format!(
+                "a replacement with a disk of the same size would lack about {mib} MiB for receiving its largest replica; enlarge the \
+                 disks, add nodes, or keep less history"
+            )
+        })
     }
 
     /// Returns the latest state; `None` before the first measurement.
@@ -71,6 +92,15 @@ mod tests {
         let outlook = DiskOutlook::default();
         (0..hours).for_each(|hour| outlook.record(hour * MS_PER_HOUR, 0, left(hour)));
         Some(outlook.room()?.full_at_ms? / MS_PER_HOUR)
+    }
+
+    #[test]
+    fn a_replacement_needs_room_for_the_largest_snapshot() {
+        let outlook = DiskOutlook::default();
+        outlook.record_largest_replica(100 << 20, 300 << 20);
+        assert_eq!(outlook.replacement_warning(), None);
+        outlook.record_largest_replica(100 << 20, 250 << 20);
+        assert!(outlook.replacement_warning().unwrap().contains("about 50 MiB"));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The warnings about wrong clocks, damaged files, and replicas that cannot be dropped.
+//! The warnings about wrong clocks, damaged files, missing founders, mismatched certificates, and replicas that cannot be dropped.
 
 use cluster::Cluster;
 use cluster::environment::WallClock;
@@ -20,6 +20,8 @@ pub fn all(clock: &WallClock, cluster: &Cluster, store: &Store) -> Vec<(&'static
         ("expiry_held", Vec::from_iter(held_expiry(clock, cluster))),
         ("files_damaged", damage(store)),
         ("replica_kept", kept.collect()),
+        ("founders_missing", Vec::from_iter(cluster.missing_founders())),
+        ("certificate_mismatch", cluster.certificate_mismatches()),
     ];
     all.into_iter().flat_map(|(code, details)| details.into_iter().map(move |detail| (code, detail))).collect()
 }

@@ -168,8 +168,17 @@ impl WarningSource for Warnings {
         let near =
             near.map(|near| warning(near.limit.code(), near.detail, name.clone().filter(|_| near.key.is_none())));
         let routes = lock(&self.route_overflow).clone().map(|detail| warning("routes_overflowed", detail, None));
+        // A single node is replaced from a backup, which needs no snapshot.
+        let replacement = self.disk.replacement_warning().filter(|_| self.cluster.status().nodes.len() > 1);
         let faults = faults::all(&self.clock, &self.cluster, &self.store).into_iter();
-        faults.map(|(code, detail)| warning(code, detail, name.clone())).chain(near).chain(routes).collect()
+        let faults = faults.chain(replacement.map(|detail| ("no_room_to_replace", detail)));
+        let catch_ups = self.cluster.catch_ups().into_iter().map(|detail| warning("replica_catching_up", detail, None));
+        faults
+            .map(|(code, detail)| warning(code, detail, name.clone()))
+            .chain(near)
+            .chain(routes)
+            .chain(catch_ups)
+            .collect()
     }
 
     async fn all(&self) -> Vec<NodeWarning> {

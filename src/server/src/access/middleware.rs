@@ -26,7 +26,8 @@ impl Gate for KeyGate {
         let secret = shown.and_then(|shown| presented_secret(shown.as_bytes())).map(|secret| SecretHash::of(&secret));
         // Probes of Kubernetes and load balancers have neither a key nor a client certificate. They are not counted as clients that
         // still need a key or TLS.
-        let is_probe = secret.is_none() && need == Requirement::AnyKey && request.uri().path() == "/readyz";
+        let is_probe =
+            secret.is_none() && need == Requirement::AnyKey && matches!(request.uri().path(), "/readyz" | "/startupz");
         if is_probe {
             if let Err(starting) = self.table() {
                 return ready(starting.into_response()).boxed();

@@ -55,7 +55,7 @@ impl Requirement {
             }
             (&Method::GET | &Method::HEAD, "/v1/events") => Requirement::ForItsApps(Right::Read),
             (&Method::GET | &Method::HEAD, "/healthz") => Requirement::Nothing,
-            (&Method::GET | &Method::HEAD, "/" | "/readyz" | "/openapi.json") => Requirement::AnyKey,
+            (&Method::GET | &Method::HEAD, "/" | "/readyz" | "/startupz" | "/openapi.json") => Requirement::AnyKey,
             (
                 &Method::GET | &Method::HEAD,
                 "/metrics"

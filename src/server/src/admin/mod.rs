@@ -24,6 +24,7 @@ pub use routes::erase::command_endpoints;
 pub use routes::otlp::{OtlpAdmin, otlp_endpoints};
 pub use routes::sources::source_endpoints;
 pub use routes::starting::Starting;
+pub use routes::startup::startup_endpoints;
 pub use routes::templates::{TemplateStore, template_endpoints};
 pub use settings::{MinuteChange, SettingsEdit, SettingsStore, SettingsView};
 pub use source::{Progress, Source};

@@ -154,7 +154,7 @@ pub struct OtlpOnly(pub Arc<dyn Gate>);
 impl Gate for OtlpOnly {
     fn pass(&self, request: Request<Body>, peer: &Peer, routes: &Routes) -> BoxFuture<'static, Response<Body>> {
         let path = request.uri().path();
-        if Signal::of_path(path).is_some() || matches!(path, "/healthz" | "/readyz") {
+        if Signal::of_path(path).is_some() || matches!(path, "/healthz" | "/readyz" | "/startupz") {
             return self.0.pass(request, peer, routes);
         }
         let detail = "this port serves only OTLP: send spans to /v1/traces, and other requests to the node's HTTP port";

@@ -15,12 +15,15 @@ pub struct Needs {
     pub segment: u64,
     /// For a copy of sled.
     pub rows: u64,
+    /// The approximate size of the largest replica, and so of its snapshot.
+    pub replica: u64,
 }
 
 /// Estimates what the store needs now. Blocks.
 pub fn needs(store: &Store) -> io::Result<Needs> {
     let mut needs = Needs { rows: copy_bytes(&store.shared)?, ..Needs::default() };
-    for state in store.partitions() {
+    let states = store.partitions();
+    for state in &states {
         let buckets = {
             let inner = state.shared.lock();
             // Rows are written to the redo file and to sled, and events are stored by minute and by hour.
@@ -30,6 +33,9 @@ pub fn needs(store: &Store) -> io::Result<Needs> {
         let largest = buckets.values().flatten().map(|listed| listed.segment.bytes()).max();
         // A merge begins only with twice the size of its input free.
         needs.segment = needs.segment.max(2 * largest.unwrap_or(0));
+        let segments: u64 = buckets.values().flatten().map(|listed| listed.segment.bytes()).sum();
+        let events = crate::events::usage(state).map_or(0, |usage| usage.bytes);
+        needs.replica = needs.replica.max(segments + events + needs.rows / states.len() as u64);
     }
     Ok(needs)
 }

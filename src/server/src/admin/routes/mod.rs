@@ -13,6 +13,7 @@ mod replication;
 mod settings;
 pub mod sources;
 pub mod starting;
+pub mod startup;
 mod state;
 pub mod templates;
 
@@ -115,7 +116,11 @@ async fn health() -> Json<StateResponse> {
     (status = 503, description = "`not_ready`, with the reason", body = Problem, content_type = "application/problem+json")
 ))]
 async fn readiness(State(admin): State<Admin>) -> Result<Json<StateResponse>, Problem> {
-    match admin.source.ready() {
+    probe_response(admin.source.ready())
+}
+
+fn probe_response(result: Result<(), String>) -> Result<Json<StateResponse>, Problem> {
+    match result {
         Ok(()) => Ok(Json(StateResponse { status: "ready" })),
         Err(reason) => Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", reason).retry_after(RETRY_AFTER)),
     }
