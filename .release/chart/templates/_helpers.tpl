@@ -1,0 +1,66 @@
+{{/* The selector of a StatefulSet cannot change, so another label would break existing installations. */}}
+{{- define "hourmark.labels" -}}
+{app.kubernetes.io/name: {{ .Release.Name }}}
+{{- end }}
+
+{{/* Is empty without TLS. */}}
+{{- define "hourmark.hasTls" -}}
+{{ if or .Values.tls.secret .Values.tls.certManager }}true{{ end }}
+{{- end }}
+
+{{- define "hourmark.scheme" -}}
+{{ if include "hourmark.hasTls" . }}https{{ else }}http{{ end }}
+{{- end }}
+
+{{/* The Secret and the entry that have the CA's certificate. */}}
+{{- define "hourmark.caSecret" -}}
+{{ .Values.tls.secret | default (printf "%s-0-tls" .Release.Name) }}
+{{- end }}
+{{- define "hourmark.caEntry" -}}
+{{ if .Values.tls.secret }}ca.pem{{ else }}ca.crt{{ end }}
+{{- end }}
+
+{{/* Formats the value of a setting. Without toJson, a large number would get an exponent. */}}
+{{- define "hourmark.setting" -}}
+{{ if kindIs "slice" . }}{{ join "," . }}{{ else if kindIs "string" . }}{{ . }}{{ else }}{{ toJson . }}{{ end }}
+{{- end }}
+
+{{/* The variables with which the command line trusts the nodes and authenticates. */}}
+{{- define "hourmark.clientEnvironment" -}}
+{{- if include "hourmark.hasTls" . }}
+- {name: HOURMARK_CA, value: /tls/ca.pem}
+{{- end }}
+{{- with .Values.adminKeySecret }}
+- name: HOURMARK_KEY
+  valueFrom: {secretKeyRef: {name: {{ quote . }}, key: key}}
+{{- end }}
+{{- end }}
+
+{{/* The fields that the pods of nodes and of backups share. */}}
+{{- define "hourmark.pod" -}}
+automountServiceAccountToken: false
+# Service links would add HOURMARK_* environment variables, which the node reads as settings.
+enableServiceLinks: false
+securityContext:
+  runAsNonRoot: true
+  {{- /* OpenShift assigns the user and the group, and rejects other ones. */}}
+  {{- if not (.Capabilities.APIVersions.Has "security.openshift.io/v1") }}
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  {{- end }}
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+{{- range $field, $value := pick .Values "imagePullSecrets" "nodeSelector" "tolerations" }}
+{{- if $value }}
+{{ $field }}: {{ toJson $value }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "hourmark.containerSecurity" -}}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+{{- end }}

@@ -1,0 +1,64 @@
+{{- if .Values.backup.target }}
+{{- $backup := .Values.backup }}
+{{- $hasTls := include "hourmark.hasTls" . -}}
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: {{ .Release.Name }}-backup
+  labels: {{ include "hourmark.labels" . }}
+spec:
+  schedule: {{ quote $backup.schedule }}
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      backoffLimit: 2
+      template:
+        metadata:
+          # The Services and the disruption budget must not select these pods.
+          labels: {app.kubernetes.io/name: {{ .Release.Name }}-backup}
+        spec:
+          {{- include "hourmark.pod" . | nindent 10 }}
+          restartPolicy: Never
+          {{- with $backup.serviceAccount }}
+          serviceAccountName: {{ quote . }}
+          {{- end }}
+          containers:
+            - name: backup
+              image: {{ .Values.image }}
+              args:
+                - backup
+                - {{ quote $backup.target }}
+                - --keep={{ $backup.keep }}
+                {{- if $backup.serviceAccount }}
+                - --instance-credentials
+                {{- end }}
+              env:
+                - name: HOURMARK_SERVER
+                  value: {{ include "hourmark.scheme" . }}://{{ .Release.Name }}:3600
+                {{- with include "hourmark.clientEnvironment" . }}{{ trim . | nindent 16 }}{{ end }}
+              {{- with $backup.secret }}
+              envFrom: [{secretRef: {name: {{ quote . }}}}]
+              {{- end }}
+              resources:
+                requests: {cpu: 100m, memory: 256Mi}
+                limits: {memory: {{ mul .Values.memoryMaxMiB 4 }}Mi}
+              {{- include "hourmark.containerSecurity" . | nindent 14 }}
+              volumeMounts:
+                {{- if $hasTls }}
+                - {name: tls, mountPath: /tls, readOnly: true}
+                {{- end }}
+                {{- if $backup.secret }}
+                - {name: bucket, mountPath: /bucket, readOnly: true}
+                {{- end }}
+          volumes:
+            {{- if $hasTls }}
+            - name: tls
+              secret:
+                secretName: {{ include "hourmark.caSecret" . | quote }}
+                items: [{key: {{ include "hourmark.caEntry" . }}, path: ca.pem}]
+            {{- end }}
+            {{- with $backup.secret }}
+            - name: bucket
+              secret: {secretName: {{ quote . }}}
+            {{- end }}
+{{- end }}

@@ -1,0 +1,20 @@
+{{- if .Values.networkPolicy -}}
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ .Release.Name }}
+  labels: {{ include "hourmark.labels" . }}
+spec:
+  podSelector: {matchLabels: {{ include "hourmark.labels" . }}}
+  policyTypes: [Ingress]
+  ingress:
+    - from: [{podSelector: {matchLabels: {{ include "hourmark.labels" . }}}}]
+      ports: [{port: 3601}]
+    - ports:
+        - port: 3600
+        - port: 4317
+        - port: 4318
+        {{- with .Values.settings.kafka_addr }}
+        - port: {{ splitList ":" . | last }}
+        {{- end }}
+{{- end }}

@@ -1,0 +1,61 @@
+# docs/operations/kubernetes.md has examples. All objects are named after the release.
+
+# Build the image from the Containerfile, and push it to your registry.
+image: hourmark:VERSION
+imagePullSecrets: []
+
+# The number of nodes: 1 for a trial, or at least 3. Each node needs its own machine.
+replicas: 3
+
+# The CPU request of each node.
+cpu: 500m
+# The setting memory_max of each node. A pod requests twice this amount, and its limit is four times this amount.
+memoryMaxMiB: 512
+
+storage:
+  size: 20Gi
+  # If this is empty, the default storage class is used.
+  className: ""
+
+# Settings of the nodes, with the names of the configuration file. A change restarts the pods one at a time.
+settings:
+  # Enough for 36 nodes. An existing cluster keeps its number of partitions.
+  partitions: 12
+
+# Whether a pod waits for room in the zone that has the fewest pods. Otherwise Kubernetes only prefers that zone.
+requireZones: false
+nodeSelector: {}
+tolerations: []
+podAnnotations: {}
+clusterDomain: cluster.local
+
+# A Secret whose entry `key` is an admin key. Setting it enables authentication.
+adminKeySecret: ""
+
+# Either value enables TLS for clients and between nodes.
+tls:
+  # A Secret with ca.pem, and with POD.pem and POD.key for each pod, as `hourmark certs` writes them.
+  secret: ""
+  # Whether cert-manager creates a CA and a certificate for each pod.
+  certManager: false
+
+# Whether a NetworkPolicy opens the cluster port only to the nodes, and the ports for clients to everyone.
+networkPolicy: false
+
+monitoring:
+  # Whether to create a PodMonitor and the alert rules for the Prometheus Operator.
+  enabled: false
+  # The labels by which your Prometheus selects both objects.
+  labels: {}
+  # A Secret whose entry `key` is an API key that can read all apps. It is required with adminKeySecret.
+  keySecret: ""
+
+backup:
+  # A bucket, such as s3://BUCKET/PREFIX. Setting it enables backups.
+  target: ""
+  schedule: "10 * * * *"
+  keep: 48
+  # A Secret with the bucket's environment variables. Its entries are also files in /bucket.
+  secret: ""
+  # An existing service account whose cloud identity can access the bucket.
+  serviceAccount: ""
