@@ -160,7 +160,7 @@ def lifecycle(kubelet: Kubelet) -> None:
     replace_all_volumes(kubelet)
     wait_until("the cluster is healthy without a manual step", lambda: is_healthy(kubelet))
 
-    shrink(kubelet)
+    shrink(kubelet, witness)
     back_up(kubelet)
     witness.finish(partitions=12)
     for app in range(HISTORY_APPS):
@@ -194,11 +194,13 @@ def replace_volume(kubelet: Kubelet, name: str) -> None:
     kubectl("uncordon", machine)
 
 
-def shrink(kubelet: Kubelet) -> None:
+def shrink(kubelet: Kubelet, witness: Witness) -> None:
     step("shrinking to five pods")
-    kubelet.pod("hourmark-0").execute("drain", "hourmark-5")
+    # The name is ambiguous until the cluster has removed the node of the previous volume.
+    node = str(max(node["id"] for node in witness.ask("/v1/cluster")[1]["nodes"] if node["name"] == "hourmark-5"))
+    kubelet.pod("hourmark-0").execute("drain", node)
     assert_rejected("would stop hourmark-5", helm, "replicas=5")
-    kubelet.pod("hourmark-0").execute("remove", "hourmark-5")
+    kubelet.pod("hourmark-0").execute("remove", node)
     kubectl("wait", "pod/hourmark-5", "--for=jsonpath={.status.containerStatuses[0].lastState.terminated.exitCode}=5", TIMEOUT)
     assert_rejected("would stop hourmark-4", helm, "replicas=4")
     helm("replicas=5")
