@@ -294,7 +294,7 @@ impl Node {
         node == self.id() || answered().is_some_and(|at| at.elapsed() < self.config().alive_timeout)
     }
 
-    /// Returns the members that are down while a newer member runs at their address.
+    /// Returns the members that are down while another member runs at their address.
     pub fn superseded(&self) -> BTreeSet<NodeId> {
         let state = self.state();
         let running = state.members().into_iter().filter(|id| self.is_alive(*id));

@@ -16,6 +16,8 @@ class Relays:
         self.nodes = cluster.nodes
         self.slow: set[int] = set()
         self.round_trip_ms = 0
+        # The bandwidth of each connection, in each direction.
+        self.bytes_per_second: int | None = None
         for node in self.nodes:
             listener = socket.create_server(("127.0.0.1", 0))
             node.extra += ["--advertise-cluster-addr", f"127.0.0.1:{listener.getsockname()[1]}"]
@@ -55,6 +57,8 @@ class Relays:
         with contextlib.suppress(OSError):
             while data := source.recv(1 << 16):
                 in_transit.put((time.monotonic() + (self.round_trip_ms / 2000 if link & self.slow else 0), data))
+                if rate := self.bytes_per_second:
+                    time.sleep(len(data) / rate)
         in_transit.put(None)
         sender.join()
 

@@ -37,3 +37,24 @@ fn status_explains_two_nodes_with_one_name() {
         String::from_utf8_lossy(&status.stdout).contains("nodes 3 and 4 are both named n3").then_some(())
     });
 }
+
+#[test]
+fn a_disk_that_returns_takes_over_from_its_replacement() {
+    let mut cluster = three();
+    let [mount_point, volume, replacement] =
+        ["n3", "volume", "replacement"].map(|name| cluster.directory.path().join(name));
+    let node = &mut cluster.nodes[2];
+    node.signal("TERM");
+    fs::rename(&mount_point, &volume).unwrap();
+    node.launch();
+    eventually("the replacement", || node.get("/startupz").filter(|probe| probe.status == 200));
+
+    node.signal("TERM");
+    fs::rename(&mount_point, replacement).unwrap();
+    fs::rename(volume, mount_point).unwrap();
+    node.launch();
+    eventually("the old node", || node.get("/startupz").filter(|probe| probe.status == 200));
+    eventually("a healthy cluster", || {
+        crate::support::hourmark(&["status", "--check", "--server", &node.http]).status.success().then_some(())
+    });
+}

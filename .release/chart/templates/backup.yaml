@@ -12,6 +12,8 @@ spec:
   jobTemplate:
     spec:
       backoffLimit: 2
+      # No two backups run at once, so a pod that is stuck would block all later ones.
+      activeDeadlineSeconds: 86400
       template:
         metadata:
           # The Services and the disruption budget must not select these pods.

@@ -61,7 +61,7 @@ impl Cluster {
     /// This needs only a majority of each group, and no other node's probe, so nodes that start together never wait for each other.
     pub fn caught_up(&self) -> Result<(), String> {
         self.ready()?;
-        self.missing_founders().map_or(Ok(()), Err)?;
+        self.missing_founders().or_else(|| self.certificate_mismatches().pop()).map_or(Ok(()), Err)?;
         self.check_metadata()?;
 
         let state = self.node.state();
@@ -75,6 +75,11 @@ impl Cluster {
             if (placed.contains(&partition.id) || partition.voters.contains(&own)) && !partition.replicas.contains(&own)
             {
                 return Err(format!("this node's replica of partition {} has not caught up yet", partition.id));
+            }
+            // The first node of a new cluster must not get writes while it has the only copy.
+            let running = state.placement.get(&partition.id).into_iter().flatten().filter(|id| self.is_alive(**id));
+            if partition.voters == [own] && running.count() > 1 {
+                return Err(format!("partition {} has no second replica yet", partition.id));
             }
         }
         // Some replicas of a predecessor may go to other nodes than this one.

@@ -188,11 +188,11 @@ impl State {
         self.nodes.iter().filter(|(_, node)| node.standing != NodeState::Left).map(|(id, _)| *id).collect()
     }
 
-    /// Returns the older members that have the cluster address of this node.
+    /// Returns the other members that have the cluster address of this node. They can be newer, if this node's disk was away for a while.
     pub fn predecessors(&self, id: NodeId) -> Vec<NodeId> {
         let Some(own) = self.nodes.get(&id) else { return Vec::new() };
-        let older = self.nodes.range(..id).filter(|(_, old)| old.standing != NodeState::Left);
-        older.filter(|(_, old)| old.address.cluster == own.address.cluster).map(|(id, _)| *id).collect()
+        let others = self.nodes.iter().filter(|(other, old)| **other != id && old.standing != NodeState::Left);
+        others.filter(|(_, old)| old.address.cluster == own.address.cluster).map(|(id, _)| *id).collect()
     }
 
     /// The nodes that should hold partitions: the active ones, or all members if none is active.

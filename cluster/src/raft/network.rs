@@ -48,6 +48,9 @@ pub const APPENDS_IN_FLIGHT: usize = 8;
 const INSTALL_POLL_MIN: Duration = Duration::from_millis(5);
 const INSTALL_POLL_MAX: Duration = Duration::from_millis(500);
 
+/// A chunk gets the time that it takes at this rate, because several snapshots may share a narrow link, and a timeout starts one over.
+const SNAPSHOT_BYTES_PER_SECOND_MIN: u64 = 16 << 10;
+
 /// How long the news that entries are committed may wait for the next entries, which then carry it: under load that halves the
 /// messages. Only reads at the follower notice the delay.
 const COMMIT_WAIT_MAX: Duration = Duration::from_millis(5);
@@ -221,6 +224,7 @@ impl Client {
         while let SnapshotAnswer::Received = answer {
             let Some(chunk) = chunks.next().await.map_err(|error| streaming(unreachable(&error)))? else { break };
             progress.add(chunk.len());
+            let timeout = timeout + Duration::from_secs(chunk.len() as u64 / SNAPSHOT_BYTES_PER_SECOND_MIN);
             answer = self.snapshot_step(&SnapshotStep::Chunk { transfer, sequence }, vec![chunk], timeout).await?;
             sequence += 1;
         }

@@ -48,9 +48,9 @@ pub async fn fetch(client: &Client, view: &ClusterView) -> Vec<Warning> {
         .collect()
 }
 
-/// Returns whether a node is down, and has lost both its share of the partitions and its address to newer nodes.
+/// Returns whether a node is down, and has lost both its share of the partitions and its address to other nodes.
 pub fn is_replaced(view: &ClusterView, old: &NodeView) -> bool {
-    let is_successor = |new: &NodeView| new.alive && new.id > old.id && new.cluster_addr == old.cluster_addr;
+    let is_successor = |new: &NodeView| new.alive && new.cluster_addr == old.cluster_addr;
     !old.alive && old.standing != NodeState::Active && view.nodes.iter().any(is_successor)
 }
 

@@ -133,7 +133,9 @@ pub fn wanted(state: &State, group: GroupId) -> Option<Wanted> {
             let takers = state.takers();
             let survives_zone = |count: usize| 2 * state.zones.limit(&takers, count) < count;
             let needs_five = state.cluster.as_ref().is_some_and(|cluster| cluster.replication_factor >= 5);
-            let count = match metadata_voters(takers.len()) {
+            // Only one node can run at an address. Counting those that it has replaced could give dead nodes half of the votes.
+            let addresses = BTreeSet::from_iter(takers.iter().map(|id| &state.nodes[id].address.cluster));
+            let count = match metadata_voters(addresses.len()) {
                 // With zones of three, one and one node, the first would have the majority of five voters.
                 5 if !needs_five && !survives_zone(5) && survives_zone(3) => 3,
                 count => count,

@@ -64,13 +64,25 @@ fn leadership_is_balanced_among_those_who_keep_up() {
     assert_eq!(handovers(&reports, |_| true, second), [(PartitionId(5), NodeId(1), NodeId(2))]);
 }
 
+fn address(host: u64) -> NodeAddress {
+    NodeAddress { name: String::new(), http: String::new(), cluster: format!("host-{host}:3601") }
+}
+
+#[test]
+fn replacements_at_one_address_add_no_voters() {
+    let mut state = members(3, 3);
+    for entry in 10..14 {
+        state.apply(Command::AddNode { entry, node: address(2) });
+        assert_eq!(wanted(&state, GroupId::METADATA).unwrap().voters.len(), 3);
+    }
+}
+
 fn members(count: u64, replication_factor: u8) -> State {
-    let address = || NodeAddress { name: String::new(), http: String::new(), cluster: String::new() };
     let mut state = State::default();
-    let (cluster, settings, node) = (ClusterId(1), Bytes::new(), address());
+    let (cluster, settings, node) = (ClusterId(1), Bytes::new(), address(0));
     state.apply(Command::Create { cluster, settings, partitions: 2, replication_factor, node });
     for entry in 1..count {
-        state.apply(Command::AddNode { entry: entry.into(), node: address() });
+        state.apply(Command::AddNode { entry: entry.into(), node: address(entry) });
     }
     state
 }
@@ -146,17 +158,8 @@ fn the_metadata_group_has_an_odd_number_of_voters_from_three_nodes_on() {
 #[test]
 fn the_metadata_survives_a_zone_whenever_there_are_three() {
     for (zones, voters) in [("aabc", "abc"), ("aaabc", "abc"), ("aaabbc", "aabbc"), ("aaabb", "aaabb")] {
-        let mut state = State::default();
-        let node = NodeAddress { name: String::new(), http: String::new(), cluster: String::new() };
-        state.apply(Command::Create {
-            cluster: ClusterId(1),
-            settings: bytes::Bytes::default(),
-            partitions: 1,
-            replication_factor: 3,
-            node: node.clone(),
-        });
+        let mut state = members(zones.len() as u64, 3);
         for (number, zone) in (0_u64..).zip(zones.chars()) {
-            state.apply(Command::AddNode { entry: number.into(), node: node.clone() });
             state.apply(Command::SetZone { id: NodeId(number + 1), zone: Some(zone.into()) });
         }
         let wanted = wanted(&state, GroupId::METADATA).unwrap();

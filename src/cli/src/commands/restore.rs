@@ -180,7 +180,7 @@ fn next_steps(sources: &[String]) -> String {
     }
     format!(
         "these sources are stopped: {}\n\
-         1. A backup has no passwords. For a source that uses SASL, repeat its `hourmark source add`, which keeps the offsets.\n\
+         1. A backup has no passwords. For a source with credentials, repeat its `hourmark source add`, which keeps the offsets.\n\
          2. Run `hourmark source resume NAME`, and wait until `hourmark source list` shows a lag of 0.\n\
          3. Only then repeat any erasure that was made after the backup, because the sources read erased records again.",
         sources.join(", ")
