@@ -2,7 +2,8 @@
 
 use crate::environment::Stream;
 use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, RootCertStore};
 use std::io;
 use std::sync::Arc;
@@ -28,6 +29,22 @@ impl TlsClient {
         let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
         let builder = builder.with_safe_default_protocol_versions().expect("ring supports the default versions");
         Some(TlsClient(TlsConnector::from(Arc::new(builder.with_root_certificates(roots).with_no_client_auth()))))
+    }
+
+    /// Shows this certificate chain to the servers that ask for one. Both texts are PEM. The error never quotes the key.
+    pub fn with_certificate(self, chain: &str, key: &str) -> Result<TlsClient, &'static str> {
+        let chain: Vec<_> = CertificateDer::pem_slice_iter(chain.as_bytes()).flatten().collect();
+        if chain.is_empty() {
+            return Err("the client certificate is not in PEM format");
+        }
+        let key = PrivateKeyDer::from_pem_slice(key.as_bytes())
+            .map_err(|_| "the private key is missing, is not in PEM format, or is protected by a passphrase")?;
+        let mut config = ClientConfig::clone(self.0.config());
+        let own = CertifiedKey::from_der(chain, key, config.crypto_provider()).map_err(
+            |_| "the private key does not match the client certificate, or that certificate is not X.509 version 3",
+        )?;
+        config.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(own));
+        Ok(TlsClient(TlsConnector::from(Arc::new(config))))
     }
 
     /// Performs the handshake with `host`, a name or an IP address. The caller sets the deadline.

@@ -8,6 +8,8 @@ use utoipa::ToSchema;
 /// How a source would read a sample of its topic.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SourcePreview {
+    /// The layout that was detected, in words. Null until all nodes are upgraded.
+    pub layout: Option<String>,
     /// Up to five events or rejections, in words.
     pub records: Vec<String>,
     /// Counts the whole sample.

@@ -1,13 +1,13 @@
 //! The requests and responses of the routes for sources, which read Kafka topics.
 
-use hourmark_model::format::SaslMechanism;
+use hourmark_model::format::{SaslMechanism, source_fields};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 use utoipa::ToSchema;
 
 /// A request to add a source, or to replace the brokers and credentials of one.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SourceRequest {
     /// The bootstrap brokers, each as `host:port`.
@@ -27,7 +27,9 @@ pub struct SourceRequest {
     /// The login, if the brokers require one.
     pub sasl: Option<SaslRequest>,
     /// The field mapping. The names are those of the parameters of `POST /v1/events`. `since` leaves out the events before an hour.
-    /// `label.NAME` names the field of a label. The cluster sets `split_environments` from its settings.
+    /// `label.NAME` names the field of a label. The cluster sets `split_environments`, `layout` and `layout_example`.
+    /// `schema_registry` is a URL, which can have `schema_registry_user`, `schema_registry_password` and `schema_registry_ca`.
+    /// `kafka_cert` and `kafka_cert_key` are a client certificate for the brokers. Certificates are PEM. No response has these credentials.
     #[serde(default)]
     #[schema(example = json!({"app": "service", "unit": "s"}))]
     pub fields: BTreeMap<String, String>,
@@ -156,6 +158,16 @@ pub enum SourceState {
     Paused,
     /// Continuing would lose records, or count the wrong ones.
     Stopped,
+}
+
+impl fmt::Debug for SourceRequest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SourceRequest")
+            .field("brokers", &self.brokers)
+            .field("topic", &self.topic)
+            .field("fields", &source_fields::without_credentials(&self.fields))
+            .finish_non_exhaustive()
+    }
 }
 
 impl fmt::Debug for SaslRequest {

@@ -19,7 +19,7 @@ mod source;
 mod translate;
 
 pub use body_identity::first_app_id;
-pub use calls::{CALLS_DROPPED, TOO_MANY_CALLERS};
+pub use calls::{CALLS_DROPPED, TOO_MANY_CALLERS, admits_caller, has_requests};
 pub use source::{BodyHash, Content, Source, catching_panics};
 pub use translate::{Declared, Sent, Translation};
 

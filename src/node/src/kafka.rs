@@ -8,15 +8,17 @@ use cluster::environment::{Environment, Listener, lock};
 use cluster::tls::Tls;
 use hourmark_api::ProducerRecords;
 use hourmark_config::NodeConfig;
-use hourmark_ingest::Intake;
+use hourmark_ingest::{EventLog, Intake};
 use hourmark_kafka::bad_records::BadRecords;
 use hourmark_kafka::broker::{Context, Warnings};
-use hourmark_kafka::values::Mapper;
+use hourmark_kafka::consumer::Writer;
+use hourmark_kafka::values::{Mapper, SpanRules};
 use hourmark_metrics::Metrics;
 use hourmark_model::format::RecordCounts;
 use hourmark_server::access::KeyGate;
 use hourmark_server::http::Endpoints;
 use hourmark_server::kafka::{Server, record_endpoints};
+use hourmark_sources::HttpRegistry;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -79,7 +81,14 @@ impl Kafka {
     }
 
     /// Serves producers from now on, and tells the other nodes so.
-    pub fn serve(&mut self, cluster: &Cluster, host: &ProductHost, intake: &Intake, gate: &KeyGate) {
+    pub fn serve(
+        &mut self,
+        cluster: &Cluster,
+        host: &ProductHost,
+        intake: &Intake,
+        gate: &KeyGate,
+        span_rules: SpanRules,
+    ) {
         let Some(bound) = self.bound.take() else { return };
         tracing::info!(address = %bound.advertised_address, "accepting Kafka producers");
         host.advertise_kafka(bound.advertised_address.clone());
@@ -88,7 +97,7 @@ impl Kafka {
             intake: intake.clone(),
             gate: Arc::new(gate.clone()),
             directory: Brokers::start(&self.environment, cluster, &bound.advertised_address),
-            mapper: Arc::new(bound.mapper),
+            mapper: Arc::new(bound.mapper.with_spans(span_rules)),
             topics: bound.topics,
             partitions: bound.partitions,
             bad_records: self.bad_records.clone(),
@@ -98,6 +107,13 @@ impl Kafka {
             warnings: Warnings::default(),
         };
         self.server = Some(Server::start(bound.listener, bound.tls, bound.open_files_max, context));
+    }
+
+    /// Returns the write path of sources. `intake` must append to `log`.
+    pub fn writer(&self, intake: &Intake, log: Arc<dyn EventLog>, span_rules: SpanRules) -> Writer {
+        let registry = Arc::new(HttpRegistry(self.environment.clone()));
+        let metrics = self.metrics.kafka_records.clone();
+        Writer::new(&self.environment, intake.clone(), log, self.bad_records.clone(), metrics, span_rules, registry)
     }
 
     /// Returns the route that reports the mapping and the counts of records.

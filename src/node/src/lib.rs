@@ -62,8 +62,7 @@ use hourmark_auth::KnownApps;
 use hourmark_backup::cluster::Source;
 use hourmark_config::{Config, NodeConfig};
 use hourmark_incidents::Incidents;
-use hourmark_ingest::{EventLog, Intake, intake};
-use hourmark_kafka::consumer::Writer;
+use hourmark_ingest::{EventLog, intake};
 use hourmark_limits::Workers;
 use hourmark_metrics::{Metrics, Resource};
 use hourmark_model::format::ProducerCapacity;
@@ -286,7 +285,14 @@ impl Node {
             query: query.clone(),
         });
         let log = append(ClusterAppend::new(environment, &cluster, &current, apps.clone()), environment);
-        let (intake, writer) = start_writes(config, environment, log, &metrics, &kafka);
+        let intake = intake::start(
+            environment,
+            log.clone(),
+            ingest_settings(config),
+            metrics.ingest.clone(),
+            metrics.overload.clone(),
+        );
+        let writer = kafka.writer(&intake, log, otlp.span_rules());
         let (supervisor, [sources, corrections]) =
             hourmark_sources::start(environment, &cluster, &store, writer, &metrics.board);
         host.serve_sources(supervisor);
@@ -311,7 +317,7 @@ impl Node {
 
         // Clients are let in last, when the gate knows the cluster's keys and every part runs.
         gate.enter(&cluster);
-        kafka.serve(&cluster, &host, &intake, &gate);
+        kafka.serve(&cluster, &host, &intake, &gate, otlp.span_rules());
         server.switch(http::assemble([
             hourmark_server::ingest::endpoints(intake),
             exports,
@@ -363,21 +369,6 @@ async fn join(
     let store = store.map_err(|error| Error::Failed(format!("cannot open the store: {error}")))?;
     feature_level::wait(&cluster).await;
     Ok((cluster, settings, store))
-}
-
-/// Returns the write path of requests, and that of Kafka sources.
-fn start_writes(
-    config: &Config,
-    environment: &Environment,
-    log: Arc<dyn EventLog>,
-    metrics: &Metrics,
-    kafka: &Kafka,
-) -> (Intake, Writer) {
-    let settings = ingest_settings(config);
-    let intake = intake::start(environment, log.clone(), settings, metrics.ingest.clone(), metrics.overload.clone());
-    let writer =
-        Writer::new(environment, intake.clone(), log, kafka.bad_records.clone(), metrics.kafka_records.clone());
-    (intake, writer)
 }
 
 /// Starts to serve queries: those of other nodes through the host, and those of clients through the result.

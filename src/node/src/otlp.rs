@@ -9,6 +9,7 @@ use futures::{StreamExt as _, stream};
 use hourmark_api::{MetricsOnlyResponse, OtlpChange, OtlpResponse};
 use hourmark_auth::{KnownApps, RequestQuota};
 use hourmark_config::OtlpConfig;
+use hourmark_kafka::values::SpanRules;
 use hourmark_model::format::{LEVEL_0_3, LEVEL_0_4};
 use hourmark_query::Query;
 use hourmark_server::admin::OtlpAdmin;
@@ -49,6 +50,14 @@ pub fn rules(config: &OtlpConfig) -> Result<Rules, String> {
         weights: config.weights.then_some(true),
         ..Rules::default()
     })
+}
+
+impl Otlp {
+    /// Returns the rules for the spans in Kafka records.
+    pub fn span_rules(self: &Arc<Otlp>) -> SpanRules {
+        let otlp = self.clone();
+        Arc::new(move || otlp.rules())
+    }
 }
 
 impl Host for Otlp {

@@ -30,19 +30,25 @@ pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
 /// A POST if it has `json`, and otherwise a GET.
 #[derive(Default)]
 pub struct Request {
+    /// Further headers.
     pub headers: Vec<(&'static str, String)>,
+    /// The body.
     pub json: Option<String>,
 }
 
+/// The client. Cheap to clone.
 #[derive(Clone)]
 pub struct Client {
     environment: Environment,
     /// Loaded on first use, because most nodes never need it.
     tls: Arc<OnceCell<TlsClient>>,
+    /// The trusted certificates in PEM; `None` for those of the system.
+    ca: Option<String>,
+    body_limits: (usize, Duration),
 }
 
 impl Request {
-    pub fn post(json: Value) -> Request {
+    pub(crate) fn post(json: Value) -> Request {
         Request { headers: Vec::new(), json: Some(json.to_string()) }
     }
 
@@ -68,8 +74,23 @@ impl Request {
 }
 
 impl Client {
-    pub fn new(environment: &Environment) -> Client {
-        Client { environment: environment.clone(), tls: Arc::default() }
+    pub(crate) fn new(environment: &Environment) -> Client {
+        Client::with_limits(environment, None, BODY_BYTES_MAX, BODY_TIMEOUT)
+    }
+
+    /// Creates a client that trusts `ca`, or else the system's CAs. A body that exceeds either limit is returned as empty.
+    pub fn with_limits(
+        environment: &Environment,
+        ca: Option<String>,
+        body_bytes_max: usize,
+        body_timeout: Duration,
+    ) -> Client {
+        Client {
+            environment: environment.clone(),
+            tls: Arc::default(),
+            ca,
+            body_limits: (body_bytes_max, body_timeout),
+        }
     }
 
     /// `url` must come from [`address::parse`]. `limit` is the time from the DNS lookup to the response.
@@ -87,7 +108,7 @@ impl Client {
             let tls = self.tls.get_or_try_init(|| self.load_tls()).await?;
             stream = tls.connect(host, stream).await.map_err(|error| explain_tls(&error.to_string()))?;
         }
-        exchange(stream, request).await.map_err(|error| format!("the request failed: {error}"))
+        exchange(stream, request, self.body_limits).await.map_err(|error| format!("the request failed: {error}"))
     }
 
     /// Connects to a checked address instead of the name, because a second lookup could return another address.
@@ -110,7 +131,8 @@ impl Client {
     }
 
     async fn load_tls(&self) -> Result<TlsClient, String> {
-        let loaded = self.environment.tasks.blocking(|| TlsClient::load(None)).await;
+        let ca = self.ca.clone();
+        let loaded = self.environment.tasks.blocking(move || TlsClient::load(ca.as_deref())).await;
         loaded.ok_or_else(|| "the node has no CA certificates; install ca-certificates or set SSL_CERT_FILE".to_owned())
     }
 }
@@ -129,13 +151,17 @@ pub fn explain_tls(error: &str) -> String {
 }
 
 /// Drives the connection in the same future as the request, so that dropping the future closes the connection.
-async fn exchange(stream: Box<dyn Stream>, request: hyper::Request<String>) -> hyper::Result<Response<Bytes>> {
+async fn exchange(
+    stream: Box<dyn Stream>,
+    request: hyper::Request<String>,
+    (bytes_max, time_max): (usize, Duration),
+) -> hyper::Result<Response<Bytes>> {
     let (mut sender, connection) = http1::handshake::<_, String>(TokioIo::new(stream)).await?;
     let mut pending = std::pin::pin!(async {
         let is_get = request.method() == Method::GET;
         let (head, body) = sender.send_request(request).await?.into_parts();
         let mut bytes = Bytes::new();
-        if is_get && let Ok(Ok(body)) = timeout(BODY_TIMEOUT, Limited::new(body, BODY_BYTES_MAX).collect()).await {
+        if is_get && let Ok(Ok(body)) = timeout(time_max, Limited::new(body, bytes_max).collect()).await {
             bytes = body.to_bytes();
         }
         Ok(Response::from_parts(head, bytes))

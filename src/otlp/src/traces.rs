@@ -36,12 +36,40 @@ pub fn read_traces(body: &[u8], encoding: Encoding, rules: &Rules, sink: &mut Si
     read_with_remarks(body, encoding, rules, sink).map(|remarks| remarks.ignored)
 }
 
+/// Like [`read_traces`] for several bodies, each with one record number for all its spans. A malformed body is rejected as a whole.
+pub fn read_exports<'b>(bodies: impl Iterator<Item = (u64, &'b [u8], Encoding)>, rules: &Rules, sink: &mut Sink<'_>) {
+    let mut all_calls = Vec::new();
+    for (record, bytes, encoding) in bodies {
+        match read_requests(bytes, encoding, rules, |_| record, sink) {
+            Ok((_, calls, apps_with_requests)) => all_calls.push((calls, apps_with_requests)),
+            Err(_) => sink.reject(record, Reason::InvalidRow, ""),
+        }
+    }
+    // A sink must get all requests before the first call.
+    for (calls, apps_with_requests) in all_calls {
+        calls.push_to(sink, &apps_with_requests);
+    }
+}
+
 pub fn read_with_remarks(
     body: &[u8],
     encoding: Encoding,
     rules: &Rules,
     sink: &mut Sink<'_>,
 ) -> Result<Remarks, Malformed> {
+    let (remarks, calls, apps_with_requests) = read_requests(body, encoding, rules, |span| span, sink)?;
+    calls.push_to(sink, &apps_with_requests);
+    Ok(remarks)
+}
+
+/// Pushes the requests, and also returns the calls and the apps that have requests. `record_of` maps the number of a span to its record.
+fn read_requests<'r>(
+    body: &[u8],
+    encoding: Encoding,
+    rules: &'r Rules,
+    record_of: impl Fn(u64) -> u64,
+    sink: &mut Sink<'_>,
+) -> Result<(Remarks, Calls<'r>, BTreeSet<String>), Malformed> {
     let body = Body { bytes: body, encoding, rules };
     let mut mapper = Mapper {
         rules,
@@ -52,12 +80,13 @@ pub fn read_with_remarks(
         route_name: String::new(),
     };
     let mut apps_with_requests = BTreeSet::new();
-    let mut record = 0;
+    let mut spans = 0;
     let mut remarks = Remarks::default();
     let mut calls = Calls::new(rules, encoding);
     let detail = if sink.keeps_calls() { Detail::Calls } else { Detail::Requests };
     body.for_each_span(detail, &mut |resource, span| {
-        record += 1;
+        spans += 1;
+        let record = record_of(spans);
         if resource.is_first_span() && remarks.apps_without_requests.len() < SERVICES_MAX {
             remarks.apps_without_requests.extend(resource.named_app(rules));
         }
@@ -81,9 +110,8 @@ pub fn read_with_remarks(
             Err(reason) => sink.reject(record, reason, &resource.app),
         }
     })?;
-    calls.push_to(sink, &apps_with_requests);
     remarks.apps_without_requests.retain(|app| !apps_with_requests.contains(app));
-    Ok(Remarks { spans: record, ..remarks })
+    Ok((Remarks { spans, ..remarks }, calls, apps_with_requests))
 }
 
 struct Mapper<'r> {
@@ -102,6 +130,7 @@ enum Mapped {
 }
 
 impl Mapper<'_> {
+    #[inline(always)]
     fn push(
         &mut self,
         record: u64,

@@ -180,6 +180,11 @@ impl Layout {
         self.census().map(|census| &census.repeating) == other.census().map(|census| &census.repeating)
     }
 
+    /// Returns a text that is equal for two layouts of this process if they read their main kind of line alike.
+    pub(crate) fn fingerprint(&self) -> String {
+        format!("{:?}", self.reader.as_ref().map(|reader| (&reader.wrapper, &reader.main, reader.kinds.is_some())))
+    }
+
     /// Returns whether the lines so far suggest that another kind of line would be a better basis.
     pub(crate) fn is_doubtful(&self) -> bool {
         self.reader.as_ref().is_some_and(|reader| reader.kinds.as_ref().is_some_and(|kinds| kinds.doubts(&reader.main)))

@@ -27,6 +27,7 @@ mod charset;
 mod columns;
 mod detect;
 mod doubts;
+pub mod example;
 mod executor;
 mod expired;
 mod formats;

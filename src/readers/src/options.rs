@@ -25,6 +25,12 @@ pub struct Options {
     pub route: Option<String>,
     /// The field that has the status.
     pub status: Option<String>,
+    /// The field that has the method.
+    pub method: Option<String>,
+    /// The field that is true, or has a message, if a request has failed.
+    pub error: Option<String>,
+    /// The field that is false if a request has failed.
+    pub success: Option<String>,
     /// The routes whose requests are left out.
     pub exclude: Vec<RoutePattern>,
     /// The condition that a record must meet to be read.
@@ -61,9 +67,18 @@ impl Options {
     /// Whether no option is given.
     pub fn is_empty(&self) -> bool {
         self.mapping.is_empty()
-            && [&self.log_format, &self.route, &self.status, &self.trace_id, &self.error_message]
-                .iter()
-                .all(|text| text.is_none())
+            && [
+                &self.log_format,
+                &self.route,
+                &self.status,
+                &self.method,
+                &self.error,
+                &self.success,
+                &self.trace_id,
+                &self.error_message,
+            ]
+            .iter()
+            .all(|text| text.is_none())
             && self.start.is_none()
             && self.exclude.is_empty()
             && self.filter.is_none()

@@ -34,6 +34,15 @@ pub struct Fields {
     /// Field with the status
     #[arg(long, value_name = "FIELD")]
     status_field: Option<String>,
+    /// Field with the method
+    #[arg(long, value_name = "FIELD")]
+    method_field: Option<String>,
+    /// Field that is true, or has a message, if a request has failed
+    #[arg(long, value_name = "FIELD")]
+    error_field: Option<String>,
+    /// Field that is false if a request has failed
+    #[arg(long, value_name = "FIELD")]
+    success_field: Option<String>,
     /// Field with the trace ID
     #[arg(long, value_name = "FIELD")]
     trace_id_field: Option<String>,
@@ -114,6 +123,9 @@ impl Fields {
         options.error_statuses = self.error_status.clone().unwrap_or_default();
         options.route.clone_from(&self.route_field);
         options.status.clone_from(&self.status_field);
+        options.method.clone_from(&self.method_field);
+        options.error.clone_from(&self.error_field);
+        options.success.clone_from(&self.success_field);
         options.trace_id.clone_from(&self.trace_id_field);
         options.error_message.clone_from(&self.error_message_field);
         options.exclude.clone_from(&self.exclude);
@@ -190,6 +202,9 @@ impl Fields {
             ("decimal", self.decimal.map(|mark| mark.to_string())),
             ("route-field", self.route_field.clone()),
             ("status-field", self.status_field.clone()),
+            ("method-field", self.method_field.clone()),
+            ("error-field", self.error_field.clone()),
+            ("success-field", self.success_field.clone()),
             ("trace-id-field", self.trace_id_field.clone()),
             ("error-message-field", self.error_message_field.clone()),
             ("log-format", self.log_format.clone()),

@@ -5,8 +5,10 @@
 mod definitions;
 mod manager;
 mod messages;
+mod registry;
 mod supervisor;
 
+pub use registry::HttpRegistry;
 pub use supervisor::Supervisor;
 
 use cluster::Cluster;

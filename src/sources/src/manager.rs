@@ -3,7 +3,7 @@
 mod corrections;
 
 use super::definitions::Definitions;
-use super::messages;
+use super::{messages, registry};
 use async_trait::async_trait;
 use cluster::Secret;
 use futures::future::join_all;
@@ -11,9 +11,10 @@ use hourmark_api::{
     SaslRequest, SourceChange, SourcePartition, SourceRequest, SourceResponse, SourceStart, SourceState, SourceStatus,
 };
 use hourmark_kafka::consumer::{self, HOW_TO_REPLACE, Position, Topic, Writer};
+use hourmark_model::format::source_fields::{self, CLIENT_CERTIFICATE, CONNECTION, DETECTED, REGISTRY};
 use hourmark_model::format::{
-    Brokers, LEVEL_0_3, LEVEL_FENCES, LEVEL_KAFKA, LEVEL_LABELS, Origin, Sasl, SourceDefinition, SourceDefinitions,
-    SourceFence, SourceId, SourceMode, TopicOffsets,
+    Brokers, LEVEL_0_3, LEVEL_0_5, LEVEL_FENCES, LEVEL_KAFKA, LEVEL_LABELS, Origin, Sasl, SourceDefinition,
+    SourceDefinitions, SourceFence, SourceId, SourceMode, TopicOffsets,
 };
 use hourmark_server::admin::{SourceAction, SourceError, SourceManager};
 use std::collections::BTreeMap;
@@ -119,16 +120,24 @@ impl Manager {
 
     /// Checks a request against the brokers, and returns the definition of a new source.
     async fn define(&self, request: SourceRequest) -> Result<SourceDefinition, SourceError> {
+        let (fields, _) = self.detect(&request).await?;
+        self.define_with(request, fields).await
+    }
+
+    /// Like [`Manager::define`], with the result of [`Manager::detect`].
+    async fn define_with(
+        &self,
+        request: SourceRequest,
+        fields: BTreeMap<String, String>,
+    ) -> Result<SourceDefinition, SourceError> {
         let (brokers, position) = (brokers_of(&request), position_of(&request));
-        let SourceRequest { topic, fields, exclude, .. } = request;
-        let fields = self.with_naming(&fields);
-        consumer::mapper(&fields, &exclude).map_err(SourceError::InvalidFields)?;
+        let SourceRequest { topic, exclude, .. } = request;
         let level = self.definitions.cluster.feature_level();
         if level < fields.keys().map(|name| level_of_field(name)).fold(LEVEL_KAFKA, u16::max) {
             return Err(SourceError::FeatureLevel);
         }
         let (kafka_cluster, start) = look_up(async {
-            let mut topic = Topic::open(&self.definitions.environment, &brokers, &topic).await?;
+            let mut topic = Topic::open(&self.definitions.environment, &brokers, &fields, &topic).await?;
             let start = if level < LEVEL_FENCES {
                 topic.offsets(position).await?
             } else {
@@ -151,9 +160,43 @@ impl Manager {
         })
     }
 
+    /// Returns the fields of a request with the layout of its topic, and any warning about that layout.
+    async fn detect(&self, request: &SourceRequest) -> Result<(BTreeMap<String, String>, Option<String>), SourceError> {
+        let mut fields = self.with_naming(&request.fields);
+        fields.retain(|key, _| !DETECTED.contains(&key.as_str()));
+        let checked =
+            consumer::check_fields(&self.writer, &fields, &request.exclude).and_then(|()| registry::check(&fields));
+        checked.map_err(SourceError::InvalidFields)?;
+        // One file often has both the certificate and its key, which would then reach the backups.
+        if let Some(chain) = fields.get_mut(CLIENT_CERTIFICATE) {
+            *chain = certificates_in(chain);
+        }
+        let mut warning = Some("layouts are detected only once all nodes are upgraded".to_owned());
+        if self.definitions.cluster.feature_level() >= LEVEL_0_5 {
+            let detection = look_up(async {
+                let topic = self.open_requested(request).await?;
+                consumer::detect(&self.writer, topic, &fields, &request.exclude, position_of(request)).await
+            });
+            let detection = detection.await?;
+            detection.store_in(&mut fields);
+            warning = detection.warning;
+        }
+        match consumer::mapper(&self.writer, &fields, &request.exclude) {
+            Ok(_) => Ok((fields, warning)),
+            Err(why) => {
+                Err(SourceError::InvalidFields(warning.iter().fold(why, |why, warning| format!("{why}; {warning}"))))
+            }
+        }
+    }
+
+    async fn open_requested(&self, request: &SourceRequest) -> Result<Topic, String> {
+        Topic::open(&self.definitions.environment, &brokers_of(request), &request.fields, &request.topic).await
+    }
+
     /// Returns a field mapping that names apps as the cluster's setting says now.
     fn with_naming(&self, fields: &BTreeMap<String, String>) -> BTreeMap<String, String> {
-        let mut fields = without_naming(fields);
+        let mut fields = fields.clone();
+        fields.remove(SourceDefinition::SPLIT_ENVIRONMENTS);
         if self.writer.splits_environments() {
             fields.insert(SourceDefinition::SPLIT_ENVIRONMENTS.to_owned(), true.to_string());
         }
@@ -162,7 +205,7 @@ impl Manager {
 
     /// Opens the topic of a source, unless its brokers now belong to another cluster.
     async fn open(&self, source: &SourceDefinition) -> Result<Topic, String> {
-        let topic = Topic::open(&self.definitions.environment, &source.brokers, &source.topic).await?;
+        let topic = Topic::open(&self.definitions.environment, &source.brokers, &source.fields, &source.topic).await?;
         if topic.cluster_id() != source.kafka_cluster.as_deref() {
             return Err(format!("the brokers belong to another Kafka cluster now; to read it, {HOW_TO_REPLACE}"));
         }
@@ -215,7 +258,7 @@ impl Manager {
             brokers: source.brokers.addresses,
             tls: source.brokers.tls,
             sasl: source.brokers.sasl.map(|sasl| sasl.mechanism),
-            fields: source.fields,
+            fields: source_fields::without_credentials(&source.fields),
             exclude: source.exclude,
             partitions: partitions.chain(idle).collect(),
         }
@@ -229,6 +272,8 @@ fn level_of_field(name: &str) -> u16 {
         "trace_id_field" | "error_message_field" => LEVEL_0_3,
         SourceDefinition::SPLIT_ENVIRONMENTS => LEVEL_LABELS,
         _ if name.starts_with(SourceDefinition::LABEL_PREFIX) => LEVEL_LABELS,
+        "method_field" | "error_field" | "success_field" | "log_format" => LEVEL_0_5,
+        _ if CONNECTION.contains(&name) => LEVEL_0_5,
         _ => LEVEL_KAFKA,
     }
 }
@@ -258,7 +303,18 @@ fn check_not_diverged(name: &str, source: &SourceDefinition) -> Result<(), Sourc
 
 fn brokers_of(request: &SourceRequest) -> Brokers {
     let SourceRequest { brokers: addresses, tls, ca, sasl, .. } = request.clone();
-    Brokers { addresses, tls: tls || ca.is_some(), ca, sasl: sasl.map(login) }
+    Brokers {
+        addresses,
+        tls: tls || ca.is_some() || request.fields.contains_key(CLIENT_CERTIFICATE),
+        ca,
+        sasl: sasl.map(login),
+    }
+}
+
+/// Returns only the certificates of a PEM file.
+fn certificates_in(pem: &str) -> String {
+    let bodies = pem.split("-----BEGIN CERTIFICATE-----").skip(1).filter_map(|rest| rest.split("-----").next());
+    bodies.flat_map(|body| ["-----BEGIN CERTIFICATE-----", body, "-----END CERTIFICATE-----\n"]).collect()
 }
 
 fn position_of(request: &SourceRequest) -> Position {
@@ -293,7 +349,7 @@ fn add_unless(
                  the current offsets, add --change-fields; otherwise, {HOW_TO_REPLACE}"
             )));
         }
-        existing.brokers = new.brokers.clone();
+        connect_like(existing, new);
         return Ok(SourceChange { created: existing.id == new.id });
     }
     if let Some((other, _)) = sources.0.iter().find(|(_, other)| conflicts(other, new)) {
@@ -310,21 +366,31 @@ fn add_unless(
     Ok(SourceChange { created: true })
 }
 
+/// Replaces the brokers, the registry and their credentials. Whether there is a registry stays, because that belongs to the mapping.
+fn connect_like(source: &mut SourceDefinition, new: &SourceDefinition) {
+    source.brokers = new.brokers.clone();
+    let replaces_registry = source.fields.contains_key(REGISTRY) && new.fields.contains_key(REGISTRY);
+    for key in CONNECTION.into_iter().filter(|key| replaces_registry || !key.starts_with(REGISTRY)) {
+        source.fields.remove(key);
+        source.fields.extend(new.fields.get(key).map(|value| (key.to_owned(), value.clone())));
+    }
+}
+
 fn has_same_topic(one: &SourceDefinition, other: &SourceDefinition) -> bool {
     one.kafka_cluster == other.kafka_cluster && one.topic == other.topic
 }
 
 fn has_same_events(one: &SourceDefinition, other: &SourceDefinition) -> bool {
     has_same_topic(one, other)
-        && without_naming(&one.fields) == without_naming(&other.fields)
+        && chosen_fields(one).eq(chosen_fields(other))
+        && one.fields.contains_key(REGISTRY) == other.fields.contains_key(REGISTRY)
         && one.exclude == other.exclude
 }
 
 /// Returns the part of a field mapping that the user has chosen.
-fn without_naming(fields: &BTreeMap<String, String>) -> BTreeMap<String, String> {
-    let mut fields = fields.clone();
-    fields.remove(SourceDefinition::SPLIT_ENVIRONMENTS);
-    fields
+fn chosen_fields(source: &SourceDefinition) -> impl Iterator<Item = (&String, &String)> {
+    let others = || DETECTED.into_iter().chain(CONNECTION).chain([SourceDefinition::SPLIT_ENVIRONMENTS]);
+    source.fields.iter().filter(move |(key, _)| others().all(|other| other != *key))
 }
 
 /// A start offset cannot be lowered again, so a mistyped one must not skip records that are not even written yet.
@@ -371,6 +437,25 @@ mod tests {
         assert_eq!(add(&mut sources, "shop", &source(1, "old:9092", "t")), Ok(SourceChange { created: true }));
         assert_eq!(add(&mut sources, "shop", &source(2, "new:9092", "t")), Ok(SourceChange { created: false }));
         assert_eq!(sources.0["shop"], source(1, "new:9092", "t"));
+    }
+
+    #[test]
+    fn adding_a_source_again_keeps_its_layout_and_replaces_its_credentials() {
+        let with = |layout: &str, connection: &str| {
+            let fields = DETECTED.map(|key| (key, layout)).into_iter().chain(CONNECTION.map(|key| (key, connection)));
+            SourceDefinition {
+                fields: fields.map(|(key, value)| (key.into(), value.into())).collect(),
+                ..source(1, "k:9092", "t")
+            }
+        };
+        let mut sources = SourceDefinitions::default();
+        add(&mut sources, "shop", &with("old", "old")).unwrap();
+        add(&mut sources, "shop", &with("new", "new")).unwrap();
+        assert_eq!(sources.0["shop"], with("old", "new"));
+        assert!(
+            add(&mut sources, "shop", &source(1, "k:9092", "t")).is_err(),
+            "without its registry, it would skip all records"
+        );
     }
 
     #[test]

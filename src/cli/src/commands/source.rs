@@ -15,14 +15,15 @@ use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::output::{self, Format, Output, json};
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
-use hourmark_model::format::{SaslMechanism, SourceDefinition};
+use hourmark_model::format::{SaslMechanism, SourceDefinition, source_fields};
 use hourmark_send::Fields;
 use std::path::{Path, PathBuf};
 
 /// Read Kafka topics, counting each record once
 ///
 /// A source runs inside the cluster, and moves to another node if its node fails. It reads only committed records, joins
-/// no consumer group, and changes nothing in Kafka. Record values must be JSON. These commands need an admin key.
+/// no consumer group, and changes nothing in Kafka. Values can be JSON, lines of a log, OTLP spans or Avro.
+/// These commands need an admin key.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -32,6 +33,10 @@ Examples:
   # Read only new records, which have other field names
   hourmark source add api --kafka kafka-1:9092 --topic api --from latest \\
     --app service --value duration --unit s --label version=release
+
+  # Read Avro
+  hourmark source add shop --kafka kafka-1:9092 --topic requests \\
+    --schema-registry http://registry:8081
 
   # Connect with TLS and SCRAM
   hourmark source add shop --kafka kafka-1:9093 --topic requests --kafka-tls \\
@@ -75,14 +80,13 @@ struct ConnectionFlags {
 /// A node connects to the brokers first, so all nodes must be able to reach them. To replace the brokers or the
 /// credentials of a source, add it again with the same topic and fields. It then keeps its offsets.
 ///
-/// Fields are not detected. Name each field that differs from the defaults: app_id, timestamp, response_time_ms, route,
-/// status and labels. Records that do not fit are skipped, so check the preview, and the warnings of `hourmark source list`.
+/// The layout is detected from a sample of the topic, as `hourmark report` does for a file, and is then stored.
+/// Records that do not fit are skipped, so check the preview, and the warnings of `hourmark source list`.
 #[derive(Debug, clap::Args)]
 #[command(
     mut_arg("app_field", |flag| flag.help("Field with the app name. Use a.b for a nested field")),
     mut_arg("date_order", |flag| flag.help("Order of day and month in dates such as 01/02/2026: dmy or mdy")),
     mut_arg("decimal", |flag| flag.help("Decimal separator in numbers such as 1,234: point or comma")),
-    mut_arg("log_format", |flag| flag.hide(true)),
     mut_arg("route_template", |flag| flag.hide(true)),
     mut_arg("openapi", |flag| flag.hide(true)),
     mut_arg("all_trace_ids", |flag| flag.hide(true)),
@@ -120,6 +124,12 @@ struct Add {
     /// CA certificate of the brokers. Implies --kafka-tls [default: the CAs of each node's system]
     #[arg(long, value_name = "FILE", help_heading = "Kafka security", value_hint = ValueHint::FilePath)]
     kafka_ca: Option<PathBuf>,
+    /// Client certificate for the brokers, in PEM format. Implies --kafka-tls
+    #[arg(long, value_name = "FILE", help_heading = "Kafka security", requires = "kafka_cert_key", value_hint = ValueHint::FilePath)]
+    kafka_cert: Option<PathBuf>,
+    /// Private key for --kafka-cert, in PEM format
+    #[arg(long, value_name = "FILE", help_heading = "Kafka security", requires = "kafka_cert", value_hint = ValueHint::FilePath)]
+    kafka_cert_key: Option<PathBuf>,
     /// SASL mechanism: plain, scram-sha-256 or scram-sha-512
     #[arg(
         long,
@@ -135,6 +145,18 @@ struct Add {
     /// File with the SASL password, or /dev/stdin
     #[arg(long, value_name = "FILE", help_heading = "Kafka security", requires = "sasl", value_hint = ValueHint::FilePath)]
     sasl_password_file: Option<PathBuf>,
+    /// URL of the schema registry, for Avro values with Confluent's prefix
+    #[arg(long, value_name = "URL", help_heading = "Avro", value_hint = ValueHint::Url)]
+    schema_registry: Option<String>,
+    /// User name or API key for the registry
+    #[arg(long, value_name = "NAME", help_heading = "Avro", requires_all = ["schema_registry", "schema_registry_password_file"])]
+    schema_registry_user: Option<String>,
+    /// File with the password for the registry, or /dev/stdin
+    #[arg(long, value_name = "FILE", help_heading = "Avro", requires = "schema_registry_user", value_hint = ValueHint::FilePath)]
+    schema_registry_password_file: Option<PathBuf>,
+    /// CA certificate of the registry [default: the CAs of each node's system]
+    #[arg(long, value_name = "FILE", help_heading = "Avro", requires = "schema_registry", value_hint = ValueHint::FilePath)]
+    schema_registry_ca: Option<PathBuf>,
     #[command(flatten)]
     cluster: ConnectionFlags,
     #[command(flatten)]
@@ -225,6 +247,11 @@ impl Add {
             false if self.change_fields => format!("source {name} continues at its offsets with the new fields"),
             false => format!("source {name} already exists; it keeps its offsets, and now uses these brokers"),
         });
+        // A preview would show a new detection, and not the layout that the source keeps.
+        if !change.created && !self.change_fields {
+            tell("it also keeps its layout; to detect that again, add --change-fields");
+            return Ok(());
+        }
         // The source runs, so the command must not fail any more.
         let preview = self.preview(&client, &request).await;
         tell(preview.unwrap_or_else(|failure| format!("warning: cannot preview the records: {}", failure.message)));
@@ -233,7 +260,7 @@ impl Add {
 
     async fn preview(&self, client: &Client, request: &str) -> Result<String, Failure> {
         let path = path_of(&self.name)? + "/preview";
-        let SourcePreview { records, counts, warnings } =
+        let SourcePreview { layout, records, counts, warnings } =
             client.change_once(Method::Post, &path, request, &new_key(), self.cluster.timeout.duration).await?;
         let title = if records.is_empty() {
             "there is no record to preview"
@@ -243,7 +270,26 @@ impl Add {
         let warnings = record_view::fallbacks("in this sample", &counts).into_iter().chain(warnings);
         let lines =
             records.iter().map(|record| format!("  {record}")).chain(warnings.map(|text| format!("warning: {text}")));
-        Ok(lines.fold(title.to_owned(), |text, line| text + "\n" + &escaped(&line)))
+        let layout = layout.map(|layout| format!("layout: {}\n", escaped(&layout))).unwrap_or_default();
+        Ok(lines.fold(layout + title, |text, line| text + "\n" + &escaped(&line)))
+    }
+
+    /// Returns the entries of the mapping that say how to reach the registry, and how to authenticate to the brokers.
+    fn connection_fields(&self) -> Result<Vec<(String, String)>, Failure> {
+        let text = |flag, file: &Option<PathBuf>| file.as_deref().map(|file| read(flag, file)).transpose();
+        let entries = [
+            (source_fields::REGISTRY, self.schema_registry.clone()),
+            (source_fields::REGISTRY_USER, self.schema_registry_user.clone()),
+            (
+                source_fields::REGISTRY_PASSWORD,
+                text("--schema-registry-password-file", &self.schema_registry_password_file)?,
+            ),
+            (source_fields::REGISTRY_CA, text("--schema-registry-ca", &self.schema_registry_ca)?),
+            (source_fields::CLIENT_CERTIFICATE, text("--kafka-cert", &self.kafka_cert)?),
+            (source_fields::CLIENT_KEY, text("--kafka-cert-key", &self.kafka_cert_key)?),
+        ];
+        let trimmed = |text: String| text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']).to_owned();
+        Ok(entries.into_iter().filter_map(|(key, text)| Some((key.to_owned(), trimmed(text?)))).collect())
     }
 
     fn request(&self) -> Result<SourceRequest, Failure> {
@@ -269,7 +315,12 @@ impl Add {
             tls: self.kafka_tls,
             ca: self.kafka_ca.as_deref().map(|file| read("--kafka-ca", file)).transpose()?,
             sasl,
-            fields: fields.into_iter().map(|(flag, value)| mapping_entry(flag, &value)).chain(since).collect(),
+            fields: fields
+                .into_iter()
+                .map(|(flag, value)| mapping_entry(flag, &value))
+                .chain(since)
+                .chain(self.connection_fields()?)
+                .collect(),
             exclude: exclude.into_iter().map(|(_, pattern)| pattern).collect(),
         })
     }

@@ -101,6 +101,16 @@ impl Source for JsonCalls {
     }
 }
 
+/// Returns whether an app has had requests, for a writer that reads spans into its own sink.
+pub fn has_requests(intake: &Intake, app: &str) -> bool {
+    intake.shared.has_requests(app)
+}
+
+/// Returns whether such a writer may keep the calls of an app. It counts as a sender without a key.
+pub fn admits_caller(intake: &Intake, app: &str) -> bool {
+    intake.shared.has_room_for_caller(app, "")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

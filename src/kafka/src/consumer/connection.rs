@@ -10,7 +10,9 @@ use crate::codec::{
 use bytes::Bytes;
 use cluster_base::environment::{Environment, Stream};
 use cluster_base::tls_client::TlsClient;
+use hourmark_model::format::source_fields::{CLIENT_CERTIFICATE, CLIENT_KEY};
 use hourmark_model::format::{Brokers, Sasl, SaslMechanism};
+use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::io::AsyncWriteExt as _;
 use tokio::time::{Instant, timeout};
@@ -22,6 +24,9 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// A fetch returns its first batch even if that exceeds the requested size. Brokers accept batches of 1 MB by default.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
+
+const CERTIFICATE_ADVICE: &str =
+    "if the broker requires a client certificate, pass one that it trusts with --kafka-cert";
 
 /// Opens connections to the brokers of one cluster.
 pub struct Connector {
@@ -41,13 +46,25 @@ pub struct Connection {
 }
 
 impl Connector {
-    pub async fn new(environment: &Environment, brokers: &Brokers) -> Result<Connector, String> {
+    pub async fn new(
+        environment: &Environment,
+        brokers: &Brokers,
+        fields: &BTreeMap<String, String>,
+    ) -> Result<Connector, String> {
         let mut tls = None;
         if brokers.tls {
             let ca = brokers.ca.clone();
             let loaded = environment.tasks.blocking(move || TlsClient::load(ca.as_deref())).await;
             let missing = "no CA certificate was found for the brokers; pass one in PEM format with --kafka-ca";
-            tls = Some(loaded.ok_or(missing)?);
+            let mut client = loaded.ok_or(missing)?;
+            if let Some(chain) = fields.get(CLIENT_CERTIFICATE) {
+                let with_certificate =
+                    client.with_certificate(chain, fields.get(CLIENT_KEY).map_or("", String::as_str));
+                client = with_certificate.map_err(|why| {
+                    format!("{why}; run `hourmark source add` with --kafka-cert and --kafka-cert-key")
+                })?;
+            }
+            tls = Some(client);
         }
         Ok(Connector { environment: environment.clone(), tls, sasl: brokers.sasl.clone() })
     }
@@ -65,6 +82,16 @@ impl Connector {
         Ok(())
     }
 
+    /// Asks the broker of a failed connection for its mechanisms, which it names in response to any handshake.
+    pub async fn login_advice(&self, failed: Connection) -> String {
+        let mechanisms = async {
+            let request = SaslHandshakeRequest { mechanism: SaslMechanism::Plain.name().to_owned() };
+            Some(self.connect(&failed.address).await.ok()?.call(request).await.ok()?.mechanisms)
+        };
+        advise(&mechanisms.await.unwrap_or_default())
+            .unwrap_or_else(|| "if the broker requires a login, add --sasl".to_owned())
+    }
+
     async fn connect_and_log_in(&self, address: &str) -> Result<Connection, String> {
         let stream = self.environment.network.connect(address).await;
         let mut stream = stream.map_err(|error| format!("cannot connect to broker {address}: {error}"))?;
@@ -73,7 +100,7 @@ impl Connector {
             stream = tls.connect(host, stream).await.map_err(|error| {
                 format!(
                     "TLS with broker {address} failed: {error}; check that the port uses TLS, and check --kafka-ca; \
-                     the broker's certificate must be X.509 version 3, with {host} as a subject alternative name"
+                     the broker's certificate must be X.509 version 3, with {host} as a subject alternative name; {CERTIFICATE_ADVICE}"
                 )
             })?;
         }
@@ -85,8 +112,10 @@ impl Connector {
             renew_at: None,
         };
         let versions = connection.exchange(ApiVersionsRequest {}, 0).await;
-        connection.versions =
-            versions.map_err(|error| format!("{error}; if the broker requires TLS, add --kafka-tls"))?;
+        // With TLS 1.3, a client learns only at its first read that its certificate was rejected.
+        let advice =
+            if self.tls.is_some() { CERTIFICATE_ADVICE } else { "if the broker requires TLS, add --kafka-tls" };
+        connection.versions = versions.map_err(|error| format!("{error}; {advice}"))?;
         if let Some(sasl) = &self.sasl {
             self.log_in(&mut connection, sasl).await?;
         }
@@ -98,10 +127,9 @@ impl Connector {
         let handshake = connection.call(SaslHandshakeRequest { mechanism: mechanism.to_owned() }).await?;
         if handshake.error != ErrorCode::NONE {
             let address = &connection.address;
-            return Err(format!(
-                "broker {address} does not accept SASL {mechanism}: {}; check --sasl",
-                handshake.error
-            ));
+            let advice =
+                advise(&handshake.mechanisms).unwrap_or_else(|| "this port offers no login, so omit --sasl".to_owned());
+            return Err(format!("broker {address} does not accept SASL {mechanism}: {}; {advice}", handshake.error));
         }
         if sasl.mechanism == SaslMechanism::Plain {
             let token = format!("\0{}\0{}", sasl.username.reveal(), sasl.password.reveal());
@@ -159,4 +187,20 @@ impl Connection {
         }
         Ok(response.token)
     }
+}
+
+/// Lists the mechanisms of a broker, and says which to use. `None` if it has none.
+fn advise(mechanisms: &[String]) -> Option<String> {
+    // RFC 4422 allows only such names, and no other text of a broker is shown.
+    let is_name = |name: &&str| {
+        name.len() <= 20 && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
+    };
+    let offered: Vec<&str> = mechanisms.iter().map(String::as_str).filter(is_name).take(16).collect();
+    let supported =
+        [SaslMechanism::ScramSha512, SaslMechanism::ScramSha256, SaslMechanism::Plain].map(SaslMechanism::name);
+    let remedy = match supported.iter().find(|name| offered.contains(name)) {
+        Some(name) => format!("so use --sasl {}", name.to_ascii_lowercase()),
+        None => "which Hourmark does not support; use a port with SCRAM, PLAIN or client certificates".to_owned(),
+    };
+    (!offered.is_empty()).then(|| format!("the broker offers {}, {remedy}", offered.join(", ")))
 }

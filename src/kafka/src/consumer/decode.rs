@@ -2,9 +2,10 @@
 
 use crate::codec::{AbortedTransaction, FetchedPartition};
 use crate::records::{self, RecordBatch};
-use crate::values::{Mapper, Values};
+use crate::values::{Mapper, UnknownSchema, Values};
 use cluster_base::PartitionId;
-use hourmark_ingest::{Permit, Source as _};
+use hourmark_ingest::intake::{admits_caller, has_requests};
+use hourmark_ingest::{Intake, Permit, Source as _};
 use hourmark_model::domain::{AnnotationPolicy, Expiry, RouteTemplates, TimeLimits, slot_of};
 use hourmark_model::format::{
     BATCH_BYTES_MAX, Batch, BatchBuilder, CountedOffsets, RecordCounts, WEIGHTED_BATCH_BYTES_MAX,
@@ -19,6 +20,9 @@ use std::sync::Arc;
 /// Large chunks are faster, because each chunk repeats the names of its apps and routes, and every replica looks them up.
 const CHUNK_BYTES_MAX: usize = BATCH_BYTES_MAX / 4;
 const WEIGHTED_CHUNK_BYTES_MAX: usize = WEIGHTED_BATCH_BYTES_MAX / 4;
+
+/// Avro grows when it becomes JSON. After this much growth, the rest of a topic partition is fetched again.
+const GROWTH_BYTES_MAX: usize = 16 << 20;
 
 /// Takes the place of the partition for events that a restored backup already has.
 const COUNTED: u16 = u16::MAX;
@@ -37,6 +41,20 @@ pub struct Chunk {
     pub values: Values,
 }
 
+/// Why the first wanted record cannot be decoded.
+#[derive(Debug)]
+pub enum Error {
+    Records(records::Error),
+    /// It can be once this schema is fetched.
+    Schema(u32),
+}
+
+impl From<records::Error> for Error {
+    fn from(error: records::Error) -> Error {
+        Error::Records(error)
+    }
+}
+
 /// Decodes the partitions of one response.
 pub struct Decoder {
     pub mapper: Arc<Mapper>,
@@ -48,6 +66,8 @@ pub struct Decoder {
     pub annotations: AnnotationPolicy,
     /// Whether the cluster keeps events whole.
     pub is_retained: bool,
+    /// Decides whose outgoing calls are kept; `None` if the cluster stores none.
+    pub calls: Option<Intake>,
     /// The Hourmark partition of each slot.
     pub slots: Arc<[PartitionId]>,
     /// The events to leave out. None of these offsets may lie inside a wanted range.
@@ -69,7 +89,7 @@ struct Aborted {
 impl Chunk {
     /// Returns the number of its events.
     pub fn accepted(&self) -> u64 {
-        self.batches.iter().map(|(_, events, _)| u64::from(*events)).sum()
+        self.batches.iter().map(|(_, events, batch)| requests_in(*events, batch)).sum()
     }
 
     /// Returns the error code of one of its bad records.
@@ -88,7 +108,7 @@ impl Decoder {
         fetched: FetchedPartition,
         wanted: Range<u64>,
         permit: &mut Permit,
-    ) -> Result<Vec<Chunk>, records::Error> {
+    ) -> Result<Vec<Chunk>, Error> {
         let FetchedPartition { index, aborted, records: mut bytes, .. } = fetched;
         let mut aborted = Aborted::new(aborted);
         let bytes_max = if self.mapper.layout().has_weights() { WEIGHTED_CHUNK_BYTES_MAX } else { CHUNK_BYTES_MAX };
@@ -99,17 +119,18 @@ impl Decoder {
         let mut end = wanted.start;
         let mut epoch = None;
         let mut offsets_present = 0;
-        let mut read_batches = || -> Result<(), records::Error> {
+        let mut growth_bytes = 0;
+        let mut read_batches = || -> Result<(), Error> {
             while end < wanted.end && self.budget_bytes > 0 {
                 let Some(batch) = RecordBatch::take(&mut bytes)? else { break };
                 let reserved = permit.bytes();
                 let records = batch.decompress(self.batch_bytes_max, permit)?;
                 let decompressed = permit.bytes() - reserved;
                 self.budget_bytes = self.budget_bytes.saturating_sub(records.bytes());
-                epoch = batch.leader_epoch;
+                let earlier_epoch = std::mem::replace(&mut epoch, batch.leader_epoch);
                 aborted.reach(&batch);
                 let is_visible = !batch.is_control() && !aborted.contains(&batch);
-                for record in records.iter() {
+                for (place, record) in records.iter().enumerate() {
                     let record = record.map_err(records::Error::Malformed)?;
                     if batch.is_control() && record.key.is_some_and(is_abort_marker) {
                         aborted.producers.remove(&batch.producer_id);
@@ -123,8 +144,18 @@ impl Decoder {
                         chunks.push(self.finish(index, offset, epoch, full, permit)?);
                         start = offset;
                     }
-                    values.push_unhashed(&record);
+                    // The offsets before a record that must wait are done, so that the error names that record.
+                    end = offset;
+                    let plain_bytes = values.bytes() + record.value.map_or(0, <[u8]>::len);
+                    if let Err(UnknownSchema(id)) = values.push_unhashed(&record) {
+                        epoch = if place == 0 { earlier_epoch } else { epoch };
+                        return Err(Error::Schema(id));
+                    }
                     end = offset + 1;
+                    growth_bytes += values.bytes().saturating_sub(plain_bytes);
+                    if growth_bytes > GROWTH_BYTES_MAX {
+                        return Ok(());
+                    }
                 }
                 // Compaction may have removed the last records of the batch.
                 end = u64::try_from(batch.next_offset()).unwrap_or(0).clamp(end, wanted.end);
@@ -133,10 +164,11 @@ impl Decoder {
             Ok(())
         };
         if let Err(error) = read_batches()
-            && (end == wanted.start || matches!(error, records::Error::Overloaded(_)))
+            && (end == wanted.start || matches!(error, Error::Records(records::Error::Overloaded(_))))
         {
             return Err(error);
         }
+        self.budget_bytes = self.budget_bytes.saturating_sub(growth_bytes);
         if start < end {
             let mut last = self.finish(index, end, epoch, values, permit)?;
             last.counts.compacted = (end - wanted.start).saturating_sub(offsets_present);
@@ -162,6 +194,9 @@ impl Decoder {
         };
         let since = self.mapper.since.filter(|since| *since > self.limits.earliest);
         let limits = TimeLimits { earliest: since.unwrap_or(self.limits.earliest), ..self.limits };
+        let calls = self.calls.as_ref().filter(|_| values.has_spans());
+        let admits = |app: &str| calls.is_some_and(|intake| admits_caller(intake, app));
+        let is_known = |app: &str| calls.is_some_and(|intake| has_requests(intake, app));
         self.builder.set_retained(self.is_retained);
         let mut sink = Sink::new(&mut self.builder, limits, Expired::by(self.expiry.as_deref()), &partition_of);
         sink.use_templates(self.templates.clone());
@@ -171,6 +206,9 @@ impl Decoder {
         }
         if self.mapper.splits_environments {
             sink.split_environments();
+        }
+        if calls.is_some() {
+            sink.keep_calls(&admits, &is_known);
         }
         values.read_into(&mut sink);
         let (mut batches, mut rejections) = sink.finish();
@@ -205,6 +243,11 @@ impl Aborted {
     fn contains(&self, batch: &RecordBatch) -> bool {
         batch.is_transactional() && self.producers.contains(&batch.producer_id)
     }
+}
+
+/// Returns how many of a batch's events are not outgoing calls.
+pub fn requests_in(events: u32, batch: &[u8]) -> u64 {
+    if events == 0 { 0 } else { u64::from(events - Batch::calls_of_own(batch)) }
 }
 
 /// Removes the rejections that have this reason, and returns their number.

@@ -1,26 +1,82 @@
 //! Reads the field mapping of a source's definition.
 
-use crate::values::Mapper;
+use super::writer::Writer;
+use crate::values::{Mapper, Schemas, SpanRules};
 use hourmark_model::domain::{AppId, EventTime, Hour};
 use hourmark_model::format::SourceDefinition;
-use hourmark_readers::{LabelField, Options};
+use hourmark_model::format::source_fields::{CONNECTION, DETECTED, LAYOUT, LAYOUT_EXAMPLE, REGISTRY};
+use hourmark_otlp::AppTemplate;
+use hourmark_readers::{Clock, LABEL_FIELDS_MAX, LabelField, Options};
 use std::collections::BTreeMap;
 use std::fmt::Display;
+use std::panic::AssertUnwindSafe;
 use std::str::FromStr;
+use std::sync::Arc;
 
 /// The limits of `POST /v1/events`.
 const VALUE_CHARACTERS_MAX: usize = 256;
 const EXCLUDES_MAX: usize = 32;
+/// For certificates, examples and the formats of logs.
+const TEXT_CHARACTERS_MAX: usize = 64 << 10;
+
+/// What the user has said about the values of a topic.
+pub struct Settings {
+    pub options: Options,
+    weight_field: Option<String>,
+    since: Option<EventTime>,
+    splits_environments: bool,
+    schemas: Option<Schemas>,
+    span_rules: SpanRules,
+}
 
 /// Returns the mapper for `fields`, which have the names of the parameters of `POST /v1/events`, or `label.NAME`.
 /// The error is a message for the user.
-pub fn mapper(fields: &BTreeMap<String, String>, exclude: &[String]) -> Result<Mapper, String> {
+pub fn mapper(writer: &Writer, fields: &BTreeMap<String, String>, exclude: &[String]) -> Result<Mapper, String> {
+    let settings = settings(writer, fields, exclude)?;
+    let mapper = match fields.get(LAYOUT_EXAMPLE) {
+        Some(example) => Mapper::of_example(&settings.options, example).map_err(|why| {
+            format!("the stored layout is unusable ({why}); repeat `hourmark source add` with --change-fields")
+        })?,
+        None => Mapper::new(&settings.options)?,
+    };
+    Ok(if fields.contains_key(LAYOUT) { settings.for_all_formats(mapper) } else { settings.for_objects(mapper) })
+}
+
+/// Checks what can be checked without a record. The error is a message for the user.
+pub fn check_fields(writer: &Writer, fields: &BTreeMap<String, String>, exclude: &[String]) -> Result<(), String> {
+    settings(writer, fields, exclude).map(drop)
+}
+
+impl Settings {
+    /// Completes a mapper.
+    pub fn for_all_formats(&self, mapper: Mapper) -> Mapper {
+        let mut mapper = self.for_objects(mapper).with_spans(self.span_rules.clone());
+        mapper.opens_arrays = true;
+        mapper.schemas.clone_from(&self.schemas);
+        mapper
+    }
+
+    /// Completes the mapper of a source that is older than detection.
+    fn for_objects(&self, mapper: Mapper) -> Mapper {
+        let mut mapper = mapper.with_weights(self.weight_field.as_deref());
+        mapper.since = self.since;
+        mapper.splits_environments = self.splits_environments;
+        mapper.opens_arrays = false;
+        mapper
+    }
+}
+
+pub fn settings(writer: &Writer, fields: &BTreeMap<String, String>, exclude: &[String]) -> Result<Settings, String> {
     let mut options = Options::default();
+    let clock = AssertUnwindSafe(writer.environment.clock.clone());
+    options.clock = Some(Clock::new(move || EventTime(clock.now_ms())));
     let mut weight_field = None;
     let mut since = None;
     for (name, value) in fields {
-        if !(1..=VALUE_CHARACTERS_MAX).contains(&value.chars().count()) {
-            return Err(format!("{name} must have 1 to {VALUE_CHARACTERS_MAX} characters"));
+        let is_option = !CONNECTION.iter().chain(&DETECTED).any(|key| key == name);
+        let characters_max = if is_option && name != "log_format" { VALUE_CHARACTERS_MAX } else { TEXT_CHARACTERS_MAX };
+        if !(1..=characters_max).contains(&value.chars().count()) {
+            return Err(format!("{name} must have 1 to {characters_max} characters"));
         }
         if let Some(label) = name.strip_prefix(SourceDefinition::LABEL_PREFIX) {
             options.labels.push(LabelField { name: parse("label", label)?, field: value.clone() });
@@ -41,16 +97,24 @@ pub fn mapper(fields: &BTreeMap<String, String>, exclude: &[String]) -> Result<M
             "decimal" => options.mapping.decimal = Some(parse(name, value)?),
             "route_field" => options.route = Some(value.clone()),
             "status_field" => options.status = Some(value.clone()),
+            "method_field" => options.method = Some(value.clone()),
+            "error_field" => options.error = Some(value.clone()),
+            "success_field" => options.success = Some(value.clone()),
+            "log_format" => options.log_format = Some(value.clone()),
             "trace_id_field" => options.trace_id = Some(value.clone()),
             "error_message_field" => options.error_message = Some(value.clone()),
             "error_status" => options.error_statuses = parse(name, value)?,
             "where" => options.filter = Some(parse(name, value)?),
             "since" => since = Some(start_of_hour(value)?),
             SourceDefinition::SPLIT_ENVIRONMENTS => {}
-            "weight_field" => weight_field = Some(value.as_str()),
+            "weight_field" => weight_field = Some(value.clone()),
             "label" => return Err(r#"write each label as "label.NAME": "FIELD""#.to_owned()),
-            _ => return Err(format!("{name:?} is not an option for the JSON values of a topic")),
+            _ if is_option => return Err(format!("{name:?} is not an option for the values of a topic")),
+            _ => {}
         }
+    }
+    if options.labels.len() > LABEL_FIELDS_MAX {
+        return Err(format!("at most {LABEL_FIELDS_MAX} fields can be labels"));
     }
     if exclude.len() > EXCLUDES_MAX {
         return Err(format!("exclude can have at most {EXCLUDES_MAX} patterns"));
@@ -58,10 +122,37 @@ pub fn mapper(fields: &BTreeMap<String, String>, exclude: &[String]) -> Result<M
     for pattern in exclude {
         options.exclude.push(parse("exclude", pattern)?);
     }
-    let mut mapper = Mapper::new(&options)?.with_weights(weight_field);
-    mapper.since = since;
-    mapper.splits_environments = fields.contains_key(SourceDefinition::SPLIT_ENVIRONMENTS);
-    Ok(mapper)
+    let splits_environments = fields.contains_key(SourceDefinition::SPLIT_ENVIRONMENTS);
+    let schemas = fields.contains_key(REGISTRY).then(Schemas::default);
+    let span_rules = span_rules(writer.span_rules.clone(), options.clone(), splits_environments);
+    Ok(Settings { options, weight_field, since, splits_environments, schemas, span_rules })
+}
+
+/// Adds a source's options to the rules of `/v1/traces`. The name of an app selects its partition, so only the source decides it.
+fn span_rules(of_node: SpanRules, options: Options, splits_environments: bool) -> SpanRules {
+    let app = app_template(&options).unwrap_or_default();
+    Arc::new(move || {
+        let mut rules = of_node();
+        rules.app = app.clone();
+        rules.splits_environments = splits_environments;
+        rules.exclude.extend_from_slice(&options.exclude);
+        if !options.labels.is_empty() {
+            rules.labels.clone_from(&options.labels);
+        }
+        if !options.error_statuses.is_empty() {
+            rules.error_statuses = options.error_statuses.clone();
+        }
+        rules
+    })
+}
+
+/// Returns how spans get their app. The app's field is an attribute of the resource, or a template with such attributes in braces.
+pub fn app_template(options: &Options) -> Result<AppTemplate, String> {
+    match (&options.mapping.app, &options.mapping.fixed_app) {
+        (Some(attribute), _) if !attribute.contains('{') => parse("app", &format!("{{{attribute}}}")),
+        (Some(template), _) | (None, Some(template)) => parse("app", template),
+        (None, None) => Ok(AppTemplate::default()),
+    }
 }
 
 /// Only whole hours can be erased, so only they can be replayed.

@@ -11,11 +11,13 @@
 
 mod connection;
 mod decode;
+mod detect;
 mod divergence;
 mod fields;
 mod offsets;
 mod preview;
 mod reader;
+mod sample;
 mod scram;
 mod stops;
 #[cfg(test)]
@@ -23,10 +25,11 @@ mod tests;
 mod topic;
 mod writer;
 
+pub use detect::{Detection, detect};
 pub use divergence::rewind;
-pub use fields::mapper;
+pub use fields::{check_fields, mapper};
 pub use preview::{Preview, preview};
 pub use reader::{PartitionProgress, Progress, Reader, StoredOffsets};
 pub use stops::HOW_TO_REPLACE;
 pub use topic::{Position, Topic};
-pub use writer::Writer;
+pub use writer::{SchemaRegistry, Writer};

@@ -1,22 +1,19 @@
 //! Shows how a source would read a few records, so that a wrong field mapping is noticed before it matters.
 
 use super::decode::Chunk;
+use super::sample::{self, Sample};
 use super::topic::{Position, Topic};
 use super::writer::Writer;
 use crate::values::Mapper;
 use bytes::Bytes;
-use hourmark_ingest::intake::catching_panics;
 use hourmark_model::domain::{Event, EventTime, OutcomeKind};
 use hourmark_model::format::{Batch, RecordCounts};
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 const SHOWN_MAX: usize = 5;
 /// The records that are read of each partition.
 const SAMPLED: u64 = 5;
-/// Each partition takes a request.
-const PARTITIONS_MAX: usize = 16;
-const FETCH_BYTES: usize = 16 << 10;
 
 /// The result of reading a sample of a topic.
 #[derive(Debug, Default)]
@@ -30,42 +27,24 @@ pub struct Preview {
 }
 
 /// Reads the records that are nearest to a position. Stores nothing.
-pub async fn preview(writer: &Writer, mut topic: Topic, mapper: Mapper, position: Position) -> Result<Preview, String> {
-    let mapper = Arc::new(mapper);
-    let earliest = topic.offsets(Position::Earliest).await?;
-    let ends = topic.offsets(Position::Stable).await?;
-    let with_records = ends.iter().filter(|(partition, end)| earliest.get(partition) < Some(end));
-    let sampled = Vec::from_iter(with_records.take(PARTITIONS_MAX).map(|(partition, _)| *partition));
-    topic.retain(|partition| sampled.contains(&partition));
+pub async fn preview(
+    writer: &Writer,
+    mut topic: Topic,
+    fields: &BTreeMap<String, String>,
+    exclude: &[String],
+    position: Position,
+) -> Result<Preview, String> {
+    let mapper = Arc::new(super::fields::mapper(writer, fields, exclude)?);
+    let Sample { earliest, ends, parts } = Sample::fetch(&mut topic, position, SAMPLED).await?;
     let mut preview = Preview::default();
     // Earlier events may have been deleted.
     let mut complete_from = None;
     let mut batches = Vec::new();
-    for leader in &mut topic.leaders {
-        for partition in leader.partitions.clone() {
-            let first = earliest[&partition];
-            let start = if position == Position::Earliest {
-                first
-            } else {
-                first.max(ends[&partition].saturating_sub(SAMPLED))
-            };
-            leader.partitions = vec![partition];
-            let Some(fetched) = leader.fetch(&topic.client, vec![start], FETCH_BYTES, Duration::ZERO).await?.pop()
-            else {
-                continue;
-            };
-            let mut decoder = writer.decoder(mapper.clone(), Vec::new(), FETCH_BYTES);
-            decoder.keeps_labels = true;
-            let permit = writer.intake.admit().map_err(|error| error.to_string())?;
-            let decoded = writer.intake.prepare(permit, move |permit| {
-                catching_panics(|| Ok(decoder.decode(fetched, start..start + SAMPLED, permit)))
-            });
-            let (chunks, _permit) = decoded.await.map_err(|error| error.to_string())?;
-            for chunk in chunks.map_err(|error| format!("cannot read partition {partition}: {error}"))? {
-                let newest = preview.add(&chunk);
-                complete_from = complete_from.max(newest.filter(|_| start == first && first > 0));
-                batches.extend(chunk.batches);
-            }
+    for part @ (fetched, wanted) in &parts {
+        let follows_deletion = wanted.start > 0 && earliest.get(&fetched.index) == Some(&wanted.start);
+        for chunk in sample::decode(writer, &mapper, fields, part).await? {
+            complete_from = complete_from.max(preview.add(&chunk).filter(|_| follows_deletion));
+            batches.extend(chunk.batches);
         }
     }
     if let Some((since, oldest)) = mapper.since.zip(complete_from).filter(|(since, oldest)| since < oldest) {
@@ -81,6 +60,11 @@ pub async fn preview(writer: &Writer, mut topic: Topic, mapper: Mapper, position
     }
     preview.warnings.extend(label_warnings(&mapper, &batches));
     preview.warnings.extend(compaction_warning(&mut topic).await);
+    if topic.client.id.is_none() {
+        let warning = "the brokers report no topic ID, so the source could miss records if the topic is deleted and created again; \
+                       in that case, remove the source and add it again";
+        preview.warnings.push(warning.to_owned());
+    }
     Ok(preview)
 }
 
@@ -92,6 +76,9 @@ impl Preview {
         let of_values = chunk.values.unreadable().keys().map(|reason| reason.message().to_owned());
         self.records.extend(of_lines.chain(of_values).take(SHOWN_MAX).map(|why| format!("rejected: {why}")));
         self.records.truncate(SHOWN_MAX);
+        if self.warnings.is_empty() {
+            self.warnings.clone_from(&chunk.rejections.warnings);
+        }
         let mut newest = None;
         chunk.values.for_each_event(|event, route| {
             newest = newest.max(Some(event.time));

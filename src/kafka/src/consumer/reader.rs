@@ -3,7 +3,7 @@
 //! The reader keeps nothing that it cannot load again, so every failure has the same remedy: it starts over from the stored offsets.
 //! It can also be dropped at any time.
 
-use super::decode::Chunk;
+use super::decode::{self, Chunk};
 use super::divergence::divergences;
 use super::fields;
 use super::offsets::Offsets;
@@ -31,7 +31,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -88,6 +88,8 @@ pub struct Reader {
     revision: AtomicU64,
     stores_origins: AtomicBool,
     counts: Mutex<RecordCounts>,
+    /// It outlasts a failure, so that its schemas still work while the registry is down.
+    mapper: OnceLock<Result<Arc<Mapper>, String>>,
     writer: Arc<Writer>,
     stored: Arc<dyn StoredOffsets>,
     progress: Mutex<Progress>,
@@ -109,6 +111,8 @@ struct Round {
     out_of_range: Vec<i32>,
     /// Describes a batch that cannot be read.
     unreadable: Option<String>,
+    /// The topic partitions that wait for a schema, each with its offset and the schema's ID.
+    awaited_schemas: Vec<(i32, u64, u32)>,
     /// Why a leader or a partition is missing. The others are committed all the same.
     error: Option<String>,
 }
@@ -178,6 +182,7 @@ impl Reader {
             revision: AtomicU64::new(0),
             stores_origins: AtomicBool::new(false),
             counts: Mutex::default(),
+            mapper: OnceLock::new(),
             writer,
             stored,
             progress: Mutex::default(),
@@ -225,9 +230,7 @@ impl Reader {
 
     /// Reads only until all Hourmark partitions have the same records, so that the field mapping can change.
     pub async fn level(&self) -> Result<(), String> {
-        let definition = &self.definition;
-        let mapper = Arc::new(fields::mapper(&definition.fields, &definition.exclude)?);
-        let mut topic = Topic::open(&self.writer.environment, &definition.brokers, &definition.topic).await?;
+        let (mapper, mut topic) = self.open().await?;
         let mut offsets = self.load_offsets().await?;
         explain_other_topic(&topic, &offsets).map_or(Ok(()), Err)?;
         let mut pace = Pace::First;
@@ -245,10 +248,8 @@ impl Reader {
 
     /// Reads from the stored offsets. Returns the reason to stop, or an error after which to start over.
     async fn read(&self, backoff: &mut Backoff) -> Result<String, String> {
-        let definition = &self.definition;
-        let mapper = Arc::new(fields::mapper(&definition.fields, &definition.exclude)?);
-        let mut topic = Topic::open(&self.writer.environment, &definition.brokers, &definition.topic).await?;
-        if let Some(reason) = explain_other_cluster(definition, &topic) {
+        let (mapper, mut topic) = self.open().await?;
+        if let Some(reason) = explain_other_cluster(&self.definition, &topic) {
             return Ok(reason);
         }
         let mut offsets = self.load_offsets().await?;
@@ -288,6 +289,12 @@ impl Reader {
                 refreshed = Instant::now();
             }
         }
+    }
+
+    async fn open(&self) -> Result<(Arc<Mapper>, Topic), String> {
+        let SourceDefinition { brokers, topic, fields, exclude, .. } = &self.definition;
+        let mapper = self.mapper.get_or_init(|| fields::mapper(&self.writer, fields, exclude).map(Arc::new)).clone()?;
+        Ok((mapper, Topic::open(&self.writer.environment, brokers, fields, topic).await?))
     }
 
     async fn load_offsets(&self) -> Result<Offsets, String> {
@@ -388,7 +395,8 @@ impl Reader {
                             round.is_behind |= end.cast_signed() < stable_offset;
                             round.chunks.extend(chunks);
                         }
-                        Err(error) => {
+                        Err(decode::Error::Schema(id)) => round.awaited_schemas.push((index, wanted.start, id)),
+                        Err(decode::Error::Records(error)) => {
                             if !matches!(error, records::Error::Overloaded(_)) {
                                 round.unreadable = Some(explain_unreadable(index, &first_batch, &error));
                             }
@@ -404,7 +412,24 @@ impl Reader {
         };
         let (mut round, permit) = self.writer.intake.prepare(permit, work).await.map_err(|error| error.to_string())?;
         round.permits.push(permit);
+        self.load_schemas(fetch.mapper, &mut round).await;
         Ok(round)
+    }
+
+    /// Fetches the schemas that a round has lacked. The next round then fetches their records again.
+    async fn load_schemas(&self, mapper: &Mapper, round: &mut Round) {
+        for (partition, offset, id) in std::mem::take(&mut round.awaited_schemas) {
+            if let Err(why) = self.writer.load_schema(mapper, &self.definition.fields, id).await {
+                round.error = Some(format!(
+                    "the source waits for schema {id}: {why}. If only this record is wrong, skip it with `hourmark source resume {} \
+                     --skip-to {partition}:{}`",
+                    self.name,
+                    offset + 1
+                ));
+                return;
+            }
+            round.is_behind = true;
+        }
     }
 
     fn part(&self, chunk: &Chunk, partition: PartitionId, offsets: Range<u64>, origin: Origin) -> Part {

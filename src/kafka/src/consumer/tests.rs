@@ -2,7 +2,9 @@
 
 mod broker;
 mod corrections;
+mod formats;
 mod log;
+mod registry;
 
 use super::reader::Reader;
 use super::topic::{Position, Topic};
@@ -18,6 +20,7 @@ use hourmark_model::format::{
     Brokers, CountedOffsets, Sasl, SaslMechanism, SourceDefinition, SourceId, SourceMode, TopicOffsets,
 };
 use log::Log;
+use registry::Registry;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -30,6 +33,7 @@ struct World {
     environment: Environment,
     kafka: Arc<Mutex<Kafka>>,
     log: Arc<Log>,
+    registry: Arc<Registry>,
     bad_records: BadRecords,
     writer: Arc<Writer>,
     definition: SourceDefinition,
@@ -44,9 +48,18 @@ impl World {
         let log = Arc::new(Log::default());
         let metrics = Metrics::new().ingest;
         let bad_records = BadRecords::new(environment.clock.clone(), metrics.clone());
-        let intake =
-            hourmark_ingest::intake::start(&environment, log.clone(), Settings::default(), metrics, Default::default());
-        let writer = Arc::new(Writer::new(&environment, intake, log.clone(), bad_records.clone(), Default::default()));
+        let registry = Arc::<Registry>::default();
+        let settings = Settings { future_max: None, ..Settings::default() };
+        let intake = hourmark_ingest::intake::start(&environment, log.clone(), settings, metrics, Default::default());
+        let writer = Arc::new(Writer::new(
+            &environment,
+            intake,
+            log.clone(),
+            bad_records.clone(),
+            Default::default(),
+            Arc::new(hourmark_otlp::Rules::default),
+            registry.clone(),
+        ));
         let addresses = ["gone:9092", "broker-0:9092", "broker-1:9092"].map(str::to_owned).to_vec();
         let definition = SourceDefinition {
             id: SourceId(1),
@@ -59,7 +72,7 @@ impl World {
             mode: SourceMode::Active,
             counted: Vec::new(),
         };
-        World { environment, kafka, log, bad_records, writer, definition }
+        World { environment, kafka, log, registry, bad_records, writer, definition }
     }
 
     fn partition<T>(&self, index: usize, change: impl FnOnce(&mut Partition) -> T) -> T {
@@ -73,7 +86,7 @@ impl World {
     }
 
     async fn open(&self) -> Result<Topic, String> {
-        Topic::open(&self.environment, &self.definition.brokers, &self.definition.topic).await
+        Topic::open(&self.environment, &self.definition.brokers, &self.definition.fields, &self.definition.topic).await
     }
 
     async fn start_at(&mut self, position: Position) {
@@ -283,7 +296,7 @@ async fn errors_say_what_to_change_and_contain_no_credentials() {
     let mut world = World::new(1);
     world.definition.brokers.addresses = vec!["broker-0:9092".to_owned()];
     lock(&world.kafka).login = Some("\0alice\0hunter2");
-    assert!(world.open().await.err().unwrap().contains("add --sasl"));
+    assert!(world.open().await.err().unwrap().ends_with("offers OAUTHBEARER, PLAIN, so use --sasl plain"));
 
     let login = |password: &str| {
         Some(Sasl { mechanism: SaslMechanism::Plain, username: Secret::new("alice"), password: Secret::new(password) })
@@ -367,7 +380,7 @@ async fn a_source_writes_labels_only_if_all_replicas_store_them() {
         let mut world = World::new(1);
         lock(&world.log.0).stores_labels = stores_labels;
         world.definition.fields.extend(field.map(|name| (name.to_owned(), "k8s.pod".to_owned())));
-        world.partition(0, |partition| partition.append(0, -1, None, &[value.into()]));
+        world.partition(0, |partition| partition.append(0, -1, None, &[value]));
         world.catch_up().await;
         world.assert_counted(7..8);
         assert_eq!(lock(&world.log.0).labels.join(" "), expected, "{field:?}");

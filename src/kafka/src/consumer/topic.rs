@@ -57,14 +57,25 @@ pub(super) struct Leader {
 
 impl Topic {
     /// Connects to the first bootstrap broker that responds, and looks the topic up. The error is a message for an operator.
-    pub async fn open(environment: &Environment, brokers: &Brokers, name: &str) -> Result<Topic, String> {
-        let connector = Connector::new(environment, brokers).await?;
+    /// `fields`: those of the source, which may have a client certificate.
+    pub async fn open(
+        environment: &Environment,
+        brokers: &Brokers,
+        fields: &BTreeMap<String, String>,
+        name: &str,
+    ) -> Result<Topic, String> {
+        let connector = Connector::new(environment, brokers, fields).await?;
         let bootstrap = connect_to_any(&connector, &brokers.addresses).await?;
         let client = Client { connector, name: name.to_owned(), id: None, epochs: BTreeMap::new() };
         let mut topic = Topic { client, leaders: Vec::new(), leaderless: Vec::new(), bootstrap, cluster_id: None };
-        // A broker that requires a login closes the connection at the first other request.
-        let hint = if brokers.sasl.is_none() { "; if the broker requires a login, add --sasl" } else { "" };
-        let metadata = topic.request_metadata().await.map_err(|error| error + hint)?;
+        let metadata = match topic.request_metadata().await {
+            // A broker that requires a login closes the connection at the first other request.
+            Err(error) if brokers.sasl.is_none() => {
+                let advice = topic.client.connector.login_advice(topic.bootstrap).await;
+                return Err(format!("{error}; {advice}"));
+            }
+            metadata => metadata?,
+        };
         topic.client.id = id_of(&metadata);
         topic.update(metadata)?;
         Ok(topic)

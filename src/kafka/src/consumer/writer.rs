@@ -1,8 +1,9 @@
 //! Appends the ranges that readers have decoded to the log, with their events.
 
-use super::decode::{Chunk, Decoder};
+use super::decode::{Chunk, Decoder, requests_in};
 use crate::bad_records::BadRecords;
-use crate::values::Mapper;
+use crate::values::{Mapper, Schema, SpanRules};
+use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::PartitionId;
 use cluster_base::environment::{Environment, lock};
@@ -10,7 +11,7 @@ use futures::future::join_all;
 use hourmark_auth::{KnownApps, RequestQuota};
 use hourmark_ingest::{EventLog, Intake, Lane};
 use hourmark_metrics::RecordMetrics;
-use hourmark_model::domain::{DedupResult, DedupResults, EventTime, TimeLimits};
+use hourmark_model::domain::{DedupResult, DedupResults, EventTime, TimeLimits, is_companion};
 use hourmark_model::format::{
     Batch, BatchBuilder, CountedOffsets, ENTRY_BYTES_TARGET, EventsEntry, PARTS_MAX, Part, RESTORING_MESSAGE,
     SourceFence,
@@ -24,6 +25,13 @@ use tokio::time::Instant;
 const PART_HEADER_BYTES: usize = 96;
 const _: () = assert!(ENTRY_BYTES_TARGET / PART_HEADER_BYTES < PARTS_MAX);
 
+/// Reaches the schema registries of sources. `hourmark-sources` implements it.
+#[async_trait]
+pub trait SchemaRegistry: Send + Sync + 'static {
+    /// Fetches a schema from the registry that the fields of a source name. The error is a message without credentials.
+    async fn schema(&self, fields: &BTreeMap<String, String>, id: u32) -> Result<Schema, String>;
+}
+
 /// The write path of all readers of a node.
 pub struct Writer {
     pub(super) environment: Environment,
@@ -32,6 +40,9 @@ pub struct Writer {
     log: Arc<dyn EventLog>,
     bad_records: BadRecords,
     pub(super) record_metrics: RecordMetrics,
+    /// The node's rules for `/v1/traces`.
+    pub(super) span_rules: SpanRules,
+    registry: Arc<dyn SchemaRegistry>,
     /// Identifies this process in the entries of sources, which are numbered apart from its other entries.
     edge: OnceLock<u128>,
     sequences: Mutex<BTreeMap<PartitionId, u64>>,
@@ -45,6 +56,8 @@ impl Writer {
         log: Arc<dyn EventLog>,
         bad_records: BadRecords,
         record_metrics: RecordMetrics,
+        span_rules: SpanRules,
+        registry: Arc<dyn SchemaRegistry>,
     ) -> Writer {
         let edge = OnceLock::new();
         Writer {
@@ -53,6 +66,8 @@ impl Writer {
             log,
             bad_records,
             record_metrics,
+            span_rules,
+            registry,
             edge,
             sequences: Mutex::default(),
         }
@@ -95,12 +110,26 @@ impl Writer {
             keeps_labels: self.log.stores_labels(),
             annotations: self.log.annotation_policy(),
             is_retained: self.log.retains_events(),
+            calls: self.log.stores_calls().then(|| self.intake.clone()),
             slots: self.log.slots(),
             counted,
             batch_bytes_max: settings.body_bytes_max,
             budget_bytes,
             builder: BatchBuilder::default(),
         }
+    }
+
+    /// Gives a mapper a schema, unless it has got it meanwhile.
+    pub(super) async fn load_schema(
+        &self,
+        mapper: &Mapper,
+        fields: &BTreeMap<String, String>,
+        id: u32,
+    ) -> Result<(), String> {
+        if let Some(schemas) = mapper.schemas.as_ref().filter(|schemas| schemas.get(id).is_err()) {
+            schemas.insert(id, self.registry.schema(fields, id).await?);
+        }
+        Ok(())
     }
 
     /// Appends the parts of each partition in their order. After an error, any of them may count.
@@ -164,7 +193,7 @@ impl Writer {
         for (part, result) in entry.parts.iter().zip(results) {
             if result == DedupResult::Accepted {
                 accepted += 1;
-                self.intake.metrics().accepted.inc_by(u64::from(part.events));
+                self.intake.metrics().accepted.inc_by(requests_in(part.events, &part.batch));
             }
         }
         if accepted < entry.parts.len() {
@@ -183,7 +212,8 @@ impl Writer {
 
 fn unknown_apps<'a>(known: &KnownApps, parts: &'a BTreeMap<PartitionId, Vec<Part>>) -> Vec<&'a str> {
     let with_events = parts.values().flatten().filter(|part| part.events > 0);
-    let mut apps = known.unknown(with_events.flat_map(|part| Batch::apps_of_own(&part.batch)));
+    let mut apps =
+        known.unknown(with_events.flat_map(|part| Batch::apps_of_own(&part.batch)).filter(|app| !is_companion(app)));
     apps.sort_unstable();
     apps.dedup();
     apps

@@ -2,6 +2,7 @@
 //!
 //! Neither Avro nor Protobuf can be recognized with certainty without its schema. The name only selects a message.
 
+use hourmark_otlp::Encoding;
 use hourmark_readers::BYTE_ORDER_MARK;
 
 /// Why a value is not given to the readers.
@@ -9,6 +10,7 @@ use hourmark_readers::BYTE_ORDER_MARK;
 pub(crate) enum Unreadable {
     Empty,
     Avro,
+    InvalidAvro,
     Protobuf,
     Binary,
 }
@@ -19,6 +21,7 @@ impl Unreadable {
         match self {
             Unreadable::Empty => "empty_value",
             Unreadable::Avro => "avro_value",
+            Unreadable::InvalidAvro => "invalid_avro",
             Unreadable::Protobuf => "protobuf_value",
             Unreadable::Binary => "binary_value",
         }
@@ -28,9 +31,14 @@ impl Unreadable {
         match self {
             Unreadable::Empty => "the value is empty or null: send a JSON object",
             Unreadable::Avro => {
-                "the value looks like Avro, which is not supported: send JSON, with no schema ID or with Confluent's"
+                "the value looks like Avro, which only a source with --schema-registry reads, and only with Confluent's schema ID"
             }
-            Unreadable::Protobuf => "the value looks like Protobuf, which is not supported: send JSON",
+            Unreadable::InvalidAvro => {
+                "the value does not fit its Avro schema, is nested more than 32 levels deep, or is too large"
+            }
+            Unreadable::Protobuf => {
+                "the value looks like Protobuf, which is not supported except for OTLP spans: send JSON or Avro"
+            }
             Unreadable::Binary => {
                 "the value is binary, such as Avro without a schema ID: send JSON, with no schema ID or with Confluent's"
             }
@@ -59,6 +67,40 @@ pub(super) fn text_of(value: &[u8]) -> Result<&[u8], Unreadable> {
         _ if is_protobuf(value) => Err(Unreadable::Protobuf),
         _ => Err(Unreadable::Binary),
     }
+}
+
+/// Returns whether a value can be lines of a log, which may have colors and need not be UTF-8.
+pub(super) fn is_log(value: &[u8]) -> bool {
+    const ESCAPE: u8 = 0x1B;
+    value.iter().all(|byte| !byte.is_ascii_control() || byte.is_ascii_whitespace() || *byte == ESCAPE)
+}
+
+/// Returns the encoding of a value that is an OTLP export of spans.
+pub(super) fn encoding_of_spans(value: &[u8]) -> Option<Encoding> {
+    match value {
+        [b'{', rest @ ..] => {
+            let name = rest.trim_ascii_start().strip_prefix(b"\"resource")?;
+            (name.starts_with(b"Spans\"") || name.starts_with(b"_spans\"")).then_some(Encoding::Json)
+        }
+        // Logs and metrics are nested alike, but only a span begins with a trace ID and a span ID.
+        [0x0A, ..] => {
+            let mut spans =
+                fields(value, 1).flat_map(|resource| fields(resource, 2)).flat_map(|scope| fields(scope, 2));
+            let has_ids =
+                |span| [1, 2].map(|number| fields(span, number).next().map(<[u8]>::len)) == [Some(16), Some(8)];
+            spans.any(has_ids).then_some(Encoding::Protobuf)
+        }
+        _ => None,
+    }
+}
+
+/// Returns the contents of the length-delimited fields with this number, up to the first malformed field.
+fn fields(message: &[u8], number: u64) -> impl Iterator<Item = &[u8]> {
+    std::iter::successors(Some(message), |rest| skip_field(rest)).filter_map(move |field| {
+        let (_, rest) = varint(field).filter(|(tag, _)| *tag == ((number << 3) | 2))?;
+        let (length, content) = varint(rest)?;
+        content.get(..usize::try_from(length).ok()?)
+    })
 }
 
 fn is_braced(text: &[u8]) -> bool {

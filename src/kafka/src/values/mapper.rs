@@ -1,20 +1,34 @@
 //! The field mapping for values: which fields an event is made of, and what stands in for missing ones.
 
+use super::schemas::Schemas;
 use crate::records::Record;
 use hourmark_model::domain::{APP_ID_BYTES_MAX, EventTime};
 use hourmark_model::format::RecordCounts;
+use hourmark_otlp::Rules;
 use hourmark_readers::spans::entries;
-use hourmark_readers::{Field, FieldFilter, LABEL_FIELDS_MAX, LabelField, Layout, Options};
+use hourmark_readers::{Field, FieldFilter, LABEL_FIELDS_MAX, LabelField, Layout, Options, example};
 use memchr::memmem::Finder;
 use serde_json::{Map, Value};
+use std::sync::Arc;
+
+/// Returns the rules for spans that apply now.
+pub type SpanRules = Arc<dyn Fn() -> Rules + Send + Sync>;
 
 /// How the values of records are read. By default, they have the native fields.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub struct Mapper {
     layout: Layout,
-    /// `None` if all events have the same app.
+    /// The fields for which the record's key and timestamp can stand in.
     app: Option<Name>,
-    time: Name,
+    time: Option<Name>,
+    /// Whether a value that is not JSON has lines of a log.
+    pub(super) reads_logs: bool,
+    /// Older sources reject arrays, and keep doing so.
+    pub(crate) opens_arrays: bool,
+    /// `None` if OTLP is rejected.
+    pub(super) span_rules: Option<SpanRules>,
+    /// `None` without a registry.
+    pub(crate) schemas: Option<Schemas>,
     /// The optional fields that the user has named.
     route: Option<Name>,
     status: Option<Name>,
@@ -40,7 +54,11 @@ impl Default for Mapper {
         Mapper {
             layout: Layout::default(),
             app,
-            time: Name::new(Field::Timestamp.name()),
+            time: Some(Name::new(Field::Timestamp.name())),
+            reads_logs: false,
+            opens_arrays: true,
+            span_rules: None,
+            schemas: None,
             route: None,
             status: None,
             weight: None,
@@ -58,7 +76,9 @@ impl Mapper {
             return Ok(Mapper::default());
         }
         if options.log_format.is_some() || options.start.is_some() {
-            return Err("a log format or a start time does not apply to Kafka records, which must be JSON".to_owned());
+            return Err(
+                "a log format or a start time needs a layout that was detected from the topic's records".to_owned()
+            );
         }
         if options.labels.len() > LABEL_FIELDS_MAX {
             return Err(format!("at most {LABEL_FIELDS_MAX} fields can be labels"));
@@ -82,6 +102,9 @@ impl Mapper {
             (clock, "00:00:00Z"),
             (Some(value.as_str()), "1"),
             (options.route.as_deref(), "route"),
+            (options.method.as_deref(), "GET"),
+            (options.error.as_deref(), ""),
+            (options.success.as_deref(), "true"),
             // An HTTP status here would be taken as evidence that 0 means no response.
             (options.status.as_deref(), "0"),
         ];
@@ -94,17 +117,41 @@ impl Mapper {
         })?;
         let [app, route, status] = [&app, &options.route, &options.status].map(|name| name.as_deref().map(Name::new));
         let layout = plan.layout.with_labels(&labels);
+        Ok(Mapper { layout, app, time: Some(Name::new(date)), route, status, labels, ..Mapper::default() })
+    }
+
+    /// Reads lines like those of a stored [`example`].
+    pub(crate) fn of_example(options: &Options, example: &str) -> Result<Mapper, String> {
+        let layout = example::detect(options, example.as_bytes())?.layout;
+        // Only the fields of the outermost object can be added, or counted as missing.
+        let outer = |path: &str| {
+            let has_path = |line: &str| entries(line, &mut |_, _| {}) && has_paths(line, [Some(path)]) == [true];
+            example.lines().any(has_path).then(|| Name::new(path))
+        };
+        // A field that the whole sample lacks may be mistyped, so it is counted too.
+        let is_unseen = |path: &str| !example.contains(path.rsplit('.').next().unwrap_or_default());
+        let counted = |path: &str| outer(path).or_else(|| is_unseen(path).then(|| Name::new(path)));
+        let named = |name: &Option<String>, field: Field| outer(name.as_deref().unwrap_or(field.name()));
+        let mapping = &options.mapping;
         Ok(Mapper {
-            layout,
-            app,
-            time: Name::new(date),
-            route,
-            status,
-            weight: None,
-            labels,
-            since: None,
-            splits_environments: false,
+            layout: if named(&mapping.value, Field::ResponseTime).is_some() { layout.with_labels(&[]) } else { layout },
+            app: named(&mapping.app, Field::AppId).filter(|_| mapping.fixed_app.is_none()),
+            time: named(&mapping.time, Field::Timestamp),
+            route: options.route.as_deref().and_then(counted),
+            status: options.status.as_deref().and_then(counted),
+            labels: options.labels.clone(),
+            ..Mapper::verbatim()
         })
+    }
+
+    /// Adds nothing to the lines, so that detection sees them as they were written.
+    pub(crate) fn verbatim() -> Mapper {
+        Mapper { app: None, time: None, reads_logs: true, ..Mapper::default() }
+    }
+
+    /// Also reads the values that are OTLP exports of spans.
+    pub fn with_spans(self, rules: SpanRules) -> Mapper {
+        Mapper { span_rules: Some(rules), ..self }
     }
 
     /// Also reads the weight of each event from this field, if one is given.
@@ -147,20 +194,20 @@ impl Mapper {
         counts: &mut RecordCounts,
     ) {
         let app = self.app.as_ref().filter(|_| record.key.is_some());
-        let [has_app, has_time] = self.check_fields(&lines[start..], [app, Some(&self.time)], counts);
+        let [has_app, has_time] = self.check_fields(&lines[start..], [app, self.time.as_ref()], counts);
         let app = app.zip(record.key).filter(|_| !has_app);
         // A key that cannot be an app is left out, so the record is rejected for its missing app.
         let app = app.and_then(|(name, key)| {
             Some((name, std::str::from_utf8(key).ok().filter(|key| key.len() <= APP_ID_BYTES_MAX)?))
         });
-        let needs_time = record.timestamp_ms >= 0 && !has_time;
+        let time = self.time.as_ref().filter(|_| record.timestamp_ms >= 0 && !has_time);
         counts.key_as_app += u64::from(app.is_some());
-        counts.record_time += u64::from(needs_time);
+        counts.record_time += u64::from(time.is_some());
         if let Some((name, key)) = app {
             name.add_to(lines, key);
         }
-        if needs_time {
-            self.time.add_to(lines, record.timestamp_ms);
+        if let Some(name) = time {
+            name.add_to(lines, record.timestamp_ms);
         }
     }
 }

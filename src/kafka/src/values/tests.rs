@@ -57,7 +57,7 @@ fn fields_are_read_by_their_configured_paths() {
     let mut options = Options::default();
     options.mapping.app = Some("service.name".to_owned());
     options.mapping.value = Some("took".to_owned());
-    let error = Mapper::new(&options).unwrap_err();
+    let error = Mapper::new(&options).err().unwrap();
     assert!(error.starts_with("the unit of took is unknown"), "{error}");
 
     options.mapping.unit = Some(Unit::Seconds);

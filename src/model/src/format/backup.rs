@@ -265,6 +265,9 @@ impl SourceDefinitions {
         for sasl in self.0.values_mut().filter_map(|source| source.brokers.sasl.as_mut()) {
             sasl.password = Secret::new("");
         }
+        for source in self.0.values_mut() {
+            source.fields.retain(|key, _| !super::source_fields::SECRETS.contains(&key.as_str()));
+        }
         self
     }
 

@@ -22,6 +22,7 @@ mod retained;
 mod rollup;
 mod source;
 mod source_fence;
+pub mod source_fields;
 mod source_origin;
 mod token;
 

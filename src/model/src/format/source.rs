@@ -18,6 +18,7 @@ use bytes::Bytes;
 use cluster_base::{PartitionId, Secret};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::fmt;
 use std::ops::Range;
 
 const LAYOUT: &str = "source definitions";
@@ -37,7 +38,7 @@ pub struct SourceId(pub u64);
 pub struct SourceDefinitions(pub BTreeMap<String, SourceDefinition>);
 
 /// What a source reads, and whether it should run.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SourceDefinition {
     /// The ID under which partitions store its offsets.
     pub id: SourceId,
@@ -232,6 +233,14 @@ impl SourceDefinition {
     }
 }
 
+impl fmt::Debug for SourceDefinition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let shown =
+            SourceDefinition { fields: super::source_fields::without_credentials(&self.fields), ..self.clone() };
+        f.debug_tuple("SourceDefinition").field(&shown.into_v1()).field(&self.counted).finish()
+    }
+}
+
 impl SourceDefinitions {
     /// Writes them, including their credentials.
     pub fn encode(&self) -> Bytes {
@@ -354,8 +363,12 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn debug_output_has_no_credentials() {
-        let text = format!("{:?}", definitions());
+    fn neither_debug_output_nor_a_backup_has_secrets() {
+        let mut definitions = definitions();
+        let secrets = crate::format::source_fields::SECRETS.map(|key| (key.to_owned(), "hunter2".to_owned()));
+        definitions.0.get_mut("shop").unwrap().fields.extend(secrets);
+        assert!(!String::from_utf8_lossy(&definitions.clone().without_passwords().encode()).contains("hunter2"));
+        let text = format!("{definitions:?}");
         assert!(!text.contains("alice") && !text.contains("hunter2"), "{text}");
     }
 }

@@ -133,6 +133,9 @@ impl Fields<'_> {
         Ok(vec![
             (if route.is_some_and(|route| is_request(&self.columns[route].sample)) { Request } else { Route }, route),
             (status_field, status),
+            (Method, self.named(&options.method, "method-field")?),
+            (Error, self.named(&options.error, "error-field")?),
+            (Success, self.named(&options.success, "success-field")?),
         ])
     }
 

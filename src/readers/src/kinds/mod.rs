@@ -187,7 +187,15 @@ impl Kinds {
         (mapping.time, mapping.value) = (kept(TIME), kept(VALUE).filter(|_| outline.family == main.shape.family()));
         mapping.unit = main.rules.unit.filter(|_| mapping.value.is_some());
         mapping.date_order = main.rules.times.order;
-        for field in [&mut options.route, &mut options.status, &mut options.trace_id, &mut options.error_message] {
+        for field in [
+            &mut options.route,
+            &mut options.status,
+            &mut options.method,
+            &mut options.error,
+            &mut options.success,
+            &mut options.trace_id,
+            &mut options.error_message,
+        ] {
             field.take_if(|name| !outline.has(name));
         }
         options.labels.retain(|label| outline.has(&label.field));

@@ -50,6 +50,9 @@ struct RawParameters {
     decimal: Option<String>,
     route_field: Option<String>,
     status_field: Option<String>,
+    method_field: Option<String>,
+    error_field: Option<String>,
+    success_field: Option<String>,
     trace_id_field: Option<String>,
     error_message_field: Option<String>,
     error_status: Option<String>,
@@ -118,6 +121,9 @@ impl RawParameters {
         }
         options.route = field("route_field", self.route_field.take())?;
         options.status = field("status_field", self.status_field.take())?;
+        options.method = field("method_field", self.method_field.take())?;
+        options.error = field("error_field", self.error_field.take())?;
+        options.success = field("success_field", self.success_field.take())?;
         options.trace_id = field("trace_id_field", self.trace_id_field.take())?;
         options.error_message = field("error_message_field", self.error_message_field.take())?;
         options.filter = parse("where", self.filter.take())?;

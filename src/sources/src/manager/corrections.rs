@@ -3,13 +3,13 @@
 //! A correction pauses the source, works out the new definition from the offsets that are now final, and stores it unless any definition
 //! has changed since the pause. After a failure, the source stays paused, and the correction can be repeated.
 
-use super::{Manager, brokers_of, check_not_diverged, has_same_events, has_same_topic, look_up, position_of};
+use super::{Manager, check_not_diverged, connect_like, has_same_events, has_same_topic, look_up, position_of};
 use crate::messages::{self, LeaderOffsets};
 use async_trait::async_trait;
 use futures::future::join_all;
-use hourmark_api::{SourcePreview, SourceRecords, SourceRequest};
-use hourmark_kafka::consumer::{self, HOW_TO_REPLACE, Preview, Reader, Topic};
-use hourmark_model::format::{LEVEL_FENCES, SourceDefinition, SourceId, SourceMode};
+use hourmark_api::{SourcePreview, SourceRecords, SourceRequest, SourceStart};
+use hourmark_kafka::consumer::{self, HOW_TO_REPLACE, Preview, Reader};
+use hourmark_model::format::{LEVEL_FENCES, SourceDefinition, SourceId, SourceMode, source_fields};
 use hourmark_server::admin::{SourceCorrector, SourceError};
 use std::fmt::Display;
 use std::sync::Arc;
@@ -17,14 +17,14 @@ use std::sync::Arc;
 #[async_trait]
 impl SourceCorrector for Manager {
     async fn preview(&self, request: SourceRequest) -> Result<SourcePreview, SourceError> {
-        let fields = self.with_naming(&request.fields);
-        let mapper = consumer::mapper(&fields, &request.exclude).map_err(SourceError::InvalidFields)?;
+        let (mut fields, warning) = self.detect(&request).await?;
         let preview = look_up(async {
-            let topic = Topic::open(&self.definitions.environment, &brokers_of(&request), &request.topic).await?;
-            consumer::preview(&self.writer, topic, mapper, position_of(&request)).await
+            let topic = self.open_requested(&request).await?;
+            consumer::preview(&self.writer, topic, &fields, &request.exclude, position_of(&request)).await
         });
-        let Preview { records, counts, warnings } = preview.await?;
-        Ok(SourcePreview { records, counts, warnings })
+        let Preview { records, counts, mut warnings } = preview.await?;
+        warnings.extend(warning);
+        Ok(SourcePreview { layout: fields.remove(source_fields::LAYOUT), records, counts, warnings })
     }
 
     async fn records(&self) -> SourceRecords {
@@ -38,7 +38,13 @@ impl SourceCorrector for Manager {
     async fn change_fields(&self, name: &str, request: SourceRequest) -> Result<(), SourceError> {
         let known = self.correctable(name).await?;
         check_not_diverged(name, &known)?;
-        let new = self.define(request).await?;
+        // The new layout applies to the next records, so it comes from the newest ones.
+        let request = SourceRequest { from: SourceStart::Latest, ..request };
+        let (fields, warning) = self.detect(&request).await?;
+        if let Some(why) = warning.filter(|_| known.fields.contains_key(source_fields::LAYOUT_EXAMPLE)) {
+            return Err(SourceError::InvalidFields(format!("source {name} keeps its layout, because {why}")));
+        }
+        let new = self.define_with(request, fields).await?;
         if !has_same_topic(&known, &new) {
             return Err(SourceError::Exists(format!(
                 "source {name} reads another topic or Kafka cluster; to replace it, {HOW_TO_REPLACE}"
@@ -48,8 +54,8 @@ impl SourceCorrector for Manager {
             return Err(SourceError::Exists("another source already reads this topic with these fields".to_owned()));
         }
         self.check_replay_ended(name, &known, &new).await?;
-        let (revision, paused) = self.pause(name, known.id).await?;
-        let source = SourceDefinition { brokers: new.brokers, ..paused };
+        let (revision, mut source) = self.pause(name, known.id).await?;
+        connect_like(&mut source, &new);
         self.level(name, revision, &source).await?;
         self.resume_as(name, revision, SourceDefinition { fields: new.fields, exclude: new.exclude, ..source }).await
     }

@@ -71,10 +71,16 @@ impl Partition {
             .extend(aborted_from.map(|first_offset| (AbortedTransaction { producer_id, first_offset }, marker)));
     }
 
-    pub fn append(&mut self, attributes: i16, producer_id: i64, key: Option<&[u8]>, values: &[String]) -> i64 {
+    pub fn append(
+        &mut self,
+        attributes: i16,
+        producer_id: i64,
+        key: Option<&[u8]>,
+        values: &[impl AsRef<[u8]>],
+    ) -> i64 {
         let base_offset = self.end;
         let records: Vec<Record<'_>> = std::iter::zip(values, base_offset..)
-            .map(|(value, offset)| Record { offset, timestamp_ms: 0, key, value: Some(value.as_bytes()) })
+            .map(|(value, offset)| Record { offset, timestamp_ms: 0, key, value: Some(value.as_ref()) })
             .collect();
         let batch = BatchSpec {
             base_offset,
@@ -160,7 +166,10 @@ impl Kafka {
                 ];
                 encode_response(header, ApiVersionsResponse { error: ErrorCode::NONE, apis })
             }
-            SaslHandshakeRequest::KEY => encode_response(header, SaslHandshakeResponse::default()),
+            SaslHandshakeRequest::KEY => {
+                let mechanisms = ["OAUTHBEARER", "PLAIN"].map(str::to_owned).to_vec();
+                encode_response(header, SaslHandshakeResponse { error: ErrorCode::NONE, mechanisms })
+            }
             SaslAuthenticateRequest::KEY => {
                 let token = decode_request::<SaslAuthenticateRequest>(header, body).unwrap().token;
                 *is_logged_in = self.login.map(str::as_bytes) == Some(&token[..]);

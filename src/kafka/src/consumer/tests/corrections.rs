@@ -1,7 +1,7 @@
 //! Topics that change behind a reader, and the operator's corrections.
 
 use super::*;
-use crate::consumer::{mapper, preview, rewind};
+use crate::consumer::{preview, rewind};
 use cluster_base::PartitionId;
 
 impl World {
@@ -126,7 +126,7 @@ async fn earlier_hours_and_compacted_offsets_are_counted_apart_from_bad_records(
         world.definition.fields.extend(time_field);
         let early = r#"{"app_id":"a","timestamp":"2026-11-22T10:59:59.999Z","response_time_ms":99}"#;
         world.partition(0, |partition| {
-            partition.append(0, -1, None, &[early.into(), early.into(), "{".into()]);
+            partition.append(0, -1, None, &[early, early, "{"]);
             partition.end_transaction(7, None);
             partition.end += 100;
         });
@@ -148,12 +148,11 @@ async fn a_preview_shows_records_and_warns_of_what_the_topic_lacks() {
     for (policy, since, warnings) in
         [("delete", "2026-11-22T11", 0), ("compact,delete", "2026-11-22T11", 1), ("compact", "2026-11-22T10", 2)]
     {
+        lock(&world.kafka).topic_id = 1;
         lock(&world.kafka).cleanup_policy = policy;
         let fields = [("since".into(), since.into()), ("route_field".into(), "pth".into())].into();
         let found =
-            preview(&world.writer, world.open().await.unwrap(), mapper(&fields, &[]).unwrap(), Position::Earliest)
-                .await
-                .unwrap();
+            preview(&world.writer, world.open().await.unwrap(), &fields, &[], Position::Earliest).await.unwrap();
         assert!(found.records[0].ends_with("app app-10, 10 ms, no route, no status"), "{found:?}");
         assert_eq!((found.records.len(), found.counts.no_route_field, found.warnings.len()), (5, 5, warnings));
     }
@@ -165,9 +164,10 @@ async fn a_preview_of_a_replay_warns_of_an_emptied_partition() {
     let world = World::new(2);
     world.produce(0..20);
     world.partition(0, |partition| partition.log_start = 20);
-    let mapper = mapper(&[("since".into(), "2026-11-22T11".into())].into(), &[]).unwrap();
-    let found = preview(&world.writer, world.open().await.unwrap(), mapper, Position::Earliest).await.unwrap();
+    let fields = [("since".into(), "2026-11-22T11".into())].into();
+    let found = preview(&world.writer, world.open().await.unwrap(), &fields, &[], Position::Earliest).await.unwrap();
     assert!(found.warnings.concat().contains("all records of partition 0"), "{found:?}");
+    assert!(found.warnings.concat().contains("no topic ID"), "{found:?}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -177,12 +177,11 @@ async fn a_late_event_does_not_hide_that_a_replay_is_incomplete() {
     let late = r#"{"app_id":"a","timestamp":"2026-11-22T09:00:00Z","response_time_ms":99}"#;
     world.partition(0, |partition| {
         partition.log_start = 10;
-        partition.append(0, -1, None, &[late.into()]);
+        partition.append(0, -1, None, &[late]);
     });
     world.produce(10..20);
     let fields = [("since".into(), "2026-11-22T10".into()), ("weight_field".into(), "wieght".into())].into();
-    let mapper = mapper(&fields, &[]).unwrap();
-    let found = preview(&world.writer, world.open().await.unwrap(), mapper, Position::Earliest).await.unwrap();
+    let found = preview(&world.writer, world.open().await.unwrap(), &fields, &[], Position::Earliest).await.unwrap();
     assert!(found.warnings.concat().contains("may be incomplete"), "{found:?}");
     assert_eq!(found.counts.no_weight_field, 5);
 }
@@ -207,10 +206,10 @@ async fn a_recreation_between_two_fetches_is_noticed() {
 async fn a_preview_warns_of_a_label_without_values() {
     let world = World::new(1);
     world.produce(0..10);
+    lock(&world.kafka).topic_id = 1;
     lock(&world.kafka).cleanup_policy = "delete";
     let fields = [("label.name".into(), "app_id".into()), ("label.version".into(), "verison".into())].into();
-    let mapper = mapper(&fields, &[]).unwrap();
-    let found = preview(&world.writer, world.open().await.unwrap(), mapper, Position::Earliest).await.unwrap();
+    let found = preview(&world.writer, world.open().await.unwrap(), &fields, &[], Position::Earliest).await.unwrap();
     assert_eq!(found.warnings, ["no event in this sample has a value for --label version=verison"]);
 }
 

@@ -28,6 +28,8 @@ pub struct State {
     pub renamed: usize,
     /// The labels of each batch that counts.
     pub labels: Vec<String>,
+    /// The batches that count.
+    pub batches: Vec<Bytes>,
     appends: u64,
     pub offsets: BTreeMap<PartitionId, TopicOffsets>,
 }
@@ -47,6 +49,7 @@ impl State {
             .or_default()
             .extend(Origin::stamp_of(identity).map(|origin| (Origin::key(topic_partition), origin)));
         if part.events > 0 {
+            self.batches.push(part.batch.clone());
             let batch = Batch::decode(&part.batch).unwrap();
             self.labels.extend(batch.labels().labels().iter().map(|(name, value)| format!("{name}:{value}")));
             batch.for_each_app(|app, events| {
@@ -107,7 +110,7 @@ impl EventLog for Log {
     }
 
     fn stores_calls(&self) -> bool {
-        false
+        true
     }
 
     fn splits_environments(&self) -> bool {

@@ -149,6 +149,9 @@ impl Document {
             &options.mapping.value,
             &options.route,
             &options.status,
+            &options.method,
+            &options.error,
+            &options.success,
             &options.trace_id,
             &options.error_message,
         ];
@@ -172,6 +175,9 @@ impl Document {
         let is_given = |field: OptionalField| match field {
             OptionalField::Route | OptionalField::Request => options.route.is_some(),
             OptionalField::Status | OptionalField::GrpcStatus => options.status.is_some(),
+            OptionalField::Method => options.method.is_some(),
+            OptionalField::Error => options.error.is_some(),
+            OptionalField::Success => options.success.is_some(),
             OptionalField::TraceId => options.trace_id.is_some(),
             OptionalField::ErrorMessage => options.error_message.is_some(),
             _ => false,

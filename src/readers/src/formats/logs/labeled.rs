@@ -74,7 +74,11 @@ fn build(
         candidates.add(SECTION, Part::Section, "/", None);
     }
     let completed = candidates.complete(options, defaults(syntax, &writer, &candidates));
-    add_later_fields(&mut candidates.columns, options.trace_id.iter().chain(&options.error_message), options);
+    add_later_fields(
+        &mut candidates.columns,
+        options.trace_id.iter().chain(&options.error_message).chain(&options.error),
+        options,
+    );
     let mut choice = choose(&candidates.columns, tool_of(&candidates.columns), &completed)?;
     candidates.explain_section(&mut choice);
     choice.add_unseen(&mut candidates.columns);

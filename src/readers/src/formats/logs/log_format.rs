@@ -165,6 +165,9 @@ fn without_dollars(options: &Options) -> Options {
         &mut mapping.value,
         &mut options.route,
         &mut options.status,
+        &mut options.method,
+        &mut options.error,
+        &mut options.success,
         &mut options.trace_id,
         &mut options.error_message,
     ];

@@ -90,6 +90,9 @@ impl Candidates {
         for (field, name) in [
             (OptionalField::Route, &options.route),
             (OptionalField::Status, &options.status),
+            (OptionalField::Method, &options.method),
+            (OptionalField::Error, &options.error),
+            (OptionalField::Success, &options.success),
             (OptionalField::TraceId, &options.trace_id),
             (OptionalField::ErrorMessage, &options.error_message),
         ] {

@@ -1,0 +1,20 @@
+//! A schema registry in memory.
+
+use crate::consumer::SchemaRegistry;
+use crate::values::Schema;
+use async_trait::async_trait;
+use cluster_base::environment::lock;
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+
+/// The Avro schemas, by ID.
+#[derive(Default)]
+pub struct Registry(pub Mutex<BTreeMap<u32, Value>>);
+
+#[async_trait]
+impl SchemaRegistry for Registry {
+    async fn schema(&self, _: &BTreeMap<String, String>, id: u32) -> Result<Schema, String> {
+        Ok(Schema::Avro(lock(&self.0).get(&id).ok_or("the registry is down")?.to_string().parse().unwrap()))
+    }
+}
