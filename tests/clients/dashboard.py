@@ -15,12 +15,14 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial, update_wrapper
 from pathlib import Path
 
+import dashboard_calls
 import dashboard_causes
 import dashboard_hours
 import dashboard_incidents
 import dashboard_labels
 import dashboard_layout
 import dashboard_outages
+import dashboard_overviews
 import dashboard_report
 import dashboard_views
 from browsing import chromium, cluster, harness, send, tab
@@ -64,6 +66,10 @@ def run_behavior(browser: Browser, axe: str) -> None:
         single.wait_highest_level()
         send(single.urls[0], dashboard_hours.events())
         run(browser, dashboard_hours.TESTS, single.urls[0])
+    with cluster(1, PORT + 90) as single:
+        single.wait_highest_level()
+        send(single.urls[0], dashboard_overviews.events())
+        run(browser, [*dashboard_overviews.TESTS, *dashboard_calls.TESTS], single.urls[0])
     with cluster(1, PORT) as single:
         for tests in dashboard_views.TESTS_BY_TAB:
             run(browser, tests, single.urls[0])

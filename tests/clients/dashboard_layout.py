@@ -83,7 +83,7 @@ LAYOUT_FAULTS = """() => {
     for (const other of pieces.slice(0, index))
       if (one.node !== other.node && one.layer === other.layer && hasArea(common(one.box, other.box)))
         faults.add(`${name(one.node)} overlaps ${name(other.node)}`);
-  for (const table of document.querySelectorAll(".hours table, .versions table"))
+  for (const table of document.querySelectorAll(".hours table, .versions table, .calls table, .budgets table"))
     if (table.parentElement.scrollWidth > table.parentElement.clientWidth) faults.add(`${table.ariaLabel} hides columns`);
   if (document.documentElement.scrollWidth > innerWidth) faults.add("the page scrolls sideways");
   return [...faults];
@@ -104,10 +104,13 @@ def send_traffic(page, url):
         events += [{**request, "app_id": app, "error_message": ERROR} for app in (APP, CALLER, WORKER, SEARCH)]
         hops = (CALLER, APP), (CALLER, SEARCH), (APP, DATABASE), (WORKER, DATABASE)
         calls += [{**shared, "app_id": app, "target": target, "error": is_late} for app, target in hops]
+        query = {**shared, "app_id": APP, "target": DATABASE, "operation": OPERATION, "error": is_late}
+        calls += [query, {**query, "route": ROUTE}]
     for path, body in ("events", events), ("calls", calls):
         assert page.request.post(f"{url}/v1/{path}", data=body).ok
     assert page.request.put(f"{url}/v1/mutes", data={"app_id": APP, "duration": "1d"}).ok
     hourmark(url, "slo", "set", APP, "--route", ROUTE, "--objective", "99.9")
+    hourmark(url, "slo", "set", CALLER, "--objective", "10", "--below", "1500")
     hourmark(url, "link", "set", "Logs", f"{url}/logs")
 
 
@@ -153,9 +156,14 @@ def views():
     yield "apps", period, ".findings", None
     yield "search", {**period, "search": "adjustments"}, ".matches", ".picker"
     yield "no events", {"range": "5m"}, ".dropzone", None
+    yield "routes", {"from": iso(SINCE - MINUTE), "to": iso(END), "view": "routes"}, ".owner", None
+    yield "objectives", {"view": "objectives"}, ".budgets", None
     yield "app", {**period, "app": APP}, ".calls", None
     yield "hours", {"app": APP, "range": "5m", "date": iso(START)[:10]}, ".hours table", None
     yield "route", {**period, "app": APP, "route": ROUTE, "split": "version"}, ".lines a", None
+    yield "calls", {**period, "app": APP, "view": "calls"}, ".calls", None
+    yield "target", {**period, "app": APP, "view": "calls", "target": DATABASE}, ".calls", None
+    yield "operation", {**period, "app": APP, "view": "calls", "target": DATABASE, "operation": OPERATION}, ".tile", None
     yield "label", {**period, "app": APP, "label": f"instance:{POD}"}, ".filter", None
     yield "unknown app", {"app": f"{APP}_2"}, ".message", ".mute"
     yield "incident", {**period, "incident": INCIDENT}, ".error-text", ".mute"

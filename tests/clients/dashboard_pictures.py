@@ -44,6 +44,8 @@ def main() -> None:
             views: dict[str, tuple[dict[str, str], dict[str, Any]]] = {
                 "overview": ({}, {"height": 1052}),
                 "map": ({"view": "map"}, {"height": 900}),
+                "routes": ({"view": "routes", "by": "p95_change"}, {}),
+                "objectives": ({"view": "objectives"}, {}),
                 "app": ({"app": slower["app_id"]}, {"height": 676}),
                 "route": ({"app": slower["app_id"], "route": slower["route"] or "", "scale": "log"}, {"height": 1040}),
                 "incident": ({"incident": failing["id"]}, {"height": 836}),

@@ -1,14 +1,18 @@
-// The tables of an app's outgoing calls, and of its callers.
+// The tables of the outgoing calls of an app or a route, and of an app's callers.
 
 import { ifAvailable, query } from "./api.js";
 import { h } from "./components/dom.js";
-import { MINUTE, compact, duration } from "./components/format.js";
+import { MINUTE, compact, duration, percent, whole } from "./components/format.js";
 import { PERCENTILES, QUANTILES, errorRateText } from "./components/statistics.js";
 import { amount, card, head, nameText, table } from "./components/widgets.js";
-import { rangeParams } from "./sources.js";
-import { subjectLink } from "./state.js";
+import { rangeParams, readRange } from "./sources.js";
+import { callsLink, subjectLink } from "./state.js";
 
 const CALLS_SHOWN = 20;
+/** A fast query that runs many times per request may not be among the five that the API lists by default. */
+const ROUTE_OPERATIONS_SHOWN = 20;
+/** A smaller share of unattributed calls does not change the digits that are shown. */
+const NOTICEABLE_SHARE = 0.01;
 /** Finding the apps behind targets reads all apps. */
 export const CALLS_KEEP_MS = 30_000;
 
@@ -17,76 +21,157 @@ export function callParams(state, selection) {
   return { q: QUANTILES, limit: CALLS_SHOWN, ...selection, ...rangeParams(state, MINUTE) };
 }
 
+/**
+ * Queries the same time as the charts, also where minutes are missing.
+ * @param {State} state @param {Params} selection @param {AbortSignal} signal
+ */
+export async function readCalls(state, selection, signal) {
+  const params = callParams(state, selection);
+  return /** @type {CallList} */ (await readRange(state, range => query("v1/calls", { ...params, ...range }, signal)));
+}
+
 /** @param {State} state @param {Params} selection @returns {Source<CallList | undefined>} */
 export function callsSource(state, selection) {
-  const params = callParams(state, selection);
   return {
-    key: ["calls", params],
+    key: ["optional calls", callParams(state, selection)],
     isOptional: true,
     keepMs: CALLS_KEEP_MS,
-    load: signal => ifAvailable(query("v1/calls", params, signal)),
+    load: signal => ifAvailable(readCalls(state, selection, signal)),
   };
 }
 
-/** @param {string} app */
-function appLink(app) {
-  return h("a", { href: subjectLink(app) }, nameText(app));
+/** Returns the sources of an app's or a route's page. Calls are not stored by label. @param {State} state */
+export function callSources(state) {
+  const { app, route, label } = state;
+  if (label) return {};
+  if (route) return { routeCalls: callsSource(state, { app_id: app, route, operations: ROUTE_OPERATIONS_SHOWN }) };
+  return { calls: callsSource(state, { app_id: app }), callers: callsSource(state, { callee: app }) };
+}
+
+/** @param {string[]} apps @returns {Child} */
+export function appLinks(apps) {
+  return apps.map((app, index) => [index > 0 && ", ", h("a", { href: subjectLink(app) }, nameText(app))]);
 }
 
 /** @param {Calls} calls @returns {Child} */
-function calleeName({ target, app_id: app, app_ids: apps }) {
-  if (apps.length === 0) return nameText(target);
-  return [apps.map((one, index) => [index > 0 && ", ", appLink(one)]), app !== target && h("span.unit", {}, " via ", nameText(target))];
+function calleeName({ caller, target, app_id: app, app_ids: apps }) {
+  const behind = app === target ? [" · ", h("a", { href: subjectLink(app) }, "open app")] : [" leads to ", appLinks(apps)];
+  return [h("a", { href: callsLink(caller, target) }, nameText(target)), apps.length > 0 && h("span.unit", {}, behind)];
 }
 
 /** @param {Calls} calls @returns {Child} */
 function callerName({ caller, target, app_id: app }) {
-  return [appLink(caller), app === null && h("span.unit", {}, " all calls to ", nameText(target), ", which also leads to other apps")];
+  return [appLinks([caller]), app === null && h("span.unit", {}, " all calls to ", nameText(target), ", which also leads to other apps")];
 }
 
-/** @param {CallStatistics} calls @param {Child} name @param {"operation" | ""} kind */
-function callsRow(calls, name, kind = "") {
-  const { calls_per_request: perRequest, ms_per_request: ms } = calls;
-  return h(
-    `tr.${kind}`,
-    {},
-    h("th.wraps", { scope: "row" }, name),
-    h("td.number", {}, compact(calls.count)),
-    h("td.number", {}, errorRateText(calls)),
-    h("td.number.wide", {}, amount(duration(calls.median_ms))),
-    h("td.number", {}, amount(duration(PERCENTILES.p95.of(calls)))),
-    h("td.number.wide", {}, perRequest === null ? "–" : String(Number(perRequest.toPrecision(2)))),
-    h("td.number.wide", {}, ms === null ? "–" : amount(duration(ms))),
-  );
+/** @param {Calls} calls @param {string} operation */
+export function operationLink({ caller, target }, operation) {
+  return h("a", { href: callsLink(caller, target, operation) }, h("code", {}, nameText(operation)));
 }
 
-/** Returns the row of a target, and those of its operations. @param {Calls} calls */
-function targetRows(calls) {
+/** @param {{unattributed_share?: number}} calls */
+function isPartlyUnattributed(calls) {
+  return (calls.unattributed_share ?? 0) >= NOTICEABLE_SHARE;
+}
+
+/** @param {CallStatistics} calls */
+export function callsPerRequest(calls) {
+  const count = calls.calls_per_request;
+  if (count === null) return "–";
+  return `${isPartlyUnattributed(calls) ? "≈" : ""}${count >= 10 ? whole(count) : Number(count.toPrecision(2))}`;
+}
+
+/** @param {CallStatistics} calls @returns {Child} */
+export function timePerRequest(calls) {
+  return calls.ms_per_request === null ? "–" : [isPartlyUnattributed(calls) && "≈", amount(duration(calls.ms_per_request))];
+}
+
+/** @type {CallColumn[]} */
+export const CALL_COLUMNS = [
+  ["Calls", "", calls => compact(calls.count)],
+  ["Errors", "", errorRateText],
+  ["p50", "wide", calls => amount(duration(calls.median_ms))],
+  ["p95", "", calls => amount(duration(PERCENTILES.p95.of(calls)))],
+  ["Calls per request", "wide", callsPerRequest],
+  ["Time per request", "wide", timePerRequest],
+];
+
+/** The numbers per request explain a slow route, so they come first, and a phone keeps them. @type {CallColumn[]} */
+const ROUTE_CALL_COLUMNS = [
+  ["Calls per request", "versus", callsPerRequest],
+  ["Time per request", "versus", timePerRequest],
+  ["Calls", "wide", calls => compact(calls.count)],
+  ["Errors", "", errorRateText],
+  ["p50", "wide", calls => amount(duration(calls.median_ms))],
+  ["p95", "wide", calls => amount(duration(PERCENTILES.p95.of(calls)))],
+];
+
+/** @param {string} title @param {string} subject the heading of the first column @param {CallColumn[]} columns @param {Child} rows */
+export function callsTable(title, subject, columns, rows) {
+  const heads = [head(subject, ""), columns.map(([label, classes]) => head(label, `number.${classes}`))];
+  return h("div.calls", {}, table(title, heads, rows));
+}
+
+/** @param {CallColumn[]} columns @param {CallStatistics} calls @param {Child} name @param {"operation" | ""} kind */
+export function callsRow(columns, calls, name, kind = "") {
+  const cells = columns.map(([, classes, cell]) => h(`td.number.${classes}`, {}, cell(calls)));
+  return h(`tr.${kind}`, {}, h("th.wraps", { scope: "row" }, name), cells);
+}
+
+/** Returns the row of a target, and those of its operations. @param {CallColumn[]} columns @param {Calls} calls */
+function targetRows(columns, calls) {
   const { target, operations = [] } = calls;
   const owner = () => h("span.spoken", {}, nameText(target), ": ");
   const rest = "There are more operations, with less total time.";
   return [
-    callsRow(calls, calleeName(calls)),
-    operations.map(one => callsRow(one, [owner(), h("code", {}, nameText(one.operation))], "operation")),
-    calls.more_operations && h("tr.operation", {}, h("td.wraps", { colspan: 7 }, h("span.unit", {}, rest))),
+    callsRow(columns, calls, calleeName(calls)),
+    operations.map(one => callsRow(columns, one, [owner(), operationLink(calls, one.operation)], "operation")),
+    calls.more_operations && h("tr.operation", {}, h("td.wraps", { colspan: columns.length + 1 }, h("span.unit", {}, rest))),
   ];
 }
 
+/** @param {CallList} list */
+function truncationNote({ truncated }) {
+  return truncated && h("p.remark", {}, "To list the rest, run ", h("code", {}, "hourmark calls"), ".");
+}
+
 /** @param {State} state @param {"Calls" | "Callers"} title @param {CallList | undefined} list */
-function callsCard(state, title, list) {
+export function callsCard(state, title, list) {
   if (!list?.calls.length) return null;
   const isOutgoing = title === "Calls";
-  const heads = [
-    [head(isOutgoing ? "Target" : "Caller", ""), head("Calls"), head("Errors"), head("p50", "number.wide"), head("p95")],
-    ["Calls per request", "Time per request"].map(label => head(label, "number.wide")),
-  ];
-  const rows = list.calls.map(calls => (isOutgoing ? targetRows(calls) : callsRow(calls, callerName(calls))));
+  const rows = list.calls.map(calls => (isOutgoing ? targetRows(CALL_COLUMNS, calls) : callsRow(CALL_COLUMNS, calls, callerName(calls))));
   const map = h("a", { href: subjectLink("", "", { view: "map", around: state.app, search: "" }) }, "Show on the map");
-  const rest = list.truncated && h("p.remark", {}, "To list the rest, run ", h("code", {}, "hourmark calls"), ".");
-  return card(title, map, h("div.calls", {}, table(title, heads, rows)), rest);
+  return card(title, map, callsTable(title, isOutgoing ? "Target" : "Caller", CALL_COLUMNS, rows), truncationNote(list));
 }
 
 /** @param {State} state @param {Partial<DetailData>} data */
 export function callCards(state, { calls, callers }) {
   return [callsCard(state, "Calls", calls), callsCard(state, "Callers", callers)];
+}
+
+/** Says what the list of a route may lack. @param {CallList} list */
+function attributionNotes(list) {
+  const { calls, unattributed_share: share = 0 } = list;
+  if (share === 1 && !calls.length) return ["No calls of this app could be attributed to a route."];
+  // A rare call can be mostly unattributed although the app's share is small.
+  const hasEstimates = calls.flatMap(one => [one, ...(one.operations ?? [])]).some(isPartlyUnattributed);
+  return [
+    !calls.length && "No calls were attributed to this route.",
+    (hasEstimates || isPartlyUnattributed(list)) && `${percent(share)} of this app’s calls could not be attributed to a route.`,
+    hasEstimates && "Numbers with ≈ include an estimate of these calls, and the other columns do not.",
+    share > 0 && "A slow route may make further calls that could not be attributed.",
+  ].filter(Boolean);
+}
+
+/** An app without calls has no share, and its routes have no card. @param {State} state @param {CallList | undefined} list */
+export function routeCallsCard(state, list) {
+  if (list?.unattributed_share === undefined) return null;
+  const rows = list.calls.map(calls => targetRows(ROUTE_CALL_COLUMNS, calls));
+  return card(
+    "Calls of this route",
+    null,
+    rows.length > 0 && callsTable("Calls of this route", "Target", ROUTE_CALL_COLUMNS, rows),
+    truncationNote(list),
+    h("footer", {}, h("span", {}, attributionNotes(list).join(" ")), h("a", { href: callsLink(state.app) }, "Show all calls of the app")),
+  );
 }

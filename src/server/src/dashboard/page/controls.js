@@ -76,6 +76,11 @@ export function iconLink(label, href, sign) {
   return h("a.square", { href, role: "link", "aria-disabled": !href && "true", "aria-label": label, title: label }, sign);
 }
 
+/** Returns a link to a parent view, for the title of a page. @param {string} href @param {Child} name */
+export function crumb(href, name) {
+  return [h("a.back", { href }, name), " "];
+}
+
 /** @param {State} state */
 export function timeControls(state) {
   const { from, to } = selectedSpan(state);

@@ -10,6 +10,9 @@ import { healthOf } from "./views/cluster.js";
 /** How long the search waits for the next letter. */
 const TYPING_MS = 150;
 
+/** @type {Record<string, string>} */
+const VIEW_NAMES = { routes: "Routes", objectives: "Objectives", map: "Map", cluster: "Cluster" };
+
 let typingTimer = 0;
 
 /** @param {string} text */
@@ -88,16 +91,18 @@ function tools(state) {
 /** @param {State} state @param {ClusterResponse | undefined} cluster */
 export function renderHeader(state, cluster) {
   Object.assign(document.documentElement.dataset, { theme: state.theme, wall: state.wall });
-  const subject = [state.label, state.route, state.app].filter(Boolean).map(visibleName).join(" · ");
-  document.title = `${subject || ({ cluster: "Cluster", map: "Map" }[state.view] ?? "Apps")} · Hourmark`;
+  const subject = [state.operation, state.target, state.label, state.route, state.app].filter(Boolean).map(visibleName).join(" · ");
+  document.title = `${subject || (VIEW_NAMES[state.view] ?? "Apps")} · Hourmark`;
   const health = cluster && healthOf(cluster);
   const clusterHref = link({ view: "cluster", incident: "", app: "", route: "" });
   fill(byId("bar"), [
     h(
       "nav",
       { "aria-label": "Views" },
-      h("a", { href: subjectLink(), "aria-current": !state.view && "page" }, "Apps"),
-      h("a", { href: subjectLink("", "", { view: "map", search: "" }), "aria-current": state.view === "map" && "page" }, "Map"),
+      h("a", { href: subjectLink(), "aria-current": !VIEW_NAMES[state.view] && "page" }, "Apps"),
+      ["routes", "objectives", "map"].map(view =>
+        h("a", { href: subjectLink("", "", { view, search: "" }), "aria-current": state.view === view && "page" }, VIEW_NAMES[view]),
+      ),
       h("a", { href: clusterHref, "aria-current": state.view === "cluster" && "page" }, "Cluster"),
     ),
     h("p.label", { hidden: !cluster?.notice }, cluster?.notice),

@@ -8,12 +8,15 @@ import { renderHeader, syncSearchField } from "./header.js";
 import { setNotice } from "./notices.js";
 import { LOCAL_ZONE, currentState, go, link } from "./state.js";
 import { handleDrag } from "./upload.js";
+import { budgetsView } from "./views/budgets.js";
+import { callsView, targetView } from "./views/calls.js";
 import { clusterView, fetchCluster, healthOf, refreshWarnings } from "./views/cluster.js";
 import { detailView } from "./views/detail.js";
 import { incidentView } from "./views/incident.js";
 import { loginForm, signInButton } from "./views/login.js";
 import { mapView } from "./views/map.js";
 import { overviewView } from "./views/overview.js";
+import { routesView } from "./views/routes.js";
 
 const REFRESH_MS = 5000;
 const RETRY_MS = 2000;
@@ -42,7 +45,10 @@ let knownCluster;
 /** @param {State} state @returns {View<any>} */
 function viewOf(state) {
   if (state.incident) return incidentView;
+  if (state.view === "calls") return state.target ? targetView : callsView;
   if (state.app) return detailView;
+  if (state.view === "routes") return routesView;
+  if (state.view === "objectives") return budgetsView;
   if (state.view === "map") return mapView;
   return state.view ? clusterView : overviewView;
 }
@@ -74,7 +80,7 @@ function render(extent = "all") {
   const sources = sourcesOf(state);
   const data = Object.fromEntries(sources.map(({ name, key }) => [name, results.get(key)?.value]));
   const isLoading = sources.some(({ key }) => !results.has(key));
-  const subject = JSON.stringify([state.view, state.incident, state.app, state.route, state.label]);
+  const subject = JSON.stringify([state.view, state.incident, state.app, state.route, state.label, state.target, state.operation]);
   const keepsContent = extent === "heading" && isLoading && subject === shownSubject;
   if (keepsContent) fill(byId("heading"), view.heading(state, data));
   else show(view.heading(state, data), view.content(state, data), subject);

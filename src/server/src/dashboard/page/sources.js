@@ -50,6 +50,7 @@ export function rangeParams(state, windowMs) {
 
 /** @param {State} state @returns {Params} */
 function selectionParams(state) {
+  if (state.target) return { app_id: state.app, target: state.target, operation: state.operation, q: QUANTILES };
   if (state.app) return { app_id: state.app, route: state.route, label: state.label, q: QUANTILES };
   return { prefix: prefixOf(state), contains: state.search, q: QUANTILES };
 }
@@ -128,12 +129,13 @@ export async function readSeries(state, selection, signal) {
 /** @param {State} state @returns {Source<SeriesResult>} */
 export function seriesSource(state) {
   const selection = selectionParams(state);
+  const histogram = state.app && !state.target ? "true" : "";
   return {
     key: ["series", selection, rangeParams(state, MINUTE)],
     async load(signal) {
       const isCrowded = await hasManyApps(state, signal);
       if (isCrowded) await attentionLoaded;
-      const series = await readTimeline(state, chartStep(state, isCrowded), { histogram: state.app && "true" }, signal);
+      const series = await readTimeline(state, chartStep(state, isCrowded), { histogram }, signal);
       return { ...series, activeMs: await measureSeries(series.timeline, series.params.step, selection, signal) };
     },
   };
@@ -284,6 +286,12 @@ export async function readCurves(state, ranking, curves, finest, signal) {
   return { top, step, params };
 }
 
+/** @param {State} state */
+function sparklineStep(state) {
+  const span = selectedSpan(state);
+  return stepFor(span, span.to - span.from > HOURLY_CHART_MS_MAX ? CURVE_STEPS_MAX : SPARKLINE_STEPS_MAX);
+}
+
 /**
  * Ranks all apps, the routes of the selected app, or the values of one of its labels.
  * @param {State} state @param {string} [labelName] @returns {Source<RankingResult>}
@@ -305,13 +313,25 @@ export function rankingSource(state, labelName) {
         if (rough.total) publish({ top: rough, params: hours, rates: new Map() });
         await attentionLoaded;
       }
-      const finest = stepFor(span, span.to - span.from > HOURLY_CHART_MS_MAX ? CURVE_STEPS_MAX : SPARKLINE_STEPS_MAX);
-      const { top, step, params } = await readCurves(state, ranking, { limit, curve: "p95" }, finest, signal);
+      const { top, step, params } = await readCurves(state, ranking, { limit, curve: "p95" }, sparklineStep(state), signal);
       if (!top.total && !state.app) return { top, params, rates: new Map(), latest: await findExtent(state, signal) };
       const loads = new Map(rowsOf(top).map(row => [rowName(row), curveLoads(top, row, step, "p95")]));
       publish({ top, params, rates: ratesOf(loads) });
       await measureBursts(loads, step, top, selection, signal);
       return { top, params, rates: ratesOf(loads) };
+    },
+  };
+}
+
+/** Has no rates, because measuring them reads all routes again. @param {State} state @returns {Source<AllRoutesResult>} */
+export function allRoutesSource(state) {
+  const ranking = { ...rankingParams(state), group_by: "route" };
+  const limit = Number(state.rows) || 25;
+  return {
+    key: ["top", ranking, limit, rangeParams(state, MINUTE)],
+    async load(signal) {
+      const { top, params } = await readCurves(state, ranking, { limit, curve: "p95" }, sparklineStep(state), signal);
+      return { top, params, latest: top.total ? undefined : await findExtent(state, signal) };
     },
   };
 }
@@ -324,7 +344,8 @@ export function summarySource(state, objective) {
     async load(signal) {
       // Unlike `/v1/summary`, `/v1/top` also says how it rounded a range that has no events.
       const top = /** @type {TopResponse} */ (await readRange(state, range => query("v1/top", { ...params, ...range }, signal)));
-      const summary = top.apps[0] && { ...top.apps[0], from: top.from, to: top.to, cut: top.cut };
+      const { from, to, cut, compared, compared_incomplete } = top;
+      const summary = top.apps[0] && { ...top.apps[0], from, to, cut, compared, compared_incomplete };
       return summary ? { summary } : { latest: await findExtent(state, signal) };
     },
   };

@@ -31,11 +31,13 @@ const NO_LABELS = { label: "", split: "", version: "", baseline: "" };
 
 /** Links get truncated and edited, so an invalid value falls back to the default. @type {Record<keyof State, (text: string) => boolean>} */
 const VALIDATORS = {
-  view: text => ["cluster", "map"].includes(text),
+  view: text => ["calls", "cluster", "map", "objectives", "routes"].includes(text),
   incident: text => /^[0-9a-f]{16}$/.test(text),
   around: () => true,
   app: () => true,
   route: () => true,
+  target: () => true,
+  operation: () => true,
   label: text => /^(?!route:)[^:]+:./s.test(text),
   split: text => text !== "route" && !text.includes(":"),
   version: () => true,
@@ -114,6 +116,13 @@ function withStoredLabels(state) {
   return { ...state, label, split: !label && canGroupBy({ ...state, label }, state.split) ? state.split : "" };
 }
 
+/** Only the view of an app's calls has a target, and that view has no route or label. @param {State} state @returns {State} */
+function withStoredCalls(state) {
+  if (state.view !== "calls") return { ...state, target: "", operation: "" };
+  if (!state.app) return { ...state, view: "", target: "", operation: "" };
+  return { ...state, ...NO_LABELS, route: "", operation: state.target && state.operation };
+}
+
 /** Returns the prefix of the apps in the selected environment. @param {State} state */
 export function prefixOf({ app, env }) {
   return env && !app ? `${env}/` : "";
@@ -127,9 +136,10 @@ function parseState() {
     const text = given.get(name);
     return [name, text && isValid(text) ? text : ""];
   });
-  const state = withStoredLabels(Object.fromEntries(entries));
+  const state = withStoredCalls(withStoredLabels(Object.fromEntries(entries)));
   const isAbsolute = Date.parse(state.from) < Date.parse(state.to);
-  return { ...state, ...(isAbsolute ? { range: "" } : { from: "", to: "" }), ...(state.app ? { view: "" } : { route: "" }) };
+  const subject = state.app ? { view: state.view === "calls" ? "calls" : "" } : { route: "" };
+  return { ...state, ...(isAbsolute ? { range: "" } : { from: "", to: "" }), ...subject };
 }
 
 let parsed = { hash: location.hash, state: parseState() };
@@ -141,7 +151,8 @@ export function currentState() {
 
 /** Returns the link to the current state with some changes. @param {Partial<State>} changes */
 export function link(changes) {
-  const query = new URLSearchParams(Object.entries(withStoredLabels({ ...currentState(), ...changes })).filter(([, value]) => value));
+  const state = withStoredCalls(withStoredLabels({ ...currentState(), ...changes }));
+  const query = new URLSearchParams(Object.entries(state).filter(([, value]) => value));
   return `#${String(query).replaceAll("%3A", ":")}`;
 }
 
@@ -156,6 +167,11 @@ export function subjectLink(app = "", route = "", changes = {}) {
   return link({ ...reset, view: "", incident: "", around: "", app, route, ...changes });
 }
 
+/** Returns the link to the calls of an app, to one of their targets, or to one of its operations. @param {string} app */
+export function callsLink(app, target = "", operation = "") {
+  return subjectLink(app, "", { view: "calls", target, operation });
+}
+
 /** @param {Partial<State>} changes */
 export function go(changes) {
   location.hash = link(changes);
@@ -163,7 +179,8 @@ export function go(changes) {
 
 /** Returns the name of the relative range, which applies if `from` and `to` are empty. @param {State} state */
 export function rangeName(state) {
-  return state.range || "1h";
+  // Objectives are defined over 30 days.
+  return state.range || (state.view === "objectives" ? "30d" : "1h");
 }
 
 /** @param {State} state @returns {Span} */

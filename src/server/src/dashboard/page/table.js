@@ -3,6 +3,7 @@
 import { h } from "./components/dom.js";
 import { counted, visibleName, whole } from "./components/format.js";
 import { rankingTable, rowName } from "./components/ranking.js";
+import { incompleteNote } from "./components/statistics.js";
 import { card, dropdown, placeholder } from "./components/widgets.js";
 import { fetchCsv } from "./download.js";
 import { rowsOf } from "./sources.js";
@@ -11,7 +12,7 @@ import { ROWS_MAX, comparisonOf, filterOf, go, link, sortingOf, subjectLink } fr
 /** @type {Record<string, string>} */
 export const COMPARISONS = { previous: "previous period", day: "day before", week: "week before" };
 /** The limit of `/v1/top`. More rows need an export, which is unordered. */
-const TOP_ROWS_MAX = 1000;
+export const TOP_ROWS_MAX = 1000;
 
 /** @param {RankingResult} ranking */
 export function rankingCsv({ top, params }) {
@@ -21,7 +22,7 @@ export function rankingCsv({ top, params }) {
 }
 
 /** @param {State} state */
-function tableOptions(state) {
+export function tableOptions(state) {
   const counts = [...new Set(["", "30", "100", "1000", state.min])];
   const comparisons = Object.entries(COMPARISONS).filter(
     ([compare]) => comparisonOf({ ...state, compare: compare === "previous" ? "" : compare }) === compare,
@@ -69,6 +70,8 @@ export function rankingCard(state, ranking, findings, action) {
   return card(
     counted(count, subject.toLowerCase()),
     [tableOptions(state), action],
+    // An app's page has the note beneath its tiles.
+    !state.app && incompleteNote(top),
     sortedTable(state, ranking, { subject, findings, rowHref }),
     tableFooter(rowsOf(top).length, count, [
       top.count_without_route && `${counted(top.count_without_route, "request")} had no route.`,
@@ -97,20 +100,20 @@ export function labelCard(state, name, ranking, action) {
 
 /**
  * @param {State} state
- * @param {RankingResult} ranking
+ * @param {{top: TopResponse, rates?: Map<string, number>}} ranking
  * @param {Omit<Parameters<typeof rankingTable>[1], "rates" | "sorting" | "sortHref">} options
  */
-function sortedTable(state, { top, rates }, options) {
+export function sortedTable(state, { top, rates }, options) {
   const sorting = sortingOf(state);
   const sign = sorting.order === "asc" ? 1 : -1;
-  const rateOf = (/** @type {TopRow} */ row) => rates.get(rowName(row)) ?? 0;
+  const rateOf = (/** @type {TopRow} */ row) => rates?.get(rowName(row)) ?? 0;
   const rows = sorting.by === "rate" ? rowsOf(top).toSorted((one, other) => sign * (rateOf(one) - rateOf(other))) : rowsOf(top);
   const sortHref = (/** @type {string} */ by) => link({ by, order: by === sorting.by ? (sign > 0 ? "desc" : "asc") : "" });
   return rankingTable(rows, { ...options, rates, sorting, sortHref });
 }
 
 /** @param {number} shown @param {number} count of all rows @param {(string | 0 | false | undefined)[]} notes */
-function tableFooter(shown, count, notes) {
+export function tableFooter(shown, count, notes) {
   const showing = `Showing ${whole(shown)} of ${whole(count)}.${shown < ROWS_MAX ? "" : " Search or sort to find others."}`;
   const remarks = [shown < count && showing, ...notes].filter(Boolean);
   return remarks.length > 0 && h("footer", {}, h("span", {}, remarks.join(" ")), shown < count && moreRowsLink(shown));

@@ -79,7 +79,8 @@ function rateChart(timeline, options) {
       const step = timeline.steps[index];
       const rate = step.rate === null ? [] : [{ label: "Rate", value: throughput(step.rate, largest).join(" "), color: "accent" }];
       const before = seriesRows(usual, index, value => throughput(value / factor, largest).join(" "));
-      return { title: stepTitle(step), rows: [...rate, ...before, { label: "Requests", value: whole(step.point?.count ?? 0) }] };
+      const count = { label: options.countLabel ?? "Requests", value: whole(step.point?.count ?? 0) };
+      return { title: stepTitle(step), rows: [...rate, ...before, count] };
     },
   });
 }

@@ -62,20 +62,21 @@ function rejectionCell(row) {
  * @param {string} options.subject the heading of the first column
  * @param {string} [options.title]
  * @param {string} [options.selected] the name of a row to highlight
- * @param {Map<string, number>} options.rates requests per second, by name
+ * @param {Map<string, number>} [options.rates] requests per second, by name
  * @param {Map<string, Finding>} options.findings by name
  * @param {{by: string, order: string}} options.sorting
  * @param {(by: string) => string} options.sortHref
- * @param {(name: string) => string} options.rowHref
+ * @param {(name: string, row: TopRow) => string} options.rowHref
+ * @param {(app: string) => string} [options.appHref] adds the app to each route
  */
-export function rankingTable(rows, { subject, title = `${subject}s`, selected, rates, findings, sorting, sortHref, rowHref }) {
-  const largestRate = Math.max(0, ...rates.values());
+export function rankingTable(rows, { subject, title = `${subject}s`, selected, rates, findings, sorting, sortHref, rowHref, appHref }) {
+  const largestRate = Math.max(0, ...(rates?.values() ?? []));
   const largestSum = Math.max(...rows.map(row => row.sum_ms)) || 1;
   const rateCell = (/** @type {number | undefined} */ rate) => (rate === undefined ? "–" : amount(throughput(rate, largestRate)));
   /** A phone has no room for the wide columns. @type {[by: string, label: string, classes: string, cell: (row: TopRow) => Child][]} */
   const allColumns = [
     ["count", "Requests", "wider", row => `${row.estimated ? "≈" : ""}${compact(row.count)}`],
-    ["rate", "Rate", "wide", row => [rateBadge(row.change), " ", rateCell(rates.get(rowName(row)))]],
+    ["rate", "Rate", "wide", row => [rateBadge(row.change), " ", rateCell(rates?.get(rowName(row)))]],
     ["error_rate", "Errors", "", errorCell],
     ["", "4xx", "wide", rejectionCell],
     ["median", "p50", "wide", latencyCell("p50")],
@@ -84,7 +85,7 @@ export function rankingTable(rows, { subject, title = `${subject}s`, selected, r
     ["sum", "Total time", "wide", row => [amount(duration(row.sum_ms)), meter(row.sum_ms / largestSum, "wider")]],
     ["p95_change", "p95 change", "versus", row => latencyBadge(row, "p95")],
   ];
-  const columns = allColumns.filter(([, label]) => label !== "4xx" || rows.some(rejectionRate));
+  const columns = allColumns.filter(([, label]) => (label !== "4xx" || rows.some(rejectionRate)) && (label !== "Rate" || rates));
   const sortHead = (/** @type {string} */ by, /** @type {string} */ label, /** @type {string} */ classes) =>
     h(
       `th.${classes}`,
@@ -94,11 +95,13 @@ export function rankingTable(rows, { subject, title = `${subject}s`, selected, r
   const body = rows.map(row => {
     const name = rowName(row);
     const finding = findings.get(name);
-    const nameLink = h("a", { href: rowHref(name), title: visibleName(name) }, nameText(name));
+    const nameLink = h("a", { href: rowHref(name, row), title: visibleName(name) }, nameText(name));
+    const app = row.app_id ?? "";
+    const appLine = appHref && h("a.owner", { href: appHref(app), title: visibleName(app) }, nameText(app));
     return h(
       "tr",
       { "aria-current": name === selected && "true" },
-      h("th.name", { scope: "row" }, h("div", {}, nameLink, finding && problemChip(finding))),
+      h("th.name", { scope: "row" }, h("div", {}, nameLink, finding && problemChip(finding)), appLine),
       columns.map(([, , classes, cell]) => h(`td.number.${classes}`, {}, cell(row))),
       h("td.curve.wide", {}, sparkline(row.curve ?? [], finding?.problem === "slower" ? "warn" : "plain")),
     );

@@ -1,7 +1,7 @@
 // Shows the statistics of a response and their changes.
 
 import { h } from "./dom.js";
-import { compact, counted, duration, durationText, elapsed, growth, percent, throughput } from "./format.js";
+import { compact, counted, duration, durationText, elapsed, growth, moment, percent, throughput } from "./format.js";
 import { hasOtherStatuses, rejectionRate, rejectsMore } from "./statuses.js";
 import { amount, tile } from "./widgets.js";
 
@@ -62,6 +62,17 @@ export function errorRateBadge(statistics) {
 export function rateBadge(comparison) {
   const change = comparison?.count;
   return changeTone(change) !== "plain" && changeBadge(change, (change?.ratio ?? 1) <= RATE_DROP_RATIO ? "warn" : "plain");
+}
+
+/** Says that the changes of a response compare with less than a whole period. @param {ComparedRange | undefined} response */
+export function incompleteNote(response) {
+  if (!response?.compared || !response.compared_incomplete) return undefined;
+  const { reason, data_from: dataFrom } = response.compared_incomplete;
+  const start = moment(Date.parse(dataFrom));
+  const isMissing = reason === "first_data" && Date.parse(dataFrom) >= Date.parse(response.compared.to);
+  if (isMissing) return h("p.remark.incomplete", {}, `There is no earlier period to compare with, because the data begins on ${start}.`);
+  const cause = reason === "retention" ? `data from before ${start} has expired` : `the data begins on ${start}`;
+  return h("p.remark.incomplete.warn", {}, `The earlier period is incomplete, because ${cause}. The changes may be misleading.`);
 }
 
 /** @param {Statistics} statistics */

@@ -1,7 +1,7 @@
 // The view of one app, or of one of its routes.
 
 import { muteMenu, muteNotices, mutesSource } from "../actions.js";
-import { callCards, callsSource } from "../calls.js";
+import { callCards, callSources, routeCallsCard } from "../calls.js";
 import { attentionSection, findingList, findingsBy, measurement, uncheckedNote } from "../components/attention.js";
 import { percentileLegend, redCharts } from "../components/charts.js";
 import { heatmap, histogram } from "../components/distribution.js";
@@ -9,10 +9,10 @@ import { h } from "../components/dom.js";
 import { durationText, spanOf } from "../components/format.js";
 import { statusCards } from "../components/outcomes.js";
 import { splitCharts } from "../components/split.js";
-import { statisticTiles } from "../components/statistics.js";
+import { incompleteNote, statisticTiles } from "../components/statistics.js";
 import { averageRate } from "../components/timeline.js";
 import { card, nameText, pageHeading, placeholder } from "../components/widgets.js";
-import { chartOptions, coverage, scaleToggle, scopeHeading, timeControls } from "../controls.js";
+import { chartOptions, coverage, crumb, scaleToggle, scopeHeading, timeControls } from "../controls.js";
 import { csvButton, fetchCsv } from "../download.js";
 import { exemplarCards, exemplarsSource } from "../exemplars.js";
 import { hoursCard, hoursSource } from "../hours.js";
@@ -27,11 +27,6 @@ import { absoluteRange, canGroupBy, comparisonOf, link, subjectLink } from "../s
 import { COMPARISONS, rankingCard, rankingCsv } from "../table.js";
 import { omittedDeploysNote, versionsCard } from "../versions.js";
 import { emptyRange } from "./empty.js";
-
-/** @param {string} href @param {Child} name */
-function crumb(href, name) {
-  return [h("a.back", { href }, name), " "];
-}
 
 /** @param {State} state */
 function breadcrumbs({ app, route }) {
@@ -88,9 +83,7 @@ export const detailView = {
     mutes: mutesSource(),
     failed: exemplarsSource(state, "failed"),
     slowest: exemplarsSource(state, "slowest"),
-    ...(state.route || state.label
-      ? {}
-      : { calls: callsSource(state, { app_id: state.app }), callers: callsSource(state, { callee: state.app }) }),
+    ...callSources(state),
   }),
 
   heading: (state, { totals, series, labels, links, mutes }) => [
@@ -127,8 +120,9 @@ export const detailView = {
       problem,
       scopeHeading(state, selectionName(state), summary && spanOf(summary)),
       summary ? statisticTiles(summary, rate, COMPARISONS[comparisonOf(state)]) : h("dl.tiles.pending"),
+      h("div.stack", {}, incompleteNote(summary)),
       timeCharts(state, { series, curves }, options),
-      h("div.stack", {}, omittedDeploysNote(versions?.deploysFrom)),
+      h("div.stack", {}, omittedDeploysNote(versions?.deploysFrom), routeCallsCard(state, others.routeCalls)),
       showsRoutes(state) && rankingCard(state, routes, findingsBy("route", findings), routesCsv),
       byHour,
       h("div.halves", {}, exemplarCards(state, others)),

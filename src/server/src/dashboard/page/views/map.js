@@ -11,7 +11,7 @@ import { errorShare, totalCount } from "../components/timeline.js";
 import { card, dropdown, message, pageHeading, placeholder } from "../components/widgets.js";
 import { coverage, timeControls } from "../controls.js";
 import { MAP_CALLS_MAX, presentRate, presentSource, presentText } from "../present.js";
-import { go, prefixOf, subjectLink } from "../state.js";
+import { callsLink, go, prefixOf, subjectLink } from "../state.js";
 
 /** A larger graph is unreadable, so the map then shows the neighborhood of one app. */
 const MAP_EDGES_MAX = 120;
@@ -85,6 +85,16 @@ function edgeLook(edge, { callsOf, rateText }) {
   return { tone: isFailing(calls) ? "bad" : "plain", lines, isIdle: !calls.length };
 }
 
+/**
+ * Calls are stored by caller, so a shared target opens with the caller that has a problem with it, or else with the most total time.
+ * @param {string} id of the node @param {MapEdge[]} edges the most total time first @param {Finding | undefined} cause
+ */
+function targetHref(id, edges, cause) {
+  const calls = edges.flatMap(edge => (edge.to.id === id ? edge.calls : []));
+  const { caller, target } = calls.find(one => one.caller === cause?.origin?.app_id) ?? calls[0];
+  return callsLink(caller, target);
+}
+
 /** @param {MapNode} node @param {MapEdge[]} edges also the hidden ones @param {MapHealth} health @param {string} center */
 function mapBox({ id, name, kind }, edges, health, center) {
   const isApp = kind === "app";
@@ -102,7 +112,7 @@ function mapBox({ id, name, kind }, edges, health, center) {
     cause && h("span.badge", {}, "Origin"),
   ];
   const classes = `box.${tone}.${cause ? "origin" : ""}`;
-  if (!isApp) return h(`div.target.${classes}`, { title: visibleName(name) }, content);
+  if (!isApp) return h(`a.target.${classes}`, { href: targetHref(id, edges, cause), title: visibleName(name) }, content);
   return h(`a.${classes}`, { href: subjectLink(name), title: visibleName(name), "aria-current": name === center && "true" }, content);
 }
 

@@ -1,0 +1,104 @@
+// The view of all objectives, with what remains of their error budgets in the time range.
+
+import { get } from "../api.js";
+import { h } from "../components/dom.js";
+import { MINUTE, compact, counted, durationText, growth, percent, timeZone, whole } from "../components/format.js";
+import { card, head, message, meter, nameText, pageHeading, placeholder, table } from "../components/widgets.js";
+import { coverage, timeControls } from "../controls.js";
+import { monthDropdown, selectedMonth } from "../months.js";
+import { rangeParams, readRange } from "../sources.js";
+import { subjectLink } from "../state.js";
+
+/** @param {State} state @returns {Source<BudgetList>} */
+function budgetsSource(state) {
+  const month = selectedMonth(state);
+  return {
+    key: ["budgets", rangeParams(state, MINUTE)],
+    // The query reads the whole range of every app that has an objective.
+    keepMs: MINUTE,
+    load(signal) {
+      const read = (/** @type {Params} */ range) => get("v1/objectives", range, signal);
+      // Widening a month to whole hours would count an hour in two months where the zone's offset has half an hour.
+      return month ? read({ month, tz: timeZone() }) : readRange(state, read);
+    },
+  };
+}
+
+/** Returns a row for each app of each objective, with the least remaining first. @param {BudgetList} list @returns {BudgetRow[]} */
+function budgetRows({ objectives }) {
+  // The objective of a prefix keeps a row even if none of its apps has requests.
+  const idle = { count: 0, bad_count: 0, remaining: null };
+  return objectives
+    .flatMap(goal => (goal.budgets.length ? goal.budgets : [idle]).map(budget => ({ goal, budget })))
+    .toSorted((one, other) => (one.budget.remaining ?? Number.MAX_VALUE) - (other.budget.remaining ?? Number.MAX_VALUE));
+}
+
+/** @param {BudgetRow} row @returns {Child} */
+function budgetSubject({ goal: { prefix, route, environment }, budget: { app_id: app } }) {
+  const href = subjectLink(app, route ?? "", { label: environment ? `environment:${environment}` : "" });
+  const scope = [route ? nameText(route) : "All routes", environment && [" in ", nameText(environment)]];
+  return [app ? h("a", { href }, nameText(app)) : nameText(`${prefix}*`), " ", h("small", {}, scope)];
+}
+
+/** @param {number | null} remaining @returns {Child} */
+function remainingCell(remaining) {
+  if (remaining === null) return h("span.unit", {}, "No requests");
+  if (remaining >= 0) return [percent(remaining), meter(remaining, "good")];
+  const spent = 1 - remaining;
+  return [h("span.chip.bad", {}, "Missed"), " ", h("small", {}, `${spent >= 2 ? growth(spent) : percent(spent)} spent`)];
+}
+
+/** @param {BudgetRow} row */
+function budgetRow(row) {
+  const { objective, below_ms: belowMs } = row.goal;
+  const { count, bad_count: bad, remaining } = row.budget;
+  return h(
+    "tr",
+    {},
+    h("th.wraps", { scope: "row" }, budgetSubject(row)),
+    h("td.number", {}, `${objective}% `, belowMs !== null && h("small", {}, `under ${durationText(belowMs)}`)),
+    h("td.number.wide", {}, count ? goodShare(count, bad, objective) : "–"),
+    h("td.number.wide", {}, compact(count)),
+    h("td.number.wide", {}, compact(bad)),
+    h("td.number", {}, remainingCell(remaining)),
+  );
+}
+
+/**
+ * Rounds down, with a digit more than the objective, so that a missed objective never looks met.
+ * @param {number} count @param {number} bad @param {number} objective in percent
+ */
+function goodShare(count, bad, objective) {
+  const scale = 10 ** Math.max(2, (String(objective).split(".")[1]?.length ?? 0) + 1);
+  return `${Math.floor((100 * scale * (count - bad)) / count) / scale}%`;
+}
+
+/** @param {State} state @param {BudgetRow[]} rows */
+function budgetsCard(state, rows) {
+  const missed = rows.filter(({ budget }) => (budget.remaining ?? 0) < 0).length;
+  const numbers = ["Achieved", "Requests", "Bad requests"].map(label => head(label, "number.wide"));
+  const heads = [head("App", ""), head("Objective"), numbers, head("Budget left")];
+  return card(
+    `${counted(rows.length, "objective")}, ${missed ? whole(missed) : "none"} missed`,
+    monthDropdown(state),
+    h("div.budgets", {}, table("Objectives", heads, rows.map(budgetRow))),
+    h("footer", {}, "A request is bad if it fails or is too slow. Each budget covers the requests of this time range."),
+  );
+}
+
+function noObjectives() {
+  const advice = ["Save one on the page of an app, or run ", h("code", {}, "hourmark slo set"), "."];
+  return message("check", "No objectives yet", h("p", {}, advice));
+}
+
+/** @type {View<{list: BudgetList}>} */
+export const budgetsView = {
+  sources: state => ({ list: budgetsSource(state) }),
+
+  heading: (state, { list }) => pageHeading("Objectives", coverage(state, list, undefined), timeControls(state)),
+
+  content(state, { list }) {
+    if (!list) return placeholder();
+    return list.objectives.length ? budgetsCard(state, budgetRows(list)) : noObjectives();
+  },
+};

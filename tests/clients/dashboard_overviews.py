@@ -1,0 +1,95 @@
+"""Tests the ranking of all routes and the list of all objectives. dashboard.py runs the tests in order, in the time zone of Tokyo."""
+
+import re
+
+from browsing import DAY, HOUR, Event, cells, click, hourmark, iso, loaded
+from dashboard_incidents import link_state
+from dashboard_labels import downloaded_count, table
+from playwright.sync_api import expect
+
+# 2025-03-01T00:00:00+09:00.
+MARCH = 1_740_754_800_000
+START = MARCH + 10 * DAY
+RANGE = f"from={iso(START)}&to={iso(START + HOUR)}"
+ODD_ROUTE = "/<b>export"
+
+
+def events():
+    """Both apps have a route /list. The small route of `books` triples its time. Each side of March has one failure of `films`."""
+    for at, export_ms in (START - HOUR, 10), (START, 30):
+        yield from [Event("books", at, 50, 200, "/list")] * 2000
+        yield from [Event("books", at, export_ms, 200, ODD_ROUTE)] * 100
+        yield from [Event("films", at, 40, 200, "/list")] * 190 + [Event("films", at, 40, 500, "/list")] * 10
+    yield from (Event("films", at, 40, 500, "/list") for at in (MARCH - 1, MARCH + 31 * DAY))
+
+
+def row_names(page, name):
+    return table(page, name).get_by_role("rowheader")
+
+
+def the_routes_of_all_apps_are_ranked(page, url):
+    page.goto(f"{url}/#{RANGE}")
+    click(page, "Routes")
+    expect(row_names(page, "Routes")).to_have_text(["/listbooks", "/listfilms", f"{ODD_ROUTE}books"])
+    assert downloaded_count(page, "Download CSV") == 2300
+    choices = page.get_by_role("group", name="Rank by")
+    click(choices, "Errors")
+    expect(row_names(page, "Routes").first).to_have_text("/listfilms")
+    click(choices, "Got slower")
+    expect(row_names(page, "Routes").first).to_have_text(f"{ODD_ROUTE}books")
+    expect(cells(page, ODD_ROUTE).locator(".change").last).to_have_text("↑3× higher")
+    expect(page.locator(".incomplete")).to_have_count(0)
+    table(page, "Routes").get_by_role("row", name="films").get_by_role("link", name="/list").click()
+    expect(page.locator("h1 bdi")).to_have_text(["films", "/list"])
+
+
+def an_incomplete_earlier_period_is_named(page, url):
+    for view in "search=books", "app=books":
+        page.goto(f"{url}/#{view}&from={iso(START)}&to={iso(START + DAY)}")
+        page.reload()
+        expect(page.locator(".incomplete")).to_contain_text("is incomplete, because the data begins on Mon 10 Mar 2025, 23:00.")
+    page.goto(f"{url}/#view=routes&from={iso(MARCH - HOUR)}&to={iso(MARCH)}")
+    expect(page.locator(".incomplete")).to_contain_text("There is no earlier period")
+    expired = {"compared_incomplete": {"reason": "retention", "data_from": iso(START)}}
+    page.route(re.compile(r"/v1/top\?"), lambda route: route.fulfill(json={**route.fetch().json(), **expired}))
+    page.goto(f"{url}/#view=routes&{RANGE}")
+    page.reload()
+    expect(page.locator(".incomplete")).to_contain_text("data from before Tue 11 Mar 2025, 00:00 has expired")
+
+
+def objectives_have_their_budgets_for_any_range_or_month(page, url):
+    page.goto(url)
+    click(page, "Objectives")
+    expect(page.get_by_role("heading", name="No objectives yet")).to_be_visible()
+    expect(page.locator(".picker summary")).to_have_text("Last 30 days")
+    hourmark(url, "slo", "set", "films", "--objective", "90")
+    hourmark(url, "slo", "set", "books", "--route", ODD_ROUTE, "--objective", "99", "--below", "20")
+    assert page.request.put(f"{url}/v1/objectives", data={"prefix": "music-", "objective": 99}).ok
+    page.goto(f"{url}/#view=objectives&from={iso(MARCH)}&to={iso(MARCH + 31 * DAY)}")
+    expect(page.get_by_label("Calendar month")).to_have_value("2025-03")
+    expect(page.get_by_role("heading", name="3 objectives, 1 missed")).to_be_visible()
+    expect(row_names(page, "Objectives")).to_have_text([f"books {ODD_ROUTE}", "films All routes", "music-* All routes"])
+    expect(cells(page, "books")).to_have_text(["99% under 20 ms", "50%", "200", "100", "Missed 50× spent"])
+    expect(cells(page, "films")).to_have_text(["90%", "95%", "400", "20", "50%"])
+    page.goto(f"{url}/#view=objectives&{RANGE}")
+    expect(cells(page, "films")).to_have_text(["90%", "95%", "200", "10", "50%"])
+    click(page, "books")
+    expect(page.locator("h1 bdi")).to_have_text(["books", ODD_ROUTE])
+
+
+def a_chosen_month_begins_at_midnight_in_the_time_zone(page, url):
+    page.goto(f"{url}/#view=objectives")
+    page.reload()
+    loaded(page)
+    page.get_by_label("Calendar month").select_option(index=2)
+    expect(page.locator(".coverage")).to_contain_text(re.compile(r"\w+ 1 [\w ]+, 00:00 – \w+ 1 [\w ]+, 00:00 · Asia/Tokyo"))
+    expect(cells(page, "films").last).to_have_text("No requests")
+    assert link_state(page)["from"].endswith("T15:00:00Z")
+
+
+TESTS = [
+    the_routes_of_all_apps_are_ranked,
+    an_incomplete_earlier_period_is_named,
+    objectives_have_their_budgets_for_any_range_or_month,
+    a_chosen_month_begins_at_midnight_in_the_time_zone,
+]
