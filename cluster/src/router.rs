@@ -1,10 +1,10 @@
 //! Sends appends and calls to the node that can serve them, from any node.
 //!
-//! The leader is the one that this node's replica follows, or the node that last reported to lead. If that is wrong, the answer
-//! says who leads. An append is tried again with the same bytes until its deadline,
-//! even if the last attempt may have taken effect: entries carry an identity of their own, and the state machine counts each once.
+//! A request goes to the leader that this node's replica follows, or to the node that last reported that it leads. If that node does
+//! not lead, its response names the leader. An append is retried with the same bytes until its deadline, even if the last attempt may
+//! have taken effect: each entry has an identity, and the state machine counts it once.
 //!
-//! A leader that falls silent does not say so. What waits for it is sent to the next one as soon as this node knows of that.
+//! A leader can stop responding without an error. Requests that wait for it are sent again as soon as this node knows of a new leader.
 //!
 //! A leader can have a majority although its link to this node is cut or very slow. Requests then go through a *relay*: another replica,
 //! which forwards them once. Majorities overlap, so a node that reaches a majority of the replicas always reaches a working relay.
@@ -30,10 +30,10 @@ const RETRY_MAX: Duration = Duration::from_millis(50);
 /// How long one attempt may take, at this node or another. After that, another node may lead.
 const ATTEMPT_MAX: Duration = Duration::from_secs(2);
 
-/// How often a request that waits for a leader looks whether another node leads.
+/// How often a request that waits for a leader checks whether another node leads.
 const LEADER_CHECK: Duration = Duration::from_millis(50);
 
-/// Additional time for the other node's answer before its connection counts as dead.
+/// Additional time for the other node's response before its connection counts as dead.
 const GRACE: Duration = Duration::from_secs(1);
 
 /// Where a call is to be served.
@@ -47,7 +47,7 @@ pub enum Target {
     Node(NodeId),
 }
 
-/// Why a call has no answer. It may have been served all the same.
+/// Why a call has no response. It may still have been served.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
     /// There is no such partition.
@@ -94,7 +94,7 @@ impl Hop {
     }
 }
 
-/// Envelope of the answer; the payload is the message's body.
+/// Envelope of the response; the payload is the message's body.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 enum Forwarded {
     Appended(Offset),
@@ -148,11 +148,12 @@ impl Node {
             may_have_arrived |= is_unknown;
             match attempt {
                 Attempt::Done(appended) => return Ok(appended),
-                // If the answer names another leader than this node knows, that one is tried next.
+                // A hint overrides `leader_of` in the next attempt, so it is kept only if it names a different node.
                 Attempt::Elsewhere(leader) => hint = leader.filter(|leader| Some(*leader) != self.leader_of(group)),
                 Attempt::Again => {}
             }
             if !self.wait_to_retry(&mut backoff, deadline).await {
+                // One attempt with an unknown outcome is enough for the entry to be in the log, whatever later attempts report.
                 return Err(if may_have_arrived { AppendError::Deadline } else { AppendError::Unavailable });
             }
             if is_unknown && group.partition().is_some() {
@@ -175,7 +176,8 @@ impl Node {
         leader.map(Hop::to)
     }
 
-    /// Returns a random replica that this node has a link to. Returns `None` if it has links to all, because none knows better then.
+    /// Returns a random replica that this node has a link to. Returns `None` if this node has links to all replicas and the leader,
+    /// because a relay cannot help then.
     fn choose_relay(&self, group: GroupId, leader: Option<NodeId>) -> Option<NodeId> {
         let state = self.state();
         let mut relays = match group.partition() {
@@ -196,7 +198,7 @@ impl Node {
         self.responds_within(node, self.config().lease())
     }
 
-    /// Makes an attempt at a leader. Gives it up when this node learns that another one leads.
+    /// Runs an attempt at the node `asked`, and abandons it when this node learns that another node leads.
     async fn while_leading<T, E>(
         &self,
         group: GroupId,
@@ -206,6 +208,7 @@ impl Node {
         if cluster_base::planted::has("waits-for-silent") {
             return attempt.await;
         }
+        // `asked` may be a relay or a hint, and so differ from the known leader from the start. Only a change ends the attempt.
         let before = self.leader_of(group);
         let replaced = async {
             loop {
@@ -271,7 +274,7 @@ impl Node {
         }
     }
 
-    /// Has a request served by the product at a partition's replica. It may be served more than once.
+    /// Sends a request to the product at a partition's replica. Retries may cause it to be served more than once.
     pub async fn call(
         &self,
         partition: PartitionId,
@@ -312,7 +315,7 @@ impl Node {
         }
     }
 
-    /// Has a request served by the product at the leader of the metadata group, in one attempt.
+    /// Sends a request to the product at the leader of the metadata group, without retries.
     pub async fn call_metadata_leader(&self, request: Bytes, deadline: Instant) -> Option<Bytes> {
         let leader = self.leader_of(GroupId::METADATA)?;
         if leader == self.id() {
@@ -380,7 +383,7 @@ impl Node {
     ) -> Result<(Forwarded, Bytes), TransportError> {
         let budget = deadline.saturating_duration_since(Instant::now()).min(ATTEMPT_MAX);
         let forward = Forward { budget_ms: budget.as_millis() as u32, flag };
-        // Calls must not wait behind bulk data; their answers are seldom large.
+        // Calls must not wait behind bulk data; their responses are rarely large.
         let lane = if kind == message::CALL { Lane::Control } else { Lane::Bulk };
         let request = Request {
             kind,
@@ -398,34 +401,55 @@ impl Node {
         let Ok(forward) = envelope::decode::<Forward>(&request.header) else { return };
         let payload = request.body.into_iter().next().unwrap_or_default();
         let deadline = Instant::now() + Duration::from_millis(forward.budget_ms.into());
-        let is_maintenance = matches!(envelope::decode::<(Forward, Role, bool, bool)>(&request.header), Ok((.., true)));
-        let priority = match envelope::decode::<(Forward, Role, bool)>(&request.header) {
-            _ if is_maintenance => Priority::Maintenance,
-            Ok((_, _, true)) => Priority::Paced,
-            _ if forward.flag => Priority::Live,
-            _ => Priority::Bulk,
-        };
-        let is_relay = matches!(envelope::decode::<(Forward, Role)>(&request.header), Ok((_, Role::Relay)));
-        let leader = is_relay.then(|| self.leader_of(request.group)).flatten();
-        let hop = Hop::to(leader.filter(|leader| self.is_linked(*leader)).unwrap_or(self.id()));
-        let (answer, body) = match (request.kind, request.group.partition()) {
+        let priority = forwarded_priority(forward, &request.header);
+        let hop = self.next_hop(request.group, &request.header);
+        // There is only one attempt here, because the sender retries.
+        let (response, body) = match (request.kind, request.group.partition()) {
             (message::CALL, Some(partition)) => {
                 let target = if forward.flag { Target::Leader } else { Target::Local };
-                match self.call_at(hop, partition, target, payload, deadline).await {
-                    Ok(Attempt::Done(answer)) => (Forwarded::Served, answer),
-                    Ok(Attempt::Elsewhere(leader)) => (Forwarded::NotLeader(leader), Bytes::new()),
-                    Ok(Attempt::Again) | Err(_) => (Forwarded::Unknown, Bytes::new()),
-                }
+                response_to_call(self.call_at(hop, partition, target, payload, deadline).await)
             }
-            _ => match self.append_at(hop, request.group, priority, payload, deadline).await {
-                Ok(Attempt::Done(appended)) => (Forwarded::Appended(appended.offset), appended.answer),
-                Ok(Attempt::Elsewhere(leader)) => (Forwarded::NotLeader(leader), Bytes::new()),
-                Err(AppendError::DiskFull) => (Forwarded::DiskFull, Bytes::new()),
-                Err(AppendError::TooLarge) => (Forwarded::TooLarge, Bytes::new()),
-                Err(AppendError::NotAdmitted) => (Forwarded::NotAdmitted, Bytes::new()),
-                Ok(Attempt::Again) | Err(_) => (Forwarded::Unknown, Bytes::new()),
-            },
+            _ => response_to_append(self.append_at(hop, request.group, priority, payload, deadline).await),
         };
-        reply.send(Response { header: envelope::encode(&answer), body: vec![body] });
+        reply.send(Response { header: envelope::encode(&response), body: vec![body] });
+    }
+
+    /// Returns where a forwarded request is served: at the leader if this node is a relay with a link to it, and otherwise here.
+    ///
+    /// The hop is never another relay, so a request cannot travel in a circle.
+    fn next_hop(&self, group: GroupId, header: &Bytes) -> Hop {
+        let is_relay = matches!(envelope::decode::<(Forward, Role)>(header), Ok((_, Role::Relay)));
+        let leader = is_relay.then(|| self.leader_of(group)).flatten();
+        Hop::to(leader.filter(|leader| self.is_linked(*leader)).unwrap_or(self.id()))
+    }
+}
+
+/// Returns the priority of a forwarded append. Older builds send shorter headers, so each optional flag is decoded separately.
+fn forwarded_priority(forward: Forward, header: &Bytes) -> Priority {
+    let is_maintenance = matches!(envelope::decode::<(Forward, Role, bool, bool)>(header), Ok((.., true)));
+    match envelope::decode::<(Forward, Role, bool)>(header) {
+        _ if is_maintenance => Priority::Maintenance,
+        Ok((_, _, true)) => Priority::Paced,
+        _ if forward.flag => Priority::Live,
+        _ => Priority::Bulk,
+    }
+}
+
+fn response_to_call(attempt: Result<Attempt<Bytes>, CallError>) -> (Forwarded, Bytes) {
+    match attempt {
+        Ok(Attempt::Done(answer)) => (Forwarded::Served, answer),
+        Ok(Attempt::Elsewhere(leader)) => (Forwarded::NotLeader(leader), Bytes::new()),
+        Ok(Attempt::Again) | Err(_) => (Forwarded::Unknown, Bytes::new()),
+    }
+}
+
+fn response_to_append(attempt: Result<Attempt<Appended>, AppendError>) -> (Forwarded, Bytes) {
+    match attempt {
+        Ok(Attempt::Done(appended)) => (Forwarded::Appended(appended.offset), appended.answer),
+        Ok(Attempt::Elsewhere(leader)) => (Forwarded::NotLeader(leader), Bytes::new()),
+        Err(AppendError::DiskFull) => (Forwarded::DiskFull, Bytes::new()),
+        Err(AppendError::TooLarge) => (Forwarded::TooLarge, Bytes::new()),
+        Err(AppendError::NotAdmitted) => (Forwarded::NotAdmitted, Bytes::new()),
+        Ok(Attempt::Again) | Err(_) => (Forwarded::Unknown, Bytes::new()),
     }
 }

@@ -1,4 +1,4 @@
-//! Appending at the leader: payloads and bytes under way are bounded, and appends are refused early when the disk is full.
+//! Appending at the leader: payloads and bytes in flight are bounded, and appends are rejected early when the disk is full.
 
 use super::replica::{CREDIT_BYTES, Replica};
 use super::rounds::{Priority, Proposal};
@@ -17,16 +17,16 @@ const RETRY: Duration = Duration::from_millis(20);
 /// An entry that is durable on a majority and applied on the leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Appended {
-    /// Where it stands.
+    /// Its position in the log.
     pub offset: Offset,
-    /// What the state machine answered.
+    /// The state machine's response.
     pub answer: Bytes,
 }
 
-/// Why an append has no answer. Unless stated otherwise it is unknown whether the entry is, or will be, in the log.
+/// Why an append failed. Unless stated otherwise it is unknown whether the entry is, or will be, in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum AppendError {
-    /// No leader could be reached, or leadership was lost while the entry was under way. Try again with the same bytes.
+    /// No leader could be reached, or leadership was lost while the entry was in flight. Try again with the same bytes.
     #[error("no leader accepted the write")]
     Unavailable,
     /// The deadline passed first. Try again with the same bytes.
@@ -41,7 +41,8 @@ pub enum AppendError {
     /// The leader's state machine does not admit the payload, see [`crate::StateMachine::admits`]; nothing was appended.
     #[error("the leader rejected the write")]
     NotAdmitted,
-    /// The leader's disk is full, or a commit would need a replica with a full disk; nothing was appended. Reads go on; try again when there is space.
+    /// The leader's disk is full, or a commit would need a replica with a full disk; nothing was appended.
+    /// Reads continue; try again when there is space.
     #[error("the leader's disk is full")]
     DiskFull,
 }
@@ -67,7 +68,7 @@ impl Replica {
         })
     }
 
-    /// Appends as the leader, of `term` if given. Waits while too many bytes are under way, and while the leader may not write at
+    /// Appends as the leader, of `term` if given. Waits while too many bytes are in flight, and while the leader may not write at
     /// the moment. An entry of more than [`LIVE_BYTES_MAX`] is a bulk append, whatever `priority` says.
     pub(crate) async fn append_here(
         &self,
@@ -83,14 +84,14 @@ impl Replica {
         if !self.inner.machine.admits(&payload) {
             return Err(Rejection::Failed(AppendError::NotAdmitted));
         }
-        // A full disk stops the clients' writes first. The room that is left serves what can end the shortage: checkpoints, commands, and
-        // the metadata with its settings, its audit log and its members.
+        // A full disk stops the clients' writes first. The remaining space is reserved for entries that can end the shortage:
+        // checkpoints, commands, and the metadata with its settings, its audit log and its members.
         let may_use_reserve =
             term.is_some() || priority == Priority::Maintenance || self.inner.group.id().partition().is_none();
         let priority = if payload.len() > LIVE_BYTES_MAX { Priority::Bulk } else { priority };
         loop {
             let has_room = match context.log.space() {
-                // The followers' reserves are needed for the same, and they cannot tell one entry from another.
+                // Followers cannot tell which entries may use their reserves, so the leader checks for them.
                 Space::Ok => may_use_reserve || !self.inner.lacks_quorum_with_room.load(Ordering::Relaxed),
                 Space::Low => may_use_reserve,
                 Space::Full => false,
@@ -104,6 +105,7 @@ impl Replica {
                 Err(WriteError::Unknown | WriteError::Stopped) => {
                     return Err(Rejection::Failed(AppendError::Unavailable));
                 }
+                // Nothing was appended, so the same entry can be submitted again.
                 Err(WriteError::NotNow) => {}
             }
             let retry = Instant::now() + RETRY;
@@ -124,7 +126,8 @@ impl Replica {
         deadline: Instant,
     ) -> Result<Result<Written, WriteError>, Rejection> {
         let units = u32::try_from(payload.len() / CREDIT_BYTES + 1).expect("a payload has at most 13 MiB");
-        // Clients' entries may be waiting for this leader's own, which come one at a time: so those need no credit.
+        // The leader's own entries need no credit. They come one at a time, and the clients' entries that hold the credit may be
+        // waiting for them.
         let units = if term.is_some() { 0 } else { units };
         let credit = match priority {
             Priority::Live | Priority::Paced | Priority::Maintenance => &self.inner.live_credit,
@@ -139,6 +142,7 @@ impl Replica {
                 // Fails only if the replica is closed; then `done` is dropped and the caller notices.
                 let _ = self.inner.proposals.send(Proposal { payload, priority, credit, done });
             }
+            // These entries bypass the rounds, which may be held until a checkpoint lets the log's reader continue.
             Some(term) => {
                 let inner = self.inner.clone();
                 self.inner.context.environment.tasks.spawn("proposal", async move {

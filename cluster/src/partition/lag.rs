@@ -117,6 +117,12 @@ impl Lag {
                 _ => self.steps.push_back((now, size.total)),
             }
         }
+        // Bytes that belong to no round would never be subtracted, and could hold bulk appends permanently.
+        assert!(
+            !self.rounds.is_empty() || self.unread == Size::default(),
+            "all rounds are read, but {:?} remains",
+            self.unread
+        );
     }
 
     /// Whether [`Lag::reader_at`] must be called as soon as the reader moves. A smaller backlog neither holds appends, nor distorts the

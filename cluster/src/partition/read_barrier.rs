@@ -1,7 +1,7 @@
 //! Linearizable reads: a leader confirms with a majority that it still leads, once for all callers that wait.
 //!
-//! A round is one [`Group::read_index`]. The round that answers a call must begin after the call. So calls that come during a round
-//! wait for the next one.
+//! A round is one [`Group::read_index`]. A call needs a round that begins after it: an earlier round could miss a write that was
+//! acknowledged in between. So calls that arrive during a round wait for the next round.
 
 use crate::raft::{Group, WriteError};
 use cluster_base::Offset;
@@ -11,11 +11,10 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-/// Callers that one round answers at most; further ones wait for the next.
+/// The most callers that share one round. Further callers wait for the next round.
 pub(super) const WAITING_MAX: usize = 1024;
 
-/// Before a round begins, other tasks may run so many times, as long as each time brings further callers: a round costs as much as
-/// several calls.
+/// How often the task yields before a round at most, to collect more callers. A round costs as much as several calls.
 const TURNS_MAX: usize = 4;
 
 /// Wait before the next attempt at a leader that could not be confirmed.
@@ -24,7 +23,7 @@ const RETRY: Duration = Duration::from_millis(20);
 /// Sends the outcome of a round to one caller.
 pub(super) type Caller = oneshot::Sender<Result<Offset, WriteError>>;
 
-/// Why a read may not be answered here now.
+/// Why a read cannot be served here now.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
     /// This node does not lead the partition: ask the leader.
@@ -65,7 +64,7 @@ pub(super) async fn wait(callers: &mpsc::Sender<Caller>, deadline: Instant) -> R
 pub(super) async fn run(group: Arc<Group>, mut requests: mpsc::Receiver<Caller>) {
     let mut waiting = Vec::new();
     while requests.recv_many(&mut waiting, WAITING_MAX).await > 0 {
-        // Takes along the callers that are about to ask.
+        // Tasks that are ready to run may be about to call, and can then share this round.
         for _ in 0..TURNS_MAX {
             let known = waiting.len();
             next_turn().await;

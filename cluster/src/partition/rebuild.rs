@@ -32,7 +32,7 @@ struct Fetch {
     sequence: u64,
 }
 
-/// The answer; the chunk is the message's body.
+/// The response; the chunk is the message's body.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 enum Fetched {
     /// The transfer is open; the state is at this position.
@@ -80,13 +80,13 @@ pub async fn fetch(
         sequence: 0,
         timeout: CAPTURE_TIMEOUT.max(context.config.stall_timeout),
     };
-    // The other node captures its state; it must not be older than what this log has purged.
     let (opened, _) = transfer.next().await?;
     let (position, membership) = match opened {
         Fetched::Opened { position: Some(position), membership } => (position, membership),
         Fetched::Gone => return Err(FetchError::Gone),
         _ => return Err(io::Error::other("it cannot provide a snapshot").into()),
     };
+    // An older state would leave a gap before the first entry of this log.
     if log.state().purged.is_some_and(|purged| position.offset < purged.offset) {
         return Err(io::Error::other("its snapshot is too old for this node's log").into());
     }
@@ -100,7 +100,7 @@ pub async fn fetch(
             _ => return Err(io::Error::other("it aborted the transfer").into()),
         }
     }
-    // The log continues after the new state.
+    // The state is installed before the log changes, so that a crash in between loses no entry that the state still needs.
     machine.install(Durable { position: Some(position), membership }, Box::new(spool)).await?;
     drop_contradictions(&log, position).await?;
     Ok(log.purge(position).await?)
@@ -118,7 +118,7 @@ pub async fn drop_contradictions(log: &GroupLog, position: LogPosition) -> io::R
     Ok(())
 }
 
-/// A transfer, on the node that asks.
+/// A transfer, on the node that fetches the state.
 struct Transfer {
     transport: Transport,
     from: NodeId,
@@ -154,7 +154,7 @@ struct Donor {
 }
 
 impl Donors {
-    /// Drops transfers that were given up: each keeps a captured state in memory.
+    /// Drops abandoned transfers, because each keeps a captured state in memory.
     pub async fn sweep(&self) {
         let now = Instant::now();
         self.open.lock().await.retain(|_, donor| now - donor.used < IDLE_MAX);

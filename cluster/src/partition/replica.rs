@@ -1,7 +1,7 @@
 //! A replica and its tasks.
 //!
 //! - **Invariant**: a leadership is published only after the leader's own first entry is applied. So everything that was ever
-//!   acknowledged is applied here before any question is answered. Appends are taken earlier, and answered once they are applied.
+//!   acknowledged is applied here before any query is served. Appends are accepted earlier, and acknowledged once they are applied.
 //! - **Invariant**: the log is purged only up to what the state machine holds durably.
 //! - [`Replica::close`] ends a replica's tasks. A group that stops by itself stops the node.
 
@@ -22,10 +22,10 @@ use tokio::sync::{Notify, Semaphore, mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 
-/// Appends under way are counted in units of so many bytes.
+/// Appends in flight are counted in units of this many bytes.
 pub(super) const CREDIT_BYTES: usize = 1024;
 
-/// A member counts as caught up if its log lacks no more entries than this: at full load so many are under way to it.
+/// A member counts as caught up if its log lacks no more entries than this: at full load, this many are in flight to it.
 const BEHIND_ENTRIES_MAX: usize = 256;
 
 /// Bytes of these entries at most. 8 MiB: a slow disk (20 MB/s) writes that within half a second, which is how long a partition takes no
@@ -35,7 +35,7 @@ const BEHIND_BYTES_MAX: u64 = 8 << 20;
 /// The most entries that are kept for a member that is catching up. The log's index has each of them in memory.
 const HELD_ENTRIES_MAX: u64 = 1 << 22;
 
-/// Wait before a purge is tried again that members who still need the log have held up.
+/// The pause before a purge is retried, if members still needed some of its entries.
 const PURGE_RETRY: Duration = Duration::from_secs(1);
 
 /// A partition's replica on this node. Cheap to clone.
@@ -134,8 +134,8 @@ impl Replica {
         self.inner.leaderships.of(self.inner.group.id())
     }
 
-    /// The last moment of which this replica knows how far the log was committed, and that offset. A leader knows it of the last moment
-    /// at which a majority followed it; the others believe their leader.
+    /// Returns the latest time for which this replica knows the commit offset, and that offset. On a leader, this is when a majority
+    /// last followed it. Other replicas rely on their leader.
     pub fn last_committed(&self) -> Option<(Instant, Offset)> {
         self.inner.group.last_committed()
     }
@@ -151,8 +151,7 @@ impl Replica {
         read_barrier::wait(&self.inner.read_callers, deadline).await
     }
 
-    /// Has the log purged up to `upto` as soon as the state is durable that far, together with entries that would
-    /// otherwise be kept.
+    /// Requests a purge up to `upto` as soon as the state is durable that far, including entries that would otherwise be kept.
     pub(crate) fn purge_soon(&self, upto: Offset) {
         let mut needed = lock(&self.inner.needed_purge);
         *needed = needed.max(Some(upto));
@@ -178,7 +177,7 @@ impl Replica {
     }
 
     /// Stops taking part; what was acknowledged stays in the log. On return nothing uses the state machine any more, so that it may be
-    /// removed or opened anew.
+    /// removed or opened again.
     pub(crate) async fn close(&self) {
         self.inner.is_closing.store(true, Ordering::Release);
         for task in lock(&self.inner.tasks).drain(..) {
@@ -275,6 +274,11 @@ async fn purge(inner: Arc<Inner>) {
             let wanted = wanted(durable.offset, inner.entries_kept(), *lock(&inner.needed_purge));
             let may_purge = wanted.map(|wanted| inner.purgeable(wanted));
             if let Some(upto) = may_purge.flatten().filter(|upto| inner.is_unpurged(*upto)) {
+                assert!(
+                    upto <= durable.offset,
+                    "a purge up to {upto} would pass the durable offset {}",
+                    durable.offset
+                );
                 match inner.group.purge(upto).await {
                     Ok(()) => {
                         tracing::debug!(group = inner.group.id().0, offset = upto.0, "log purged");

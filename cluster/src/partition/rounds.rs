@@ -1,7 +1,7 @@
-//! Entries on their way into Raft: those that arrive while others are under way go together, in a round.
+//! Entries on their way into Raft: those that arrive while others are in flight go together, in a round.
 //!
 //! ```text
-//!  appends ──▶ waiting ── a round begins when none is under way and a pause is over, or with its bytes ──▶ Raft: one
+//!  appends ──▶ waiting ── a round begins when none is in flight and a pause is over, or with its bytes ──▶ Raft: one
 //!  answers ◀──────────────────────────────────────────────────────────── write, one fsync, one message a member
 //! ```
 //!
@@ -28,7 +28,7 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 
-/// A round with so many bytes begins although others are under way, and without a pause: its bytes cost more than the round itself.
+/// A round with this many bytes begins although others are in flight, and without a pause: its bytes cost more than the round itself.
 const ROUND_BYTES: usize = 8 << 10;
 /// A single entry with more bytes than this usually has events of several clients: one event takes some 120.
 const LONE_BYTES_MAX: usize = 256;
@@ -38,7 +38,7 @@ const ROUND_BYTES_MAX: usize = READ_BYTES_MAX;
 const PAUSE_MAX: Duration = Duration::from_millis(10);
 /// How long a paced entry waits for those of other nodes: the usual difference of their clocks, and a trip between zones.
 const GATHERING: Duration = Duration::from_millis(10);
-/// Most rounds under way.
+/// Most rounds in flight.
 const ROUNDS_MAX: usize = 8;
 /// Most entries that are taken from the channel at a time.
 const TAKEN_MAX: usize = 1024;
@@ -143,6 +143,7 @@ impl Queue {
                 round.push(next);
             }
         }
+        assert!(!self.proposals.is_empty() || self.bytes == 0, "the queue is empty, but counts {} bytes", self.bytes);
     }
 }
 
@@ -195,19 +196,19 @@ impl Waiting {
     }
 
     /// When the next round may begin if nothing else happens before.
-    fn due(&mut self, under_way: usize, now: Instant) -> Option<Instant> {
-        let may_begin = under_way == 0 && self.ready_bytes(now).is_some();
+    fn due(&mut self, in_flight: usize, now: Instant) -> Option<Instant> {
+        let may_begin = in_flight == 0 && self.ready_bytes(now).is_some();
         let pause = self.pause.as_ref().filter(|_| may_begin).map(|pause| pause.until);
         let hold = self.holds_live_until(now).filter(|_| !self.live.proposals.is_empty());
         pause.into_iter().chain(hold).min()
     }
 
     /// The entries of the next round, if it may begin now. Entries whose callers have stopped waiting are dropped.
-    fn next_round(&mut self, under_way: usize, now: Instant) -> Option<Vec<Proposal>> {
+    fn next_round(&mut self, in_flight: usize, now: Instant) -> Option<Vec<Proposal>> {
         let bytes = self.ready_bytes(now)?;
-        let is_over = self.pause.as_ref().is_none_or(|pause| pause.until <= now || pause.bytes <= bytes);
-        let is_time = (under_way == 0 && is_over) || (bytes >= ROUND_BYTES && under_way < ROUNDS_MAX);
-        if !is_time {
+        let is_pause_over = self.pause.as_ref().is_none_or(|pause| pause.until <= now || pause.bytes <= bytes);
+        let may_begin = (in_flight == 0 && is_pause_over) || (bytes >= ROUND_BYTES && in_flight < ROUNDS_MAX);
+        if !may_begin {
             return None;
         }
         let mut round = Vec::new();
@@ -240,6 +241,7 @@ async fn run_rounds<R: Future<Output = Round>>(
         let now = Instant::now();
         waiting.lag.reader_at(*reader.borrow_and_update(), now);
         while let Some(round) = waiting.next_round(rounds.len(), now) {
+            // A round is empty if all its callers have stopped waiting.
             if !round.is_empty() {
                 rounds.push(run_round(round));
             }
@@ -400,7 +402,7 @@ mod tests {
     }
 
     #[test]
-    fn large_entries_do_not_wait_until_too_many_are_under_way() {
+    fn large_entries_do_not_wait_until_too_many_are_in_flight() {
         let (mut waiting, _callers) = waiting(&[ROUND_BYTES, ROUND_BYTES_MAX, 3 * ROUND_BYTES_MAX, 7]);
         assert_eq!(sizes(waiting.next_round(ROUNDS_MAX, Instant::now())), None);
         assert_eq!(sizes(waiting.next_round(1, Instant::now())), Some(vec![ROUND_BYTES]));

@@ -5,13 +5,13 @@
 //!  requests ◀──────────────────────────── result of each part ◀──────────────────────────────────────────────────┘
 //! ```
 //!
-//! - An idle node adds no latency, and a busy one writes large entries. While few entries are in flight, the next one is appended at
-//!   once. Otherwise parts are collected until an entry is answered, they fill an entry, or the oldest has waited for
+//! - An idle node adds no latency, and a busy node writes large entries. While few entries are in flight, the next entry is appended
+//!   immediately. Otherwise parts are collected until an append completes, they fill an entry, or the oldest has waited for
 //!   [`queue::AGE_MAX`]. In the paced lane, they are collected until the next tick, or until they fill an entry.
-//! - An entry is encoded once. However often it is appended, (edge, sequence) tells every replica whether it has seen it.
+//! - An entry is encoded once, so every retry has the same (edge, sequence), by which replicas recognize it as a duplicate.
 //! - The sequences in flight span fewer than [`SEQUENCE_SPAN_MAX`]: a replica remembers that many.
-//! - Parts for a partition that does not answer must not use up the node's budget for all partitions. When the budget is nearly used up,
-//!   the newest of these parts are rejected. Those of API keys that hold little are spared while the budget has room.
+//! - Parts for a partition that does not respond must not use up the node's budget for all partitions. When the budget is nearly used up,
+//!   the newest of these parts are rejected. The parts of API keys that use little memory are kept while the budget has room.
 
 mod queue;
 #[cfg(test)]
@@ -48,7 +48,7 @@ pub struct Batcher {
 }
 
 impl Batcher {
-    /// Starts the task for `partition`. `edge` identifies this process: no other process ever has the same. `admission`: the budget to
+    /// Starts the task for `partition`. `edge` is the unique id of this process. `admission` is the budget to
     /// which the permits of the parts belong.
     pub fn start(
         environment: &Environment,
@@ -102,7 +102,7 @@ fn too_late() -> AppendError {
     AppendError::Unavailable("no response before the deadline".to_owned())
 }
 
-/// Makes entries of parts and appends them, until the last [`Batcher`] is dropped and all entries are answered.
+/// Makes entries of parts and appends them, until the last [`Batcher`] is dropped and all appends have completed.
 async fn run(
     environment: Environment,
     appender: Appender,
@@ -114,15 +114,12 @@ async fn run(
     let mut arrived = Vec::new();
     let mut is_open = true;
     while is_open || !queue.is_empty() || !in_flight.is_empty() {
+        // Shedding comes first, so that a part that is rejected for lack of memory does not go into an entry.
         queue.shed(Instant::now(), &admission);
         if queue.is_due(Instant::now()) {
             // Lets other tasks run first, so that requests that are being read right now can add their parts to this entry.
             yield_now().await;
-            while queue.has_room()
-                && let Ok(part) = arrivals.try_recv()
-            {
-                queue.push(part);
-            }
+            enqueue_arrivals(&mut queue, &mut arrivals);
         }
         while queue.is_due(Instant::now()) {
             if let Some(entry) = queue.take_entry(Instant::now(), environment.clock.entry_ms()) {
@@ -131,7 +128,7 @@ async fn run(
         }
         let wake_at = queue.wake_at();
         tokio::select! {
-            // Answers first: they allow further entries.
+            // Completed appends have priority, because each one makes room for another entry in flight.
             biased;
             Some((sequence, results)) = in_flight.next() => queue.answered(sequence, &results),
             count = arrivals.recv_many(&mut arrived, PARTS_WAITING_MAX), if is_open && queue.has_room() => {
@@ -140,6 +137,15 @@ async fn run(
             }
             () = sleep_until(wake_at.unwrap_or_else(Instant::now)), if wake_at.is_some() => {}
         }
+    }
+}
+
+/// Moves the parts that have already arrived into the queue, as long as it has room.
+fn enqueue_arrivals(queue: &mut Queue, arrivals: &mut mpsc::Receiver<QueuedPart>) {
+    while queue.has_room()
+        && let Ok(part) = arrivals.try_recv()
+    {
+        queue.push(part);
     }
 }
 
@@ -167,6 +173,7 @@ impl Appender {
     async fn append_and_decode(&self, entry: &PendingEntry) -> Result<DedupResults, AppendError> {
         let append = self.log.append(self.lane, self.partition, entry.bytes.clone(), entry.deadline);
         let answer = timeout_at(entry.deadline, append).await.unwrap_or_else(|_| Err(too_late()))?;
+        // The queue matches results to requests by their index. The response may come from a peer, so a mismatch is not asserted.
         match postcard::from_bytes::<DedupResults>(&answer) {
             Ok(results) if results.parts.len() == entry.parts => Ok(results),
             _ => Err(AppendError::Unavailable("the leader's response does not match the log entry".to_owned())),

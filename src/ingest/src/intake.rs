@@ -54,7 +54,7 @@ use tokio::time::Instant;
 /// Bodies up to this size are read on the async thread: 32 KiB are 400 events, some 50 µs.
 const INLINE_BYTES_MAX: usize = 32 * 1024;
 
-/// Requests that wait for a tick take at most one in this many of the places for requests.
+/// Requests that wait for a tick may use at most 1 / `WAITING_SHARE` of [`Settings::in_flight_requests_max`].
 const WAITING_SHARE: u64 = 8;
 
 /// Why a request with weights is rejected during a rolling upgrade.
@@ -108,7 +108,7 @@ impl Settings {
     }
 }
 
-/// The events of a request, and how they count.
+/// The events of a request, with its options for deduplication and validation.
 pub struct Submission {
     /// The events.
     pub source: Arc<dyn Source>,
@@ -121,11 +121,11 @@ pub struct Submission {
 /// The outcome of a request.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Receipt {
-    /// Events that count from now on.
+    /// Events that this attempt has added.
     pub accepted: u64,
     /// Events that were counted before.
     pub duplicate: u64,
-    /// Lines that were refused.
+    /// Lines that were rejected.
     pub rejections: Rejections,
     /// The offsets that a query must have reached to include these events.
     pub token: Token,
@@ -146,7 +146,7 @@ pub enum Error {
     /// The events for one partition exceed the limit of a batch; nothing was stored.
     #[error(transparent)]
     BatchTooLarge(#[from] BatchTooLarge),
-    /// No reader takes the body; nothing was stored.
+    /// No reader can parse the body; nothing was stored.
     #[error("cannot read the body: {0}")]
     Unread(String),
     /// The body is of a kind that this cluster does not read, or not of the kind that it is declared to be; nothing was stored.
@@ -189,7 +189,7 @@ struct Shared {
     builders: BuilderPool,
     /// Identifies this process in the entries that it appends.
     edge: u128,
-    /// Whether the shared home of bodies has said that it needs no more lookups.
+    /// Whether the handover from the shared home partition of bodies has ended, so that requests no longer look up their hash there.
     is_handed_over: AtomicBool,
     callers: Mutex<Callers>,
     pace: Mutex<Pace>,
@@ -233,7 +233,7 @@ impl Intake {
         self.shared.admission.admit()
     }
 
-    /// The limits in force.
+    /// Returns the configured limits.
     pub fn settings(&self) -> &Settings {
         &self.shared.settings
     }
@@ -332,15 +332,17 @@ impl Intake {
             return self.shared.read(&*source, hashing, limits, &slots, permit);
         }
         let shared = self.shared.clone();
+        // Boxed, so that the futures of small requests do not grow by the state of this path.
         Box::pin(async {
             let worker = self.shared.workers.acquire(permit.allowance().key_name()).await;
+            // The worker holds the permit too, because it keeps using the memory if the request is dropped.
             let permit = permit.clone();
             worker.run(move || shared.read(&*source, hashing, limits, &slots, &permit)).await
         })
         .await
     }
 
-    /// The time since 1970 that event times are judged by.
+    /// Returns the time since the Unix epoch against which event times are validated.
     pub fn now(&self) -> Duration {
         self.shared.environment.clock.since_epoch()
     }

@@ -25,13 +25,13 @@ use tokio::time::Instant;
 /// Where an app's rows are read from, and until when.
 pub(crate) struct ReadTarget {
     pub(crate) partition: PartitionId,
-    /// Whether from this node's replica, and not from the leader.
+    /// Whether this node's replica is read instead of the leader.
     pub(crate) is_local: bool,
     pub(crate) deadline: Instant,
 }
 
 impl Query {
-    /// One hour of an app.
+    /// Returns one hour of an app.
     pub async fn hour(
         &self,
         app: &AppId,
@@ -39,7 +39,7 @@ impl Query {
         consistency: &Consistency,
     ) -> Result<(HourRow, Option<AsOf>), Error> {
         let source = self.source(app, consistency).await?;
-        // Boxed: it is large, and most callers share another's read.
+        // Boxed, because the future is large, and most callers share the read of another caller.
         let read = || {
             Box::pin(async {
                 let hours = hour..Hour(hour.0.saturating_add(1));
@@ -82,17 +82,9 @@ impl Query {
             }
             // Replicas only move forward, so the first page's state is the oldest: the whole result is at least as new.
             as_of = as_of.or(page_as_of);
-            from = page.rows.last().map_or(from, |last| Hour(last.hour.0 + 1));
-            let mut is_end = page.rows.is_empty() || !page.has_more;
-            if let Some(kind) = writer.outcome() {
-                page.rows.retain(|row| row.stored.rollup.part(kind).is_some());
-            }
-            if let Some(first_of_next_page) = page.rows.get(missing) {
-                from = first_of_next_page.hour;
-                is_end = false;
-                page.rows.truncate(missing);
-            }
+            let next = trim_page(&mut page, &writer, missing);
             found += page.rows.len();
+            assert!(found <= hours_max, "the response has {found} hours, but the limit is {hours_max}");
             let is_short = page.rows.len() <= ROWS_PER_TURN;
             let write = move || {
                 writer.add(&page.rows);
@@ -102,13 +94,14 @@ impl Query {
             if !is_short {
                 self.reserve(writer.bytes())?;
             }
-            if is_end || found >= hours_max {
-                return Ok((writer.finish((!is_end).then_some(from)), as_of));
+            match next {
+                Some(next) if found < hours_max => from = next,
+                _ => return Ok((writer.finish(next), as_of)),
             }
         }
     }
 
-    /// Where to read an app. For a local query, waits first until this node's replica has the write that the token names.
+    /// Returns where to read an app. For a local query, waits first until this node's replica has the write that the token names.
     pub(crate) async fn source(&self, app: &AppId, consistency: &Consistency) -> Result<ReadTarget, Error> {
         let partition = self.inner.partitions.of_slot(app.slot());
         if let Consistency::Local(token) = consistency {
@@ -133,6 +126,7 @@ impl Query {
     /// Requests hours from the leader. The leader omits rollups whose cached version is current, and those come from the cache.
     async fn request_hours(&self, source: &ReadTarget, selection: HourSelection) -> Result<HoursPage, Error> {
         let app = selection.app.clone();
+        // The rows are held until the response arrives, because the cache may evict them in the meantime.
         let cached = self.inner.rollup_cache.rows(&selection);
         let cached_versions = cached.iter().map(|row| (row.hour, row.version)).collect();
         let request = LeaderRequest::Hours(HoursRequest { selection, cached: cached_versions });
@@ -164,4 +158,16 @@ impl Query {
         }
         Ok(page)
     }
+}
+
+/// Keeps the first `rows_max` rows that have the writer's outcome. Returns the hour at which the next page starts, if there is one.
+fn trim_page(page: &mut HoursPage, writer: &HoursWriter, rows_max: usize) -> Option<Hour> {
+    // This precedes the filter, so that a page without a matching row still advances the position.
+    let after_page = page.rows.last().filter(|_| page.has_more).map(|last| Hour(last.hour.0 + 1));
+    if let Some(kind) = writer.outcome() {
+        page.rows.retain(|row| row.stored.rollup.part(kind).is_some());
+    }
+    let first_omitted = page.rows.get(rows_max).map(|row| row.hour);
+    page.rows.truncate(rows_max);
+    first_omitted.or(after_page)
 }

@@ -146,6 +146,7 @@ impl Actor for Aggregator {
             AggregatorMessage::Tick => state.tick(&myself)?,
             AggregatorMessage::CheckpointDone(result) => {
                 state.checkpoint_done(result)?;
+                // A command takes effect with its checkpoint, which may have had to wait for the previous one.
                 if state.filling.erasures.has_command() {
                     state.checkpoint(&myself)?;
                 }
@@ -249,6 +250,7 @@ impl State {
         if bytes <= INLINE_BYTES_MAX && !self.arguments.partition.store_may_wait() {
             self.filling.aggregate(&mut entries, in_flight.as_deref(), &self.arguments)?;
         } else {
+            // The state moves to the other thread. An error does not return it, which is safe because the error ends the actor.
             let (mut filling, arguments) = (self.filling.take(), self.arguments.clone());
             let aggregate =
                 move || filling.aggregate(&mut entries, in_flight.as_deref(), &arguments).map(|()| (filling, entries));
@@ -264,30 +266,46 @@ impl State {
     /// Makes a checkpoint if one is due, if idle time has sealed a window, or if one was requested.
     fn tick(&mut self, myself: &ActorRef<AggregatorMessage>) -> Result<(), ActorProcessingErr> {
         self.bound_lag();
-        let settings = &self.arguments.settings;
-        let has_entries = !self.filling.table.is_empty();
-        let is_due =
-            self.last_checkpoint.elapsed() >= due_after(settings.checkpoint_interval, self.filling.table.app_count());
-        let now_ms = self.arguments.environment.clock.entry_ms();
-        let idle_for = self.last_event.elapsed();
-        let is_idle = idle_for >= settings.idle_after
-            || (idle_for >= BACKFILL_IDLE_AFTER && self.filling.imports.is_backfilling(now_ms));
-        let idle_after_ms = u64::try_from(settings.idle_after.as_millis()).unwrap_or(u64::MAX);
-        let reached_ms = self.filling.watermark.reached_ms();
-        // A checkpoint has to pass at least one entry.
-        let can_checkpoint = self.in_flight.is_none() && self.filling.aggregated > self.base;
-        let seals_by_idleness = is_idle
-            && self.base.is_some()
-            && can_checkpoint
-            && self.filling.watermark.advance_idle(now_ms, idle_after_ms);
-        if seals_by_idleness {
-            self.before_idleness_ms = Some(reached_ms);
-        }
-        let is_wanted = self.in_flight.is_none() && self.arguments.progress.take_wanted_checkpoint() && can_checkpoint;
-        if (has_entries && is_due) || seals_by_idleness || is_wanted {
+        let interval = due_after(self.arguments.settings.checkpoint_interval, self.filling.table.app_count());
+        let is_due = self.last_checkpoint.elapsed() >= interval && !self.filling.table.is_empty();
+        let seals_by_idleness = self.advance_watermark_if_idle();
+        // A request is left pending while a checkpoint is in flight, so that a later tick serves it.
+        let is_wanted =
+            self.in_flight.is_none() && self.arguments.progress.take_wanted_checkpoint() && self.can_checkpoint();
+        if is_due || seals_by_idleness || is_wanted {
             self.checkpoint(myself)?;
         }
+        assert!(
+            self.before_idleness_ms.is_none() || self.in_flight.is_some(),
+            "idle time advanced the watermark from {:?}, but no checkpoint is in flight",
+            self.before_idleness_ms
+        );
         Ok(())
+    }
+
+    /// Returns whether a checkpoint can be proposed now. It has to cover at least one entry.
+    fn can_checkpoint(&self) -> bool {
+        self.in_flight.is_none() && self.filling.aggregated > self.base
+    }
+
+    /// Advances the watermark by the clock if no events arrive. Returns whether that has sealed a window, in which case
+    /// the caller must make a checkpoint.
+    fn advance_watermark_if_idle(&mut self) -> bool {
+        let idle_after = self.arguments.settings.idle_after;
+        let now_ms = self.arguments.environment.clock.entry_ms();
+        let idle_for = self.last_event.elapsed();
+        let is_idle =
+            idle_for >= idle_after || (idle_for >= BACKFILL_IDLE_AFTER && self.filling.imports.is_backfilling(now_ms));
+        if !is_idle || self.base.is_none() || !self.can_checkpoint() {
+            return false;
+        }
+        let idle_after_ms = u64::try_from(idle_after.as_millis()).unwrap_or(u64::MAX);
+        let reached_ms = self.filling.watermark.reached_ms();
+        let has_sealed = self.filling.watermark.advance_idle(now_ms, idle_after_ms);
+        if has_sealed {
+            self.before_idleness_ms = Some(reached_ms);
+        }
+        has_sealed
     }
 
     /// Proposes a checkpoint of the entries since `base`, and begins a new table. Does nothing while another checkpoint
@@ -308,6 +326,7 @@ impl State {
         let (partition, format) = (self.arguments.partition.clone(), self.arguments.checkpoint_format());
         let encode = move || {
             let (checkpoint, entry) = checkpoint_entry::encode(&head, &windows, format, &sketch);
+            // Every replica will apply this entry, so an invalid checkpoint must be caught before it is in the log.
             partition.check(&checkpoint).map_err(ProposeError::Unfit)?;
             let (bytes, bytes_max) = (entry.len(), format.bytes_max);
             if bytes > bytes_max {
@@ -323,6 +342,16 @@ impl State {
         self.filling.label_places.begin_table();
         self.arguments.progress.set_waits_for_log(true);
         self.last_checkpoint = Instant::now();
+        self.spawn_proposal(myself, encode);
+        Ok(())
+    }
+
+    /// Encodes and proposes a checkpoint in a separate task, which reports with [`AggregatorMessage::CheckpointDone`].
+    fn spawn_proposal(
+        &self,
+        myself: &ActorRef<AggregatorMessage>,
+        encode: impl FnOnce() -> Result<Bytes, ProposeError> + Send + 'static,
+    ) {
         let proposal = Proposal {
             partition: self.arguments.partition.clone(),
             term: self.arguments.term,
@@ -341,13 +370,13 @@ impl State {
             // An error means that the aggregator has ended, and needs no result.
             let _ = aggregator.cast(AggregatorMessage::CheckpointDone(result));
         });
-        Ok(())
     }
 
     /// Forgets the table that was checkpointed if it is in the stored rollups now. Any other result ends the
     /// aggregator.
     fn checkpoint_done(&mut self, result: Result<CheckpointResult, ProposeError>) -> Result<(), ActorProcessingErr> {
         let in_flight = self.in_flight.take().ok_or("received a result, but no checkpoint is in flight")?;
+        assert_eq!(self.base, Some(in_flight.through), "the remaining table must begin where the checkpoint ends");
         self.before_idleness_ms = None;
         self.half_full_at = None;
         self.arguments.progress.set_waits_for_log(false);

@@ -11,7 +11,7 @@
 //! the retention may have changed. [`limits_to_store`], [`limits_for_retry`] and [`announce_to_all_partitions`] handle these cases.
 //! The setting `split_environments` may have changed too, so all limits in this file carry a [`Naming`].
 //!
-//! A request that a restored backup has in part takes both steps again for the rest of its events, see [`Delivery::deliver_remainder`].
+//! If a restored backup has only some events of a request, the other events take both steps again, see [`Delivery::deliver_remainder`].
 //!
 //! These invariants are asserted:
 //!
@@ -52,7 +52,8 @@ pub(super) struct Delivery<'a> {
     pub(super) deadline: Instant,
     /// The number of events in the request, which selects the [`Lane`] of its parts. Set by [`Delivery::check`].
     pub(super) events: u64,
-    /// Whether its next part waits for a tick. Only the first one can, and the others then follow together with those of other requests.
+    /// Whether the request's next part waits for a tick. Only its first part can wait. The other parts follow that tick, so they are
+    /// batched with those of other requests anyway.
     pub(super) is_paced: AtomicBool,
     /// The request's share of the node's memory budget. Each part holds it until the part has an outcome.
     pub(super) permit: Arc<Permit>,

@@ -114,7 +114,7 @@ impl PartitionReader {
         self.stored.events(partition, selection, after).await
     }
 
-    /// Returns a page of links. The first one has all that are not stored yet.
+    /// Returns a page of links. The first page includes all links that are not stored yet.
     pub(crate) async fn links(
         &self,
         partition: PartitionId,
@@ -210,7 +210,9 @@ impl PartitionReader {
             if !self.align(&mut open.tables, |table| table.base, &page.at, deadline).await? {
                 continue;
             }
+            // The first page has the oldest state, so the whole summary is at least as new.
             let at = *oldest_state.get_or_insert(page.at);
+            // Open windows from `end` on are left for the next page, so that no hour is counted twice.
             let end = page.hours.last().filter(|_| page.has_more).map_or(selection.hours.end, |last| Hour(last.0 + 1));
             let mut filled = BTreeSet::from_iter(page.hours);
             summary.rollup.merge_whole(&page.rollup, &self.sketch);
@@ -249,18 +251,25 @@ impl PartitionReader {
         page.at.watermark_ms = page.at.watermark_ms.max(open.watermark_ms);
         for table in open.tables {
             page.is_known |= table.is_known;
-            let known = page.rows.len();
-            for (hour, delta) in table.deltas.iter().filter(|(hour, _)| last.is_none_or(|last| *hour <= last)) {
-                let index = page.rows[..known].binary_search_by_key(hour, |row| row.0).unwrap_or_else(|_| {
-                    let empty = StoredRollup { revision: page.at.revision_floor, rollup: Rollup::default() };
-                    page.rows.push((*hour, Arc::new(empty)));
-                    page.rows.len() - 1
-                });
-                Arc::make_mut(&mut page.rows[index].1).rollup.merge(delta, &self.sketch);
-            }
-            page.rows.sort_by_key(|row| row.0);
+            let deltas = table.deltas.iter().filter(|(hour, _)| last.is_none_or(|last| *hour <= last));
+            self.merge_deltas(&mut page, deltas);
         }
         Ok(page)
+    }
+
+    /// Merges the deltas of one table into the rows of their hours, and adds the rows that are missing. The rows stay sorted by hour.
+    fn merge_deltas<'a>(&self, page: &mut StoredHours, deltas: impl Iterator<Item = &'a (Hour, Rollup)>) {
+        // New rows are appended, so only the first rows are sorted. A table has one delta per hour, so no new row is searched for.
+        let sorted = page.rows.len();
+        for (hour, delta) in deltas {
+            let index = page.rows[..sorted].binary_search_by_key(hour, |row| row.0).unwrap_or_else(|_| {
+                let empty = StoredRollup { revision: page.at.revision_floor, rollup: Rollup::default() };
+                page.rows.push((*hour, Arc::new(empty)));
+                page.rows.len() - 1
+            });
+            Arc::make_mut(&mut page.rows[index].1).rollup.merge(delta, &self.sketch);
+        }
+        page.rows.sort_by_key(|row| row.0);
     }
 
     async fn open_windows(

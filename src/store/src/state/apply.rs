@@ -39,8 +39,8 @@ impl StateMachine for PartitionState {
     /// [`CheckpointResult`] for a checkpoint, the resulting phase for a restore step, and empty for anything else.
     /// During a restore, events and commands get [`RESTORING_RESPONSE`].
     ///
-    /// An entry that only a newer build could read is an error. Damaged events or checkpoints are the same to every replica and build, so
-    /// all of them count nothing of it, and the aggregator sets it aside.
+    /// An entry that only a newer build could read is an error. A damaged entry of events or a damaged checkpoint is not: every replica
+    /// and build sees the same bytes, so all of them skip the entry, and the aggregator quarantines it.
     ///
     /// [`CheckpointResult`]: format::CheckpointResult
     fn apply(&self, entry: Committed) -> io::Result<Bytes> {
@@ -139,19 +139,10 @@ impl Shared {
             }
             EntryKind::ProducerCapacity => {
                 let capacity = ProducerCapacity::decode(&payload).map_err(Error::UnknownEntry)?;
-                let mut inner = self.lock();
-                inner.identities_at_applied.raise_capacity(position.offset.0, capacity);
-                inner.push(TailEntry { position, bytes, kind: TailKind::Capacity(capacity) });
-                Ok(Begun::Done(Bytes::new()))
+                Ok(self.raise_capacity(position, bytes, capacity))
             }
         };
-        begun.or_else(|error| {
-            if matches!(error, format::Error::Version(..)) {
-                return Err(Error::UnknownEntry(error));
-            }
-            self.lock().push(TailEntry { position, bytes, kind: TailKind::Other });
-            Ok(Begun::Done(self.unreadable(position, &error)))
-        })
+        begun.or_else(|error| self.skip_if_damaged(position, bytes, error))
     }
 
     fn decide_events(&self, position: LogPosition, bytes: u64, entry: &EventsEntry) -> Begun {
@@ -171,13 +162,30 @@ impl Shared {
         entry.parts.iter().take_while(|_| may_be_on).map(|part| Bytes::copy_from_slice(&part.batch)).collect()
     }
 
-    /// The response to an entry that cannot be read.
+    fn raise_capacity(&self, position: LogPosition, bytes: u64, capacity: ProducerCapacity) -> Begun {
+        let mut inner = self.lock();
+        inner.identities_at_applied.raise_capacity(position.offset.0, capacity);
+        inner.push(TailEntry { position, bytes, kind: TailKind::Capacity(capacity) });
+        Begun::Done(Bytes::new())
+    }
+
+    /// Skips an entry that cannot be decoded. Fails if it has a newer format, because replicas with a newer build would apply it.
+    fn skip_if_damaged(&self, position: LogPosition, bytes: u64, error: format::Error) -> Result<Begun, Error> {
+        if matches!(error, format::Error::Version(..)) {
+            return Err(Error::UnknownEntry(error));
+        }
+        // The tail has no gaps, so a skipped entry is added too.
+        self.lock().push(TailEntry { position, bytes, kind: TailKind::Other });
+        Ok(Begun::Done(self.unreadable(position, &error)))
+    }
+
+    /// Logs that an entry cannot be decoded, and returns the response to it.
     fn unreadable(&self, position: LogPosition, error: &format::Error) -> Bytes {
         tracing::error!(partition = %self.id, %position, %error, "cannot decode a log entry");
         Bytes::new()
     }
 
-    /// An error if the entry is not the next one of the log.
+    /// Fails unless the entry directly follows the last applied entry.
     fn check_order(&self, position: LogPosition) -> Result<(), Error> {
         let expected = self.lock().applied().map_or(Offset(0), Offset::next);
         if position.offset == expected {
@@ -201,7 +209,7 @@ impl Shared {
             return Begun::Done(Bytes::from_static(RESTORING_RESPONSE));
         }
         drop(inner);
-        Begun::Done(postcard::to_allocvec(decision.results()).expect("memory is there").into())
+        Begun::Done(postcard::to_allocvec(decision.results()).expect("serializing to a vector cannot fail").into())
     }
 
     /// Decides whether a restore step is accepted, and adds it to the tail.
@@ -211,7 +219,7 @@ impl Shared {
         let kind = if is_accepted { TailKind::RestoreStep(Arc::new(step)) } else { TailKind::Other };
         inner.push(TailEntry { position, bytes, kind });
         let phase = inner.identities_at_applied.restore_phase;
-        Begun::Done(postcard::to_allocvec(&phase).expect("memory is there").into())
+        Begun::Done(postcard::to_allocvec(&phase).expect("serializing to a vector cannot fail").into())
     }
 }
 
