@@ -288,6 +288,7 @@ fn failure(what: &str, error: &smtp::Error) -> SendError {
             format!("the SMTP server rejected {what} with code {code}{enhanced}")
         }
         None if error.is_response() => "the server's response is not SMTP; check the scheme and the port".to_owned(),
+        // lettre has no error kinds that distinguish these TLS failures.
         None if text.contains("corrupt message") => "the port does not begin with TLS; try smtp://".to_owned(),
         None if text.contains("certificate") => explain_tls(&text),
         None => text,

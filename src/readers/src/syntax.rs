@@ -30,6 +30,7 @@ pub fn explain(text: &[u8]) -> Option<String> {
 }
 
 fn cause(error: &serde_json::Error, text: &[u8], at: usize) -> String {
+    // serde_json exposes the cause of a syntax error only as text.
     let said = error.to_string();
     let said = said.split(" at line ").next().unwrap_or_default();
     // The parser may have read into the word: `nan` begins like `null`.

@@ -45,6 +45,7 @@ fn guarded<T>(work: impl FnOnce() -> Result<T, ParquetError>) -> io::Result<T> {
     let outcome = catch_unwind(AssertUnwindSafe(work))
         .unwrap_or_else(|_| Err(ParquetError::General("the file is corrupt".into())));
     outcome.map_err(|error| {
+        // The library has no error variant for a codec that is not compiled in.
         let is_codec = error.to_string().contains("Disabled feature");
         let hint = if is_codec { "; rewrite the file with snappy, zstd or gzip compression" } else { "" };
         io::Error::other(format!("{error}{hint}"))

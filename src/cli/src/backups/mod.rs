@@ -55,6 +55,7 @@ impl Storage {
                 let bucket = Bucket::new(provider, &name, prefix, settings.map_err(usage)?);
                 let explain = |error| {
                     let cause = with_cause(&error);
+                    // The library has no error variant for missing CA certificates.
                     let advice = if cause.contains("certificate") {
                         "; install the system's CAs, or set SSL_CERT_FILE to a file with CAs"
                     } else {
@@ -120,6 +121,7 @@ pub fn failure(error: Error) -> Failure {
                 ErrorKind::StorageFull | ErrorKind::QuotaExceeded => {
                     "\nTo make room, run the command with --prune --keep N."
                 }
+                // The library passes on the bucket's response only as text.
                 ErrorKind::InvalidInput if cause.contains("Content-MD5") => "\nSet AWS_CHECKSUM_ALGORITHM=SHA256.",
                 _ => "",
             };
