@@ -4,7 +4,7 @@
     tests/clients/prometheus.py [--port 27300]
 
 Needs prometheus and promtool on the PATH, and the binary that HOURMARK_BINARY names. Also runs each query of docs/guides/grafana.md.
-grafana.py tests the Grafana dashboard.
+grafana.py tests the Grafana dashboard, and prometheus_requests.py compares the queries for alerts, canaries and autoscaling.
 """
 import argparse
 import contextlib
@@ -108,8 +108,12 @@ def eventually(what: str, holds: Callable[[], bool]) -> None:
         time.sleep(0.05)
 
 
-def blocks(language: str) -> list[str]:
-    return re.findall(rf"```{language}\n(.*?)```", (DOCS / "guides/grafana.md").read_text(), re.DOTALL)
+def blocks(language: str, heading: str = "") -> list[str]:
+    """The code blocks of the guide, or of its section with this heading."""
+    text = (DOCS / "guides/grafana.md").read_text()
+    if heading:
+        text = text.split(f"## {heading}\n")[1].split("\n##")[0]
+    return re.findall(rf"```{language}\n(.*?)```", text, re.DOTALL)
 
 
 def history() -> Events:
@@ -141,22 +145,27 @@ def figures(all_ms: list[float]) -> Iterator[tuple[str, str, float]]:
         yield "apdex_ratio", f',limit="{limit}"', statistics.fmean(((value <= limit) + (value <= 4 * limit)) / 2 for value in values)
 
 
-@contextlib.contextmanager
-def prometheus(work: Path, port: int, node: Server, events: Events) -> Iterator[Server]:
+def prometheus(work: Path, port: int, node: Server, events: Events) -> contextlib.AbstractContextManager[Server]:
     """A Prometheus with a sample at the start of each hour, which counts for that hour. It scrapes and alerts as the docs say."""
     lines = sorted(f"hourmark_{name}{{app_id={json.dumps(app, ensure_ascii=False)}{labels}}}\0{hour}\0{value}"
                    for (app, hour), values in events.items() for name, labels, value in figures(values))
     samples = "".join(f"{series} {value} {hour}\n" for series, hour, value in (line.split("\0") for line in lines))
-    (work / "samples").write_text(samples + "# EOF\n", encoding="utf-8")
-    run("promtool", "tsdb", "create-blocks-from", "openmetrics", work / "samples", work / "blocks")
-    scrapes, rules = blocks("yaml")
+    scrapes, rules = blocks("yaml", "Scraping")
     (work / "rules.yml").write_text(rules)
     (work / "prometheus.yml").write_text(
         "global: {scrape_interval: 1s, evaluation_interval: 200ms}\nrule_files: [rules.yml]\n"
         + re.sub(r"localhost:\d+", node.url.removeprefix("http://"), scrapes) + f"    authorization: {{credentials: {node.key}}}\n")
+    return backfilled(work, port, samples, "--query.lookback-delta=59m59s")
+
+
+@contextlib.contextmanager
+def backfilled(work: Path, port: int, samples: str, *flags: str) -> Iterator[Server]:
+    """Runs Prometheus with the prometheus.yml in `work`, and with these samples in the OpenMetrics format."""
+    (work / "samples").write_text(samples + "# EOF\n", encoding="utf-8")
+    run("promtool", "tsdb", "create-blocks-from", "openmetrics", work / "samples", work / "blocks")
     run("promtool", "check", "config", work / "prometheus.yml")
     command = ["prometheus", f"--config.file={work}/prometheus.yml", f"--storage.tsdb.path={work}/blocks",
-               f"--web.listen-address=127.0.0.1:{port}", "--query.lookback-delta=59m59s", "--log.level=error"]
+               f"--web.listen-address=127.0.0.1:{port}", "--log.level=error", *flags]
     with subprocess.Popen(command) as process:
         try:
             server = Server(f"http://127.0.0.1:{port}")

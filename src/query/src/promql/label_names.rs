@@ -3,7 +3,7 @@
 //! A name that PromQL already uses gets the prefix `exported_`, as in Prometheus. So does a name that could be the result of this, so
 //! that two labels never share a name. All other names are unchanged, and a query quotes those that are not identifiers.
 
-use super::series::{LABELS, ROUTE};
+use super::series::{BUCKET, LABELS, ROUTE};
 use hourmark_model::domain::LabelName;
 
 const PREFIX: &str = "exported_";
@@ -35,7 +35,7 @@ pub fn unescaped_name(escaped: &str) -> Option<String> {
 /// No series has `le`, but queries of histograms group by it out of habit. A label `route` was already renamed when it was ingested.
 fn collides(name: &str) -> bool {
     let name = name.trim_start_matches(PREFIX);
-    name == "le" || (name != ROUTE && LABELS.contains(&name))
+    name == BUCKET || (name != ROUTE && LABELS.contains(&name))
 }
 
 #[cfg(test)]

@@ -4,13 +4,13 @@ mod functions;
 mod requests;
 
 use super::aggregation::{Aggregation, Order, Outcome, Reduce};
-use super::catalog::{DISTRIBUTION, Kind, METRICS};
+use super::catalog::{DISTRIBUTION, Kind};
 use super::limits::{PromqlError, SELECTORS_MAX, TIME_MS_MAX, bad};
 use super::operator::{Operator, Pairing, SetOperator};
 use super::plan::{Moment, Node, Plan, Read, ResultType};
-use super::requests::{DURATION, REQUEST_METRICS, RequestMetric};
-use super::selector::Selector;
-use super::series::{APP, Labels, NameTable, Names};
+use super::requests::{DURATION, RequestMetric};
+use super::selector::{Selector, advice};
+use super::series::{APP, BUCKET, Labels, NAME, NameTable, Names};
 use super::syntax;
 use hourmark_model::domain::Statistic;
 use promql_parser::parser::value::ValueType;
@@ -22,6 +22,9 @@ use std::time::{Duration, UNIX_EPOCH};
 
 const NO_SUBQUERIES: &str = "subqueries are not supported: put the range on the selector, as in \
                              max_over_time(hourmark_responses[1d])";
+
+const EXACT_NAMES: &str = "request metrics such as hourmark_requests_total must be selected by their exact names, \
+                           inside rate or increase";
 
 /// What is gathered on the way through the tree.
 #[derive(Default)]
@@ -95,6 +98,18 @@ impl Lowering {
         self.included(modifier).union(self.wanted.intersection(kept))
     }
 
+    /// Warns of each label in `by` that none of the reads from `first_read` on has. As in Prometheus, such a label divides nothing.
+    fn check_grouping(&mut self, modifier: Option<&LabelModifier>, first_read: usize) {
+        let Some(LabelModifier::Include(by)) = modifier else { return };
+        let reads = &self.reads[first_read..];
+        for label in by.labels.iter().filter(|label| ![NAME, APP, BUCKET].contains(&label.as_str())) {
+            if !reads.is_empty() && reads.iter().all(|read| read.lacks_label(label)) {
+                let advice = advice(label);
+                self.warnings.push(format!("the metric has no label {label}, so grouping by it has no effect{advice}"));
+            }
+        }
+    }
+
     /// Returns the labels that `absent` returns for this expression.
     fn absent_labels(&mut self, tree: &Expr) -> Result<Labels, PromqlError> {
         match bare(tree) {
@@ -121,15 +136,13 @@ impl Lowering {
                      hourmark_response_time_quantile_seconds"
                 ));
             }
-            Some(name) if let Some(metric) = RequestMetric::named(name) => return requests::misused(metric),
-            Some(name) if METRICS.iter().all(|metric| metric.name != name) => {
-                let names = METRICS.iter().map(|metric| metric.name);
-                let all = names.chain(REQUEST_METRICS.iter().map(|metric| metric.name)).collect::<Vec<_>>().join(", ");
-                self.warnings.push(format!("unknown metric {name}; the available metrics are {all}"));
-            }
-            _ => {}
+            Some(name) if let Some(metric) = RequestMetric::named(name) => return requests::misused(name, metric),
+            _ => self.warnings.extend(selector.unknown_metric()),
         }
         let kinds = selector.kinds()?;
+        if kinds.is_empty() && selector.name().is_none() {
+            self.warnings.push(format!("the selector matches no metric; {EXACT_NAMES}"));
+        }
         self.read(written, selector, kinds).map(Node::Read)
     }
 
@@ -190,6 +203,9 @@ impl Lowering {
                 "unless" => SetOperator::Unless,
                 _ => return bad(format!("the operator {sign} is not supported")),
             };
+            if operator != SetOperator::Or {
+                self.without_zeros(&right);
+            }
             return Ok(Node::Set(operator, on, Box::new([left, right])));
         };
         let pairing = Pairing {
@@ -219,7 +235,12 @@ impl Lowering {
         };
         let kept = if matches!(outcome, Outcome::First(..)) { Names::default().others() } else { by };
         let wanted = self.wanted_within(kept, modifier.as_ref());
+        let first_read = self.reads.len();
         let (aggregation, within) = (Aggregation { by, outcome }, self.node_with(wanted, expr)?);
+        self.check_grouping(modifier.as_ref(), first_read);
+        if matches!(outcome, Outcome::Reduced(Reduce::Count | Reduce::One)) {
+            self.without_zeros(&within);
+        }
         if let Outcome::Reduced(reduce) = outcome
             && !by.has(APP)
         {

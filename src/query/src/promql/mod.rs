@@ -9,7 +9,7 @@
 //! selectors are one *column*, which is computed once.
 //!
 //! The request metrics are different: they exist only inside `rate` and `increase`, and their ranges consist of complete minutes. See
-//! `requests` and `minutes`, and `breakdown` for the labels of events.
+//! `requests` and `minutes`, `breakdown` for the labels of events, and `zero` for shares that fall to 0.
 
 mod aggregation;
 mod apps;
@@ -34,6 +34,7 @@ mod series;
 mod syntax;
 #[cfg(test)]
 mod tests;
+mod zero;
 
 pub use apps::Apps;
 pub use catalog::{DISTRIBUTION, METRICS};

@@ -62,6 +62,16 @@ pub struct Read {
     pub aggregation: Option<Aggregation>,
 }
 
+impl Read {
+    /// Returns whether it can have series, but none with this label, which is neither the name nor the app.
+    pub(super) fn lacks_label(&self, label: &str) -> bool {
+        match &self.requests {
+            Some(requests) => !requests.metric.has_label(label) && requests.fixed().get(label).is_empty(),
+            None => !self.kinds.is_empty() && self.kinds.iter().all(|kind| kind.labels.get(label).is_empty()),
+        }
+    }
+}
+
 /// A function of one sample, which may drop it.
 pub type Function = Box<dyn Fn(f64) -> Option<f64> + Send + Sync>;
 

@@ -2,12 +2,14 @@
 //!
 //! They have no samples of their own. A range is computed from the rollups of its minutes, so nothing resets and nothing is extrapolated.
 //! A query selects them only by their exact names, so that a selector such as `{app_id="a"}` needs neither minutes nor routes.
+//! The names of a classic Prometheus histogram are aliases: see [`Suffix`].
 
 use super::breakdown::Breakdown;
 use super::label_names::stored_name;
 use super::limits::PromqlError;
 use super::remainder::subtract;
-use super::series::{APP, EventName, Labels, NAME, NameTable, Names, OUTCOME, ROUTE, STATUS};
+use super::series::{APP, EventName, Labels, NAME, NameTable, Names, OUTCOME, ROUTE, STATUS, accepts, outcome_name};
+use super::zero::Zero;
 use crate::scan::Scan;
 use crate::scan::accumulator::Reduction;
 use hourmark_model::domain::{LabelName, LabelValue, OutcomeKind, Rollup, Route, owner_of};
@@ -21,6 +23,9 @@ pub const REQUESTS: &str = "hourmark_requests_total";
 
 /// The histogram of an app's response times.
 pub const DURATION: &str = "hourmark_request_duration_seconds";
+
+/// The counter of a route's requests.
+pub const ROUTE_REQUESTS: &str = "hourmark_route_requests_total";
 
 /// The label of calls. It is treated as a label of events, because requests can have one with this name.
 const TARGET: &str = "target";
@@ -44,7 +49,7 @@ pub static REQUEST_METRICS: [RequestMetric; 6] = [
         labels: &[OUTCOME, STATUS],
     },
     RequestMetric {
-        name: "hourmark_route_requests_total",
+        name: ROUTE_REQUESTS,
         help: "Requests by route, outcome and status, for rate and increase.",
         labels: &[OUTCOME, ROUTE, STATUS],
     },
@@ -66,11 +71,24 @@ pub static REQUEST_METRICS: [RequestMetric; 6] = [
     },
 ];
 
+/// What a classic Prometheus histogram appends to its name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Suffix {
+    /// The histogram itself, inside `histogram_quantile`.
+    Bucket,
+    /// The counter of the same events, so that it can be selected by status.
+    Count,
+    /// The sum of the histogram.
+    Sum,
+}
+
 /// The series of a request metric that a selector matches in each of its apps.
 #[derive(Debug, Clone)]
 pub struct Requests {
     /// The metric.
     pub metric: &'static RequestMetric,
+    /// The metric's name, or the alias that the selector uses.
+    name: String,
     /// `None` if no series can match.
     routes: Option<RouteFilter>,
     /// The outcome that a histogram is limited to.
@@ -80,6 +98,9 @@ pub struct Requests {
     /// The matchers of the metric's own labels.
     matchers: Vec<Matcher>,
     breakdown: Breakdown,
+    /// Those of outcome and status that divide a counter into series.
+    class_labels: Vec<&'static str>,
+    zero: Option<Zero>,
 }
 
 /// An outcome and a status. Each event of an app or route counts in the series of exactly one class.
@@ -89,10 +110,31 @@ type Class = (Option<OutcomeKind>, Option<u16>);
 #[derive(Debug, Default)]
 pub struct Counter(Vec<(usize, u64)>);
 
+impl Suffix {
+    /// Splits a name into that of the histogram and its suffix, if it has one.
+    pub fn split(name: &str) -> Option<(&str, Suffix)> {
+        let suffixes = [("_bucket", Suffix::Bucket), ("_count", Suffix::Count), ("_sum", Suffix::Sum)];
+        suffixes.into_iter().find_map(|(text, suffix)| Some((name.strip_suffix(text)?, suffix)))
+    }
+}
+
 impl RequestMetric {
-    /// Returns the metric with this name.
+    /// Returns the metric with this name or [alias](Suffix).
     pub fn named(name: &str) -> Option<&'static RequestMetric> {
-        REQUEST_METRICS.iter().find(|metric| metric.name == name)
+        let Some((base, suffix)) = Suffix::split(name) else {
+            return REQUEST_METRICS.iter().find(|metric| metric.name == name);
+        };
+        let histogram = REQUEST_METRICS.iter().find(|metric| metric.name == base && !metric.is_counter())?;
+        if suffix != Suffix::Count {
+            return Some(histogram);
+        }
+        let events = |metric: &RequestMetric| (metric.has_calls(), metric.labels.contains(&ROUTE));
+        REQUEST_METRICS.iter().find(|metric| metric.is_counter() && events(metric) == events(histogram))
+    }
+
+    /// Returns whether its series can have this label. The name, the app and the outcome of a histogram are not considered.
+    pub(super) fn has_label(&self, label: &str) -> bool {
+        self.labels.contains(&label) || if self.has_calls() { label == TARGET } else { stored_name(label).is_some() }
     }
 
     /// Returns whether it is a counter rather than a histogram.
@@ -136,7 +178,9 @@ impl Requests {
         let varies = |name: &str| if name == ROUTE { is_each } else { metric.labels.contains(&name) };
         let (matchers, others): (Vec<Matcher>, Vec<Matcher>) =
             matchers.iter().cloned().partition(|matcher| varies(&matcher.name));
-        let named = fixed.clone().with(NAME, metric.name);
+        let is_alias = |name: &&str| RequestMetric::named(name).is_some_and(|named| named.name == metric.name);
+        let name = equal(NAME).filter(is_alias).unwrap_or(metric.name).to_owned();
+        let named = fixed.clone().with(NAME, &name);
         let can_match = others
             .iter()
             .all(|matcher| stored_name(&matcher.name).is_some() || matcher.is_match(named.get(&matcher.name)));
@@ -145,7 +189,9 @@ impl Requests {
         if metric.has_calls() {
             breakdown.add_matcher(&Matcher::new(MatchOp::NotEqual, TARGET, ""));
         }
-        Requests { metric, routes: routes.filter(|_| can_match), outcome, fixed, matchers, breakdown }
+        let routes = routes.filter(|_| can_match);
+        let class_labels = vec![OUTCOME, STATUS];
+        Requests { metric, name, routes, outcome, fixed, matchers, breakdown, class_labels, zero: None }
             .with_possible_labels()
     }
 
@@ -157,7 +203,22 @@ impl Requests {
     /// Divides its series by those of these labels that events can have.
     pub(super) fn grouped_by(mut self, names: Names, table: &mut NameTable) -> Requests {
         self.breakdown.group_by(names, table);
+        if Suffix::split(&self.name).is_some() {
+            // `_sum / _count` pairs series by their labels, so `_count` has only those that the query names.
+            let is_matched = |label: &str| self.matchers.iter().any(|matcher| matcher.name == label);
+            self.class_labels.retain(|label| names.has(label) || is_matched(label));
+        }
         self.with_possible_labels()
+    }
+
+    /// Adds the [zero series](Zero) to a counter, for a sum that keeps the labels `by`.
+    pub(super) fn add_zero(&mut self, by: Names) {
+        self.zero = Zero::new(&self.matchers, self.class_labels.iter().copied().filter(|label| by.has(label)));
+    }
+
+    /// Undoes [`Requests::add_zero`].
+    pub(super) fn remove_zero(&mut self) {
+        self.zero = None;
     }
 
     /// Returns its series for each value of a label of events, for a list.
@@ -250,7 +311,7 @@ impl Requests {
 
     /// Returns labels with the metric's name and each of its label names. The other values mean nothing.
     pub fn placeholder(&self) -> Labels {
-        self.metric.labels.iter().fold(self.fixed.clone().with(NAME, self.metric.name), |all, name| all.with(name, "?"))
+        self.metric.labels.iter().fold(self.fixed.clone().with(NAME, &self.name), |all, name| all.with(name, "?"))
     }
 
     /// Returns its [placeholder](Requests::placeholder) with a label of events, if the metric can have that.
@@ -262,7 +323,7 @@ impl Requests {
     /// Returns the labels of the matching series of an app or route that the scan has found.
     pub fn listed(&self, found: &SeriesRollups) -> Vec<Labels> {
         let Some(labels) = self.labels(found) else { return Vec::new() };
-        let labels = labels.with(NAME, self.metric.name);
+        let labels = labels.with(NAME, &self.name);
         if !self.metric.is_counter() {
             return vec![labels];
         }
@@ -286,7 +347,7 @@ impl Requests {
         }
         // The scan also returns each app as a whole, without a route.
         let route = found.route.as_ref()?.as_str();
-        self.accepts(ROUTE, route).then(|| labels.with(ROUTE, route))
+        accepts(&self.matchers, ROUTE, route).then(|| labels.with(ROUTE, route))
     }
 
     /// Returns the matching series of a counter in these rollups, each with its outcome and status.
@@ -294,8 +355,17 @@ impl Requests {
     /// `excluded`: nothing, or what to subtract from each rollup.
     pub(super) fn counters(&self, rollups: &[(usize, Rollup)], excluded: &[(usize, Rollup)]) -> Vec<(Labels, Counter)> {
         let mut counters: BTreeMap<Class, Counter> = BTreeMap::new();
+        let mut zeros = Counter::default();
+        let has_outcome = self.class_labels.contains(&OUTCOME);
+        let has_status = self.class_labels.contains(&STATUS);
         for (index, (_, rollup)) in rollups.iter().enumerate() {
-            let mut add = |class: Class, count: u64| counters.entry(class).or_default().add(index, count);
+            let mut add = |(kind, status): Class, count: u64| {
+                let class = (kind.filter(|_| has_outcome), status.filter(|_| has_status));
+                counters.entry(class).or_default().add(index, count);
+                if self.zero.as_ref().is_some_and(|zero| zero.exists_with(kind, status)) {
+                    zeros.add(index, 0);
+                }
+            };
             match excluded.get(index) {
                 Some((_, part)) => {
                     remaining_classes(rollup, part).into_iter().for_each(|(class, count)| add(class, count))
@@ -304,16 +374,12 @@ impl Requests {
             }
         }
         let labeled = counters.into_iter().filter_map(|((kind, status), counter)| {
-            let outcome = outcome_name(kind);
+            let outcome = if has_outcome { outcome_name(kind) } else { "" };
             let status = status.map(|status| status.to_string()).unwrap_or_default();
-            let is_match = self.accepts(OUTCOME, outcome) && self.accepts(STATUS, &status);
+            let is_match = accepts(&self.matchers, OUTCOME, outcome) && accepts(&self.matchers, STATUS, &status);
             is_match.then(|| (Labels::default().with(OUTCOME, outcome).with(STATUS, &status), counter))
         });
-        labeled.collect()
-    }
-
-    fn accepts(&self, label: &str, value: &str) -> bool {
-        self.matchers.iter().all(|matcher| matcher.name != label || matcher.is_match(value))
+        labeled.chain(self.zero.as_ref().map(|zero| (zero.labels.clone(), zeros))).collect()
     }
 }
 
@@ -363,12 +429,4 @@ fn remaining_classes(all: &Rollup, part: &Rollup) -> BTreeMap<Class, u64> {
         rest.entry((Some(OutcomeKind::Error), None)).or_default();
     }
     rest
-}
-
-fn outcome_name(kind: Option<OutcomeKind>) -> &'static str {
-    match kind {
-        Some(OutcomeKind::Ok) => "ok",
-        Some(OutcomeKind::Error) => "error",
-        None => "unknown",
-    }
 }

@@ -4,8 +4,8 @@ use super::apps::Apps;
 use super::catalog::{DISTRIBUTION, Kind, METRICS, Metric};
 use super::label_names::stored_name;
 use super::limits::{PromqlError, bad};
-use super::requests::{REQUEST_METRICS, RequestMetric, Requests};
-use super::series::{APP, LABELS, LIMIT, Labels, NAME, NameTable, OUTCOME, QUANTILE, ROUTE};
+use super::requests::{REQUEST_METRICS, REQUESTS, ROUTE_REQUESTS, RequestMetric, Requests};
+use super::series::{APP, BUCKET, LABELS, LIMIT, Labels, NAME, NameTable, OUTCOME, QUANTILE, ROUTE};
 use super::syntax;
 use promql_parser::label::{MatchOp, Matcher};
 use promql_parser::parser::{Expr, VectorSelector};
@@ -52,6 +52,15 @@ impl Selector {
         named.map(|matcher| matcher.value.as_str())
     }
 
+    /// Returns a message if it names a metric that does not exist.
+    pub fn unknown_metric(&self) -> Option<String> {
+        let name = self.name().filter(|name| RequestMetric::named(name).is_none())?;
+        let by_window = METRICS.iter().map(|metric| metric.name).chain([DISTRIBUTION]);
+        let known: Vec<&str> = REQUEST_METRICS.iter().map(|metric| metric.name).chain(by_window).collect();
+        (!known.contains(&name))
+            .then(|| format!("unknown metric {name}; the available metrics are {}", known.join(", ")))
+    }
+
     /// Whether it has the distributions of its apps.
     pub(super) fn has_distribution(&self) -> bool {
         self.fits(&Labels::default().with(NAME, DISTRIBUTION))
@@ -86,7 +95,7 @@ impl Selector {
     pub(super) fn warnings(&self) -> Vec<String> {
         let Some(metric) = self.name() else { return Vec::new() };
         let has_label = |label: &str| match RequestMetric::named(metric) {
-            Some(requests) => requests.labels.contains(&label) || label == OUTCOME || stored_name(label).is_some(),
+            Some(requests) => requests.has_label(label) || label == OUTCOME,
             None => {
                 METRICS.iter().any(|known| known.name == metric && known.choice.is_some_and(|choice| choice.0 == label))
             }
@@ -99,13 +108,7 @@ impl Selector {
             .filter(|matcher| matcher.name != NAME && !has_label(&matcher.name) && !is_wildcard(matcher));
         let describe = |matcher: &Matcher| {
             let effect = if matcher.is_match("") { "excludes no events" } else { "selects nothing" };
-            let other = if matcher.name == ROUTE { "hourmark_route_requests_total" } else { "hourmark_requests_total" };
-            let advice = if [LIMIT, QUANTILE, "le"].contains(&matcher.name.as_str()) {
-                String::new()
-            } else {
-                format!("; use a metric such as {other}")
-            };
-            format!("{metric} has no label {}, so its matcher {effect}{advice}", matcher.name)
+            format!("{metric} has no label {}, so its matcher {effect}{}", matcher.name, advice(&matcher.name))
         };
         unmet.map(describe).collect()
     }
@@ -168,5 +171,14 @@ impl Selector {
             return bad(format!("a selector can have at most {CHOICES_MAX} values of {label}"));
         }
         Ok(values)
+    }
+}
+
+/// Returns the end of a warning about a missing label, which names a metric that has the label.
+pub fn advice(label: &str) -> String {
+    match label {
+        BUCKET | LIMIT | QUANTILE => String::new(),
+        ROUTE => format!("; use a metric such as {ROUTE_REQUESTS}"),
+        _ => format!("; use a metric such as {REQUESTS}"),
     }
 }

@@ -1,6 +1,8 @@
 //! Series and their labels. No supported function makes up labels, so there are only those of [`LABELS`] and of events.
 
 use super::limits::{Budget, EVENT_NAMES_MAX, PromqlError, bad};
+use hourmark_model::domain::OutcomeKind;
+use promql_parser::label::Matcher;
 use serde::{Serialize, Serializer};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,8 +21,24 @@ pub const OUTCOME: &str = "outcome";
 pub const ROUTE: &str = "route";
 /// The label with the status.
 pub const STATUS: &str = "status";
+/// The label of a classic histogram's buckets. No series has it, but queries group by it.
+pub const BUCKET: &str = "le";
 /// All built-in labels, in order.
 pub const LABELS: [&str; 7] = [NAME, APP, LIMIT, OUTCOME, QUANTILE, ROUTE, STATUS];
+
+/// Returns the value of the label [`OUTCOME`].
+pub fn outcome_name(kind: Option<OutcomeKind>) -> &'static str {
+    match kind {
+        Some(OutcomeKind::Ok) => "ok",
+        Some(OutcomeKind::Error) => "error",
+        None => "unknown",
+    }
+}
+
+/// Returns whether all matchers of a label accept this value.
+pub fn accepts(matchers: &[Matcher], label: &str, value: &str) -> bool {
+    matchers.iter().all(|matcher| matcher.name != label || matcher.is_match(value))
+}
 
 fn place(name: &str) -> Option<usize> {
     LABELS.iter().position(|label| *label == name)

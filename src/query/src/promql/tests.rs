@@ -22,6 +22,7 @@ const QUERIES: &[&str] = &[
     "hourmark_responses[3h] offset 1",
     r#"sum by (status) (rate(hourmark_route_requests_total{route=~"/.*", outcome!="ok"}[90s] offset -5m))"#,
     r#"histogram_sum(sum by (route) (increase(hourmark_route_request_duration_seconds{outcome="ok"}[1d] @ end())))"#,
+    r#"sum(rate(hourmark_request_duration_seconds_sum[5m])) / sum(rate(hourmark_call_duration_seconds_count{status="0"}[5m]))"#,
 ];
 
 #[rustfmt::skip]
@@ -66,7 +67,17 @@ fn what_is_not_supported_says_what_to_write() {
         ("avg_over_time(hourmark_response_time_average_seconds[1d])", "histogram_avg(sum_over_time("),
         (r#"avg(hourmark_responses_below_ratio{limit="0.25"})"#, "histogram_fraction(0, 0.25, sum("),
         (r#"sum(hourmark_apdex_ratio{limit="0.25"})"#, "+ histogram_fraction(0, 1, sum("),
-        ("histogram_quantile(0.9, sum by (le) (rate(x_bucket[5m])))", "sum(sum_over_time("),
+        ("histogram_quantile(0.9, sum by (le) (rate(x_bucket[5m])))", "unknown metric x_bucket"),
+        ("histogram_quantile(0.9, hourmark_responses)", "sum(sum_over_time("),
+        ("sum(rate(http_requests_total[5m]))", "unknown metric http_requests_total; the available metrics are"),
+        ("rate(hourmark_requests_total_count[5m])", "unknown metric"),
+        (r#"rate({__name__=~".*requests_total"}[5m])"#, "exact names"),
+        ("hourmark_request_duration_seconds_count", "rate(hourmark_request_duration_seconds_count[5m])"),
+        ("sum by (le) (rate(hourmark_request_duration_seconds_bucket[5m]))", "histogram_fraction(0, 0.3, sum("),
+        ("histogram_avg(rate(hourmark_request_duration_seconds_bucket[5m]))", "no separate buckets"),
+        ("histogram_quantile(0.9, rate(hourmark_request_duration_seconds_bucket{le='1'}[5m]))", "matcher on le"),
+        ("histogram_quantile(0.9, rate(hourmark_request_duration_seconds_sum[5m]))", "not a histogram"),
+        ("sum by (status) (rate(hourmark_request_duration_seconds_sum[5m]))", r#"outcome="ok""#),
         ("histogram_quantile(99, hourmark_response_time_seconds)", "0.99"),
         ("histogram_fraction(0.3, Inf, hourmark_response_time_seconds)", "1 - histogram_fraction"),
         ("sum(hourmark_response_time_seconds)", "histogram_quantile"),

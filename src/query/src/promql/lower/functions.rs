@@ -1,14 +1,14 @@
 //! The functions of PromQL that are supported.
 
 use super::requests::RequestRange;
-use super::{Lowering, NO_SUBQUERIES, bare, ms};
+use super::{EXACT_NAMES, Lowering, NO_SUBQUERIES, bare, ms};
 use crate::promql::aggregation::{Order, Reduce};
 use crate::promql::catalog::{DISTRIBUTION, Kind, ns};
 use crate::promql::limits::{PromqlError, bad};
 use crate::promql::plan::{Function, Node};
 use crate::promql::requests::{DURATION, REQUESTS};
 use crate::promql::selector::Selector;
-use crate::promql::series::Labels;
+use crate::promql::series::{Labels, Names};
 use hourmark_model::domain::{Quantile, Statistic};
 use promql_parser::parser::{Call, Expr};
 
@@ -30,10 +30,16 @@ impl Lowering {
             ("scalar", [series]) => Ok(Node::Scalar(Box::new(self.node(series)?))),
             ("sort", [series]) => Ok(Node::Sort(Order::Ascending, Box::new(self.node(series)?))),
             ("sort_desc", [series]) => Ok(Node::Sort(Order::Descending, Box::new(self.node(series)?))),
-            ("absent", [series]) => Ok(Node::Absent(self.absent_labels(series)?, Box::new(self.node(series)?))),
+            ("absent", [series]) => {
+                let labels = self.absent_labels(series)?;
+                let within = self.node(series)?;
+                self.without_zeros(&within);
+                Ok(Node::Absent(labels, Box::new(within)))
+            }
             ("rate" | "increase", [range]) if let Some(requests) = RequestRange::of(name, range) => {
                 self.counter(requests)
             }
+            ("rate" | "increase", [range]) => check_metric(range).and_then(|()| unsupported(name)),
             ("absent_over_time", [range]) if let Some(requests) = RequestRange::of(name, range) => {
                 Ok(Node::Absent(self.absent_labels(range)?, Box::new(self.counter(requests)?)))
             }
@@ -101,22 +107,36 @@ impl Lowering {
 
     /// A statistic of the distribution, which `sum` merges over apps and `sum_over_time` over windows.
     fn distribution(&mut self, statistic: Statistic, tree: &Expr) -> Result<Node, PromqlError> {
-        let otherwise = || {
-            bad(format!(
-                "histogram_* functions require one of Hourmark's histograms, which have no buckets: use \
-                 histogram_quantile(0.99, sum(rate({DURATION}[5m]))) for minutes, or \
-                 histogram_quantile(0.99, sum(sum_over_time({DISTRIBUTION}[1d]))) for whole windows"
-            ))
-        };
         let (tree, sum) = match bare(tree) {
             Expr::Aggregate(sum) if sum.op.to_string() == "sum" => {
                 (bare(&sum.expr), Some((self.grouping(sum.modifier.as_ref()), sum.modifier.as_ref())))
             }
             tree => (tree, None),
         };
-        if let Some(range) = RequestRange::of_call(tree) {
-            return self.histogram(statistic, range, sum);
-        }
+        let first_read = self.reads.len();
+        let node = match RequestRange::of_call(tree) {
+            Some(range) => self.histogram(statistic, range, sum)?,
+            None => self.window_distribution(statistic, tree, sum.map(|(by, _)| by))?,
+        };
+        self.check_grouping(sum.and_then(|(_, modifier)| modifier), first_read);
+        Ok(node)
+    }
+
+    /// Reads a statistic of [`DISTRIBUTION`]. `merge_by`: the grouping of a `sum` around it.
+    fn window_distribution(
+        &mut self,
+        statistic: Statistic,
+        tree: &Expr,
+        merge_by: Option<Names>,
+    ) -> Result<Node, PromqlError> {
+        check_metric(tree)?;
+        let otherwise = || {
+            bad(format!(
+                "histogram_* functions require one of Hourmark's histograms, with at most one sum around it: use \
+                 histogram_quantile(0.99, sum(rate({DURATION}[5m]))) for minutes, or \
+                 histogram_quantile(0.99, sum(sum_over_time({DISTRIBUTION}[1d]))) for whole windows"
+            ))
+        };
         let (written, range_ms) = match tree {
             Expr::VectorSelector(selector) => (selector, 0),
             Expr::Call(call) if call.func.name == "sum_over_time" => {
@@ -134,9 +154,23 @@ impl Lowering {
         let kinds = selector.has_distribution().then(|| Kind { labels: Labels::default(), statistic });
         let place = self.read(written, selector, kinds.into_iter().collect())?;
         self.reads[place].range_ms = range_ms;
-        self.reads[place].merge_by = sum.map(|(by, _)| by);
+        self.reads[place].merge_by = merge_by;
         Ok(Node::Read(place))
     }
+}
+
+/// Rejects a selector, also as the argument of a function, unless it names a metric that exists.
+fn check_metric(tree: &Expr) -> Result<(), PromqlError> {
+    let selector = match bare(tree) {
+        Expr::VectorSelector(selector) => Selector::of(selector)?,
+        Expr::MatrixSelector(matrix) => Selector::of(&matrix.vs)?,
+        Expr::Call(call) => return call.args.args.first().map_or(Ok(()), |argument| check_metric(argument)),
+        _ => return Ok(()),
+    };
+    if selector.name().is_none() {
+        return bad(format!("the selector names no metric; {EXACT_NAMES}"));
+    }
+    selector.unknown_metric().map_or(Ok(()), bad)
 }
 
 /// The function of one sample with this name and these further arguments.

@@ -5,9 +5,9 @@ use crate::promql::aggregation::{Aggregation, Outcome, Reduce};
 use crate::promql::catalog::Kind;
 use crate::promql::limits::{PromqlError, bad};
 use crate::promql::plan::{Node, Read};
-use crate::promql::requests::{DURATION, REQUESTS, RequestMetric, Requests};
+use crate::promql::requests::{DURATION, REQUESTS, RequestMetric, Requests, Suffix};
 use crate::promql::selector::Selector;
-use crate::promql::series::{APP, Labels, Names, OUTCOME, STATUS};
+use crate::promql::series::{APP, BUCKET, Labels, Names, OUTCOME, STATUS};
 use hourmark_model::domain::Statistic;
 use promql_parser::parser::{Expr, LabelModifier, MatrixSelector};
 
@@ -16,6 +16,7 @@ use promql_parser::parser::{Expr, LabelModifier, MatrixSelector};
 pub struct RequestRange<'a> {
     matrix: &'a MatrixSelector,
     metric: &'static RequestMetric,
+    suffix: Option<Suffix>,
     is_rate: bool,
 }
 
@@ -25,7 +26,8 @@ impl<'a> RequestRange<'a> {
         let Expr::MatrixSelector(matrix) = bare(argument) else { return None };
         let selector = Selector::of(&matrix.vs).ok()?;
         let metric = RequestMetric::named(selector.name()?)?;
-        Some(RequestRange { matrix, metric, is_rate: name == "rate" })
+        let suffix = Suffix::split(selector.name()?).map(|(_, suffix)| suffix);
+        Some(RequestRange { matrix, metric, suffix, is_rate: name == "rate" })
     }
 
     /// Recognizes a call of `rate` or `increase`.
@@ -40,12 +42,15 @@ impl<'a> RequestRange<'a> {
 }
 
 impl Lowering {
-    /// Reads the series of a counter.
+    /// Reads the series of a counter, which includes the `_count` and `_sum` of a histogram.
     pub(super) fn counter(&mut self, range: RequestRange<'_>) -> Result<Node, PromqlError> {
-        if !range.metric.is_counter() {
-            return misused(range.metric);
-        }
         let selector = Selector::of(&range.matrix.vs)?;
+        if range.suffix == Some(Suffix::Sum) {
+            return self.read_histogram(range, selector, Statistic::Sum, self.wanted, self.wanted).map(Node::Read);
+        }
+        if !range.metric.is_counter() {
+            return misused(selector.name().unwrap_or_default(), range.metric);
+        }
         let requests = selector.requests_of(range.metric).grouped_by(self.wanted, &mut self.names);
         self.read_requests(range, selector, requests, Statistic::Count).map(Node::Read)
     }
@@ -57,25 +62,51 @@ impl Lowering {
         range: RequestRange<'_>,
         sum: Option<(Names, Option<&LabelModifier>)>,
     ) -> Result<Node, PromqlError> {
-        if range.metric.is_counter() {
-            return bad(format!("{} is a counter, not a histogram: use {DURATION}", range.metric.name));
-        }
         let selector = Selector::of(&range.matrix.vs)?;
+        let name = selector.name().unwrap_or_default();
+        if range.metric.is_counter() || range.suffix == Some(Suffix::Sum) {
+            return bad(format!("{name} is a counter, not a histogram: use {DURATION}"));
+        }
+        let is_quantile = matches!(statistic, Statistic::Quantile(_));
+        if range.suffix == Some(Suffix::Bucket) && (!is_quantile || selector.has_matcher(BUCKET)) {
+            return misused(name, range.metric);
+        }
         let wanted = match sum {
             Some((by, modifier)) => self.wanted_within(by, modifier),
             None => self.wanted,
         };
+        let listed = self.included(sum.and_then(|(_, modifier)| modifier));
+        let place = self.read_histogram(range, selector, statistic, wanted, listed)?;
+        self.reads[place].merge_by = sum.map(|(by, _)| by);
+        Ok(Node::Read(place))
+    }
+
+    /// Removes the zero series from an expression of which only the presence matters. `unless`, `absent` and `count` would otherwise
+    /// find a series for an app that has no matching event.
+    pub(super) fn without_zeros(&mut self, node: &Node) {
+        match node {
+            Node::Read(place) => self.reads[*place].requests.iter_mut().for_each(Requests::remove_zero),
+            Node::Aggregate(_, within) => self.without_zeros(within),
+            _ => {}
+        }
+    }
+
+    /// `wanted`: the labels to divide the series by. `required`: those of them without which the query is rejected.
+    fn read_histogram(
+        &mut self,
+        range: RequestRange<'_>,
+        selector: Selector,
+        statistic: Statistic,
+        wanted: Names,
+        required: Names,
+    ) -> Result<usize, PromqlError> {
         let requests = selector.requests_of(range.metric).grouped_by(wanted, &mut self.names);
-        let is_used = |label: &str| {
-            selector.has_matcher(label) || matches!(sum, Some((by, Some(LabelModifier::Include(_)))) if by.has(label))
-        };
+        let is_used = |label: &str| selector.has_matcher(label) || required.has(label);
         if is_used(STATUS) || (is_used(OUTCOME) && requests.fixed().get(OUTCOME).is_empty()) {
             return bad("response times cannot be grouped by outcome, or selected by status: use the matcher \
                         outcome=\"ok\" or outcome=\"error\"");
         }
-        let place = self.read_requests(range, selector, requests, statistic)?;
-        self.reads[place].merge_by = sum.map(|(by, _)| by);
-        Ok(Node::Read(place))
+        self.read_requests(range, selector, requests, statistic)
     }
 
     fn read_requests(
@@ -96,12 +127,16 @@ impl Lowering {
 
 /// Makes the read of a request metric aggregate its series as they arrive, if that is possible. Returns whether it is.
 pub fn aggregate_while_reading(read: &mut Read, aggregation: Aggregation) -> bool {
-    let Some(requests) = &read.requests else { return false };
+    let Some(requests) = &mut read.requests else { return false };
     if read.aggregation.is_some() || aggregation.of_parts().is_none() {
         return false;
     }
-    let is_total = aggregation.outcome == Outcome::Reduced(Reduce::Sum) && !aggregation.by.has(APP);
-    if is_total && requests.metric.is_counter() && !requests.reads_each_route() {
+    let is_sum = aggregation.outcome == Outcome::Reduced(Reduce::Sum);
+    if is_sum && requests.metric.is_counter() {
+        requests.add_zero(aggregation.by);
+    }
+    let adds_up = read.merge_by.is_none() && read.kinds.iter().all(Kind::adds_up);
+    if is_sum && adds_up && !aggregation.by.has(APP) && !requests.reads_each_route() {
         // The leaders can merge the apps. The merged rollups still have the counts by outcome and status.
         read.merge_by = Some(aggregation.by);
     }
@@ -109,14 +144,17 @@ pub fn aggregate_while_reading(read: &mut Read, aggregation: Aggregation) -> boo
     true
 }
 
-/// Rejects a request metric that stands anywhere else.
-pub fn misused<T>(metric: &RequestMetric) -> Result<T, PromqlError> {
-    let name = metric.name;
-    bad(match metric.is_counter() {
-        true => format!("{name} has no samples of its own: use rate({name}[5m]) or increase({name}[5m])"),
-        false => format!(
+/// Rejects a request metric that stands anywhere else. `name` is the metric's name or alias in the query.
+pub fn misused<T>(name: &str, metric: &RequestMetric) -> Result<T, PromqlError> {
+    bad(match Suffix::split(name) {
+        Some((histogram, Suffix::Bucket)) => format!(
+            "{name} has no separate buckets: use histogram_quantile(0.99, sum by (le) (rate({name}[5m]))) without a \
+             matcher on le, or histogram_fraction(0, 0.3, sum(rate({histogram}[5m]))) for the share of fast requests"
+        ),
+        None if !metric.is_counter() => format!(
             "{name} has no samples of its own: use histogram_quantile(0.99, sum by (app_id) (rate({name}[5m]))), or \
              {REQUESTS} for counts"
         ),
+        _ => format!("{name} has no samples of its own: use rate({name}[5m]) or increase({name}[5m])"),
     })
 }

@@ -98,6 +98,11 @@ fn labels_select_and_divide_events_exactly() {
         ("histogram_quantile(1, sum by (le, job, version) (rate(TIMES[5m])))", "=3 v1=5 v2=4"),
         ("histogram_sum(sum by (app_id) (increase(TIMES{version!='v1'}[5m])))", "a=9"),
         ("histogram_sum(increase(TIMES[5m])) and on (version) rate(ALL{status='500'}[5m])", "a/v2=6"),
+        ("sum by (version) (increase(ALL{status=~'5..'}[5m]))", "=0 v1=0 v2=1"),
+        ("sum(increase(ALL{version='v1', status='500'}[5m]))", "=0"),
+        ("sum(increase(ALL{version='v3', status='500'}[5m]))", ""),
+        ("sum by (version) (increase(TIMES_sum[5m])) / sum by (version) (increase(TIMES_count[5m]))", "=3 v1=3 v2=3"),
+        ("sum(increase(TIMES_sum{version!='v1'}[5m]))", "=9"),
         ("absent_over_time(ALL{version='v3'}[5m])", "v3=1"),
     ] {
         assert_eq!(run(query).unwrap(), expected, "{query}");

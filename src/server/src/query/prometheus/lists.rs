@@ -79,8 +79,8 @@ pub async fn values(request: ApiRequest, name: String) -> Result<String, Error> 
 struct List<T> {
     status: &'static str,
     data: Vec<T>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    warnings: Option<[&'static str; 1]>,
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    warnings: BTreeSet<String>,
 }
 
 /// A selector with what it selects.
@@ -225,6 +225,8 @@ impl ApiRequest {
         let mut collection =
             Collection { entries: BTreeSet::new(), entries_max, entries_of, differs_by_app, start, end };
         let (selectors, regex_bytes) = self.selectors(detail.clone()).await?;
+        let mut warnings: BTreeSet<String> =
+            selectors.iter().filter_map(|listed| listed.selector.unknown_metric()).collect();
         'selectors: for listed in selectors.into_iter().map(Arc::new) {
             for requests in &listed.scanned {
                 collection = self.scan(collection, &listed, requests, regex_bytes).await?;
@@ -268,7 +270,9 @@ impl ApiRequest {
             );
             return Err(PromqlError::Execution(why).into());
         }
-        let warnings = (entries.len() > entries_max).then_some(["results truncated due to limit"]);
+        if entries.len() > entries_max {
+            warnings.insert("results truncated due to limit".to_owned());
+        }
         let list = move || List { status: "success", data: entries.into_iter().take(entries_max).collect(), warnings };
         Ok(self.query.compute(|| serde_json::to_string(&list())).await.expect("texts always serialize"))
     }

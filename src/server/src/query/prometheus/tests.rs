@@ -8,7 +8,7 @@ use crate::query::tests::Router as _;
 use axum::body::Body;
 use axum::http::{Request, header};
 use hourmark_model::domain::{EventTime, Hour, NS_PER_MS, QuarterHour, ResponseTime, Rollup, Window};
-use hourmark_query::promql::{DISTRIBUTION, REQUEST_METRICS};
+use hourmark_query::promql::{DISTRIBUTION, Selector};
 use hourmark_query::testing::{Fake, Leaders};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use proptest::prelude::*;
@@ -187,10 +187,24 @@ async fn what_is_read_otherwise_than_written_has_a_warning() {
         (r#"hourmark_responses{version="7"}"#, "no label version, so its matcher selects nothing"),
         (r#"histogram_quantile(0.5, hourmark_response_time_seconds{status!="500"})"#, "no label status"),
         (r#"increase(hourmark_requests_total{route!="/ping"}[1h])"#, "hourmark_route_requests_total"),
+        ("sum by (route) (rate(hourmark_requests_total[1h]))", "no effect; use a metric such as hourmark_route_"),
+        ("histogram_avg(sum by (route) (rate(hourmark_request_duration_seconds[1h])))", "no label route, so grouping"),
+        ("max by (outcome) (histogram_avg(rate(hourmark_request_duration_seconds[1h])))", "no label outcome"),
+        ("histogram_avg(sum by (version) (rt_seconds))", "no label version, so grouping"),
+        ("topk by (status) (1, 2 * hourmark_responses)", "no label status, so grouping"),
+        ("sum by (version) (rate(hourmark_calls_total[1h]))", "no label version, so grouping"),
+        (r#"rate(hourmark_calls_total{version="7"}[1h])"#, "no label version, so its matcher selects nothing"),
+        (r#"sum by (route) ({__name__=~".*requests_total"})"#, "exact names"),
     ] {
         assert!(post(&fake(), "query", query).await.json()["warnings"].to_string().contains(expected), "{query}");
     }
-    assert_eq!(warning(r#"hourmark_apdex_ratio{limit="1", app_id!="a", version=~".*"}"#).await, Value::Null);
+    for query in [
+        r#"hourmark_apdex_ratio{limit="1", app_id!="a", version=~".*"}"#,
+        "max by (app_id, quantile) (hourmark_responses * on (app_id) group_right rt_quantile_seconds)",
+        "histogram_quantile(0.5, sum by (le, version) (rate(hourmark_request_duration_seconds_bucket[1h] @ 36000)))",
+    ] {
+        assert_eq!(warning(query).await, Value::Null, "{query}");
+    }
 }
 
 #[tokio::test]
@@ -259,6 +273,8 @@ async fn lists_have_the_apps_that_reach_into_the_range() {
     ] {
         assert_eq!(list(path).await, json!({"status": "success", "data": data}), "{path}");
     }
+    let unknown = list("label/app_id/values?match[]=up").await;
+    assert!(unknown["warnings"][0].as_str().unwrap().starts_with("unknown metric up;"), "{unknown}");
     let cut = list("label/app_id/values?limit=2").await;
     assert_eq!((&cut["data"], cut["warnings"].is_array()), (&json!(["a", "b"]), true));
     let mut described: Vec<_> = list("metadata").await["data"].as_object().unwrap().keys().cloned().collect();
@@ -292,8 +308,8 @@ async fn metrics_of_apps_that_the_documentation_names_exist() {
     ];
     let (scraped, named) = (names(&fake().query().scrape("", 2).await), names(&pages.concat()));
     assert!(!named.is_empty());
-    let is_request_metric = |name: &str| REQUEST_METRICS.iter().any(|metric| metric.name == name);
-    assert_eq!(named.iter().find(|name| !scraped.contains(name) && !is_request_metric(name)), None);
+    let can_be_queried = |name: &str| Selector::parse(name).unwrap().unknown_metric().is_none();
+    assert_eq!(named.iter().find(|name| !scraped.contains(name) && !can_be_queried(name)), None);
 }
 
 #[tokio::test(start_paused = true)]

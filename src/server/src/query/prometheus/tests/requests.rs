@@ -62,6 +62,81 @@ async fn counters_count_each_event_once_by_outcome_status_and_route() {
     check(&fake(), "query", &cases).await;
 }
 
+/// Like [`check`] for instant queries, in which `ALL`, `ROUTES` and `TIMES` stand for metrics.
+async fn check_abbreviated(fake: &Fake, cases: &[(&str, &str)]) {
+    for (query, expected) in cases {
+        let query = query.replace("ALL", "hourmark_requests_total").replace("ROUTES", "hourmark_route_requests_total");
+        check(fake, "query", &[(&query.replace("TIMES", "hourmark_request_duration_seconds"), expected)]).await;
+    }
+}
+
+/// Adds `down`, whose only request has failed, and `flags`, which has outcomes but no statuses.
+fn fake_with_outage() -> Fake {
+    let fake = fake();
+    record(&fake, "down", 629, "/cart", Some(503), 100);
+    let details = Details { outcome: Outcome::new(None, Some(false)), ..Details::default() };
+    let time = EventTime(629 * 60_000);
+    fake.record_event(&Event { app_id: "flags", time, response_time: ResponseTime(1), details });
+    fake
+}
+
+#[tokio::test]
+async fn a_share_is_zero_when_no_request_has_its_outcome_or_status() {
+    let fake = fake_with_outage();
+    for (matcher, expected) in [
+        ("outcome='ok'", "a=0.75 b=1 down=0 flags=1"),
+        ("outcome!='error'", "a=0.75 b=1 c=1 down=0 flags=1"),
+        ("status=~'5..'", "a=0.25 b=0 down=1"),
+        ("status='404'", "a=0.25 b=0 down=0"),
+        ("status='5xx'", ""),
+        ("outcome='success'", ""),
+    ] {
+        for metric in ["ALL", "TIMES_count"] {
+            let part = format!("sum by (app_id) (increase({metric}{{{matcher}}}[5m]))");
+            check_abbreviated(&fake, &[(&format!("{part} / sum by (app_id) (increase({metric}[5m]))"), expected)])
+                .await;
+        }
+    }
+    let cases = [
+        ("sum(rate(ALL{app_id='down', outcome='ok'}[5m]))", "=0"),
+        ("sum(rate(ALL{app_id='down', outcome='ok'}[5m] offset 1m))", ""),
+        ("sum by (route) (increase(ROUTES{status='500'}[5m]))", "/cart=0 /pay=1"),
+        ("sum without (status) (rate(ALL{app_id='down', outcome='ok'}[5m]))", "down/ok=0"),
+        ("sum by (status) (increase(ALL{status='429'}[5m]))", "429=0"),
+        ("sum by (status) (increase(ALL{status=~'5..'}[5m]))", "500=1 503=1"),
+    ];
+    check_abbreviated(&fake, &cases).await;
+}
+
+#[tokio::test]
+async fn tests_of_presence_find_only_series_with_events() {
+    let cases = [
+        ("absent_over_time(ALL{app_id='down', outcome='ok'}[5m])", "down/ok=1"),
+        ("absent(sum(rate(ALL{app_id='down', outcome='ok'}[5m])))", "=1"),
+        ("sum by (app_id) (increase(ALL[5m])) unless sum by (app_id) (rate(ALL{outcome='ok'}[5m]))", "c=1 down=1"),
+        ("sum by (app_id) (increase(ALL[5m])) and sum by (app_id) (rate(ALL{status='503'}[5m]))", "down=1"),
+        ("sum by (app_id) (increase(ALL[5m])) and sum by (app_id) (rate(ALL{outcome='ok'}[5m])) == 0", "down=1"),
+        ("count(sum by (app_id) (rate(ALL{status=~'5..'}[5m])))", "=2"),
+    ];
+    check_abbreviated(&fake_with_outage(), &cases).await;
+}
+
+#[tokio::test]
+async fn histograms_have_the_suffixes_of_classic_histograms() {
+    let cases = [
+        ("histogram_quantile(1, sum by (le, app_id) (rate(TIMES_bucket[5m])))", "a=0.3 b=0.5 c=0.7"),
+        ("increase(TIMES_count[5m])", "a=4 b=1 c=1"),
+        ("increase(TIMES_sum[5m]) / increase(TIMES_count[5m])", "a=0.1525 b=0.5 c=0.7"),
+        ("increase(TIMES_sum{outcome='ok'}[5m]) / increase(TIMES_count{outcome='ok'}[5m]) > 0.3", "b/ok=0.5"),
+        ("sum(increase(TIMES_sum[5m]))", "=1.81"),
+        ("sum(rate(TIMES_count[5m]))", "=0.02"),
+        ("sum by (status) (increase(TIMES_count{app_id=~'a|c'}[5m]))", "=1 200=2 404=1 500=1"),
+        ("sum by (route) (increase(hourmark_route_request_duration_seconds_count[5m]))", "/cart=3 /pay=1"),
+        ("increase(hourmark_route_request_duration_seconds_sum{route='/pay'}[5m])", "a//pay=0.01"),
+    ];
+    check_abbreviated(&fake(), &cases).await;
+}
+
 #[tokio::test]
 async fn histograms_merge_apps_and_routes() {
     let cases = [
@@ -149,6 +224,8 @@ async fn lists_have_routes_outcomes_and_statuses() {
         ("label/route/values?start=36000", json!(["/cart", "/pay"])),
         (r#"label/route/values?match[]=hourmark_route_requests_total{app_id=~".*b"}"#, json!(["/cart"])),
         ("label/route/values?match[]=hourmark_requests_total", json!([])),
+        ("label/route/values?match[]=hourmark_route_request_duration_seconds_bucket", json!(["/cart", "/old", "/pay"])),
+        ("label/outcome/values?match[]=hourmark_request_duration_seconds_count", json!(["error", "ok", "unknown"])),
         ("label/status/values", json!(["200", "404", "500", "503"])),
         ("label/outcome/values", json!(["error", "ok", "unknown"])),
         (r#"label/app_id/values?match[]={route="/pay"}"#, json!(["a"])),
