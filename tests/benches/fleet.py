@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Compares a day of a fleet of services, with routes, errors and minutes, in Hourmark and in ClickHouse: load time, disk and queries.
 
-    tests/benches/fleet.py [--events 20M] [--apps 500] [--hours 24] [--skew 0.9] [--rounds 2] [--labels | --traces]
+    tests/benches/fleet.py [--events 20M] [--apps 500] [--hours 24] [--skew 0.9] [--rounds 2] [--labels | --traces | --routes]
 
 Needs `pip install chdb numpy polars`, and takes the binary from HOURMARK_BINARY. Apps and routes have heavy-tailed rates and a daily
 rhythm, and each route has its own log-normal response times. The events end at the last midnight, so all of them get minutes. Their file
@@ -16,6 +16,8 @@ Embedded ClickHouse loads one copy of the raw events. Its parts are merged befor
 which change its `version` and replace each `instance`. It has 2 to 30 instances, depending on its traffic, and each instance is in one of
 three regions. The second file has about 220 bytes per event. --traces does the same with a trace ID on every event.
 --retention compares loads with and without retained events, and reads them back. It needs GNU time.
+--routes compares the ranking of all routes with that of their apps, and needs no ClickHouse. Its defaults are 3,000 apps with 20 routes
+each, and 6 million events in two hours. The rates are even, so that all 60,000 routes have events in each hour.
 """
 
 import argparse
@@ -50,6 +52,7 @@ NOUNS += ["reviews", "offers", "stock", "labels", "quotes", "tokens", "reports"]
 TAILS = ["", "/{id}", "/{id}/status", "/{id}/items", "/summary", "/export", "/{id}/history", "/batch"]
 LABELS = ["version", "instance", "region"]
 REGIONS = ["us-east-1", "eu-west-1", "ap-south-1"]
+RANKED_ROUTES_PER_APP = 20
 ROLLOUT_SECONDS = 300
 HOUR_SECONDS = 3600
 DAY_SECONDS = 86_400
@@ -140,9 +143,11 @@ def generate(options: argparse.Namespace, day: Day) -> None:
     apps, routes, weights = [], [], []
     for number in range(options.apps):
         route_count = int(numpy.clip(draw.lognormal(2.9, 0.7), 3, 120))
+        if options.routes:
+            route_count = RANKED_ROUTES_PER_APP
         apps += [f"svc-{number:04}"] * route_count
         routes += draw.permutation([f"/api/{noun}{tail}" for noun in NOUNS for tail in TAILS])[:route_count].tolist()
-        shares = 1 / numpy.arange(1, route_count + 1)
+        shares = numpy.ones(route_count) if options.routes else 1 / numpy.arange(1, route_count + 1)
         weights += list(shares / shares.sum() / (number + 3) ** options.skew)
     chances = numpy.array(weights) / sum(weights)
     mu = draw.normal(3.3, 1.0, len(routes))
@@ -178,7 +183,7 @@ def prepare_day(options: argparse.Namespace, *, has_labels: bool = False, has_tr
     """Returns the day that ends at the last midnight, and generates its file unless it is cached."""
     end = options.midnight
     name = f"hourmark-fleet-{options.events}-{options.apps}-{options.hours}-{options.skew}-{options.seed}-{end}"
-    name += "-labels" * has_labels + "-traces" * has_traces + ".ndjson"
+    name += "-labels" * has_labels + "-traces" * has_traces + "-routes" * options.routes + ".ndjson"
     day = Day(pathlib.Path(tempfile.gettempdir(), name), options.events, end - options.hours * HOUR_SECONDS, end, has_labels, has_traces)
     if not day.file.exists():
         generate(options, day)
@@ -491,6 +496,32 @@ def compare_retention(options: argparse.Namespace, results: Results) -> None:
     results.check_limit("bytes per retained event", results.median("24h", "event_bytes"), 15)
 
 
+def ranked_hours(day: Day) -> dict[str, str]:
+    """Returns the parameters of the rankings of --routes. A whole hour of an app is one row, but any other hour is read from minutes."""
+    hour = span(day.end - HOUR_SECONDS, day.end)
+    return {"60m": span(day.end - 4020, day.end - 420), "hour": hour, "change": f"{hour}&compare=hour&by=p95_change"}
+
+
+def rank_routes(options: argparse.Namespace, day: Day) -> dict:
+    with running(options.binary, options.nodes, options.base_port) as cluster:
+        load(cluster, day)
+        time.sleep(options.pause)
+        numbers = {}
+        for name, parameters in ranked_hours(day).items():
+            path = f"/v1/top?prefix=svc-&{parameters}"
+            numbers[f"apps_{name}_ms"] = idle_median_ms(cluster, path)
+            numbers[f"routes_{name}_ms"] = idle_median_ms(cluster, f"{path}&group_by=route")
+        return numbers | {"routes": cluster.result(f"{path}&group_by=route")["route_count"]}
+
+
+def compare_routes(options: argparse.Namespace, results: Results) -> None:
+    day = prepare_day(options)
+    results.turns({"hourmark": lambda: rank_routes(options, day)})
+    for name in ranked_hours(day):
+        ratio = results.median("hourmark", f"routes_{name}_ms") / results.median("hourmark", f"apps_{name}_ms")
+        results.check_limit(f"time to rank routes / their apps, {name}", ratio, 5)
+
+
 def main() -> None:
     parser = side_by_side.parser(__doc__, base_port=25400, rounds=2)
     parser.set_defaults(midnight=int(time.time()) // DAY_SECONDS * DAY_SECONDS)
@@ -504,6 +535,9 @@ def main() -> None:
     parser.add_argument("--labels", action="store_true", help="compare events with and without labels, instead of with ClickHouse")
     parser.add_argument("--traces", action="store_true", help="compare events with and without trace IDs")
     parser.add_argument("--retention", action="store_true", help="compare clusters with and without retained events")
+    parser.add_argument("--routes", action="store_true", help="compare the ranking of all routes with that of their apps")
+    if parser.parse_args().routes:
+        parser.set_defaults(apps=3000, events="6M", hours=2, skew=0, rounds=1)
     options = parser.parse_args()
     if not 1 <= options.hours <= 41:
         parser.error("--hours must be from 1 to 41, because a series has at most 2,500 minutes")
@@ -513,6 +547,8 @@ def main() -> None:
         compare_labels(options, results)
     elif options.retention:
         compare_retention(options, results)
+    elif options.routes:
+        compare_routes(options, results)
     elif options.traces:
         compare_traces(options, results)
     else:

@@ -85,7 +85,8 @@ impl Query {
         Ok(page.apps.first().is_some_and(|first| first.app.as_str() == app))
     }
 
-    async fn apps_of(
+    /// Returns a page of the apps of one partition.
+    pub(crate) async fn apps_of(
         &self,
         partition: PartitionId,
         selection: &AppSelection,

@@ -8,11 +8,11 @@ use crate::noise::Noise;
 use crate::periods::{Periods, SeriesKey, divide};
 use crate::request::Consistency;
 use crate::request::measures::Measures;
-use crate::scan::Scan;
 use crate::scan::accumulator::{Accumulator, Reduction};
+use crate::scan::{Scan, named};
 use crate::significance::Threshold;
 use hourmark_model::domain::Rollup;
-use hourmark_scan::{AppFilter, SeriesRollups};
+use hourmark_scan::SeriesRollups;
 use hourmark_table::Comparison;
 use std::sync::Arc;
 
@@ -45,13 +45,14 @@ impl Query {
         let marked =
             found.series.iter().zip(&independent.series).filter(|(_, change)| change.as_ref().is_some_and(is_marked));
         let wanted: Vec<SeriesKey> = marked.map(|(series, _)| key_of(series)).collect();
-        let counts_all = !matches!(&scan.reduction, Reduction::TopK(ranking) if ranking.count_min > 1);
+        // The number of routes says nothing about the number of apps, some of which may have none.
+        let counts_all = !scan.labels.has_groups_with(&scan.routes)
+            && !matches!(&scan.reduction, Reduction::TopK(ranking) if ranking.count_min > 1);
         let has_few_apps =
             scan.apps.iter().all(|apps| !apps.is_prefix) || (counts_all && found.series_count <= TOTAL_APPS_MAX);
         let needs_total = has_few_apps && independent.total.as_ref().is_some_and(is_marked);
         if !needs_total {
-            scan.apps = wanted.iter().map(|(app, _)| AppFilter::named(app)).collect();
-            scan.apps.dedup();
+            scan.apps = named(wanted.iter().map(|(app, _)| app));
         }
         if scan.apps.is_empty() {
             return Ok(independent);

@@ -31,6 +31,7 @@
 //! | [`significance`] | decides whether two measurements differ by more than chance |
 //! | [`noise`] | estimates how much a statistic varies within a run and between runs |
 //! | `periods`, [`changes`] | read the periods that show this noise; compare two time ranges with them |
+//! | `incomplete` | finds out whether the earlier range of a comparison begins before the data |
 //! | [`promql`] | turns PromQL into scans, and evaluates their results |
 //! | [`cache`] | shares concurrent reads, and caches rollups and responses without ever returning stale data |
 //! | [`limits`] | bounds the number, memory and CPU time of large queries, for the node and for each API key |
@@ -49,6 +50,7 @@ pub mod events;
 mod execute;
 pub mod exemplars;
 mod hours;
+mod incomplete;
 mod leader;
 pub mod limits;
 pub mod noise;

@@ -46,9 +46,8 @@ impl Query {
             return Ok(Periods::default());
         }
         let total = vec![Rollup::default(); scan.periods.0.len()];
-        let groups = wanted.iter().filter_map(|(_, group)| group.clone()).collect();
+        let mut pages = self.pages_of(Scan { reduction: Reduction::Apps, ..scan }, &wanted, consistency).await?;
         let mut found = Periods { series: wanted.into_iter().map(|key| (key, total.clone())).collect(), total };
-        let mut pages = self.pages(Scan { reduction: Reduction::Apps, groups, ..scan }, consistency).await?;
         loop {
             let page = match pages.try_next().await {
                 Ok(Some((page, _))) => page,

@@ -10,7 +10,8 @@ use cluster_base::{Offset, PartitionId};
 use hourmark_limits::Workers;
 use hourmark_metrics::{Metrics, Overload, Resource};
 use hourmark_model::domain::{
-    AppId, Event, EventTime, Hour, Minute, QuarterHour, ResponseTime, Rollup, Route, SketchConfig, Window, slot_of,
+    AppId, Event, EventTime, Expiry, Hour, Minute, QuarterHour, ResponseTime, Retention, Rollup, Route, SketchConfig,
+    Window, slot_of,
 };
 use hourmark_model::format::StoredRollup;
 use hourmark_scan::{
@@ -82,6 +83,8 @@ pub struct Fake {
     pub has_breakdowns: bool,
     /// The first hour that has minutes; `None`, the default, if the cluster keeps none.
     pub minutes_from: Option<Hour>,
+    /// The retention that the cluster is set to. It removes nothing.
+    pub retention: Retention,
     /// Runs long computations. Replace it to observe or delay them.
     pub tasks: Tasks,
     /// The metrics that queries update.
@@ -123,6 +126,7 @@ impl Fake {
             can_scan: true,
             has_breakdowns: true,
             minutes_from: None,
+            retention: Retention::default(),
             tasks: Tasks::new(Arc::new(ThreadPool::default())),
             metrics: Metrics::new(),
             settings: Settings { lateness: LATENESS, ..Settings::default() },
@@ -447,6 +451,10 @@ impl Conditions for Fake {
 
     fn has_labels(&self) -> bool {
         self.has_breakdowns
+    }
+
+    fn expiry(&self) -> Arc<Expiry> {
+        Arc::new(Expiry { revision: 1, retention: self.retention.clone(), now: self.now.hour() })
     }
 
     fn minutes_from(&self) -> Option<Hour> {

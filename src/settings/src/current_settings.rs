@@ -191,6 +191,10 @@ impl Conditions for CurrentSettings {
         self.events()
     }
 
+    fn expiry(&self) -> Arc<Expiry> {
+        self.get().map(|current| current.expiry).unwrap_or_default()
+    }
+
     fn minutes_from(&self) -> Option<Hour> {
         self.minutes()?.first_hour(self.expiry_time().hour())
     }

@@ -24,4 +24,4 @@ pub use measured::{ApdexResponse, BelowResponse, Measured, SloResponse, SloState
 pub use milliseconds::Milliseconds;
 pub use numbers::{Numbers, QuantileResponse};
 pub use table::{Error, Format, Table, to_csv, write_json};
-pub use times::{Cut, Times};
+pub use times::{Cut, Incomplete, IncompleteReason, Times};

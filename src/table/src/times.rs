@@ -29,6 +29,27 @@ pub struct Times {
     pub to: String,
 }
 
+/// Reports that the earlier range of a comparison begins before the data does, so that its statistics cover less time.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Incomplete {
+    /// Why there is no earlier data.
+    pub reason: IncompleteReason,
+    /// Where the data begins, in UTC. It can be after the end of the earlier range.
+    #[schema(format = DateTime, example = "2026-11-22T18:07:00Z")]
+    pub data_from: String,
+}
+
+/// Whether a range begins before the first event of all selected apps (`first_data`), or before what the retention keeps of at least
+/// one of them (`retention`).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum IncompleteReason {
+    /// No selected app has earlier events.
+    FirstData,
+    /// The earlier events of a selected app have expired.
+    Retention,
+}
+
 impl Cut {
     /// Returns whether the result is in whole hours.
     pub fn is_in_hours(&self) -> bool {

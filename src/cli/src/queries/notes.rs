@@ -2,7 +2,9 @@
 
 use super::flags::Filter;
 use hourmark_console::output::row::Row;
+use hourmark_console::output::times::Clock;
 use hourmark_model::domain::{LABEL_NAMES_MAX, LABEL_VALUES_MAX, LabelName, ROUTES_MAX, Route, VERSIONS_MAX};
+use hourmark_table::{Incomplete, IncompleteReason};
 
 /// Returns the note that weights have contributed to these rows, if they have.
 pub fn estimates(rows: &[Row]) -> Option<String> {
@@ -12,6 +14,15 @@ pub fn estimates(rows: &[Row]) -> Option<String> {
         .sum();
     let note = || format!("note: these numbers are estimates from weighted samples (events received: {received})");
     rows.iter().any(|row| row.measured.numbers.sample_count.is_some()).then(note)
+}
+
+/// Returns the note that the earlier range of a comparison begins before the data.
+pub fn incomplete(Incomplete { reason, data_from }: &Incomplete, clock: &Clock) -> String {
+    let why = match reason {
+        IncompleteReason::FirstData => "the data begins at",
+        IncompleteReason::Retention => "the retention removes data before",
+    };
+    format!("note: the earlier period is incomplete, because {why} {} {}", clock.minute(data_from), clock.zone())
 }
 
 /// Returns the note that an app had too many routes or label values, given the response's `overflowed` and the query's flags.
@@ -54,6 +65,15 @@ pub fn group_field(group_by: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_incomplete_period_is_explained_in_the_time_zone_of_the_query() {
+        let found = Incomplete { reason: IncompleteReason::FirstData, data_from: "2026-11-22T18:07:00Z".to_owned() };
+        assert_eq!(
+            incomplete(&found, &Clock::new("Europe/Paris".parse().ok())),
+            "note: the earlier period is incomplete, because the data begins at 2026-11-22 19:07 Europe/Paris"
+        );
+    }
 
     #[test]
     fn standard_names_do_not_count_against_the_limit_of_labels() {

@@ -1,7 +1,7 @@
 //! A row of any query's response, as the command line receives it.
 
 use crate::failure::{Failure, unreadable};
-use hourmark_table::{Cell, Comparison, Cut, Measured, Times, unflatten};
+use hourmark_table::{Cell, Comparison, Cut, Incomplete, Measured, Times, unflatten};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
@@ -34,6 +34,8 @@ pub struct Context {
     pub change: Option<Box<Comparison>>,
     /// The earlier time range of a summary.
     pub compared: Option<Times>,
+    /// Why that range is incomplete.
+    pub compared_incomplete: Option<Incomplete>,
     /// The ranked statistic over time.
     pub curve: Option<Vec<Option<f64>>>,
     /// How the range of a summary was rounded.

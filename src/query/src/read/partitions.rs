@@ -3,7 +3,8 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::PartitionId;
-use hourmark_model::domain::{EventSettings, EventTime, Hour, Window};
+use hourmark_model::domain::{EventSettings, EventTime, Expiry, Hour, Window};
+use std::sync::Arc;
 use tokio::time::Instant;
 
 /// Finds partitions and calls their leaders. `hourmark-node` implements it with the cluster.
@@ -60,6 +61,9 @@ pub trait Conditions: Send + Sync + 'static {
     fn event_settings(&self) -> Option<EventSettings> {
         None
     }
+
+    /// The hours that the retention keeps of each app now.
+    fn expiry(&self) -> Arc<Expiry>;
 
     /// The first hour that the retention of minutes covers now; `None` if the cluster keeps no minutes. Later hours may lack them too.
     fn minutes_from(&self) -> Option<Hour>;

@@ -15,7 +15,7 @@ use super::state::{HourState, Version};
 use body::{Csv, Tabular};
 use hourmark_model::domain::{AppId, Hour, Quantile, Rollup, SketchConfig};
 use hourmark_scan::AppHours;
-use hourmark_table::{Cell, Comparison, Cut, Measured, Numbers, Row, Times, Value};
+use hourmark_table::{Cell, Comparison, Cut, Incomplete, Measured, Numbers, Row, Times, Value};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -97,6 +97,10 @@ pub struct SummaryResponse {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub compared: Option<Times>,
+    /// Present if the earlier range begins before the first data, or before what the retention keeps.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub compared_incomplete: Option<Incomplete>,
     /// Present if the time range was rounded to whole windows.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]

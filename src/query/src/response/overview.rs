@@ -2,7 +2,7 @@
 
 use super::AsOf;
 use super::body::{Csv, FIXED_COLUMNS, Tabular};
-use hourmark_table::{Cell, Comparison, Cut, Measured, Row, Times, Value};
+use hourmark_table::{Cell, Comparison, Cut, Incomplete, Measured, Row, Times, Value};
 use serde::Serialize;
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
@@ -18,7 +18,7 @@ pub struct TopResponse {
     pub app_count: u64,
     /// The top apps, in ranking order. Empty with `group_by`.
     pub apps: Vec<TopApp>,
-    /// The app whose routes or label values were ranked. Present if the query has `group_by`.
+    /// The app whose routes or label values were ranked. Present if the query has `group_by` and `app_id`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub app_id: Option<String>,
@@ -67,6 +67,10 @@ pub struct TopResponse {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub compared: Option<Times>,
+    /// Present if the earlier range begins before the first data, or before what the retention keeps.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub compared_incomplete: Option<Incomplete>,
     /// The time range that each `curve` covers, in UTC. Present if the query has `curve`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -103,6 +107,10 @@ pub struct TopApp {
 /// The statistics of one route in a time range.
 #[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
 pub struct TopRoute {
+    /// The route's app. Present if the query has no `app_id`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false, example = "checkout")]
+    pub app_id: Option<String>,
     /// The route's name.
     #[schema(example = "GET /cart/{id}")]
     pub route: String,
@@ -177,6 +185,7 @@ pub struct Point {
 impl Tabular for TopResponse {
     fn to_csv(&self) -> Csv {
         let rows = match (&self.routes, &self.groups) {
+            (Some(routes), _) if self.app_id.is_none() => Csv::of(routes, &["app_id", "route", FIXED_COLUMNS]),
             (Some(routes), _) => Csv::of(routes, &["route", FIXED_COLUMNS]),
             (None, Some(groups)) => Csv::of(groups, &["value", FIXED_COLUMNS]),
             (None, None) => Csv::of(&self.apps, &["app_id", FIXED_COLUMNS]),
@@ -193,7 +202,8 @@ impl Row for TopApp {
 
 impl Row for TopRoute {
     fn cells(&self) -> Vec<Cell<'_>> {
-        self.measured.cells([Cell::new("route", Value::text(&self.route))])
+        let app = self.app_id.iter().map(|app| Cell::new("app_id", Value::text(app)));
+        self.measured.cells(app.chain([Cell::new("route", Value::text(&self.route))]))
     }
 }
 

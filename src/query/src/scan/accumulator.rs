@@ -1,6 +1,7 @@
 //! Reduces the pages of a scan. A leader reduces each page, so that it sends little data. The node that received the query then combines
 //! all pages. No I/O.
 
+use super::discount;
 use hourmark_model::domain::{Rollup, SketchConfig, Statistic};
 use hourmark_scan::{PageSelection, SeriesPage, SeriesRollups, add_to};
 use serde::{Deserialize, Serialize};
@@ -39,7 +40,7 @@ pub struct Ranking<By = Criterion> {
     pub is_change: bool,
     /// Whether the smallest comes first.
     pub is_ascending: bool,
-    /// Apps with fewer events in the period are left out.
+    /// Apps with fewer events in the period are left out. See also [`Ranking::DISCOUNT_SMALL`].
     pub count_min: u64,
     /// How many are kept.
     pub apps_max: usize,
@@ -141,6 +142,12 @@ impl Reduction {
 }
 
 impl Ranking {
+    /// The `count_min` that leaves out no series, but discounts the changes of those with few events.
+    ///
+    /// It is not a field of its own, because a ranking is part of released messages. An older leader reads it as 1, and selects from
+    /// its pages by the plain ratio.
+    pub const DISCOUNT_SMALL: u64 = 0;
+
     fn first(&self, apps: Vec<SeriesRollups>, sketch: &SketchConfig) -> Vec<SeriesRollups> {
         let mut scored: Vec<_> = apps.into_iter().map(|app| (self.score(&app, sketch), app)).collect();
         let directed = |order: Ordering| if self.is_ascending { order } else { order.reverse() };
@@ -161,6 +168,9 @@ impl Ranking {
     }
 
     fn score(&self, app: &SeriesRollups, sketch: &SketchConfig) -> Option<f64> {
+        if self.is_change && self.count_min == Ranking::DISCOUNT_SMALL {
+            return discount::ratio(self.criterion?, app.of(0)?, app.of(self.period)?, sketch);
+        }
         let value = |place| self.criterion?.of(app.of(place)?, sketch);
         let now = value(self.period)?;
         if self.is_change { Some(now / value(0)?).filter(|ratio| !ratio.is_nan()) } else { Some(now) }

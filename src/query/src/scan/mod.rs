@@ -4,6 +4,7 @@
 //! A scan is not a snapshot: a later page may have events that were acknowledged during the scan.
 
 pub mod accumulator;
+mod discount;
 mod pages;
 mod resolutions;
 mod scrape;
@@ -14,7 +15,7 @@ pub use pages::{ReducedPage, SCAN_TIME_MAX};
 use crate::error::InvalidParameter;
 use accumulator::Reduction;
 use hourmark_auth::Scope;
-use hourmark_model::domain::{Label, LabelValue, OutcomeKind, Route};
+use hourmark_model::domain::{AppId, Label, LabelValue, OutcomeKind, Route};
 use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, Spans};
 use std::collections::BTreeSet;
 
@@ -92,6 +93,11 @@ impl Scan {
             ..self
         }
     }
+}
+
+/// Returns one filter for each of these apps, however often it occurs.
+pub fn named<'a>(apps: impl Iterator<Item = &'a AppId>) -> Vec<AppFilter> {
+    BTreeSet::from_iter(apps).into_iter().map(AppFilter::named).collect()
 }
 
 /// The filters for the apps of a key (`None`: all) whose names begin with `prefix` and have `part` in them.

@@ -5,6 +5,7 @@ use super::{Scan, not_stored};
 use crate::error::Error;
 use crate::execute::Query;
 use crate::leader::mismatch;
+use crate::periods::SeriesKey;
 use crate::read::compat::ScanRequest;
 use crate::read::message::{LeaderRequest, LeaderResponse};
 use crate::read::scan_message::SeriesResponse;
@@ -15,7 +16,7 @@ use futures::future::{BoxFuture, try_join_all};
 use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
 use hourmark_model::domain::{AppId, Hour, Minute, slot_of};
 use hourmark_scan::{AppFilter, Cursor, LabelFilter, PageSelection, RouteFilter, SeriesSelection, Spans};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
@@ -103,6 +104,27 @@ impl Query {
         let reduction = scan.reduction.clone();
         let pages = self.read_parts(self.parts(scan, consistency).await?, reduction, consistency);
         Ok(pages.map(|page| page?.complete()).boxed())
+    }
+
+    /// Like [`Query::pages`], but reads only the wanted groups of each app. The pages may still have others.
+    ///
+    /// Looking up all their names in each app would take time in the square of their number.
+    pub async fn pages_of(
+        &self,
+        scan: Scan,
+        wanted: &[SeriesKey],
+        consistency: &Consistency,
+    ) -> Result<BoxStream<'static, Result<ReducedPage, Error>>, Error> {
+        let mut groups: BTreeMap<&str, BTreeSet<_>> = BTreeMap::new();
+        for (app, group) in wanted {
+            groups.entry(app.as_str()).or_default().extend(group.clone());
+        }
+        let reduction = scan.reduction.clone();
+        let mut parts = self.parts(scan, consistency).await?;
+        for Part { selection, .. } in parts.iter_mut().filter(|part| !part.selection.series.apps.is_prefix) {
+            selection.groups = groups.get(selection.series.apps.text.as_str()).into_iter().flatten().cloned().collect();
+        }
+        Ok(self.read_parts(parts, reduction, consistency).map(|page| page?.complete()).boxed())
     }
 
     /// Like [`Query::pages`], but reads only the apps of one partition that come after `after`, and continues after a page that lacks

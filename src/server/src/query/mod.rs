@@ -17,7 +17,7 @@ pub(crate) mod limited;
 mod prometheus;
 pub(crate) mod respond;
 pub(crate) mod series;
-mod shared;
+pub(crate) mod shared;
 mod shortcut;
 #[cfg(test)]
 mod tests;
@@ -336,12 +336,15 @@ async fn summary(
                 return Ok(Err(app_error_response(error, &app, searched)));
             }
             let (compared, mut change) = (before.as_ref().map(|before| before.period(window)), None);
+            let mut compared_incomplete = None;
             if let Some(period) = compared.clone() {
+                let apps = vec![AppFilter::named(&app)];
+                compared_incomplete = Box::pin(query.incomplete(&apps, period.start, &consistency)).await?;
                 let (earlier, ..) = query.summary(&app, period.clone(), &filter, &consistency).await?;
                 let span_ratio = before.as_ref().map_or(1.0, |before| range.span_ratio(before, window));
                 if earlier.hours > 0 {
                     let periods = Spans(vec![period, range.period(window)]);
-                    let scan = Scan::new(vec![AppFilter::named(&app)], periods, Reduction::Totals).filtered(&filter);
+                    let scan = Scan::new(apps, periods, Reduction::Totals).filtered(&filter);
                     let totals = vec![(0, earlier.rollup), (1, summary.rollup.clone())];
                     let found = Arc::new(Accumulator { totals, ..Accumulator::default() });
                     change = Box::pin(query.changes(scan, &found, &measures, span_ratio, &consistency)).await?.total;
@@ -358,6 +361,7 @@ async fn summary(
                 overflowed: filter.has_series().then_some(has_overflow),
                 change,
                 compared: compared.as_ref().map(Times::from),
+                compared_incomplete,
                 cut: range.cut_with(before.as_ref(), window),
                 as_of: None,
             };

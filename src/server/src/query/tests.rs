@@ -3,6 +3,7 @@
 mod attention;
 mod breakdowns;
 mod limits;
+mod overviews;
 mod scans;
 
 use super::endpoints;

@@ -1,4 +1,4 @@
-//! `GET /v1/top`: ranks the apps of a time range, or the routes or label values of one app.
+//! `GET /v1/top`: ranks the apps or routes of a time range, or the label values of one app.
 
 use super::consistency;
 use super::limited::Limited;
@@ -22,9 +22,9 @@ use hourmark_query::response::AsOf;
 use hourmark_query::response::body::{Body, Encoding};
 use hourmark_query::response::overview::{TopApp, TopGroup, TopResponse, TopRoute};
 use hourmark_query::scan::accumulator::{Accumulator, Criterion, Ranking, Reduction};
-use hourmark_query::scan::{EventFilter, Scan};
+use hourmark_query::scan::{EventFilter, Scan, named};
 use hourmark_scan::{AppFilter, SeriesRollups, Spans};
-use hourmark_table::Times;
+use hourmark_table::{Incomplete, Times};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -71,7 +71,8 @@ pub struct TopParameters {
     /// of them.
     #[param(value_type = Option<u32>, minimum = 1, maximum = 1000, default = 10)]
     pub limit: Option<String>,
-    /// Exclude apps or routes with fewer events in the time range from the ranking.
+    /// Exclude apps or routes with fewer events in the time range from the ranking. Without it, a ranking of the routes
+    /// of several apps by change discounts the changes of routes with few events.
     #[param(value_type = Option<u32>, minimum = 1, maximum = 1_000_000_000)]
     pub count_min: Option<String>,
     /// Up to 32 quantiles from 0 to 1, separated by commas. Default: `0.5,0.9,0.95,0.99`.
@@ -90,10 +91,10 @@ pub struct TopParameters {
     /// The `token` from the response to a write. With `consistency=local`, the query waits until the result includes
     /// that write.
     pub after: Option<String>,
-    /// Select only this app. Required with `group_by`.
+    /// Select only this app. Required if `group_by` is a label.
     pub app_id: Option<String>,
-    /// With `route`, rank the routes of the app `app_id` instead of apps. With the name of a label, such as `version`,
-    /// rank its values.
+    /// With `route`, rank the routes of the selected apps instead of apps. With the name of a label, such as `version`,
+    /// rank its values in the app `app_id`.
     pub group_by: Option<String>,
     /// Make `curve` cover the time range itself, in up to 400 steps of this length. See `step` of `/v1/series`.
     #[param(pattern = "^(1m|5m|15m|hour|1h|day|1d|week|month)$")]
@@ -107,7 +108,7 @@ pub struct TopParameters {
 struct Top {
     apps: Vec<AppFilter>,
     group_by: GroupBy,
-    /// The app, if its routes or label values are ranked.
+    /// The app, if only its routes or label values are ranked.
     groups_of: Option<String>,
     filter: EventFilter,
     before: Option<TimeRange>,
@@ -119,7 +120,7 @@ struct Top {
     consistency: Consistency,
 }
 
-/// Ranks apps, or the routes or label values of one app, by a statistic.
+/// Ranks apps, routes, or the label values of one app by a statistic.
 ///
 /// The ranking covers the apps or routes that have events in the time range. The response also has the merged total of
 /// the selected apps.
@@ -168,12 +169,8 @@ impl Top {
         let consistency = consistency(query, given.consistency.as_deref(), given.after.as_deref())?;
         let filter = shared.filter.parse()?;
         let group_by = GroupBy::parse(given.group_by.as_deref(), &filter)?;
-        if group_by != GroupBy::App && given.app_id.is_none() {
-            let groups = if group_by == GroupBy::Route { "routes" } else { "label values" };
-            return Err(Problem::bad_parameter(
-                "group_by",
-                format!("requires `app_id`, the app whose {groups} to rank"),
-            ));
+        if group_by.label().is_some() && given.app_id.is_none() {
+            return Err(Problem::bad_parameter("group_by", "requires `app_id`, the app whose label values to rank"));
         }
         let groups_of = given.app_id.clone().filter(|_| group_by != GroupBy::App);
         let apps = apps(caller, given.app_id, given.prefix, given.contains)?;
@@ -194,13 +191,17 @@ impl Top {
             let Some(before) = &self.before else { return Ok(Changes::default()) };
             query.changes(scan, &found, &self.measures, self.range.span_ratio(before, window), &self.consistency).await
         };
-        let details = Box::pin(futures::future::try_join(changes, self.curves(query, &found.series)));
+        let incomplete = async {
+            let Some(before) = &self.before else { return Ok(None) };
+            query.incomplete(&self.apps, before.period(window).start, &self.consistency).await
+        };
+        let details = Box::pin(futures::future::try_join3(changes, self.curves(query, &found.series), incomplete));
         let Ok(details) = tokio::time::timeout(DETAILS_TIME_MAX, details).await else {
             return Err(Error::Unavailable("the query timed out: use a lower `limit`, or omit `curve`".to_owned()));
         };
-        let (changes, curves) = details?;
+        let (changes, curves, incomplete) = details?;
         let top = self.clone();
-        let serialize = move || encoding.write(&top.response(&found, changes, curves, window));
+        let serialize = move || encoding.write(&top.response(&found, changes, curves, incomplete, window));
         Ok((query.compute(serialize).await, as_of))
     }
 
@@ -208,7 +209,14 @@ impl Top {
         self.group_by.apply(Scan::new(apps, periods, reduction)).filtered(&self.filter)
     }
 
-    fn response(&self, found: &Accumulator, changes: Changes, mut curves: Curves, window: Resolution) -> TopResponse {
+    fn response(
+        &self,
+        found: &Accumulator,
+        changes: Changes,
+        mut curves: Curves,
+        incomplete: Option<Incomplete>,
+        window: Resolution,
+    ) -> TopResponse {
         let (now, measures) = (self.ranking.period, &self.measures);
         let mut series_changes = changes.series.into_iter();
         let mut apps = Vec::new();
@@ -225,7 +233,10 @@ impl Top {
                 Some(value) if is_by_label => {
                     groups.push(TopGroup { value: value.to_string(), measured, change, curve })
                 }
-                Some(route) => routes.push(TopRoute { route: route.to_string(), measured, change, curve }),
+                Some(route) => {
+                    let app_id = self.groups_of.is_none().then(|| series.app.to_string());
+                    routes.push(TopRoute { app_id, route: route.to_string(), measured, change, curve })
+                }
                 None => apps.push(TopApp { app_id: series.app.to_string(), measured, change, curve }),
             }
         }
@@ -248,6 +259,7 @@ impl Top {
             total: found.total(now).map(|total| measures.of(total)),
             change: changes.total,
             compared: self.before.as_ref().map(|before| Times::from(&before.period(window))),
+            compared_incomplete: incomplete,
             curves: curves.times,
             cut: self.range.cut_with(self.before.as_ref(), window),
             as_of: None,
@@ -285,11 +297,9 @@ impl Top {
     ) -> Result<Curves, Error> {
         let values = ranked.iter().map(|series| (curve_key(series), vec![None; periods.0.len()])).collect();
         let mut curves = Curves { times: Some(times), values };
-        let mut named: Vec<AppFilter> = ranked.iter().map(|series| AppFilter::named(&series.app)).collect();
-        named.dedup();
-        let groups = ranked.iter().filter_map(|series| series.route.clone()).collect();
-        let scan = Scan { groups, ..self.scan(named, periods, Reduction::Apps) };
-        let mut pages = query.pages(scan, &self.consistency).await?;
+        let scan = self.scan(named(ranked.iter().map(|series| &series.app)), periods, Reduction::Apps);
+        let wanted: Vec<_> = ranked.iter().map(curve_key).collect();
+        let mut pages = query.pages_of(scan, &wanted, &self.consistency).await?;
         while let Some((page, _)) = pages.try_next().await? {
             let sketch = query.settings().sketch.clone();
             let add = move || {
@@ -338,8 +348,11 @@ fn ranking(given: &TopParameters, measures: &Measures) -> Result<Ranking, Proble
         Some(order @ ("asc" | "desc")) => order == "asc",
         Some(other) => return Err(Problem::bad_parameter("order", format!("must be asc or desc, not {other:?}"))),
     };
-    let count_min = given.count_min.as_deref().map_or(Some(1), |text| text.parse().ok());
-    let count_min = count_min.filter(|count| (1..=1_000_000_000).contains(count));
+    let count_min = match given.count_min.as_deref() {
+        Some(text) => text.parse().ok().filter(|count| (1..=1_000_000_000).contains(count)),
+        None if given.group_by.is_some() && given.app_id.is_none() => Some(Ranking::DISCOUNT_SMALL),
+        None => Some(1),
+    };
     let apps_max = if given.curve.is_some() || measures.has_histogram { DETAILED_APPS_MAX } else { APPS_MAX };
     Ok(Ranking {
         period: usize::from(given.compare.is_some()),

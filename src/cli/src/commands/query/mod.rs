@@ -116,6 +116,9 @@ async fn execute(arguments: &Arguments) -> Outcome {
     }
     // JSON output passes on rollups that this version cannot parse.
     let rows = found.rows().unwrap_or_default();
+    if let Some(incomplete) = rows.first().and_then(|row| row.context.compared_incomplete.as_ref()) {
+        tell(notes::incomplete(incomplete, &clock));
+    }
     notes::estimates(&rows).into_iter().chain(notes::overflow(found.overflowed, filter, None)).for_each(tell);
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! `hourmark top`: ranks apps, or the routes or label values of an app, by a statistic or by how it has changed.
+//! `hourmark top`: ranks apps, routes, or the label values of an app, by a statistic or by how it has changed.
 
 mod attention;
 mod show;
@@ -46,6 +46,8 @@ Examples:
   hourmark top --attention
   # Apps that got slower this week
   hourmark top --compare week --by p95_change
+  # Routes of any app that got slower this week
+  hourmark top --group-by route --compare week --by p95_change
   # The routes of one app that failed most in the last 15 minutes
   hourmark top --app checkout --group-by route --by error_rate --last 15m
   # Its versions, and the routes of one version
@@ -59,7 +61,8 @@ Examples:
   watch hourmark top
 
 A change is shown as `same` if it is within the error bounds of the two estimates. Use --count-min to hide apps with too few \
-events for a stable result. Tables round values and omit columns that do not fit, whereas JSON and CSV are complete.
+events for a stable result. Without it, a ranking of the routes of several apps by change discounts routes with few events. \
+Tables round values and omit columns that do not fit, whereas JSON and CSV are complete.
 
 The exit code is 3 if there are no events in the range. With --attention, it is 0 whether or not any app needs attention.")]
 pub struct Arguments {
@@ -97,8 +100,8 @@ pub struct Arguments {
     /// Select only this app
     #[arg(long, value_name = "APP", conflicts_with_all = ["prefix", "contains"], value_parser = clap::builder::NonEmptyStringValueParser::new())]
     app: Option<String>,
-    /// Rank the routes of --app (`route`), or the values of one of its labels (such as `version`)
-    #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new(), requires = "app", conflicts_with_all = ["prefix", "contains"])]
+    /// Rank the routes of the selected apps (`route`), or the values of a label of --app (such as `version`)
+    #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     group_by: Option<String>,
     #[command(flatten)]
     filter: Filter,
@@ -138,6 +141,9 @@ pub fn run(arguments: &Arguments) -> Outcome {
 
 async fn execute(arguments: &Arguments) -> Outcome {
     let Arguments { by, compare, limit, range, selection, app, filter, .. } = arguments;
+    if app.is_none() && arguments.group_by.as_ref().is_some_and(|name| name != "route") {
+        return Err(Failure::new(Exit::Usage, "--group-by with a label requires --app, the app whose values to rank"));
+    }
     let (client, clock) = (QueryClient::new(&arguments.query_flags)?, range.clock());
     let (format, screen) = (arguments.output.format(), Screen::of_stdout());
     if arguments.attention {
@@ -181,6 +187,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
     let field = notes::group_field(top.group_by.as_deref().unwrap_or("route"));
     let remarks = [
         top.cut.as_ref().map(|cut| clock.cut(cut)),
+        top.compared_incomplete.as_ref().map(|incomplete| notes::incomplete(incomplete, &clock)),
         top.count_without_label
             .filter(|count| *count > 0)
             .map(|count| format!("note: events without {field}, included in the total only: {count}{hint}")),

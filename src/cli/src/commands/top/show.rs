@@ -8,7 +8,7 @@ use hourmark_console::output::table::{Column, NEEDED};
 use hourmark_console::output::times::Clock;
 use hourmark_console::output::{chart, table};
 use hourmark_table::csv::Dialect;
-use hourmark_table::{Cell, Comparison, Cut, Times, Value, to_csv, unflatten};
+use hourmark_table::{Cell, Comparison, Cut, Incomplete, Times, Value, to_csv, unflatten};
 use serde::{Deserialize, Deserializer};
 
 const BAR_WIDTH: usize = 8;
@@ -20,8 +20,9 @@ pub struct Top {
     pub to: String,
     app_count: u64,
     apps: Vec<Row>,
-    /// This field and the next three are present in a ranking of routes or label values.
+    /// The app, if only its routes or label values are ranked.
     app_id: Option<String>,
+    /// This field and the next two are present in a ranking of routes or label values.
     #[serde(alias = "route_count")]
     pub group_count: Option<u64>,
     #[serde(alias = "routes")]
@@ -34,6 +35,7 @@ pub struct Top {
     pub total: Option<Row>,
     change: Option<Box<Comparison>>,
     compared: Option<Times>,
+    pub compared_incomplete: Option<Incomplete>,
     pub cut: Option<Cut>,
 }
 
@@ -86,12 +88,9 @@ impl View<'_> {
     pub fn table(&self, top: Top) -> String {
         let View { by, filter, clock, screen, .. } = self;
         let Top { from, to, app_count, apps, app_id, group_count, groups, group_by, total, change, compared, .. } = top;
-        let (heading, whole, owner) = match groups {
-            Some(_) => {
-                (group_by.as_deref().unwrap_or("route"), "(whole app)", format!(" of {}", app_id.unwrap_or_default()))
-            }
-            None => ("app", "(all apps)", String::new()),
-        };
+        let heading = if groups.is_some() { group_by.as_deref().unwrap_or("route") } else { "app" };
+        let whole = if app_id.is_some() { "(whole app)" } else { "(all apps)" };
+        let owner = app_id.as_ref().map(|app| format!(" of {app}")).unwrap_or_default();
         let noun = if group_by.is_some() { format!("{heading} value") } else { heading.to_owned() };
         let ranked: Vec<Row> = groups.map_or(apps, |groups| groups.into_iter().map(|group| group.0).collect());
         let count = group_count.unwrap_or(app_count);
@@ -109,10 +108,12 @@ impl View<'_> {
         let context = Context { app_id: whole.to_owned(), change, ..Context::default() };
         let total = total.map(|total| Row { context, ..total });
         let rows: Vec<&Row> = ranked.iter().chain(&total).collect();
-        let name = |row: &&Row| {
-            row.context.route.as_ref().filter(|_| group_count.is_some()).unwrap_or(&row.context.app_id).clone()
+        let names = if group_count.is_some() && app_id.is_none() {
+            apps_and_routes(&rows)
+        } else {
+            let name = |row: &&Row| row.context.route.as_ref().unwrap_or(&row.context.app_id).clone();
+            Column::left(heading, NEEDED, rows.iter().map(name))
         };
-        let names = Column::left(heading, NEEDED, rows.iter().map(name));
         title + &table::text(&names, &self.columns(&rows, ranked.len(), compared.is_some()), screen)
     }
 
@@ -164,6 +165,16 @@ impl View<'_> {
         columns.extend(status_column(rows));
         columns
     }
+}
+
+/// Returns both names in one column, because a table shortens only its first column to fit, and repeats only that one when it wraps.
+fn apps_and_routes(rows: &[&Row]) -> Column {
+    let width = rows.iter().map(|row| row.context.app_id.chars().count()).max().unwrap_or(0);
+    let name = |row: &&Row| match &row.context.route {
+        Some(route) => format!("{:width$}  {route}", row.context.app_id),
+        None => row.context.app_id.clone(),
+    };
+    Column::left(format!("{:width$}  route", "app"), NEEDED, rows.iter().map(name))
 }
 
 #[cfg(test)]
@@ -259,6 +270,23 @@ mod tests {
             View { by: "p95", filter, has_quantiles: false, clock, screen: Screen::plain(120, false) }.table(top);
         assert!(table.starts_with(r"1 @\u{202e} value of shop by p95 "), "{table}");
         assert!(table.contains("\n=a ") && !table.contains('\u{202e}'), "{table}");
+    }
+
+    #[test]
+    fn the_routes_of_several_apps_name_their_apps() {
+        let mut route = numbers(5.0);
+        route["app_id"] = "shop".into();
+        route["route"] = "GET /cart".into();
+        let top = json!({"from": "2026-11-22T20:00:00Z", "to": "2026-11-22T20:15:00Z", "app_count": 0, "apps": [],
+            "route_count": 2, "routes": [route], "total": numbers(5.0)});
+        let top: Top = serde_json::from_str(&top.to_string()).unwrap();
+        let csv = csv(&top);
+        assert!(csv.starts_with("app_id,route,count,") && csv.contains("\nshop,GET /cart,10,"), "{csv}");
+        let (filter, clock) = (&Filter::default(), &Clock::new(None));
+        let table =
+            View { by: "p95", filter, has_quantiles: false, clock, screen: Screen::plain(100, false) }.table(top);
+        let starts = ["1 of 2 routes by p95 ", "app         route ", "shop        GET /cart ", "(all apps) "];
+        assert!(table.lines().zip(starts).all(|(line, start)| line.starts_with(start)), "{table}");
     }
 
     #[test]

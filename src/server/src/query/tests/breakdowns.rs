@@ -323,7 +323,6 @@ async fn invalid_selections_are_rejected_by_name() {
         ("series?route=%20", "route"),
         ("series?outcome=ok&outcome=ok", "outcome"),
         ("series?group_by=route", "group_by"),
-        ("top?group_by=route", "group_by"),
         ("top?app_id=shop&group_by=status:500", "group_by"),
         ("top?group_by=version", "group_by"),
         ("export?group_by=version&label=version:1", "group_by"),
