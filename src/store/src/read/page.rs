@@ -33,6 +33,12 @@ pub enum Grouping {
     Total,
 }
 
+/// What is read of an app: the app as a whole, or its routes and labels.
+enum Part {
+    App,
+    Series,
+}
+
 /// A page that is being read. Apps must come in ascending order.
 pub struct PageBuilder<'a> {
     selection: &'a PageSelection,
@@ -41,17 +47,19 @@ pub struct PageBuilder<'a> {
     minutes_from: Hour,
     collector: Collector<'a>,
     cursors: Cursors,
-    /// Those of the minutes and of the hours of the current sum. Many scans need none.
+    /// Reading an app's minutes passes all its routes. With the same cursors, its groups would seek back and read their pages again.
+    app_cursors: Cursors,
+    /// The current sum: the slices of its minutes, and those of its hours. Allocated on first use, because many scans need none.
     slices: Option<Box<[Slices; 2]>>,
     /// With [`Grouping::Total`], the first app.
     first_app: Option<AppId>,
-    /// What to read of apps as a whole: of the current one, or with [`Grouping::Total`] of all so far.
+    /// The minutes to read for apps as a whole: for the current app, or with [`Grouping::Total`] for all apps so far.
     app_minutes: Vec<(Hour, AppId, WindowSet)>,
     /// What to read of the current app's routes and labels.
     series_windows: BTreeMap<Bucket, WindowSet>,
-    /// Its hours that overlap a period, by day.
+    /// The current app's hours that overlap a period, by day.
     days: BTreeMap<Bucket, WindowSet>,
-    /// Its hours that a period cuts, although not all their events have a minute. Those of some series may.
+    /// The current app's hours that a period covers in part, and whose minutes are incomplete. Some series may still have all minutes.
     incomplete: Vec<Hour>,
 }
 
@@ -69,6 +77,7 @@ impl<'a> PageBuilder<'a> {
             grouping,
             minutes_from,
             collector: Collector::new(&selection.series, sketch),
+            app_cursors: cursors.fork(),
             cursors,
             slices: None,
             first_app: None,
@@ -177,7 +186,7 @@ impl<'a> PageBuilder<'a> {
                 let counts = |key: SeriesKey<'_>, chunk: Chunk<'_>| {
                     key.0.starts_with(&whole) && (chunk.counts_in_app() || key.0 == whole)
                 };
-                self.read((Bucket::Minutes(*hour), *windows), &whole, counts, |_| true)?;
+                self.read(Part::App, (Bucket::Minutes(*hour), *windows), &whole, counts, |_| true)?;
             }
             self.collect(name, None);
         }
@@ -294,6 +303,7 @@ impl<'a> PageBuilder<'a> {
         let mut bytes = 0;
         for bucket in buckets {
             bytes += self.read(
+                Part::Series,
                 (*bucket, self.series_windows[bucket]),
                 prefix,
                 |key, _| key.0.starts_with(prefix),
@@ -305,16 +315,21 @@ impl<'a> PageBuilder<'a> {
         Ok(reads)
     }
 
-    /// Adds the wanted entries to the current sum, from the key `from` on and as long as they are near. Returns their size.
+    /// Visits entries from the key `from` on while `is_near` holds, and adds the wanted ones to the current sum. Returns the bytes visited.
     fn read(
         &mut self,
+        part: Part,
         (bucket, windows): (Bucket, WindowSet),
         from: &[u8],
         is_near: impl Fn(SeriesKey<'_>, Chunk<'_>) -> bool,
         is_wanted: impl Fn(SeriesKey<'_>) -> bool,
     ) -> Result<usize, Error> {
         let mut bytes = 0;
-        self.cursors.visit((bucket, windows), from, is_near, &mut |key, chunk, windows| {
+        let cursors = match part {
+            Part::App => &mut self.app_cursors,
+            Part::Series => &mut self.cursors,
+        };
+        cursors.visit((bucket, windows), from, is_near, &mut |key, chunk, windows| {
             bytes += chunk.0.len();
             if !is_wanted(key) {
                 return Ok(());

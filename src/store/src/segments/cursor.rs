@@ -119,6 +119,11 @@ impl Cursors {
         Cursors { buckets, open: BTreeMap::new() }
     }
 
+    /// Returns further cursors in the same segments, which have no positions yet.
+    pub fn fork(&self) -> Cursors {
+        Cursors::new(Arc::clone(&self.buckets))
+    }
+
     /// Returns whether a bucket has segments.
     pub fn has(&self, bucket: Bucket) -> bool {
         self.buckets.contains_key(&bucket)
