@@ -132,6 +132,10 @@ fn objectives_links_receivers_and_mutes_are_set_listed_and_removed() {
     run(node, 0, "slo set --prefix ca --route /pay --objective 99.9 --below 0.3s");
     assert!(run(node, 0, "slo list cart -o csv").contains("\n,ca,/pay,99.9,300,30,100,0,1\n"));
     assert!(run(node, 0, "slo list cart -o table").contains("100.0% left"));
+    assert!(run(node, 0, "slo list --last 7d -o csv").contains("\ncart,ca,/pay,99.9,300,7,100,0,1\n"));
+    let month = node.query("/v1/objectives?month=2020-02&app_id=cart");
+    assert_eq!(month["to"], "2020-03-01T00:00:00Z");
+    assert_eq!(month["objectives"][0]["budget"], json!({"days": 29, "count": 0, "bad_count": 0, "remaining": null}));
     run(node, 0, "slo remove --prefix ca --route /pay");
     assert_eq!(node.query("/v1/objectives"), json!({"objectives": []}));
 

@@ -40,6 +40,14 @@ pub struct ObjectiveDefinition {
 pub struct ObjectiveList {
     /// The objectives.
     pub objectives: Vec<ObjectiveStatus>,
+    /// The start of the time range that the budgets cover, in UTC. Present if the query has a time range.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false, format = DateTime, example = "2026-11-01T00:00:00Z")]
+    pub from: Option<String>,
+    /// The end of that range, exclusive.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false, format = DateTime, example = "2026-12-01T00:00:00Z")]
+    pub to: Option<String>,
 }
 
 /// An objective and its error budget.
@@ -50,12 +58,28 @@ pub struct ObjectiveStatus {
     pub definition: ObjectiveDefinition,
     /// The budget of the requested app. Null unless the objectives of one app are listed.
     pub budget: Option<ErrorBudget>,
+    /// The budget of each app that the objective applies to, the least remaining first. Present if the query has a time range. Without
+    /// `app_id`, the objective of a prefix lists only the apps that have requests in the range.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub budgets: Option<Vec<AppBudget>>,
+}
+
+/// The error budget of one app.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct AppBudget {
+    /// The app.
+    #[schema(example = "checkout")]
+    pub app_id: String,
+    /// Its budget.
+    #[serde(flatten)]
+    pub budget: ErrorBudget,
 }
 
 /// How many of the bad requests that an objective allows are left.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct ErrorBudget {
-    /// The length of the period, which ends now.
+    /// The length of the period, rounded to whole days.
     #[schema(example = 30)]
     pub days: u32,
     /// The requests in the period.

@@ -29,9 +29,10 @@ pub use bad_records::{BadRecordResponse, BadRecordsResponse};
 pub use command_error::CommandError;
 pub use erasures::{AppRange, EraseRequest, EraseResponse, Erasure, FOREVER, RANGES_MAX, parse_retention};
 pub use incidents::{
-    AlertingRequest, AlertingResponse, CreatedReceiver, DetectionWarning, Difference, ErrorBudget, FailingReceiver,
-    IncidentList, Link, LinkList, Mute, MuteList, NewMute, NewReceiver, NotificationHealth, ObjectiveDefinition,
-    ObjectiveList, ObjectiveStatus, ReceiverKind, ReceiverList, ReceiverStatus, ReceiverTest, Severity, UncoveredApps,
+    AlertingRequest, AlertingResponse, AppBudget, CreatedReceiver, DetectionWarning, Difference, ErrorBudget,
+    FailingReceiver, IncidentList, Link, LinkList, Mute, MuteList, NewMute, NewReceiver, NotificationHealth,
+    ObjectiveDefinition, ObjectiveList, ObjectiveStatus, ReceiverKind, ReceiverList, ReceiverStatus, ReceiverTest,
+    Severity, UncoveredApps,
 };
 pub use otlp::{MetricsOnlyResponse, OtlpChange, OtlpResponse, SpanPatterns};
 pub use records::{ProducerRecords, SourcePreview, SourceRecords};

@@ -3,15 +3,17 @@
 use crate::alert_targets::{self, warn_of_unmatched};
 use crate::confirm::new_key;
 use crate::queries::client::{failure, with_query};
-use crate::queries::flags::describe_apps;
+use crate::queries::flags::{Range, describe_apps};
 use hourmark_api::{ErrorBudget, ObjectiveDefinition, ObjectiveList, ObjectiveStatus};
 use hourmark_client::Method;
 use hourmark_console::connection::{Connection, DEFAULT_TIMEOUT};
 use hourmark_console::failure::Outcome;
+use hourmark_console::output::times::Clock;
 use hourmark_console::output::{self, Format, Output, Table, json};
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
 use hourmark_model::domain::{ms_from_ns, parse_duration};
+use hourmark_table::Times;
 use hourmark_table::csv::escape_formula;
 
 const PATH: &str = "/v1/objectives";
@@ -32,7 +34,10 @@ Examples:
   # In each app of the shop, 99.5% of requests should succeed
   hourmark slo set --prefix shop- --objective 99.5
   # Show the remaining error budgets of an app
-  hourmark slo list checkout")]
+  hourmark slo list checkout
+  # The budgets of all objectives in the last 30 days, and in the last calendar month
+  hourmark slo list --last 30d
+  hourmark slo list --month last --tz Europe/Paris")]
 pub struct Arguments {
     #[command(subcommand)]
     action: Action,
@@ -51,17 +56,25 @@ enum Action {
         #[command(flatten)]
         target: Target,
     },
-    /// List all objectives, or those of one app with their error budgets
-    List {
-        /// Name of the app
-        app: Option<String>,
-        #[command(flatten)]
-        connection: Connection,
-        #[command(flatten)]
-        output: Output,
-    },
+    /// List objectives, with their error budgets if you give an app or a time range
+    List(Listing),
     /// Remove an objective
     Remove(Target),
+}
+
+#[derive(Debug, clap::Args)]
+struct Listing {
+    /// List only the objectives of this app. The default range is then the last 30 days
+    app: Option<String>,
+    #[command(flatten)]
+    connection: Connection,
+    #[command(flatten)]
+    output: Output,
+    #[command(flatten)]
+    range: Range,
+    /// One calendar month: 2026-11, this or last
+    #[arg(long, help_heading = "Time range", conflicts_with_all = ["date", "hour", "last", "from", "to", "since"])]
+    month: Option<String>,
 }
 
 #[derive(Debug, clap::Args)]
@@ -87,7 +100,7 @@ pub fn run(arguments: &Arguments) -> Outcome {
     block_on(async {
         match &arguments.action {
             Action::Set { objective, below, target } => target.set(*objective, *below).await,
-            Action::List { app, connection, output } => list(app.clone(), connection, output.format()).await,
+            Action::List(listing) => listing.list().await,
             Action::Remove(target) => target.remove().await,
         }
     })
@@ -133,58 +146,96 @@ impl Target {
     }
 }
 
-async fn list(app: Option<String>, connection: &Connection, format: Format) -> Outcome {
-    let path = with_query(PATH, vec![("app_id", app)]);
-    let client = connection.client()?;
-    let list: ObjectiveList = client.ask(&path, DEFAULT_TIMEOUT).await.map_err(failure)?;
-    output::print(&match format {
-        Format::Table => text(&list.objectives),
-        Format::Csv => csv(&list.objectives),
-        Format::Json => json(&list),
-    })?;
-    warn_of_unmatched(
-        &client,
-        list.objectives.iter().map(|status| alert_targets::Target::of_objective(&status.definition)),
-    )
-    .await;
-    Ok(())
+impl Listing {
+    async fn list(&self) -> Outcome {
+        let own = vec![("app_id", self.app.clone()), ("month", self.month.clone())];
+        let path = with_query(PATH, [own, self.range.parameters(None)].concat());
+        let client = self.connection.client()?;
+        let list: ObjectiveList = client.ask(&path, DEFAULT_TIMEOUT).await.map_err(failure)?;
+        let format = self.output.format();
+        output::print(&match format {
+            Format::Table => text(&list, &self.range.clock()),
+            Format::Csv => csv(&list),
+            Format::Json => json(&list),
+        })?;
+        warn_of_unmatched(
+            &client,
+            list.objectives.iter().map(|status| alert_targets::Target::of_objective(&status.definition)),
+        )
+        .await;
+        if format == Format::Table && self.app.is_none() && list.from.is_none() && !list.objectives.is_empty() {
+            tell("To see the error budgets, add a time range such as --last 30d or --month last.");
+        }
+        Ok(())
+    }
 }
 
-fn text(objectives: &[ObjectiveStatus]) -> String {
+/// A line of the list: an objective, with the budget of one of its apps if there is one.
+struct Line<'a> {
+    definition: &'a ObjectiveDefinition,
+    app: Option<&'a str>,
+    budget: Option<ErrorBudget>,
+}
+
+fn lines(list: &ObjectiveList) -> Vec<Line<'_>> {
+    let mut lines = Vec::new();
+    for ObjectiveStatus { definition, budget, budgets } in &list.objectives {
+        match budgets.as_deref().unwrap_or_default() {
+            [] => lines.push(Line { definition, app: definition.app_id.as_deref(), budget: *budget }),
+            apps => lines.extend(apps.iter().map(|app| Line {
+                definition,
+                app: Some(&app.app_id),
+                budget: Some(app.budget),
+            })),
+        }
+    }
+    lines
+}
+
+fn text(list: &ObjectiveList, clock: &Clock) -> String {
+    let range = list.from.clone().zip(list.to.clone()).map(|(from, to)| clock.range(&Times { from, to }));
     let mut table = Table::new(["app", "route", "objective", "below_ms"]);
-    let has_budgets = objectives.iter().any(|objective| objective.budget.is_some());
+    let has_budgets = range.is_some() || list.objectives.iter().any(|objective| objective.budget.is_some());
     table.header.extend(has_budgets.then(|| "error budget".to_owned()));
-    for ObjectiveStatus { definition, budget } in objectives {
-        let pattern = || format!("{}*", definition.prefix.as_deref().unwrap_or_default());
+    for Line { definition, app, budget } in lines(list) {
+        let apps = match (app, &definition.prefix) {
+            (Some(app), Some(prefix)) => format!("{app} ({prefix}*)"),
+            (Some(app), None) => app.to_owned(),
+            (None, prefix) => format!("{}*", prefix.as_deref().unwrap_or_default()),
+        };
         let mut row = vec![
-            definition.app_id.clone().unwrap_or_else(pattern) + &in_environment(definition.environment.as_deref()),
+            apps + &in_environment(definition.environment.as_deref()),
             definition.route.clone().unwrap_or_default(),
             format!("{}%", definition.objective),
             cell(definition.below_ms),
         ];
-        row.extend(has_budgets.then(|| cell(budget.map(describe_budget))));
+        let period = budget.filter(|_| range.is_none()).map(|budget| format!(" in {} days", budget.days));
+        row.extend(has_budgets.then(|| describe_budget(budget, &period.unwrap_or_default())));
         table.rows.push(row);
     }
-    table.fitted(2)
+    range.map(|range| format!("error budgets {range}\n")).unwrap_or_default() + &table.fitted(2)
 }
 
 fn in_environment(environment: Option<&str>) -> String {
     environment.map(|environment| format!(" in {environment}")).unwrap_or_default()
 }
 
-fn describe_budget(ErrorBudget { days, count, bad_count, remaining }: ErrorBudget) -> String {
-    match remaining {
-        Some(remaining) => format!("{:.1}% left ({bad_count} of {count} bad in {days} days)", remaining * 100.0),
-        None => format!("no requests in {days} days"),
+fn describe_budget(budget: Option<ErrorBudget>, period: &str) -> String {
+    match budget {
+        Some(ErrorBudget { count, bad_count, remaining: Some(remaining), .. }) => {
+            format!("{:.1}% left ({bad_count} of {count} bad{period})", remaining * 100.0)
+        }
+        _ => format!("no requests{period}"),
     }
 }
 
-fn csv(objectives: &[ObjectiveStatus]) -> String {
+fn csv(list: &ObjectiveList) -> String {
+    let lines = lines(list);
     let mut table =
         Table::new(["app_id", "prefix", "route", "objective", "below_ms", "days", "count", "bad_count", "remaining"]);
-    table.rows.extend(objectives.iter().map(|ObjectiveStatus { definition, budget }| {
+    table.rows.extend(lines.iter().map(|Line { definition, app, budget }| {
         vec![
-            cell(definition.app_id.as_deref().map(escape_formula)),
+            cell(app.map(escape_formula)),
             cell(definition.prefix.as_deref().map(escape_formula)),
             cell(definition.route.as_deref().map(escape_formula)),
             definition.objective.to_string(),
@@ -196,10 +247,10 @@ fn csv(objectives: &[ObjectiveStatus]) -> String {
         ]
     }));
     // Scripts that know no environments keep their columns.
-    if objectives.iter().any(|objective| objective.definition.environment.is_some()) {
+    if lines.iter().any(|line| line.definition.environment.is_some()) {
         table.header.push("environment".to_owned());
-        for (row, objective) in table.rows.iter_mut().zip(objectives) {
-            row.push(cell(objective.definition.environment.as_deref().map(escape_formula)));
+        for (row, line) in table.rows.iter_mut().zip(&lines) {
+            row.push(cell(line.definition.environment.as_deref().map(escape_formula)));
         }
     }
     table.to_csv()
@@ -225,6 +276,33 @@ fn milliseconds(text: &str) -> Result<f64, &'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_app_of_a_prefix_has_a_line_and_a_prefix_without_requests_stays_listed() {
+        let budget =
+            |app| serde_json::json!({"app_id": app, "days": 30, "count": 8, "bad_count": 1, "remaining": 0.75});
+        let list = serde_json::json!({"from": "2026-11-01T00:00:00Z", "to": "2026-12-01T00:00:00Z", "objectives": [
+            {"prefix": "shop-", "objective": 50.0, "budgets": [budget("shop-a"), budget("shop-b")]},
+            {"prefix": "mail-", "objective": 99.0, "budgets": []},
+        ]});
+        let list: ObjectiveList = serde_json::from_value(list).unwrap();
+        let table = text(&list, &Clock::new(None));
+        let words = |line: &str| line.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert_eq!(
+            table.lines().map(words).collect::<Vec<_>>(),
+            [
+                "error budgets from 2026-11-01 00:00 to 2026-12-01 00:00 UTC",
+                "app route objective below_ms error budget",
+                "shop-a (shop-*) 50% 75.0% left (1 of 8 bad)",
+                "shop-b (shop-*) 50% 75.0% left (1 of 8 bad)",
+                "mail-* 99% no requests",
+            ]
+        );
+        assert_eq!(
+            csv(&list).lines().skip(1).collect::<Vec<_>>(),
+            ["shop-a,shop-,,50,,30,8,1,0.75", "shop-b,shop-,,50,,30,8,1,0.75", ",mail-,,99,,,,,"]
+        );
+    }
 
     #[test]
     fn objectives_and_limits_are_written_as_in_queries() {

@@ -129,6 +129,29 @@ impl TimeRange {
         TimeRange::parse(&RangeParameters { tz, ..RangeParameters::default() }, now)?.border(name, text)
     }
 
+    /// Returns a calendar month in the time zone of this range, which must have no ends: `2026-11`, `this` or `last`.
+    pub fn in_month(self, month: &str) -> Result<TimeRange, InvalidParameter> {
+        if self.has_an_end() {
+            return Err(InvalidParameter::new("month", "cannot be combined with another time range"));
+        }
+        let this = self.date(self.now).map(Date::first_of_month);
+        let first = match month {
+            "this" => this,
+            "last" => this.map(|first| first.saturating_sub(1.month())),
+            _ => Date::strptime("%F", format!("{month}-01")).ok().filter(|first| first.year() >= 1970),
+        };
+        let invalid =
+            || InvalidParameter::new("month", format!("{month:?} is not a month such as 2026-11, this or last"));
+        let first = first.ok_or_else(invalid)?;
+        let start = |day: Date| Some(self.local(day.into()).unwrap_or_else(EventTime::end));
+        Ok(TimeRange { from: start(first), to: start(first.saturating_add(1.month())), ..self })
+    }
+
+    /// Returns whether it is limited on at least one side.
+    pub fn has_an_end(&self) -> bool {
+        self.from.is_some() || self.to.is_some()
+    }
+
     /// The same range; or if it has no beginning, the `last` before its end.
     pub fn or_last(self, last: Duration) -> TimeRange {
         if self.from.is_some() {

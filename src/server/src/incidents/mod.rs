@@ -1,5 +1,6 @@
 //! The routes for incidents, objectives, receivers, mutes and links. Reads use this node's copy of the cluster's metadata.
 
+mod budgets;
 mod coverage;
 mod declaration;
 mod history;
@@ -39,7 +40,9 @@ pub fn endpoints(incidents: Incidents, query: Query) -> Endpoints {
         .route("/v1/mutes", get(mutes::list_mutes).put(mutes::set_mute).delete(mutes::remove_mute))
         .route("/v1/links", get(links::list_links).put(links::set_link).delete(links::remove_link))
         .with_state(Shared { incidents, query });
-    Endpoints { routes, openapi: Api::openapi(), shortcut: None }
+    let mut openapi = Api::openapi();
+    crate::query::shared::describe(&mut openapi);
+    Endpoints { routes, openapi, shortcut: None }
 }
 
 #[derive(OpenApi)]

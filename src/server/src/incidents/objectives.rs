@@ -1,33 +1,40 @@
 //! `/v1/objectives`: stores service level objectives, and reports their error budgets.
 
-use super::input::{apps, audited, check_scope, keep_empty};
+use super::budgets::{Wanted, budgets};
+use super::input::{Invalid, apps, audited, check_scope, keep_empty};
 use crate::access::{Audit, Caller};
 use crate::http::{Problem, read_json, read_parameters};
 use crate::query::limited::Limited;
 use crate::query::respond::to_problem;
+use crate::query::shared::With;
 use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, Uri};
-use hourmark_api::{ErrorBudget, ObjectiveDefinition, ObjectiveList, ObjectiveStatus};
+use hourmark_api::{ObjectiveDefinition, ObjectiveList, ObjectiveStatus};
 use hourmark_detect::{Objective, ObjectiveTarget};
 use hourmark_incidents::{Apps, Incidents};
 use hourmark_model::domain::{AppId, Hour, Label, LabelName, Minute, NS_PER_MS, ResponseTime, Route};
-use hourmark_query::Query;
-use hourmark_query::request::Consistency;
-use hourmark_query::scan::EventFilter;
+use hourmark_query::request::time_range::{RangeParameters, TimeRange};
+use hourmark_table::Times;
 use serde::Deserialize;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
 use utoipa::IntoParams;
 
 /// The usual period of an error budget.
-const BUDGET_DAYS: u32 = 30;
+const BUDGET_HOURS: u32 = 30 * 24;
 
 #[derive(Debug, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 struct Listing {
-    /// List only the objectives that apply to this app, with their error budgets of the last 30 days.
+    /// List only the objectives that apply to this app, with their error budgets. The default range is the last 30 days.
     app_id: Option<String>,
+    /// A calendar month in the time zone `tz`: `YYYY-MM`, `this` or `last`. Use it instead of `from` and `to`.
+    #[param(example = "2026-11")]
+    month: Option<String>,
 }
 
 #[derive(Debug, Deserialize, IntoParams)]
@@ -48,6 +55,8 @@ struct Removal {
 }
 
 /// Lists the objectives.
+///
+/// With a time range, such as `last=30d` or `month=last`, each objective has the error budgets of its apps in that range.
 #[utoipa::path(get, path = "/v1/objectives", tag = "incidents", params(Listing), responses(
     (status = 200, description = "The objectives of the key's apps", body = ObjectiveList),
     (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
@@ -59,18 +68,49 @@ pub async fn list_objectives(
     caller: Caller,
     uri: Uri,
 ) -> Result<Json<ObjectiveList>, Problem> {
-    let Some(app) = read_parameters::<Listing>(&uri)?.app_id else { return Ok(list(&incidents, &caller)) };
-    let app = AppId::new(&app).map_err(|error| Problem::bad_parameter("app_id", error))?;
-    caller.0.check_app(app.as_str())?;
-    let all = incidents.state().objectives();
-    let mut objectives = Vec::new();
-    for objective in &all {
-        if objective.applies_to(app.as_str(), &all) {
-            let budget = budget(&query, &app, objective, incidents.now().hour()).await?;
-            objectives.push(status(objective, Some(budget)));
-        }
+    let With { shared, others: given } = With::<RangeParameters, Listing>::read(&uri)?;
+    let mut range = TimeRange::parse(&shared, query.conditions().now())?;
+    if let Some(month) = &given.month {
+        range = range.in_month(month)?;
     }
-    Ok(Json(ObjectiveList { objectives }))
+    let app = given.app_id.as_deref().map(AppId::new).transpose();
+    let app = app.map_err(|error| Problem::bad_parameter("app_id", error))?;
+    let all: Arc<[Objective]> = incidents.state().objectives().into();
+    let mut listed = all.to_vec();
+    let wanted = match &app {
+        Some(app) => {
+            caller.0.check_app(app.as_str())?;
+            listed.retain(|objective| objective.applies_to(app.as_str(), &all));
+            Wanted::App(app)
+        }
+        None if range.has_an_end() => {
+            listed.retain(|objective| is_visible(objective, &caller));
+            Wanted::Within(caller.0.scope())
+        }
+        None => return Ok(list(&incidents, &caller)),
+    };
+    let read = |period: Range<Minute>| async {
+        Ok((Times::from(&period), budgets(&query, &listed, &all, wanted, period).await?))
+    };
+    let has_range = range.has_an_end();
+    let found = if has_range {
+        let range = range.or_last(Duration::from_hours(BUDGET_HOURS.into())).or_until_now();
+        query.in_finest(&range, None, |window| read(range.period(window))).await
+    } else {
+        let now = incidents.now().hour();
+        read(Minute::of(Hour(now.0.saturating_sub(BUDGET_HOURS)))..Minute::all_of(now).end).await
+    };
+    let (Times { from, to }, found) = found.map_err(|error| to_problem(&error))?;
+    let objectives = listed.iter().zip(found).map(|(objective, budgets)| ObjectiveStatus {
+        definition: definition(objective),
+        budget: budgets.first().filter(|_| app.is_some()).map(|first| first.budget),
+        budgets: has_range.then_some(budgets),
+    });
+    Ok(Json(ObjectiveList {
+        objectives: objectives.collect(),
+        from: has_range.then_some(from),
+        to: has_range.then_some(to),
+    }))
 }
 
 /// Rejects a misspelled field, which would silently change the objective. Responses add fields to the same type.
@@ -136,69 +176,58 @@ pub async fn remove_objective(
 }
 
 /// Checks a definition.
-pub fn checked(given: ObjectiveDefinition) -> Result<(Apps, Objective), Problem> {
+pub fn checked(given: ObjectiveDefinition) -> Result<(Apps, Objective), Invalid> {
     let apps = apps(given.app_id, given.prefix)?;
     let percent = given.objective;
     if percent <= 0.0 || percent >= 100.0 {
-        return Err(Problem::bad_parameter("objective", "must be a percentage above 0 and below 100, such as 99.9"));
+        return Err(Invalid::field("objective", "must be a percentage above 0 and below 100, such as 99.9"));
     }
     let below = given.below_ms.map(|ms| ResponseTime((ms * NS_PER_MS as f64).round() as u64));
     if below.is_some_and(|below| below.0 == 0 || below > ResponseTime::MAX) {
-        return Err(Problem::bad_parameter("below_ms", "must be a response time above 0"));
+        return Err(Invalid::field("below_ms", "must be a response time above 0"));
     }
     let objective =
         Objective { target: target(&apps, given.route.as_deref(), given.environment.as_deref())?, percent, below };
     Ok((apps, objective))
 }
 
-fn target(apps: &Apps, route: Option<&str>, environment: Option<&str>) -> Result<ObjectiveTarget, Problem> {
+fn target(apps: &Apps, route: Option<&str>, environment: Option<&str>) -> Result<ObjectiveTarget, Invalid> {
     if route.is_some() && environment.is_some() {
         let why = "cannot be combined with a route, because routes are not stored by environment; \
                    `hourmark settings --split-environments on` makes each environment an app of its own";
-        return Err(Problem::bad_parameter("environment", why));
+        return Err(Invalid::field("environment", why));
     }
     let label = environment.map(|value| Label::new(LabelName::ENVIRONMENT, value)).transpose();
-    let environment = label.map_err(|error| Problem::bad_parameter("environment", error))?.map(|label| label.value);
-    let invalid = || Problem::bad_parameter("route", "must be the name of a route, such as GET /cart");
+    let environment = label.map_err(|error| Invalid::field("environment", error))?.map(|label| label.value);
+    let invalid = || Invalid::field("route", "must be the name of a route, such as GET /cart");
     let route = route.map(|name| Route::new(name).ok_or_else(invalid)).transpose()?;
     Ok(ObjectiveTarget { app: apps.text.clone(), is_prefix: apps.is_prefix, route, environment })
 }
 
-/// Lists the objectives that can apply to an app of the key.
+/// Lists the objectives of the key, without budgets.
 fn list(incidents: &Incidents, caller: &Caller) -> Json<ObjectiveList> {
-    let mut objectives = incidents.state().objectives();
-    if let Some(scope) = caller.0.scope() {
-        objectives.retain(|Objective { target, .. }| match target.is_prefix {
-            true => !scope.within(&target.app).is_empty(),
-            false => scope.has(&target.app),
-        });
-    }
-    Json(ObjectiveList { objectives: objectives.iter().map(|objective| status(objective, None)).collect() })
+    let all = incidents.state().objectives();
+    let visible = all.iter().filter(|objective| is_visible(objective, caller));
+    let status = |objective| ObjectiveStatus { definition: definition(objective), budget: None, budgets: None };
+    Json(ObjectiveList { objectives: visible.map(status).collect(), from: None, to: None })
 }
 
-fn status(objective: &Objective, budget: Option<ErrorBudget>) -> ObjectiveStatus {
+/// Returns whether an objective can apply to an app of the key.
+fn is_visible(Objective { target, .. }: &Objective, caller: &Caller) -> bool {
+    caller.0.scope().is_none_or(|scope| match target.is_prefix {
+        true => !scope.within(&target.app).is_empty(),
+        false => scope.has(&target.app),
+    })
+}
+
+fn definition(objective: &Objective) -> ObjectiveDefinition {
     let target = &objective.target;
-    let definition = ObjectiveDefinition {
+    ObjectiveDefinition {
         app_id: (!target.is_prefix).then(|| target.app.clone()),
         prefix: target.is_prefix.then(|| target.app.clone()),
         route: target.route.as_ref().map(ToString::to_string),
         environment: target.environment.as_ref().map(ToString::to_string),
         objective: objective.percent,
         below_ms: objective.below.map(ResponseTime::as_ms),
-    };
-    ObjectiveStatus { definition, budget }
-}
-
-async fn budget(query: &Query, app: &AppId, objective: &Objective, now: Hour) -> Result<ErrorBudget, Problem> {
-    let period = Minute::of(Hour(now.0.saturating_sub(BUDGET_DAYS * 24)))..Minute::all_of(now).end;
-    let filter = EventFilter { route: objective.target.route.clone(), label: objective.target.label(), outcome: None };
-    let found = query.summary(app, period, &filter, &Consistency::Linearizable).await;
-    let (summary, _) = found.map_err(|error| to_problem(&error))?;
-    let count = summary.rollup.count();
-    if count == 0 {
-        return Ok(ErrorBudget { days: BUDGET_DAYS, count, bad_count: 0, remaining: None });
     }
-    let bad_count = objective.bad_count(&summary.rollup, &query.settings().sketch);
-    let allowed = count as f64 * (100.0 - objective.percent) / 100.0;
-    Ok(ErrorBudget { days: BUDGET_DAYS, count, bad_count, remaining: Some(1.0 - bad_count as f64 / allowed) })
 }

@@ -13,7 +13,7 @@ const PAGERDUTY_HOST: &str = "events.pagerduty.com";
 pub async fn text(client: &Client) -> Result<String, Failure> {
     let TemplatesResponse { templates, .. } = client.ask("/v1/templates", DEFAULT_TIMEOUT).await?;
     let ReceiverList { receivers, .. } = client.ask("/v1/receivers", DEFAULT_TIMEOUT).await?;
-    let ObjectiveList { objectives } = client.ask("/v1/objectives", DEFAULT_TIMEOUT).await?;
+    let ObjectiveList { objectives, .. } = client.ask("/v1/objectives", DEFAULT_TIMEOUT).await?;
     let LinkList { links } = client.ask("/v1/links", DEFAULT_TIMEOUT).await?;
     let mut text = "templates = [\n".to_owned();
     text.extend(templates.into_iter().map(|template| format!("  {},\n", Value::from(template))));

@@ -184,3 +184,21 @@ fn a_date_has_the_hours_of_its_time_zone() {
     assert_eq!(hours("2026-03-29", Some("2"), None), Some((1, 0)));
     assert_eq!(hours("2026-11-22", None, Some("1h")), None);
 }
+
+#[test]
+fn a_month_follows_the_calendar_of_the_time_zone() {
+    let month = |text: &str, tz: &str| {
+        let parameters = RangeParameters { tz: Some(tz.to_owned()), ..RangeParameters::default() };
+        let now = Hour::parse_border("2026-12-31T23:30:00Z").unwrap();
+        let range = TimeRange::parse(&parameters, now).unwrap().in_month(text).unwrap();
+        let Times { from, to } = Times::from(&range.period(Resolution::Hour));
+        format!("{from} {to}")
+    };
+    assert_eq!(month("2026-10", "Europe/Paris"), "2026-09-30T22:00:00Z 2026-10-31T23:00:00Z");
+    assert_eq!(month("this", "UTC"), "2026-12-01T00:00:00Z 2027-01-01T00:00:00Z");
+    assert_eq!(month("last", "Europe/Paris"), "2026-11-30T23:00:00Z 2026-12-31T23:00:00Z");
+    for text in ["2026-13", "2026-11-22", "1969-12", "november"] {
+        assert_eq!(rejected(range("").unwrap().in_month(text)), "month", "{text}");
+    }
+    assert_eq!(rejected(range("last=1h").unwrap().in_month("this")), "month");
+}

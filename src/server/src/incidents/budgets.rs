@@ -1,0 +1,174 @@
+//! Computes error budgets: one for each objective and each app that it applies to, with one scan for each objective.
+
+use futures::TryStreamExt as _;
+use hourmark_api::{AppBudget, ErrorBudget};
+use hourmark_auth::Scope;
+use hourmark_detect::Objective;
+use hourmark_model::domain::{AppId, MINUTES, Minute, Rollup, SketchConfig};
+use hourmark_query::Query;
+use hourmark_query::error::Error;
+use hourmark_query::request::Consistency;
+use hourmark_query::scan::accumulator::Reduction;
+use hourmark_query::scan::{EventFilter, SCAN_TIME_MAX, Scan, filters};
+use hourmark_scan::{AppFilter, SeriesRollups, Spans};
+use std::ops::Range;
+use std::sync::Arc;
+
+/// The memory of one budget, as a value and as JSON, with the longest name of an app.
+const BUDGET_BYTES: usize = 768;
+
+/// The apps whose budgets are wanted.
+#[derive(Clone, Copy)]
+pub enum Wanted<'a> {
+    /// One app, which the key may read.
+    App(&'a AppId),
+    /// The apps of a key; `None` for all apps.
+    Within(Option<&'a Scope>),
+}
+
+/// Returns the budgets of each listed objective, the least remaining first. `all` also has the objectives that can override these.
+///
+/// The listed objectives must concern the wanted apps. An app without requests has a budget only if it is wanted or named by itself.
+pub async fn budgets(
+    query: &Query,
+    listed: &[Objective],
+    all: &Arc<[Objective]>,
+    wanted: Wanted<'_>,
+    period: Range<Minute>,
+) -> Result<Vec<Vec<AppBudget>>, Error> {
+    let read_all = async {
+        let mut found = Vec::new();
+        let mut count = 0;
+        for objective in listed {
+            let budgets = budgets_of(query, objective, all, wanted, &period).await?;
+            count += budgets.len();
+            query.reserve(count * BUDGET_BYTES)?;
+            found.push(budgets);
+        }
+        Ok(found)
+    };
+    let too_long =
+        |_| Error::Unavailable("the query timed out: use a shorter time range, or select one app".to_owned());
+    tokio::time::timeout(SCAN_TIME_MAX, Box::pin(read_all)).await.map_err(too_long)?
+}
+
+async fn budgets_of(
+    query: &Query,
+    objective: &Objective,
+    all: &Arc<[Objective]>,
+    wanted: Wanted<'_>,
+    period: &Range<Minute>,
+) -> Result<Vec<AppBudget>, Error> {
+    let target = &objective.target;
+    let (apps, only_app) = match wanted {
+        Wanted::App(app) => (vec![AppFilter::named(app)], Some(app.as_str())),
+        Wanted::Within(scope) if target.is_prefix => (filters(scope, &target.app, ""), None),
+        Wanted::Within(_) => {
+            let named = AppFilter { text: target.app.clone(), is_prefix: false, part: String::new() };
+            (vec![named], Some(target.app.as_str()))
+        }
+    };
+    // Rounded, because a month with a change of clocks is an hour longer or shorter.
+    let days = (period.end.0 - period.start.0 + 12 * MINUTES) / (24 * MINUTES);
+    let filter = EventFilter { route: target.route.clone(), label: target.label(), outcome: None };
+    let periods = Spans(Vec::from_iter(Some(period.clone()).filter(|period| !period.is_empty())));
+    let scan = Scan::new(apps, periods, Reduction::Apps).filtered(&filter);
+    let mut pages = query.pages(scan, &Consistency::Linearizable).await?;
+    let mut budgets = Vec::new();
+    while let Some((page, _)) = pages.try_next().await? {
+        let objective = objective.clone();
+        let all = all.clone();
+        let sketch = query.settings().sketch.clone();
+        let of_page = move || {
+            let of_app = |series: &SeriesRollups| {
+                let rollup = series.of(0).filter(|_| objective.applies_to(series.app.as_str(), &all))?;
+                Some(AppBudget { app_id: series.app.to_string(), budget: budget(&objective, rollup, days, &sketch) })
+            };
+            page.series.iter().filter_map(of_app).collect::<Vec<_>>()
+        };
+        budgets.extend(query.compute(of_page).await);
+    }
+    if let Some(app) = only_app.filter(|_| budgets.is_empty()) {
+        let budget = ErrorBudget { days, count: 0, bad_count: 0, remaining: None };
+        budgets.push(AppBudget { app_id: app.to_owned(), budget });
+    }
+    let remaining = |app: &AppBudget| app.budget.remaining.unwrap_or(1.0);
+    budgets
+        .sort_by(|one, other| remaining(one).total_cmp(&remaining(other)).then_with(|| one.app_id.cmp(&other.app_id)));
+    Ok(budgets)
+}
+
+fn budget(objective: &Objective, rollup: &Rollup, days: u32, sketch: &SketchConfig) -> ErrorBudget {
+    let count = rollup.count();
+    let bad_count = objective.bad_count(rollup, sketch);
+    let allowed = count as f64 * (100.0 - objective.percent) / 100.0;
+    ErrorBudget { days, count, bad_count, remaining: Some(1.0 - bad_count as f64 / allowed) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use hourmark_detect::ObjectiveTarget;
+    use hourmark_model::domain::{Details, Event, Hour, Outcome, ResponseTime, Route};
+    use hourmark_query::testing::{Fake, app};
+
+    const HOUR: Hour = Hour(498_715);
+
+    fn objective(pattern: &str, route: &str) -> Objective {
+        let app = pattern.trim_end_matches('*').to_owned();
+        let target = ObjectiveTarget { is_prefix: app != pattern, app, route: Route::new(route), environment: None };
+        Objective { target, percent: 50.0, below: None }
+    }
+
+    /// Returns each budget as `APP BAD/COUNT REMAINING`.
+    async fn listed(objectives: &[Objective], wanted: Wanted<'_>, period: Range<Minute>) -> Vec<Vec<String>> {
+        let fake = Fake::new(3);
+        for (app_id, hour, route, status) in [
+            ("shop-a", 0, "/cart", 200),
+            ("shop-a", 1, "/cart", 500),
+            ("shop-b", 0, "/cart", 200),
+            ("shop-b", 0, "/pay", 500),
+            ("shop-own", 0, "/pay", 500),
+            ("other", 0, "/pay", 500),
+        ] {
+            let details = Details { route, outcome: Outcome::new(Some(status), None), ..Details::default() };
+            let time = Hour(HOUR.0 + hour).start();
+            fake.record_event(&Event { app_id, time, response_time: ResponseTime(1), details });
+        }
+        let found = budgets(&fake.query(), objectives, &objectives.into(), wanted, period).await.unwrap();
+        let text = |AppBudget { app_id, budget }: &AppBudget| {
+            format!("{app_id} {}/{} {:?}", budget.bad_count, budget.count, budget.remaining)
+        };
+        found.iter().map(|budgets| budgets.iter().map(text).collect()).collect()
+    }
+
+    #[tokio::test]
+    async fn each_app_spends_the_budget_of_its_most_specific_objective_within_the_range() {
+        let objectives =
+            [objective("shop-*", ""), objective("shop-own", ""), objective("shop-*", "/pay"), objective("idle", "")];
+        assert_eq!(
+            listed(&objectives, Wanted::Within(None), Minute::all_of(HOUR)).await,
+            [
+                vec!["shop-b 1/2 Some(0.0)", "shop-a 0/1 Some(1.0)"],
+                vec!["shop-own 1/1 Some(-1.0)"],
+                vec!["shop-b 1/1 Some(-1.0)", "shop-own 1/1 Some(-1.0)"],
+                vec!["idle 0/0 None"],
+            ]
+        );
+    }
+
+    #[tokio::test]
+    async fn a_key_or_a_selected_app_limits_the_budgets_of_a_prefix() {
+        let objectives = [objective("*", "")];
+        let scope = Scope::parse(&["shop-a".to_owned()]).unwrap();
+        for wanted in [Wanted::Within(Some(&scope)), Wanted::App(&app("shop-a"))] {
+            assert_eq!(listed(&objectives, wanted, Minute::all_of(HOUR)).await, [["shop-a 0/1 Some(1.0)"]]);
+        }
+    }
+
+    #[tokio::test]
+    async fn an_empty_range_has_no_requests() {
+        let period = Minute::of(HOUR)..Minute::of(HOUR);
+        assert_eq!(listed(&[objective("shop-a", "")], Wanted::Within(None), period).await, [["shop-a 0/0 None"]]);
+    }
+}
