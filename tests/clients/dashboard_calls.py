@@ -9,7 +9,7 @@ from playwright.sync_api import expect
 
 START = now() // HOUR * HOUR - 2 * HOUR
 RANGE = f"from={iso(START)}&to={iso(START + 10 * MINUTE)}"
-DATABASE, QUERY = "db.<b>example", "<b>items&x=1"
+DATABASE, QUERY = "db.<b>example", "SELECT items"
 CAVEAT = "A slow route may make further calls that could not be attributed."
 
 

@@ -61,7 +61,7 @@ def the_hours_and_their_csv_equal_the_api(page, url):
 
 def routes_and_hours_follow_the_charts(page, url):
     page.goto(f"{url}/#app=shop&{RANGE}")
-    headings = page.locator(".tiles + .charts ~ * h2:visible")
+    headings = page.locator(".tiles ~ .charts ~ * h2:visible")
     expect(headings.nth(0)).to_have_text("2 routes")
     expect(headings.nth(1)).to_have_text("By hour (UTC)")
 

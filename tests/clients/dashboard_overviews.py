@@ -2,7 +2,7 @@
 
 import re
 
-from browsing import DAY, HOUR, Event, cells, click, hourmark, iso, loaded
+from browsing import DAY, HOUR, MINUTE, Event, cells, click, hourmark, iso, loaded
 from dashboard_incidents import link_state
 from dashboard_labels import downloaded_count, table
 from playwright.sync_api import expect
@@ -50,8 +50,13 @@ def an_incomplete_earlier_period_is_named(page, url):
         expect(page.locator(".incomplete")).to_contain_text("is incomplete, because the data begins on Mon 10 Mar 2025, 23:00.")
     page.goto(f"{url}/#view=routes&from={iso(MARCH - HOUR)}&to={iso(MARCH)}")
     expect(page.locator(".incomplete")).to_contain_text("There is no earlier period")
-    expired = {"compared_incomplete": {"reason": "retention", "data_from": iso(START)}}
-    page.route(re.compile(r"/v1/top\?"), lambda route: route.fulfill(json={**route.fetch().json(), **expired}))
+
+    def with_expired_data(route):
+        response = route.fetch()
+        expired = {"compared_incomplete": {"reason": "retention", "data_from": iso(START)}}
+        route.fulfill(status=response.status, json=response.json() | expired)
+
+    page.route(re.compile(r"/v1/top\?"), with_expired_data)
     page.goto(f"{url}/#view=routes&{RANGE}")
     page.reload()
     expect(page.locator(".incomplete")).to_contain_text("data from before Tue 11 Mar 2025, 00:00 has expired")
@@ -71,7 +76,8 @@ def objectives_have_their_budgets_for_any_range_or_month(page, url):
     expect(row_names(page, "Objectives")).to_have_text([f"books {ODD_ROUTE}", "films All routes", "music-* All routes"])
     expect(cells(page, "books")).to_have_text(["99% under 20 ms", "50%", "200", "100", "Missed 50× spent"])
     expect(cells(page, "films")).to_have_text(["90%", "95%", "400", "20", "50%"])
-    page.goto(f"{url}/#view=objectives&{RANGE}")
+    page.goto(f"{url}/#view=objectives&from={iso(START + 10 * MINUTE)}&to={iso(START + 20 * MINUTE)}")
+    expect(page.locator(".coverage")).to_contain_text("00:00 – 01:00 · Asia/Tokyo · rounded to whole hours")
     expect(cells(page, "films")).to_have_text(["90%", "95%", "200", "10", "50%"])
     click(page, "books")
     expect(page.locator("h1 bdi")).to_have_text(["books", ODD_ROUTE])

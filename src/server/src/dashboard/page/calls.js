@@ -55,7 +55,7 @@ export function appLinks(apps) {
 
 /** @param {Calls} calls @returns {Child} */
 function calleeName({ caller, target, app_id: app, app_ids: apps }) {
-  const behind = app === target ? [" · ", h("a", { href: subjectLink(app) }, "open app")] : [" leads to ", appLinks(apps)];
+  const behind = app === target ? [" · ", h("a", { href: subjectLink(app) }, "open\u00a0app")] : [" leads to ", appLinks(apps)];
   return [h("a", { href: callsLink(caller, target) }, nameText(target)), apps.length > 0 && h("span.unit", {}, behind)];
 }
 
@@ -69,9 +69,12 @@ export function operationLink({ caller, target }, operation) {
   return h("a", { href: callsLink(caller, target, operation) }, h("code", {}, nameText(operation)));
 }
 
-/** @param {{unattributed_share?: number}} calls */
-function isPartlyUnattributed(calls) {
-  return (calls.unattributed_share ?? 0) >= NOTICEABLE_SHARE;
+/**
+ * The numbers of a target include those of its operations, although its own share may be small.
+ * @param {{unattributed_share?: number, operations?: CallStatistics[]}} calls @returns {boolean}
+ */
+function isPartlyUnattributed({ unattributed_share: share = 0, operations = [] }) {
+  return share >= NOTICEABLE_SHARE || operations.some(isPartlyUnattributed);
 }
 
 /** @param {CallStatistics} calls */
@@ -154,7 +157,7 @@ function attributionNotes(list) {
   const { calls, unattributed_share: share = 0 } = list;
   if (share === 1 && !calls.length) return ["No calls of this app could be attributed to a route."];
   // A rare call can be mostly unattributed although the app's share is small.
-  const hasEstimates = calls.flatMap(one => [one, ...(one.operations ?? [])]).some(isPartlyUnattributed);
+  const hasEstimates = calls.some(isPartlyUnattributed);
   return [
     !calls.length && "No calls were attributed to this route.",
     (hasEstimates || isPartlyUnattributed(list)) && `${percent(share)} of this app’s calls could not be attributed to a route.`,

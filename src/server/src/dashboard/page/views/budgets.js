@@ -2,12 +2,12 @@
 
 import { get } from "../api.js";
 import { h } from "../components/dom.js";
-import { MINUTE, compact, counted, durationText, growth, percent, timeZone, whole } from "../components/format.js";
+import { HOUR, MINUTE, compact, counted, durationText, growth, percent, spanOf, timeZone, whole } from "../components/format.js";
 import { card, head, message, meter, nameText, pageHeading, placeholder, table } from "../components/widgets.js";
 import { coverage, timeControls } from "../controls.js";
 import { monthDropdown, selectedMonth } from "../months.js";
-import { rangeParams, readRange } from "../sources.js";
-import { subjectLink } from "../state.js";
+import { rangeParams } from "../sources.js";
+import { selectedSpan, subjectLink } from "../state.js";
 
 /** @param {State} state @returns {Source<BudgetList>} */
 function budgetsSource(state) {
@@ -16,10 +16,14 @@ function budgetsSource(state) {
     key: ["budgets", rangeParams(state, MINUTE)],
     // The query reads the whole range of every app that has an objective.
     keepMs: MINUTE,
-    load(signal) {
+    async load(signal) {
       const read = (/** @type {Params} */ range) => get("v1/objectives", range, signal);
       // Widening a month to whole hours would count an hour in two months where the zone's offset has half an hour.
-      return month ? read({ month, tz: timeZone() }) : readRange(state, read);
+      if (month) return read({ month, tz: timeZone() });
+      /** @type {BudgetList} */
+      const list = await read(rangeParams(state, MINUTE));
+      // Where minutes are missing, the API drops the hour in which the range starts.
+      return state.from && spanOf(list).from > selectedSpan(state).from ? read(rangeParams(state, HOUR)) : list;
     },
   };
 }
