@@ -136,6 +136,8 @@ async fn run(
                 arrived.drain(..).for_each(|part| queue.push(part));
             }
             () = sleep_until(wake_at.unwrap_or_else(Instant::now)), if wake_at.is_some() => {}
+            // The last sender has gone, and only abandoned parts were left.
+            else => {}
         }
     }
 }

@@ -135,6 +135,21 @@ async fn an_entry_with_its_bytes_does_not_wait() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_task_ends_if_the_last_sender_leaves_only_abandoned_parts() {
+    for lane in [Lane::Live, Lane::Bulk, Lane::Paced] {
+        let (parts, arrivals) = mpsc::channel(1);
+        let batcher = Batcher { parts, ticks: None };
+        drop(batcher.send(part(1), Instant::now() + AGE_MAX, Arc::new(permit())));
+        drop(batcher);
+        let log = Arc::new(FakeLog::default());
+        let appender = Appender { log: log.clone(), partition: PartitionId(0), lane, metrics: Metrics::new().ingest };
+        let admission = Admission::new(1 << 30, 1 << 20, Level::default());
+        run(environment(), appender, Queue::new(7, lane), admission, arrivals).await;
+        assert!(log.partition(0, |partition| partition.appends.is_empty()));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_answer_that_does_not_fit_the_entry_is_no_ack() {
     let fixture = Fixture::new(&[Fault::Garbled]);
     assert!(matches!(fixture.send(part(1), 10).await, Err(AppendError::Unavailable(_))));
