@@ -1,5 +1,6 @@
 //! `/v1/alerting`: sets receivers, objectives and links together. The node compares them, because no client can read the secrets.
 
+use super::input::Invalid;
 use super::{links, objectives, receivers};
 use crate::access::Audit;
 use crate::http::{Problem, read_json};
@@ -50,16 +51,12 @@ pub async fn apply_alerting(
 fn checked<T, K: Ord, V>(
     list: &str,
     items: Vec<T>,
-    check: impl Fn(T) -> Result<(K, V), Problem>,
+    check: impl Fn(T) -> Result<(K, V), Invalid>,
 ) -> Result<BTreeMap<K, V>, Problem> {
     let mut all = BTreeMap::new();
     for (index, item) in items.into_iter().enumerate() {
         let place = format!("{list}.{index}");
-        let locate = |problem: Problem| match (&problem.parameter, problem.detail.split_once(": ")) {
-            (Some(field), Some((_, why))) => Problem::bad_parameter(&format!("{place}.{field}"), why),
-            _ => Problem::bad_parameter(&place, problem.detail),
-        };
-        let (key, value) = check(item).map_err(locate)?;
+        let (key, value) = check(item).map_err(|invalid| invalid.at(&place))?;
         if all.insert(key, value).is_some() {
             return Err(Problem::bad_parameter(&place, format!("one of the {list} is defined twice")));
         }

@@ -1,6 +1,6 @@
 //! `/v1/links`: the dashboard's links to other tools. The node never requests their URLs.
 
-use super::input::check_page_url;
+use super::input::{Invalid, check_page_url};
 use crate::access::Audit;
 use crate::http::{Problem, read_json, read_parameters};
 use axum::Json;
@@ -73,14 +73,14 @@ pub async fn remove_link(
 }
 
 /// Checks a new link.
-pub fn check(link: &Link) -> Result<(), Problem> {
+pub fn check(link: &Link) -> Result<(), Invalid> {
     check_name(&link.name)?;
     check_page_url("url", &link.url)
 }
 
-fn check_name(name: &str) -> Result<(), Problem> {
+fn check_name(name: &str) -> Result<(), Invalid> {
     if name.trim().is_empty() || name.len() > NAME_BYTES_MAX || name.contains(char::is_control) {
-        return Err(Problem::bad_parameter(
+        return Err(Invalid::field(
             "name",
             format!("must have 1 to {NAME_BYTES_MAX} bytes, and no control characters"),
         ));

@@ -1,6 +1,6 @@
 //! `/v1/receivers` and `/v1/notifications`. Errors and audit records have no secret, and only the host of a URL.
 
-use super::input::{check_page_url, receiver_apps};
+use super::input::{Invalid, check_page_url, receiver_apps};
 use crate::access::Audit;
 use crate::http::{Problem, read_json};
 use axum::Json;
@@ -114,10 +114,10 @@ fn checked_name(path: Name) -> Result<String, Problem> {
 }
 
 /// Checks a new receiver, and returns it with its name.
-pub fn checked(given: NewReceiver) -> Result<(String, Recipient), Problem> {
+pub fn checked(given: NewReceiver) -> Result<(String, Recipient), Invalid> {
     let NewReceiver { name, kind, prefix, apps, dashboard_url, exemplars, min_severity, remind_every, .. } =
         given.clone();
-    check_name(&name).map_err(|why| Problem::bad_parameter("name", why))?;
+    check_name(&name).map_err(|why| Invalid::field("name", why))?;
     let apps = receiver_apps(prefix, apps)?;
     if let Some(url) = &dashboard_url {
         check_page_url("dashboard_url", url)?;
@@ -140,9 +140,9 @@ pub fn checked(given: NewReceiver) -> Result<(String, Recipient), Problem> {
     ))
 }
 
-fn reminder_ms(kind: ReceiverKind, text: &str) -> Result<u64, Problem> {
+fn reminder_ms(kind: ReceiverKind, text: &str) -> Result<u64, Invalid> {
     if matches!(kind, ReceiverKind::PagerDuty | ReceiverKind::Alertmanager | ReceiverKind::Heartbeat) {
-        return Err(Problem::bad_parameter(
+        return Err(Invalid::field(
             "remind_every",
             format!("is not used by the kind {kind}; set up reminders in that service"),
         ));
@@ -150,21 +150,18 @@ fn reminder_ms(kind: ReceiverKind, text: &str) -> Result<u64, Problem> {
     let interval = parse_duration(text).filter(|interval| REMINDER_INTERVALS.contains(interval));
     interval
         .map(|interval| interval.as_millis() as u64)
-        .ok_or_else(|| Problem::bad_parameter("remind_every", "must be a duration from 1m to 7d"))
+        .ok_or_else(|| Invalid::field("remind_every", "must be a duration from 1m to 7d"))
 }
 
-fn destination(given: NewReceiver) -> Result<Destination, Problem> {
+fn destination(given: NewReceiver) -> Result<Destination, Invalid> {
     let NewReceiver { kind, url, secret, from, to, .. } = given;
     for (parameter, is_given) in [("from", from.is_some()), ("to", !to.is_empty())] {
         if is_given != (kind == ReceiverKind::Email) {
-            return Err(Problem::bad_parameter(
-                parameter,
-                "is required for the kind email, and not used by the others",
-            ));
+            return Err(Invalid::field(parameter, "is required for the kind email, and not used by the others"));
         }
     }
     let url = url.or_else(|| (kind == ReceiverKind::PagerDuty).then(|| PAGERDUTY_URL.to_owned()));
-    let url = url.ok_or_else(|| Problem::bad_parameter("url", format!("is required for the kind {kind}")))?;
+    let url = url.ok_or_else(|| Invalid::field("url", format!("is required for the kind {kind}")))?;
     let destination = match (kind, secret) {
         (ReceiverKind::Webhook, Some(secret)) => Destination::Webhook { url, secret },
         (ReceiverKind::PagerDuty, Some(routing_key)) => Destination::PagerDuty { url, routing_key },
@@ -177,9 +174,9 @@ fn destination(given: NewReceiver) -> Result<Destination, Problem> {
         (ReceiverKind::Email, password) => {
             Destination::Email(Mail { url, password, from: from.unwrap_or_default(), to })
         }
-        (_, Some(_)) => return Err(Problem::bad_parameter("secret", format!("is not used by the kind {kind}"))),
-        (_, None) => return Err(Problem::bad_parameter("secret", format!("is required for the kind {kind}"))),
+        (_, Some(_)) => return Err(Invalid::field("secret", format!("is not used by the kind {kind}"))),
+        (_, None) => return Err(Invalid::field("secret", format!("is required for the kind {kind}"))),
     };
-    destination.validate().map_err(|why| Problem::new(StatusCode::BAD_REQUEST, "bad_parameter", why))?;
+    destination.validate().map_err(|why| Invalid::Item { why })?;
     Ok(destination)
 }
