@@ -5,11 +5,11 @@
 use crate::error::Error;
 use crate::execute::Query;
 use crate::noise::Noise;
-use crate::periods::{Periods, SeriesKey, divide};
+use crate::periods::{Periods, divide};
 use crate::request::Consistency;
 use crate::request::measures::Measures;
 use crate::scan::accumulator::{Accumulator, Reduction};
-use crate::scan::{Scan, named};
+use crate::scan::{Scan, SeriesKey, named};
 use crate::significance::Threshold;
 use hourmark_model::domain::Rollup;
 use hourmark_scan::SeriesRollups;

@@ -3,19 +3,16 @@
 use crate::error::Error;
 use crate::execute::Query;
 use crate::request::Consistency;
-use crate::scan::Scan;
 use crate::scan::accumulator::Reduction;
+use crate::scan::{Scan, SeriesKey};
 use futures::TryStreamExt as _;
-use hourmark_model::domain::{AppId, MINUTES, Minute, Rollup, Route};
+use hourmark_model::domain::{MINUTES, Minute, Rollup};
 use hourmark_scan::Spans;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 /// A span of this length has enough whole hours, which are much cheaper to read than minutes.
 const HOURLY_MINUTES_MIN: u32 = 6 * MINUTES;
-
-/// An app, and its route or label value.
-pub type SeriesKey = (AppId, Option<Route>);
 
 /// A rollup for each period.
 #[derive(Debug, Default)]

@@ -35,7 +35,7 @@ Examples:
   hourmark slo set --prefix shop- --objective 99.5
   # Show the remaining error budgets of an app
   hourmark slo list checkout
-  # The budgets of all objectives in the last 30 days, and in the last calendar month
+  # All budgets of the last 30 days, and of the last calendar month
   hourmark slo list --last 30d
   hourmark slo list --month last --tz Europe/Paris")]
 pub struct Arguments {

@@ -1,7 +1,8 @@
 //! Reduces the pages of a scan. A leader reduces each page, so that it sends little data. The node that received the query then combines
 //! all pages. No I/O.
 
-use super::discount;
+mod discount;
+
 use hourmark_model::domain::{Rollup, SketchConfig, Statistic};
 use hourmark_scan::{PageSelection, SeriesPage, SeriesRollups, add_to};
 use serde::{Deserialize, Serialize};

@@ -4,7 +4,6 @@
 //! A scan is not a snapshot: a later page may have events that were acknowledged during the scan.
 
 pub mod accumulator;
-mod discount;
 mod pages;
 mod resolutions;
 mod scrape;
@@ -21,6 +20,9 @@ use std::collections::BTreeSet;
 
 /// The maximum number of periods in a scan. A response between nodes has all periods of at least one app.
 pub const PERIODS_MAX: usize = 2500;
+
+/// An app, and its route or label value.
+pub type SeriesKey = (AppId, Option<Route>);
 
 /// A query over many apps.
 #[derive(Debug, Clone, PartialEq)]

@@ -1,11 +1,10 @@
 //! Runs a [`Scan`]: reads its pages from the partitions, and merges them.
 
 use super::accumulator::{Accumulator, Reduction};
-use super::{Scan, not_stored};
+use super::{Scan, SeriesKey, not_stored};
 use crate::error::Error;
 use crate::execute::Query;
 use crate::leader::mismatch;
-use crate::periods::SeriesKey;
 use crate::read::compat::ScanRequest;
 use crate::read::message::{LeaderRequest, LeaderResponse};
 use crate::read::scan_message::SeriesResponse;

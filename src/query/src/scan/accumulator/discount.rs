@@ -3,7 +3,7 @@
 //! Among thousands of routes, some with a handful of requests always change tenfold. A test of significance would not do here: it has
 //! no verdict on a high quantile of a few hundred events, and a leader does not know how many series the other pages have.
 
-use super::accumulator::Criterion;
+use super::Criterion;
 use hourmark_model::domain::{Rollup, SketchConfig, Statistic};
 
 /// The change of a response time counts fully from this many events in both periods. An average is then known to about 10%.
