@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Holds a node against Prometheus: both answer the same queries on the same samples, promtool asks, and a scraped alert fires.
 
-    tests/clients/prometheus.py [--port 27300]
+    tests/clients/prometheus.py [--port 27900]
 
 Needs prometheus and promtool on the PATH, and the binary that HOURMARK_BINARY names. Also runs each query of docs/guides/grafana.md.
 grafana.py tests the Grafana dashboard, and prometheus_requests.py compares the queries for alerts, canaries and autoscaling.
@@ -307,7 +307,7 @@ def scraped_alert(real: Server) -> None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--port", type=int, default=27300)
+    parser.add_argument("--port", type=int, default=27900)
     port, events = parser.parse_args().port, history()
     with tempfile.TemporaryDirectory() as directory, harness.Cluster(1, port, directory) as cluster:
         cluster.wait_highest_level()
