@@ -3,6 +3,8 @@
 use crate::support::{Answer, Node, eventually, request, single, three, three_with};
 use jiff::Timestamp;
 use serde_json::{Value, json};
+use std::path::Path;
+use std::process::Command;
 
 fn post(node: &Node, path: &str, key: &str, body: &Value) -> Answer {
     let bearer = format!("Bearer {}", key.trim());
@@ -97,6 +99,10 @@ fn calls_are_exact_and_apart_from_requests_after_a_crash_a_retry_a_restore_and_a
     node.run(0, "verify");
 }
 
+fn is_stored(directory: &Path, text: &str) -> bool {
+    Command::new("grep").args(["-rqsF", text]).arg(directory).status().unwrap().success()
+}
+
 /// Returns each target of `shop` with its operations, and their counts.
 fn operations(node: &Node, parameters: &str) -> Value {
     let list = node.query(&format!("/v1/calls?app_id=shop{parameters}"));
@@ -113,14 +119,7 @@ fn operations_have_no_values_stay_within_their_limit_and_leave_every_disk_when_e
     let cluster = three_with(&["--write-out-interval", "1s"]);
     cluster.nodes.iter().for_each(Node::wait_for_breakdowns);
     let node = &cluster.nodes[0];
-    let is_stored = |text| {
-        std::process::Command::new("grep")
-            .args(["-rqsF", text])
-            .arg(cluster.directory.path())
-            .status()
-            .unwrap()
-            .success()
-    };
+    let is_stored = |text| is_stored(cluster.directory.path(), text);
     let mut export = resource("shop", &[(1, 0, ""), (2, 1, "query")]);
     for span in export["scopeSpans"][0]["spans"].as_array_mut().unwrap().iter_mut().filter(|span| span["kind"] == 3) {
         let pairs = [("db.system", "mysql"), ("db.statement", "SELECT * FROM invoices WHERE name = 'private value'")];
@@ -174,6 +173,62 @@ fn operations_have_no_values_stay_within_their_limit_and_leave_every_disk_when_e
     eventually("no file has an operation", || (!is_stored("invoices")).then_some(()));
 }
 
+/// Returns 20 requests of a route that take `ms` each, and their queries. The queries after the first `kept` have no request in it.
+fn requests_with_queries(route: &str, ms: u64, queries: u64, kept: u64) -> Value {
+    let request = 100 * ms;
+    let spans = (0..=queries).map(|n| (request + n, if n == 0 { 0 } else { request + u64::from(n > kept) * 99 }, ""));
+    let mut export = resource("shop", &Vec::from_iter(spans));
+    let text = |key: &str, value: &str| json!({"key": key, "value": {"stringValue": value}});
+    for (span, n) in export["scopeSpans"][0]["spans"].as_array_mut().unwrap().iter_mut().zip((0..=queries).cycle()) {
+        if n == 0 {
+            let start: u64 = span["startTimeUnixNano"].as_str().unwrap().parse().unwrap();
+            span["endTimeUnixNano"] = json!((start + ms * 1_000_000).to_string());
+            span["attributes"] = json!([text("http.route", route)]);
+        } else {
+            span["kind"] = json!(3);
+            span["attributes"] = json!([text("db.system", "mysql"), text("db.statement", "SELECT * FROM items")]);
+        }
+    }
+    export
+}
+
+#[test]
+fn a_route_has_its_calls_and_its_part_of_the_unattributed_ones_until_it_is_erased() {
+    let cluster = three_with(&["--write-out-interval", "1s"]);
+    cluster.nodes.iter().for_each(Node::wait_for_breakdowns);
+    let node = &cluster.nodes[0];
+    node.run(0, "settings --event-retention 1d");
+    let both = [requests_with_queries("/confidential", 2000, 35, 25), requests_with_queries("/fast", 4, 5, 5)];
+    assert_eq!(post(node, "/v1/traces", "", &json!({"resourceSpans": both})).status, 200);
+    let mut named = call("shop", "bank");
+    named["route"] = json!("/fast");
+    assert_eq!(post(node, "/v1/calls", "", &json!([named, call("shop", "cache")])).status, 200);
+    let per_request = |node: &Node, route: &str| {
+        let list = node.query(&format!("/v1/calls?app_id=shop&route={route}"));
+        let query = &list["calls"][0]["operations"][0];
+        assert_eq!((&query["operation"], &query["unattributed_share"]), (&json!("SELECT items"), &json!(0.25)));
+        assert_eq!(list["unattributed_share"], 201.0 / 802.0);
+        ["calls_per_request", "ms_per_request"].map(|field| query[field].as_f64().unwrap().round())
+    };
+    assert_eq!(["/confidential", "/fast"].map(|route| per_request(node, route)), [[35.0, 70.0], [5.0, 10.0]]);
+    assert_eq!(operations(node, "&route=/fast"), json!({"mysql": {"SELECT items": 100}, "bank": {}}));
+    assert_eq!(operations(node, "&route=/unknown"), json!({}));
+    assert_eq!(operations(node, "")["mysql"], json!({"SELECT items": 800}));
+    assert!(node.run(0, "calls shop --route /fast -o csv").lines().next().unwrap().ends_with(",unattributed_share"));
+    assert_eq!(node.get("/v1/calls?route=/fast").unwrap().refusal(), (400, "bad_parameter"));
+
+    let erased_calls = |route| {
+        let found = node.run(0, &format!("erase shop --route {route} --dry-run -o json"));
+        serde_json::from_str::<Value>(&found).unwrap()["details"]["calls"].clone()
+    };
+    assert_eq!(["/confidential", "mysql"].map(erased_calls), [500, 800]);
+    node.run(0, "erase shop --route /confidential --yes");
+    assert_eq!(operations(node, "&route=/confidential"), json!({}));
+    assert_eq!(["(other)", "/fast"].map(|route| per_request(&cluster.nodes[1], route)), [[35.0, 70.0], [5.0, 10.0]]);
+    eventually("no file has the route", || (!is_stored(cluster.directory.path(), "confidential")).then_some(()));
+    node.run(0, "verify");
+}
+
 #[test]
 fn promql_has_calls_by_target() {
     let cluster = single(&[]);
@@ -223,6 +278,7 @@ fn the_setting_and_the_scope_of_a_key_limit_calls_without_rejecting_requests() {
     assert!(!text.contains("\"api\""), "{text}");
     let expected = json!([["shop", "api.bank.example", null, 20], ["shop", "lb-7.example", null, 20]]);
     assert_eq!(edges(&serde_json::from_str(&text).unwrap()), expected);
+    node.run(2, &format!("calls api --route op5 --key {}", reader.trim()));
     node.run(2, &format!("calls api --callers --key {}", reader.trim()));
 }
 

@@ -5,7 +5,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::PartitionId;
 use hourmark_auth::KnownApps;
-use hourmark_model::domain::{AnnotationPolicy, CLOCK_AHEAD_MAX_MS, Expiry, RouteTemplates};
+use hourmark_model::domain::{AnnotationPolicy, CLOCK_AHEAD_MAX_MS, CallDetail, Expiry, RouteTemplates};
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -42,8 +42,8 @@ pub trait EventLog: Send + Sync + 'static {
     /// Returns whether all replicas can store labels. If not, labels are dropped.
     fn stores_labels(&self) -> bool;
 
-    /// Returns whether all replicas can store the operations of calls. If not, calls are stored without them.
-    fn stores_operations(&self) -> bool;
+    /// Returns what all replicas can store of a call. The rest is dropped.
+    fn call_detail(&self) -> CallDetail;
 
     /// Returns which parts of annotations the cluster keeps.
     fn annotation_policy(&self) -> AnnotationPolicy;

@@ -9,7 +9,7 @@ use cluster_base::PartitionId;
 use cluster_base::environment::Environment;
 use hourmark_auth::KnownApps;
 use hourmark_metrics::{IngestMetrics, Overload};
-use hourmark_model::domain::{AnnotationPolicy, Expiry, RouteTemplates};
+use hourmark_model::domain::{AnnotationPolicy, CallDetail, Expiry, RouteTemplates};
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -110,8 +110,8 @@ impl EventLog for Adapter {
         false
     }
 
-    fn stores_operations(&self) -> bool {
-        false
+    fn call_detail(&self) -> CallDetail {
+        CallDetail::Target
     }
 
     fn annotation_policy(&self) -> AnnotationPolicy {

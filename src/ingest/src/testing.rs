@@ -10,8 +10,8 @@ use cluster_base::environment::{Clock, Entropy, Environment, SystemDisk, Tasks, 
 use hourmark_auth::KnownApps;
 use hourmark_metrics::Level;
 use hourmark_model::domain::{
-    AnnotationPolicy, Coverage, DedupResult, DedupResults, Expiry, Identity, ProducerId, RouteTemplates, SLOTS,
-    TimeLimits,
+    AnnotationPolicy, CallDetail, Coverage, DedupResult, DedupResults, Expiry, Identity, ProducerId, RouteTemplates,
+    SLOTS, TimeLimits,
 };
 use hourmark_model::format::{Batch, Entry, EventsEntry};
 use std::collections::{BTreeMap, VecDeque};
@@ -240,8 +240,8 @@ impl EventLog for FakeLog {
         !self.lacks_labels.load(Ordering::Relaxed)
     }
 
-    fn stores_operations(&self) -> bool {
-        self.stores_labels()
+    fn call_detail(&self) -> CallDetail {
+        if self.stores_labels() { CallDetail::Site } else { CallDetail::Target }
     }
 
     fn annotation_policy(&self) -> AnnotationPolicy {

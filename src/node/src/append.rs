@@ -7,9 +7,10 @@ use cluster::environment::{Environment, Tasks};
 use cluster::{Cluster, PartitionId};
 use hourmark_auth::KnownApps;
 use hourmark_ingest::{AppendError, BodyHomes, EventLog, Lane};
-use hourmark_model::domain::{AnnotationPolicy, Expiry, RouteTemplates};
+use hourmark_model::domain::{AnnotationPolicy, CallDetail, Expiry, RouteTemplates};
 use hourmark_model::format::{
-    LEVEL_0_3, LEVEL_0_4, LEVEL_BODY_IDENTITIES, LEVEL_BREAKDOWNS, LEVEL_LABELS, RESTORING_MESSAGE, RESTORING_RESPONSE,
+    LEVEL_0_3, LEVEL_0_4, LEVEL_0_5, LEVEL_BODY_IDENTITIES, LEVEL_BREAKDOWNS, LEVEL_LABELS, RESTORING_MESSAGE,
+    RESTORING_RESPONSE,
 };
 use hourmark_settings::ClusterSettings;
 use hourmark_settings::current_settings::{CurrentSettings, Settings};
@@ -92,8 +93,12 @@ impl EventLog for ClusterAppend {
         self.cluster.feature_level() >= LEVEL_LABELS
     }
 
-    fn stores_operations(&self) -> bool {
-        self.cluster.feature_level() >= LEVEL_0_4
+    fn call_detail(&self) -> CallDetail {
+        match self.cluster.feature_level() {
+            LEVEL_0_5.. => CallDetail::Site,
+            LEVEL_0_4.. => CallDetail::Operation,
+            _ => CallDetail::Target,
+        }
     }
 
     async fn append(

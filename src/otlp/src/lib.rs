@@ -9,6 +9,7 @@
 //! Start at [`export`], or at [`read_traces`] for the pure part. The crate knows no HTTP library: `hourmark-server` provides the routes.
 //! What a span's attributes mean is decided in [`hourmark_readers::spans`], for this crate and for trace files.
 
+mod ancestry;
 mod callee;
 mod calls;
 mod export;

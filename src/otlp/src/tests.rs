@@ -1,5 +1,6 @@
 //! Requests are written as JSON, converted to protobuf, and decoded in both encodings.
 
+mod ancestry;
 mod causes;
 mod frameworks;
 mod workers;

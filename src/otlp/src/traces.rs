@@ -1,5 +1,6 @@
 //! Turns the spans of an export request into events. Pure: the same body and rules give the same events on every node.
 
+use crate::ancestry::{NO_ROUTE, Owner, RouteNumber};
 use crate::calls::Calls;
 use crate::namespaces::{SERVICES_MAX, Service};
 use crate::protocol::{Encoding, Malformed};
@@ -31,7 +32,7 @@ pub struct Remarks {
 /// Returns how many spans were ignored: those that are not requests, are replaced by another span of this body, are queue
 /// polls or WebSocket connections, or are excluded. After an error, `sink` is unchanged.
 ///
-/// Cost: two passes over the body, and 16 bytes for each request. Nested requests and failures can each take another pass.
+/// Cost: two passes over the body, 16 bytes for each request, and 24 for each span if calls are kept. Nested requests and failures can each take another pass.
 pub fn read_traces(body: &[u8], encoding: Encoding, rules: &Rules, sink: &mut Sink<'_>) -> Result<u64, Malformed> {
     read_with_remarks(body, encoding, rules, sink).map(|remarks| remarks.ignored)
 }
@@ -87,16 +88,28 @@ fn read_requests<'r>(
     body.for_each_span(detail, &mut |resource, span| {
         spans += 1;
         let record = record_of(spans);
-        if resource.is_first_span() && remarks.apps_without_requests.len() < SERVICES_MAX {
-            remarks.apps_without_requests.extend(resource.named_app(rules));
+        if resource.is_first_span() {
+            calls.ancestry.begin_app(&resource.app);
+            if remarks.apps_without_requests.len() < SERVICES_MAX {
+                remarks.apps_without_requests.extend(resource.named_app(rules));
+            }
         }
         if let Some(span) = span
             && let Some(callee) = &span.callee
         {
             calls.add(resource, span, callee, sink);
         }
-        match span.ok_or(Reason::InvalidRow).and_then(|span| mapper.push(record, resource, span, sink)) {
-            Ok(Mapped::Pushed) => {
+        let mapped = span.ok_or(Reason::InvalidRow).and_then(|span| mapper.push(record, resource, span, sink));
+        if let (Some(span), Ok(mapped), Detail::Calls) = (span, &mapped, detail) {
+            let owner = match mapped {
+                Mapped::Pushed(route) => route.map_or(Owner::Unknown, Owner::Route),
+                Mapped::Excluded => Owner::Route(NO_ROUTE),
+                Mapped::Ignored => calls.ancestry.owner_of(span),
+            };
+            calls.ancestry.add(span, owner);
+        }
+        match mapped {
+            Ok(Mapped::Pushed(_)) => {
                 if let Some(span) = span.filter(|span| span.attributes.is_inbound_sidecar() && sink.keeps_calls()) {
                     calls.add_own_app(resource, span, sink);
                 }
@@ -106,7 +119,7 @@ fn read_requests<'r>(
                     remarks.services.extend(resource.service().filter(|_| has_room));
                 }
             }
-            Ok(Mapped::Ignored) => remarks.ignored += 1,
+            Ok(Mapped::Excluded | Mapped::Ignored) => remarks.ignored += 1,
             Err(reason) => sink.reject(record, reason, &resource.app),
         }
     })?;
@@ -125,7 +138,11 @@ struct Mapper<'r> {
 }
 
 enum Mapped {
-    Pushed,
+    /// A request, with its route unless the sink has rejected it.
+    Pushed(Option<RouteNumber>),
+    /// A request that does not count.
+    Excluded,
+    /// A span that is not a request, or that another span stands for.
     Ignored,
 }
 
@@ -161,7 +178,7 @@ impl Mapper<'_> {
                 &self.route_name
             })
         {
-            return Ok(Mapped::Ignored);
+            return Ok(Mapped::Excluded);
         }
         let (time, response_time) = (span.time(), span.duration()?);
         let weight = span.weight(resource, self.rules, response_time).unwrap_or_else(|| {
@@ -182,14 +199,14 @@ impl Mapper<'_> {
             _ => "".into(),
         };
         write_hex(span.trace_id, self.encoding, &mut self.trace_id);
-        sink.push_linked(
+        let route = sink.push_linked(
             record,
             &Event { app_id: app, time, response_time, details },
             labels,
             Annotation { trace_id: &self.trace_id, message: &message },
             self.relatives.link(app, span),
         );
-        Ok(Mapped::Pushed)
+        Ok(Mapped::Pushed(route))
     }
 }
 

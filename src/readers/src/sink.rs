@@ -12,8 +12,9 @@ use crate::reason::Reason;
 use crate::rejections::Rejections;
 use bytes::Bytes;
 use hourmark_model::domain::{
-    Annotation, AnnotationPolicy, AppId, COMPANION_SUFFIX, Details, Event, EventTime, LABEL_NAME_BYTES_MAX, LabelName,
-    Outcome, ResponseTime, RouteKind, RouteTemplates, TimeLimits, Weight, app_in_environment,
+    Annotation, AnnotationPolicy, AppId, CALL_SITE_LABEL, COMPANION_SUFFIX, CallDetail, CallSite, Details, Event,
+    EventTime, LABEL_NAME_BYTES_MAX, LabelName, Outcome, ResponseTime, RouteKind, RouteTemplates, TimeLimits, Weight,
+    app_in_environment,
 };
 use hourmark_model::format::{Batch, BatchBuilder, Detail, LabelSet, LabelSets};
 use std::collections::BTreeMap;
@@ -29,7 +30,7 @@ pub struct Sink<'s> {
     partition_of: &'s dyn Fn(&str) -> u16,
     keeps_details: bool,
     keeps_labels: bool,
-    keeps_operations: bool,
+    call_detail: CallDetail,
     annotations: AnnotationPolicy,
     /// Says whose calls are kept; `None` if nobody's are.
     admits_caller: Option<&'s dyn Fn(&str) -> bool>,
@@ -38,6 +39,8 @@ pub struct Sink<'s> {
     has_renamed_apps: bool,
     /// Scratch memory for the name of an app with its environment.
     app_name: String,
+    /// Scratch memory for what the labels of a call are remembered by.
+    call_key: Vec<u8>,
     route_kind: RouteKind,
     has_dropped_weights: bool,
     /// The result of [`Sink::push_batch`].
@@ -55,7 +58,7 @@ impl<'s> Sink<'s> {
         partition_of: &'s dyn Fn(&str) -> u16,
     ) -> Sink<'s> {
         builder.clear();
-        *builder.templates() = RouteTemplates::default();
+        builder.routes().templates = RouteTemplates::default();
         Sink {
             builder,
             // A batch cannot hold later times.
@@ -64,13 +67,14 @@ impl<'s> Sink<'s> {
             partition_of,
             keeps_details: true,
             keeps_labels: true,
-            keeps_operations: true,
+            call_detail: CallDetail::Site,
             annotations: AnnotationPolicy::All,
             admits_caller: None,
             is_known: &|_| false,
             splits_environments: false,
             has_renamed_apps: false,
             app_name: String::new(),
+            call_key: Vec::new(),
             route_kind: RouteKind::Raw,
             has_dropped_weights: false,
             split: Vec::new(),
@@ -87,7 +91,7 @@ impl<'s> Sink<'s> {
     /// Names routes by these templates. It must not have events yet. Not part of the stable interface.
     #[doc(hidden)]
     pub fn use_templates(&mut self, templates: RouteTemplates) {
-        *self.builder.templates() = templates;
+        self.builder.routes().templates = templates;
     }
 
     /// Says what the routes of the following events are. Not part of the stable interface.
@@ -119,10 +123,10 @@ impl<'s> Sink<'s> {
         self.keeps_labels = false;
     }
 
-    /// Drops the operations of all calls. It must not have events yet. Not part of the stable interface.
+    /// Keeps only this much of each call. It must not have events yet. Not part of the stable interface.
     #[doc(hidden)]
-    pub fn drop_operations(&mut self) {
-        self.keeps_operations = false;
+    pub fn restrict_calls(&mut self, detail: CallDetail) {
+        self.call_detail = detail;
     }
 
     /// Names apps `ENVIRONMENT/APP`, even if the labels are dropped. It must not have events yet. Not part of the stable interface.
@@ -226,9 +230,16 @@ impl<'s> Sink<'s> {
     }
 
     /// Accepts an outgoing call. Its route is the final name of its target, and its method is that of its operation, or empty. Of the
-    /// labels, only the environment matters. Not part of the stable interface.
+    /// labels, only the environment matters. `route` is what [`Sink::push_linked`] has returned for its request, if that is known. Not part
+    /// of the stable interface.
     #[doc(hidden)]
-    pub fn push_call(&mut self, call: &Event<'_>, labels: LabelSet, link: Option<u64>) -> Result<(), Reason> {
+    pub fn push_call(
+        &mut self,
+        call: &Event<'_>,
+        labels: LabelSet,
+        link: Option<u64>,
+        route: Option<u32>,
+    ) -> Result<(), Reason> {
         let Event { app_id, time, response_time, details } = *call;
         if response_time > ResponseTime::MAX {
             return Err(Reason::ResponseTimeOutOfRange);
@@ -253,17 +264,46 @@ impl<'s> Sink<'s> {
         }
         self.builder.describe_last(&Details { method: "", route: "", ..details });
         self.builder.name_last(details.route);
-        if !details.method.is_empty() && self.keeps_operations && self.keeps_labels {
-            let number = |sets: &mut LabelSets| sets.number([(LabelName::OPERATION, details.method)]);
-            let operation = self.builder.label_sets().number_of_text(details.method.as_bytes(), number);
-            self.builder.label_last(operation);
+        if self.keeps_labels && self.call_detail >= CallDetail::Operation {
+            let route = route.filter(|_| self.call_detail >= CallDetail::Site);
+            self.label_last_call(route, details.route, details.method);
         }
         self.link_last(link);
         Ok(())
     }
 
+    /// Labels the call that was just accepted with its operation, and with its site if its route is known.
+    fn label_last_call(&mut self, route: Option<u32>, target: &str, operation: &str) {
+        if route.is_none() && operation.is_empty() {
+            return;
+        }
+        // The first byte does not occur in UTF-8, so no format writes labels like this.
+        self.call_key.clear();
+        self.call_key.push(0xff);
+        self.call_key.extend(operation.as_bytes());
+        if let Some(route) = route {
+            self.call_key.push(0xff);
+            self.call_key.extend(route.to_le_bytes());
+            self.call_key.extend(target.as_bytes());
+        }
+        let labels = self.builder.label_sets().known_text(&self.call_key).unwrap_or_else(|| {
+            let site = route
+                .and_then(|route| CallSite { route: self.builder.routes().name(route), target, operation }.value());
+            let labels = [(LabelName::OPERATION, operation), (CALL_SITE_LABEL, site.as_deref().unwrap_or_default())];
+            self.builder.label_sets().number_of_text(&self.call_key, |sets| sets.number(labels))
+        });
+        if labels != LabelSet::EMPTY {
+            self.builder.label_last(labels);
+        }
+    }
+
+    /// Returns the number that the route of a request with these details has, if it has a route.
+    pub(crate) fn route_number(&mut self, details: &Details<'_>) -> Option<u32> {
+        Some(self.builder.routes().number(RouteKind::Raw, details.method, details.route)).filter(|number| *number != 0)
+    }
+
     /// Like [`Sink::push_annotated`] for a request that a call may have caused. It must precede all calls, because its name could otherwise
-    /// pass as that of a known companion. Not part of the stable interface.
+    /// pass as that of a known companion. Returns the number of its route, 0 if it has none, or `None` if it was rejected. Not part of the stable interface.
     #[doc(hidden)]
     #[inline]
     pub fn push_linked(
@@ -273,10 +313,14 @@ impl<'s> Sink<'s> {
         labels: LabelSet,
         annotation: Annotation<'_>,
         link: Option<u64>,
-    ) {
-        let events_before = self.builder.len();
+    ) -> Option<u32> {
+        let index = self.builder.len();
         self.push_annotated(record, event, labels, annotation);
-        self.link_last(link.filter(|_| self.builder.len() > events_before));
+        if self.builder.len() == index {
+            return None;
+        }
+        self.link_last(link);
+        Some(self.builder.details().get(index).map_or(0, |detail| detail.route))
     }
 
     /// Links are stored with the exemplars, so they are turned off with them.
@@ -352,7 +396,7 @@ impl<'s> Sink<'s> {
         if !self.keeps_labels {
             batch.drop_labels();
         }
-        let templates = self.builder.templates().clone();
+        let templates = self.builder.routes().templates.clone();
         if batch.times().all(|time| check_time(&self.limits, time.0).is_ok() && !self.expired.may_contain(time)) {
             self.split = batch.name_and_split(&templates, self.route_kind, self.partition_of, |_, _| true);
             return;
@@ -391,7 +435,7 @@ impl<'s> Sink<'s> {
     }
 
     pub(crate) fn templates(&mut self) -> &RouteTemplates {
-        self.builder.templates()
+        &self.builder.routes().templates
     }
 
     pub(crate) fn route_kind(&self) -> RouteKind {

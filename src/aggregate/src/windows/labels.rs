@@ -6,7 +6,8 @@
 //! As with [routes](super::routes), only the leader decides, and what it remembers is a cache of the store and the open tables.
 
 use hourmark_model::domain::{
-    AppId, Hour, LABEL_NAMES_MAX, LABEL_VALUES_MAX, Label, LabelName, LabelValue, VERSIONS_MAX,
+    AppId, CALL_SITE_LABEL, CALL_SITES_MAX, Hour, LABEL_NAMES_MAX, LABEL_VALUES_MAX, Label, LabelName, LabelValue,
+    VERSIONS_MAX, is_companion,
 };
 use hourmark_model::segment::WindowSet;
 use std::collections::BTreeMap;
@@ -64,11 +65,6 @@ impl<'a> HashedLabel<'a> {
     pub fn new(name: &'a str, value: &'a str) -> HashedLabel<'a> {
         HashedLabel { name, value, hash: xxh3_64_with_seed(value.as_bytes(), xxh3_64(name.as_bytes())) }
     }
-
-    #[inline]
-    pub fn is_version(&self) -> bool {
-        self.name == LabelName::VERSION
-    }
 }
 
 impl LabelPlaces {
@@ -93,7 +89,11 @@ impl LabelPlaces {
         if !LabelName::STANDARD.contains(&label.name) && !day.names.admit(name, slot, LABEL_NAMES_MAX) {
             return None;
         }
-        let values_max = if label.is_version() { VERSIONS_MAX } else { LABEL_VALUES_MAX };
+        let values_max = match label.name {
+            LabelName::VERSION => VERSIONS_MAX,
+            CALL_SITE_LABEL if is_companion(app.as_str()) => CALL_SITES_MAX,
+            _ => LABEL_VALUES_MAX,
+        };
         let has_place =
             label.value == LabelValue::OTHER || day.values.entry(name).or_default().admit(label.hash, slot, values_max);
         let admitted = if has_place { label } else { HashedLabel::new(label.name, LabelValue::OTHER) };

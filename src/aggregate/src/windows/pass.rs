@@ -128,10 +128,11 @@ impl Pass<'_> {
         admission: &mut Admission<'_>,
         pending_max: usize,
     ) -> usize {
+        let per_route = LabelName::per_route(app.id.as_str());
         let by_label = app.by_label.get_or_insert_default();
         by_label.expect_details();
         let mut bytes = 0;
-        for label in self.labels_of(event.labels).filter(|label| event.detail.route == 0 || !label.is_version()) {
+        for label in self.labels_of(event.labels).filter(|label| event.detail.route == 0 || label.name != per_route) {
             let name = SeriesName { route: None, label: Some(label) };
             let series = by_label.series.number(&app.id, name, event.window.hour(), admission);
             if series != 0 {

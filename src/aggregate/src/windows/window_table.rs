@@ -414,8 +414,7 @@ impl WindowTable {
                     let labels = labels.get(index).copied().unwrap_or_default();
                     let event = Placed { window, is_late, value: *value, detail: *detail, labels };
                     self.bytes += pass.add_to_route(app, event, &mut history.admission);
-                    // A call has no label but its operation, which is in the series of its target.
-                    if labels != LabelSet::EMPTY && !are_calls {
+                    if labels != LabelSet::EMPTY {
                         self.bytes += pass.add_to_labels(app, event, &mut history.admission, self.pending_max);
                     }
                 }

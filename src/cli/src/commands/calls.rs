@@ -14,6 +14,9 @@ use hourmark_table::{Cut, Row, Times, to_csv};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
+/// A smaller share of unattributed calls gets no note.
+const NOTICEABLE_SHARE: f64 = 0.01;
+
 /// List the databases, queues, hosts and apps that an app calls
 ///
 /// The targets that take the most time come first. Without an app, it lists the calls of all apps. The default range is the last hour.
@@ -23,6 +26,7 @@ use serde_json::value::RawValue;
 Examples:
   hourmark calls payments --last 15m
   hourmark calls payments --operations 50
+  hourmark calls payments --route 'POST /charges'
   hourmark calls payments --callers
 
 The exit code is 3 if there is nothing to list in the range.")]
@@ -33,6 +37,9 @@ pub struct Arguments {
     /// List the calls to the app instead
     #[arg(long, requires = "app")]
     callers: bool,
+    /// List only the calls that this route makes
+    #[arg(long, value_name = "ROUTE", requires = "app", conflicts_with = "callers")]
+    route: Option<String>,
     /// Number of operations to show for each target [default: 5; 0 for CSV]
     #[arg(long, value_name = "NUMBER", requires = "app", conflicts_with = "callers", value_parser = clap::value_parser!(u16).range(0..=1000))]
     operations: Option<u16>,
@@ -54,6 +61,7 @@ struct List {
     calls: Vec<Calls>,
     truncated: bool,
     enabled: bool,
+    unattributed_share: Option<f64>,
     cut: Option<Cut>,
 }
 
@@ -63,10 +71,10 @@ pub fn run(arguments: &Arguments) -> Outcome {
 }
 
 async fn execute(arguments: &Arguments) -> Outcome {
-    let Arguments { app, callers, operations, limit, range, .. } = arguments;
+    let Arguments { app, callers, route, operations, limit, range, .. } = arguments;
     let (parameter, direction) = if *callers { ("callee", "to") } else { ("app_id", "of") };
     let mut parameters = range.parameters(None);
-    parameters.extend([(parameter, app.clone()), ("limit", Some(limit.to_string()))]);
+    parameters.extend([(parameter, app.clone()), ("route", route.clone()), ("limit", Some(limit.to_string()))]);
     parameters.push(("operations", operations.map(|count| count.to_string())));
     let response: Box<RawValue> = QueryClient::new(&arguments.query_flags)?.get("calls", parameters).await?;
     let mut list: List = serde_json::from_str(response.get()).map_err(unreadable)?;
@@ -78,8 +86,19 @@ async fn execute(arguments: &Arguments) -> Outcome {
         tell("note: new calls are not stored; to store them, run `hourmark settings --calls on`");
     }
     let clock = range.clock();
-    let subject =
-        app.as_ref().map_or(String::new(), |app| format!("{direction} app {app:?} ")) + &clock.range(&list.times);
+    let subject = [
+        route.as_ref().map_or(String::new(), |route| format!("of route {route:?} ")),
+        app.as_ref().map_or(String::new(), |app| format!("{direction} app {app:?} ")),
+        clock.range(&list.times),
+    ]
+    .concat();
+    if let Some(share) = list.unattributed_share.filter(|share| *share >= NOTICEABLE_SHARE) {
+        tell(format_args!(
+            "note: {:.0}% of the app's calls arrived without their request. The numbers per request include an estimate of the \
+             route's part, but a slow route may make further calls. Omit --route to see all calls.",
+            100.0 * share
+        ));
+    }
     let rows = CallsRow::all(&list.calls);
     let Some(first) = rows.first() else {
         let message = format!("no calls {subject}: calls come from OTLP client spans, and from POST /v1/calls");

@@ -100,9 +100,7 @@ impl Reading<'_> {
             if !log.stores_labels() {
                 sink.drop_labels();
             }
-            if !log.stores_operations() {
-                sink.drop_operations();
-            }
+            sink.restrict_calls(log.call_detail());
             if Naming::of(self.limits) == Naming::ByEnvironment {
                 sink.split_environments();
             }

@@ -1,6 +1,6 @@
 //! Which hours and series of which apps are erased, and how much that was.
 
-use super::{AppId, Expiry, Hour, Label, LabelName, LabelValue, Route, owner_of};
+use super::{AppId, CallSite, Expiry, Hour, Label, LabelName, LabelValue, Route, owner_of};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::{AddAssign, Range};
@@ -71,8 +71,11 @@ impl ErasedSeries {
         matches!(self, ErasedSeries::Route(own) if own.as_str().as_bytes() == route)
     }
 
-    /// Returns whether it has this value of a label. It never has `(other)`.
+    /// Returns whether it has this value of a label, or a part of the call site that the value stands for. It never has `(other)`.
     pub fn has_label(&self, name: &[u8], value: &[u8]) -> bool {
+        if CallSite::of_label(name, value).is_some_and(|site| site.after_erasing(self) != site) {
+            return true;
+        }
         let has_value = match self {
             ErasedSeries::Value(label) => label.value.as_str().as_bytes() == value,
             _ => true,

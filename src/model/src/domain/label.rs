@@ -71,7 +71,7 @@ impl LabelName {
     pub const REGION: &'static str = "region";
     /// Production or staging, for example.
     pub const ENVIRONMENT: &'static str = "environment";
-    /// What a call asks of its target, such as `SELECT orders`. It is the only label of calls. Not part of the stable interface.
+    /// What a call asks of its target, such as `SELECT orders`. Not part of the stable interface.
     #[doc(hidden)]
     pub const OPERATION: &'static str = "operation";
     /// The names that every app can have, however many others it has.

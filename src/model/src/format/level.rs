@@ -54,7 +54,7 @@ pub const LEVEL_0_3: u16 = 19;
 pub const LEVEL_0_4: u16 = 20;
 
 /// Everything that release 0.5.0 has added: the [capacity for producers](super::ProducerCapacity), the request for whole replicas,
-/// the route for a node's warnings, severity by harm, the environments of objectives, and version 9 of incident records.
+/// the route for a node's warnings, severity by harm, the environments of objectives, the sites of calls, and version 9 of incident records.
 pub const LEVEL_0_5: u16 = 21;
 
 /// The highest level that this build understands.

@@ -2,8 +2,8 @@
 
 use super::chunk::WindowSet;
 use crate::domain::{
-    APP_ID_BYTES_MAX, AppId, COMPANION_SUFFIX, ErasedSeries, Hour, Label, LabelName, LabelValue, MINUTES,
-    ROUTE_BYTES_MAX, Route,
+    APP_ID_BYTES_MAX, AppId, COMPANION_SUFFIX, CallSite, ErasedSeries, Hour, Label, LabelName, LabelValue, MINUTES,
+    ROUTE_BYTES_MAX, Route, is_companion,
 };
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
@@ -163,7 +163,8 @@ impl<'a> SeriesKey<'a> {
     /// Returns what the keys of an app's erased series begin with. Other keys may begin with it too.
     pub fn erased_prefix(app: &AppId, erased: &ErasedSeries) -> Vec<u8> {
         let route = if let ErasedSeries::Route(route) = erased { Some(route) } else { None };
-        let mut prefix = SeriesKey::encode(app, route);
+        // In a companion, any call site may name the route.
+        let mut prefix = SeriesKey::encode(app, route.filter(|_| !is_companion(app.as_str())));
         if let Some(name) = erased.label_name().filter(|name| *name != LabelName::per_route(app.as_str())) {
             prefix.extend_from_slice(name.as_bytes());
             prefix.push(EQUALS);
@@ -225,7 +226,11 @@ impl<'a> SeriesKey<'a> {
             }
             _ => return None,
         };
-        Some([&self.0[..start], Route::OTHER.as_bytes(), &self.0[start + text.len()..]].concat())
+        // The other parts of a call site stay, or its calls would be taken for unattributed ones.
+        let site = label.and_then(|(name, value)| CallSite::of_label(name, value));
+        let rest = site.and_then(|site| Some(site.after_erasing(erased)).filter(|rest| *rest != site)?.value());
+        let replacement = rest.as_deref().unwrap_or(Route::OTHER);
+        Some([&self.0[..start], replacement.as_bytes(), &self.0[start + text.len()..]].concat())
     }
 
     /// Returns whether it has a route.

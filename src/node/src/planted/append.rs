@@ -8,7 +8,9 @@ use cluster::environment::Tasks;
 use cluster::planted::has;
 use hourmark_auth::KnownApps;
 use hourmark_ingest::{AppendError, BodyHomes, EventLog, Lane};
-use hourmark_model::domain::{AnnotationPolicy, Coverage, DedupResult, DedupResults, Expiry, RouteTemplates};
+use hourmark_model::domain::{
+    AnnotationPolicy, CallDetail, Coverage, DedupResult, DedupResults, Expiry, RouteTemplates,
+};
 use hourmark_model::format::Entry;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -88,8 +90,8 @@ impl EventLog for Faulty {
         self.append.stores_labels()
     }
 
-    fn stores_operations(&self) -> bool {
-        self.append.stores_operations()
+    fn call_detail(&self) -> CallDetail {
+        self.append.call_detail()
     }
 
     fn annotation_policy(&self) -> AnnotationPolicy {

@@ -4,6 +4,7 @@ mod callees;
 mod operations;
 mod resolver;
 mod response;
+mod route;
 
 pub use response::{Calls, CallsResponse, CallsRow, Dependency, Operation, Operations, PerRequest};
 
@@ -18,7 +19,7 @@ use crate::scan::{SCAN_TIME_MAX, Scan};
 use futures::TryStreamExt as _;
 use hourmark_auth::Scope;
 use hourmark_detect::{Edge, places};
-use hourmark_model::domain::{AppId, Resolution};
+use hourmark_model::domain::{AppId, Resolution, Route};
 use hourmark_scan::{AppFilter, RouteFilter, SeriesRollups, Spans};
 use hourmark_table::Times;
 use resolver::Resolver;
@@ -35,6 +36,8 @@ pub struct CallSelection {
     pub callers: Vec<AppFilter>,
     /// Only the targets that lead to this app.
     pub callee: Option<AppId>,
+    /// Only the calls of this route. It must be `None` unless `callers` is one app.
+    pub route: Option<Route>,
     /// The apps that the result may name.
     pub scope: Scope,
     /// The time range.
@@ -51,7 +54,7 @@ pub struct CallSelection {
 struct Listing {
     selection: CallSelection,
     resolver: Resolver,
-    /// At most one more than the limit. Their numbers per request are still missing.
+    /// At most one more than the limit, unless a route is selected. Their numbers per request are still missing.
     calls: Vec<(Edge, Calls, CallTotals)>,
 }
 
@@ -83,23 +86,32 @@ impl Query {
         let (listing, as_of) = self.list_calls(selection, &periods, consistency).await?;
         let mut calls = Vec::new();
         let mut requests = None;
-        if let Some(Listing { mut resolver, calls: entries, .. }) = listing {
-            let callers = entries.iter().map(|(edge, ..)| edge.caller.to_string()).collect();
-            self.look_up(&mut resolver, callers, consistency).await?;
-            for (edge, mut entry, totals) in entries {
-                requests = resolver.requests.get(&edge.caller).copied();
-                entry.dependency.per_request = PerRequest::of_totals(totals, requests);
-                calls.push((edge, entry));
+        let mut unattributed_share = None;
+        match (listing, &selection.route) {
+            (None, _) => {}
+            (Some(listing), Some(route)) => {
+                let found = Box::pin(self.of_route(route, listing.calls, selection, &periods, consistency)).await?;
+                calls = found.entries;
+                unattributed_share = found.unattributed_share;
+            }
+            (Some(Listing { mut resolver, calls: entries, .. }), None) => {
+                let callers = entries.iter().map(|(edge, ..)| edge.caller.to_string()).collect();
+                self.look_up(&mut resolver, callers, consistency).await?;
+                for (edge, mut entry, totals) in entries {
+                    requests = resolver.requests.get(&edge.caller).copied();
+                    entry.dependency.per_request = PerRequest::of_totals(totals, requests);
+                    calls.push((edge, entry));
+                }
             }
         }
         let truncated = calls.len() > selection.limit;
         calls.truncate(selection.limit);
         let mut calls = self.compute(move || with_places(calls)).await;
-        if selection.operations_max > 0 && self.conditions().has_operations() {
+        if selection.operations_max > 0 && selection.route.is_none() && self.conditions().has_operations() {
             self.add_operations(&mut calls, selection, periods, requests, consistency).await?;
         }
         let (times, cut) = (Times::from(&period), selection.range.cut(window));
-        Ok((CallsResponse { times, calls, truncated, enabled, cut, as_of: None }, as_of))
+        Ok((CallsResponse { times, calls, truncated, enabled, unattributed_share, cut, as_of: None }, as_of))
     }
 
     /// Reads the targets of the callers. Returns no listing if there are none, so that a cluster without calls reads no links.
@@ -160,7 +172,10 @@ impl Listing {
                     .cmp(&(&other.dependency.caller, &other.dependency.target))
             })
         });
-        self.calls.truncate(self.selection.limit + 1);
+        // A route may spend most of its time in any target of its app.
+        if self.selection.route.is_none() {
+            self.calls.truncate(self.selection.limit + 1);
+        }
         self
     }
 

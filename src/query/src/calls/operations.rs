@@ -28,7 +28,7 @@ impl Query {
         for entry in entries {
             let target = Route::new(&entry.dependency.target).expect("it was a route");
             let of_target = Scan { routes: RouteFilter::One(target), ..scan.clone() };
-            let mut found = self.operations(of_target, consistency).await?;
+            let mut found = self.groups(of_target, consistency).await?;
             let more_operations = found.len() > selection.operations_max;
             found.truncate(selection.operations_max);
             listed += found.len();
@@ -41,7 +41,7 @@ impl Query {
     }
 
     /// Returns the groups of a scan, those with the most total time first.
-    async fn operations(&self, scan: Scan, consistency: &Consistency) -> Result<Vec<(Route, Rollup)>, Error> {
+    pub(super) async fn groups(&self, scan: Scan, consistency: &Consistency) -> Result<Vec<(Route, Rollup)>, Error> {
         let mut found = Vec::new();
         let mut pages = self.pages(scan, consistency).await?;
         while let Some((page, _)) = pages.try_next().await? {

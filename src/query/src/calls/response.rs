@@ -21,6 +21,10 @@ pub struct CallsResponse {
     pub truncated: bool,
     /// Whether the cluster stores new calls.
     pub enabled: bool,
+    /// The part of the app's calls whose route is unknown, from 0 to 1. Present only with `route`, and if the app has calls.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub unattributed_share: Option<f64>,
     /// Present if the time range was rounded to whole windows.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -73,10 +77,15 @@ pub struct Operation {
 /// What some calls add to an average request of their caller.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub struct PerRequest {
-    /// The count divided by the number of the caller's requests. Null if it has none.
+    /// The count divided by the number of the caller's requests. Null if it has none. With `route`, only the requests of that route count,
+    /// and the calls include an estimate of its unattributed ones.
     pub calls_per_request: Option<f64>,
     /// The same for the total time. Parallel calls add up.
     pub ms_per_request: Option<f64>,
+    /// The part of the app's calls with this target or operation whose route is unknown, from 0 to 1. Present only with `route`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub unattributed_share: Option<f64>,
 }
 
 /// A caller and one of its targets.
@@ -163,6 +172,7 @@ impl PerRequest {
         PerRequest {
             calls_per_request: requests.map(|requests| count as f64 / requests as f64),
             ms_per_request: requests.map(|requests| ms_from_ns(sum_ns) / requests as f64),
+            unattributed_share: None,
         }
     }
 }
@@ -211,6 +221,8 @@ impl Row for CallsRow<'_> {
             Cell::nullable("ms_per_request", self.per_request.ms_per_request, |ms| Value::Ms(Milliseconds::Near(ms))),
         ]);
         cells.extend(self.has_operations.then(|| Cell::nullable("operation", self.operation, Value::text)));
+        let unattributed_share = self.per_request.unattributed_share;
+        cells.extend(unattributed_share.map(|share| Cell::new("unattributed_share", Value::Ratio(share))));
         cells
     }
 }

@@ -1,4 +1,4 @@
-//! Calls as JSON: native events with a `target`, in an array or one on each line.
+//! Calls as JSON: native events with a `target`, and with the route that has made the call, in an array or one on each line.
 
 use super::peer::Peer;
 use crate::json::scalar;
@@ -44,9 +44,10 @@ fn read_call(number: u64, text: &str, sink: &mut Sink<'_>) -> Result<(), String>
     peer.write_operation(&mut operation_name);
     let labels = sink.label_set(&record.optional.labels);
     let mut call = record.event(number);
+    let route = sink.route_number(&call.details);
     call.details.route = &target_name;
     call.details.method = &operation_name;
-    if let Err(reason) = sink.push_call(&call, labels, None) {
+    if let Err(reason) = sink.push_call(&call, labels, None, route) {
         sink.reject(number, reason, call.app_id);
     }
     Ok(())

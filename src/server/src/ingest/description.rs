@@ -21,6 +21,12 @@ pub struct Call {
     /// What it has asked for, such as `GET` or `Cart/Add`. Of an SQL statement, only the verb and the first table are kept.
     #[schema(nullable = false, example = "SELECT orders")]
     operation: Option<String>,
+    /// The route of the request that has made the call. It is named like the `route` of an event.
+    #[schema(nullable = false, example = "/orders")]
+    route: Option<String>,
+    /// The method of that request.
+    #[schema(nullable = false, example = "GET")]
+    method: Option<String>,
     #[schema(schema_with = timestamp)]
     timestamp: String,
     /// How long the caller has waited, in milliseconds.

@@ -10,7 +10,7 @@ use crate::http::Problem;
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use hourmark_auth::Scope;
-use hourmark_model::domain::AppId;
+use hourmark_model::domain::{AppId, Route};
 use hourmark_query::calls::{CallSelection, CallsResponse};
 use hourmark_query::request::measures::{MeasureParameters, Measures};
 use hourmark_query::request::time_range::{RangeParameters, TimeRange};
@@ -56,6 +56,9 @@ pub struct CallsParameters {
     /// row after that of its target.
     #[param(value_type = Option<u32>, minimum = 0, maximum = 1000)]
     pub operations: Option<String>,
+    /// List only the calls that this route of `app_id` makes.
+    #[param(example = "GET /orders")]
+    pub route: Option<String>,
 }
 
 /// Lists the outgoing calls of apps by their target.
@@ -85,6 +88,7 @@ pub async fn calls(Limited(query): Limited, caller: Caller, uri: Uri, headers: H
             .map_err(|error| Problem::bad_parameter("callee", error))?;
         let selection = CallSelection {
             operations_max: operations_max(given.operations.as_deref(), given.app_id.is_some(), exchange.encoding)?,
+            route: given.route.as_deref().map(|name| route(name, given.app_id.is_some())).transpose()?,
             callers: apps(&caller, given.app_id, given.prefix, None)?,
             callee: given.callee.map(|name| app(&caller, None, Some(name))).transpose()?,
             scope: caller.0.scope().cloned().unwrap_or_else(Scope::all),
@@ -99,6 +103,13 @@ pub async fn calls(Limited(query): Limited, caller: Caller, uri: Uri, headers: H
         exchange.respond(body, matches!(consistency, Consistency::Local(_)).then_some(&as_of))
     };
     exchange.finish(response.await)
+}
+
+fn route(name: &str, has_app: bool) -> Result<Route, Problem> {
+    if !has_app {
+        return Err(Problem::bad_parameter("route", "requires `app_id`"));
+    }
+    Ok(request::parse_route(name)?)
 }
 
 fn operations_max(text: Option<&str>, has_app: bool, encoding: Encoding) -> Result<usize, Problem> {

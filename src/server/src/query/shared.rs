@@ -251,7 +251,7 @@ mod tests {
                 "/v1/series",
                 "step q below apdex slo consistency after If-None-Match histogram route outcome label target operation date hour",
             ),
-            ("/v1/calls", "q limit from to last tz consistency after If-None-Match operations date hour"),
+            ("/v1/calls", "q limit from to last tz consistency after If-None-Match operations route date hour"),
             (
                 "/v1/top",
                 "q below apdex slo compare curve consistency after If-None-Match app_id group_by curve_step histogram \

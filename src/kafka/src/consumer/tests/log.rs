@@ -7,7 +7,7 @@ use cluster_base::PartitionId;
 use cluster_base::environment::lock;
 use hourmark_auth::KnownApps;
 use hourmark_ingest::{AppendError, BodyHomes, EventLog, Lane};
-use hourmark_model::domain::{AnnotationPolicy, DedupResult, DedupResults, Expiry, RouteTemplates, SLOTS};
+use hourmark_model::domain::{AnnotationPolicy, CallDetail, DedupResult, DedupResults, Expiry, RouteTemplates, SLOTS};
 use hourmark_model::format::{Batch, EventsEntry, Origin, Part, SourceId, SourceRange, TopicOffsets};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -97,8 +97,8 @@ impl EventLog for Log {
         lock(&self.0).stores_labels
     }
 
-    fn stores_operations(&self) -> bool {
-        false
+    fn call_detail(&self) -> CallDetail {
+        CallDetail::Target
     }
 
     fn annotation_policy(&self) -> AnnotationPolicy {

@@ -8,7 +8,7 @@ use super::labels;
 use super::names::Names;
 use super::routes::Routes;
 use super::{Batch, SCALE_AT, SCALES, VERSION, VERSION_WITH_ANNOTATIONS, VERSION_WITH_DETAILS};
-use crate::domain::{self, Annotation, Details, EventTime, ResponseTime, RouteKind, RouteTemplates};
+use crate::domain::{self, Annotation, Details, EventTime, ResponseTime, RouteKind};
 use crate::format::codec::{self, VARINT_BYTES_MAX, put_bytes, put_varint, zigzag};
 use bytes::Bytes;
 
@@ -116,10 +116,10 @@ impl BatchBuilder {
         self.describe_last_as(RouteKind::Raw, details);
     }
 
-    /// Returns the templates that name the routes. Change them only while the builder is empty. Not part of the stable interface.
+    /// Returns what names and numbers the routes. The numbers are valid until the builder is emptied. Not part of the stable interface.
     #[doc(hidden)]
-    pub fn templates(&mut self) -> &mut RouteTemplates {
-        &mut self.routes.templates
+    pub fn routes(&mut self) -> &mut Routes {
+        &mut self.routes
     }
 
     /// Like [`BatchBuilder::describe_last`] for any kind of route. Not part of the stable interface.

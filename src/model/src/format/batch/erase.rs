@@ -4,6 +4,7 @@ use super::Batch;
 use super::label_sets::{LabelSet, LabelTable};
 use crate::domain::{ErasedSeries, EventTime, LabelValue, Route, RouteKind, RouteTemplates, Selection};
 use bytes::Bytes;
+use std::collections::BTreeMap;
 
 impl Batch<'_> {
     /// Encodes the batch without the selected events, or with `(other)` in place of their erased `series`. Returns `None` if that changes
@@ -44,17 +45,18 @@ impl Batch<'_> {
         let sets = self.label_table.add_renamed(series);
         let mut renamed_events = 0;
         for &event in events {
-            if let Some(detail) = self.details.get_mut(event)
-                && detail
-                    .route
-                    .checked_sub(1)
-                    .is_some_and(|route| series.has_route(self.routes[route as usize].as_bytes()))
-            {
-                detail.route = self.routes.len() as u32;
-            } else if let Some(renamed) = self.labels.get(event).and_then(|set| sets[set.0 as usize]) {
-                self.labels[event] = renamed;
-            } else {
+            let route = self.details.get(event).and_then(|detail| detail.route.checked_sub(1));
+            let has_route = route.is_some_and(|route| series.has_route(self.routes[route as usize].as_bytes()));
+            let labels = self.labels.get(event).and_then(|set| sets[set.0 as usize]);
+            if !has_route && labels.is_none() {
                 continue;
+            }
+            // The target of a call is both its route and a part of its site.
+            if has_route {
+                self.details[event].route = self.routes.len() as u32;
+            }
+            if let Some(renamed) = labels {
+                self.labels[event] = renamed;
             }
             renamed_events += 1;
             // The message may repeat what is erased.
@@ -70,17 +72,22 @@ impl LabelTable<'_> {
     /// Adds a copy with `(other)` of each set that has an erased value. Returns the copies by the number of their original.
     fn add_renamed(&mut self, series: &ErasedSeries) -> Vec<Option<LabelSet>> {
         let numbers = 0..=self.ends.len() as u32;
-        let mut other = None;
+        let is_erased = |(name, value): (&str, &str)| series.has_label(name.as_bytes(), value.as_bytes());
+        let mut others = BTreeMap::new();
         let add_copy = |set| {
-            let (place, (name, _)) = self
-                .of(set)
-                .enumerate()
-                .find(|(_, (name, value))| series.has_label(name.as_bytes(), value.as_bytes()))?;
+            if !self.of(set).any(is_erased) {
+                return None;
+            }
             let mut members = self.members(set).to_vec();
-            members[place] = *other.get_or_insert_with(|| {
-                self.labels.push((name, LabelValue::OTHER));
-                self.labels.len() as u32 - 1
-            });
+            for member in &mut members {
+                let (name, value) = self.labels[*member as usize];
+                if is_erased((name, value)) {
+                    *member = *others.entry(name).or_insert_with(|| {
+                        self.labels.push((name, LabelValue::OTHER));
+                        self.labels.len() as u32 - 1
+                    });
+                }
+            }
             self.members.extend(members);
             self.ends.push(self.members.len());
             Some(LabelSet(self.ends.len() as u32))

@@ -74,8 +74,8 @@ impl LabelSets {
     /// Returns the set that a format writes as `text`, such as a JSON object. `parse` is called only if the text is new.
     #[inline]
     pub fn number_of_text(&mut self, text: &[u8], parse: impl FnOnce(&mut LabelSets) -> LabelSet) -> LabelSet {
-        if let Some(known) = self.texts.find(text) {
-            return self.text_sets[known as usize];
+        if let Some(known) = self.known_text(text) {
+            return known;
         }
         let set = parse(self);
         if self.texts.total_bytes() < TEXTS_BYTES_MAX {
@@ -83,6 +83,12 @@ impl LabelSets {
             self.text_sets.push(set);
         }
         set
+    }
+
+    /// Returns the set that [`LabelSets::number_of_text`] remembers for `text`.
+    #[inline]
+    pub fn known_text(&self, text: &[u8]) -> Option<LabelSet> {
+        self.texts.find(text).map(|known| self.text_sets[known as usize])
     }
 
     /// Returns the value of the label `environment` in a set.

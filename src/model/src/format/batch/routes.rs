@@ -62,6 +62,12 @@ impl Routes {
         number_in(&mut self.names, name)
     }
 
+    /// Returns the name of the route with this number, which is empty for 0.
+    pub fn name(&self, number: u32) -> &str {
+        let name = number.checked_sub(1).map_or(&[][..], |index| self.names.name(index));
+        str::from_utf8(name).expect("only texts are taken in")
+    }
+
     /// Returns the names, in the order of their numbers.
     pub fn names(&self) -> Vec<&[u8]> {
         self.names.iter().collect()

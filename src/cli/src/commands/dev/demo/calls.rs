@@ -7,18 +7,39 @@ use serde_json::{Value, json};
 /// The system and the name of the worker's queue.
 const QUEUE: [&str; 2] = ["rabbitmq", "receipts"];
 
+/// An app and one of its routes.
+type Caller = (&'static str, &'static str);
+
+const HOME: Caller = ("storefront", "GET /");
+const PRODUCT: Caller = ("storefront", "GET /products/{id}");
+const ORDER: Caller = ("checkout", "POST /orders");
+
 /// Each service but the storefront, with its callers, the target on which it spends up to half of its time, and its operations there.
-const DEPENDENCIES: [(&str, &[&str], &str, &[&str]); 9] = [
-    ("search", &["storefront"], "elasticsearch", &["search products"]),
-    ("catalog", &["storefront", "search"], "postgresql products", &["SELECT items", "SELECT reviews"]),
-    ("cart", &["storefront", "checkout"], "redis", &["GET", "GET", "HSET"]),
-    ("checkout", &["storefront"], "postgresql orders", &["SELECT orders", "INSERT orders", "INSERT order_lines"]),
-    ("payments", &["checkout"], "bank.example", &[""]),
-    ("accounts", &["storefront"], "postgresql accounts", &["SELECT users", "SELECT users", "UPDATE sessions"]),
-    ("inventory", &["catalog", "checkout"], "postgresql products", &["SELECT stock", "SELECT stock", "UPDATE stock"]),
-    ("shipping", &["checkout"], "parcels.example", &[""]),
-    (WORKER, &["checkout"], "postgresql orders", &["SELECT orders"]),
+const DEPENDENCIES: [(&str, &[Caller], &str, &[&str]); 9] = [
+    ("search", &[HOME], "elasticsearch", &["search products"]),
+    ("catalog", &[PRODUCT, ("search", "GET /search")], "postgresql products", &["SELECT items", "SELECT prices"]),
+    ("cart", &[PRODUCT, ORDER], "redis", &["GET", "GET", "HSET"]),
+    (
+        "checkout",
+        &[("storefront", "POST /buy")],
+        "postgresql orders",
+        &["SELECT orders", "INSERT orders", "INSERT order_lines"],
+    ),
+    ("payments", &[ORDER], "bank.example", &[""]),
+    ("accounts", &[PRODUCT], "postgresql accounts", &["SELECT users", "SELECT users", "UPDATE sessions"]),
+    (
+        "inventory",
+        &[("catalog", "GET /items/{id}"), ORDER],
+        "postgresql products",
+        &["SELECT stock", "SELECT stock", "UPDATE stock"],
+    ),
+    ("shipping", &[ORDER], "parcels.example", &[""]),
+    (WORKER, &[ORDER], "postgresql orders", &["SELECT orders"]),
 ];
+
+/// This route loads the author of each review with a query of its own.
+const LOOPING_ROUTE: &str = "/items/{id}/reviews";
+const LOOP_QUERIES: u16 = 35;
 
 /// A slow service is slow by itself, and not because of its target.
 const TARGET_MS_MAX: f64 = 60.0;
@@ -31,8 +52,9 @@ pub fn lines(request: &Event<'_>) -> Option<String> {
     let (service, callers, target, operations) =
         DEPENDENCIES.iter().find(|(service, ..)| *service == request.app_id)?;
     let (time, ms) = (request.time.0, ms_from_ns(request.response_time.0.into()));
-    let (caller, status) = (callers[time as usize % callers.len()], request.details.outcome.status());
-    let incoming = match *service {
+    let (caller, route) = callers[time as usize % callers.len()];
+    let status = request.details.outcome.status();
+    let mut incoming = match *service {
         WORKER => {
             json!({"app_id": caller, "target": QUEUE.join(" "), "timestamp": time, "response_time_ms": SEND_MS, "error": false})
         }
@@ -40,15 +62,26 @@ pub fn lines(request: &Event<'_>) -> Option<String> {
             json!({"app_id": caller, "target": service, "timestamp": time, "response_time_ms": ms + NETWORK_MS, "status": status})
         }
     };
+    incoming["route"] = json!(route);
     // The limit varies, or all quantiles of a target would be equal.
     let limit_ms = TARGET_MS_MAX * f64::midpoint(1.0, ms.fract());
     let outgoing = json!({
         "app_id": service, "target": target, "timestamp": time, "response_time_ms": (ms / 2.0).min(limit_ms), "error": false,
-        "operation": operations[time as usize % operations.len()],
+        "operation": operations[time as usize % operations.len()], "method": request.details.method, "route": request.details.route,
     });
+    let outgoing =
+        if request.details.route == LOOPING_ROUTE { repeated_query(outgoing) } else { format!("{outgoing}\n") };
     // Browsers request searches directly, so the storefront does not become slower with them.
     let is_direct = request.details.route == "/search";
-    Some(if is_direct { format!("{outgoing}\n") } else { format!("{incoming}\n{outgoing}\n") })
+    Some(if is_direct { outgoing } else { format!("{incoming}\n{outgoing}") })
+}
+
+/// Returns the lines of many small queries, which together take as long as `call`.
+fn repeated_query(mut call: Value) -> String {
+    let ms = call["response_time_ms"].as_f64().expect("a call has a duration");
+    call["response_time_ms"] = json!(ms / f64::from(LOOP_QUERIES));
+    call["operation"] = json!("SELECT authors");
+    format!("{call}\n").repeat(LOOP_QUERIES.into())
 }
 
 /// Returns an OTLP export with one more message and its task. Only spans can show that the queue leads to the worker.

@@ -33,8 +33,8 @@ const UNSAMPLED_HISTORY: u64 = 6 * HOUR;
 /// Calls have a shorter history, because they would triple the time to load it.
 const CALL_HISTORY: u64 = 3 * HOUR;
 
-/// The calls of this many seconds take about 2 MB.
-const CALLS_STEP: u64 = 15 * MINUTE;
+/// The calls of this many seconds take 1 to 2 MB.
+const CALLS_STEP: u64 = 5 * MINUTE;
 
 /// One message of the queue is sent as spans in each of these periods, which are those of the links between calls and requests.
 const TRACED_STEP: u64 = 5 * MINUTE;

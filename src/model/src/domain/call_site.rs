@@ -1,0 +1,121 @@
+//! Which route has made a call. See decision 35.
+//!
+//! Labels are not combined with each other, so the route, the target and the operation together are the value of one label.
+
+use super::{ErasedSeries, LabelName, LabelValue};
+use std::fmt;
+
+/// The name of the label. Only companions have it.
+pub const CALL_SITE_LABEL: &str = "call\u{241f}site";
+
+/// The most sites that an app has in an hour and the hour before it: five for each route of an app that is at the limit of routes.
+pub const CALL_SITES_MAX: usize = 5000;
+
+/// The symbol for a unit separator. A value cannot have the control character itself.
+const SEPARATOR: char = '\u{241f}';
+
+/// What a cluster can store of a call. Each variant includes the earlier ones.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum CallDetail {
+    /// Its target.
+    Target,
+    /// Its operation.
+    Operation,
+    /// Its [`CallSite`].
+    Site,
+}
+
+/// The calls of one route with one target and operation. It is displayed as the value of its label.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CallSite<'a> {
+    /// Empty for calls that are known to belong to no route, such as those of an excluded request.
+    pub route: &'a str,
+    /// The target.
+    pub target: &'a str,
+    /// Empty for calls without an operation.
+    pub operation: &'a str,
+}
+
+impl<'a> CallSite<'a> {
+    /// Reads the value of the label. Returns `None` for `(other)`.
+    pub fn parse(value: &'a str) -> Option<CallSite<'a>> {
+        let (route, rest) = value.split_once(SEPARATOR)?;
+        let (target, operation) = rest.split_once(SEPARATOR)?;
+        Some(CallSite { route, target, operation })
+    }
+
+    /// Returns the site that a stored label stands for, if any.
+    pub fn of_label(name: &[u8], value: &'a [u8]) -> Option<CallSite<'a>> {
+        if name == CALL_SITE_LABEL.as_bytes() { CallSite::parse(str::from_utf8(value).ok()?) } else { None }
+    }
+
+    /// Returns the value of its label. Returns `None` if that is too long, or if an erasure could not find its parts again.
+    pub fn value(self) -> Option<String> {
+        Some(self.to_string()).filter(|value| LabelValue::is_valid(value) && CallSite::parse(value) == Some(self))
+    }
+
+    /// Returns the site with `(other)` in place of its erased parts.
+    pub fn after_erasing(self, erased: &ErasedSeries) -> CallSite<'a> {
+        // Targets are stored as routes, so erasing a route also erases a target of that name.
+        let as_route = |name: &'a str| if erased.has_route(name.as_bytes()) { LabelValue::OTHER } else { name };
+        let has_operation =
+            !self.operation.is_empty() && erased.has_label(LabelName::OPERATION.as_bytes(), self.operation.as_bytes());
+        CallSite {
+            route: as_route(self.route),
+            target: as_route(self.target),
+            operation: if has_operation { LabelValue::OTHER } else { self.operation },
+        }
+    }
+}
+
+impl fmt::Display for CallSite<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}{SEPARATOR}{}{SEPARATOR}{}", self.route, self.target, self.operation)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::domain::{AppId, COMPANION_SUFFIX, Label, Route};
+    use crate::segment::SeriesKey;
+
+    const SITE: CallSite<'_> = CallSite { route: "GET /orders", target: "mysql", operation: "SELECT items" };
+
+    fn key(site: &str) -> Vec<u8> {
+        format!("shop{COMPANION_SUFFIX}\0{CALL_SITE_LABEL}\u{1}{site}\0").into_bytes()
+    }
+
+    #[test]
+    fn a_site_has_a_value_only_if_its_parts_can_be_found_again() {
+        assert_eq!(SITE.value().unwrap(), "GET /orders\u{241f}mysql\u{241f}SELECT items");
+        assert_eq!(CallSite { route: "GET /a\u{241f}b", ..SITE }.value(), None);
+        assert_eq!(CallSite { route: &"a".repeat(250), ..SITE }.value(), None);
+    }
+
+    #[test]
+    fn an_erasure_removes_its_part_of_a_site_and_keeps_the_others() {
+        let route = |name| ErasedSeries::Route(Route::new(name).unwrap());
+        let stored = key(&SITE.to_string());
+        let companion = AppId::new("shop").unwrap().companion();
+        for (erased, rest) in [
+            (route("GET /orders"), Some(CallSite { route: "(other)", ..SITE })),
+            (route("mysql"), Some(CallSite { target: "(other)", ..SITE })),
+            (ErasedSeries::AllValues(LabelName::operation()), Some(CallSite { operation: "(other)", ..SITE })),
+            (ErasedSeries::Value(Label::new("operation", "SELECT users").unwrap()), None),
+            (route("GET /order"), None),
+        ] {
+            let after = SeriesKey(&stored).after_erasing(&erased);
+            assert_eq!(after, rest.map(|rest| key(&rest.to_string())), "{erased:?}");
+            assert!(stored.starts_with(&SeriesKey::erased_prefix(&companion, &erased)), "{erased:?}");
+            assert!(after.is_none_or(|after| SeriesKey(&after).after_erasing(&erased).is_none()), "{erased:?}");
+        }
+    }
+
+    #[test]
+    fn a_site_that_an_erasure_would_make_too_long_is_erased_as_a_whole() {
+        let stored = key(&CallSite { route: "/a", target: "b", operation: &"c".repeat(247) }.value().unwrap());
+        let erased = ErasedSeries::Route(Route::new("/a").unwrap());
+        assert_eq!(SeriesKey(&stored).after_erasing(&erased), Some(key("(other)")));
+    }
+}
