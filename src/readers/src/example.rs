@@ -17,9 +17,13 @@ const ATTEMPTS_MAX: usize = 2000;
 
 /// Detects the layout of a sample or an example. The error says why its lines cannot be read one by one.
 pub fn detect(options: &Options, text: &[u8]) -> Result<Plan, String> {
-    let plan = options
-        .recognise(text, true)
-        .or_else(|error| expecting_fields(options).recognise(text, true).map_err(|_| error.message))?;
+    let mut plan = recognise(options, text)?;
+    if !plan.is_by_lines() {
+        // Any bracket in a shipper's record, such as that of nginx's time, makes the record a possible envelope.
+        let mut by_lines = options.clone();
+        by_lines.context.has_no_envelopes = true;
+        plan = recognise(&by_lines, text).ok().filter(|found| found.is_by_lines() && found.has_event).unwrap_or(plan);
+    }
     let why = if plan.layout.is_table() {
         "its rows depend on a header"
     } else if plan.layout.joins().has_halves {
@@ -58,6 +62,12 @@ pub fn reduce(options: &Options, sample: &[u8], layout: &Layout) -> Result<Strin
     let is_usable = example.len() <= BYTES_MAX && is_equivalent(&example);
     let example = String::from_utf8(example).ok().filter(|_| is_usable);
     example.ok_or_else(|| "the lines are too long or too varied for a stored layout".to_owned())
+}
+
+fn recognise(options: &Options, text: &[u8]) -> Result<Plan, String> {
+    options
+        .recognise(text, true)
+        .or_else(|error| expecting_fields(options).recognise(text, true).map_err(|_| error.message))
 }
 
 /// Allows the named optional fields to appear only in later records, as they do after a change of the schema.

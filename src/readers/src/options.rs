@@ -61,6 +61,8 @@ pub(crate) struct Context {
     pub later_fields: Vec<String>,
     /// Whether the sender has declared that every line is JSON and meant to count.
     pub is_strict: bool,
+    /// Whether each line is a record of its own, so that no array within it is opened.
+    pub has_no_envelopes: bool,
 }
 
 impl Options {

@@ -12,6 +12,7 @@ use hourmark_model::format::source_fields::{REGISTRY, REGISTRY_CA, REGISTRY_PASS
 use hourmark_notify::address;
 use hourmark_notify::http::{Client, Request};
 use serde::Deserialize;
+use serde_json::Value;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -20,6 +21,9 @@ const RESPONSE_BYTES_MAX: usize = 4 << 20;
 
 /// It leaves `source add` the time to report it.
 const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The decoder holds a decimal in 96 bits.
+const DECIMAL_DIGITS_MAX: u64 = 28;
 
 /// Reaches registries over the network of this environment.
 pub struct HttpRegistry(pub Environment);
@@ -84,11 +88,26 @@ fn parse(body: &[u8]) -> Result<Schema, String> {
     match schema_type.as_deref() {
         Some("JSON") => Ok(Schema::Json),
         Some("PROTOBUF") => Ok(Schema::Protobuf),
-        _ => Ok(Schema::Avro(
-            schema
-                .parse()
-                .map_err(|_| "the schema is not valid Avro, or refers to others that the registry does not resolve")?,
-        )),
+        _ => {
+            let invalid = "the schema is not valid Avro, or refers to others that the registry does not resolve";
+            let mut schema = serde_json::from_str(&schema).map_err(|_| invalid)?;
+            drop_wide_decimals(&mut schema);
+            Ok(Schema::Avro(schema.to_string().parse().map_err(|_| invalid)?))
+        }
+    }
+}
+
+/// Turns the decimals that the decoder cannot hold into plain bytes. An unused price would otherwise get its whole record rejected.
+fn drop_wide_decimals(schema: &mut Value) {
+    match schema {
+        Value::Array(items) => items.iter_mut().for_each(drop_wide_decimals),
+        Value::Object(members) => {
+            if members.get("precision").and_then(Value::as_u64) > Some(DECIMAL_DIGITS_MAX) {
+                members.remove("logicalType");
+            }
+            members.values_mut().for_each(drop_wide_decimals);
+        }
+        _ => {}
     }
 }
 
@@ -102,6 +121,19 @@ mod tests {
         assert_eq!(checked("https://localhost:8081/apis/ccompat/v7/"), Ok(()));
         for url in ["http://alice:hunter2@localhost", "http://localhost?token=hunter2", "alice:hunter2@localhost"] {
             assert!(!checked(url).unwrap_err().contains("hunter2"));
+        }
+    }
+
+    #[test]
+    fn only_a_decimal_that_the_decoder_cannot_hold_becomes_bytes() {
+        for (precision, is_decimal) in [(28, true), (38, false)] {
+            let price =
+                serde_json::json!({"type": "bytes", "logicalType": "decimal", "precision": precision, "scale": 18});
+            let schema =
+                serde_json::json!({"type": "record", "name": "R", "fields": [{"name": "a", "type": ["null", price]}]});
+            let parsed = parse(serde_json::json!({"schema": schema.to_string()}).to_string().as_bytes());
+            let Ok(Schema::Avro(parsed)) = parsed else { panic!("{parsed:?}") };
+            assert_eq!(parsed.json().contains("decimal"), is_decimal);
         }
     }
 

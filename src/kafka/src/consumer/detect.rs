@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 /// The records that are fetched of each partition: as many as detection looks at first.
 const RECORDS: u64 = 100;
-/// The partitions share this much text. Each step towards the example reads all of it.
+/// The partitions share this much text. Each step towards the example reads all of it. A message names this number.
 const TEXT_BYTES: usize = 128 << 10;
 
 const NAMED_FIELDS: &str = "objects with the named or native fields";
@@ -22,6 +22,7 @@ const NAMED_FIELDS: &str = "objects with the named or native fields";
 pub struct Detection {
     description: String,
     example: Option<String>,
+    has_failed: bool,
     /// Why the source may not read what the user expects.
     pub warning: Option<String>,
 }
@@ -44,20 +45,19 @@ impl Detection {
     }
 
     fn without_example(description: &str, warning: Option<String>) -> Detection {
-        Detection { description: description.to_owned(), example: None, warning }
+        Detection { description: description.to_owned(), example: None, has_failed: false, warning }
     }
 
     /// Sources have always started whatever their topic has, so this is no error.
     fn failed(why: &str) -> Detection {
         let advice = "if a source has skipped all records for this reason, remove it and add it again";
-        Detection::without_example(
-            NAMED_FIELDS,
-            Some(format!("no layout was detected: {}; {advice}", why.trim_end_matches('.'))),
-        )
+        let warning = format!("no layout was detected: {}; {advice}", why.trim_end_matches('.'));
+        Detection { has_failed: true, ..Detection::without_example(NAMED_FIELDS, Some(warning)) }
     }
 }
 
-/// Detects the layout of the records that are nearest to a position. The error says why no sample could be read.
+/// Detects the layout of the records that are nearest to a position, or else of the newest ones. The error says why no sample could be
+/// read.
 pub async fn detect(
     writer: &Writer,
     mut topic: Topic,
@@ -65,8 +65,27 @@ pub async fn detect(
     exclude: &[String],
     position: Position,
 ) -> Result<Detection, String> {
+    let nearest = detect_at(writer, &mut topic, fields, exclude, position).await?;
+    // A log often begins with the messages of a server that is starting.
+    if nearest.has_failed
+        && position == Position::Earliest
+        && let Ok(newest) = detect_at(writer, &mut topic, fields, exclude, Position::Stable).await
+        && !newest.has_failed
+    {
+        return Ok(newest);
+    }
+    Ok(nearest)
+}
+
+async fn detect_at(
+    writer: &Writer,
+    topic: &mut Topic,
+    fields: &BTreeMap<String, String>,
+    exclude: &[String],
+    position: Position,
+) -> Result<Detection, String> {
     let settings = fields::settings(writer, fields, exclude)?;
-    let sample = Sample::fetch(&mut topic, position, RECORDS).await?;
+    let sample = Sample::fetch(topic, position, RECORDS).await?;
     let written = match lines(writer, &sample, fields, settings.for_all_formats(Mapper::verbatim())).await {
         Ok(lines) => lines,
         Err(error) if fields.contains_key(REGISTRY) => return Err(error),
@@ -107,6 +126,7 @@ fn choose(options: &Options, written: &Lines, named: Option<(Layout, Lines)>) ->
     Ok(Detection {
         description: plan.describe().unwrap_or_else(|| NAMED_FIELDS.to_owned()),
         example: Some(example),
+        has_failed: false,
         warning: None,
     })
 }
@@ -138,7 +158,11 @@ async fn lines(
         let end = lines.text.len() + TEXT_BYTES / sample.parts.len();
         let mut all = chunks.iter().flat_map(|chunk| chunk.values.lines().split_inclusive(|byte| *byte == b'\n'));
         while let Some(line) = all.next().filter(|_| lines.text.len() < end) {
-            lines.text.extend_from_slice(line);
+            if line.len() <= TEXT_BYTES {
+                lines.text.extend_from_slice(line);
+            } else {
+                lines.unreadable = Some("the records are larger than 128 KiB");
+            }
         }
     }
     error.filter(|_| lines.text.is_empty() && !lines.has_spans).map_or(Ok(lines), Err)

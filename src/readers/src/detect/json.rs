@@ -37,7 +37,9 @@ impl<'a> Head<'a> {
             true => self.objects(""),
             false => self.after(Step::JsonValues { opens_envelopes: false })?.records("JSON objects"),
         };
-        if plain.as_ref().is_ok_and(|plan| plan.has_event || !plan.layout.is_usual()) {
+        if plain.as_ref().is_ok_and(|plan| plan.has_event || !plan.layout.is_usual())
+            || self.options.context.has_no_envelopes
+        {
             return plain;
         }
         let opened = self.after(Step::JsonValues { opens_envelopes: true })?;

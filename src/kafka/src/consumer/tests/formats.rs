@@ -121,6 +121,20 @@ async fn a_source_reads_each_file_as_the_readers_do_or_says_why_it_cannot() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn detection_finds_the_requests_of_a_log_within_records_and_after_other_lines() {
+    let line = r#"10.1.2.0 - - [22/Nov/2026:11:58:20 +0000] "GET /a HTTP/1.1" 200 99 "-" "curl/8" 0.017"#.to_owned();
+    let shipped = json!({"@timestamp": "2026-11-22T11:58:20Z", "message": line}).to_string();
+    let notice = "2026/11/22 11:58:00 [notice] 1#1: start worker process 30".to_owned();
+    let large = json!({"@timestamp": "2026-11-22T11:58:20Z", "message": "x".repeat(200_000)}).to_string();
+    for (others, request) in [(vec![], &shipped), (vec![notice; 120], &line), (vec![large], &shipped)] {
+        let values = [others, vec![request.clone(); 3]].concat();
+        let (world, warning) = World::with_source(&values, None, "fixed_app=shop").await;
+        assert_eq!(warning, None, "{request}");
+        assert_eq!(world.requests().await, ["shop GET /a 17 Ok"; 3], "{request}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn detection_finds_a_nested_method_and_keeps_the_key_as_the_app() {
     let value = r#"{"service":"other","timestamp":1795348700000,"took_ms":5,"route":"/a","request":{"method":"PUT"},"verb":"GET","failed":true}"#;
     for (fields, expected) in [("", "key PUT /a 5 "), ("method_field=verb error_field=failed", "key GET /a 5 Error")] {
