@@ -324,6 +324,10 @@ fn an_erased_route_leaves_every_file_but_its_events_still_count() {
     node.start();
     eventually("no file has it", || (!is_named()).then_some(()));
     assert_eq!(routes(node), json!([["(other)", 2], ["/cart", 1]]));
+    let warns = || run(node, "erase shop --route /cart --dry-run").1.contains("an objective keeps the name");
+    assert!(!warns());
+    assert_eq!(run(node, "slo set shop --route /cart --objective 99").0, 0);
+    assert!(warns());
     assert_eq!((node.query("/v1/apps/shop/summary"), run(node, "verify").0), (before, 0));
 }
 

@@ -115,6 +115,7 @@ impl Entry {
         let mut url = format!("{}/", dashboard_url.trim_end_matches('/'));
         if event == Event::Test {
             view.finding.summary = "This is a test notification from Hourmark. No action is needed.".to_owned();
+            view.severity_reason = "It is only a test.".to_owned();
         } else if let Some(notice) = incident.finding.notice() {
             let is_of_cluster = !matches!(notice, Notice::NoTelemetry { .. });
             url += &format!("#{}{}", if is_of_cluster { "view=cluster&" } else { "" }, time_range(&incident, now));

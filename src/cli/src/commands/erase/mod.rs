@@ -20,6 +20,10 @@ use hourmark_send::Fields;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// The list only gives a warning, so it must not delay an erasure for long.
+const OBJECTIVES_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How many apps are listed before the confirmation prompt.
 const NAMED_MAX: usize = 20;
@@ -121,6 +125,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
     if let Some(events) = expected.filter(|events| ![0, *events].contains(&found.rollups.events)) {
         return Err(Failure::new(Exit::Failed, not_the_files(events, found.rollups.events)));
     }
+    arguments.tell_objectives(&client).await;
     if confirmation.dry_run || !confirmation.yes || expected.is_some() {
         arguments.name_apps(&client).await?;
         if confirmation.dry_run || is_empty(&found) {
@@ -251,6 +256,18 @@ impl Arguments {
         let names = page["apps"].as_array().into_iter().flatten().filter_map(|app| app["app_id"].as_str());
         names.chain(page["next"].is_string().then_some("…")).for_each(|name| tell(format_args!("  {name}")));
         Ok(())
+    }
+
+    /// Warns of the objectives that have the name of the erased route. A cluster that cannot list them can still erase.
+    async fn tell_objectives(&self, client: &Client) {
+        let Some(route) = &self.route else { return };
+        let list = client.ask::<serde_json::Value>("/v1/objectives", OBJECTIVES_TIMEOUT).await;
+        let mut objectives = list.iter().filter_map(|list| list["objectives"].as_array()).flatten();
+        if objectives.any(|objective| objective["route"] == route.as_str()) {
+            tell(
+                "warning: an objective keeps the name of this route; find it with `hourmark slo list`, and remove it first",
+            );
+        }
     }
 
     fn what(&self, found: &Erasure) -> String {
