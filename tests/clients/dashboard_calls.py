@@ -91,7 +91,7 @@ def unattributed_calls_are_stated_and_their_estimates_are_marked(page, url):
     expect(route_card(page)).not_to_contain_text(re.compile("≈|of this app’s calls"))
     add_unattributed(15)
     expect(route_card(page)).to_contain_text("10% of this app’s calls could not be attributed to a route.")
-    expect(cells(page, QUERY)).to_have_text(["≈39", "≈78 ms", "140", "0%", "2 ms", "2 ms"])
+    expect(cells(page, QUERY)).to_have_text(["≈35", "≈70 ms", "140", "0%", "2 ms", "2 ms"])
     expect(cells(page, "static").first).to_have_text("1")
 
 

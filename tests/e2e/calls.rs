@@ -207,11 +207,15 @@ fn a_route_has_its_calls_and_its_part_of_the_unattributed_ones_until_it_is_erase
         let list = node.query(&format!("/v1/calls?app_id=shop&route={route}"));
         let query = &list["calls"][0]["operations"][0];
         assert_eq!((&query["operation"], &query["unattributed_share"]), (&json!("SELECT items"), &json!(0.25)));
-        assert_eq!(list["unattributed_share"], 201.0 / 802.0);
         ["calls_per_request", "ms_per_request"].map(|field| query[field].as_f64().unwrap().round())
     };
     assert_eq!(["/confidential", "/fast"].map(|route| per_request(node, route)), [[35.0, 70.0], [5.0, 10.0]]);
+    assert_eq!(node.query("/v1/calls?app_id=shop&route=/fast")["unattributed_share"], 201.0 / 802.0);
     assert_eq!(operations(node, "&route=/fast"), json!({"mysql": {"SELECT items": 100}, "bank": {}}));
+    // No export explains these calls, so no route may be blamed for them.
+    let unnamed = Value::from(vec![call("shop", "bank"); 100]);
+    assert_eq!(post(node, "/v1/calls", "", &unnamed).status, 200);
+    assert_eq!(node.query("/v1/calls?app_id=shop&route=/fast")["calls"][1]["calls_per_request"], 1.0 / 20.0);
     assert_eq!(operations(node, "&route=/unknown"), json!({}));
     assert_eq!(operations(node, "")["mysql"], json!({"SELECT items": 800}));
     assert!(node.run(0, "calls shop --route /fast -o csv").lines().next().unwrap().ends_with(",unattributed_share"));

@@ -2,6 +2,7 @@
 
 use crate::protocol::Encoding;
 use crate::span::Span;
+use hourmark_model::domain::{Attribution, LossRisk};
 use xxhash_rust::xxh3::xxh3_64;
 
 /// The number of a route in the sink, or [`NO_ROUTE`].
@@ -10,13 +11,19 @@ pub type RouteNumber = u32;
 /// Stands for work that is known to belong to no route: an excluded request, or a trace that begins without a request.
 pub const NO_ROUTE: RouteNumber = 0;
 
+/// SDKs export this often by default, unless a batch is full sooner.
+const EXPORT_INTERVAL_NS: u64 = 5_000_000_000;
+
+/// So many spans of one resource were probably exported because the batch was full, which by default has 512.
+const FULL_BATCH_SPANS_MIN: usize = 256;
+
 /// What a span is part of.
 #[derive(Clone, Copy)]
 pub enum Owner {
     /// Whatever the span with this key is part of.
     Span(u64),
-    /// A request with this route.
-    Route(RouteNumber),
+    /// A request with this route, which has ended at this time.
+    Request { route: RouteNumber, end_ns: u64 },
     /// A span that is not in this export.
     Unknown,
 }
@@ -27,25 +34,48 @@ pub struct Ancestry {
     /// Part of each key, so that a call never gets the route of another app.
     app_hash: u64,
     spans: Vec<(u64, Owner)>,
+    /// One for each resource. A Collector keeps the exports that it combines in resources of their own.
+    batches: Vec<Batch>,
     is_sorted: bool,
     /// Scratch memory: the spans between a call and its request.
     path: Vec<usize>,
 }
 
+/// The spans that one process has exported together.
+struct Batch {
+    spans: usize,
+    first_end_ns: u64,
+    last_end_ns: u64,
+}
+
+/// Where a call is in an export.
+#[derive(Clone, Copy)]
+pub struct Place {
+    owner: Owner,
+    batch: usize,
+    end_ns: u64,
+}
+
 impl Ancestry {
     pub fn new(encoding: Encoding) -> Ancestry {
-        Ancestry { encoding, app_hash: 0, spans: Vec::new(), is_sorted: false, path: Vec::new() }
+        Ancestry { encoding, app_hash: 0, spans: Vec::new(), batches: Vec::new(), is_sorted: false, path: Vec::new() }
     }
 
-    /// Says which app the following spans are of.
-    pub fn begin_app(&mut self, app: &str) {
+    /// Says that the following spans are of another resource, which has this app. It must precede the first span.
+    pub fn begin_resource(&mut self, app: &str) {
         self.app_hash = xxh3_64(app.as_bytes());
+        self.batches.push(Batch { spans: 0, first_end_ns: u64::MAX, last_end_ns: 0 });
+    }
+
+    /// Returns the place of a call in the current resource.
+    pub fn place_of(&self, span: &Span<'_>) -> Place {
+        Place { owner: self.owner_of(span), batch: self.batches.len() - 1, end_ns: span.end_ns }
     }
 
     /// Returns what a span is part of, if it is not a request itself.
     pub fn owner_of(&self, span: &Span<'_>) -> Owner {
         if span.parent_id.is_empty() {
-            return Owner::Route(NO_ROUTE);
+            return Owner::Request { route: NO_ROUTE, end_ns: span.end_ns };
         }
         self.key(span, span.parent_id).map_or(Owner::Unknown, Owner::Span)
     }
@@ -54,10 +84,24 @@ impl Ancestry {
     pub fn add(&mut self, span: &Span<'_>, owner: Owner) {
         assert!(!self.is_sorted, "a span was added after a lookup");
         self.spans.extend(self.key(span, span.span_id).map(|key| (key, owner)));
+        let batch = self.batches.last_mut().expect("a resource has begun");
+        batch.spans += 1;
+        // The decoders may skip the times of spans that are neither requests nor calls.
+        if span.end_ns > 0 {
+            batch.first_end_ns = batch.first_end_ns.min(span.end_ns);
+            batch.last_end_ns = batch.last_end_ns.max(span.end_ns);
+        }
     }
 
-    /// Follows an owner up to its request. Returns `None` if a span on the way is not in this export.
-    pub fn route(&mut self, mut owner: Owner) -> Option<RouteNumber> {
+    /// Returns the request of a call, or `None` if a span between them is not in this export.
+    pub fn attribution(&mut self, call: Place) -> Option<Attribution> {
+        let Owner::Request { route, end_ns } = self.follow(call.owner) else { return None };
+        let gap_ns = if end_ns == 0 { 0 } else { end_ns.abs_diff(call.end_ns) };
+        Some(Attribution { route, risk: LossRisk::of_gap(gap_ns, self.batches[call.batch].interval_ns()) })
+    }
+
+    /// Follows an owner up to its request, or to the first span that is missing.
+    fn follow(&mut self, mut owner: Owner) -> Owner {
         if !self.is_sorted {
             self.spans.sort_unstable_by_key(|(key, _)| *key);
             self.is_sorted = true;
@@ -76,10 +120,18 @@ impl Ancestry {
         for index in self.path.drain(..) {
             self.spans[index].1 = owner;
         }
-        if let Owner::Route(route) = owner { Some(route) } else { None }
+        owner
     }
 
     fn key(&self, span: &Span<'_>, id: &[u8]) -> Option<u64> {
         Some(span.link(id, self.encoding)? ^ self.app_hash)
+    }
+}
+
+impl Batch {
+    /// Returns an estimate of the time between two exports of its process. A few spans cover less than that time.
+    fn interval_ns(&self) -> u64 {
+        let covered_ns = self.last_end_ns.saturating_sub(self.first_end_ns);
+        if self.spans >= FULL_BATCH_SPANS_MIN { covered_ns } else { covered_ns.max(EXPORT_INTERVAL_NS) }
     }
 }

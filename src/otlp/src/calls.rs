@@ -6,7 +6,7 @@
 //! - A call without a parent is background work, such as a poll or a stream, if its app has requests. No request has waited for it, so it
 //!   is left out, unless it sends a message. The calls of a script or a load generator are all the work that it does, and they count.
 
-use crate::ancestry::{Ancestry, Owner};
+use crate::ancestry::{Ancestry, Place};
 use crate::callee::{Callee, Kind};
 use crate::protocol::Encoding;
 use crate::relatives::DEPTH_MAX;
@@ -45,7 +45,8 @@ struct Call {
     is_internal: bool,
     own_link: Option<u64>,
     parent_link: Option<u64>,
-    owner: Owner,
+    /// Absent if it is not attributed.
+    place: Option<Place>,
     /// The link that the request which it causes has.
     link: Option<u64>,
     /// The stored name of its app, if it may be background work.
@@ -89,7 +90,7 @@ impl Calls<'_> {
     pub fn add_own_app(&mut self, resource: &Resource<'_>, span: &Span<'_>, sink: &mut Sink<'_>) {
         let request = span.attributes.request(span.name);
         let call = self.call(resource, span, &Rc::new(Callee::own_app()), (request.status, request.has_failed), sink);
-        self.calls.extend(call.map(|call| Call { parent_link: None, owner: Owner::Unknown, ..call }));
+        self.calls.extend(call.map(|call| Call { parent_link: None, place: None, ..call }));
     }
 
     /// Gives `sink` the calls that count. The set has the stored names of the apps with requests in this export.
@@ -105,9 +106,9 @@ impl Calls<'_> {
             let link = nested.take(DEPTH_MAX).last().and_then(|innermost| innermost.link);
             let details = Details { route: &call.callee.target, method: &call.callee.operation, ..call.event.details };
             let event = Event { app_id: &call.app, details, ..call.event };
-            let route = self.ancestry.route(call.owner);
+            let request = call.place.and_then(|place| self.ancestry.attribution(place));
             // The response to an export reports only rejected requests.
-            let _ = sink.push_call(&event, call.labels, link.filter(|_| !call.callee.kind.is_database()), route);
+            let _ = sink.push_call(&event, call.labels, link.filter(|_| !call.callee.kind.is_database()), request);
         }
     }
 
@@ -137,7 +138,7 @@ impl Calls<'_> {
             is_internal: span.is_internal,
             own_link,
             parent_link: span.link(span.parent_id, self.encoding),
-            owner: self.ancestry.owner_of(span),
+            place: Some(self.ancestry.place_of(span)),
             link: own_link,
             background_of: None,
             is_left_out: false,

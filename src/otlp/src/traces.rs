@@ -89,7 +89,7 @@ fn read_requests<'r>(
         spans += 1;
         let record = record_of(spans);
         if resource.is_first_span() {
-            calls.ancestry.begin_app(&resource.app);
+            calls.ancestry.begin_resource(&resource.app);
             if remarks.apps_without_requests.len() < SERVICES_MAX {
                 remarks.apps_without_requests.extend(resource.named_app(rules));
             }
@@ -101,9 +101,10 @@ fn read_requests<'r>(
         }
         let mapped = span.ok_or(Reason::InvalidRow).and_then(|span| mapper.push(record, resource, span, sink));
         if let (Some(span), Ok(mapped), Detail::Calls) = (span, &mapped, detail) {
+            let request = |route| Owner::Request { route, end_ns: span.end_ns };
             let owner = match mapped {
-                Mapped::Pushed(route) => route.map_or(Owner::Unknown, Owner::Route),
-                Mapped::Excluded => Owner::Route(NO_ROUTE),
+                Mapped::Pushed(route) => route.map_or(Owner::Unknown, request),
+                Mapped::Excluded => request(NO_ROUTE),
                 Mapped::Ignored => calls.ancestry.owner_of(span),
             };
             calls.ancestry.add(span, owner);

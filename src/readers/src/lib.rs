@@ -21,6 +21,7 @@
 
 mod annotation;
 mod app_names;
+mod call_labels;
 pub mod calls;
 mod cells;
 mod charset;

@@ -1,6 +1,7 @@
 //! Where the events of every format and protocol go. The sink applies the time limits and the retention, collects the rejections, and
 //! encodes the accepted events as batches.
 
+use crate::call_labels;
 use crate::cells::record::shown_line;
 use crate::charset::text;
 use crate::expired::Expired;
@@ -12,8 +13,8 @@ use crate::reason::Reason;
 use crate::rejections::Rejections;
 use bytes::Bytes;
 use hourmark_model::domain::{
-    Annotation, AnnotationPolicy, AppId, CALL_SITE_LABEL, COMPANION_SUFFIX, CallDetail, CallSite, Details, Event,
-    EventTime, LABEL_NAME_BYTES_MAX, LabelName, Outcome, ResponseTime, RouteKind, RouteTemplates, TimeLimits, Weight,
+    Annotation, AnnotationPolicy, AppId, Attribution, COMPANION_SUFFIX, CallDetail, Details, Event, EventTime,
+    LABEL_NAME_BYTES_MAX, LossRisk, Outcome, ResponseTime, RouteKind, RouteTemplates, TimeLimits, Weight,
     app_in_environment,
 };
 use hourmark_model::format::{Batch, BatchBuilder, Detail, LabelSet, LabelSets};
@@ -230,7 +231,7 @@ impl<'s> Sink<'s> {
     }
 
     /// Accepts an outgoing call. Its route is the final name of its target, and its method is that of its operation, or empty. Of the
-    /// labels, only the environment matters. `route` is what [`Sink::push_linked`] has returned for its request, if that is known. Not part
+    /// labels, only the environment matters. The route of `request` is what [`Sink::push_linked`] has returned for it. Not part
     /// of the stable interface.
     #[doc(hidden)]
     pub fn push_call(
@@ -238,7 +239,7 @@ impl<'s> Sink<'s> {
         call: &Event<'_>,
         labels: LabelSet,
         link: Option<u64>,
-        route: Option<u32>,
+        request: Option<Attribution>,
     ) -> Result<(), Reason> {
         let Event { app_id, time, response_time, details } = *call;
         if response_time > ResponseTime::MAX {
@@ -265,41 +266,25 @@ impl<'s> Sink<'s> {
         self.builder.describe_last(&Details { method: "", route: "", ..details });
         self.builder.name_last(details.route);
         if self.keeps_labels && self.call_detail >= CallDetail::Operation {
-            let route = route.filter(|_| self.call_detail >= CallDetail::Site);
-            self.label_last_call(route, details.route, details.method);
+            let request = request.filter(|_| self.call_detail >= CallDetail::Site);
+            self.label_last_call(request, details.route, details.method);
         }
         self.link_last(link);
         Ok(())
     }
 
-    /// Labels the call that was just accepted with its operation, and with its site if its route is known.
-    fn label_last_call(&mut self, route: Option<u32>, target: &str, operation: &str) {
-        if route.is_none() && operation.is_empty() {
-            return;
-        }
-        // The first byte does not occur in UTF-8, so no format writes labels like this.
-        self.call_key.clear();
-        self.call_key.push(0xff);
-        self.call_key.extend(operation.as_bytes());
-        if let Some(route) = route {
-            self.call_key.push(0xff);
-            self.call_key.extend(route.to_le_bytes());
-            self.call_key.extend(target.as_bytes());
-        }
-        let labels = self.builder.label_sets().known_text(&self.call_key).unwrap_or_else(|| {
-            let site = route
-                .and_then(|route| CallSite { route: self.builder.routes().name(route), target, operation }.value());
-            let labels = [(LabelName::OPERATION, operation), (CALL_SITE_LABEL, site.as_deref().unwrap_or_default())];
-            self.builder.label_sets().number_of_text(&self.call_key, |sets| sets.number(labels))
-        });
-        if labels != LabelSet::EMPTY {
+    /// Labels the call that was just accepted with its operation, and with its site if its request is known.
+    fn label_last_call(&mut self, request: Option<Attribution>, target: &str, operation: &str) {
+        if request.is_some() || !operation.is_empty() {
+            let labels = call_labels::number(self.builder, request, target, operation, &mut self.call_key);
             self.builder.label_last(labels);
         }
     }
 
-    /// Returns the number that the route of a request with these details has, if it has a route.
-    pub(crate) fn route_number(&mut self, details: &Details<'_>) -> Option<u32> {
-        Some(self.builder.routes().number(RouteKind::Raw, details.method, details.route)).filter(|number| *number != 0)
+    /// Returns the attribution of a call that names the method and the route of its request, if it does.
+    pub(crate) fn attribution(&mut self, details: &Details<'_>) -> Option<Attribution> {
+        let route = self.builder.routes().number(RouteKind::Raw, details.method, details.route);
+        (route != 0).then_some(Attribution { route, risk: LossRisk::default() })
     }
 
     /// Like [`Sink::push_annotated`] for a request that a call may have caused. It must precede all calls, because its name could otherwise

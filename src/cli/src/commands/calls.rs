@@ -101,7 +101,13 @@ async fn execute(arguments: &Arguments) -> Outcome {
     }
     let rows = CallsRow::all(&list.calls);
     let Some(first) = rows.first() else {
-        let message = format!("no calls {subject}: calls come from OTLP client spans, and from POST /v1/calls");
+        let hint = match list.unattributed_share {
+            Some(_) => {
+                "check the route's name with `hourmark top --group-by route`, or omit --route to see all calls of the app"
+            }
+            None => "calls come from OTLP client spans, and from POST /v1/calls",
+        };
+        let message = format!("no calls {subject}: {hint}");
         return Err(Failure::new(Exit::NotFound, message));
     };
     let screen = Screen::of_stdout();

@@ -1,6 +1,6 @@
 //! Which route has made a call. See decision 35.
 //!
-//! Labels are not combined with each other, so the route, the target and the operation together are the value of one label.
+//! Labels are not combined with each other, so the route, the target, the operation and the risk together are the value of one label.
 
 use super::{ErasedSeries, LabelName, LabelValue};
 use std::fmt;
@@ -25,7 +25,25 @@ pub enum CallDetail {
     Site,
 }
 
-/// The calls of one route with one target and operation. It is displayed as the value of its label.
+/// How likely it was for a call to be exported without its request, as odds that are rounded to a power of four.
+///
+/// It is coarse, because each class is a series of its own. Calls shortly before the end of their request, which are most, share one class.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct LossRisk(u8);
+
+/// The odds of each [`LossRisk`]. The index is stored.
+const ODDS: [f64; 5] = [0.0, 0.0625, 0.25, 1.0, 4.0];
+
+/// What a reader knows about the request of a call.
+#[derive(Debug, Clone, Copy)]
+pub struct Attribution {
+    /// The number of its route in the batch, or 0 if it has none.
+    pub route: u32,
+    /// The risk that the call would have arrived without it.
+    pub risk: LossRisk,
+}
+
+/// The calls of one route with one target, operation and risk. It is displayed as the value of its label.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CallSite<'a> {
     /// Empty for calls that are known to belong to no route, such as those of an excluded request.
@@ -34,14 +52,36 @@ pub struct CallSite<'a> {
     pub target: &'a str,
     /// Empty for calls without an operation.
     pub operation: &'a str,
+    /// The risk that each of them had.
+    pub risk: LossRisk,
+}
+
+impl LossRisk {
+    /// Returns the risk that an export is cut within `gap_ns`, if that happens every `interval_ns`.
+    pub fn of_gap(gap_ns: u64, interval_ns: u64) -> LossRisk {
+        let odds = gap_ns as f64 / interval_ns.saturating_sub(gap_ns).max(1) as f64;
+        LossRisk(ODDS[1..].iter().take_while(|class| odds >= **class / 2.0).count() as u8)
+    }
+
+    /// Returns how many such calls lose their request for each one that keeps it.
+    pub fn odds(self) -> f64 {
+        ODDS[usize::from(self.0)]
+    }
+
+    /// Returns its stored number.
+    pub fn class(self) -> u8 {
+        self.0
+    }
 }
 
 impl<'a> CallSite<'a> {
     /// Reads the value of the label. Returns `None` for `(other)`.
     pub fn parse(value: &'a str) -> Option<CallSite<'a>> {
         let (route, rest) = value.split_once(SEPARATOR)?;
-        let (target, operation) = rest.split_once(SEPARATOR)?;
-        Some(CallSite { route, target, operation })
+        let (target, rest) = rest.split_once(SEPARATOR)?;
+        let (operation, class) = rest.rsplit_once(SEPARATOR)?;
+        let class = class.parse().ok().filter(|class| usize::from(*class) < ODDS.len())?;
+        Some(CallSite { route, target, operation, risk: LossRisk(class) })
     }
 
     /// Returns the site that a stored label stands for, if any.
@@ -64,13 +104,14 @@ impl<'a> CallSite<'a> {
             route: as_route(self.route),
             target: as_route(self.target),
             operation: if has_operation { LabelValue::OTHER } else { self.operation },
+            risk: self.risk,
         }
     }
 }
 
 impl fmt::Display for CallSite<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{SEPARATOR}{}{SEPARATOR}{}", self.route, self.target, self.operation)
+        write!(f, "{}{SEPARATOR}{}{SEPARATOR}{}{SEPARATOR}{}", self.route, self.target, self.operation, self.risk.0)
     }
 }
 
@@ -80,7 +121,8 @@ mod tests {
     use crate::domain::{AppId, COMPANION_SUFFIX, Label, Route};
     use crate::segment::SeriesKey;
 
-    const SITE: CallSite<'_> = CallSite { route: "GET /orders", target: "mysql", operation: "SELECT items" };
+    const SITE: CallSite<'_> =
+        CallSite { route: "GET /orders", target: "mysql", operation: "SELECT items", risk: LossRisk(2) };
 
     fn key(site: &str) -> Vec<u8> {
         format!("shop{COMPANION_SUFFIX}\0{CALL_SITE_LABEL}\u{1}{site}\0").into_bytes()
@@ -88,9 +130,15 @@ mod tests {
 
     #[test]
     fn a_site_has_a_value_only_if_its_parts_can_be_found_again() {
-        assert_eq!(SITE.value().unwrap(), "GET /orders\u{241f}mysql\u{241f}SELECT items");
+        assert_eq!(SITE.value().unwrap(), "GET /orders\u{241f}mysql\u{241f}SELECT items\u{241f}2");
         assert_eq!(CallSite { route: "GET /a\u{241f}b", ..SITE }.value(), None);
         assert_eq!(CallSite { route: &"a".repeat(250), ..SITE }.value(), None);
+    }
+
+    #[test]
+    fn a_risk_is_within_a_factor_of_two_of_the_odds() {
+        let odds = |gap| LossRisk::of_gap(gap, 5000).odds();
+        assert_eq!([0, 100, 300, 1000, 2500, 4000, 5000, 9000].map(odds), [0.0, 0.0, 0.0625, 0.25, 1.0, 4.0, 4.0, 4.0]);
     }
 
     #[test]
@@ -114,7 +162,7 @@ mod tests {
 
     #[test]
     fn a_site_that_an_erasure_would_make_too_long_is_erased_as_a_whole() {
-        let stored = key(&CallSite { route: "/a", target: "b", operation: &"c".repeat(247) }.value().unwrap());
+        let stored = key(&CallSite { route: "/a", target: "b", operation: &"c".repeat(243), ..SITE }.value().unwrap());
         let erased = ErasedSeries::Route(Route::new("/a").unwrap());
         assert_eq!(SeriesKey(&stored).after_erasing(&erased), Some(key("(other)")));
     }

@@ -37,7 +37,7 @@ pub use annotation::{Annotation, AnnotationPolicy, TraceId, pattern_of};
 pub use app_id::{APP_ID_BYTES_MAX, AppId, AppIdError, SLOTS, slot_of};
 pub use below::Below;
 pub use calendar::{civil_from_days, days_from_civil, days_in_month, is_leap_year};
-pub use call_site::{CALL_SITE_LABEL, CALL_SITES_MAX, CallDetail, CallSite};
+pub use call_site::{Attribution, CALL_SITE_LABEL, CALL_SITES_MAX, CallDetail, CallSite, LossRisk};
 pub use companion::{COMPANION_SUFFIX, is_companion, owner_of};
 pub use coverage::{COVERAGE_PARTITIONS_MAX, Coverage};
 pub use distribution::{Estimate, table_quantiles};

@@ -1,8 +1,8 @@
 //! Narrows the calls of an app to those of one route, and estimates the route's part of the calls that arrived without their request.
 //!
-//! A call is *unattributed* if an export was cut between the call's end and its request's end. That is as likely as the request is long.
-//! The unattributed calls of an operation are therefore divided among the routes that have that operation, in proportion to their
-//! attributed calls times their average duration. Counting only attributed calls would understate exactly the slow routes.
+//! A call is *unattributed* if an export was cut between the call's end and its request's end, so counting only attributed calls would
+//! understate exactly the slow routes. Each site says how likely that was for its calls, which gives the number that it should have lost.
+//! The unattributed calls of an operation are divided among its routes in proportion to these numbers.
 
 use super::response::{CallTotals, Calls, Operation, Operations, PerRequest};
 use super::{CallSelection, ENTRY_BYTES};
@@ -15,6 +15,10 @@ use hourmark_detect::Edge;
 use hourmark_model::domain::{CALL_SITE_LABEL, CallSite, LabelName, NS_PER_MS, Rollup, Route, SketchConfig};
 use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, Spans};
 use std::collections::BTreeMap;
+
+/// A route gets at most this many times the calls that it should have lost, which allows for rounded risks and shorter export intervals.
+/// More unattributed calls have another cause, such as a request that outlasts each export, and are left to no route.
+const LOSS_FACTOR_MAX: f64 = 3.0;
 
 /// The calls of one route.
 pub(super) struct RouteCalls {
@@ -35,11 +39,11 @@ struct Amount {
 #[derive(Default)]
 struct Attributed {
     all: Amount,
-    /// The sum of the weights of all routes.
-    weight: f64,
-    /// The calls of the selected route, and their weight.
+    /// How many further calls should have lost their request, by their risks.
+    lost: f64,
+    /// The same two for the selected route.
     own: Rollup,
-    own_weight: f64,
+    own_lost: f64,
 }
 
 /// By operation. The empty name stands for the calls without one.
@@ -67,7 +71,7 @@ impl Query {
         let sites = self.groups(Scan { labels, ..calls.clone() }, consistency).await?;
         let targets = entries.iter().map(|(edge, ..)| (edge.target.to_string(), ByOperation::new())).collect();
         let sketch = self.settings().sketch.clone();
-        let mut targets = self.compute(move || by_target(targets, sites, &routes, &route, &sketch)).await;
+        let mut targets = self.compute(move || by_target(targets, sites, &route, &sketch)).await;
 
         // Compare them with all calls, for the targets that the route calls.
         let mut narrowed = Vec::new();
@@ -138,7 +142,6 @@ impl Query {
 fn by_target(
     mut targets: BTreeMap<String, ByOperation<Attributed>>,
     sites: Vec<(Route, Rollup)>,
-    routes: &BTreeMap<Route, Rollup>,
     selected: &Route,
     sketch: &SketchConfig,
 ) -> BTreeMap<String, ByOperation<Attributed>> {
@@ -148,22 +151,15 @@ fn by_target(
         let target = if targets.contains_key(site.target) { site.target } else { Route::OTHER };
         let Some(operations) = targets.get_mut(target) else { continue };
         let operation = operations.entry(site.operation.to_owned()).or_default();
-        let weight = weight(&calls, Route::new(site.route).and_then(|route| routes.get(&route)));
+        let lost = calls.count() as f64 * site.risk.odds();
         operation.all = operation.all.plus((&calls).into());
-        operation.weight += weight;
+        operation.lost += lost;
         if site.route == selected.as_str() {
             operation.own.merge_whole(&calls, sketch);
-            operation.own_weight += weight;
+            operation.own_lost += lost;
         }
     }
     targets
-}
-
-/// Returns a positive number that is proportional to how many calls of a site have lost their request.
-fn weight(calls: &Rollup, requests: Option<&Rollup>) -> f64 {
-    let average_ns = |rollup: &Rollup| rollup.sum_ns() as f64 / rollup.count() as f64;
-    // Work without a route takes at least as long as its call.
-    calls.count() as f64 * average_ns(requests.unwrap_or(calls)).max(1.0)
 }
 
 fn sum(amounts: impl Iterator<Item = Amount>) -> Amount {
@@ -174,7 +170,7 @@ impl Attributed {
     /// Returns the calls of the selected route, with its part of those in `total` that have no site.
     fn estimate(&self, total: Amount) -> Amount {
         let unattributed = total.beyond(self.all);
-        let part = self.own_weight / self.weight;
+        let part = self.own_lost / self.lost.max(unattributed.count / LOSS_FACTOR_MAX).max(f64::MIN_POSITIVE);
         Amount::from(&self.own).plus(Amount { count: part * unattributed.count, ns: part * unattributed.ns })
     }
 }

@@ -44,10 +44,10 @@ fn read_call(number: u64, text: &str, sink: &mut Sink<'_>) -> Result<(), String>
     peer.write_operation(&mut operation_name);
     let labels = sink.label_set(&record.optional.labels);
     let mut call = record.event(number);
-    let route = sink.route_number(&call.details);
+    let request = sink.attribution(&call.details);
     call.details.route = &target_name;
     call.details.method = &operation_name;
-    if let Err(reason) = sink.push_call(&call, labels, None, route) {
+    if let Err(reason) = sink.push_call(&call, labels, None, request) {
         sink.reject(number, reason, call.app_id);
     }
     Ok(())
