@@ -8,6 +8,8 @@
 
 #[path = "replication/ports.rs"]
 mod ports;
+#[path = "replication/slow_dns.rs"]
+mod slow_dns;
 #[allow(dead_code, reason = "the replication tests use the rest")]
 #[path = "replication/support.rs"]
 mod support;
