@@ -65,7 +65,8 @@ class Machine:
     def __init__(self, number: int, command: str) -> None:
         self.namespace, self.log = network.Namespace(number), Path(f"node-{number}.log")
         own = command.replace("node-1", f"node-{number}").replace("addr 10.0.0.1", f"addr 10.0.0.{number}")
-        self.command = own.replace("/var/lib/hourmark", f"data-{number}")
+        # The nodes write debug logs, with which twelve partitions would keep two cores too busy to hold their leaders.
+        self.command = own.replace("/var/lib/hourmark", f"data-{number}").replace("--partitions 12", "--partitions 3")
         self.start()
 
     def start(self) -> None:
