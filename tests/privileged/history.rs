@@ -68,8 +68,10 @@ fn fill(cluster: &Nodes, oldest: i64) -> i64 {
 
 fn fill_and_free(root: &Path, count: usize, command: fn(i64) -> String) {
     let cluster = start(root, count);
-    let newest = fill(&cluster, OLDEST_DAY);
+    let mut newest = OLDEST_DAY - 1;
     eventually("the warnings", || {
+        // The node compacts its rows when the disk first fills, which can make room for another day.
+        newest = fill(&cluster, newest + 1);
         let status = hourmark(&["status", "-o", "table", "--server", &cluster.nodes[0].http]);
         let text = String::from_utf8_lossy(&status.stdout);
         // Equal disks fill at slightly different times, so only a single node certainly rejects all writes.
