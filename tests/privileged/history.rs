@@ -79,9 +79,11 @@ fn fill_and_free(root: &Path, count: usize, command: fn(i64) -> String) {
     });
     let free = |node: &Node| node.metric("disk_free_bytes").unwrap();
     let before = Vec::from_iter(cluster.nodes.iter().map(free));
+    // Both commands delete about half of the history. How many days fit depends on the timing of flushes.
+    let freed_min = (OLDEST_DAY - newest) as f64 * 100e3;
     cluster.nodes[0].run(0, &command(newest));
     for (node, before) in cluster.nodes.iter().zip(before) {
-        eventually("freed space", || (free(node) > before + 2e6).then_some(()));
+        eventually("freed space", || (free(node) > before + freed_min).then_some(()));
         node.post_surely(&node.http, 0, &event("live", &Timestamp::now().to_string(), "1"));
         assert!(!node.told().contains("cannot flush"), "the reserve must cover each flush");
     }
