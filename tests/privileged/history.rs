@@ -9,7 +9,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 const OLDEST_DAY: i64 = 300;
 
-/// Each node has its own disk, with 20 MiB besides its log.
+/// Each node has its own disk, with 32 MiB besides its log, so that half of the days that fit take well over 2 MB.
 fn start(root: &Path, count: usize) -> Nodes {
     let mut cluster = Nodes { nodes: Vec::new(), directory: tempfile::tempdir().unwrap() };
     for name in (1..=count).map(|number| format!("n{number}")) {
@@ -17,7 +17,7 @@ fn start(root: &Path, count: usize) -> Nodes {
         std::fs::create_dir(&disk).unwrap();
         assert!(
             Command::new("mount")
-                .args(["-t", "tmpfs", "-o", "size=132m", "none"])
+                .args(["-t", "tmpfs", "-o", "size=144m", "none"])
                 .arg(&disk)
                 .status()
                 .unwrap()
@@ -79,11 +79,9 @@ fn fill_and_free(root: &Path, count: usize, command: fn(i64) -> String) {
     });
     let free = |node: &Node| node.metric("disk_free_bytes").unwrap();
     let before = Vec::from_iter(cluster.nodes.iter().map(free));
-    // Both commands delete about half of the history. How many days fit depends on the timing of flushes.
-    let freed_min = (OLDEST_DAY - newest) as f64 * 100e3;
     cluster.nodes[0].run(0, &command(newest));
     for (node, before) in cluster.nodes.iter().zip(before) {
-        eventually("freed space", || (free(node) > before + freed_min).then_some(()));
+        eventually("freed space", || (free(node) > before + 2e6).then_some(()));
         node.post_surely(&node.http, 0, &event("live", &Timestamp::now().to_string(), "1"));
         assert!(!node.told().contains("cannot flush"), "the reserve must cover each flush");
     }
