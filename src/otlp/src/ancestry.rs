@@ -1,7 +1,7 @@
 //! Finds the request that has made a call: its nearest ancestor that counts as a request, in the same app and the same export.
 
-use crate::protocol::Encoding;
-use crate::span::Span;
+use crate::hashed::ByHash;
+use crate::span::{Links, Span};
 use hourmark_model::domain::{Attribution, LossRisk};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -28,17 +28,15 @@ pub enum Owner {
     Unknown,
 }
 
-/// The spans of one export. Takes 24 bytes for each.
+/// The spans of one export. Takes 30 to 60 bytes for each.
 pub struct Ancestry {
-    encoding: Encoding,
     /// Part of each key, so that a call never gets the route of another app.
     app_hash: u64,
-    spans: Vec<(u64, Owner)>,
+    spans: ByHash<Owner>,
     /// One for each resource. A Collector keeps the exports that it combines in resources of their own.
     batches: Vec<Batch>,
-    is_sorted: bool,
-    /// Scratch memory: the spans between a call and its request.
-    path: Vec<usize>,
+    /// Scratch memory: the keys of the spans between a call and its request.
+    path: Vec<u64>,
 }
 
 /// The spans that one process has exported together.
@@ -57,8 +55,8 @@ pub struct Place {
 }
 
 impl Ancestry {
-    pub fn new(encoding: Encoding) -> Ancestry {
-        Ancestry { encoding, app_hash: 0, spans: Vec::new(), batches: Vec::new(), is_sorted: false, path: Vec::new() }
+    pub fn with_capacity(spans: usize) -> Ancestry {
+        Ancestry { app_hash: 0, spans: ByHash::with_capacity(spans), batches: Vec::new(), path: Vec::new() }
     }
 
     /// Says that the following spans are of another resource, which has this app. It must precede the first span.
@@ -68,22 +66,24 @@ impl Ancestry {
     }
 
     /// Returns the place of a call in the current resource.
-    pub fn place_of(&self, span: &Span<'_>) -> Place {
-        Place { owner: self.owner_of(span), batch: self.batches.len() - 1, end_ns: span.end_ns }
+    pub fn place_of(&self, span: &Span<'_>, links: Links) -> Place {
+        Place { owner: self.owner_of(span, links), batch: self.batches.len() - 1, end_ns: span.end_ns }
     }
 
     /// Returns what a span is part of, if it is not a request itself.
-    pub fn owner_of(&self, span: &Span<'_>) -> Owner {
+    pub fn owner_of(&self, span: &Span<'_>, links: Links) -> Owner {
         if span.parent_id.is_empty() {
             return Owner::Request { route: NO_ROUTE, end_ns: span.end_ns };
         }
-        self.key(span, span.parent_id).map_or(Owner::Unknown, Owner::Span)
+        links.parent.map_or(Owner::Unknown, |parent| Owner::Span(parent ^ self.app_hash))
     }
 
-    /// Adds a span. All spans must be added before the first lookup (asserted).
-    pub fn add(&mut self, span: &Span<'_>, owner: Owner) {
-        assert!(!self.is_sorted, "a span was added after a lookup");
-        self.spans.extend(self.key(span, span.span_id).map(|key| (key, owner)));
+    /// Adds a span. All spans must be added before the first lookup.
+    #[inline]
+    pub fn add(&mut self, span: &Span<'_>, links: Links, owner: Owner) {
+        if let Some(own) = links.own {
+            self.spans.add(own ^ self.app_hash, owner);
+        }
         let batch = self.batches.last_mut().expect("a resource has begun");
         batch.spans += 1;
         // The decoders may skip the times of spans that are neither requests nor calls.
@@ -102,29 +102,22 @@ impl Ancestry {
 
     /// Follows an owner up to its request, or to the first span that is missing.
     fn follow(&mut self, mut owner: Owner) -> Owner {
-        if !self.is_sorted {
-            self.spans.sort_unstable_by_key(|(key, _)| *key);
-            self.is_sorted = true;
-        }
         while let Owner::Span(key) = owner {
-            owner = match self.spans.binary_search_by_key(&key, |(key, _)| *key) {
-                Ok(index) => {
-                    self.path.push(index);
+            owner = match self.spans.get_mut(key) {
+                Some(next @ Owner::Span(_)) => {
+                    self.path.push(key);
                     // A cycle of parents ends when it reaches this mark.
-                    std::mem::replace(&mut self.spans[index].1, Owner::Unknown)
+                    std::mem::replace(next, Owner::Unknown)
                 }
-                Err(_) => Owner::Unknown,
+                Some(last) => *last,
+                None => Owner::Unknown,
             };
         }
         // Callbacks make each call a child of the last one. Without these shortcuts, such a chain would take quadratic time.
-        for index in self.path.drain(..) {
-            self.spans[index].1 = owner;
+        while let Some(key) = self.path.pop() {
+            *self.spans.get_mut(key).expect("it was just found") = owner;
         }
         owner
-    }
-
-    fn key(&self, span: &Span<'_>, id: &[u8]) -> Option<u64> {
-        Some(span.link(id, self.encoding)? ^ self.app_hash)
     }
 }
 

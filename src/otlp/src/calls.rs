@@ -8,12 +8,12 @@
 
 use crate::ancestry::{Ancestry, Place};
 use crate::callee::{Callee, Kind};
-use crate::protocol::Encoding;
+use crate::hashed::ByHash;
 use crate::relatives::DEPTH_MAX;
 use crate::resource::{Resource, SelectedLabels};
 use crate::rules::Rules;
-use crate::span::Span;
-use hourmark_model::domain::{Details, Event, Outcome, OutcomeKind};
+use crate::span::{Links, Span};
+use hourmark_model::domain::{Details, Event, EventTime, Outcome, OutcomeKind, ResponseTime, Weight};
 use hourmark_model::format::LabelSet;
 use hourmark_readers::Sink;
 use hourmark_readers::spans::SWITCHING_PROTOCOLS;
@@ -28,7 +28,6 @@ const SKIPPED_QUERY: &str = "driver: skip fast-path";
 /// The calls of one export.
 pub struct Calls<'r> {
     rules: &'r Rules,
-    encoding: Encoding,
     calls: Vec<Call>,
     /// All spans of the export, to find the request of each call.
     pub ancestry: Ancestry,
@@ -37,8 +36,7 @@ pub struct Calls<'r> {
 struct Call {
     app: Rc<str>,
     callee: Rc<Callee>,
-    /// It has neither an app nor a route.
-    event: Event<'static>,
+    measured: Measured,
     labels: LabelSet,
     times_ns: Range<u64>,
     scope: u64,
@@ -58,20 +56,30 @@ struct Call {
     inner: Option<usize>,
 }
 
+#[derive(Clone, Copy)]
+struct Measured {
+    time: EventTime,
+    response_time: ResponseTime,
+    outcome: Outcome,
+    weight: Weight,
+}
+
 impl Calls<'_> {
-    pub fn new(rules: &Rules, encoding: Encoding) -> Calls<'_> {
-        Calls { rules, encoding, calls: Vec::new(), ancestry: Ancestry::new(encoding) }
+    pub fn with_capacity(rules: &Rules, spans: usize) -> Calls<'_> {
+        Calls { rules, calls: Vec::with_capacity(spans), ancestry: Ancestry::with_capacity(spans) }
     }
 
     /// Adds a span if it is a valid call.
-    pub fn add(&mut self, resource: &Resource<'_>, span: &Span<'_>, callee: &Rc<Callee>, sink: &mut Sink<'_>) {
+    #[inline]
+    pub fn add(&mut self, resource: &Resource<'_>, span: &Span<'_>, links: Links, sink: &mut Sink<'_>) {
+        let Some(callee) = &span.callee else { return };
         let is_query = callee.kind.is_database() && !callee.operation.is_empty();
         if (span.is_internal && !is_query) || (!span.failure.is_empty() && span.failure.contains(SKIPPED_QUERY)) {
             return;
         }
         let outcome = (callee.status, callee.has_failed || span.attributes.has_failed());
-        let Some(mut call) = self.call(resource, span, callee, outcome, sink) else { return };
-        let is_call = callee.is_call(call.event.details.outcome.kind() == Some(OutcomeKind::Error));
+        let Some(mut call) = self.call(resource, span, links, callee, outcome, sink) else { return };
+        let is_call = callee.is_call(call.measured.outcome.kind() == Some(OutcomeKind::Error));
         if !is_call && !callee.is_overhead {
             return;
         }
@@ -87,9 +95,10 @@ impl Calls<'_> {
     }
 
     /// Adds the call with which a sidecar has passed a request on. It reports only one span for both.
-    pub fn add_own_app(&mut self, resource: &Resource<'_>, span: &Span<'_>, sink: &mut Sink<'_>) {
+    pub fn add_own_app(&mut self, resource: &Resource<'_>, span: &Span<'_>, links: Links, sink: &mut Sink<'_>) {
         let request = span.attributes.request(span.name);
-        let call = self.call(resource, span, &Rc::new(Callee::own_app()), (request.status, request.has_failed), sink);
+        let call =
+            self.call(resource, span, links, &Rc::new(Callee::own_app()), (request.status, request.has_failed), sink);
         self.calls.extend(call.map(|call| Call { parent_link: None, place: None, ..call }));
     }
 
@@ -104,8 +113,9 @@ impl Calls<'_> {
             }
             let nested = std::iter::successors(Some(call), |outer| self.calls.get(outer.inner?));
             let link = nested.take(DEPTH_MAX).last().and_then(|innermost| innermost.link);
-            let details = Details { route: &call.callee.target, method: &call.callee.operation, ..call.event.details };
-            let event = Event { app_id: &call.app, details, ..call.event };
+            let Measured { time, response_time, outcome, weight } = call.measured;
+            let details = Details { route: &call.callee.target, method: &call.callee.operation, outcome, weight };
+            let event = Event { app_id: &call.app, time, response_time, details };
             let request = call.place.and_then(|place| self.ancestry.attribution(place));
             // The response to an export reports only rejected requests.
             let _ = sink.push_call(&event, call.labels, link.filter(|_| !call.callee.kind.is_database()), request);
@@ -118,6 +128,7 @@ impl Calls<'_> {
         &self,
         resource: &Resource<'_>,
         span: &Span<'_>,
+        links: Links,
         callee: &Rc<Callee>,
         (status, has_failed): (Option<u64>, bool),
         sink: &mut Sink<'_>,
@@ -125,21 +136,19 @@ impl Calls<'_> {
         let response_time = span.duration().ok().filter(|_| status != Some(SWITCHING_PROTOCOLS))?;
         let outcome = self.rules.error_statuses.apply(status, Outcome::new(status, Some(has_failed)));
         let weight = span.weight(resource, self.rules, response_time).unwrap_or_default();
-        let details = Details { method: "", route: "", outcome, weight };
         let same_app = self.calls.last().map(|last| &last.app).filter(|app| ***app == resource.app);
-        let own_link = span.link(span.span_id, self.encoding);
         Some(Call {
             app: same_app.map_or_else(|| resource.app.as_str().into(), Rc::clone),
             callee: Rc::clone(callee),
-            event: Event { app_id: "", time: span.time(), response_time, details },
+            measured: Measured { time: span.time(), response_time, outcome, weight },
             labels: resource.labels(&self.rules.labels, &SelectedLabels::default(), sink.label_sets()),
             times_ns: span.start_ns..span.end_ns,
             scope: span.scope,
             is_internal: span.is_internal,
-            own_link,
-            parent_link: span.link(span.parent_id, self.encoding),
-            place: Some(self.ancestry.place_of(span)),
-            link: own_link,
+            own_link: links.own,
+            parent_link: links.parent,
+            place: Some(self.ancestry.place_of(span, links)),
+            link: links.own,
             background_of: None,
             is_left_out: false,
             has_nested: false,
@@ -148,17 +157,15 @@ impl Calls<'_> {
     }
 
     fn find_nested(&mut self) {
-        let mut by_link: Vec<(u64, usize)> =
-            self.calls.iter().zip(0..).filter_map(|(call, index)| Some((call.own_link?, index))).collect();
-        by_link.sort_unstable();
+        let mut by_link = ByHash::with_capacity(self.calls.len());
+        for (index, call) in self.calls.iter().enumerate() {
+            if let Some(link) = call.own_link {
+                by_link.add(link, index);
+            }
+        }
         for index in 0..self.calls.len() {
             let call = &self.calls[index];
-            let Some(found) =
-                call.parent_link.and_then(|parent| by_link.binary_search_by_key(&parent, |(link, _)| *link).ok())
-            else {
-                continue;
-            };
-            let (_, parent) = by_link[found];
+            let Some(&mut parent) = call.parent_link.and_then(|parent| by_link.get_mut(parent)) else { continue };
             // A callback makes the next call a child of the last one, so the times must agree too.
             if parent != index && call.is_within(&self.calls[parent]) {
                 // An internal span, such as that of a transaction, only stands in for the queries that have no span.
@@ -219,7 +226,7 @@ impl Calls<'_> {
                 && self.calls[task].app == push.app
             {
                 tasks.remove(&key);
-                self.calls[task].event = push.event;
+                self.calls[task].measured = push.measured;
                 self.calls[index].is_left_out = true;
             }
         }

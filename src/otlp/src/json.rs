@@ -72,7 +72,7 @@ fn visit_span(found: &OtlpSpan<'_>, detail: Detail, rules: &Rules, resource: &Re
         ..Span::empty()
     };
     let has_callee = !span.may_be_request() && detail.has_callee(kind, found.attributes.as_bytes());
-    if (detail != Detail::Ids && span.may_be_request()) || has_callee {
+    if (detail >= Detail::Requests && span.may_be_request()) || has_callee {
         for_each_attribute(found.attributes, &mut |key, value| {
             if SelectedLabels::needs(&rules.labels, key.as_bytes()) {
                 span.labels.set(&rules.labels, key.as_bytes(), value.text());

@@ -14,6 +14,7 @@ mod callee;
 mod calls;
 mod export;
 pub mod grpc;
+mod hashed;
 mod json;
 mod memo;
 mod metrics;

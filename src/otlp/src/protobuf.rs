@@ -59,9 +59,14 @@ struct Decoder<'r, 'a> {
     callees: Memo<'a, Rc<Callee>>,
 }
 
-/// The fields of a span that are decoded only if it is a request or a call.
+/// Where the fields of a span are. Most are decoded only if it is a request or a call.
 #[derive(Default)]
 struct Undecoded<'a> {
+    trace_id: &'a [u8],
+    span_id: &'a [u8],
+    parent_id: &'a [u8],
+    start_ns: u64,
+    end_ns: u64,
     kind: u64,
     name: &'a [u8],
     trace_state: &'a [u8],
@@ -87,10 +92,16 @@ pub fn for_each_span(body: &[u8], rules: &Rules, detail: Detail, visit: &mut Vis
             let scope = scope.flatten().map_or(0, xxh3_64);
             let mut spans = Fields(scope_spans);
             while let Some(message) = spans.find(SCOPE_SPANS_SPANS)? {
+                let mut found = Undecoded::default();
+                let is_readable = found.read(message).is_ok();
+                if detail == Detail::Outline && Kind::from_number(found.kind) == Kind::Other && !found.may_have_failed()
+                {
+                    continue;
+                }
                 // A span is large, so it is filled in place.
                 let mut span = Span::empty();
                 span.scope = scope;
-                let is_valid = decoder.read(message, &mut span).is_ok();
+                let is_valid = is_readable && decoder.read(message, &found, &mut span).is_ok();
                 visit(&resource, is_valid.then_some(&span));
             }
         }
@@ -120,7 +131,7 @@ fn read_resource<'a>(resource_spans: &'a [u8], rules: &Rules, detail: Detail) ->
             let (key, value) = key_and_value(attribute)?;
             let found = if builder.names_app(key) {
                 text_of(value)?
-            } else if detail != Detail::Ids && builder.is_label(key) {
+            } else if detail >= Detail::Requests && builder.is_label(key) {
                 // A malformed label rejects no span.
                 text_of(value).unwrap_or_default()
             } else {
@@ -136,24 +147,22 @@ fn read_resource<'a>(resource_spans: &'a [u8], rules: &Rules, detail: Detail) ->
 
 impl<'a> Decoder<'_, 'a> {
     #[inline(always)]
-    fn read(&mut self, message: &'a [u8], span: &mut Span<'a>) -> Result<(), Malformed> {
-        let rest = read_fields(message, span)?;
+    fn read(&mut self, message: &'a [u8], rest: &Undecoded<'a>, span: &mut Span<'a>) -> Result<(), Malformed> {
+        [span.trace_id, span.span_id, span.parent_id] = [rest.trace_id, rest.span_id, rest.parent_id];
+        [span.start_ns, span.end_ns] = [rest.start_ns, rest.end_ns];
         span.kind = Kind::from_number(rest.kind);
         span.is_producer = rest.kind == PRODUCER;
         span.is_internal = rest.kind == INTERNAL;
-        // A status that has only its code takes two bytes.
-        if rest.has_events
-            || rest.status.len() > 2
-            || rest.status.get(1).is_some_and(|code| u64::from(*code) == STATUS_CODE_ERROR)
-        {
+        if rest.may_have_failed() {
             // A malformed event rejects no span.
             span.failure = read_failure(message).unwrap_or_default();
             span.is_failed_operation =
                 Kind::is_own_work(rest.kind) && is_failed_operation(message, &span.failure) == Ok(true);
         }
-        if self.detail != Detail::Ids && span.may_be_request() {
+        if self.detail >= Detail::Requests && span.may_be_request() {
             span.attributes =
                 self.requests.get((&[], rest.attributes, 0), || read_attributes(rest.attributes))?.clone();
+            span.name = rest.name();
             rest.decode(message, span)?;
             if !self.rules.labels.is_empty() {
                 span.labels = read_labels(rest.attributes, &self.rules.labels)?;
@@ -161,7 +170,7 @@ impl<'a> Decoder<'_, 'a> {
         } else if self.detail.has_callee(rest.kind, rest.attributes) && rest.decode(message, span).is_ok() {
             let read = || {
                 let builder: CalleeBuilder<'_> = read_attributes(rest.attributes)?;
-                Ok::<_, Malformed>(Rc::new(builder.finish(span.name, span.is_producer, self.rules)))
+                Ok::<_, Malformed>(Rc::new(builder.finish(rest.name(), span.is_producer, self.rules)))
             };
             // Only requests are reported as rejected.
             span.callee = self.callees.get((rest.name, rest.attributes, rest.kind), read).ok().cloned();
@@ -170,60 +179,78 @@ impl<'a> Decoder<'_, 'a> {
     }
 }
 
-/// Sets the IDs and the times, and finds the other fields.
-#[inline(always)]
-fn read_fields<'a>(message: &'a [u8], span: &mut Span<'a>) -> Result<Undecoded<'a>, Malformed> {
-    // Matching whole tags takes one jump for each field, instead of one for its type and one for its number.
-    const ATTRIBUTE: u64 = tag(SPAN_ATTRIBUTES, BYTES);
-    const TRACE_ID: u64 = tag(SPAN_TRACE_ID, BYTES);
-    const ID: u64 = tag(SPAN_ID, BYTES);
-    const PARENT_ID: u64 = tag(SPAN_PARENT_ID, BYTES);
-    const START: u64 = tag(SPAN_START, FIXED_64);
-    const END: u64 = tag(SPAN_END, FIXED_64);
-    const KIND: u64 = tag(SPAN_KIND, VARINT);
-    const NAME: u64 = tag(SPAN_NAME, BYTES);
-    const TRACE_STATE: u64 = tag(SPAN_TRACE_STATE, BYTES);
-    const STATUS: u64 = tag(SPAN_STATUS, BYTES);
-    const FLAGS: u64 = tag(SPAN_FLAGS, FIXED_32);
-    const EVENT: u64 = tag(SPAN_EVENTS, BYTES);
-    const LINK: u64 = tag(SPAN_LINKS, BYTES);
-
-    let mut rest = Undecoded::default();
-    // How many bytes of the message are left at the first attribute, and after the last one.
-    let [mut left_before, mut left_after] = [0, 0];
-    let mut fields = Fields(message);
-    while let left @ 1.. = fields.0.len() {
-        match fields.varint()? {
-            ATTRIBUTE => {
-                fields.bytes()?;
-                [left_before, left_after] = [left_before.max(left), fields.0.len()];
-            }
-            TRACE_ID => span.trace_id = fields.bytes()?,
-            ID => span.span_id = fields.bytes()?,
-            PARENT_ID => span.parent_id = fields.bytes()?,
-            START => span.start_ns = u64::from_le_bytes(fields.fixed()?),
-            END => span.end_ns = u64::from_le_bytes(fields.fixed()?),
-            KIND => rest.kind = fields.varint()?,
-            NAME => rest.name = fields.bytes()?,
-            TRACE_STATE => rest.trace_state = fields.bytes()?,
-            STATUS if rest.status.is_empty() => rest.status = fields.bytes()?,
-            STATUS => rest.status = worse_status(rest.status, fields.bytes()?),
-            FLAGS => rest.flags = u32::from_le_bytes(fields.fixed()?),
-            EVENT => rest.has_events |= !fields.bytes()?.is_empty(),
-            LINK => rest.has_links |= !fields.bytes()?.is_empty(),
-            other => _ = fields.value(other)?,
-        }
-    }
-    rest.attributes = &message[message.len() - left_before..message.len() - left_after];
-    Ok(rest)
-}
-
 impl<'a> Undecoded<'a> {
-    /// Sets all but the attributes. A text that is not UTF-8 is left out: the request has happened all the same.
+    /// Finds the fields of a span. Inlined into the loop over the spans, it would run out of registers.
+    #[inline(never)]
+    fn read(&mut self, message: &'a [u8]) -> Result<(), Malformed> {
+        // Matching whole tags takes one jump for each field, instead of one for its type and one for its number.
+        const ATTRIBUTE: u64 = tag(SPAN_ATTRIBUTES, BYTES);
+        const TRACE_ID: u64 = tag(SPAN_TRACE_ID, BYTES);
+        const ID: u64 = tag(SPAN_ID, BYTES);
+        const PARENT_ID: u64 = tag(SPAN_PARENT_ID, BYTES);
+        const START: u64 = tag(SPAN_START, FIXED_64);
+        const END: u64 = tag(SPAN_END, FIXED_64);
+        const KIND: u64 = tag(SPAN_KIND, VARINT);
+        const NAME: u64 = tag(SPAN_NAME, BYTES);
+        const TRACE_STATE: u64 = tag(SPAN_TRACE_STATE, BYTES);
+        const STATUS: u64 = tag(SPAN_STATUS, BYTES);
+        const FLAGS: u64 = tag(SPAN_FLAGS, FIXED_32);
+        const EVENT: u64 = tag(SPAN_EVENTS, BYTES);
+        const LINK: u64 = tag(SPAN_LINKS, BYTES);
+
+        // How many bytes of the message are left at the first attribute, and after the last one.
+        let [mut left_before, mut left_after] = [0, 0];
+        let mut fields = Fields(message);
+        // Encoders write the fields in the order of their numbers, and expecting the next one is faster than the loop.
+        self.trace_id = fields.next_if::<16>(TRACE_ID);
+        self.span_id = fields.next_if::<8>(ID);
+        self.parent_id = fields.next_if::<8>(PARENT_ID);
+        while let left @ 1.. = fields.0.len() {
+            match fields.varint()? {
+                ATTRIBUTE => {
+                    fields.bytes()?;
+                    while let Some(rest) = fields.0.strip_prefix(&[ATTRIBUTE as u8]) {
+                        fields.0 = rest;
+                        fields.bytes()?;
+                    }
+                    [left_before, left_after] = [left_before.max(left), fields.0.len()];
+                }
+                TRACE_ID => self.trace_id = fields.bytes()?,
+                ID => self.span_id = fields.bytes()?,
+                PARENT_ID => self.parent_id = fields.bytes()?,
+                START => self.start_ns = u64::from_le_bytes(fields.fixed()?),
+                END => self.end_ns = u64::from_le_bytes(fields.fixed()?),
+                KIND => self.kind = fields.varint()?,
+                NAME => self.name = fields.bytes()?,
+                TRACE_STATE => self.trace_state = fields.bytes()?,
+                STATUS if self.status.is_empty() => self.status = fields.bytes()?,
+                STATUS => self.status = worse_status(self.status, fields.bytes()?),
+                FLAGS => self.flags = u32::from_le_bytes(fields.fixed()?),
+                EVENT => self.has_events |= !fields.bytes()?.is_empty(),
+                LINK => self.has_links |= !fields.bytes()?.is_empty(),
+                other => _ = fields.value(other)?,
+            }
+        }
+        self.attributes = &message[message.len() - left_before..message.len() - left_after];
+        Ok(())
+    }
+
+    fn may_have_failed(&self) -> bool {
+        // A status that has only its code takes two bytes.
+        self.has_events
+            || self.status.len() > 2
+            || self.status.get(1).is_some_and(|code| u64::from(*code) == STATUS_CODE_ERROR)
+    }
+
+    /// A text that is not UTF-8 is left out, because the request has happened all the same.
+    fn name(&self) -> &'a str {
+        str::from_utf8(self.name).unwrap_or_default()
+    }
+
+    /// Sets what both requests and calls need.
     #[inline(always)]
     fn decode(&self, message: &[u8], span: &mut Span<'a>) -> Result<(), Malformed> {
         span.span_number = <[u8; 8]>::try_from(span.span_id).map_or(0, u64::from_be_bytes);
-        span.name = str::from_utf8(self.name).unwrap_or_default();
         if !self.trace_state.is_empty() {
             span.trace_state = str::from_utf8(self.trace_state).unwrap_or_default();
         }

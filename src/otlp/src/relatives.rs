@@ -3,6 +3,7 @@
 //! A span is exported when it ends, so a parent usually follows its child. One quick pass therefore comes before the events are made. Two
 //! further passes are needed only if requests are nested, and if a descendant may explain a failure.
 
+use crate::hashed::ByHash;
 use crate::protocol::{Encoding, Malformed};
 use crate::resource::Resource;
 use crate::rules::Rules;
@@ -70,18 +71,17 @@ impl<'b> Relatives<'b> {
             has_failed_operations: false,
             causes: OnceCell::new(),
         };
-        let mut requests = Vec::new();
-        let mut parents = Vec::new();
-        body.for_each_valid_span(Detail::Ids, |app, span| {
+        let mut keys = Vec::new();
+        body.for_each_valid_span(Detail::Outline, |app, span| {
             found.has_messages |= !span.failure.is_empty();
             found.has_failed_operations |= span.is_failed_operation;
-            if let Some((own, parent)) = Nesting::keys(span.kind, app, span.ids()) {
-                requests.push(own);
-                parents.extend(parent);
+            if let Some(own_and_parent) = Nesting::keys(span.kind, app, span.ids()) {
+                keys.push(own_and_parent);
             }
         })?;
-        requests.sort_unstable();
-        let outer = parents.into_iter().filter(|parent| requests.binary_search(parent).is_ok());
+        let mut requests = ByHash::with_capacity(keys.len());
+        keys.iter().for_each(|(own, _)| requests.add(*own, ()));
+        let outer = keys.iter().filter_map(|(_, parent)| parent.filter(|parent| requests.get_mut(*parent).is_some()));
         found.outer = outer.map(|key| (key, Outer::default())).collect();
         found.has_nesting = !found.outer.is_empty() || may_have_pages(body.bytes);
         if found.has_nesting {
@@ -96,6 +96,7 @@ impl<'b> Relatives<'b> {
     }
 
     /// Returns the link of the call that has caused a request. A nested request without span links has that of the outer one.
+    #[inline]
     pub fn link(&self, app: &str, span: &Span<'_>) -> Option<u64> {
         let own = span.link_of_caller(self.body.encoding);
         if self.outer.is_empty() || span.lowest_link.is_some() {

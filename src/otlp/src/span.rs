@@ -26,6 +26,7 @@ pub struct Span<'a> {
     pub span_number: u64,
     pub start_ns: u64,
     pub end_ns: u64,
+    /// That of a call may be absent, because its [`Span::callee`] says what it means.
     pub name: &'a str,
     pub trace_state: &'a str,
     /// Those of a request, and whether the status of any span is an error.
@@ -44,6 +45,13 @@ pub struct Span<'a> {
     pub lowest_link: Option<u64>,
     /// Present for a readable span that [may be a call](Detail::has_callee).
     pub callee: Option<Rc<Callee>>,
+}
+
+/// The [links](link_of) of a span and of its parent. Each is absent if an ID is missing or invalid.
+#[derive(Clone, Copy)]
+pub struct Links {
+    pub own: Option<u64>,
+    pub parent: Option<u64>,
 }
 
 impl<'a> Span<'a> {
@@ -78,16 +86,19 @@ impl<'a> Span<'a> {
         [self.trace_id, self.span_id, self.parent_id]
     }
 
-    /// Returns the link of the span with this ID in its trace.
+    /// Returns its own link and that of its parent.
     #[inline]
-    pub fn link(&self, id: &[u8], encoding: Encoding) -> Option<u64> {
-        link_of(self.trace_id, id, encoding)
+    pub fn links(&self, encoding: Encoding) -> Links {
+        Links {
+            own: link_of(self.trace_id, self.span_id, encoding),
+            parent: link_of(self.trace_id, self.parent_id, encoding),
+        }
     }
 
     /// Returns the link of the call that has caused this request. The parent of a consumer is often its own poll, and not the producer.
     #[inline]
     pub fn link_of_caller(&self, encoding: Encoding) -> Option<u64> {
-        let parent = self.link(self.parent_id, encoding);
+        let parent = link_of(self.trace_id, self.parent_id, encoding);
         if self.kind == Kind::Consumer && self.is_parent_remote != Some(true) {
             self.lowest_link.or(parent)
         } else {
@@ -123,7 +134,7 @@ impl<'a> Span<'a> {
     }
 
     /// Returns for how many spans it stands; `None` if it was sampled, and nobody has decided whether that counts.
-    #[inline]
+    #[inline(always)]
     pub fn weight(&self, resource: &Resource<'_>, rules: &Rules, duration: ResponseTime) -> Option<Weight> {
         let sampled = sampling::weight(self.trace_state, self.span_number, self.time(), duration);
         let declared = resource
@@ -146,8 +157,10 @@ impl<'a> Span<'a> {
 }
 
 /// How much of each span a decoder must read.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd)]
 pub enum Detail {
+    /// Like `Ids`, but the decoder may skip the spans that have not failed and are neither servers nor consumers.
+    Outline,
     /// The kind, the IDs and the failure.
     Ids,
     /// Also the other fields, if the span is a request.
@@ -169,7 +182,7 @@ impl Detail {
 pub type Visitor<'v> = dyn FnMut(&Resource<'_>, Option<&Span<'_>>) + 'v;
 
 /// Returns the hash that links a span to a request that it has caused. It is the same in both encodings.
-#[inline]
+#[inline(always)]
 pub fn link_of(trace_id: &[u8], span_id: &[u8], encoding: Encoding) -> Option<u64> {
     let (trace, span) = match encoding {
         Encoding::Protobuf => (u128::from_be_bytes(*trace_id.as_array()?), u64::from_be_bytes(*span_id.as_array()?)),

@@ -14,6 +14,12 @@ use hourmark_readers::spans::{SWITCHING_PROTOCOLS, is_excluded_as, is_excluded_b
 use hourmark_readers::{Reason, Sink};
 use std::collections::BTreeSet;
 
+/// Few spans are shorter, so the size of a body says for how many to reserve memory.
+const SPAN_BYTES_USUAL_MIN: usize = 128;
+
+/// The default size of a Collector's batch. The memory for further spans is allocated as they are found.
+const RESERVED_SPANS_MAX: usize = 8192;
+
 /// What a body has besides its events.
 #[derive(Default)]
 pub struct Remarks {
@@ -32,7 +38,8 @@ pub struct Remarks {
 /// Returns how many spans were ignored: those that are not requests, are replaced by another span of this body, are queue
 /// polls or WebSocket connections, or are excluded. After an error, `sink` is unchanged.
 ///
-/// Cost: two passes over the body, 16 bytes for each request, and 24 for each span if calls are kept. Nested requests and failures can each take another pass.
+/// Cost: two passes over the body, about 40 bytes for each request, and up to 60 for each span if calls are kept. Nested requests and
+/// failures can each take another pass.
 pub fn read_traces(body: &[u8], encoding: Encoding, rules: &Rules, sink: &mut Sink<'_>) -> Result<u64, Malformed> {
     read_with_remarks(body, encoding, rules, sink).map(|remarks| remarks.ignored)
 }
@@ -83,8 +90,9 @@ fn read_requests<'r>(
     let mut apps_with_requests = BTreeSet::new();
     let mut spans = 0;
     let mut remarks = Remarks::default();
-    let mut calls = Calls::new(rules, encoding);
     let detail = if sink.keeps_calls() { Detail::Calls } else { Detail::Requests };
+    let reserved_spans = if detail == Detail::Calls { body.bytes.len() / SPAN_BYTES_USUAL_MIN } else { 0 };
+    let mut calls = Calls::with_capacity(rules, reserved_spans.min(RESERVED_SPANS_MAX));
     body.for_each_span(detail, &mut |resource, span| {
         spans += 1;
         let record = record_of(spans);
@@ -94,25 +102,24 @@ fn read_requests<'r>(
                 remarks.apps_without_requests.extend(resource.named_app(rules));
             }
         }
-        if let Some(span) = span
-            && let Some(callee) = &span.callee
-        {
-            calls.add(resource, span, callee, sink);
+        let linked = span.filter(|_| detail == Detail::Calls).map(|span| (span, span.links(encoding)));
+        if let Some((span, links)) = linked {
+            calls.add(resource, span, links, sink);
         }
         let mapped = span.ok_or(Reason::InvalidRow).and_then(|span| mapper.push(record, resource, span, sink));
-        if let (Some(span), Ok(mapped), Detail::Calls) = (span, &mapped, detail) {
+        if let (Some((span, links)), Ok(mapped)) = (linked, &mapped) {
             let request = |route| Owner::Request { route, end_ns: span.end_ns };
             let owner = match mapped {
                 Mapped::Pushed(route) => route.map_or(Owner::Unknown, request),
                 Mapped::Excluded => request(NO_ROUTE),
-                Mapped::Ignored => calls.ancestry.owner_of(span),
+                Mapped::Ignored => calls.ancestry.owner_of(span, links),
             };
-            calls.ancestry.add(span, owner);
+            calls.ancestry.add(span, links, owner);
         }
         match mapped {
             Ok(Mapped::Pushed(_)) => {
-                if let Some(span) = span.filter(|span| span.attributes.is_inbound_sidecar() && sink.keeps_calls()) {
-                    calls.add_own_app(resource, span, sink);
+                if let Some((span, links)) = linked.filter(|(span, _)| span.attributes.is_inbound_sidecar()) {
+                    calls.add_own_app(resource, span, links, sink);
                 }
                 if resource.is_first_request() {
                     apps_with_requests.insert(resource.stored_app(rules));

@@ -56,7 +56,7 @@ impl<'a> Fields<'a> {
     }
 
     /// Skips to the next length-delimited field with this number, and returns its content.
-    #[inline]
+    #[inline(always)]
     pub fn find(&mut self, wanted: u64) -> Result<Option<&'a [u8]>, Malformed> {
         while !self.0.is_empty() {
             match self.varint()? {
@@ -65,6 +65,15 @@ impl<'a> Fields<'a> {
             }
         }
         Ok(None)
+    }
+
+    /// Reads the next field if it has this tag and `N` bytes. Otherwise, returns no bytes. Both numbers must be below 128.
+    #[inline(always)]
+    pub fn next_if<const N: usize>(&mut self, tag: u64) -> &'a [u8] {
+        let content = self.0.strip_prefix(&[tag as u8, N as u8]).and_then(<[u8]>::split_first_chunk::<N>);
+        let Some((bytes, rest)) = content else { return &[] };
+        self.0 = rest;
+        bytes
     }
 
     #[inline(always)]
