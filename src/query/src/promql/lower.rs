@@ -104,7 +104,7 @@ impl Lowering {
         let reads = &self.reads[first_read..];
         for label in by.labels.iter().filter(|label| ![NAME, APP, BUCKET].contains(&label.as_str())) {
             if !reads.is_empty() && reads.iter().all(|read| read.lacks_label(label)) {
-                let advice = advice(label);
+                let advice = advice(reads[0].requests.as_ref().map(|requests| requests.metric), label);
                 self.warnings.push(format!("the metric has no label {label}, so grouping by it has no effect{advice}"));
             }
         }

@@ -27,6 +27,9 @@ pub const DURATION: &str = "hourmark_request_duration_seconds";
 /// The counter of a route's requests.
 pub const ROUTE_REQUESTS: &str = "hourmark_route_requests_total";
 
+/// The counter of an app's outgoing calls.
+pub const CALLS: &str = "hourmark_calls_total";
+
 /// The label of calls. It is treated as a label of events, because requests can have one with this name.
 const TARGET: &str = "target";
 
@@ -60,7 +63,7 @@ pub static REQUEST_METRICS: [RequestMetric; 6] = [
         labels: &[ROUTE],
     },
     RequestMetric {
-        name: "hourmark_calls_total",
+        name: CALLS,
         help: "Outgoing calls by target, outcome and status, for rate and increase.",
         labels: &[OUTCOME, STATUS],
     },

@@ -4,9 +4,10 @@ use super::apps::Apps;
 use super::catalog::{DISTRIBUTION, Kind, METRICS, Metric};
 use super::label_names::stored_name;
 use super::limits::{PromqlError, bad};
-use super::requests::{REQUEST_METRICS, REQUESTS, ROUTE_REQUESTS, RequestMetric, Requests};
-use super::series::{APP, BUCKET, LABELS, LIMIT, Labels, NAME, NameTable, OUTCOME, QUANTILE, ROUTE};
+use super::requests::{CALLS, REQUEST_METRICS, REQUESTS, ROUTE_REQUESTS, RequestMetric, Requests};
+use super::series::{APP, BUCKET, LABELS, LIMIT, Labels, NAME, NameTable, OUTCOME, QUANTILE, ROUTE, STATUS};
 use super::syntax;
+use hourmark_model::domain::LabelName;
 use promql_parser::label::{MatchOp, Matcher};
 use promql_parser::parser::{Expr, VectorSelector};
 use std::collections::BTreeSet;
@@ -108,7 +109,8 @@ impl Selector {
             .filter(|matcher| matcher.name != NAME && !has_label(&matcher.name) && !is_wildcard(matcher));
         let describe = |matcher: &Matcher| {
             let effect = if matcher.is_match("") { "excludes no events" } else { "selects nothing" };
-            format!("{metric} has no label {}, so its matcher {effect}{}", matcher.name, advice(&matcher.name))
+            let advice = advice(RequestMetric::named(metric), &matcher.name);
+            format!("{metric} has no label {}, so its matcher {effect}{advice}", matcher.name)
         };
         unmet.map(describe).collect()
     }
@@ -174,10 +176,14 @@ impl Selector {
     }
 }
 
-/// Returns the end of a warning about a missing label, which names a metric that has the label.
-pub fn advice(label: &str) -> String {
+/// Returns the end of a warning about a label that `metric` lacks, which says where to find the label.
+pub fn advice(metric: Option<&RequestMetric>, label: &str) -> String {
+    let has_calls = metric.is_some_and(RequestMetric::has_calls);
     match label {
         BUCKET | LIMIT | QUANTILE => String::new(),
+        ROUTE | LabelName::OPERATION if has_calls => "; GET /v1/calls has calls by operation and by route".to_owned(),
+        OUTCOME | STATUS if has_calls => format!("; use a metric such as {CALLS}"),
+        _ if has_calls => String::new(),
         ROUTE => format!("; use a metric such as {ROUTE_REQUESTS}"),
         _ => format!("; use a metric such as {REQUESTS}"),
     }

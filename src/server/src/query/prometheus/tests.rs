@@ -193,6 +193,9 @@ async fn what_is_read_otherwise_than_written_has_a_warning() {
         ("histogram_avg(sum by (version) (rt_seconds))", "no label version, so grouping"),
         ("topk by (status) (1, 2 * hourmark_responses)", "no label status, so grouping"),
         ("sum by (version) (rate(hourmark_calls_total[1h]))", "no label version, so grouping"),
+        ("sum by (operation) (rate(hourmark_calls_total[1h]))", "no effect; GET /v1/calls has"),
+        (r#"rate(hourmark_calls_total{route="/a"}[1h])"#, "selects nothing; GET /v1/calls has"),
+        ("histogram_avg(sum by (status) (rate(hourmark_call_duration_seconds[1h])))", "such as hourmark_calls_total"),
         (r#"rate(hourmark_calls_total{version="7"}[1h])"#, "no label version, so its matcher selects nothing"),
         (r#"sum by (route) ({__name__=~".*requests_total"})"#, "exact names"),
     ] {
