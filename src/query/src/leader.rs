@@ -4,7 +4,7 @@ use crate::error::Error;
 use crate::execute::Query;
 use crate::read::message::{LeaderRequest, LeaderResponse, Request, decode_response};
 use crate::read::replica::{Progress, ReadError};
-use cluster_base::PartitionId;
+use cluster_base::{LOST_MAJORITY_ADVICE, PartitionId};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -50,7 +50,7 @@ impl Query {
             };
             if Instant::now() + RETRY_PAUSE >= deadline {
                 return Err(Error::Unavailable(format!(
-                    "the leader of partition {partition} is not responding: {reason}"
+                    "the leader of partition {partition} is not responding: {reason}; {LOST_MAJORITY_ADVICE}"
                 )));
             }
             tokio::time::sleep(RETRY_PAUSE).await;

@@ -7,9 +7,10 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::PartitionId;
 use cluster_base::environment::{Environment, lock};
+use futures::TryFutureExt;
 use futures::future::join_all;
 use hourmark_auth::{KnownApps, RequestQuota};
-use hourmark_ingest::{EventLog, Intake, Lane};
+use hourmark_ingest::{AppendError, EventLog, Intake, Lane};
 use hourmark_metrics::RecordMetrics;
 use hourmark_model::domain::{DedupResult, DedupResults, EventTime, TimeLimits, is_companion};
 use hourmark_model::format::{
@@ -24,6 +25,21 @@ use tokio::time::Instant;
 /// The bytes of a source's part in the header of an entry, rounded up.
 const PART_HEADER_BYTES: usize = 96;
 const _: () = assert!(ENTRY_BYTES_TARGET / PART_HEADER_BYTES < PARTS_MAX);
+
+/// Why a partition has not accepted all parts of an entry.
+#[derive(Debug, thiserror::Error)]
+enum EntryError {
+    #[error("Hourmark partition {0}: {1}")]
+    Append(PartitionId, AppendError),
+    #[error("Hourmark partition {0} has other offsets, or the source was paused")]
+    Rejected(PartitionId),
+}
+
+impl EntryError {
+    fn is_restoring(&self) -> bool {
+        matches!(self, EntryError::Append(_, AppendError::Unavailable(reason)) if reason == RESTORING_MESSAGE)
+    }
+}
 
 /// Reaches the schema registries of sources. `hourmark-sources` implements it.
 #[async_trait]
@@ -80,7 +96,7 @@ impl Writer {
         let append = |partition| self.append_entry(partition, Lane::Live, 0, vec![part.clone()]);
         let errors = join_all(self.partitions().into_iter().map(append)).await.into_iter().filter_map(Result::err);
         // A partition accepts no range during a restore, and the restore may be waiting for this source to be removed.
-        let errors: Vec<String> = errors.filter(|error| !error.contains(RESTORING_MESSAGE)).collect();
+        let errors = Vec::from_iter(errors.filter(|error| !error.is_restoring()).map(|error| error.to_string()));
         if errors.is_empty() { Ok(()) } else { Err(errors.join("; ")) }
     }
 
@@ -162,7 +178,10 @@ impl Writer {
 
     /// One entry at a time, because a range that overtakes its predecessor would be rejected.
     async fn append_all(&self, partition: PartitionId, lane: Lane, parts: Vec<Part>) -> Result<(), String> {
-        let append = |entry| self.append_entry(partition, lane, self.environment.clock.entry_ms(), entry);
+        let append = |entry| {
+            self.append_entry(partition, lane, self.environment.clock.entry_ms(), entry)
+                .map_err(|error| error.to_string())
+        };
         let mut entry = Vec::new();
         let mut bytes = 0;
         for part in parts {
@@ -182,12 +201,12 @@ impl Writer {
         lane: Lane,
         stamp_ms: u64,
         parts: Vec<Part>,
-    ) -> Result<(), String> {
+    ) -> Result<(), EntryError> {
         let edge = *self.edge.get_or_init(|| self.environment.entropy.next_u128());
         let entry = EventsEntry { edge, edge_sequence: self.next_sequence(partition), stamp_ms, parts };
         let deadline = Instant::now() + self.intake.settings().deadline;
         let response = self.log.append(lane, partition, entry.encode(), deadline).await;
-        let response = response.map_err(|error| format!("Hourmark partition {partition}: {error}"))?;
+        let response = response.map_err(|error| EntryError::Append(partition, error))?;
         let results = postcard::from_bytes::<DedupResults>(&response).map(|results| results.parts).unwrap_or_default();
         let mut accepted = 0;
         for (part, result) in entry.parts.iter().zip(results) {
@@ -197,7 +216,7 @@ impl Writer {
             }
         }
         if accepted < entry.parts.len() {
-            return Err(format!("Hourmark partition {partition} has other offsets, or the source was paused"));
+            return Err(EntryError::Rejected(partition));
         }
         Ok(())
     }

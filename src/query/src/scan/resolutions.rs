@@ -52,15 +52,21 @@ impl Query {
         let mut covered = range.clone();
         loop {
             match run(covered.clone(), resolution).await {
-                Err(Error::Undivided(hour)) => covered = covered.after(hour, resolution).ok_or_else(no_minutes)?,
+                Err(Error::Undivided(hour)) => {
+                    covered = covered.after(hour, resolution).ok_or_else(|| no_minutes(step))?
+                }
                 result => return result,
             }
         }
     }
 }
 
-fn no_minutes() -> InvalidParameter {
+fn no_minutes(step: Step) -> InvalidParameter {
     let reason = "the end of this time range has no minutes, because they have expired or were never kept (see \
                   `hourmark settings`): use step=hour, or a more recent time range";
-    InvalidParameter::new("step", reason)
+    let advice = match step {
+        Step::Quarter => ". To keep 15-minute windows of new data for longer, run `hourmark settings --window 15m`",
+        _ => "",
+    };
+    InvalidParameter::new("step", format!("{reason}{advice}"))
 }

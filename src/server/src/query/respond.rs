@@ -4,7 +4,6 @@ use crate::http::{Problem, weight};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Version, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use cluster::LOST_MAJORITY_ADVICE;
 use hourmark_model::domain::{AppId, OutcomeKind, Resolution, Route};
 use hourmark_query::Query;
 use hourmark_query::cache::responses::{HourKey, SerializedResponse};
@@ -228,9 +227,6 @@ pub fn to_problem(error: &Error) -> Problem {
         Error::Promql(PromqlError::BadData(why)) => Problem::new(StatusCode::BAD_REQUEST, "bad_data", why),
         Error::Promql(PromqlError::Execution(why)) => Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "execution", why),
         Error::TimedOut(_) => Problem::new(StatusCode::SERVICE_UNAVAILABLE, "timeout", error.to_string()),
-        Error::Unavailable(reason) if reason.starts_with("the leader of partition") => {
-            Problem::unavailable(format!("{reason}; {LOST_MAJORITY_ADVICE}"), RETRY_AFTER)
-        }
         Error::Unavailable(reason) => Problem::unavailable(reason.clone(), RETRY_AFTER),
         other => {
             tracing::error!(error = %other, "query failed with an internal error");

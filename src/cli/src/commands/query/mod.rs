@@ -94,12 +94,6 @@ async fn execute(arguments: &Arguments) -> Outcome {
             let hint = hints::for_events(&client, app, filter, fetch::time_range(arguments, step), &clock).await;
             return Err(Failure::new(exit, message + &hint));
         }
-        Err(Failure { exit: exit @ Exit::Usage, message })
-            if step == Step::Quarter && message.contains("no minutes") =>
-        {
-            let advice = "\nTo keep 15-minute windows of new data for longer, run `hourmark settings --window 15m`.";
-            return Err(Failure::new(exit, message + advice));
-        }
         found => found?,
     };
     let has_quantiles = arguments.measures.quantiles.is_some();
