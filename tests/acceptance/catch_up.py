@@ -22,7 +22,9 @@ from relay import Relays
 LOG_BYTES = 3 << 30
 REQUEST_EVENTS = 900
 RUN_REQUESTS = 1000
-LINK_BYTES_PER_SECOND = 256 << 10
+SNAPSHOT_BYTES_PER_SECOND = 256 << 10
+# The leader first learns from a rejected append that the replica needs a snapshot. An append has 1 MiB, and a timeout of three seconds.
+APPEND_BYTES_PER_SECOND = 1 << 20
 
 
 def hourmark(node: harness.Node, words: str) -> str:
@@ -56,15 +58,21 @@ def run(cluster: harness.Cluster, relays: Relays, new: harness.Node) -> None:
     def log_bytes() -> int:
         return sum(file.stat().st_size for file in pathlib.Path(leader.data_dir, "log").iterdir())
 
+    def is_purged() -> bool:
+        with urllib.request.urlopen(f"{leader.url}/metrics") as metrics:
+            return int(metrics.read().partition(b"\nhourmark_log_bytes ")[2].split()[0]) < 256 << 20
+
     def is_sending() -> bool:
         return "of a snapshot" in hourmark(leader, "status -o table")
 
     hourmark(leader, "settings --event-retention 1d --event-disk-max 512MiB")
     sent = sum(send(leader) for _ in range(3))
-    relays.bytes_per_second = LINK_BYTES_PER_SECOND
+    wait_for("a purged log", is_purged)
+    relays.bytes_per_second = APPEND_BYTES_PER_SECOND
     cluster.nodes.append(new)
     new.start()
     wait_for("the snapshot", is_sending)
+    relays.bytes_per_second = SNAPSHOT_BYTES_PER_SECOND
 
     before = log_bytes()
     while log_bytes() < before + LOG_BYTES:
