@@ -68,6 +68,7 @@ fn visit_span(found: &OtlpSpan<'_>, detail: Detail, rules: &Rules, resource: &Re
         failure,
         is_producer: kind == PRODUCER,
         is_internal: kind == INTERNAL,
+        is_own_work: Kind::is_own_work(kind),
         scope: found.scope,
         ..Span::empty()
     };

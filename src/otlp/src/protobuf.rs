@@ -153,11 +153,11 @@ impl<'a> Decoder<'_, 'a> {
         span.kind = Kind::from_number(rest.kind);
         span.is_producer = rest.kind == PRODUCER;
         span.is_internal = rest.kind == INTERNAL;
+        span.is_own_work = Kind::is_own_work(rest.kind);
         if rest.may_have_failed() {
             // A malformed event rejects no span.
             span.failure = read_failure(message).unwrap_or_default();
-            span.is_failed_operation =
-                Kind::is_own_work(rest.kind) && is_failed_operation(message, &span.failure) == Ok(true);
+            span.is_failed_operation = span.is_own_work && is_failed_operation(message, &span.failure) == Ok(true);
         }
         if self.detail >= Detail::Requests && span.may_be_request() {
             span.attributes =

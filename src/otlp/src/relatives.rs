@@ -134,6 +134,8 @@ impl<'b> Relatives<'b> {
                 family.add(app, span.ids(), &span.failure);
                 if span.is_failed_operation {
                     family.add_failed_operation(app, span.ids());
+                } else if !span.is_own_work && self.has_failed_operations {
+                    family.add_border(app, span.ids());
                 }
             };
             self.body.for_each_valid_span(Detail::Ids, add).expect("the same pass has succeeded before");

@@ -38,6 +38,7 @@ pub struct Span<'a> {
     pub is_failed_operation: bool,
     pub is_producer: bool,
     pub is_internal: bool,
+    pub is_own_work: bool,
     /// A hash of the library that has made it. It can only be compared within a request.
     pub scope: u64,
     pub is_parent_remote: Option<bool>,
@@ -74,6 +75,7 @@ impl<'a> Span<'a> {
             is_failed_operation: false,
             is_producer: false,
             is_internal: false,
+            is_own_work: false,
             scope: 0,
             is_parent_remote: None,
             lowest_link: None,

@@ -17,7 +17,7 @@ pub use failure::{Exception, bounded_message};
 pub use family::{Causes, Family, is_operation, may_have_operations};
 pub use keys::{AttributeSink, Key, may_have_pages, may_name_database};
 pub use labels::{StandardLabels, bounded_label};
-pub use nesting::{Marks, Nesting};
+pub use nesting::{MarkId, Marks, Nesting};
 pub use request::Request;
 
 /// The JSON scanner of the trace file readers, for protocols that carry the same documents.

@@ -48,6 +48,36 @@ fn a_request_counts_once_in_any_order_in_an_export_and_in_a_file() {
 }
 
 #[test]
+fn the_requests_of_one_trace_keep_their_own_outcomes() {
+    let outer = |id, times, status: u16| {
+        timed(id, 2, 0, times, &json!({"http.method": "GET", "url.path": "/a/b", "http.status_code": status}))
+    };
+    let pairs = json!({"http.method": "GET", "http.target": "/a/b", "http.route": "/a/[x]", "next.span_type": "a"});
+    let page = |id, parent, times| timed(id, 2, parent, times, &pairs);
+    let mut render = timed(4, 1, 3, [4, 5], &json!({}));
+    (render["name"], render["status"]) = (json!("render route (app) /a/[x]"), json!({"code": 2}));
+    let own_call = timed(2, 3, 1, [2, 7], &json!({}));
+    let [ok, failed] = ["shop|GET /a/[x]|0|ok", "shop|GET /a/[x]|0|error"];
+    for (mut spans, expected) in [
+        (vec![outer(1, [0, 9], 200), page(2, 8, [3, 9]), outer(3, [10, 19], 500), page(4, 9, [13, 19])], [failed, ok]),
+        (vec![outer(1, [0, 9], 500), page(2, 8, [3, 9]), outer(3, [10, 19], 200), page(4, 9, [13, 19])], [failed, ok]),
+        (vec![outer(1, [0, 9], 500), page(2, 8, [3, 9]), outer(3, [10, 19], 500), page(4, 9, [13, 19])], [failed; 2]),
+        (vec![outer(1, [0, 9], 200), page(2, 8, [3, 9]), outer(3, [1, 9], 200), page(4, 9, [4, 9])], [ok; 2]),
+        (vec![outer(1, [0, 9], 401), outer(3, [10, 19], 200), page(4, 9, [13, 19])], [ok, "shop|GET /a/b|401|ok"]),
+        (vec![page(1, 0, [0, 9]), own_call, page(3, 2, [3, 6]), render], [failed, ok]),
+    ] {
+        for _ in 0..2 {
+            for mut names in [of("shop", &spans).names(), of_file("shop", &spans).names()] {
+                names.retain(|name| name.starts_with("shop|"));
+                names.sort();
+                assert_eq!(names, expected, "{spans:?}");
+            }
+            spans.reverse();
+        }
+    }
+}
+
+#[test]
 fn the_recorded_requests_of_next_count_once_wherever_an_export_is_cut() {
     for (name, exceptions) in [("nextjs", 0), ("nextjs-node-sdk", 9)] {
         let path = format!("{}/../../tests/spans/frameworks/{name}.json", env!("CARGO_MANIFEST_DIR"));

@@ -18,6 +18,8 @@ pub struct Family {
     /// The parent and the message of each failed span, with the generic messages apart.
     failures: [VecDeque<(u64, Rc<str>)>; 2],
     parents_of_failed_operations: Vec<u64>,
+    /// The spans that are not their process's own work, such as calls.
+    borders: BTreeSet<u64>,
 }
 
 /// What the descendants of each span say about it.
@@ -56,6 +58,11 @@ impl Family {
         self.parents_of_failed_operations.push(server_key(app, trace, parent));
     }
 
+    /// Records that a span is a call or a message. An app that calls itself can handle the failure, so the outer request does not fail.
+    pub fn add_border(&mut self, app: &str, [trace, own, _]: [&[u8]; 3]) {
+        self.borders.insert(server_key(app, trace, own));
+    }
+
     /// Passes the failures upward, breadth first. Each span is visited once, even if the parents form a cycle.
     pub fn causes(mut self) -> Causes {
         let mut causes = Causes::default();
@@ -68,7 +75,7 @@ impl Family {
             }
         }
         while let Some(span) = self.parents_of_failed_operations.pop() {
-            if causes.failed.insert(span) {
+            if causes.failed.insert(span) && !self.borders.contains(&span) {
                 self.parents_of_failed_operations.extend(self.parents.get(&span));
             }
         }

@@ -10,7 +10,8 @@
 //! | Any other server span | A server span that begins before the outer one ends | The outer one | No, because it has the client's response |
 //!
 //! A *page* is a server span of Next.js. Its parent is often the span of the middleware, which never counts, and can be in an earlier
-//! export. So a page also finds the span around it by the trace and the path that they share.
+//! export. So a page also finds the span around it by the trace and the path that they share, and by its start, because a
+//! retry has the same trace and path.
 //!
 //! The spans may come in any order. So each span first leaves *marks*, and later looks for those that concern it.
 
@@ -36,7 +37,10 @@ pub struct Nesting {
 
 /// What the spans so far have said about each other. Each mark has the start or the end of the span that has left it.
 #[derive(Debug, Default)]
-pub struct Marks(BTreeMap<u64, u64>);
+pub struct Marks(BTreeMap<MarkId, u64>);
+
+/// What a mark says about which key, and the start of its span if each attempt of an exchange has its own mark. Otherwise, that is 0.
+pub type MarkId = (u64, u64);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Role {
@@ -65,6 +69,9 @@ enum Mark {
     HasParent,
     /// This mark has the key of the middleware's span.
     HasMiddleware,
+    /// These two are on an exchange, once for each attempt.
+    PageOfAttempt,
+    FailedAttempt,
 }
 
 impl Nesting {
@@ -114,11 +121,12 @@ impl Marks {
     pub const OF_SPAN_MAX: usize = 5;
 
     /// Adds the marks of a span, and calls `each` with those that are new.
-    pub fn add(&mut self, span: Nesting, mut each: impl FnMut(u64)) {
+    pub fn add(&mut self, span: Nesting, mut each: impl FnMut(MarkId)) {
         let [start, end] = span.times;
         let mut add = |mark: Mark, keys: &[Option<u64>], value: u64| {
+            let attempt = if matches!(mark, Mark::PageOfAttempt | Mark::FailedAttempt) { start } else { 0 };
             for key in keys.iter().flatten() {
-                self.0.entry(mark.on(*key)).or_insert_with_key(|mark| {
+                self.0.entry((mark.on(*key), attempt)).or_insert_with_key(|mark| {
                     each(*mark);
                     value
                 });
@@ -138,11 +146,12 @@ impl Marks {
             Role::Work if span.has_failed => add(Mark::HasFailedMessage, &[span.parent], start),
             Role::Page => {
                 add(Mark::ReplacesPage, &[own], end);
-                add(Mark::HasPage, &[span.parent, span.exchange], start);
+                add(Mark::HasPage, &[span.parent], start);
+                add(Mark::PageOfAttempt, &[span.exchange], start);
             }
             Role::Unrouted => {
                 span.parent.into_iter().for_each(|parent| add(Mark::HasParent, &[own], parent));
-                add(Mark::FailsChild(Kind::Server), &[span.exchange.filter(|_| span.has_failed)], end);
+                add(Mark::FailedAttempt, &[span.exchange.filter(|_| span.has_failed)], end);
             }
             Role::Invocation | Role::Receipt if span.has_failed => {
                 add(Mark::FailsChild(Kind::Consumer), &[own], end);
@@ -157,26 +166,28 @@ impl Marks {
     }
 
     /// Forgets a mark.
-    pub fn remove(&mut self, mark: u64) {
+    pub fn remove(&mut self, mark: MarkId) {
         self.0.remove(&mark);
     }
 
     /// Returns why a span is left out for another one.
     pub fn left_out(&self, span: Nesting) -> Option<LeftOut> {
         let has_child = |kind: Kind| self.time(Mark::HasChild(kind), Some(span.own)).is_some();
-        let has = |mark: Mark, key: Option<u64>| self.time(mark, key).or(self.time(mark, span.exchange)).is_some();
+        let has = |mark: Mark, key: Option<u64>| self.time(mark, key).is_some();
         let has_near = |mark: Mark, key: Option<u64>, link: Mark| has(mark, key) || has(mark, self.time(link, key));
+        let has_page = || {
+            has_near(Mark::HasPage, Some(span.own), Mark::HasMiddleware)
+                || self.last_attempt(Mark::PageOfAttempt, span, span.times[1]) >= Some(span.times[0])
+        };
         let precedes_child = || self.time(Mark::HasChild(Kind::Server), Some(span.own)) > Some(span.times[1]);
         match (span.role, self.time(Mark::IsWork(span.kind), span.parent)) {
             (Role::Poll, _) => None,
             (Role::Middleware, _) => Some(LeftOut::PartialSpan),
-            (Role::Page, _) => {
-                has_near(Mark::ReplacesPage, span.parent, Mark::HasParent).then_some(LeftOut::PartialSpan)
-            }
+            (Role::Page, _) => (has_near(Mark::ReplacesPage, span.parent, Mark::HasParent)
+                || has(Mark::ReplacesPage, span.exchange))
+            .then_some(LeftOut::PartialSpan),
             (_, Some(_)) if span.kind == Kind::Server && self.is_within_server(span) => Some(LeftOut::NestedSpan),
-            (Role::Unrouted, _) if has_near(Mark::HasPage, Some(span.own), Mark::HasMiddleware) || precedes_child() => {
-                Some(LeftOut::PartialSpan)
-            }
+            (Role::Unrouted, _) if has_page() || precedes_child() => Some(LeftOut::PartialSpan),
             // A context that leaks makes each message a child of the one before.
             (Role::Work, Some(outer_end)) if span.times[0] < outer_end => Some(LeftOut::NestedMessage),
             (Role::Invocation, _) if has_child(Kind::Server) || has_child(Kind::Consumer) => Some(LeftOut::Invocation),
@@ -191,12 +202,14 @@ impl Marks {
             || self.time(Mark::HasFailedMessage, Some(span.own)).is_some_and(|start| start < span.times[1]);
         self.time(Mark::FailsChild(span.kind), span.parent).is_some()
             || (span.kind == Kind::Consumer && has_failed_message())
-            || (span.role == Role::Page && self.fails_page(span))
+            || (span.role == Role::Page
+                && self.last_attempt(Mark::FailedAttempt, span, span.times[0]) > Some(span.times[0]))
     }
 
-    /// A retry has the same trace and path, but begins after the failed attempt has ended.
-    fn fails_page(&self, span: Nesting) -> bool {
-        self.time(Mark::FailsChild(Kind::Server), span.exchange) > Some(span.times[0])
+    /// Returns the time in the mark of the last attempt of a span's exchange that has begun by `time`.
+    fn last_attempt(&self, mark: Mark, span: Nesting, time: u64) -> Option<u64> {
+        let key = mark.on(span.exchange?);
+        self.0.range((key, 0)..=(key, time)).next_back().map(|(_, time)| *time)
     }
 
     /// Returns whether a server span begins before the end of its parent, or of the span around an unrouted parent.
@@ -206,7 +219,7 @@ impl Marks {
     }
 
     fn time(&self, mark: Mark, key: Option<u64>) -> Option<u64> {
-        self.0.get(&mark.on(key?)).copied()
+        self.0.get(&(mark.on(key?), 0)).copied()
     }
 }
 
@@ -222,6 +235,8 @@ impl Mark {
             Mark::HasPage => 13,
             Mark::HasParent => 14,
             Mark::HasMiddleware => 15,
+            Mark::PageOfAttempt => 16,
+            Mark::FailedAttempt => 17,
         })
     }
 }

@@ -3,7 +3,7 @@
 //! A span is exported when it ends, so a parent usually comes after its child, and sometimes in a later batch.
 
 use crate::left_out::LeftOut;
-use crate::spans::{Marks, Nesting};
+use crate::spans::{MarkId, Marks, Nesting};
 use std::collections::VecDeque;
 
 /// The fields that mark the lines of spans that are left out. The first two are those of release 0.3.0.
@@ -30,7 +30,7 @@ pub struct Queue {
     bytes: usize,
     /// The latest marks, and their order.
     marks: Marks,
-    order: VecDeque<u64>,
+    order: VecDeque<MarkId>,
 }
 
 impl Queue {

@@ -69,6 +69,8 @@ fn failed_operations(scopes: &str, service: &str) -> Causes {
             family.add(service, span.id_bytes(), &failure);
             if span.is_failed_operation(&failure) {
                 family.add_failed_operation(service, span.id_bytes());
+            } else if !Kind::is_own_work(span.kind_number()) {
+                family.add_border(service, span.id_bytes());
             }
         });
     }
