@@ -268,6 +268,7 @@ fn a_node_with_an_admin_key_of_its_own_is_closed_from_its_start() {
     let node = &cluster.nodes[0];
     assert_eq!(ask(node, "", "GET /v1/cluster", "").refusal(), (401, "key_required"));
     let made = ask(node, own, "POST /v1/keys", r#"{"name":"curl","can":["read"]}"#).body;
+    assert_eq!(made["closed"], true);
     let with_password = format!("http://anybody:{}@{}", made["secret"].as_str().unwrap(), node.http);
     assert!(hourmark(&["verify", "--server", &with_password]).status.success());
     let refused = hourmark(&["start", "--admin-key", "too-short"]);

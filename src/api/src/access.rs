@@ -101,7 +101,7 @@ pub struct KeyChange {
     /// The secret of the new key, if the node generated it. The secret cannot be retrieved later.
     #[schema(required)]
     pub secret: Option<String>,
-    /// Whether authentication is now enabled, which is the case when the cluster has an admin key for all apps.
+    /// Whether authentication is now enabled, which is the case when the cluster or this node has an admin key for all apps.
     pub closed: bool,
     /// The nodes that have not confirmed the change. These nodes use the previous keys until they catch up.
     pub pending_nodes: Vec<u64>,

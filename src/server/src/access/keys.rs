@@ -250,8 +250,9 @@ async fn change(
             |error| Problem::unavailable(format!("{error}; the change may or may not have been applied"), RETRY_AFTER);
         if let Some(revision) = changed.map_err(unknown)? {
             let pending = access.pending_nodes(revision, Instant::now() + CONFIRMATION_TIMEOUT).await;
-            let (closed, pending_nodes) =
-                (keys.values().any(Key::is_unlimited_admin), pending.iter().map(|id| id.0).collect());
+            let pending_nodes = pending.iter().map(|id| id.0).collect();
+            // The table also has the admin key from this node's settings.
+            let closed = gate.table().is_ok_and(|table| table.is_closed);
             return Ok(KeyChange { secret: None, closed, pending_nodes });
         }
         sleep(CONFLICT_PAUSE).await;
