@@ -265,7 +265,7 @@ impl Node {
     /// Waits until no member that is alive is pending, and returns the members that are pending by then.
     pub async fn wait_for_members(&self, is_pending: impl Fn(NodeId) -> bool, deadline: Instant) -> Vec<NodeId> {
         loop {
-            let pending: Vec<NodeId> = self.state().members().into_iter().filter(|id| is_pending(*id)).collect();
+            let pending: Vec<NodeId> = self.expected_members().into_iter().filter(|id| is_pending(*id)).collect();
             if Instant::now() >= deadline || !pending.iter().any(|id| self.is_alive(*id)) {
                 return pending;
             }
@@ -299,6 +299,17 @@ impl Node {
         let state = self.state();
         let running = state.members().into_iter().filter(|id| self.is_alive(*id));
         running.flat_map(|id| state.predecessors(id)).filter(|old| !self.is_alive(*old)).collect()
+    }
+
+    /// Returns the members whose address and share of the partitions have both gone to other nodes.
+    pub fn replaced(&self) -> BTreeSet<NodeId> {
+        let state = self.state();
+        self.superseded().into_iter().filter(|id| state.node_state(*id) != NodeState::Active).collect()
+    }
+
+    /// Returns the members that can still respond. Those that were replaced stay members only until they are removed.
+    pub fn expected_members(&self) -> BTreeSet<NodeId> {
+        &self.state().members() - &self.replaced()
     }
 
     /// Returns whether a node has recently responded to this one within `limit`; always true for this node.

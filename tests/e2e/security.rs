@@ -239,6 +239,27 @@ fn all_volumes_are_replaced_in_turn_without_a_token_or_a_command() {
 }
 
 #[test]
+fn nothing_waits_for_nodes_that_were_replaced_but_not_yet_removed() {
+    let mut cluster = three();
+    let all = Vec::from_iter(cluster.nodes.iter().map(|node| node.cluster.as_str())).join(",");
+    for node in &mut cluster.nodes {
+        node.start_emptied(&all);
+        wait_started(node);
+    }
+    cluster.nodes.iter_mut().for_each(|node| _ = node.signal("KILL"));
+    cluster.nodes.iter_mut().for_each(|node| _ = node.launch());
+    cluster.nodes.iter().for_each(wait_started);
+    let node = &cluster.nodes[0];
+    eventually("a confirmed time", || {
+        let status = node.get("/v1/cluster")?.body;
+        (status["nodes"].as_array()?.len() == 6 && !status.to_string().contains("expiry_held")).then_some(())
+    });
+    let told = hourmark(&["key", "create", "root", "--can", "admin", "--server", &node.http]).stderr;
+    let told = String::from_utf8(told).unwrap();
+    assert!(told.contains("created API key") && (1..=3).all(|id| !told.contains(&format!("(node {id})"))), "{told}");
+}
+
+#[test]
 fn the_check_fails_while_a_renewed_ca_would_split_the_cluster() {
     let directory = tempfile::tempdir().unwrap();
     let certs = Certs::make(&directory.path().join("certs"), &["n0", "n1", "n2"]);

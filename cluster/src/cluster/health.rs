@@ -1,7 +1,7 @@
 //! What probes and `hourmark status` ask a node: whether it can serve, whether the cluster can count on it, and what it waits for.
 
 use super::Cluster;
-use crate::control::{controller, removal, succession};
+use crate::control::{controller, removal};
 use crate::membership::enter::FORMING_MAX;
 use crate::partition::Replica;
 use cluster_base::environment::lock;
@@ -133,7 +133,7 @@ impl Cluster {
 
     /// Returns the members that are down, and need no attention because they were replaced at their own address.
     pub fn replaced_nodes(&self) -> BTreeSet<NodeId> {
-        succession::replaced(&self.node)
+        self.node.replaced()
     }
 
     /// Describes the progress of each running replica that is far behind, in the groups that this node leads.

@@ -7,8 +7,7 @@ use super::{controller, removal};
 use crate::membership::command::Command;
 use crate::membership::silence::Silence;
 use crate::node::Node;
-use cluster_base::{GroupId, NodeId, NodeState};
-use std::collections::BTreeSet;
+use cluster_base::GroupId;
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -19,7 +18,7 @@ pub async fn run(node: Arc<Node>) {
     loop {
         node.next_tick(node.config().report_interval).await;
         let state = node.state();
-        silence.update(Instant::now(), replaced(&node).into_iter());
+        silence.update(Instant::now(), node.replaced().into_iter());
         if node.leaderships.of(GroupId::METADATA).is_none() || state.features.level < removal::REMOVE_DRAINED_LEVEL {
             continue;
         }
@@ -29,10 +28,4 @@ pub async fn run(node: Arc<Node>) {
             controller::propose(&node, &Command::RemoveDrained { id, base: state.placement_version }).await;
         }
     }
-}
-
-/// Returns the members whose address and share of the partitions have both gone to other nodes.
-pub fn replaced(node: &Node) -> BTreeSet<NodeId> {
-    let state = node.state();
-    node.superseded().into_iter().filter(|id| state.node_state(*id) != NodeState::Active).collect()
 }

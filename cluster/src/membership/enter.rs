@@ -179,8 +179,8 @@ impl<'a> Round<'a> {
             }
             Ok((_, JoinResponse::NameTaken)) => {
                 self.obstacle = Some(format!(
-                    "a running node of the cluster at {address} has a certificate with the same name; give this \
-                     node its own certificate"
+                    "a running node of the cluster at {address} has a certificate with the same name; unless \
+                     that node has just stopped, give this node its own certificate"
                 ));
             }
             Ok((_, JoinResponse::New(other))) => drop(self.new_nodes.insert(address, other)),

@@ -48,7 +48,7 @@ pub async fn report(node: Arc<Node>) {
                 let Ok(clock_ms) = envelope::decode(&reply.header) else { continue };
                 clocks.insert(peer, (Instant::now(), Duration::from_millis(clock_ms)));
                 let clocks = clocks.values().map(|(at, clock)| *clock + at.elapsed());
-                node.environment().clock.compare(clocks.collect(), node.state().members().len());
+                node.environment().clock.compare(clocks.collect(), node.expected_members().len());
             }
         }
     }
