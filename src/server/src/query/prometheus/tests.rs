@@ -195,7 +195,7 @@ async fn what_is_read_otherwise_than_written_has_a_warning() {
         ("sum by (version) (rate(hourmark_calls_total[1h]))", "no label version, so grouping"),
         ("sum by (operation) (rate(hourmark_calls_total[1h]))", "no effect; GET /v1/calls has"),
         (r#"rate(hourmark_calls_total{route="/a"}[1h])"#, "selects nothing; GET /v1/calls has"),
-        ("histogram_avg(sum by (status) (rate(hourmark_call_duration_seconds[1h])))", "such as hourmark_calls_total"),
+        ("max by (status) (histogram_avg(rate(hourmark_call_duration_seconds[1h])))", "such as hourmark_calls_total"),
         (r#"rate(hourmark_calls_total{version="7"}[1h])"#, "no label version, so its matcher selects nothing"),
         (r#"sum by (route) ({__name__=~".*requests_total"})"#, "exact names"),
     ] {
