@@ -35,6 +35,7 @@ pub struct Ancestry {
     spans: ByHash<Owner>,
     /// One for each resource. A Collector keeps the exports that it combines in resources of their own.
     batches: Vec<Batch>,
+    has_looked_up: bool,
     /// Scratch memory: the keys of the spans between a call and its request.
     path: Vec<u64>,
 }
@@ -56,7 +57,13 @@ pub struct Place {
 
 impl Ancestry {
     pub fn with_capacity(spans: usize) -> Ancestry {
-        Ancestry { app_hash: 0, spans: ByHash::with_capacity(spans), batches: Vec::new(), path: Vec::new() }
+        Ancestry {
+            app_hash: 0,
+            spans: ByHash::with_capacity(spans),
+            batches: Vec::new(),
+            has_looked_up: false,
+            path: Vec::new(),
+        }
     }
 
     /// Says that the following spans are of another resource, which has this app. It must precede the first span.
@@ -78,9 +85,10 @@ impl Ancestry {
         links.parent.map_or(Owner::Unknown, |parent| Owner::Span(parent ^ self.app_hash))
     }
 
-    /// Adds a span. All spans must be added before the first lookup.
+    /// Adds a span. All spans must be added before the first lookup (asserted).
     #[inline]
     pub fn add(&mut self, span: &Span<'_>, links: Links, owner: Owner) {
+        assert!(!self.has_looked_up, "a span was added after a lookup");
         if let Some(own) = links.own {
             self.spans.add(own ^ self.app_hash, owner);
         }
@@ -102,6 +110,7 @@ impl Ancestry {
 
     /// Follows an owner up to its request, or to the first span that is missing.
     fn follow(&mut self, mut owner: Owner) -> Owner {
+        self.has_looked_up = true;
         while let Owner::Span(key) = owner {
             owner = match self.spans.get_mut(key) {
                 Some(next @ Owner::Span(_)) => {
