@@ -358,10 +358,10 @@ class Runbook(contextlib.ExitStack):
         super().__init__()
         self.directory, self.base_port, self.original = directory, base_port, original
 
-    def run(self, heading):
+    def run(self, heading, page="backup.md"):
         """Runs a section. Returns the cluster that it has started, if any."""
         started = None
-        for command in commands_of("backup.md", heading):
+        for command in commands_of(page, heading):
             say(f"$ {command}")
             if command == "systemctl stop hourmark":
                 self.original.nodes[0].kill(signal.SIGTERM)
@@ -376,8 +376,8 @@ class Runbook(contextlib.ExitStack):
     def replace_third_node(self):
         """Runs the procedure that "Recover from a lost node" links to."""
         destroy([self.original.nodes.pop()])
-        self.original.nodes += self.start(commands_of("cluster.md", "Add a node")[0], (4,)).nodes
-        status, *others = (f"{command} --server http://10.0.0.1:3600" for command in commands_of("cluster.md", "Replace a failed node"))
+        self.original.nodes += self.start(commands_of("nodes.md", "Add a node")[0], (4,)).nodes
+        status, *others = (f"{command} --server http://10.0.0.1:3600" for command in commands_of("nodes.md", "Replace a failed node"))
         wait_until("the replacement", lambda: re.search("node-3 .* replaced", execute(*self.arguments(status), "-o", "table").stdout))
         self.original.wait_whole()
         for command in others:
@@ -431,9 +431,9 @@ def test_routine(directory, base_port):
     with new_cluster(directory / "original", base_port) as original, Runbook(directory, base_port, original) as runbook:
         send_fixed_events(original)
         expected = responses(original)
-        runbook.run("Schedule backups")
-        compare(runbook.run("Test a restore"), expected)
-        runbook.run("Back up before an upgrade")
+        runbook.run("Schedule backups", "../start/backups.md")
+        compare(runbook.run("Test a restore", "../start/backups.md"), expected)
+        runbook.run("Back up before an upgrade", "../start/backups.md")
         grown = runbook.run("Change the number of partitions")
         assert len(grown.result("/v1/cluster")["partitions"]) == 8
         compare(grown, expected)

@@ -31,7 +31,7 @@ sys.path.append(str(pathlib.Path(__file__).parents[1] / "benches"))
 from history import APPS, FIRST_HOUR, HOUR_MS, History, hour_text, post
 from side_by_side import harness
 
-MEMORY_MIB_MAX = 1536  # Three times the default `memory_max`, see docs/reference/guarantees.md.
+MEMORY_MIB_MAX = 1536  # Three times the default `memory_max`, see docs/reference/limits.md.
 BODY_BYTES = 16 * 1024 * 1024 - 1024
 HOURS = 720
 WIDE_APPS = 100_000

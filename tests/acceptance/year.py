@@ -142,7 +142,7 @@ def start(cluster: Cluster) -> None:
 
 
 def replace_node(cluster: Cluster) -> None:
-    """Follows "Replace a failed node" in docs/operations/cluster.md."""
+    """Follows "Replace a failed node" in docs/operations/nodes.md."""
     cluster.nodes.pop().kill()
     new = Node(4, BASE_PORT + 30, f"{cluster.directory}/data-4", cluster.nodes[1].join, FLAGS)
     cluster.nodes.append(new)
