@@ -29,13 +29,14 @@ PODS = 20
 POD_BODY = ndjson([{"app_id": "pods", "timestamp": FIRST_MS, "response_time_ms": 5}])
 
 
-def send_as_pod(url: str, pod: int, sequences: range) -> None:
-    def send_one(sequence: int) -> None:
-        headers = {"Content-Type": "application/x-ndjson", "Hourmark-Producer": f"pod-{pod}", "Hourmark-Sequence": str(sequence)}
-        urllib.request.urlopen(urllib.request.Request(f"{url}/v1/events", POD_BODY.encode(), headers)).close()
+def post_as(url: str, producer: str, sequence: int) -> None:
+    headers = {"Content-Type": "application/x-ndjson", "Hourmark-Producer": producer, "Hourmark-Sequence": str(sequence)}
+    urllib.request.urlopen(urllib.request.Request(f"{url}/v1/events", POD_BODY.encode(), headers)).close()
 
+
+def send_as_pod(url: str, pod: int, sequences: range) -> None:
     with ThreadPoolExecutor(32) as pool:
-        list(pool.map(send_one, sequences))
+        list(pool.map(lambda sequence: post_as(url, f"pod-{pod}", sequence), sequences))
 
 
 def send_calls(url: str, requests: list[dict]) -> None:
