@@ -7,6 +7,7 @@
 mod clocks;
 mod default_address;
 mod foreign_files;
+mod held_log;
 mod history;
 mod node;
 mod page_cache;

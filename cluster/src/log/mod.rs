@@ -172,14 +172,18 @@ impl Log {
         let mut state = self.shared.lock();
         state.kept_free_bytes = reserve_bytes;
         state.is_disk_short = free_bytes < reserve_bytes;
+        state.is_disk_tight = free_bytes < reserve_bytes.saturating_add(self.shared.bounds.segment_bytes);
         // The other half is for the store, which grows meanwhile, and for snapshots that this node receives.
         state.held_bytes_max = free_bytes.saturating_sub(reserve_bytes).saturating_add(state.bytes()) / 2;
+        if state.is_disk_tight && state.spares.len() > 1 {
+            self.shared.chores.notify_one();
+        }
     }
 
     /// Returns whether the disk has room for the entries that members need to catch up, even beyond the log's usual limit.
     pub(crate) fn has_room_to_hold(&self) -> bool {
         let state = self.shared.lock();
-        !state.is_disk_full && state.bytes() < state.held_bytes_max
+        !state.is_disk_full && !state.is_disk_tight && state.bytes() < state.held_bytes_max
     }
 
     /// Whether this node should propose new entries: leaders ask *before* they propose, see the module.
@@ -209,7 +213,7 @@ impl Log {
     }
 
     /// Whether old entries have to be purged even if followers still need them, unless those are catching up: more than twice
-    /// `bytes_max` is in use, or the disk is full.
+    /// `bytes_max` is in use, or the disk has no room for another segment.
     pub fn must_shrink(&self) -> bool {
         self.shared.lock().must_shrink()
     }

@@ -3,7 +3,7 @@
 //!
 //! A segment is removed when it is the oldest, no group has an entry in it, and the record that dropped its last entry is synced.
 //! It becomes a spare unless there are enough of them, so a log whose size stays the same writes no zeros and changes no file's
-//! size.
+//! size. When the disk runs short, all spares but one are removed.
 //!
 //! The next segment is filled with zeros slowly, until half of the current one is in use. Then it is taken as it is: a log that
 //! fills so quickly keeps the disk busy, and zeros would slow it down (docs/internals/decisions/0014). Where the file system cannot reserve
@@ -77,6 +77,11 @@ async fn work(shared: &Arc<Shared>, chore: SegmentJob) -> io::Result<Option<Arc<
             }
             let removed = blocking(shared, remove_temporary).await;
             prepared.and(removed).map(|()| None)
+        }
+        SegmentJob::Discard(segment) => {
+            blocking(shared, move |disk, directory| segment.remove(disk, directory)).await?;
+            shared.lock().discarded = None;
+            Ok(None)
         }
         SegmentJob::Release(segment, generation) => {
             let release =

@@ -53,6 +53,8 @@ pub struct NeededPurge {
 pub(super) enum SegmentJob {
     /// No record in this segment is needed any more. Recycle it as this generation, or remove it.
     Release(Arc<Segment>, Option<u64>),
+    /// Remove a spare for which the disk has no room.
+    Discard(Arc<Segment>),
     /// Create a segment of this generation.
     Prepare(u64),
 }
@@ -101,6 +103,10 @@ pub(super) struct State {
     pub kept_free_bytes: u64,
     /// Whether less than that is free.
     pub is_disk_short: bool,
+    /// A former spare that has to be removed before any other file changes, so that the generations have no gap.
+    pub discarded: Option<Arc<Segment>>,
+    /// Whether another segment would leave less than the reserve, and so stop writes.
+    pub is_disk_tight: bool,
     /// The size up to which the log may grow for members that are catching up; 0 until the disk has been measured.
     pub held_bytes_max: u64,
     pub is_closing: bool,
@@ -162,6 +168,8 @@ impl State {
             yields_room: false,
             kept_free_bytes: 0,
             is_disk_short: false,
+            discarded: None,
+            is_disk_tight: false,
             held_bytes_max: 0,
             is_closing: false,
             failure: None,
@@ -322,11 +330,17 @@ impl State {
 
     /// What is to be done for the segment files, if anything.
     pub fn next_chore(&mut self) -> Option<SegmentJob> {
+        let spares_max = if self.is_disk_tight { 1 } else { self.bounds.spares_max };
+        if self.discarded.is_none() && self.is_disk_tight && self.spares.len() > spares_max {
+            self.discarded = self.spares.pop_back();
+        }
+        if let Some(segment) = &self.discarded {
+            return Some(SegmentJob::Discard(segment.clone()));
+        }
         let next = self.spares.back().unwrap_or(self.current()).generation + 1;
         if self.has_release() {
             let oldest = *self.segments.keys().next().expect("a log has a segment");
             let segment = self.segments.remove(&oldest).expect("it was just seen");
-            let spares_max = if self.is_disk_short { 1 } else { self.bounds.spares_max };
             let is_fit = self.spares.len() < spares_max
                 && segment.bytes == self.bounds.segment_bytes
                 && oldest >= self.scrub_below;
@@ -361,7 +375,7 @@ impl State {
     /// See [`super::Log::needed_purges`].
     pub fn needed_purges(&self) -> Vec<NeededPurge> {
         let kept = match self.bytes_in_use() {
-            _ if self.is_disk_full || self.is_disk_short => 0,
+            _ if self.is_disk_full || self.is_disk_tight => 0,
             bytes if bytes > self.bounds.bytes_max => self.bounds.bytes_max / 2,
             _ => u64::MAX,
         };
@@ -404,7 +418,7 @@ impl State {
 
     /// See [`super::Log::must_shrink`].
     pub fn must_shrink(&self) -> bool {
-        self.is_disk_full || self.bytes_in_use() > 2 * self.bounds.bytes_max
+        self.is_disk_full || self.is_disk_tight || self.bytes_in_use() > 2 * self.bounds.bytes_max
     }
 
     /// Bytes of the segments that have begun.

@@ -1,0 +1,72 @@
+//! The log that two nodes keep for a third one, whose disk is full.
+
+use crate::small_disk::{fill, on_small_disk};
+use crate::support::{Node, Nodes, eventually};
+use std::path::Path;
+use std::process::Command;
+
+const SEGMENT_BYTES: u64 = 56 << 20;
+
+/// Long and distinct routes make much log from few events.
+fn body() -> String {
+    let letter = |number: u64| char::from(b'g' + (number.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 60) as u8);
+    let line = |number: u64| {
+        let route: String =
+            (0..240).map(|place| if place % 15 == 0 { '/' } else { letter(number * 240 + place) }).collect();
+        format!(r#"{{"app_id":"shop","timestamp":"2026-03-01T10:15:03Z","response_time_ms":1,"route":"{route}"}}"#)
+            + "\n"
+    };
+    (0..900).map(line).collect()
+}
+
+fn segments(disk: &Path) -> usize {
+    disk.join("data/log").read_dir().unwrap().count()
+}
+
+#[test]
+fn a_held_log_is_dropped_when_the_other_disks_reach_their_reserve() {
+    on_small_disk("held_log::a_held_log_is_dropped_when_the_other_disks_reach_their_reserve", "1m", |root| {
+        let disks = ["n1", "n2", "n3"].map(|name| root.join(name));
+        let mut cluster = Nodes { nodes: Vec::new(), directory: tempfile::tempdir().unwrap() };
+        for (number, disk) in (1..).zip(&disks) {
+            std::fs::create_dir(disk).unwrap();
+            assert!(
+                Command::new("mount")
+                    .args(["-t", "tmpfs", "-o", "size=500m", "none"])
+                    .arg(disk)
+                    .status()
+                    .unwrap()
+                    .success()
+            );
+            let join = cluster.nodes.first().map(|first| first.cluster.as_str());
+            let flags =
+                ["--partitions", "1", "--segment-bytes", &SEGMENT_BYTES.to_string(), "--write-out-interval", "1s"];
+            let mut node = Node::new(cluster.directory.path(), &format!("n{number}"), join, &flags);
+            node.set("--data-dir", &disk.join("data").display().to_string());
+            node.start();
+            cluster.nodes.push(node);
+        }
+        cluster.wait_whole(3);
+        let node = &cluster.nodes[0];
+        node.wait_for_breakdowns();
+
+        // The third node stops in its second segment, so the others hold all later ones.
+        fill(&disks[2].join("ballast"));
+        let body = body();
+        let mut sent = 0;
+        while disks[..2].iter().all(|disk| segments(disk) < 5) {
+            node.post_surely("test", sent, &body);
+            sent += 1;
+        }
+
+        for (node, disk) in cluster.nodes.iter().zip(&disks[..2]) {
+            eventually("the flush", || (node.metric("store_dirty_rows") == Some(0.0)).then_some(()));
+            let [free, reserve] =
+                ["disk_free_bytes", "disk_reserve_bytes"].map(|name| node.metric(name).unwrap() as usize);
+            std::fs::write(disk.join("ballast"), vec![1; free - reserve / 2]).unwrap();
+        }
+        eventually("a shorter log", || disks[..2].iter().all(|disk| segments(disk) < 4).then_some(()));
+        node.post_surely("test", sent, &body);
+        assert_eq!(node.query("/v1/apps/shop/summary")["count"], (sent + 1) * 900);
+    });
+}
