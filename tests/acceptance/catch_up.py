@@ -22,9 +22,7 @@ from relay import Relays
 LOG_BYTES = 3 << 30
 REQUEST_EVENTS = 900
 RUN_REQUESTS = 1000
-SNAPSHOT_BYTES_PER_SECOND = 256 << 10
-# The leader first learns from a rejected append that the replica needs a snapshot. An append has 1 MiB, and a timeout of three seconds.
-APPEND_BYTES_PER_SECOND = 1 << 20
+LINK_BYTES_PER_SECOND = 256 << 10
 
 
 def hourmark(node: harness.Node, words: str) -> str:
@@ -68,11 +66,10 @@ def run(cluster: harness.Cluster, relays: Relays, new: harness.Node) -> None:
     hourmark(leader, "settings --event-retention 1d --event-disk-max 512MiB")
     sent = sum(send(leader) for _ in range(3))
     wait_for("a purged log", is_purged)
-    relays.bytes_per_second = APPEND_BYTES_PER_SECOND
+    relays.bytes_per_second = LINK_BYTES_PER_SECOND
     cluster.nodes.append(new)
     new.start()
     wait_for("the snapshot", is_sending)
-    relays.bytes_per_second = SNAPSHOT_BYTES_PER_SECOND
 
     before = log_bytes()
     while log_bytes() < before + LOG_BYTES:

@@ -1,5 +1,6 @@
 //! What the groups of a node have in common.
 
+use super::narrow_links::NarrowLinks;
 use super::restored::CommittedElsewhere;
 use super::snapshot_turns::SnapshotTurns;
 use crate::config::Config;
@@ -23,6 +24,7 @@ pub struct GroupContext {
     pub committed_elsewhere: CommittedElsewhere,
     pub levels: FeatureLevels,
     pub snapshot_turns: SnapshotTurns,
+    pub narrow_links: NarrowLinks,
 }
 
 /// Returns the highest feature level that a node is known to support.

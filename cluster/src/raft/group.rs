@@ -103,6 +103,7 @@ impl Group {
             log: log.clone(),
             levels: context.levels.clone(),
             is_holding_snapshot: Arc::default(),
+            narrow_links: context.narrow_links.clone(),
             snapshot_turns: context.snapshot_turns.clone(),
             purging: Arc::new(watch::channel(Offset(0)).0),
         };
@@ -313,6 +314,17 @@ impl Group {
         let still = Precondition::LastMembershipLogId { last_membership_log_id: seen.map(log_id) };
         self.raft.change_membership_if(change, retain, [still]).await.map_err(other)?;
         Ok(())
+    }
+
+    /// As the leader, sends a request to each of these members, and returns whether all of them have responded since.
+    pub async fn are_responding(&self, members: impl Iterator<Item = NodeId>) -> bool {
+        let Some(leadership) = self.leadership().await else { return false };
+        let (network, vote, asked_at) = (&self.network, &leadership.vote, tokio::time::Instant::now());
+        let responses = members.filter(|member| *member != self.node).map(|member| async move {
+            // An older build responds with an error.
+            network.confirm(member, vote).await || network.transport.last_answered(member) > Some(asked_at)
+        });
+        futures::future::join_all(responses).await.into_iter().all(|has_responded| has_responded)
     }
 
     /// As the leader, asks `to` to take over at once. The view shows whether it has. Fails without a transfer if `to` does not answer,

@@ -5,10 +5,11 @@
 //! - Appends are pipelined: up to [`APPENDS_IN_FLIGHT`] requests are under way, answered in order.
 //! - A follower for which the log would have to keep too much is cut off, and gets a snapshot ([`Network::purging`]).
 //! - The deadline of an append is the stall timeout, not the heartbeat interval: a follower whose fsync takes a moment must not be
-//!   cut off. A missed deadline drops the connection, which may be dead.
+//!   cut off. A missed deadline drops the connection, which may be dead. A [narrow link](super::narrow_links) gets more time.
 
 use super::catch_ups::CatchUps;
 use super::context::FeatureLevels;
+use super::narrow_links::NarrowLinks;
 use super::reversion::Acknowledged;
 use super::snapshot_turns::SnapshotTurns;
 use super::types::{Ballot, Snapshot, SnapshotData, TypeConfig, Vote, log_id, position};
@@ -76,6 +77,7 @@ pub struct Network {
     pub log: GroupLog,
     pub levels: FeatureLevels,
     pub snapshot_turns: SnapshotTurns,
+    pub narrow_links: NarrowLinks,
     /// Whether the last snapshot was not sent because its receiver is too old. The warning is not repeated at each attempt.
     pub is_holding_snapshot: Arc<AtomicBool>,
     /// Each value ends the streams to followers that lack entries up to there. openraft purges no entry that an open stream may still
@@ -155,20 +157,45 @@ impl Client {
 
     fn append(&self, request: &Append, option: &RPCOption) -> BoxFuture<'static, Result<Appended, Error>> {
         let (append, body) = wire::split_append(request);
-        let (lane, kind) = match self.is_heartbeat {
-            true => (Lane::Control, message::HEARTBEAT),
-            false => (Lane::Bulk, message::APPEND),
-        };
-        let pending = self.send(lane, kind, envelope::encode(&append), body, self.network.stall_timeout);
+        let header = envelope::encode(&append);
         if !self.is_heartbeat {
-            return pending.map(answer).boxed();
+            return self.send_entries(header, body);
         }
+        let pending = self.send(Lane::Control, message::HEARTBEAT, header, body, self.network.stall_timeout);
         // The next heartbeat waits for this one, so the wait ends when a response could no longer renew the lease. The request itself
         // keeps its longer timeout, which would close the connection.
         let limit =
             if cluster_base::planted::has("drops-late-heartbeats") { option.hard_ttl() } else { self.network.lease };
         let limited = tokio::time::timeout(limit, pending);
         limited.map(|response| response.map_or_else(|late| Err(NetworkError::new(&late).into()), answer)).boxed()
+    }
+
+    fn send_entries(&self, header: Bytes, body: Vec<Bytes>) -> BoxFuture<'static, Result<Appended, Error>> {
+        let (to, usual) = (self.target, self.network.stall_timeout);
+        let in_flight = self.network.narrow_links.begin(to, body.iter().map(|bytes| bytes.len() as u64).sum());
+        let mut pending = self.send(Lane::Bulk, message::APPEND, header, body, usual + in_flight.extra_time());
+        let transport = self.network.transport.clone();
+        let is_silent = move || transport.last_heard(to).is_none_or(|at| at.elapsed() > SILENCE_MAX);
+        let response = async move {
+            let response = match in_flight.extra_time() {
+                Duration::ZERO => Some(pending.await),
+                _ => loop {
+                    let response = tokio::time::timeout(usual, &mut pending).await.ok();
+                    if response.is_some() || is_silent() {
+                        break response;
+                    }
+                },
+            };
+            let Some(response) = response else {
+                in_flight.abandon();
+                return answer(Err(CallError::Deadline));
+            };
+            if response.is_ok() || !is_silent() {
+                in_flight.end(usual);
+            }
+            answer(response)
+        };
+        response.boxed()
     }
 
     fn observe(&self, answer: &Result<Appended, Error>) {

@@ -366,6 +366,7 @@ async fn assemble(
         transport,
         committed_elsewhere: raft::CommittedElsewhere::default(),
         levels: feature_levels(machine.clone(), reports.clone()),
+        narrow_links: raft::NarrowLinks::default(),
         snapshot_turns: raft::SnapshotTurns::default(),
     };
     let node = Arc::new(Node::new(identity.cluster, address, context, (machine, reports), host, incarnations, trust));
