@@ -11,6 +11,7 @@ mod apps;
 mod brokers;
 mod certificates;
 mod checks;
+mod clock_marks;
 mod commands;
 mod configuration;
 mod erasing;
@@ -262,6 +263,7 @@ impl Node {
         // From here on, partitions that this node leads are aggregated, and their logs are purged.
         let aggregation = start_aggregation(config, environment, &cluster, &store, settings, &metrics).await?;
         housekeeping::start(environment, &cluster, &store, &aggregation);
+        clock_marks::start(environment, &cluster, &store);
         freshness::start(environment, &cluster, &store);
         producers::start(environment, &cluster, &store, capacity, &metrics.producers);
         start_retention(config, environment, &cluster, &store, &host, &metrics);

@@ -194,7 +194,7 @@ impl Exporter {
 
     /// Reads a window of requests or a page of rollups. Returns whether there was anything left to do.
     fn read_on(&mut self) -> Result<bool, Error> {
-        let hour = self.capture.summary().running_hour().0;
+        let hour = self.capture.summary().clock().hours().reached;
         if let Some((_, generation)) = self.capture.next_bodies() {
             self.pending.extend(dedup::body_records(&generation, hour, self.coverage));
             return Ok(true);

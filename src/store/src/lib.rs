@@ -53,7 +53,9 @@ mod store;
 mod tests;
 
 pub use check::{damaged_files, is_stuck};
-pub use dedup::{EDGE_SPAN, IDLE_HOURS, PRODUCER_CAPACITY, PRODUCERS_MAX, ProducerUsage, capacity_share};
+pub use dedup::{
+    EDGE_SPAN, IDLE_HOURS, PRODUCER_CAPACITY, PRODUCER_WEIGHT, PRODUCERS_MAX, ProducerUsage, capacity_share,
+};
 pub use delete::instances::days_with_instances;
 pub use delete::rehearsal::needed_damage;
 pub use delete::survey::survey;
@@ -71,5 +73,6 @@ pub use state::breakdowns::StoredMinutes;
 pub use state::open::mark_suspect;
 pub use state::recent_row::RecentRow;
 pub use state::summary::Digest;
+pub use state::time::{due_clock_mark, future_time};
 pub use state::{Account, Gauges, PartitionState, producer_usage};
 pub use store::{Store, check_row_files, damaged_row_file, open_before_log, space};

@@ -75,7 +75,7 @@ fn reconstruct(stored: &StoredPartition) -> Result<(PartitionState, Shortfall), 
         Err(Error::Damaged { .. }) => {
             shortfall.lacks_identities = true;
             let mut empty = Identities::new(stored.limits.clone());
-            empty.clock_ms = summary.clock_ms;
+            empty.clock = summary.clock();
             empty
         }
         loaded => loaded?,

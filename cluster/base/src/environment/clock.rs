@@ -4,7 +4,8 @@
 //! forgotten. One wrong clock must not decide that, so a node follows the others' clocks where most of the cluster agree that its
 //! own is wrong.
 //!
-//! Expiry cannot be undone, so it needs more: a time that a majority of the clocks has reached, see [`WallClock::expiry_ms`].
+//! Expiring data and forgetting requests cannot be undone, so they need more: a time that a majority of the clocks has reached, see
+//! [`WallClock::range`]. Decision 39 has the safety argument.
 
 use super::lock::lock;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -50,10 +51,46 @@ struct Others {
     /// Whether the node's own clock was outside the bounds. Kept apart because it is read for every request.
     contradict: AtomicBool,
     bounds: Mutex<Option<Bounds>>,
-    /// The latest time that was confirmed, and when. `None` if nobody confirms this clock.
-    confirmed: Mutex<Option<(Duration, Instant)>>,
-    /// Whether the confirmed time comes from a majority, and the node's time is implausibly far beyond it.
-    is_disputed: AtomicBool,
+    /// `None` if nobody confirms this clock.
+    confirmed: Mutex<Option<Confirmed>>,
+}
+
+/// What was known about the true time at the moment `at`.
+#[derive(Debug, Clone, Copy)]
+struct Confirmed {
+    at: Instant,
+    /// A time that had certainly been reached.
+    reached: Duration,
+    /// The latest time that it may have been.
+    latest: Duration,
+    /// Whether a majority of the clocks had not passed `latest`.
+    is_certain: bool,
+    witness: Witness,
+}
+
+/// Who has confirmed a time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Witness {
+    /// Only this node has, and it is a single node or reaches too few others.
+    Own,
+    /// Only this node has, in its previous run. It has not heard another clock since.
+    Stored,
+    /// A majority of several nodes has.
+    Majority,
+}
+
+/// What a node knows about the true time. All times are in ms since the Unix epoch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TimeRange {
+    /// This time has certainly been reached. It is [`WallClock::expiry_ms`].
+    pub reached_ms: u64,
+    /// The time may be as late as this.
+    pub latest_ms: u64,
+    /// Whether a majority of the clocks has not passed `latest_ms`.
+    pub is_certain: bool,
+    /// The time by which a leader judges the stamps of entries.
+    pub admitted_ms: u64,
 }
 
 /// The earliest and the latest time that most nodes agreed to at the moment `at`.
@@ -94,32 +131,67 @@ impl WallClock {
 
     /// Like [`WallClock::stamp_ms`], but never far beyond the last confirmed time. Whatever deletes data by its age must use this.
     pub fn expiry_ms(&self) -> u64 {
-        let confirmed =
-            lock(&self.others.confirmed).map_or(Duration::MAX, |(time, at)| time + at.elapsed() + TOLERANCE);
+        let confirmed = self.others.confirmed().map_or(Duration::MAX, |confirmed| confirmed.reached + TOLERANCE);
         self.stamp_ms().min(whole_ms(confirmed))
     }
 
-    /// Returns the time for a log entry. The log's clock never goes back, so a disputed time must not reach it.
+    /// Returns the time for a log entry, which is never far beyond the time that a majority has confirmed.
     pub fn entry_ms(&self) -> u64 {
-        if self.others.is_disputed.load(Ordering::Relaxed) { self.expiry_ms() } else { self.stamp_ms() }
+        self.plausible_ms(self.stamp_ms(), &[Witness::Majority])
+    }
+
+    /// Returns the bounds of the true time.
+    pub fn range(&self) -> TimeRange {
+        let confirmed = self.others.confirmed();
+        let now_ms = self.now_ms();
+        TimeRange {
+            reached_ms: self.expiry_ms(),
+            latest_ms: confirmed.map_or(0, |confirmed| whole_ms(confirmed.latest)).max(now_ms),
+            is_certain: confirmed.is_some_and(|confirmed| confirmed.is_certain),
+            // A leader hears another clock within a round trip, so it need not guess before that.
+            admitted_ms: self.plausible_ms(now_ms, &[Witness::Majority, Witness::Stored]),
+        }
+    }
+
+    /// Returns `time_ms`, or the confirmed time if one of these witnesses has confirmed a much earlier one.
+    fn plausible_ms(&self, time_ms: u64, witnesses: &[Witness]) -> u64 {
+        let confirmed = self.others.confirmed().filter(|confirmed| witnesses.contains(&confirmed.witness));
+        match confirmed.filter(|confirmed| time_ms > whole_ms(confirmed.reached + PLAUSIBLE_LEAD)) {
+            Some(_) if !crate::planted::has("trusts-any-clock") => self.expiry_ms(),
+            _ => time_ms,
+        }
     }
 
     /// Notes a time since the epoch that has certainly been reached.
     pub fn confirm(&self, reached: Duration) {
-        *lock(&self.others.confirmed) = Some((reached, Instant::now()));
-        self.others.is_disputed.store(false, Ordering::Relaxed);
+        let confirmed =
+            Confirmed { at: Instant::now(), reached, latest: reached, is_certain: false, witness: Witness::Own };
+        *lock(&self.others.confirmed) = Some(confirmed);
     }
 
-    /// Confirms the latest time that a majority of the clocks has reached, unless an earlier majority has confirmed a later one.
-    fn confirm_by_majority(&self, mut clocks: Vec<Duration>, majority: usize) {
+    /// Confirms the latest time that a majority of the clocks has reached, and the earliest time that a majority has not passed. `clocks`
+    /// includes this node's own clock.
+    fn confirm_by_majority(&self, mut clocks: Vec<Duration>, nodes: usize) {
         clocks.sort_unstable();
-        let Some(&reached) = clocks.iter().nth_back(majority - 1) else { return };
-        let mut confirmed = lock(&self.others.confirmed);
-        // Responses arrive one by one, and the first may be from a clock that is behind.
-        let reached =
-            confirmed.map_or(reached, |(time, at)| reached.max((time + at.elapsed()).min(self.since_epoch())));
-        *confirmed = Some((reached, Instant::now()));
-        self.others.is_disputed.store(self.since_epoch() > reached + PLAUSIBLE_LEAD, Ordering::Relaxed);
+        let majority = nodes / 2 + 1;
+        let earlier = self.others.confirmed();
+        let at = Instant::now();
+        let confirmed = if let Some(&latest) = clocks.get(majority - 1) {
+            // Responses arrive one by one, and the first may be from a clock that is behind.
+            let kept = earlier.map_or(Duration::ZERO, |earlier| earlier.reached.min(self.since_epoch()));
+            let reached = clocks[clocks.len() - majority].max(kept);
+            let witness = if nodes == 1 { Witness::Own } else { Witness::Majority };
+            Some(Confirmed { at, reached, latest, is_certain: true, witness })
+        } else {
+            let witness = |earlier: Confirmed| match earlier.witness {
+                Witness::Majority => Witness::Majority,
+                _ if clocks.len() == 1 => Witness::Stored,
+                _ => Witness::Own,
+            };
+            let latest = clocks[clocks.len() - 1];
+            earlier.map(|earlier| Confirmed { latest, is_certain: false, witness: witness(earlier), ..earlier })
+        };
+        *lock(&self.others.confirmed) = confirmed;
     }
 
     /// What the node's own clock shows, right or wrong, in ms since the Unix epoch: other nodes compare their clocks with it.
@@ -133,7 +205,7 @@ impl WallClock {
         others.sort_unstable();
         let own = self.own.since_epoch();
         let majority = nodes / 2 + 1;
-        self.confirm_by_majority([&others[..], &[own]].concat(), majority);
+        self.confirm_by_majority([&others[..], &[own]].concat(), nodes);
         let bounds = others.len().checked_sub(majority).map(|after_earliest| Bounds {
             at: Instant::now(),
             earliest: others[after_earliest].saturating_sub(TOLERANCE),
@@ -164,6 +236,14 @@ impl Others {
     fn bounds(&self) -> MutexGuard<'_, Option<Bounds>> {
         lock(&self.bounds)
     }
+
+    /// Returns what was last confirmed, advanced to now by the monotonic clock.
+    fn confirmed(&self) -> Option<Confirmed> {
+        let then = (*lock(&self.confirmed))?;
+        let at = Instant::now();
+        let elapsed = at - then.at;
+        Some(Confirmed { at, reached: then.reached + elapsed, latest: then.latest + elapsed, ..then })
+    }
 }
 
 fn whole_ms(time: Duration) -> u64 {
@@ -190,6 +270,38 @@ mod tests {
             clock.compare(vec![Duration::from_hours(other)], 3);
             assert_eq!([clock.entry_ms(), clock.expiry_ms()].map(|ms| ms / 3_600_000), expected, "{own}, {other}");
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_range_contains_the_true_time_with_one_wrong_clock() {
+        let now = 10_000 * HOUR;
+        for wrong in [0, now - HOUR, now + HOUR, 2 * now] {
+            for clocks in [&[now, wrong][..], &[wrong, now], &[now, now, wrong], &[wrong, now, now]] {
+                let clock = WallClock::new(Watch(Arc::new(clocks[0].into())));
+                clock.confirm(Duration::from_secs(now - 100 * HOUR));
+                clock.compare(seconds(&clocks[1..]), 3);
+                let range = clock.range();
+                assert!(range.is_certain, "{clocks:?}");
+                assert!(
+                    (range.reached_ms / 1000 - 10..=range.latest_ms / 1000).contains(&now),
+                    "{clocks:?}: {range:?}"
+                );
+            }
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_jump_is_neither_admitted_before_the_first_comparison_nor_stamped_between_two() {
+        let watch = Watch(Arc::new((100 * HOUR).into()));
+        let clock = WallClock::new(watch.clone());
+        let hours = || [clock.entry_ms(), clock.range().admitted_ms].map(|ms| ms / 3_600_000);
+        clock.confirm(Duration::from_hours(50));
+        clock.compare(Vec::new(), 3);
+        assert_eq!(hours(), [100, 50], "the cluster may have been down, or the clock may be wrong");
+        clock.compare(seconds(&[100 * HOUR]), 3);
+        assert_eq!(hours(), [100, 100]);
+        watch.0.store(150 * HOUR, Ordering::Relaxed);
+        assert_eq!(hours(), [100, 100]);
     }
 
     const HOUR: u64 = 3600;

@@ -20,7 +20,7 @@ mod tasks;
 mod turn;
 
 pub use backoff::Backoff;
-pub use clock::{Clock, SystemClock, WallClock};
+pub use clock::{Clock, SystemClock, TimeRange, WallClock};
 pub use disk::{Access, BLOCK_BYTES, Disk, DiskUsage, File, has_too_many_files, is_exhausted};
 pub use entropy::{Entropy, SystemEntropy};
 pub use lock::{lock, read_lock, write_lock};

@@ -292,7 +292,7 @@ impl State {
     /// the caller must make a checkpoint.
     fn advance_watermark_if_idle(&mut self) -> bool {
         let idle_after = self.arguments.settings.idle_after;
-        let now_ms = self.arguments.environment.clock.entry_ms();
+        let now_ms = self.arguments.environment.clock.expiry_ms();
         let idle_for = self.last_event.elapsed();
         let is_idle =
             idle_for >= idle_after || (idle_for >= BACKFILL_IDLE_AFTER && self.filling.imports.is_backfilling(now_ms));

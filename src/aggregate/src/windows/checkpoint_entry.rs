@@ -55,7 +55,11 @@ pub fn encode(head: &Checkpoint, table: &WindowTable, format: Format, sketch: &S
     let format = Format { has_runs: format.has_runs || table.has_labels() || has_exemplars, ..format };
     let mut encoded = encode_with(head, table, format, Detail::Labels(usize::MAX), exemplars, sketch);
     if encoded.1.len() > format.bytes_max && has_exemplars {
-        tracing::warn!(through = head.through, "a checkpoint is too large; its events will have no exemplars");
+        tracing::warn!(
+            through = head.through,
+            exemplars_dropped = true,
+            "a checkpoint is too large; its events will have no exemplars"
+        );
         encoded = encode_with(head, table, format, Detail::Labels(usize::MAX), Runs::new(), sketch);
     }
     for (detail, lost) in FALLBACKS {

@@ -114,9 +114,8 @@ impl Filling {
             Ok(EntryKind::RestoreStep) => return self.table.is_empty() || !counts(),
             Ok(EntryKind::Checkpoint) => (1, false),
             Ok(EntryKind::Command) => (DELTA_RATIO, counts()),
-            Ok(EntryKind::Events | EntryKind::RetentionMark | EntryKind::ProducerCapacity) | Err(_) => {
-                (DELTA_RATIO, false)
-            }
+            Ok(EntryKind::Events | EntryKind::RetentionMark | EntryKind::ProducerCapacity | EntryKind::ClockMark)
+            | Err(_) => (DELTA_RATIO, false),
         };
         let bytes = self.table.bytes();
         let is_full = bytes >= arguments.checkpoint_bytes();
@@ -154,6 +153,11 @@ impl Filling {
                 self.table.pass_command();
                 Ok(None)
             }
+            Ok(EntryKind::ClockMark) => format::ClockMark::decode(&payload).map(|mark| {
+                self.watermark.correct(mark);
+                self.table.pass_command();
+                None
+            }),
             Err(error) => Err(error),
         };
         let events = match read {

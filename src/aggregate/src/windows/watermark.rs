@@ -7,8 +7,9 @@
 //! Late events are labelled, not dropped: they are aggregated like all others and amend hours that were sealed.
 
 use hourmark_model::domain::{CLOCK_AHEAD_MAX_MS, EventTime, MS_PER_HOUR};
+use hourmark_model::format::ClockMark;
 
-/// The watermark of one partition. Never goes back.
+/// The watermark of one partition. It goes back only if a wrong clock has moved it into the future.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Watermark {
     reached_ms: u64,
@@ -36,6 +37,11 @@ impl Watermark {
     /// Advances the watermark to that of a restored backup.
     pub fn raise(&mut self, reached_ms: u64) {
         self.reached_ms = self.reached_ms.max(reached_ms);
+    }
+
+    /// Moves the watermark to the present if the mark proves that it lies in the future.
+    pub(crate) fn correct(&mut self, mark: ClockMark) {
+        self.reached_ms = mark.correct(self.reached_ms);
     }
 
     /// Advances the watermark to `lag_ms` before the wall clock, because no events arrive that would, but only if that seals a

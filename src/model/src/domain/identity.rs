@@ -11,6 +11,10 @@ pub const PRODUCER_ID_BYTES_MAX: usize = 256;
 /// A partition remembers this many of each producer's newest sequences, unless its table is full. A sender must not retry an older one.
 pub const SEQUENCES_MIN: u64 = 4096;
 
+/// Even a full table remembers this many of each producer's highest sequences. A sender that stays less than this far ahead of its oldest
+/// unacknowledged request can therefore always send that request, however busy the others are.
+pub const SEQUENCES_KEPT: u64 = 8;
+
 // How an ID encodes its `ProducerKind`. Partitions store the IDs, so these must never change.
 const BODIES: &str = "  bodies";
 const HOMED_BODIES_PREFIX: &str = "   b";

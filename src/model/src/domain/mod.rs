@@ -48,7 +48,7 @@ pub use exemplar::{Best, Exemplar, ExemplarKind, Rank};
 pub(crate) use identity::SOURCE_PREFIX;
 pub use identity::{
     Acceptance, DedupResult, DedupResults, Identity, KafkaSequence, PRODUCER_ID_BYTES_MAX, ProducerId, ProducerKind,
-    SEQUENCES_MIN, Sequence,
+    SEQUENCES_KEPT, SEQUENCES_MIN, Sequence,
 };
 pub use label::{
     EVENT_LABELS_MAX, LABEL_NAME_BYTES_MAX, LABEL_NAMES_MAX, LABEL_VALUES_MAX, Label, LabelError, LabelName,

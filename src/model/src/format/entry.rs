@@ -84,9 +84,10 @@ impl EntryBody {
                 // Without its series, the command would erase whole apps.
                 (_, Some(_)) => Err(Error::Version("command", bytes[1])),
             },
-            kind @ (EntryKind::RestoreStep | EntryKind::RetentionMark | EntryKind::ProducerCapacity) => {
-                Err(Error::Version("log entry", kind as u8))
-            }
+            kind @ (EntryKind::RestoreStep
+            | EntryKind::RetentionMark
+            | EntryKind::ProducerCapacity
+            | EntryKind::ClockMark) => Err(Error::Version("log entry", kind as u8)),
         }
     }
 }

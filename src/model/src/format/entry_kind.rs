@@ -19,6 +19,8 @@ pub enum EntryKind {
     RetentionMark = 5,
     /// A [`ProducerCapacity`](super::ProducerCapacity).
     ProducerCapacity = 6,
+    /// A [`ClockMark`](super::ClockMark).
+    ClockMark = 7,
 }
 
 impl EntryKind {
@@ -32,6 +34,7 @@ impl EntryKind {
             Some(4) => Ok(EntryKind::RestoreStep),
             Some(5) => Ok(EntryKind::RetentionMark),
             Some(6) => Ok(EntryKind::ProducerCapacity),
+            Some(7) => Ok(EntryKind::ClockMark),
             Some(unknown) => Err(Error::Version("log entry", *unknown)),
         }
     }
@@ -44,7 +47,7 @@ mod tests {
     #[test]
     fn each_kind_is_read_from_the_byte_that_it_writes() {
         for byte in 0..=u8::MAX {
-            let expected = if (1..=6).contains(&byte) { Ok(byte) } else { Err(Error::Version("log entry", byte)) };
+            let expected = if (1..=7).contains(&byte) { Ok(byte) } else { Err(Error::Version("log entry", byte)) };
             assert_eq!(EntryKind::of(&[byte]).map(|kind| kind as u8), expected);
         }
     }

@@ -57,8 +57,12 @@ pub const LEVEL_0_4: u16 = 20;
 /// the route for a node's warnings, severity by harm, the environments of objectives, the sites of calls, and version 9 of incident records.
 pub const LEVEL_0_5: u16 = 21;
 
+/// Everything that release 0.6.0 has added: [clock marks](super::ClockMark), version 8 of a partition's state, the reserve in the table of
+/// producers, and that a node which moves takes its new address from other members.
+pub const LEVEL_0_6: u16 = 22;
+
 /// The highest level that this build understands.
-pub const FEATURE_LEVEL: u16 = LEVEL_0_5;
+pub const FEATURE_LEVEL: u16 = LEVEL_0_6;
 
 const _: () = assert!(cluster_base::PROTECTION_LEVEL <= FEATURE_LEVEL);
 const _: () = assert!(cluster_base::ZONES_LEVEL == LEVEL_0_3);

@@ -8,6 +8,7 @@ mod batch;
 mod block;
 mod cell;
 mod checkpoint;
+mod clock_mark;
 pub mod codec;
 mod command;
 mod entry;
@@ -38,6 +39,7 @@ pub use cell::{Breakdowns, Cell, MinuteLimits};
 pub use checkpoint::{
     Checkpoint, CheckpointReader, CheckpointResult, Consumed, DELTA_RATIO, DETAILED_DELTA_RATIO, Quarantined, Tally,
 };
+pub use clock_mark::ClockMark;
 pub use codec::Error;
 pub use command::{Command, CommandEntry, Envelope};
 pub use entry::{
@@ -45,7 +47,7 @@ pub use entry::{
 };
 pub use entry_kind::EntryKind;
 pub use level::{
-    FEATURE_LEVEL, LEVEL_0_3, LEVEL_0_4, LEVEL_0_5, LEVEL_BACKUPS, LEVEL_BODY_IDENTITIES, LEVEL_BREAKDOWNS,
+    FEATURE_LEVEL, LEVEL_0_3, LEVEL_0_4, LEVEL_0_5, LEVEL_0_6, LEVEL_BACKUPS, LEVEL_BODY_IDENTITIES, LEVEL_BREAKDOWNS,
     LEVEL_COMMANDS, LEVEL_FENCES, LEVEL_INCIDENTS, LEVEL_KAFKA, LEVEL_LABELS, LEVEL_ROUTE_ERASURES, LEVEL_SCANS,
     LEVEL_TEMPLATES,
 };

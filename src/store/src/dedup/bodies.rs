@@ -8,6 +8,7 @@
 //! count, but no request is recognised after a day. A request is never rejected for lack of room: senders would retry it forever.
 
 use super::body_page::{Attempt, BodyPage, PAGE_REQUESTS};
+use super::clock::Hours;
 use super::sequence_windows::{Owner, SequenceWindow, SequenceWindows};
 use super::shared_home::is_recent;
 use hashbrown::HashTable;
@@ -68,7 +69,8 @@ impl Bodies {
     }
 
     /// Remembers a request that [`Bodies::find`] does not know. If that begins a generation, returns the first hour that is kept.
-    pub fn remember(&mut self, attempt: Attempt, clock_ms: u64, hour: u32) -> Option<u32> {
+    pub fn remember(&mut self, attempt: Attempt, clock_ms: u64, hours: Hours) -> Option<u32> {
+        let hour = hours.latest;
         if let Some(name) =
             self.open_generation(|name, generation| !is_restored(name) && generation.seen_hour() == hour)
         {
@@ -79,7 +81,25 @@ impl Bodies {
         let name = name(clock_ms.max(1), attempt.offset);
         self.pages.admit(&name, hour);
         self.append(&name, attempt, attempt.offset);
-        Some(self.forget_old(hour))
+        Some(self.forget_old(hours.reached))
+    }
+
+    /// Renames the generations that began after the log's clock, which the entry at `offset` has set back. Their order stays.
+    pub fn correct_names(&mut self, clock_ms: u64, offset: u64) {
+        let clock_ms = clock_ms.max(1);
+        for (old, generation) in self.pages.owners().clone() {
+            if began_ms(&old) <= clock_ms {
+                continue;
+            }
+            let new = name(clock_ms, old.last_chunk().copied().map_or(0, u64::from_be_bytes));
+            self.pages.evict(&old);
+            self.pages.admit(&new, generation.seen_hour());
+            for (number, page) in generation.slots() {
+                self.pages.insert(&new, number, page.clone(), offset);
+            }
+            let index = self.indexes.remove(&old).unwrap_or_default();
+            self.indexes.insert(new, index);
+        }
     }
 
     /// Adds a request of a backup from `hour`, which replaces an earlier record of its hash. `offset` is that of the restore step.
@@ -126,10 +146,11 @@ impl Bodies {
         index.entry(key(&position), |other| hash(other) == hash(&position), key).insert(position);
     }
 
-    /// Returns the first hour that is kept.
+    /// Returns the first hour that is kept. `hour` has certainly been reached.
     fn forget_old(&mut self, hour: u32) -> u32 {
         let hours: BTreeSet<u32> = self.live().map(|(_, generation)| generation.seen_hour()).collect();
-        let first_hour = hours.into_iter().nth_back(HOURS - 1).unwrap_or(0);
+        // A wrong clock can date requests in many different hours, so the time must really have passed too.
+        let first_hour = hours.into_iter().nth_back(HOURS - 1).unwrap_or(0).min(hour.saturating_sub(HOURS as u32 - 1));
         let oldest_needed = self.oldest_needed().cloned().unwrap_or_default();
         for (name, generation) in self.pages.owners().clone() {
             if name < oldest_needed || generation.seen_hour() < first_hour || !is_recent(generation.seen_hour(), hour) {

@@ -5,15 +5,17 @@
 //! 2. Above the [`ProducerCapacity`], the oldest sequences of all clients are forgotten, except for each client's highest
 //!    [`SEQUENCES_KEPT`]. The floor of the window rises with them, so a retry of a forgotten sequence is expired, and never counts.
 //! 3. A new producer is rejected only if [`PRODUCERS_MAX`] others are not idle.
+//! 4. Beyond that, there is a reserve, so that an app with too many producers does not lock out the others. An app gets places from it for
+//!    as long as it has taken fewer than are left. For example, the first app gets 16,384 of 32,768 places, and the next one 8,192.
 //!
-//! Until the log sets a capacity, the rules of releases before 0.5.0 apply instead of the last two: new producers are rejected from
+//! Until the log sets a capacity, the rules of releases before 0.5.0 apply instead of the last three: new producers are rejected from
 //! [`REMEMBERED_MAX`] on, and windows cannot grow beyond twice that size.
 
 use super::sequence_windows::{Owner, SequenceWindow, SequenceWindows};
 use super::sources::raise;
 use super::{IDLE_HOURS, Identities, PRODUCER_WEIGHT, ProducerSlot, REMEMBERED_MAX};
-use hourmark_model::domain::{Coverage, ProducerId, ProducerKind};
-use hourmark_model::format::ProducerCapacity;
+use hourmark_model::domain::{Coverage, Identity, ProducerId, ProducerKind, SEQUENCES_KEPT};
+use hourmark_model::format::{PARTS_MAX, ProducerCapacity};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The size at which older releases reject known producers, so no window is shortened that they would keep. It includes the weight of
@@ -23,10 +25,12 @@ pub const PRODUCER_CAPACITY: ProducerCapacity = ProducerCapacity(2 * REMEMBERED_
 /// How many producers a partition remembers.
 pub const PRODUCERS_MAX: u64 = REMEMBERED_MAX / PRODUCER_WEIGHT;
 
-/// A sender with at most this many requests in flight can retry them for a day, however busy the others are.
-pub const SEQUENCES_KEPT: u64 = 8;
+/// The reserve has room for one further producer for every so many of [`PRODUCERS_MAX`].
+const RESERVE_DIVISOR: u64 = 4;
 
-const _: () = assert!(PRODUCERS_MAX * (PRODUCER_WEIGHT + SEQUENCES_KEPT) < PRODUCER_CAPACITY.0);
+const _: () = assert!(
+    (PRODUCERS_MAX + PRODUCERS_MAX / RESERVE_DIVISOR) * (PRODUCER_WEIGHT + SEQUENCES_KEPT) < PRODUCER_CAPACITY.0
+);
 
 /// A node's tables together take as much memory as this many full ones, which is the default number of partitions.
 const FULL_TABLES_PER_NODE: u64 = 3;
@@ -42,6 +46,10 @@ pub fn capacity_share(full: ProducerCapacity, replicas: usize) -> ProducerCapaci
 
 /// The capacity is the floor of an empty window, so it is stored, snapshotted and digested like any other. No producer has this name.
 const CAPACITY: &[u8] = b"\x02";
+
+/// The places that an app has taken from the reserve are the floor of an empty window, whose name is this byte and the app's hash. The
+/// window becomes idle like a producer, and so at the same time as the first of those producers.
+const RESERVE_PREFIX: u8 = 3;
 
 /// How full a table of producers is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -100,14 +108,39 @@ impl Identities {
         ProducerUsage { producers, size: self.size(), capacity: self.capacity() }
     }
 
-    /// Forgets idle producers if needed, and returns whether a new one is accepted.
-    pub(super) fn make_room_for_producer(&mut self) -> bool {
+    /// Returns whether the result for a request of the next entry may depend on its app.
+    pub fn may_need_reserve(&self, identity: &Identity) -> bool {
+        PRODUCER_WEIGHT * (self.producers.owners().len() + 2 * PARTS_MAX) as u64 >= self.limits.remembered_max
+            && matches!(ProducerKind::of(&identity.producer), ProducerKind::Client | ProducerKind::Kafka)
+            && self.producers.window(identity.producer.as_str().as_bytes()).is_none()
+    }
+
+    /// Forgets idle producers if needed, and returns whether a new one is accepted. `app` is the hash of its first app.
+    pub(super) fn make_room_for_producer(&mut self, offset: u64, app: u64) -> bool {
         self.forget_idle();
-        let needed = match self.capacity() {
-            Some(_) => PRODUCER_WEIGHT * self.producers.owners().len() as u64,
-            None => self.size(),
-        };
-        needed < self.limits.remembered_max
+        if self.capacity().is_none() {
+            return self.size() < self.limits.remembered_max;
+        }
+        let count = self.producers.owners().len() as u64;
+        PRODUCER_WEIGHT * count < self.limits.remembered_max || self.take_from_reserve(offset, app)
+    }
+
+    /// Returns whether an app gets another place from the reserve.
+    fn take_from_reserve(&mut self, offset: u64, app: u64) -> bool {
+        let producers_max = self.limits.remembered_max / PRODUCER_WEIGHT;
+        let left =
+            (producers_max + producers_max / RESERVE_DIVISOR).saturating_sub(self.producers.owners().len() as u64);
+        let owner = [&[RESERVE_PREFIX], &app.to_be_bytes()[..]].concat();
+        let taken = self.producers.window(&owner).map(SequenceWindow::floor);
+        // Replicas of older releases have no reserve. None is left once the log has a clock mark.
+        if self.clock.marked.is_none() || taken.unwrap_or(0) >= left {
+            return false;
+        }
+        if taken.is_none() {
+            self.producers.admit(&owner, self.date());
+        }
+        self.producers.raise_floor(&owner, taken.unwrap_or(0) + 1, offset);
+        true
     }
 
     /// Forgets idle producers if needed, and returns whether the window of a known one may grow.

@@ -11,8 +11,8 @@
 //! What is forgotten:
 //! - Each producer's newest [`SEQUENCES_MIN`] sequences are remembered. Older ones are expired: they may be retries, and never
 //!   count.
-//! - When the table of producers is full, idle producers and then old sequences are forgotten, see `capacity.rs`. Time is the log's
-//!   clock, the largest stamp of any entry.
+//! - When the table of producers is full, idle producers and then old sequences are forgotten, see `capacity.rs`. `clock.rs` says
+//!   what time it is.
 //! - Each ingest node's newest [`EDGE_SPAN`] numbers are remembered, which covers all entries that it may have in
 //!   flight. When the table of ingest nodes is full, the nodes that were silent for [`INGEST_NODE_IDLE_HOURS`] hours
 //!   are forgotten.
@@ -27,6 +27,7 @@
 mod bodies;
 mod body_page;
 mod capacity;
+mod clock;
 mod kafka;
 mod producer_slot;
 mod restore;
@@ -37,6 +38,7 @@ mod sources;
 
 pub use body_page::BodyPage;
 pub use capacity::{PRODUCER_CAPACITY, PRODUCERS_MAX, ProducerUsage, capacity_share};
+pub use clock::{LogClock, MarkedTime};
 pub use producer_slot::ProducerSlot;
 pub use restore::{body_records, requests_records, source_offsets};
 
@@ -44,11 +46,12 @@ use bodies::Bodies;
 use body_page::Attempt;
 use capacity::ShorteningOrder;
 use hourmark_model::domain::{
-    Acceptance, DedupResult, DedupResults, Identity, KafkaSequence, MS_PER_HOUR, ProducerKind, SEQUENCES_MIN,
+    Acceptance, DedupResult, DedupResults, Identity, KafkaSequence, ProducerKind, SEQUENCES_MIN,
 };
 use hourmark_model::format::codec::{Reader, put_varint};
 use hourmark_model::format::{Envelope, Error, PARTS_MAX, RestorePhase, SourceId, SourceRange, TopicOffsets};
 use sequence_windows::{SequenceWindow, SequenceWindows, Slot};
+use std::collections::BTreeMap;
 
 /// The size of the table of producers, in sequences, from which idle producers are forgotten.
 pub const REMEMBERED_MAX: u64 = 1 << 21;
@@ -65,6 +68,10 @@ pub const EDGE_SPAN: u64 = 1024;
 pub const INGEST_NODES_MAX: usize = 4096;
 /// Hours of silence after which an ingest node may be forgotten. It stops retrying an entry within minutes.
 pub const INGEST_NODE_IDLE_HOURS: u32 = 2;
+
+/// The hash of the first app of each part that [may need the reserve](Identities::may_need_reserve), by the part's index. The other parts,
+/// and those without events, count as one app.
+pub type PartApps = BTreeMap<usize, u64>;
 
 /// The limits of the tables. Only tests use others than [`Limits::default`].
 #[derive(Debug, Clone)]
@@ -145,8 +152,8 @@ pub struct Identities {
     pub ingest_nodes: SequenceWindows<IngestNodeSlot>,
     /// The requests that are identified by their body.
     pub bodies: Bodies,
-    /// The log's clock: the largest stamp of any entry, ms since the epoch.
-    pub clock_ms: u64,
+    /// The log's clock.
+    pub clock: LogClock,
     /// How far the partition has been restored.
     pub restore_phase: RestorePhase,
     shortening: ShorteningOrder,
@@ -193,7 +200,7 @@ impl Identities {
             producers: SequenceWindows::new(),
             ingest_nodes: SequenceWindows::new(),
             bodies: Bodies::new(),
-            clock_ms: 0,
+            clock: LogClock::default(),
             restore_phase: RestorePhase::None,
             shortening: ShorteningOrder::default(),
             limits,
@@ -206,7 +213,7 @@ impl Identities {
             producers: self.producers.untracked(),
             ingest_nodes: self.ingest_nodes.untracked(),
             bodies: self.bodies.untracked(),
-            clock_ms: self.clock_ms,
+            clock: self.clock,
             restore_phase: self.restore_phase,
             shortening: self.shortening.clone(),
             limits: self.limits.clone(),
@@ -244,13 +251,13 @@ impl Identities {
     }
 
     /// Decides about the entry at `offset` and remembers it.
-    pub fn decide(&mut self, offset: u64, envelope: &Envelope) -> Decision {
+    pub fn decide(&mut self, offset: u64, envelope: &Envelope, apps: &PartApps) -> Decision {
         let parts = envelope.identities.len();
         // Nothing is remembered, so the same entry can count after the restore.
         if self.restore_phase.is_restoring() {
             return Decision::Fresh(DedupResults { offset, parts: vec![DedupResult::TableFull; parts] });
         }
-        self.clock_ms = self.clock_ms.max(envelope.stamp_ms);
+        self.clock.stamp_ms = self.clock.stamp_ms.max(envelope.stamp_ms);
         let node = envelope.edge.to_be_bytes();
         // Has this ingest node sent the entry before?
         if let Some(window) = self.ingest_nodes.window(&node) {
@@ -264,15 +271,15 @@ impl Identities {
             return Decision::Fresh(DedupResults { offset, parts: vec![DedupResult::TableFull; parts] });
         }
         // The entry is new: each part is decided by its producer's window.
-        let results = envelope.identities.iter().map(|identity| match identity {
-            Some(identity) => self.judge(offset, identity),
+        let results = envelope.identities.iter().enumerate().map(|(part, identity)| match identity {
+            Some(identity) => self.judge(offset, identity, apps.get(&part).copied().unwrap_or(0)),
             None => DedupResult::Accepted,
         });
         let results = DedupResults { offset, parts: results.collect() };
         self.shorten_windows(offset);
         // A retry of this entry will be recognised, as long as it is among the ingest node's newest `ingest_node_span`
         // numbers.
-        let hour = self.hour();
+        let hour = self.date();
         self.ingest_nodes.see(&node, hour);
         self.ingest_nodes.insert(&node, envelope.edge_sequence, IngestNodeSlot::of(&results), offset);
         self.ingest_nodes.raise_floor(
@@ -332,25 +339,24 @@ impl Identities {
                 _ => return false,
             }
         }
-        let hour = self.hour();
+        let hour = self.date();
         self.ingest_nodes.admit(node, hour);
         true
     }
 
     /// Decides on a request by the rules for its kind of producer.
-    fn judge(&mut self, offset: u64, identity: &Identity) -> DedupResult {
+    fn judge(&mut self, offset: u64, identity: &Identity, app: u64) -> DedupResult {
         let kind = ProducerKind::of(&identity.producer);
         match kind {
             ProducerKind::Client | ProducerKind::Kafka | ProducerKind::Remainder => {
-                self.judge_by_sequence(offset, identity, kind)
+                self.judge_by_sequence(offset, identity, kind, app)
             }
             ProducerKind::HomedBodies => self.duplicate(identity).unwrap_or_else(|| self.accept_body(offset, identity)),
             ProducerKind::Bodies => {
                 self.duplicate(identity).unwrap_or_else(|| self.accept_in_shared_home(offset, identity))
             }
             ProducerKind::Handover => {
-                let hour = self.hour();
-                let is_needed = shared_home::hand_over(&mut self.producers, hour);
+                let is_needed = shared_home::hand_over(&mut self.producers, self.clock.hours());
                 self.duplicate(identity).unwrap_or(if is_needed { DedupResult::Accepted } else { DedupResult::Reused })
             }
             ProducerKind::Source => {
@@ -361,11 +367,11 @@ impl Identities {
     }
 
     /// Decides on a request with a sequence number, and remembers the request if it is accepted.
-    fn judge_by_sequence(&mut self, offset: u64, identity: &Identity, kind: ProducerKind) -> DedupResult {
+    fn judge_by_sequence(&mut self, offset: u64, identity: &Identity, kind: ProducerKind, app: u64) -> DedupResult {
         let producer = identity.producer.as_str().as_bytes();
-        let (sequence, hour) = (self.sequence(identity, kind), self.hour());
+        let (sequence, hour) = (self.sequence(identity, kind), self.date());
         let Some(window) = self.producers.window(producer) else {
-            if !self.make_room_for_producer() {
+            if !self.make_room_for_producer(offset, app) {
                 return DedupResult::TableFull;
             }
             self.producers.admit(producer, hour);
@@ -391,7 +397,7 @@ impl Identities {
     fn accept_body(&mut self, offset: u64, identity: &Identity) -> DedupResult {
         let attempt =
             Attempt { hash: identity.sequence.0, home: identity.producer.slot(), offset, limits: identity.limits };
-        if let Some(first_hour) = self.bodies.remember(attempt, self.clock_ms, self.hour()) {
+        if let Some(first_hour) = self.bodies.remember(attempt, self.clock.stamp_ms, self.clock.hours()) {
             shared_home::forget_before(&mut self.producers, first_hour);
         }
         DedupResult::Accepted
@@ -402,7 +408,7 @@ impl Identities {
             return DedupResult::TableFull;
         }
         let first = ProducerSlot { body_hash: identity.body_hash, offset, limits: identity.limits };
-        let hour = self.hour();
+        let hour = self.date();
         shared_home::remember(&mut self.producers, identity.sequence.0, first, hour, offset);
         DedupResult::Accepted
     }
@@ -442,9 +448,14 @@ impl Identities {
         self.producers.insert(identity.producer.as_str().as_bytes(), sequence, first, offset);
     }
 
-    /// The hour that the log's clock shows.
+    /// Returns the hour by which requests age.
     fn hour(&self) -> u32 {
-        u32::try_from(self.clock_ms / MS_PER_HOUR).unwrap_or(u32::MAX)
+        self.clock.hours().reached
+    }
+
+    /// Returns the hour in which a new request counts as seen.
+    fn date(&self) -> u32 {
+        self.clock.hours().latest
     }
 }
 

@@ -24,7 +24,7 @@ struct KafkaWindow {
     slots: BTreeMap<u64, ProducerSlot>,
 }
 
-/// Returns the records of a window in the table of producers. `hour`: that of the log's clock. `own`: the coverage of this partition.
+/// Returns the records of a window in the table of producers. `hour`: the one by which requests age. `own`: the coverage of this partition.
 pub fn requests_records(owner: &[u8], window: &Window, hour: u32, own: Coverage) -> Vec<Record> {
     let producer = match shared_home::is_generation(owner) {
         true => shared_home::is_recent(window.seen_hour(), hour).then(ProducerId::of_bodies),
@@ -90,7 +90,7 @@ pub fn source_offsets(producers: &BTreeMap<Owner, Arc<Window>>) -> BTreeMap<Sour
 impl Identities {
     /// Returns whether no events or commands were ever decided on.
     pub fn is_unused(&self) -> bool {
-        self.clock_ms == 0
+        self.clock.stamp_ms == 0
     }
 
     /// Decides on the restore step at `offset`, and returns whether it is accepted. The limits of the table do not apply to it.
@@ -105,7 +105,7 @@ impl Identities {
                     }
                 }
             }
-            RestoreAction::Finish { baseline, .. } => self.clock_ms = self.clock_ms.max(baseline.clock_ms),
+            RestoreAction::Finish { baseline, .. } => self.clock.stamp_ms = self.clock.stamp_ms.max(baseline.clock_ms),
             RestoreAction::Begin | RestoreAction::Cancel => {}
         }
         true
@@ -315,7 +315,7 @@ mod tests {
             let identity = Identity { producer: producer.clone(), sequence, body_hash: 7, limits: TimeLimits::NONE };
             let stamp_ms = u64::from(HOUR) * MS_PER_HOUR;
             let envelope = Envelope { edge: 1, edge_sequence: self.offset, stamp_ms, identities: vec![Some(identity)] };
-            self.identities.decide(self.offset, &envelope).results().parts[0]
+            self.identities.decide(self.offset, &envelope, &BTreeMap::new()).results().parts[0]
         }
     }
 

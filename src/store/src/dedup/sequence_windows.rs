@@ -255,10 +255,14 @@ impl<T: Slot> SequenceWindows<T> {
 
     /// Notes that an owner was seen in `hour`. The owner must exist (asserted).
     pub fn see(&mut self, owner: &[u8], hour: u32) {
-        let (owner, window) = self.entry(owner);
-        if window.seen_hour >= hour {
-            return;
+        if self.entry(owner).1.seen_hour < hour {
+            self.set_seen_hour(owner, hour);
         }
+    }
+
+    /// Like [`SequenceWindows::see`], but also for an earlier hour.
+    pub fn set_seen_hour(&mut self, owner: &[u8], hour: u32) {
+        let (owner, window) = self.entry(owner);
         let old = window.seen_hour;
         self.change_head(&owner, |window| window.seen_hour = hour);
         self.ages.remove(&(old, Arc::clone(&owner)));
@@ -324,6 +328,12 @@ impl<T: Slot> SequenceWindows<T> {
     /// Counts the owners that were last seen in this hour or later.
     pub fn seen_since(&self, hour: u32) -> usize {
         self.ages.range((hour, Owner::default())..).count()
+    }
+
+    /// Returns the owners that were last seen in these hours.
+    pub fn seen_within(&self, hours: Range<u32>) -> Vec<Owner> {
+        let later = self.ages.range((hours.start, Owner::default())..);
+        later.take_while(|(hour, _)| *hour < hours.end).map(|(_, owner)| Arc::clone(owner)).collect()
     }
 
     /// The owner that was silent for longest, with the hour in which it was last seen. Of several, the first by name.

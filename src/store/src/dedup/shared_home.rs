@@ -10,6 +10,7 @@
 //! generation, so an outage does not count, but no hash is recognised after [`AGE_MAX_HOURS`]. A request is never rejected for lack of
 //! room: log shippers would retry it forever.
 
+use super::clock::Hours;
 use super::sequence_windows::{Owner, SequenceWindow, SequenceWindows, Slot};
 use super::slot::SlotRef;
 use hourmark_model::format::PARTS_MAX;
@@ -30,10 +31,11 @@ const PREFIX: &str = "\0";
 const HANDOVER: &[u8] = b"\x01";
 
 /// Closes the shared home for new requests. Returns whether any of its requests must still be recognised.
-pub fn hand_over<T: Slot>(table: &mut SequenceWindows<T>, hour: u32) -> bool {
+pub fn hand_over<T: Slot>(table: &mut SequenceWindows<T>, hours: Hours) -> bool {
     if !is_closed(table) {
-        table.admit(HANDOVER, hour);
+        table.admit(HANDOVER, hours.latest);
     }
+    let hour = hours.reached;
     table.window(HANDOVER).is_some_and(|first| hour < first.seen_hour().saturating_add(GENERATIONS as u32))
         && generations(table).any(|(_, window)| is_recent(window.seen_hour(), hour))
 }
@@ -57,7 +59,7 @@ pub fn find<T: Slot>(table: &SequenceWindows<T>, hash: u64, hour: u32) -> Option
     recent.filter_map(|(_, window)| window.get(hash)).next()
 }
 
-/// Remembers the first attempt of a request that [`find`] does not know. `hour` is that of the log's clock, `offset` that of the entry.
+/// Remembers the first attempt of a request that [`find`] does not know. `hour` is its date, and `offset` that of the entry.
 pub fn remember<T: Slot>(table: &mut SequenceWindows<T>, hash: u64, first: T, hour: u32, offset: u64) {
     let newest = generations(table).next_back();
     let current = newest.filter(|(_, window)| window.seen_hour() == hour && window.count() < GENERATION_REQUESTS_MAX);

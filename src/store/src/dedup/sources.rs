@@ -12,7 +12,7 @@ use hourmark_model::format::{Origin, SourceFence, SourceId, TopicOffsets};
 use std::ops::{Bound, Range};
 
 /// As the hour in which an owner was last seen, this keeps it from ever being idle.
-const NEVER_IDLE: u32 = u32::MAX;
+pub const NEVER_IDLE: u32 = u32::MAX;
 
 /// Accepts a fence, or a range that is not fenced and continues at the stored offset, if any. `entry`: the offset of the log entry.
 pub fn judge<T: Slot>(table: &mut SequenceWindows<T>, part: &Identity, range: Range<u64>, entry: u64) -> DedupResult {

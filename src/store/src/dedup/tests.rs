@@ -1,12 +1,13 @@
 //! Results, and when producers, ingest nodes and sequences are forgotten.
 
+mod clocks;
 mod fleets;
 mod homes;
 
 use super::*;
 use crate::dedup::sequence_windows::{Chunk, SequenceWindow};
 use DedupResult::{Accepted, Expired, Reused, TableFull};
-use hourmark_model::domain::{EventTime, ProducerId, Sequence, TimeLimits};
+use hourmark_model::domain::{EventTime, MS_PER_HOUR, ProducerId, Sequence, TimeLimits};
 use hourmark_model::format::SourceFence;
 use hourmark_model::format::golden;
 
@@ -21,18 +22,19 @@ struct Log {
     identities: Identities,
     offset: u64,
     now_ms: u64,
+    app: u64,
 }
 
 impl Log {
     fn new() -> Log {
         let limits = Limits { ingest_nodes_max: 1000, ..limits() };
-        Log { identities: Identities::new(limits), offset: 0, now_ms: 1000 * HOUR_MS }
+        Log { identities: Identities::new(limits), offset: 0, now_ms: 1000 * HOUR_MS, app: 0 }
     }
 
     fn entry(&mut self, node: u128, sequence: u64, identities: Vec<Option<Identity>>) -> Decision {
         self.offset += 1;
         let header = Envelope { edge: node, edge_sequence: sequence, stamp_ms: self.now_ms, identities };
-        self.identities.decide(self.offset, &header)
+        self.identities.decide(self.offset, &header, &PartApps::from([(0, self.app)]))
     }
 
     fn send(&mut self, producer: &str, sequence: u64, body_hash: u64) -> DedupResult {
@@ -131,7 +133,7 @@ fn clocks_that_go_back_make_nobody_older() {
     log.send("a", 0, 0);
     log.now_ms -= 500 * HOUR_MS;
     log.send("b", 0, 0);
-    assert_eq!(log.identities.clock_ms, 1000 * HOUR_MS);
+    assert_eq!(log.identities.clock.stamp_ms, 1000 * HOUR_MS);
     assert_eq!(log.identities.producers.oldest().unwrap().0, 1000);
 }
 

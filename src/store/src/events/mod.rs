@@ -14,6 +14,7 @@
 //!
 //! Reading order: `page`, `file`, `list`, `publish`, `read`, `rewrite`, `shortage`, `transfer`.
 
+pub(crate) mod arrival;
 pub(crate) mod file;
 pub(crate) mod list;
 pub(crate) mod page;

@@ -1,5 +1,6 @@
 //! Reads retained events, and finds those that should expire.
 
+use super::arrival::ArrivalLimits;
 use super::list::Pages;
 use super::page::{decode, erase};
 use super::shortage::readable;
@@ -9,7 +10,7 @@ use crate::segments::file::Files;
 use crate::state::{Condition, PartitionState};
 use cluster_base::planted;
 use hourmark_model::domain::ErasedDetails;
-use hourmark_model::format::RetentionMark;
+use hourmark_model::format::{RetainedEntry, RetentionMark};
 use hourmark_scan::{EventGap, EventRun, EventSelection, EventStart, EventUsage};
 
 /// The least space that a file takes on a disk.
@@ -29,14 +30,19 @@ pub fn usage(state: &PartitionState) -> Option<EventUsage> {
 
 /// Returns a mark that expires the pages from before `since_ms` and those beyond `bytes_max`; `None` if there are none.
 pub fn expiry(state: &PartitionState, since_ms: u64, bytes_max: u64) -> Option<RetentionMark> {
-    let mark = mark(state);
-    let pages = state.shared.lock().events.pages().clone();
+    let inner = state.shared.lock();
+    let mark = inner.summary.retained.mark;
+    let pages = inner.events.pages().clone();
+    let limits = inner.summary.arrival_limits.clone();
+    drop(inner);
+
     let mut bytes = 0;
     let newest = pages.after(|span| span.end <= mark.first).rfind(|place| {
         bytes += place.disk_bytes().next_multiple_of(BLOCK_BYTES);
-        bytes > bytes_max || place.span().end_ms <= since_ms
+        bytes > bytes_max || limits.span(place.span()).end_ms <= since_ms
     })?;
-    Some(RetentionMark { first: newest.span().end, first_ms: newest.span().end_ms, ..mark })
+    let span = limits.span(newest.span());
+    Some(RetentionMark { first: span.end, first_ms: span.end_ms, ..mark })
 }
 
 /// Reads consecutive entries as of `applied`. Blocks.
@@ -62,10 +68,11 @@ pub fn read(state: &PartitionState, selection: EventSelection) -> Result<Result<
     let next = inner.tail.first_accepted(from.offset, stamp_ms).unwrap_or(end);
     let pages = inner.events.pages().clone();
     let tombstones = inner.tombstones.clone();
+    let limits = inner.summary.arrival_limits.clone();
     drop(inner);
 
     let mut run = EventRun { next, end, usage: usage_of(mark, &pages), ..EventRun::default() };
-    if let Some(gap) = fill(&mut run, &pages, &state.shared.event_files, from, selection.bytes_max)? {
+    if let Some(gap) = fill(&mut run, &pages, &limits, &state.shared.event_files, from, selection.bytes_max)? {
         return Ok(Err(gap));
     }
     if !planted::has("replays-erased") {
@@ -125,20 +132,26 @@ impl Bound {
 fn fill(
     run: &mut EventRun,
     pages: &Pages,
+    limits: &ArrivalLimits,
     files: &Files,
     from: Bound,
     bytes_max: usize,
 ) -> Result<Option<EventGap>, Error> {
     let mut bytes = 0;
-    for place in pages.after(|span| span.end <= from.offset || span.end_ms <= from.time_ms) {
-        let span = place.span();
+    for place in pages.after(|span| span.end <= from.offset || limits.span(span).end_ms <= from.time_ms) {
+        let span = limits.span(place.span());
         let is_needed = bytes < bytes_max || span.start < from.offset || span.start_ms < from.time_ms;
         let Some(page) = is_needed.then(|| place.read(files)).transpose()?.filter(|page| !page.is_lost()) else {
             (run.next, run.next_ms) = (span.start, Some(span.start_ms));
             return Ok((is_needed && run.entries.is_empty()).then_some(EventGap::Damaged(span.end_ms)));
         };
-        for entry in
-            page.entries.into_iter().skip_while(|entry| entry.offset < from.offset || entry.arrival_ms < from.time_ms)
+        let corrected =
+            |entry: RetainedEntry| RetainedEntry { arrival_ms: limits.time(entry.offset, entry.arrival_ms), ..entry };
+        for entry in page
+            .entries
+            .into_iter()
+            .map(corrected)
+            .skip_while(|entry| entry.offset < from.offset || entry.arrival_ms < from.time_ms)
         {
             bytes += entry.bytes();
             if bytes_max == 0 || (bytes > bytes_max && !run.entries.is_empty()) {

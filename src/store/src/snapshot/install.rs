@@ -199,7 +199,7 @@ impl Checker {
         }
         self.totals.check(&summary).map_err(Error::Snapshot)?;
         self.identities.restore_phase = summary.restore.phase;
-        self.identities.clock_ms = summary.clock_ms;
+        self.identities.clock = summary.clock();
         self.identities.finish_loading();
         Ok((summary, self.identities))
     }

@@ -9,7 +9,7 @@ mod merging;
 
 use super::tail::{Enveloped, TailEntry, TailKind};
 use super::{Condition, Inner, PartitionState, Shared};
-use crate::dedup::Decision;
+use crate::dedup::{Decision, Identities, PartApps};
 use crate::delete::command::ScopedCommand;
 use crate::error::Error;
 use async_trait::async_trait;
@@ -17,11 +17,10 @@ use bytes::Bytes;
 use cluster_base::{
     Begun, Committed, Durable, LogPosition, Offset, Pace, Payload, Snapshot, SnapshotChunks, StateMachine,
 };
-use hourmark_model::domain::CLOCK_AHEAD_MAX_MS;
 use hourmark_model::format;
 use hourmark_model::format::{
-    CheckpointReader, Entry, EntryKind, Envelope, EventsEntry, ProducerCapacity, RESTORING_RESPONSE, RestoreStep,
-    RetentionMark,
+    Batch, CheckpointReader, ClockMark, Entry, EntryKind, Envelope, EventsEntry, Part, ProducerCapacity,
+    RESTORING_RESPONSE, RestoreStep, RetentionMark,
 };
 use std::io;
 use std::sync::Arc;
@@ -61,7 +60,13 @@ impl StateMachine for PartitionState {
                 Pace::InTurn
             }
             Ok(EntryKind::Checkpoint | EntryKind::RestoreStep) => Pace::Long,
-            Ok(EntryKind::Events | EntryKind::Command | EntryKind::RetentionMark | EntryKind::ProducerCapacity)
+            Ok(
+                EntryKind::Events
+                | EntryKind::Command
+                | EntryKind::RetentionMark
+                | EntryKind::ProducerCapacity
+                | EntryKind::ClockMark,
+            )
             | Err(_) => Pace::Quick,
         }
     }
@@ -72,18 +77,9 @@ impl StateMachine for PartitionState {
         Ok(self.shared.begin(entry)?)
     }
 
-    /// Rejects entries whose stamp is far ahead of this node's clock. Such a stamp would advance the log's clock
-    /// permanently, which makes all replicas forget producers and seal hours too early.
+    /// Rejects entries whose stamp is far ahead of the time.
     fn admits(&self, payload: &Bytes) -> bool {
-        let latest = self.shared.environment.clock.now_ms().saturating_add(CLOCK_AHEAD_MAX_MS);
-        let stamp = Entry::stamp_of(payload).filter(|stamp| *stamp > latest);
-        if let Some(stamp_ms) = stamp {
-            tracing::warn!(
-                partition = %self.shared.id, stamp_ms,
-                "rejected a write from a node whose clock is far ahead; synchronize the clocks with NTP"
-            );
-        }
-        stamp.is_none()
+        Entry::stamp_of(payload).is_none_or(|stamp_ms| self.shared.admits_stamp(stamp_ms))
     }
 
     async fn snapshot(&self) -> io::Result<Snapshot> {
@@ -124,7 +120,7 @@ impl Shared {
                 .and_then(|checkpoint| self.begin_checkpoint(position, bytes, checkpoint)),
             EntryKind::Command => {
                 let (entry, series) = format::decode_command(&payload).map_err(Error::UnknownEntry)?;
-                Ok(self.decide(position, bytes, entry.envelope, |envelope, decision| {
+                Ok(self.decide(position, bytes, entry.envelope, &[], |envelope, decision| {
                     Enveloped::of_command(ScopedCommand { command: entry.command, series }, envelope, decision)
                 }))
             }
@@ -141,13 +137,20 @@ impl Shared {
                 let capacity = ProducerCapacity::decode(&payload).map_err(Error::UnknownEntry)?;
                 Ok(self.raise_capacity(position, bytes, capacity))
             }
+            EntryKind::ClockMark => {
+                let mark = ClockMark::decode(&payload).map_err(Error::UnknownEntry)?;
+                let mut inner = self.lock();
+                inner.identities_at_applied.mark_time(position.offset.0, mark);
+                inner.push(TailEntry { position, bytes, kind: TailKind::Clock(mark) });
+                Ok(Begun::Done(Bytes::new()))
+            }
         };
         begun.or_else(|error| self.skip_if_damaged(position, bytes, error))
     }
 
     fn decide_events(&self, position: LogPosition, bytes: u64, entry: &EventsEntry) -> Begun {
         let batches = self.batches_to_retain(entry);
-        self.decide(position, bytes, entry.envelope(), |envelope, decision| {
+        self.decide(position, bytes, entry.envelope(), &entry.parts, |envelope, decision| {
             Enveloped::of(entry, batches, envelope, decision)
         })
     }
@@ -200,11 +203,14 @@ impl Shared {
         position: LogPosition,
         bytes: u64,
         envelope: Envelope,
+        parts: &[Part],
         decided: impl FnOnce(Envelope, &Decision) -> Enveloped,
     ) -> Begun {
         let mut inner = self.lock();
-        let decision = inner.identities_at_applied.decide(position.offset.0, &envelope);
-        inner.push(TailEntry { position, bytes, kind: TailKind::Enveloped(decided(envelope, &decision)) });
+        let apps = part_apps(&inner.identities_at_applied, parts);
+        let decision = inner.identities_at_applied.decide(position.offset.0, &envelope, &apps);
+        let kind = TailKind::Enveloped(Enveloped { apps, ..decided(envelope, &decision) });
+        inner.push(TailEntry { position, bytes, kind });
         if inner.identities_at_applied.restore_phase.is_restoring() {
             return Begun::Done(Bytes::from_static(RESTORING_RESPONSE));
         }
@@ -221,6 +227,17 @@ impl Shared {
         let phase = inner.identities_at_applied.restore_phase;
         Begun::Done(postcard::to_allocvec(&phase).expect("serializing to a vector cannot fail").into())
     }
+}
+
+/// Decodes only the batches of new producers in a table that is nearly full.
+fn part_apps(identities: &Identities, parts: &[Part]) -> PartApps {
+    let first_app = |(index, part): (usize, &Part)| {
+        part.identity.as_ref().filter(|identity| identities.may_need_reserve(identity))?;
+        let mut first = None;
+        Batch::decode(&part.batch).ok()?.for_each_app(|app, _| _ = first.get_or_insert(app));
+        Some((index, xxhash_rust::xxh3::xxh3_64(first?.as_bytes())))
+    };
+    parts.iter().enumerate().filter_map(first_app).collect()
 }
 
 impl Inner {

@@ -111,7 +111,7 @@ pub fn identities(
             window_row(&mut identities, suffix, &value).map_err(|error| damaged(id, suffix, error))
         })?;
     }
-    identities.clock_ms = summary.clock_ms;
+    identities.clock = summary.clock();
     identities.restore_phase = summary.restore.phase;
     if identities.digest() != summary.identities_digest {
         return Err(damaged(

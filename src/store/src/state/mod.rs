@@ -32,6 +32,7 @@ pub mod recent_row;
 pub mod restore;
 pub mod summary;
 pub mod tail;
+pub mod time;
 
 use super::blocks::Blocks;
 use super::error::Error;
@@ -254,7 +255,7 @@ impl PartitionState {
     #[doc(hidden)]
     pub fn body_horizon(&self) -> std::time::Duration {
         let identities = &self.shared.lock().identities_at_applied;
-        identities.bodies.horizon(identities.clock_ms)
+        identities.bodies.horizon(identities.clock.stamp_ms)
     }
 
     /// Returns the next offset of each topic partition of which a source has committed a range, as of `applied`.
@@ -268,9 +269,11 @@ impl PartitionState {
         Some(match &inner.tail.get(offset)?.kind {
             TailKind::Enveloped(events) => events.acceptance.clone(),
             TailKind::RestoreStep(_) => Acceptance::All,
-            TailKind::Membership(_) | TailKind::Mark(_) | TailKind::Capacity(_) | TailKind::Other => {
-                Acceptance::Nothing
-            }
+            TailKind::Membership(_)
+            | TailKind::Mark(_)
+            | TailKind::Capacity(_)
+            | TailKind::Clock(_)
+            | TailKind::Other => Acceptance::Nothing,
         })
     }
 

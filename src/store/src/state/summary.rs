@@ -20,10 +20,13 @@
 //! Version 5 has [`Erasures`], optional [`RowTotals`] and [`RestoreProgress`], and is written without totals once a restore has begun.
 //! Version 6 has [`Erasures`], [`BreakdownTotals`] and [`RestoreProgress`], and is written once a checkpoint had routes or minutes.
 //! Version 7 has [`Erasures`], optional [`BreakdownTotals`], [`RestoreProgress`] and [`Retained`], and is written after a retention mark.
+//! Version 8 has the fields of version 7, [`MarkedTime`] and [`ArrivalLimits`], and is written after a clock mark.
 //! Version 4 has [`Erasures`] and [`RowTotals`]. A state with these totals has to be [converted](crate::segments::convert).
 //! Version 1 has the same fields, but another hash of rollups in the digest of the rows.
 
 use super::breakdowns::{BreakdownTotals, RowTotals};
+use crate::dedup::{LogClock, MarkedTime};
+use crate::events::arrival::ArrivalLimits;
 use bytes::Bytes;
 use cluster_base::{Durable, LogPosition, NodeId, Offset, Term};
 use hourmark_model::domain::{Erased, EventTime, Expiry, Hour};
@@ -40,6 +43,7 @@ const VERSION_WITH_ROW_TOTALS: u8 = 4;
 const VERSION_WITH_RESTORE: u8 = 5;
 const VERSION_WITH_SEGMENTS: u8 = 6;
 const VERSION_WITH_EVENTS: u8 = 7;
+const VERSION_WITH_TIME: u8 = 8;
 /// The version whose digest uses another hash of rollups.
 const VERSION_OTHER_HASH: u8 = 1;
 
@@ -78,6 +82,10 @@ pub struct StateSummary {
     pub restore: RestoreProgress,
     /// Which events are kept.
     pub retained: Retained,
+    /// What the clock marks up to `consumed` say; `None` before the first one.
+    pub marked_time: Option<MarkedTime>,
+    /// Corrects the retained events that arrived while a clock was ahead.
+    pub arrival_limits: ArrivalLimits,
 }
 
 /// What all replicas agree on about their retained events.
@@ -149,6 +157,11 @@ impl StateSummary {
         self.retained != Retained::default()
     }
 
+    /// Returns the log's clock as of `consumed`.
+    pub fn clock(&self) -> LogClock {
+        LogClock { stamp_ms: self.clock_ms, marked: self.marked_time }
+    }
+
     /// The hour that the log's clock shows.
     pub fn running_hour(&self) -> Hour {
         EventTime(self.clock_ms).hour()
@@ -188,6 +201,7 @@ impl StateSummary {
         let has_erasures = self.erasures != Erasures::default();
         let has_restore = self.restore != RestoreProgress::default();
         let mut out = codec::begin(match self.breakdowns {
+            _ if self.marked_time.is_some() => VERSION_WITH_TIME,
             _ if self.has_marks() => VERSION_WITH_EVENTS,
             Some(_) => VERSION_WITH_SEGMENTS,
             None if has_restore => VERSION_WITH_RESTORE,
@@ -220,23 +234,22 @@ impl StateSummary {
         }
         out.extend_from_slice(&self.rows_digest.to_le_bytes());
         out.extend_from_slice(&self.identities_digest.to_le_bytes());
-        if self.has_marks() {
-            out = postcard::to_extend(&(&self.erasures, &self.breakdowns, self.restore, self.retained), out)
-                .expect("memory is there");
-        } else if let Some(breakdowns) = &self.breakdowns {
-            out = postcard::to_extend(&(&self.erasures, breakdowns, self.restore), out).expect("memory is there");
-        } else if has_restore {
-            out =
-                postcard::to_extend(&(&self.erasures, None::<RowTotals>, self.restore), out).expect("memory is there");
-        } else if has_erasures {
-            out = postcard::to_extend(&self.erasures, out).expect("memory is there");
-        }
+        let with_events = (&self.erasures, &self.breakdowns, self.restore, self.retained);
+        let out = match (self.marked_time, &self.breakdowns) {
+            (Some(time), _) => postcard::to_extend(&(with_events, time, &self.arrival_limits), out),
+            _ if self.has_marks() => postcard::to_extend(&with_events, out),
+            (_, Some(breakdowns)) => postcard::to_extend(&(&self.erasures, breakdowns, self.restore), out),
+            _ if has_restore => postcard::to_extend(&(&self.erasures, None::<RowTotals>, self.restore), out),
+            _ if has_erasures => postcard::to_extend(&self.erasures, out),
+            _ => Ok(out),
+        };
+        let out = out.expect("serializing to a vector cannot fail");
         codec::seal(out).into()
     }
 
     /// Reads it.
     pub fn decode(bytes: &[u8]) -> Result<StateSummary, Error> {
-        let Some(&version @ VERSION_WITH_ERASURES..=VERSION_WITH_EVENTS) = bytes.first() else {
+        let Some(&version @ VERSION_WITH_ERASURES..=VERSION_WITH_TIME) = bytes.first() else {
             return StateSummary::take_all(codec::open(LAYOUT, VERSION, bytes)?);
         };
         let mut reader = codec::open(LAYOUT, version, bytes)?;
@@ -250,6 +263,12 @@ impl StateSummary {
             VERSION_WITH_RESTORE => (summary.erasures, in_rows, summary.restore) = reader.last_value()?,
             VERSION_WITH_EVENTS => {
                 (summary.erasures, summary.breakdowns, summary.restore, summary.retained) = reader.last_value()?
+            }
+            VERSION_WITH_TIME => {
+                let (with_events, time, arrival_limits) = reader.last_value()?;
+                (summary.erasures, summary.breakdowns, summary.restore, summary.retained) = with_events;
+                summary.marked_time = Some(time);
+                summary.arrival_limits = arrival_limits;
             }
             _ => {
                 let breakdowns;
@@ -304,6 +323,8 @@ impl StateSummary {
             unconverted: None,
             restore: RestoreProgress::default(),
             retained: Retained::default(),
+            marked_time: None,
+            arrival_limits: ArrivalLimits::default(),
         })
     }
 }
@@ -333,6 +354,8 @@ mod tests {
     fn summary() -> StateSummary {
         StateSummary {
             retained: Retained::default(),
+            marked_time: None,
+            arrival_limits: ArrivalLimits::default(),
             consumed: Some(LogPosition { term: Term(3), leader: NodeId(2), offset: Offset(900) }),
             checkpoint: Some(907),
             membership: Some(Bytes::from_static(b"members")),
@@ -360,6 +383,15 @@ mod tests {
         assert_eq!(StateSummary::decode_any(&golden::read("partition-state-v5")), Ok((released, true)));
         let summary = StateSummary { restore, ..summary() };
         assert_eq!(summary.encode()[0], VERSION_WITH_RESTORE);
+        assert_eq!(StateSummary::decode_any(&summary.encode()), Ok((summary, true)));
+    }
+
+    #[test]
+    fn layout_with_a_clock_mark_never_changes() {
+        let marked_time = Some(MarkedTime { reached_ms: 1_795_464_900_000, latest_ms: 1_795_464_906_000 });
+        let mut summary = StateSummary { marked_time, ..with_minutes(26..28) };
+        summary.arrival_limits.add(800, 1_795_464_000_000);
+        golden::check("partition-state-v8", &summary.encode());
         assert_eq!(StateSummary::decode_any(&summary.encode()), Ok((summary, true)));
     }
 

@@ -2,12 +2,14 @@
 //!
 //! It is only in memory. After a restart the log gives the entries again.
 
-use crate::dedup::Decision;
+use crate::dedup::{Decision, PartApps};
 use crate::delete::command::ScopedCommand;
 use bytes::Bytes;
 use cluster_base::{LogPosition, Offset};
 use hourmark_model::domain::Acceptance;
-use hourmark_model::format::{Checkpoint, Envelope, EventsEntry, ProducerCapacity, RestoreStep, RetentionMark, Tally};
+use hourmark_model::format::{
+    Checkpoint, ClockMark, Envelope, EventsEntry, ProducerCapacity, RestoreStep, RetentionMark, Tally,
+};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -25,6 +27,8 @@ pub enum TailKind {
     Mark(RetentionMark),
     /// A capacity for the table of producers.
     Capacity(ProducerCapacity),
+    /// A new time.
+    Clock(ClockMark),
     /// Anything else: a checkpoint, a rejected restore step, a blank entry, or one that cannot be read.
     Other,
 }
@@ -34,6 +38,8 @@ pub enum TailKind {
 pub struct Enveloped {
     /// Its envelope, to decide about it again when `consumed` passes it.
     pub envelope: Envelope,
+    /// The apps that the decision has depended on.
+    pub apps: PartApps,
     /// Which parts count.
     pub acceptance: Acceptance,
     /// How many events it has.
@@ -81,6 +87,7 @@ impl Enveloped {
             .collect();
         Enveloped {
             envelope,
+            apps: PartApps::new(),
             acceptance,
             events: entry.events(),
             accepted,
@@ -96,6 +103,7 @@ impl Enveloped {
         let command = acceptance.counts(0).then(|| Arc::new(command));
         Enveloped {
             envelope,
+            apps: PartApps::new(),
             acceptance,
             events: 0,
             accepted: 0,

@@ -1,7 +1,7 @@
 //! Tables with a capacity, which shorten windows instead of rejecting senders.
 
 use super::*;
-use crate::dedup::capacity::SEQUENCES_KEPT;
+use hourmark_model::domain::SEQUENCES_KEPT;
 use hourmark_model::format::ProducerCapacity;
 
 fn log(remembered_max: u64, capacity: Option<u64>) -> Log {
@@ -28,6 +28,22 @@ fn only_the_number_of_recent_producers_rejects_a_new_one() {
     assert!((1..500).all(|sequence| log.send("a", sequence, 0) == Accepted));
     log.now_ms += 25 * HOUR_MS;
     assert_eq!(log.send("d", 0, 0), Accepted);
+}
+
+#[test]
+fn an_app_with_too_many_producers_does_not_lock_out_the_others() {
+    let mut log = log(400 * PRODUCER_WEIGHT, Some(0));
+    let start = |log: &mut Log, app: u64, workers: u64| {
+        log.app = app;
+        (0..workers).filter(|_| log.send(&format!("worker-{}", log.offset), 0, 0) == Accepted).count()
+    };
+    for day in 0..3 {
+        log.mark(log.now_ms, log.now_ms, true);
+        assert!((400..=450).contains(&start(&mut log, 1, 1000)), "day {day}");
+        assert!((2..12).all(|app| start(&mut log, app, 3) == 3), "day {day}");
+        assert_eq!(start(&mut log, 1, 1), 0);
+        log.now_ms += 25 * HOUR_MS;
+    }
 }
 
 #[test]

@@ -4,7 +4,7 @@ use super::*;
 use bodies::{GENERATION_REQUESTS, REQUESTS_MIN};
 
 impl Log {
-    fn send_homed(&mut self, hash: u64) -> DedupResult {
+    pub(super) fn send_homed(&mut self, hash: u64) -> DedupResult {
         self.send(ProducerId::of_bodies_at(5).as_str(), hash, 0)
     }
 

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use cluster_base::history::{self, Observation};
 use cluster_base::{HISTORY, LogPosition, Offset};
 use hourmark_model::domain::Hour;
-use hourmark_model::format::{Checkpoint, CheckpointResult, Consumed, MinuteLimits, RetainedEntry};
+use hourmark_model::format::{Checkpoint, CheckpointResult, ClockMark, Consumed, MinuteLimits, RetainedEntry};
 use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -157,8 +157,19 @@ impl Inner {
         let retained = &mut self.summary.retained;
         if retained.mark.is_on && !batches.is_empty() {
             retained.hash = xxh3_64_with_seed([offset, accepted].map(u64::to_le_bytes).as_flattened(), retained.hash);
-            self.events.push(RetainedEntry { offset, arrival_ms: self.identities_at_consumed.clock_ms, batches });
+            self.events.push(RetainedEntry { offset, arrival_ms: self.identities_at_consumed.clock.stamp_ms, batches });
         }
+    }
+
+    /// Notes the time, and moves everything that a wrong clock has dated in the future to the present.
+    fn consume_clock_mark(&mut self, Offset(offset): Offset, mark: ClockMark) {
+        let summary = &mut self.summary;
+        if summary.retained.mark.is_on && mark.contradicts(self.identities_at_consumed.clock.stamp_ms) {
+            summary.arrival_limits.add(offset, mark.latest_ms);
+        }
+        summary.retained.mark.first_ms = mark.correct(summary.retained.mark.first_ms);
+        summary.watermark_ms = mark.correct(summary.watermark_ms);
+        self.identities_at_consumed.mark_time(offset, mark);
     }
 
     /// Moves `consumed` to the checkpoint's end. The error says which invariant is broken; the state is unusable then.
@@ -171,7 +182,8 @@ impl Inner {
             self.summary.consumed = Some(entry.position);
             match entry.kind {
                 TailKind::Enveloped(events) => {
-                    let decision = self.identities_at_consumed.decide(entry.position.offset.0, &events.envelope);
+                    let decision =
+                        self.identities_at_consumed.decide(entry.position.offset.0, &events.envelope, &events.apps);
                     if decision.acceptance() != events.acceptance {
                         return Err(format!("the deduplication result of entry {} has changed", entry.position));
                     }
@@ -184,6 +196,7 @@ impl Inner {
                     let mark = &mut self.summary.retained.mark;
                     *mark = mark.followed_by(next, entry.position.offset.0);
                     self.events.expire(mark.first);
+                    self.summary.arrival_limits.expire(mark.first);
                 }
                 TailKind::RestoreStep(step) => {
                     if !self.identities_at_consumed.decide_restore_step(entry.position.offset.0, &step) {
@@ -194,6 +207,7 @@ impl Inner {
                 TailKind::Capacity(capacity) => {
                     self.identities_at_consumed.raise_capacity(entry.position.offset.0, capacity)
                 }
+                TailKind::Clock(mark) => self.consume_clock_mark(entry.position.offset, mark),
                 TailKind::Membership(membership) => self.summary.membership = Some(membership),
                 TailKind::Other => {}
             }
@@ -209,7 +223,8 @@ impl Inner {
         summary.tally.counted += checkpoint.tally.counted;
         summary.tally.duplicate += checkpoint.tally.duplicate;
         summary.tally.quarantined += checkpoint.tally.quarantined;
-        summary.clock_ms = self.identities_at_consumed.clock_ms;
+        summary.clock_ms = self.identities_at_consumed.clock.stamp_ms;
+        summary.marked_time = self.identities_at_consumed.clock.marked;
         summary.identities_digest = self.identities_at_consumed.digest();
         if summary.events != summary.tally.total() {
             return Err(format!(

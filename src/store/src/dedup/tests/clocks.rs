@@ -1,0 +1,67 @@
+//! Wrong clocks in a log with clock marks.
+
+use super::*;
+use hourmark_model::format::ClockMark;
+
+const YEAR_MS: u64 = 365 * 24 * HOUR_MS;
+
+impl Log {
+    pub(super) fn mark(&mut self, reached_ms: u64, latest_ms: u64, is_certain: bool) {
+        self.offset += 1;
+        self.identities.mark_time(self.offset, ClockMark { reached_ms, latest_ms, is_certain });
+    }
+
+    /// Sends a body and a producer's request, and returns whether they were new. Other producers then push out whoever is idle.
+    fn send_both(&mut self, number: u64) -> [bool; 2] {
+        let results = [self.send_homed(number), self.send(&format!("pod-{number}"), 0, 0)];
+        for other in 0..5 {
+            self.send(&format!("other-{other}"), self.offset, 0);
+        }
+        results.map(|result| result == Accepted)
+    }
+}
+
+#[test]
+fn no_stamp_makes_a_request_age() {
+    let mut log = Log::new();
+    let now_ms = log.now_ms;
+    log.mark(now_ms, now_ms, true);
+    assert_eq!(log.send_both(1), [true; 2]);
+    for (hash, ahead_ms) in (2..).zip([2 * HOUR_MS, 5 * HOUR_MS, 48 * HOUR_MS, YEAR_MS]) {
+        log.now_ms = now_ms + ahead_ms;
+        assert_eq!(log.send_homed(hash), Accepted);
+        assert_eq!(log.send_both(1), [false; 2], "{ahead_ms} ms ahead");
+    }
+}
+
+#[test]
+fn a_request_with_an_early_stamp_is_not_old_when_the_time_is_confirmed() {
+    let mut log = Log::new();
+    let true_ms = log.now_ms + YEAR_MS;
+    log.mark(log.now_ms, true_ms, false);
+    assert_eq!(log.send_both(1), [true; 2]);
+    log.mark(true_ms, true_ms, true);
+    assert_eq!(log.send_both(1), [false; 2]);
+}
+
+#[test]
+fn requests_from_the_future_are_remembered_for_their_whole_period_after_the_correction_and_no_longer() {
+    let mut log = Log::new();
+    let now_ms = log.now_ms;
+    log.now_ms += YEAR_MS;
+    assert_eq!(log.send_both(1), [true; 2]);
+
+    log.now_ms = now_ms;
+    log.mark(now_ms, now_ms, false);
+    assert_eq!(log.identities.clock.stamp_ms, now_ms + YEAR_MS, "this node's clock may be behind");
+    log.mark(now_ms, now_ms, true);
+    assert_eq!(log.identities.clock.latest_ms(), now_ms);
+    assert_eq!(log.send_homed(2), Accepted);
+
+    log.mark(now_ms + 23 * HOUR_MS, now_ms + 23 * HOUR_MS, true);
+    assert_eq!([log.send_homed(1), log.send_homed(2)].map(|result| result == Accepted), [false; 2]);
+    assert!(log.identities.usage().producers > 0);
+    log.mark(now_ms + 25 * HOUR_MS, now_ms + 25 * HOUR_MS, true);
+    assert_eq!(log.identities.usage().producers, 0);
+    assert_eq!(log.send_homed(1), Accepted);
+}

@@ -1,0 +1,53 @@
+//! Compares the times in a partition with the node's clock: which stamps a leader admits, and which clock mark it has to append.
+
+use super::{Inner, PartitionState, Shared};
+use hourmark_model::domain::{CLOCK_AHEAD_MAX_MS, MS_PER_HOUR};
+use hourmark_model::format::ClockMark;
+
+/// How far the stamps in a log without clock marks may be beyond the confirmed time. Such a log forgets requests by its stamps.
+const UNMARKED_LEAD_MAX_MS: u64 = 24 * MS_PER_HOUR;
+
+/// Returns the mark that a partition lacks: its first one, one for a new hour, or one that corrects times in the future.
+pub fn due_clock_mark(state: &PartitionState) -> Option<ClockMark> {
+    let range = state.shared.environment.clock.range();
+    let mark = ClockMark { reached_ms: range.reached_ms, latest_ms: range.latest_ms, is_certain: range.is_certain };
+    let inner = state.shared.lock();
+    let clock = inner.identities_at_applied.clock;
+    // A correction reaches the summary only with the next checkpoint.
+    let is_correcting = inner.summary.marked_time != clock.marked;
+    let is_due = clock.marked.is_none()
+        || clock.after(mark).hours() != clock.hours()
+        || (mark.contradicts(inner.latest_ms()) && !is_correcting);
+    is_due.then_some(mark)
+}
+
+/// Returns the latest time in a partition if it lies in the future, in ms since the epoch.
+pub fn future_time(state: &PartitionState) -> Option<u64> {
+    let limit_ms = state.shared.environment.clock.range().latest_ms.saturating_add(CLOCK_AHEAD_MAX_MS);
+    Some(state.shared.lock().latest_ms()).filter(|latest_ms| *latest_ms > limit_ms)
+}
+
+impl Shared {
+    /// Returns whether this node, as the leader, may append an entry with this stamp.
+    pub(super) fn admits_stamp(&self, stamp_ms: u64) -> bool {
+        let range = self.environment.clock.range();
+        if stamp_ms > range.admitted_ms.saturating_add(CLOCK_AHEAD_MAX_MS) {
+            tracing::warn!(
+                partition = %self.id, stamp_ms,
+                "rejected a write from a node whose clock is far ahead of the confirmed time; synchronize the clocks with NTP"
+            );
+            return false;
+        }
+        stamp_ms <= range.reached_ms.saturating_add(UNMARKED_LEAD_MAX_MS) || {
+            let identities = &self.lock().identities_at_applied;
+            identities.clock.marked.is_some() || identities.is_unused()
+        }
+    }
+}
+
+impl Inner {
+    fn latest_ms(&self) -> u64 {
+        let summary = &self.summary;
+        self.identities_at_applied.clock.latest_ms().max(summary.watermark_ms).max(summary.retained.mark.first_ms)
+    }
+}
