@@ -27,6 +27,18 @@ groups:
           summary: "{{ $labels.job }} rejects writes: {{ $value }} partition(s) have no leader with a majority"
           runbook: docs/operations/runbook.md#the-cluster-has-no-majority
 
+      # Writes and queries continue without the metadata. If partitions have no leader either, HourmarkNoLeader reports the outage.
+      - alert: HourmarkNoMetadataLeader
+        expr: |
+          count by (job) (hourmark_node_warning{job="hourmark", code="metadata_unavailable"})
+          == count by (job) (hourmark_cluster_members{job="hourmark"} > 0)
+          unless on (job) max by (job, partition) (hourmark_partition_has_leader{job="hourmark"}) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The metadata of {{ $labels.job }} has no leader with a majority, so backups and the checks for incidents have stopped"
+          runbook: docs/operations/runbook.md#the-metadata-has-no-majority
+
       # A disconnected node reports itself as alive and all others as down, so the majority of the reports decides.
       - alert: HourmarkNodeDown
         expr: avg by (job, member, member_id) (hourmark_cluster_member_alive{job="hourmark"}) < 0.5

@@ -415,15 +415,22 @@ impl Node {
             standing: node.standing,
             build: self.build_of(*id),
         });
-        let metadata_leader = self.leader_of(GroupId::METADATA).filter(|leader| self.is_alive(*leader));
         Status {
             cluster_id: self.cluster,
             node: self.id(),
             nodes: nodes.collect(),
             partitions: state.placement.keys().map(|id| self.partition_status(*id, &reports)).collect(),
-            metadata_leader,
+            metadata_leader: self.metadata_leader(),
             feature_level: state.features.level,
         }
+    }
+
+    /// Returns the leader of the metadata group, if it is alive together with a majority of the voters, and can commit.
+    fn metadata_leader(&self) -> Option<NodeId> {
+        let has_majority = |set: &BTreeSet<NodeId>| 2 * set.iter().filter(|id| self.is_alive(**id)).count() > set.len();
+        let leader = self.leader_of(GroupId::METADATA).filter(|leader| self.is_alive(*leader))?;
+        let voters = self.replica_of(GroupId::METADATA)?.view().voters;
+        (voters.iter().all(has_majority) && !self.reports.is_stalled(leader, GroupId::METADATA)).then_some(leader)
     }
 
     fn partition_status(&self, id: PartitionId, reports: &BTreeMap<NodeId, Report>) -> PartitionStatus {

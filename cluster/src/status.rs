@@ -23,7 +23,7 @@ pub struct Status {
     pub nodes: Vec<NodeStatus>,
     /// All partitions, by id.
     pub partitions: Vec<PartitionStatus>,
-    /// The leader of the metadata group, if known and alive.
+    /// The leader of the metadata group, if it is known, is alive together with a majority of the voters, and can commit.
     pub metadata_leader: Option<NodeId>,
     /// What all members understand.
     pub feature_level: u16,

@@ -102,6 +102,25 @@ tests:
           - {labels: '{alertname="HourmarkNodeDown", job="hourmark", member="c", member_id="3"}', value: 1}
           - {labels: '{alertname="HourmarkNodeNotReady", job="hourmark", instance="c"}', value: 1}
 
+  - name: the metadata has no leader only if no node sees one
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hourmark", instance="a"}', values: 1x40}
+      - {series: 'up{job="hourmark", instance="b"}', values: 1x40}
+      - {series: 'hourmark_cluster_members{job="hourmark", instance="a"}', values: 5x40}
+      - {series: 'hourmark_cluster_members{job="hourmark", instance="b"}', values: 5x40}
+      - {series: 'hourmark_partition_has_leader{job="hourmark", instance="a", partition="0"}', values: 1x40}
+      - {series: 'hourmark_node_warning{job="hourmark", instance="a", code="metadata_unavailable"}', values: 1x40}
+      - {series: 'hourmark_node_warning{job="hourmark", instance="b", code="metadata_unavailable"}', values: _x20 1x20}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 19m
+        exp_samples: []
+      - expr: *fired
+        eval_time: 40m
+        exp_samples:
+          - {labels: '{alertname="HourmarkNoMetadataLeader", job="hourmark"}', value: 1}
+
   - name: partitions without a leader raise one alert, not one per node that is not ready
     interval: 1m
     input_series:

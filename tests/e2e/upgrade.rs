@@ -1,13 +1,11 @@
 //! Data directories of earlier releases, with their responses. The scripts in `tests/golden` made them.
 
-use crate::support::{Node, eventually, hourmark, single};
+use crate::support::{Node, eventually, hourmark, single, unpack};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::SystemTime;
-use tempfile::TempDir;
 
 /// The fields that responses gained with errors.
 const ERROR_FIELDS: [&str; 4] = ["error_count", "error_rate", "outcome_count", "statuses"];
@@ -26,21 +24,14 @@ const WITH_EVENTS: &str = "0.3.0";
 /// The first release with the operations of calls and with shared pages. Its fixture also has many producers.
 const WITH_OPERATIONS: &str = "0.4.0";
 
+/// The first release with the sites of calls and with severities. One of its partitions has a capacity for producers.
+const WITH_SITES: &str = "0.5.0";
+
 /// The zone of the node that wrote [`WITH_EVENTS`].
 const ZONE: &str = "eu-west-1a";
 
 /// What a node logs when it begins to convert a partition of [`BEFORE_SEGMENTS`].
 const CONVERTING: &str = "converting stored routes and minutes to segments";
-
-/// Returns a directory with `data`, `answers.json` and `request-0.ndjson`. From [`BEFORE_SEGMENTS`] on, it also has `backup`.
-fn unpack(version: &str) -> TempDir {
-    let directory = tempfile::tempdir().unwrap();
-    let archive = File::open(format!("{}/tests/golden/data-{version}.tar.zst", env!("CARGO_MANIFEST_DIR"))).unwrap();
-    let mut tar = Command::new("tar").arg("-xC").arg(directory.path()).stdin(Stdio::piped()).spawn().unwrap();
-    zstd::stream::copy_decode(archive, tar.stdin.take().unwrap()).unwrap();
-    assert!(tar.wait().unwrap().success());
-    directory
-}
 
 /// Removes the error fields from all statistics in a response, and asserts that they are null: the old events have no outcome.
 fn without_errors(response: &Value) -> Value {
@@ -492,4 +483,29 @@ fn a_directory_with_operations_keeps_its_responses_its_shared_page_and_its_produ
 #[test]
 fn backups_with_operations_restore_their_responses_their_shared_page_and_their_producers() {
     check_backups(WITH_OPERATIONS, check_operations_and_producers);
+}
+
+/// Asserts that a node has everything of the [`WITH_SITES`] fixture in `directory`.
+fn check_sites_and_workers(node: &Node, directory: &Path) {
+    check_operations_and_producers(node, directory);
+    let body = std::fs::read_to_string(directory.join("pod.ndjson")).unwrap();
+    for worker in ["worker-0", "worker-15999"] {
+        assert_eq!(node.post_surely(worker, 0, &body).body["duplicate"], 1, "{worker}");
+    }
+}
+
+#[test]
+fn a_directory_with_sites_keeps_its_responses_its_severities_and_its_producers() {
+    let directory = unpack(WITH_SITES);
+    let mut node = Node::moved(&directory.path().join("data"));
+    for _ in 0..2 {
+        node.start();
+        check_sites_and_workers(&node, directory.path());
+        node.signal("TERM");
+    }
+}
+
+#[test]
+fn backups_with_sites_restore_their_responses_their_severities_and_their_producers() {
+    check_backups(WITH_SITES, check_sites_and_workers);
 }

@@ -1,16 +1,25 @@
-//! Nodes whose clock is a year ahead.
+//! Nodes whose clock is far ahead, or once was.
 
-use crate::support::{Node, Nodes, event, eventually, hourmark, single, three};
+use crate::support::{Node, Nodes, event, eventually, hourmark, request, single, three, three_with, unpack};
 use jiff::Timestamp;
+use std::path::Path;
 
 const APPS: usize = 12;
+const HOUR: i64 = 3600;
+const DAY: i64 = 24 * HOUR;
 
-fn set_clock_ahead(node: &mut Node) {
+/// The present of the fixtures in `tests/golden`.
+const FIXTURE_TIME: &str = "2200-01-02T05:30:00Z";
+
+fn set_clock_ahead(node: &mut Node, seconds: i64) {
     let mut libraries =
         std::fs::read_dir("/usr/lib").unwrap().map(|entry| entry.unwrap().path().join("faketime/libfaketimeMT.so.1"));
     let library = libraries.find(|path| path.exists()).expect("libfaketime is installed").display().to_string();
-    node.variables =
-        vec![("LD_PRELOAD", library), ("FAKETIME", "+365d".into()), ("FAKETIME_DONT_FAKE_MONOTONIC", "1".into())];
+    node.variables = vec![
+        ("LD_PRELOAD", library),
+        ("FAKETIME", format!("{seconds:+}")),
+        ("FAKETIME_DONT_FAKE_MONOTONIC", "1".into()),
+    ];
 }
 
 fn send(node: &Node, sequence: u64) {
@@ -26,7 +35,7 @@ fn prepare(mut cluster: Nodes) -> Nodes {
     cluster.nodes[0].run(0, "settings --event-retention 7d --yes");
     send(&cluster.nodes[0], 0);
     cluster.nodes.iter_mut().for_each(|node| _ = node.signal("TERM"));
-    set_clock_ahead(&mut cluster.nodes[0]);
+    set_clock_ahead(&mut cluster.nodes[0], 365 * DAY);
     cluster
 }
 
@@ -68,4 +77,130 @@ fn a_single_node_waits_after_a_jump_until_its_operator_trusts_the_clock() {
     std::fs::remove_file(cluster.directory.path().join("n1/clock")).unwrap();
     node.start();
     eventually("the expiry", || (node.query("/v1/apps")["apps"] == serde_json::json!([])).then_some(()));
+}
+
+/// Sends a body that is deduplicated by its content until it is acknowledged, and returns how many of its events were new.
+fn send_body(node: &Node, body: &str) -> u64 {
+    let headers = [("content-type", "application/x-ndjson")];
+    let post = || request(&node.http, "POST", "/v1/events?deduplicate=true", &headers, body.as_bytes());
+    eventually("an ack", || post().filter(|response| response.status == 200)).body["accepted"].as_u64().unwrap()
+}
+
+/// Returns one body for each of many apps, so that they reach all partitions.
+fn bodies() -> Vec<String> {
+    let now = Timestamp::now().to_string();
+    (0..2 * APPS).map(|app| event(&format!("app-{app}"), &now, "1")).collect()
+}
+
+/// Retries all bodies at the same time, and returns how many events were new. `meanwhile` runs beside the retries.
+fn retry_all(node: &Node, bodies: &[String], meanwhile: impl FnOnce()) -> u64 {
+    std::thread::scope(|scope| {
+        let retries: Vec<_> = bodies.iter().map(|body| scope.spawn(|| send_body(node, body))).collect();
+        meanwhile();
+        retries.into_iter().map(|retry| retry.join().unwrap()).sum()
+    })
+}
+
+#[test]
+fn retries_count_once_if_a_node_with_a_wrong_clock_starts_first() {
+    let mut cluster = three_with(&["--partitions", "12"]);
+    cluster.nodes[0].wait_for_breakdowns();
+    let bodies = bodies();
+    assert_eq!(retry_all(&cluster.nodes[0], &bodies, || {}), bodies.len() as u64);
+    cluster.nodes.iter_mut().for_each(|node| _ = node.signal("KILL"));
+
+    let [first, second, third] = &mut cluster.nodes[..] else { unreachable!() };
+    set_clock_ahead(first, 2 * DAY);
+    first.start();
+    let start_others = || {
+        eventually("waiting retries", || first.metric("ingest_in_flight_bytes").filter(|count| *count > 0.0));
+        second.start();
+        third.start();
+    };
+    assert_eq!(retry_all(first, &bodies, start_others), 0);
+}
+
+#[test]
+fn retries_count_once_on_a_single_node_whose_clock_is_wrong_for_one_start() {
+    let mut cluster = single(&[]);
+    let node = &mut cluster.nodes[0];
+    node.wait_for_breakdowns();
+    let bodies = bodies();
+    assert_eq!(retry_all(node, &bodies, || {}), bodies.len() as u64);
+    for seconds in [365 * DAY, 0] {
+        node.signal("TERM");
+        set_clock_ahead(node, seconds);
+        node.start();
+        assert_eq!(retry_all(node, &bodies, || {}), 0, "{seconds} s ahead");
+        if seconds > 0 {
+            eventually("the log line", || node.told().contains("expiry is held back").then_some(()));
+        }
+    }
+    wait_for_correction(node);
+}
+
+fn wait_for_correction(node: &Node) {
+    eventually("the correction", || {
+        let warnings = node.query("/v1/cluster/warnings").to_string();
+        (!warnings.contains("log_clock_ahead")).then_some(())
+    });
+}
+
+/// Asserts that a node still recognizes the requests of the fixture in `directory`.
+fn assert_retries_count_once(node: &Node, directory: &Path) {
+    let read = |name| std::fs::read_to_string(directory.join(name)).unwrap();
+    assert_eq!(node.post_surely("golden", 0, &read("request-0.ndjson")).body["duplicate"], 100);
+    assert_eq!(send_body(node, &read("body.ndjson")), 0);
+}
+
+/// Asserts that the hour of an event with the present time is open.
+fn assert_present_is_open(node: &Node, now: Timestamp) {
+    node.post_surely("present", 0, &event("present", &now.to_string(), "1"));
+    let hour = node.query(&format!("/v1/apps/present/hours/{}", &now.to_string()[..13]));
+    assert_eq!((hour["state"].as_str(), hour["late"].as_u64()), (Some("open"), Some(0)), "{hour}");
+}
+
+#[test]
+fn a_log_whose_clock_is_a_year_ahead_recovers_without_counting_a_retry_twice() {
+    let directory = unpack("0.5.0-future");
+    let mut node = Node::moved(&directory.path().join("data"));
+    let then: Timestamp = FIXTURE_TIME.parse().unwrap();
+    let ahead = then.as_second() - Timestamp::now().as_second();
+    let restart_after = |node: &mut Node, hours: i64| {
+        node.signal("TERM");
+        set_clock_ahead(node, ahead + hours * HOUR);
+        node.start();
+    };
+
+    set_clock_ahead(&mut node, ahead);
+    node.start();
+    wait_for_warning(&node, "its log's clock shows 2201");
+    assert_retries_count_once(&node, directory.path());
+
+    restart_after(&mut node, 2);
+    wait_for_correction(&node);
+    assert_retries_count_once(&node, directory.path());
+    assert_eq!(node.run(0, "events").lines().count(), 101);
+    assert_present_is_open(&node, then + jiff::SignedDuration::from_hours(2));
+
+    restart_after(&mut node, 22);
+    eventually("the expiry", || node.run(0, "events").is_empty().then_some(()));
+    assert_retries_count_once(&node, directory.path());
+
+    restart_after(&mut node, 42);
+    eventually("the idle producer", || (node.metric("store_producers") == Some(1.0)).then_some(()));
+    assert_eq!(node.query("/v1/apps/shop/summary")["count"], 102);
+}
+
+#[test]
+fn a_restored_log_whose_clock_is_ahead_is_corrected_by_a_majority() {
+    let directory = unpack("0.5.0-future");
+    let cluster = three();
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    node.run(0, &format!("restore {}", directory.path().join("backup").display()));
+    cluster.wait_identical();
+    cluster.nodes.iter().for_each(wait_for_correction);
+    assert_retries_count_once(node, directory.path());
+    assert_present_is_open(node, Timestamp::now());
 }

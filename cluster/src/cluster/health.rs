@@ -117,8 +117,10 @@ impl Cluster {
         let known: BTreeSet<&String> = state.nodes.values().map(|node| &node.address.cluster).collect();
         let listed: BTreeSet<&String> = self.node.config().join.iter().chain([&self.node.address.cluster]).collect();
         let missing: Vec<&str> = listed.difference(&known).map(|address| address.as_str()).collect();
+        // If the list lacks this node, one of its addresses may be the one from which this node has moved.
+        let is_listed = self.node.config().join.contains(&self.node.address.cluster);
         // A list that lacks some nodes may have other names for them, so it proves nothing.
-        (known.is_subset(&listed) && !missing.is_empty()).then(|| {
+        (known.is_subset(&listed) && missing.len() > usize::from(!is_listed)).then(|| {
             format!(
                 "these nodes of --join have never joined: {}; start them and read their logs, or correct --join",
                 missing.join(", ")
@@ -133,7 +135,11 @@ impl Cluster {
 
     /// Returns the members that are down, and need no attention because they were replaced at their own address.
     pub fn replaced_nodes(&self) -> BTreeSet<NodeId> {
-        self.node.replaced()
+        // Without a leader, nobody knows whether the only remaining copy is on the disk of such a node.
+        let status = self.status();
+        let is_led =
+            status.metadata_leader.is_some() && status.partitions.iter().all(|partition| partition.leader.is_some());
+        if is_led { self.node.replaced() } else { BTreeSet::new() }
     }
 
     /// Describes the progress of each running replica that is far behind, in the groups that this node leads.

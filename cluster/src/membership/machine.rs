@@ -217,7 +217,7 @@ impl Machine {
 
     fn decided_address(&self, node: NodeId) -> Option<String> {
         let state = self.state.borrow();
-        state.nodes.get(&node).map(|node| node.address.cluster.clone())
+        state.nodes.get(&node).map(|node| node.address.cluster.clone()).filter(|address| !address.is_empty())
     }
 
     /// Waits until there is a state newer than the file, and writes it; then the log may be purged up to there. May be called again

@@ -32,7 +32,8 @@ pub enum Step {
 ///
 /// `is_alive`: whether messages of a node have arrived lately. `is_caught_up`: whether its log has all but the newest entries. Rules:
 /// - Voters are added once they are caught up and alive.
-/// - Voters are removed only in a step after which all wanted voters vote, so a group never has fewer than it had or should have.
+/// - A new voter takes the place of a dead one, and never joins it. The new node may die too, and the two must not outvote the others.
+/// - Other voters are removed only in a step after which all wanted voters vote, so a group never has fewer than it had or should have.
 /// - A group does not get voters of which most are unreachable: it would need them at once, even to undo the change.
 /// - A leader that is to be removed hands over first, so that the group is not without a leader until an election. A leader that
 ///   has no vote any more changes nothing.
@@ -56,13 +57,9 @@ pub fn next_step(
     if let Some(missing) = members.into_iter().find(|node| !view.is_member(*node)) {
         return Some(Step::AddLearner(missing));
     }
-    // All wanted voters at once if they are ready, otherwise those that are in addition to the present ones.
     let may_lead = |node: &NodeId| is_alive(*node) && is_caught_up(*node);
-    let is_ready = |node: &NodeId| voters.contains(node) || may_lead(node);
-    let ready: BTreeSet<NodeId> = wanted.voters.iter().copied().filter(is_ready).collect();
-    let next = if ready == wanted.voters { ready } else { voters.union(&ready).copied().collect() };
-    // While some wanted voters are not ready, there may be old and new ones together, but not more than wanted.
-    if next != *voters && (next == wanted.voters || next.len() <= wanted.voters.len()) {
+    let next = next_voters(voters, &wanted.voters, |node| *node == own || is_alive(*node), may_lead);
+    if next != *voters {
         let alive = next.iter().filter(|node| **node == own || is_alive(**node)).count();
         let change = if 2 * alive > next.len() { Some(Step::SetVoters(next.clone())) } else { None };
         if next.contains(&own) {
@@ -74,6 +71,36 @@ pub fn next_step(
     // The voters are right, or have to wait: remove learners that are not wanted.
     let is_wanted = |node: &&NodeId| wanted.voters.contains(node) || wanted.learners.contains(node);
     view.learners.iter().find(|node| !is_wanted(node)).map(|node| Step::RemoveLearner(*node))
+}
+
+/// Returns the next voters on the way to the wanted ones, which are the present ones if the group has to wait.
+fn next_voters(
+    voters: &BTreeSet<NodeId>,
+    wanted: &BTreeSet<NodeId>,
+    is_alive: impl Fn(&NodeId) -> bool,
+    is_ready: impl Fn(&NodeId) -> bool,
+) -> BTreeSet<NodeId> {
+    let new: Vec<NodeId> = wanted.difference(voters).copied().filter(is_ready).collect();
+    let are_all_ready = new.len() == wanted.difference(voters).count();
+    let is_careless = cluster_base::planted::has("adds-voter-beside-dead");
+    let mut dead: Vec<NodeId> = voters.iter().copied().filter(|node| !is_alive(node) && !is_careless).collect();
+    if are_all_ready && (new.is_empty() || !dead.iter().any(|node| wanted.contains(node))) {
+        return wanted.clone();
+    }
+
+    let mut next = voters.clone();
+    // The voters that are to leave anyway are replaced first.
+    dead.sort_by_key(|node| wanted.contains(node));
+    for (old, new) in dead.iter().zip(&new) {
+        next.remove(old);
+        next.insert(*new);
+    }
+    // A fourth voter would survive no more failures than three, so larger groups wait until all are ready.
+    if dead.is_empty() {
+        let size_max = if is_careless { wanted.len() } else { wanted.len().min(3) };
+        next.extend(new.iter().take(size_max.saturating_sub(voters.len())));
+    }
+    next
 }
 
 /// Returns whether a group cannot survive a failure yet, and `node` is still to become one of its voters.
@@ -173,6 +200,21 @@ mod tests {
         };
         assert_eq!(without(2, &[1, 2]), None, "3 is drained while 2 is down");
         assert_eq!(without(3, &[1, 2]), Some(Step::SetVoters(set(&[1, 2]))), "3 is forced away");
+    }
+
+    #[test]
+    fn a_new_voter_replaces_a_dead_one_and_never_joins_it() {
+        let next = |voters: &[u64], wanted: &[u64], dead: &[u64]| {
+            let is_alive = |node: &NodeId| !dead.contains(&node.0);
+            next_voters(&set(voters), &set(wanted), is_alive, is_alive)
+        };
+        assert_eq!(next(&[1, 2, 3], &[1, 2, 3, 4, 5], &[3, 5]), set(&[1, 2, 4]));
+        assert_eq!(next(&[1, 2, 3], &[1, 2, 3, 4, 5], &[3]), set(&[1, 2, 4]));
+        assert_eq!(next(&[1, 2, 4], &[1, 2, 3, 4, 5], &[3]), set(&[1, 2, 4]), "a fourth voter does not help");
+        assert_eq!(next(&[1, 2, 4], &[1, 4, 5], &[4]), set(&[1, 2, 5]), "the living one stays");
+        assert_eq!(next(&[1, 2, 3], &[1, 4, 5], &[3]), set(&[1, 4, 5]));
+        assert_eq!(next(&[1, 2, 3, 4, 5], &[1, 2, 3, 4, 6], &[4, 5]), set(&[1, 2, 3, 4, 6]));
+        assert_eq!(next(&[1, 2, 3], &[1, 2, 3, 4, 5], &[]), set(&[1, 2, 3, 4, 5]));
     }
 
     #[test]

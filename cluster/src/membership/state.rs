@@ -16,6 +16,9 @@ use cluster_base::{ClusterId, NodeId, NodeState, PartitionId, SecretHash};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The feature level from which a member has no known address once another member has moved there.
+const MOVES_LEVEL: u16 = 22;
+
 /// Number of slots that keys are hashed into. Each slot belongs to a partition; a key's slot never changes.
 pub const SLOTS: usize = 1024;
 const _: () = assert!(PARTITIONS_MAX as usize <= SLOTS, "every partition has a slot");
@@ -274,13 +277,17 @@ impl State {
     }
 
     fn update_node(&mut self, id: NodeId, address: NodeAddress) -> Outcome {
-        match self.nodes.get_mut(&id) {
-            Some(known) if known.standing != NodeState::Left => {
-                known.address = address;
-                Outcome::Done
+        let Some(known) = self.nodes.get(&id).filter(|known| known.standing != NodeState::Left) else {
+            return Outcome::Refused;
+        };
+        // A member that moves does not replace the member whose address it takes, as a new node would. That one has moved too.
+        if self.features.level >= MOVES_LEVEL && known.address.cluster != address.cluster {
+            for other in self.nodes.values_mut().filter(|other| other.address.cluster == address.cluster) {
+                other.address.cluster.clear();
             }
-            _ => Outcome::Refused,
         }
+        self.nodes.entry(id).and_modify(|known| known.address = address);
+        Outcome::Done
     }
 
     fn remove_node(&mut self, id: NodeId) -> Outcome {

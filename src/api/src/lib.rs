@@ -43,4 +43,4 @@ pub use sources::{
     SourceStatuses, SourcesResponse,
 };
 pub use templates::{TemplatesChange, TemplatesResponse};
-pub use warnings::{NodeWarning, NodeWarnings};
+pub use warnings::{METADATA_UNAVAILABLE, NodeWarning, NodeWarnings};

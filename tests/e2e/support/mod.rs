@@ -268,7 +268,12 @@ impl Node {
     /// Waits until the node stores errors, routes and minutes.
     pub fn wait_for_breakdowns(&self) {
         eventually("the highest feature level", || {
-            self.get("/v1/cluster").filter(|response| response.body["feature_level"] == hourmark::format::FEATURE_LEVEL)
+            let cluster = self.get("/v1/cluster")?.body;
+            cluster["nodes"]
+                .as_array()?
+                .iter()
+                .all(|node| node["feature_level"] == cluster["feature_level"])
+                .then_some(())
         });
     }
 
@@ -305,6 +310,16 @@ impl Drop for Node {
             println!("--- {}\n{}", self.log.display(), std::fs::read_to_string(&self.log).unwrap_or_default());
         }
     }
+}
+
+/// Unpacks the fixture of a release. The directory has `data`, `answers.json` and `request-0.ndjson`, and from 0.2.0 on also `backup`.
+pub fn unpack(version: &str) -> TempDir {
+    let directory = tempfile::tempdir().unwrap();
+    let archive = format!("{}/tests/golden/data-{version}.tar.zst", env!("CARGO_MANIFEST_DIR"));
+    let mut tar = Command::new("tar").arg("-xC").arg(directory.path()).stdin(Stdio::piped()).spawn().unwrap();
+    zstd::stream::copy_decode(std::fs::File::open(archive).unwrap(), tar.stdin.take().unwrap()).unwrap();
+    assert!(tar.wait().unwrap().success());
+    directory
 }
 
 /// The nodes of a cluster.

@@ -38,6 +38,14 @@ pub async fn tend(node: Arc<Node>, replica: Replica) {
                     && !waits_for_metadata(&node, replica.inner.group.id(), member)
             };
             let Some(step) = next_step(node.id(), &view, &wanted, is_alive, is_caught_up) else { break };
+            // A node that has just died still counts as alive. The next round shows that, or finds it responding again.
+            if let Step::SetVoters(next) = &step
+                && !next.is_subset(&voters)
+                && !cluster_base::planted::has("adds-voter-beside-dead")
+                && !replica.inner.group.are_responding(next.iter().copied().filter(|member| is_alive(*member))).await
+            {
+                break;
+            }
             let staying = match &step {
                 Step::SetVoters(next) => next,
                 // A leader hands over in order to be dropped, and its successor must not be a damaged replica.

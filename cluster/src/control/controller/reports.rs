@@ -26,14 +26,15 @@ const REPORT_DEBOUNCE: Duration = Duration::from_millis(20);
 pub async fn report(node: Arc<Node>) {
     let mut ticks = ticks(node.config().report_interval);
     let mut replies = FuturesUnordered::new();
-    let mut clocks = BTreeMap::new();
+    let mut clocks: BTreeMap<NodeId, (Instant, Duration)> = BTreeMap::new();
     let mut assessor = Assessor::default();
     let (mut led, mut is_soon) = (node.leaderships.partitions(), false);
     loop {
         tokio::select! {
             _ = ticks.tick() => {
                 is_soon = false;
-                clocks.clear();
+                // The readings of the last round stay, so that the first response of this one does not decide alone.
+                clocks.retain(|_, (at, _)| at.elapsed() < 2 * node.config().report_interval);
                 let fitness = assessor.assess(&node);
                 replies.extend(send_reports(&node, &fitness));
                 node.reports.note_fitness(node.id(), fitness);
@@ -47,8 +48,14 @@ pub async fn report(node: Arc<Node>) {
                 node.round_trips.note(peer, round_trip);
                 let Ok(clock_ms) = envelope::decode(&reply.header) else { continue };
                 clocks.insert(peer, (Instant::now(), Duration::from_millis(clock_ms)));
-                let clocks = clocks.values().map(|(at, clock)| *clock + at.elapsed());
-                node.environment().clock.compare(clocks.collect(), node.expected_members().len());
+                // Dead nodes whose share has gone to others must not keep the rest from being a majority.
+                let (mut members, state) = (node.expected_members(), node.state());
+                members.retain(|id| state.node_state(*id) != NodeState::Away || node.is_alive(*id));
+                clocks.retain(|peer, _| members.contains(peer));
+                if !clocks.is_empty() {
+                    let clocks = clocks.values().map(|(at, clock)| *clock + at.elapsed());
+                    node.environment().clock.compare(clocks.collect(), members.len());
+                }
             }
         }
     }

@@ -33,10 +33,10 @@ const NODE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Queries already include these events. The `behind` column counts log entries that the slowest live replica has not
 /// applied yet.
 ///
-/// CSV output lists only the partitions. JSON output includes everything. The exit code is 4 if any partition has no
-/// leader with a majority. Other problems are printed as warnings, and change the exit code only with --check.
-/// Failing receivers, muted notifications, unfinished upgrades and zones that the cluster cannot lose are warnings that
-/// never change it.
+/// CSV output lists only the partitions. JSON output includes everything. The exit code is 4 if any partition or the
+/// cluster's metadata has no leader with a majority. Other problems are printed as warnings, and change the exit code
+/// only with --check. Failing receivers, muted notifications, unfinished upgrades and zones that the cluster cannot
+/// lose are warnings that never change it.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -74,7 +74,9 @@ async fn execute(arguments: &Arguments) -> Outcome {
     let format = arguments.output.format();
     let (own_views, sources, notifications) =
         join3(own_views(&client, &view), sources(&client, &view), notifications(&client, &view)).await;
-    let mut status = Status::new(&view, &own_views).with_sources(sources).with_notifications(notifications);
+    let warnings = warning_view::fetch(&client, &view).await;
+    let is_led = warning_view::is_led(&view, &warnings);
+    let mut status = Status::new(&view, &own_views, &warnings).with_sources(sources).with_notifications(notifications);
     status.problems.extend(unready_nodes(&client, &view, &own_views).await);
     if let Err(error) = status.add_records(&client, &view, &own_views).await {
         status.problems.push(format!("cannot get the counts of Kafka records: {error}"));
@@ -87,11 +89,11 @@ async fn execute(arguments: &Arguments) -> Outcome {
         Ok(events) => status.retained_events = events,
         Err(error) => status.cluster_warnings.push(format!("cannot get the state of retained events: {error}")),
     }
-    for warning in warning_view::fetch(&client, &view).await {
+    for warning in warnings {
         let list = if warning.is_problem { &mut status.problems } else { &mut status.cluster_warnings };
         list.push(warning.text);
     }
-    status.cluster_warnings.extend(warning_view::shared_names(&view));
+    status.cluster_warnings.extend(warning_view::shared_names(&view, is_led));
     output::print(&match format {
         Format::Table => escaped_lines(&status.to_text()),
         Format::Json => json(&status),
@@ -101,7 +103,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
         status.unchecked_warnings().for_each(|warning| tell(format_args!("warning: {warning}")));
     }
     let (all, led) = (view.partitions.len(), cluster_view::led(&view));
-    if led == all {
+    if is_led {
         if format == Format::Table && view.nodes.iter().all(|node| node.feature_level >= Some(LEVEL_0_5)) {
             output::print(&crate::environments::suggestion(&client, NODE_TIMEOUT).await.unwrap_or_default())?;
         }
@@ -109,6 +111,11 @@ async fn execute(arguments: &Arguments) -> Outcome {
             true => Err(Failure::new(Exit::Failed, format!("the cluster is degraded: {}", status.problems.join("; ")))),
             false => Ok(()),
         };
+    }
+    if led == all {
+        let message = "the metadata group has no leader with a majority; start the nodes that are down, or see \"The metadata \
+                       has no majority\" in the runbook";
+        return Err(Failure::new(Exit::Unavailable, message));
     }
     let message = format!(
         "{} of {all} partitions have no leader with a majority, so they reject writes and serve only queries with \
@@ -168,12 +175,12 @@ async fn notifications(
 }
 
 /// Describes what makes the cluster less tolerant of failures than it should be.
-fn problems(view: &ClusterView, own_views: &BTreeMap<u64, ClusterView>) -> Vec<String> {
+fn problems(view: &ClusterView, own_views: &BTreeMap<u64, ClusterView>, is_led: bool) -> Vec<String> {
     let names = NodeNames::of(view);
     let of_node = |node: &NodeView| {
         let name = names.name_and_number(node.id);
         if !node.alive {
-            return (!warning_view::is_replaced(view, node)).then(|| format!("{name} is down"));
+            return (!warning_view::is_replaced(view, node, is_led)).then(|| format!("{name} is down"));
         }
         let has_responded = node.id == view.node_id || own_views.contains_key(&node.id);
         (!has_responded)
@@ -216,6 +223,9 @@ struct Status {
     problems: Vec<String>,
     #[serde(skip)]
     names: NodeNames,
+    /// Whether all partitions and the metadata have a leader.
+    #[serde(skip)]
+    is_led: bool,
 }
 
 /// A security warning of one node.
@@ -259,7 +269,8 @@ struct PartitionStatus {
 }
 
 impl Status {
-    fn new(view: &ClusterView, own_views: &BTreeMap<u64, ClusterView>) -> Status {
+    fn new(view: &ClusterView, own_views: &BTreeMap<u64, ClusterView>, warnings: &[warning_view::Warning]) -> Status {
+        let is_led = warning_view::is_led(view, warnings);
         let node = |node: &NodeView| NodeStatus {
             id: node.id,
             name: node.name.clone(),
@@ -281,7 +292,8 @@ impl Status {
             needs_key: view.security.needs_key,
             nodes_encrypted: view.security.nodes_encrypted,
             warnings: warnings.collect(),
-            problems: problems(view, own_views),
+            problems: problems(view, own_views, is_led),
+            is_led,
             names: NodeNames::of(view),
             cluster_id: view.cluster_id.clone(),
             feature_level: view.feature_level,
@@ -411,7 +423,7 @@ impl Status {
                 match (node.alive, node.standing) {
                     (true, NodeState::Draining) => "draining",
                     (true, _) => "yes",
-                    (false, NodeState::Away) => "replaced",
+                    (false, NodeState::Away) if self.is_led => "replaced",
                     (false, _) => "no",
                 }
                 .to_owned(),

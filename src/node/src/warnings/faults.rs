@@ -3,7 +3,7 @@
 use cluster::Cluster;
 use cluster::environment::WallClock;
 use hourmark_model::domain::EventTime;
-use hourmark_store::{Store, damaged_files, damaged_row_file};
+use hourmark_store::{Store, damaged_files, damaged_row_file, future_time};
 use std::time::Duration;
 
 /// Smaller differences between two readings of the clock are not worth a warning.
@@ -18,6 +18,7 @@ pub fn all(clock: &WallClock, cluster: &Cluster, store: &Store) -> Vec<(&'static
     let all = [
         ("clock_wrong", Vec::from_iter(wrong_clock(clock))),
         ("expiry_held", Vec::from_iter(held_expiry(clock, cluster))),
+        ("log_clock_ahead", Vec::from_iter(log_clock_ahead(cluster, store))),
         ("files_damaged", damage(store)),
         ("replica_kept", kept.collect()),
         ("founders_missing", Vec::from_iter(cluster.missing_founders())),
@@ -61,6 +62,32 @@ fn held_expiry(clock: &WallClock, cluster: &Cluster) -> Option<String> {
              clock is ahead, or another one is behind. Synchronize them with NTP, and start or remove the nodes that are down"
         ),
     })
+}
+
+fn log_clock_ahead(cluster: &Cluster, store: &Store) -> Option<String> {
+    let latest = EventTime(store.partitions().iter().filter_map(future_time).max()?);
+    let remedy = match cluster.status().nodes.len() {
+        1 => "the node corrects the log within an hour. To do that now, stop the node and delete its file `clock`",
+        _ => "the cluster corrects the log as soon as a majority of its nodes is running",
+    };
+    Some(format!(
+        "its log's clock shows {latest}, which is in the future, so retained events do not expire and producers do not become \
+         idle. If the node's own clock is behind, synchronize it with NTP. Otherwise {remedy}"
+    ))
+}
+
+/// Describes a metadata group without a leader.
+pub fn no_metadata_leader(cluster: &Cluster) -> String {
+    let down = cluster.status().nodes.into_iter().filter(|node| !node.alive);
+    let down: Vec<String> = down.map(|node| format!("{} (node {})", node.name, node.id)).collect();
+    let remedy = match down.is_empty() {
+        true => "check the network between the nodes".to_owned(),
+        false => format!("start {} with their own data directories", down.join(", ")),
+    };
+    format!(
+        "the metadata group has no leader with a majority, so no node can join or leave, settings cannot change, and erasures, backups and \
+         the checks for incidents stop; {remedy}, or see \"The metadata has no majority\" in the runbook"
+    )
 }
 
 fn damage(store: &Store) -> Vec<String> {

@@ -2,7 +2,8 @@
 
 use super::disk::Room;
 use hourmark_detect::Limit;
-use hourmark_model::domain::{EventTime, MS_PER_HOUR};
+use hourmark_model::domain::{EventTime, MS_PER_HOUR, SEQUENCES_KEPT};
+use hourmark_store::PRODUCER_WEIGHT;
 
 const DAY_MS: u64 = 24 * MS_PER_HOUR;
 
@@ -67,13 +68,25 @@ pub fn key(name: &str, created_ms: u64, end_ms: u64, now_ms: u64) -> Option<Near
 }
 
 pub fn producers(count: u64, max: u64) -> Option<NearLimit> {
-    let remedy = "use one producer ID for each process, and not for each request";
+    let remedy = "use one producer ID for each process, and not for each request. Short-lived processes can send with \
+                  deduplicate=true instead, or be recycled less often";
     counted(
         Limit::Producers,
         count,
         max,
         format!("a partition remembers {count} producer IDs, and rejects new ones at {max}; {remedy}"),
     )
+}
+
+/// Warns if the table of producers is so crowded that each of them keeps only its last few requests.
+pub fn short_windows(producers: u64, size: u64, capacity: u64) -> Option<String> {
+    let is_crowded = producers * (PRODUCER_WEIGHT + SEQUENCES_KEPT) >= capacity;
+    (capacity > 0 && is_crowded && is_near(size, capacity)).then(|| {
+        format!(
+            "a partition remembers {producers} producer IDs, which leaves room for only the last {SEQUENCES_KEPT} requests of each. A \
+             sender with more requests in flight can get 409 sequence_expired; use fewer producer IDs"
+        )
+    })
 }
 
 pub fn apps((count, max): (usize, usize)) -> Option<NearLimit> {
@@ -129,6 +142,15 @@ mod tests {
         }
         assert_eq!([certificate("it", 0, NOW), key("old", 0, NOW - 8 * DAY_MS, NOW)], [None, None]);
         assert_eq!(urgency(key("temporary", NOW, NOW + DAY_MS, NOW)), Some(false));
+    }
+
+    #[test]
+    fn windows_are_short_when_the_producers_themselves_fill_the_table() {
+        let is_short = |producers, size| short_windows(producers, size, 1 << 20).is_some();
+        assert_eq!(
+            [is_short(63_000, 1 << 20), is_short(44_000, 750_000), is_short(1000, 1 << 20)],
+            [true, false, false]
+        );
     }
 
     #[test]

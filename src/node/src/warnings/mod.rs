@@ -14,7 +14,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::environment::{Environment, WallClock, lock};
 use cluster::{Cluster, NodeId};
-use hourmark_api::NodeWarning;
+use hourmark_api::{METADATA_UNAVAILABLE, NodeWarning};
 use hourmark_auth::KnownApps;
 use hourmark_auth::key::{self, Keys};
 use hourmark_detect::{Limit, Notice};
@@ -41,6 +41,9 @@ const SURVEY_PAUSE_MAX: Duration = Duration::from_mins(10);
 /// How long the other nodes may take to respond.
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The metadata group may be without a leader for this long, which is several elections.
+const ELECTION_GRACE: Duration = Duration::from_secs(5);
+
 /// The parts of a node that can have a warning.
 pub struct Warnings {
     clock: WallClock,
@@ -51,6 +54,8 @@ pub struct Warnings {
     metrics: Metrics,
     /// The result of the last survey of routes. Only the leader of the metadata group has one.
     route_overflow: Mutex<Option<String>>,
+    /// Since when the metadata group has had no leader with a majority.
+    leaderless_since: Mutex<Option<Instant>>,
 }
 
 /// What a node tells the others.
@@ -84,6 +89,7 @@ impl Warnings {
             disk: disk.clone(),
             metrics: metrics.clone(),
             route_overflow: Mutex::default(),
+            leaderless_since: Mutex::default(),
         });
         environment.tasks.spawn("held expiry", faults::log_held_expiry(environment.clock.clone(), cluster.clone()));
         environment.tasks.spawn("warning metrics", warnings.clone().update_metrics());
@@ -125,6 +131,14 @@ impl Warnings {
     /// The gate reports keys that cannot be decoded.
     fn keys(&self) -> Keys {
         key::decode(&self.cluster.access().keys().1).unwrap_or_default()
+    }
+
+    /// Returns whether the metadata group has had no leader for longer than an election takes.
+    fn is_metadata_unavailable(&self) -> bool {
+        let is_leaderless = self.cluster.status().metadata_leader.is_none();
+        let mut since = lock(&self.leaderless_since);
+        *since = is_leaderless.then(|| since.unwrap_or_else(Instant::now));
+        since.is_some_and(|since| since.elapsed() >= ELECTION_GRACE)
     }
 
     async fn update_metrics(self: Arc<Self>) {
@@ -172,6 +186,12 @@ impl WarningSource for Warnings {
         let replacement = self.disk.replacement_warning().filter(|_| self.cluster.status().nodes.len() > 1);
         let faults = faults::all(&self.clock, &self.cluster, &self.store).into_iter();
         let faults = faults.chain(replacement.map(|detail| ("no_room_to_replace", detail)));
+        let table = &self.metrics.producers;
+        let short = limits::short_windows(table.producers.get(), table.sequences.get(), table.sequences_max.get());
+        let faults = faults.chain(short.map(|detail| ("retries_limited", detail)));
+        let is_leaderless = self.is_metadata_unavailable();
+        let faults =
+            faults.chain(is_leaderless.then(|| (METADATA_UNAVAILABLE, faults::no_metadata_leader(&self.cluster))));
         let catch_ups = self.cluster.catch_ups().into_iter().map(|detail| warning("replica_catching_up", detail, None));
         faults
             .map(|(code, detail)| warning(code, detail, name.clone()))

@@ -10,6 +10,9 @@ use simulation::NodeStart;
 use std::io::ErrorKind;
 use std::sync::Arc;
 
+const _: () =
+    assert!(simulation::IMPORT_WINDOW == hourmark_send::AHEAD_MAX, "the simulated import runs as far ahead as `send`");
+
 /// Runs a node with the settings of the plan: small files and short intervals, so that minutes show what would take hours in
 /// production.
 pub fn start(start: NodeStart) -> LocalBoxFuture<'static, Result<(), String>> {
@@ -20,8 +23,7 @@ pub fn start(start: NodeStart) -> LocalBoxFuture<'static, Result<(), String>> {
         cluster_cert: file("certificate"),
         cluster_key: file("key"),
         admin_key: start.admin_key,
-        // No simulated node loses its directory and comes back.
-        founding_wait: None,
+        founding_wait: start.founding_wait,
         data_dir: ".".into(),
         http_addr: start.http_address,
         cluster_addr: start.cluster_address,

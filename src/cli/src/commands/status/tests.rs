@@ -24,7 +24,7 @@ fn view(applied: u64, disk: Option<u64>) -> ClusterView {
 fn status_shows_leaders_lag_and_disk() {
     let own = BTreeMap::from([(1, view(100, Some(12 << 20))), (2, view(93, None))]);
     assert_eq!(
-        Status::new(&view(100, None), &own).to_text(),
+        Status::new(&view(100, None), &own, &[]).to_text(),
         "cluster c0ffee (feature level 2)\n1 of 2 nodes alive, 1 of 2 partitions have a leader\n\
          warning: node-2 (node 2) is down\n\n\
          node  name    http_addr       cluster_addr    alive  leads  replicas  disk   version\n   \
@@ -42,7 +42,7 @@ fn sources_show_their_lag_and_a_stopped_one_is_a_problem() {
         {"name": "api", "topic": "a", "state": "running", "node": 1, "lag_records": 42},
         {"name": "shop", "topic": "s", "state": "stopped", "error": "records are missing"},
     ]);
-    let status = Status::new(&view(100, None), &BTreeMap::new());
+    let status = Status::new(&view(100, None), &BTreeMap::new(), &[]);
     let text = status.with_sources(Ok(serde_json::from_value(sources).unwrap())).to_text();
     assert!(text.contains("\nwarning: source shop is stopped: records are missing\n"), "{text}");
     assert!(text.lines().any(|line| line.split_whitespace().eq(["api", "a", "running", "node-1", "42"])), "{text}");
@@ -53,7 +53,7 @@ fn rejected_records_are_a_warning_that_does_not_fail_the_check() {
     let sources = json!([{
         "name": "api", "topic": "a", "state": "running", "accepted": 1, "rejected": 9, "last_rejection": "missing_app_id"
     }]);
-    let status = Status::new(&view(100, None), &BTreeMap::new());
+    let status = Status::new(&view(100, None), &BTreeMap::new(), &[]);
     let problems = status.problems.clone();
     let status = status.with_sources(Ok(serde_json::from_value(sources).unwrap()));
     let text = status.to_text();
@@ -65,7 +65,7 @@ fn rejected_records_are_a_warning_that_does_not_fail_the_check() {
 fn a_failing_receiver_and_a_muted_cluster_are_warnings_that_do_not_fail_the_check() {
     let failing = json!([{"name": "team", "since": "2026-11-22T20:05:00Z", "pending": 2, "error": "timed out"}]);
     let health = json!({"open_incidents": 2, "receivers": 1, "failing": failing, "muted": true});
-    let status = Status::new(&view(100, None), &BTreeMap::new());
+    let status = Status::new(&view(100, None), &BTreeMap::new(), &[]);
     let problems = status.problems.clone();
     let status = status.with_notifications(Ok(serde_json::from_value(health).unwrap()));
     let text = status.to_text();
@@ -80,7 +80,7 @@ fn an_unfinished_upgrade_is_a_warning_that_does_not_fail_the_check() {
         let mut view = view(100, None);
         view.nodes[0].feature_level = Some(level);
         view.nodes[1].feature_level = Some(10);
-        Status::new(&view, &BTreeMap::new())
+        Status::new(&view, &BTreeMap::new(), &[])
     });
     assert!(mixed.to_text().contains("\nwarning: node-1 (node 1) needs an upgrade from feature level 7 to 10\n"));
     assert!(!upgraded.to_text().contains("upgrade"));
@@ -92,7 +92,7 @@ fn a_warning_names_its_node_in_the_table_and_numbers_it_in_json() {
     let mut view = view(100, None);
     view.node_id = 2;
     view.security.warnings.push("exposed".to_owned());
-    let status = Status::new(&view, &BTreeMap::new());
+    let status = Status::new(&view, &BTreeMap::new(), &[]);
     assert!(status.to_text().contains("\nwarning: node-2: exposed\n"));
     assert_eq!(serde_json::to_value(&status).unwrap()["warnings"], json!(["node 2: exposed"]));
 }
@@ -103,7 +103,7 @@ fn nodes_that_are_down_or_unreachable_and_missing_replicas_are_problems() {
     view.settings.replication_factor = 3;
     view.partitions[0].replicas.pop();
     assert_eq!(
-        problems(&view, &BTreeMap::new()),
+        problems(&view, &BTreeMap::new(), true),
         [
             "node-1 (node 1) did not respond at 127.0.0.1:3600; check its address and its certificate",
             "node-2 (node 2) is down",
@@ -114,7 +114,7 @@ fn nodes_that_are_down_or_unreachable_and_missing_replicas_are_problems() {
 
 #[test]
 fn a_cluster_that_tells_only_the_contracts_fields_is_shown_too() {
-    let status = Status::new(&view(100, None), &BTreeMap::new());
+    let status = Status::new(&view(100, None), &BTreeMap::new(), &[]);
     assert_eq!(status.partitions[0].behind, None);
     assert!(status.to_text().contains("node-2"));
 }
@@ -130,7 +130,7 @@ fn bytes_are_rounded_down_to_units_that_say_enough() {
 #[test]
 fn nodes_that_the_partitions_leave_without_a_replica_are_noted() {
     let mut view = view(100, None);
-    assert!(!Status::new(&view, &BTreeMap::new()).to_text().contains("without a replica"));
+    assert!(!Status::new(&view, &BTreeMap::new(), &[]).to_text().contains("without a replica"));
     view.settings.replication_factor = 1;
     view.partitions.truncate(1);
     let nodes = view.nodes.len();
@@ -138,5 +138,5 @@ fn nodes_that_the_partitions_leave_without_a_replica_are_noted() {
         "note: the partitions leave {} of {nodes} nodes without a replica; this size needs at least {nodes} partitions",
         nodes - 1
     );
-    assert!(Status::new(&view, &BTreeMap::new()).to_text().contains(&note));
+    assert!(Status::new(&view, &BTreeMap::new(), &[]).to_text().contains(&note));
 }
