@@ -1,10 +1,10 @@
 //! A node that starts on an empty directory, because its volume is not mounted.
 
-use crate::support::{event, eventually, three};
+use crate::support::{event, eventually, hourmark, single, three};
 use std::fs;
 
 #[test]
-fn an_empty_first_node_stops_no_intact_node_and_rejects_events() {
+fn an_empty_first_node_stops_no_intact_node_and_answers_only_for_itself() {
     let mut cluster = three();
     let body = event("shop", "2026-03-01T10:15:03Z", "1");
     cluster.nodes[0].post_surely("test", 0, &body);
@@ -19,6 +19,19 @@ fn an_empty_first_node_stops_no_intact_node_and_rejects_events() {
     let rejected =
         eventually("a rejection", || cluster.nodes[0].post(&[], &body).filter(|response| response.status == 503));
     assert!(rejected.body["detail"].as_str().unwrap().contains("disk is mounted"), "{rejected:?}");
+    for path in ["/v1/top", "/v1/apps", "/v1/digest", "/v1/settings", "/api/v1/query?query=1"] {
+        assert_eq!(cluster.nodes[0].get(path).unwrap().status, 503, "{path}");
+    }
+    assert!(cluster.nodes[0].run(1, "status --check -o table").contains("disk is mounted"));
+
+    let servers = cluster.nodes.iter().map(|node| node.http.as_str()).collect::<Vec<_>>().join(",");
+    let run = |words: &[&str]| {
+        let output = hourmark(&[words, &["--server", &servers, "-o", "json"]].concat());
+        assert!(output.status.success(), "{output:?}");
+        serde_json::from_slice::<serde_json::Value>(&output.stdout).unwrap()
+    };
+    assert_eq!(run(&["backup", cluster.directory.path().join("backups").to_str().unwrap()])["events"], 2);
+    assert_eq!(run(&["erase", "shop", "--dry-run"])["events"], 2);
 
     cluster.nodes[0].signal("KILL");
     fs::remove_dir_all(&mount_point).unwrap();
@@ -28,12 +41,25 @@ fn an_empty_first_node_stops_no_intact_node_and_rejects_events() {
 }
 
 #[test]
+fn the_first_backup_of_another_cluster_in_a_target_has_a_warning() {
+    let target = tempfile::tempdir().unwrap();
+    let clusters = [single(&[]), single(&[])];
+    let has_warning = |index: usize| {
+        let node = &clusters[index].nodes[0];
+        node.wait_for_breakdowns();
+        node.run(0, &format!("backup {} -o json", target.path().display()))
+            .contains("earlier backups are of the cluster")
+    };
+    assert_eq!([0, 0, 1, 1].map(has_warning), [false, false, true, false]);
+}
+
+#[test]
 fn status_explains_two_nodes_with_one_name() {
     let mut cluster = three();
     let first = cluster.nodes[0].cluster.clone();
     cluster.nodes[2].start_emptied(&first);
     eventually("the explanation", || {
-        let status = crate::support::hourmark(&["status", "-o", "table", "--server", &cluster.nodes[0].http]);
+        let status = hourmark(&["status", "-o", "table", "--server", &cluster.nodes[0].http]);
         String::from_utf8_lossy(&status.stdout).contains("nodes 3 and 4 are both named n3").then_some(())
     });
 }
@@ -55,6 +81,6 @@ fn a_disk_that_returns_takes_over_from_its_replacement() {
     node.launch();
     eventually("the old node", || node.get("/startupz").filter(|probe| probe.status == 200));
     eventually("a healthy cluster", || {
-        crate::support::hourmark(&["status", "--check", "--server", &node.http]).status.success().then_some(())
+        hourmark(&["status", "--check", "--server", &node.http]).status.success().then_some(())
     });
 }

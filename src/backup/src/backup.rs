@@ -56,6 +56,8 @@ pub struct Written {
     pub bytes_written: u64,
     /// Why the cluster was not told about the backup, so that its metric is out of date.
     pub unreported: Option<ClusterError>,
+    /// The cluster whose backups the target had, if this is the first backup of another one.
+    pub other_cluster: Option<String>,
 }
 
 /// Writes a backup of everything that `source` has acknowledged before the call. After an error, the next backup reuses the chunks.
@@ -109,6 +111,7 @@ async fn write(context: &Context, source: &dyn Source, lock: &Lock<'_>) -> Resul
         chunks_written: transfer.chunks_written.into_inner(),
         bytes_written: transfer.bytes_written.into_inner() + manifest_bytes,
         unreported: None,
+        other_cluster: transfer.last_backup.other_cluster,
     })
 }
 

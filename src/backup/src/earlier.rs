@@ -26,21 +26,25 @@ pub struct EarlierBackup {
     inventory: Inventory,
     /// The summary of each period, and the positions of its chunks.
     periods: BTreeMap<(PartitionId, Period), (PeriodSummary, Vec<usize>)>,
+    /// If the cluster has no backup in the target, the cluster that has written the newest one.
+    pub other_cluster: Option<String>,
 }
 
 impl EarlierBackup {
     /// Reads and checks the newest backup of a cluster. Without one, the result has no periods.
     pub async fn find(context: &Context, cluster_id: &str) -> Result<EarlierBackup, Error> {
+        let mut other_cluster = None;
         for name in list(context).await?.iter().take(MANIFESTS_MAX) {
             match read_manifest(context, name).await {
                 Ok((manifest, _)) if manifest.metadata.cluster_id == cluster_id => {
                     return EarlierBackup::of(manifest).without_damage(context).await;
                 }
-                Ok(_) | Err(Error::Damaged { .. } | Error::Newer(_)) => {}
+                Ok((manifest, _)) => _ = other_cluster.get_or_insert(manifest.metadata.cluster_id),
+                Err(Error::Damaged { .. } | Error::Newer(_)) => {}
                 Err(error) => return Err(error),
             }
         }
-        Ok(EarlierBackup::default())
+        Ok(EarlierBackup { other_cluster, ..EarlierBackup::default() })
     }
 
     /// Returns what it has of a partition.
@@ -76,7 +80,7 @@ impl EarlierBackup {
                 positions.push(position);
             }
         }
-        EarlierBackup { chunks, inventory, periods }
+        EarlierBackup { chunks, inventory, periods, other_cluster: None }
     }
 
     async fn without_damage(mut self, context: &Context) -> Result<EarlierBackup, Error> {

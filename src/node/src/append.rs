@@ -126,7 +126,7 @@ impl ClusterAppend {
         ClusterAppend { cluster: cluster.clone(), settings: settings.clone(), apps, tasks: environment.tasks.clone() }
     }
 
-    /// Runs an append unless this node is in conflict with its cluster, and translates the outcome.
+    /// Runs an append and translates the outcome. Kafka's records do not pass the HTTP gate, so a conflict is checked here too.
     async fn respond(
         &self,
         append: impl Future<Output = Result<cluster::Appended, cluster::AppendError>>,

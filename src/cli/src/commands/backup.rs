@@ -117,11 +117,19 @@ async fn back_up_and_prune(arguments: &Arguments, context: Context) -> Outcome {
     } else {
         back_up_directories(arguments, &context).await?
     };
-    let Written { manifest, reused, chunks_repaired, chunks_written, bytes_written, unreported } = written;
+    let Written { manifest, reused, chunks_repaired, chunks_written, bytes_written, unreported, other_cluster } =
+        written;
     let mut summary = Summary::of(&manifest);
     summary.chunks_written = Some(chunks_written);
     summary.bytes_written = Some(bytes_written);
     summary.warnings.extend(unreported.map(|why| format!("the cluster's metric does not show this backup: {why}")));
+    summary.warnings.extend(other_cluster.map(|other| {
+        format!(
+            "the target's earlier backups are of the cluster {other}, but this one is of the cluster {}; unless you have restored \
+             into a new cluster, check --server and that each node has its own data directory",
+            manifest.metadata.cluster_id
+        )
+    }));
     if chunks_repaired > 0 {
         summary.warnings.push(format!(
             "replaced damaged chunks in the target: {chunks_repaired}; check its storage, and verify the older backups"

@@ -3,13 +3,13 @@
 use super::audit::Audit;
 use super::caller::presented_secret;
 use super::gate::{KeyGate, RETRY_AFTER};
-use super::rules::{Requirement, changes_something};
+use super::rules::{Requirement, asks_for_status, changes_something};
 use crate::dashboard;
 use crate::http::{Gate, Peer, Problem, Routes, weight};
 use axum::extract::Request;
 use axum::http::{HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use cluster::SecretHash;
+use cluster::{Cluster, SecretHash};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use hourmark_auth::account::InProgress;
@@ -46,6 +46,12 @@ impl Gate for KeyGate {
                 return ready(rejection(&request, problem)).boxed();
             }
         };
+        // Its empty results would pass for those of the real cluster. This response makes clients try another node.
+        if let Some(reason) = self.cluster().ok().and_then(Cluster::conflict)
+            && !asks_for_status(request.method(), request.uri().path())
+        {
+            return ready(Problem::unavailable(reason, RETRY_AFTER).into_response()).boxed();
+        }
         let audit = changes_something(request.method(), request.uri().path(), need)
             .then(|| Audit::open(self, &request, peer, account.as_deref(), secret, need));
         if let Some(account) = account {

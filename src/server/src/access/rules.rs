@@ -94,6 +94,21 @@ impl Requirement {
     }
 }
 
+/// Whether a request only asks how the node itself is doing, as probes, Prometheus, the Cluster page and `hourmark status` do.
+pub fn asks_for_status(method: &Method, path: &str) -> bool {
+    const OTHERS: [&str; 8] = [
+        "/",
+        "/healthz",
+        "/readyz",
+        "/startupz",
+        "/metrics",
+        "/v1/events/retention",
+        "/v1/notifications",
+        "/v1/replication",
+    ];
+    method.is_safe() && (path.starts_with("/v1/cluster") || OTHERS.contains(&path))
+}
+
 /// Whether a request belongs in the audit.
 pub fn changes_something(method: &Method, path: &str, need: Requirement) -> bool {
     // One backup or restore has thousands of these. They have an effect only after a request that is recorded.
