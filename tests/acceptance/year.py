@@ -12,7 +12,6 @@ time, such as the daily compaction, do not fire more often than usual.
 import argparse
 import contextlib
 import glob
-import itertools
 import json
 import os
 import random
@@ -42,14 +41,16 @@ PREVIEW_RETENTION = 7 * DAY
 INSTANCE_RETENTION = 10 * DAY
 OUTAGE_DAYS = 14
 BASE_PORT = 25900
-SEQUENCES = itertools.count()
 WAIT_SECONDS = 120
 # Small caches are full early in the year, so that they do not look like a leak.
 FLAGS = ("--write-out-interval", "200ms", "--checkpoint-interval", "100ms", "--memory-max", "256MiB", "--cache-bytes", "1MiB")
 # From the third quarter of the run to the fourth. What grows steadily from zero has a ratio of 1.4.
 GROWTH_RATIO_MAX = 1.1
 # Allowed in addition, for what changes in steps: sled has segments of 512 KiB, and the log has files of 64 MiB.
-GROWTH_SLACK = {"open files": 2, "metadata KiB": 1, "store KiB": 1024, "log MiB": 64}
+GROWTH_SLACK = {"active producers": 3, "open files": 2, "metadata KiB": 1, "store KiB": 1024, "log MiB": 64}
+# Idle producers stay until their table is half full, so that a file which is sent again still counts once. Each may cost this much.
+PRODUCERS_PER_DAY = 10
+PRODUCER_COST = {"store KiB": 1.5, "memory MiB": 1.5 / 1024}
 
 Usage = dict[str, float]
 
@@ -172,9 +173,8 @@ def send_day(cluster: Cluster, day: int, now: datetime) -> list[Event]:
                   "route": event.route, "labels": {"version": event.version, "instance": event.instance},
                   "trace_id": draw.randbytes(16).hex()} for event in events]
         url = cluster.urls[(day + number) % 3]
-        # One producer sends everything. Idle ones would stay until their table is half full, which has its own tests.
-        wait(cluster, failed_write, f"{url}/v1/events", next(SEQUENCES), lines)
-        wait(cluster, failed_write, f"{url}/v1/calls", next(SEQUENCES), [line | {"target": "postgresql"} for line in lines])
+        wait(cluster, failed_write, f"{url}/v1/events", f"{app}-{day}", lines)
+        wait(cluster, failed_write, f"{url}/v1/calls", f"{app}-{day}-calls", [line | {"target": "postgresql"} for line in lines])
         sent += events
     return sent
 
@@ -210,8 +210,8 @@ def unconfirmed_step(cluster: Cluster, before: set[tuple[int, bytes]]) -> str | 
     return "a node's time has not advanced: is the binary linked dynamically?" if before & trusted_times(cluster) else None
 
 
-def failed_write(_: Cluster, url: str, sequence: int, lines: list[dict]) -> str | None:
-    headers = {"Content-Type": "application/json", "Hourmark-Producer": "year", "Hourmark-Sequence": str(sequence)}
+def failed_write(_: Cluster, url: str, producer: str, lines: list[dict]) -> str | None:
+    headers = {"Content-Type": "application/json", "Hourmark-Producer": producer, "Hourmark-Sequence": "0"}
     with urllib.request.urlopen(urllib.request.Request(url, json.dumps(lines).encode(), headers), timeout=WAIT_SECONDS) as response:
         receipt = json.load(response)
     return None if receipt["accepted"] + receipt["duplicate"] == len(lines) else f"{url} rejects events: {receipt}"
@@ -268,7 +268,10 @@ def measure(node: Node) -> Usage:
         with contextlib.suppress(FileNotFoundError):
             sizes[Path(path).parts[0]] += Path(node.data_dir, path).stat().st_size
             files += 1
+    with urllib.request.urlopen(f"{node.url}/metrics") as metrics:
+        producers = float(metrics.read().partition(b"\nhourmark_store_producers ")[2].split()[0])
     return {
+        "active producers": producers,
         "memory MiB": int((process / "status").read_text().split("RssAnon:")[1].split()[0]) / 1024,
         "open files": len(os.listdir(process / "fd")),
         "files": files,
@@ -286,7 +289,7 @@ def check_growth(samples: dict[int, Usage], days: int) -> None:
     for name in samples[days]:
         before = statistics.median(usage[name] for day, usage in samples.items() if days / 2 < day <= days * 3 / 4)
         after = statistics.median(usage[name] for day, usage in samples.items() if day > days * 3 / 4)
-        limit = before * GROWTH_RATIO_MAX + GROWTH_SLACK.get(name, 0)
+        limit = before * GROWTH_RATIO_MAX + GROWTH_SLACK.get(name, 0) + PRODUCER_COST.get(name, 0) * PRODUCERS_PER_DAY * days / 4
         say(f"{name}: {before:.1f} in the third quarter, {after:.1f} in the fourth, limit {limit:.1f}")
         if after > limit:
             growing.append(name)

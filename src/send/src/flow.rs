@@ -121,7 +121,8 @@ impl Flow<'_> {
             turn.send_if_modified(|turn| std::mem::replace(turn, now) != now);
 
             // Read the next piece if there is room for its request. The run ends when there is nothing left to wait for.
-            let has_room = in_flight.len() < connections && ledger.may_begin(next_piece);
+            // Pieces that need no request finish early, and keep their rejected lines in memory until the earlier ones have finished.
+            let has_room = in_flight.len() < connections && next_piece <= ledger.last_sendable() + connections as u64;
             if has_room
                 && failure.is_none()
                 && let Some(chunker) = idle.take()
@@ -229,7 +230,7 @@ impl Flow<'_> {
         let may_repeat = self.is_of_content || self.arguments.producer.is_some();
         let is_alone = (is_first && (may_repeat || self.is_large_file))
             || (self.is_generated && may_repeat && ledger.totals.accepted == 0);
-        if is_alone { ledger.first_open() } else { u64::MAX }
+        if is_alone { ledger.first_open() } else { ledger.last_sendable() }
     }
 
     fn cut(&self, mut chunker: Lines) -> BoxFuture<'static, Cut> {
@@ -330,6 +331,16 @@ impl Flow<'_> {
             let message = format!(
                 "{} was sent before, but the cluster no longer remembers which of its requests were counted (sequence_expired). \
                  Nothing has counted twice. If that run did not finish, erase its events, and then send the input with {}.",
+                self.name,
+                if self.is_of_content { "--again" } else { "a new --producer" }
+            );
+            return Err(Abort::Final(Failure::new(Exit::Failed, message)));
+        }
+        // A resumed run would get the same response.
+        if matches!(&error, Error::Refused(response) if response.code == "partly_refused") {
+            let message = format!(
+                "a part of {} was sent before, and only some partitions still remember that (partly_refused). Erase the events of \
+                 both runs, and then send the input with {}.",
                 self.name,
                 if self.is_of_content { "--again" } else { "a new --producer" }
             );

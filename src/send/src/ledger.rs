@@ -1,16 +1,14 @@
 //! Tracks which pieces of the input are acknowledged, and which lines were rejected, in input order.
 
 use hourmark_client::{LineError, Receipt, join_tokens};
-use hourmark_model::domain::SEQUENCES_MIN;
+use hourmark_model::domain::SEQUENCES_KEPT;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-/// How many pieces may be started beyond the oldest unacknowledged one. Limits the memory for rejected lines, and stays
-/// far below the number of sequences that a cluster remembers of a producer, so that a body that is retried for long is still
-/// recognised.
-const AHEAD_MAX: u64 = 256;
-const _: () = assert!(AHEAD_MAX <= SEQUENCES_MIN / 8);
+/// How many pieces may be sent from the oldest unacknowledged one on. A cluster remembers this many sequences of a producer even if its
+/// table is full, so that piece can always be retried, also by a resumed run.
+pub const AHEAD_MAX: u64 = SEQUENCES_KEPT;
 
 /// Counts of a whole run.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
@@ -50,9 +48,9 @@ impl Ledger {
         self.first_open
     }
 
-    /// Whether the piece may be sent now.
-    pub fn may_begin(&self, piece: u64) -> bool {
-        piece - self.first_open < AHEAD_MAX
+    /// Returns the last piece that may be sent now.
+    pub fn last_sendable(&self) -> u64 {
+        self.first_open + AHEAD_MAX - 1
     }
 
     /// Notes the lines of a piece, and whether the input was cut by time so far, and not by its content alone.
@@ -159,11 +157,11 @@ mod tests {
     #[test]
     fn a_stuck_body_holds_the_others_back_before_it_can_be_forgotten() {
         let mut ledger = Ledger::default();
-        assert!(ledger.may_begin(AHEAD_MAX - 1) && !ledger.may_begin(AHEAD_MAX));
+        assert_eq!(ledger.last_sendable(), SEQUENCES_KEPT - 1);
         ledger.leave_out(1);
-        assert!(!ledger.may_begin(AHEAD_MAX));
+        assert_eq!(ledger.last_sendable(), SEQUENCES_KEPT - 1);
         ledger.leave_out(0);
-        assert!(ledger.may_begin(AHEAD_MAX + 1) && !ledger.may_begin(AHEAD_MAX + 2));
+        assert_eq!(ledger.last_sendable(), SEQUENCES_KEPT + 1);
     }
 
     #[test]

@@ -39,6 +39,7 @@ mod uncounted;
 pub use chunk::{Chunker, Piece};
 pub use fields::Fields;
 pub use input::{Input, name_of};
+pub use ledger::AHEAD_MAX;
 pub use prefetch::prefetch;
 pub use rejects::Written;
 pub use report::{SHOWN_MAX, bar as progress_bar};
@@ -150,7 +151,7 @@ pub struct Arguments {
     /// Give up after this long without progress
     #[arg(long, value_name = "DURATION", default_value = "60s")]
     timeout: Timeout,
-    /// Number of concurrent requests [default: the number of cores plus 4, at most 16]
+    /// Number of requests that are prepared or in flight at a time. At most 8 of them are in flight [default: the number of cores plus 4, at most 16]
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..=256))]
     connections: Option<u16>,
     /// Amount of input per request, before encoding and compression [default: 1MiB, or 16MiB for a file of 16MiB or more]
