@@ -42,6 +42,7 @@ pub struct Client {
     key: Option<Secret>,
     deduplicates: bool,
     connect_timeout: Option<Duration>,
+    port: u16,
     faulty_disks: FaultyDisks,
 }
 
@@ -77,6 +78,7 @@ impl Client {
             key: None,
             deduplicates: false,
             connect_timeout: None,
+            port: HTTP_PORT,
             faulty_disks: Rc::clone(faulty_disks),
         }
     }
@@ -84,6 +86,11 @@ impl Client {
     /// The same client, which gives up sooner on a node that accepts no connection.
     pub fn with_connect_timeout(self, connect_timeout: Option<Duration>) -> Client {
         Client { connect_timeout, ..self }
+    }
+
+    /// The same client for another port.
+    pub fn with_port(&self, port: u16) -> Client {
+        Client { port, ..self.clone() }
     }
 
     /// The same client with a key.
@@ -166,7 +173,7 @@ impl Client {
 
     /// Writes bytes to `host` and closes the connection.
     pub async fn hang_up_after(&self, host: &str, bytes: &[u8]) {
-        let connected = tokio::time::timeout(TIMEOUT, TcpStream::connect((host, HTTP_PORT)));
+        let connected = tokio::time::timeout(TIMEOUT, TcpStream::connect((host, self.port)));
         if let Ok(Ok(mut stream)) = connected.await {
             // The network may lose the bytes: either way nothing of them may count.
             let _ = stream.write_all(bytes).await;
@@ -285,7 +292,7 @@ impl Client {
         headers: &[(&str, &str)],
         body: Bytes,
     ) -> Result<Answer, String> {
-        let connect = TcpStream::connect((host, HTTP_PORT));
+        let connect = TcpStream::connect((host, self.port));
         let connected = match self.connect_timeout {
             Some(timeout) => tokio::time::timeout(timeout, connect).await.map_err(|_| "no connection")?,
             None => connect.await,

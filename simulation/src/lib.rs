@@ -64,6 +64,7 @@ pub use report::Report;
 pub use shrink::Shrinking;
 pub use story::story;
 pub use timeline::Mark;
+pub use workload::IMPORT_WINDOW;
 
 use schedule::Plan;
 use world::World;

@@ -1,9 +1,9 @@
-//! Copies the nodes' log messages into the trace, for people to read. No check depends on a message: see `observe`.
+//! Copies the nodes' log messages into the trace, for people to read. No check depends on the text of a message: see `observe`.
 //!
 //! The same subscriber tracks which machine is running, because turmoil reveals that only through a span.
 
 use crate::kernel::time;
-use crate::trace;
+use crate::{observe, trace};
 use cluster::HISTORY;
 use std::fmt::{Debug, Write};
 use std::path::Path;
@@ -48,6 +48,10 @@ impl Subscriber for MessageSubscriber {
     fn event(&self, event: &Event<'_>) {
         let mut message = Message::default();
         event.record(&mut message);
+        // `Observation` is released, and has no variant for this.
+        if event.metadata().fields().field("exemplars_dropped").is_some() {
+            observe::exemplars_dropped();
+        }
         let level = *event.metadata().level();
         let line = format!("{} {level}: {}{}", time::running(), message.text, message.fields);
         // Debug messages are not recorded, so that a verbose run has the same trace as a quiet one.

@@ -11,6 +11,10 @@ use std::time::Duration;
 /// Port that the nodes' HTTP servers listen on.
 pub const HTTP_PORT: u16 = 3600;
 
+/// The HTTP port of a node that runs without its disk. Until the other nodes reach it, it accepts events as any new cluster does, so
+/// ordinary clients must not find it.
+pub const EMPTY_NODE_PORT: u16 = 3500;
+
 /// Port that nodes listen on for each other.
 pub const CLUSTER_PORT: u16 = 3601;
 
@@ -36,6 +40,8 @@ pub struct NodeStart {
     pub kafka_address: String,
     /// Cluster addresses of members to join; empty for the node that creates the cluster.
     pub join: Vec<String>,
+    /// How long it listens for the nodes of an earlier cluster before it creates one.
+    pub founding_wait: Option<Duration>,
     /// Partitions of a new cluster.
     pub partitions: u16,
     /// Replicas of each partition of a new cluster.

@@ -28,6 +28,10 @@ struct Observer {
     panics_left: BTreeMap<Option<String>, u64>,
     poisons_left: u64,
     has_client_panicked: bool,
+    /// Whether a checkpoint was so large that it has given up its exemplars and links.
+    has_dropped_exemplars: bool,
+    /// The machines whose process belongs to another cluster.
+    foreign: BTreeSet<String>,
     /// How often each entry has caused a panic, by offset and checksum; poisoned entries are not counted.
     panics: BTreeMap<(Offset, u32), u32>,
     /// Entries at which every aggregator panics, by offset and checksum.
@@ -81,6 +85,25 @@ pub fn has_client_panicked() -> bool {
     OBSERVER.with_borrow(|observer| observer.has_client_panicked)
 }
 
+/// Reports that a checkpoint has given up its exemplars and links, as one that exceeds the size of an entry does by design.
+pub fn exemplars_dropped() {
+    OBSERVER.with_borrow_mut(|observer| observer.has_dropped_exemplars = true);
+    coverage::reached("exemplars_dropped");
+}
+
+/// Returns whether [`exemplars_dropped`] was called.
+pub fn has_dropped_exemplars() -> bool {
+    OBSERVER.with_borrow(|observer| observer.has_dropped_exemplars)
+}
+
+/// Says whether the process of a machine belongs to another cluster, so that its observations mean nothing.
+pub fn set_foreign(machine: &str, is_foreign: bool) {
+    OBSERVER.with_borrow_mut(|observer| match is_foreign {
+        true => observer.foreign.insert(machine.to_owned()),
+        false => observer.foreign.remove(machine),
+    });
+}
+
 /// Ends the panics of aggregators, except at poisoned entries.
 pub fn stop_panics() {
     OBSERVER.with_borrow_mut(|observer| {
@@ -92,7 +115,7 @@ pub fn stop_panics() {
 fn dispatch(observation: Observation<'_>) {
     let machine = time::running();
     // A backup from copied disks replays their logs here, and is no member of the cluster.
-    if machine == "clients" {
+    if machine == "clients" || OBSERVER.with_borrow(|observer| observer.foreign.contains(&machine)) {
         return;
     }
     if let Observation::EntryApplied { .. } = observation {

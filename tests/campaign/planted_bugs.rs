@@ -89,6 +89,8 @@ const BUGS: &[(&str, &str, &str)] = &[
     ("acknowledges-whole-page", "pager", "kept-informed"),
     ("forgets-muted-changes", "pager", "kept-informed"),
     ("ignores-own-outages", "pager", "healthy-unannounced"),
+    ("trusts-any-clock", "swarm", "counted-once"),
+    ("adds-voter-beside-dead", "swarm", "serves-again"),
 ];
 
 /// Runs one seed with a planted bug and returns the report.

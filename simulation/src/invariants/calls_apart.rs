@@ -3,6 +3,7 @@
 //! Source: docs/guides/calls.md.
 
 use super::violation::Violation;
+use crate::observe;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -20,7 +21,8 @@ pub fn host_of(app: &str) -> String {
     format!("to-{app}.example")
 }
 
-/// Checks the responses of `/v1/top`, `/v1/apps` and `/v1/calls`. Unless something was erased, all targets must be resolved.
+/// Checks the responses of `/v1/top`, `/v1/apps` and `/v1/calls`. Unless something was erased or a checkpoint has dropped its links, all
+/// targets must be resolved.
 pub fn calls_apart(expected: &Traced, has_erased: bool, [top, apps, calls]: [&Value; 3]) -> Result<(), Violation> {
     let entries = |list: &Value| list.as_array().cloned().unwrap_or_default().into_iter();
     let text = |entry: &Value, field: &str| entry[field].as_str().unwrap_or_default().to_owned();
@@ -31,7 +33,8 @@ pub fn calls_apart(expected: &Traced, has_erased: bool, [top, apps, calls]: [&Va
             .map(|one| ((text(&one, "caller"), text(&one, "target")), count(&one)))
             .collect(),
     };
-    let is_right = |one: &Value| one["app_id"].as_str().map_or(has_erased, |app| one["target"] == host_of(app));
+    let may_lack_links = has_erased || observe::has_dropped_exemplars();
+    let is_right = |one: &Value| one["app_id"].as_str().map_or(may_lack_links, |app| one["target"] == host_of(app));
     let detail = if found != *expected {
         format!("the cluster has {found:?} instead of {expected:?}")
     } else if !entries(&apps["apps"]).map(|app| text(&app, "app_id")).eq(expected.requests.keys().cloned()) {

@@ -3,6 +3,7 @@
 //! Source: docs/guides/exemplars.md.
 
 use super::violation::Violation;
+use crate::observe;
 use serde_json::Value;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -24,7 +25,7 @@ impl Annotated {
     }
 }
 
-/// Checks a response with all exemplars of a kind.
+/// Checks a response with all exemplars of a kind. If a checkpoint has dropped its exemplars, any of the events may be selected.
 pub fn exemplars_exact(events: &[Annotated], kind: &str, response: &Value) -> Result<(), Violation> {
     let mut windows: BTreeMap<_, Vec<&Annotated>> = BTreeMap::new();
     for event in events.iter().filter(|event| kind == "slowest" || event.message.is_some()) {
@@ -49,7 +50,14 @@ pub fn exemplars_exact(events: &[Annotated], kind: &str, response: &Value) -> Re
         .collect();
     expected.sort_unstable();
     found.sort_unstable();
-    if found == expected {
+    let is_known = |[trace_id, route, message]: &[&str; 3]| {
+        events.iter().any(|event| {
+            event.trace_id == *trace_id && event.route == *route && event.message.unwrap_or("") == *message
+        })
+    };
+    if found == expected
+        || (observe::has_dropped_exemplars() && found.len() <= expected.len() && found.iter().all(is_known))
+    {
         Ok(())
     } else {
         Err(Violation::new("exemplars-exact", format!("the {kind} requests are {found:?} instead of {expected:?}")))

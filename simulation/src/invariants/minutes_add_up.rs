@@ -6,7 +6,7 @@ use super::violation::Violation;
 use crate::answer::hour_text;
 use crate::counts::{Counts, Minute, Series};
 use crate::oracle::{Bounds, hour_of};
-use crate::schedule::{Fault, Plan};
+use crate::schedule::Plan;
 use std::ops::Range;
 
 /// A clock that is off by more than this may expire minutes, or take the current hour for one in the future, which gets none.
@@ -27,11 +27,7 @@ pub struct Minutes {
 
 /// Returns the first hour that must have minutes at `now_ms`; `None` if any hour may lack them.
 pub fn first_hour_with_minutes(plan: &Plan, now_ms: u64) -> Option<u64> {
-    let jumps = plan.steps.iter().filter_map(|step| match step.fault {
-        Fault::ClockJump { by_ms, .. } => Some(by_ms.unsigned_abs()),
-        _ => None,
-    });
-    let error_ms = plan.world.skew_ms + jumps.max().unwrap_or(0);
+    let error_ms = plan.world.skew_ms + plan.clock_error_ms();
     let is_certain = error_ms <= CLOCK_ERROR_MS_MAX && plan.load.minute_disk_kib.is_none();
     is_certain.then(|| hour_of(now_ms + error_ms) - plan.load.minute_hours())
 }

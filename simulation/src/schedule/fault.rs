@@ -129,6 +129,11 @@ pub enum Fault {
     Remove { who: Who },
     /// A node is lost for good with its disk, and the operator removes it by force.
     Lose { who: Who },
+    /// A node is lost with its disk. Then `times` empty nodes join at new addresses, one after the other, and each is lost after `lives_ms`.
+    /// One more node joins, and stays. No operator acts.
+    Replace { who: Who, times: u64, lives_ms: u64 },
+    /// The first node starts without its disk for `ms`, and creates another cluster before the other nodes reach it.
+    Unmount { ms: u64 },
     /// The operator changes the replication factor, unless the cluster rejects that.
     SetFactor { factor: u8 },
     /// The next `times` aggregators, on any node, panic at their next entry.
@@ -179,7 +184,9 @@ impl Fault {
         // A node with a damaged log does not start again.
         let damages_log = matches!(self, Fault::FlipBit { place: Place::Log, .. });
         let sets_back = matches!(self, Fault::OldCopy { .. } | Fault::OldSnapshot { .. });
-        damages_log || sets_back || matches!(self, Fault::Drain { .. } | Fault::Remove { .. } | Fault::Lose { .. })
+        damages_log
+            || sets_back
+            || matches!(self, Fault::Drain { .. } | Fault::Remove { .. } | Fault::Lose { .. } | Fault::Replace { .. })
     }
 
     /// The node that it affects, if there is one.
@@ -204,6 +211,7 @@ impl Fault {
             | Fault::FullDisk { who, ms }
             | Fault::HangDisk { who, ms }
             | Fault::Drain { who, ms }
+            | Fault::ClockJump { who, ms, .. }
             | Fault::BadCertificate { who, ms, .. }
             | Fault::AggregatorsHang { who, ms } => (Some(who), ms),
             Fault::PowerCut { who, down_ms }
@@ -221,7 +229,8 @@ impl Fault {
             Fault::SlowDisk { who, extra_ms, ms } => (Some(who), extra_ms.max(ms)),
             Fault::RestartLoop { who, every_ms, .. } => (Some(who), every_ms),
             Fault::SlowProcessor { who, runs_ms, stops_ms, ms } => (Some(who), runs_ms.max(stops_ms).max(ms)),
-            Fault::ClockJump { who, by_ms, ms } => (Some(who), by_ms.unsigned_abs().max(ms)),
+            Fault::Replace { who, times, lives_ms } => (Some(who), times.saturating_mul(lives_ms)),
+            Fault::Unmount { ms } => (Some(Who::Node(1)), ms),
             Fault::FailReads { who, .. }
             | Fault::FailWrites { who, .. }
             | Fault::FailSync { who }

@@ -23,12 +23,9 @@ const ALL_FULL_MS: u64 = 20_000;
 /// The log's reserve for commands is one segment. Each write takes at least a block, so a smaller one lasts only for seconds.
 const FULL_SEGMENT_KIB_MIN: u64 = 1024;
 
-/// An entry takes at most a quarter of a segment. A larger checkpoint gives up the exemplars and links that these clients expect.
-const EXEMPLARS_SEGMENT_KIB_MIN: u64 = 256;
-
 pub(super) fn add_features(random: &mut StdRng, plan: &mut Plan) {
-    // These clients know exactly what the cluster must have, which is not so if entries are quarantined or clocks jump.
-    let hides_events = plan.has(|fault| matches!(fault, Fault::ClockJump { .. } | Fault::PoisonEntry));
+    // These clients know exactly what the cluster must have, which is not so if entries are quarantined.
+    let hides_events = plan.has(|fault| *fault == Fault::PoisonEntry);
     if hides_events || plan.load_ms > LOAD_MS_MAX || !random.random_bool(TOGETHER) {
         return;
     }
@@ -45,7 +42,6 @@ pub(super) fn add_features(random: &mut StdRng, plan: &mut Plan) {
         ..plan.load.clone()
     };
     plan.world.skew_ms = plan.world.skew_ms.min(200);
-    plan.world.segment_kib = plan.world.segment_kib.max(EXEMPLARS_SEGMENT_KIB_MIN);
 
     if plan.nodes >= 3 && random.random_bool(ZONES) {
         plan.world.zones = 3;

@@ -6,6 +6,7 @@
 mod fault;
 mod features;
 pub mod file;
+mod mistakes;
 mod rules;
 pub mod swarm;
 pub mod wording;
@@ -137,6 +138,9 @@ pub struct Load {
     /// Whether one more client fills all disks with history after the faults, and then frees space with an erasure alone.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub overfills: bool,
+    /// Whether one more client imports as `hourmark send` does: with several requests in flight, of which the oldest is slow.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub imports: bool,
     /// How long the clients that annotate, replay, trace and forget rest after each round, in ms.
     /// Each of their erasures starts a scrub, which takes long to simulate.
     #[serde(default, skip_serializing_if = "is_zero")]
@@ -187,6 +191,10 @@ pub struct Conditions {
     pub disk_ms: (u64, u64),
     /// How far a node's wall clock may be ahead or behind, in ms.
     pub skew_ms: u64,
+    /// A node whose wall clock is wrong from its first start on, and by how many ms. A `clock_jump` of the node or the end of the load
+    /// corrects it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wrong_clock: Option<(u64, i64)>,
     /// Size of a file of the log, in KiB.
     pub segment_kib: u64,
     /// How often aggregators write checkpoints, in ms.
@@ -261,6 +269,7 @@ impl Default for Load {
             traces: false,
             forgets: false,
             overfills: false,
+            imports: false,
             rest_ms: 0,
             careless: 1,
             readers: 1,
@@ -286,6 +295,7 @@ impl Default for Conditions {
             loss_permille: 0,
             disk_ms: (2, 40),
             skew_ms: 200,
+            wrong_clock: None,
             segment_kib: 256,
             checkpoint_ms: 2000,
             write_out_ms: 5000,
@@ -345,7 +355,7 @@ impl Plan {
             partitions,
             began_ms: self.began_ms,
             load: self.load.clone(),
-            world: self.world.clone(),
+            world: Conditions { wrong_clock: None, ..self.world.clone() },
             steps: faults,
             ..new
         };
@@ -354,8 +364,21 @@ impl Plan {
 
     /// The number of nodes including all that join.
     pub fn nodes_in_the_end(&self) -> u64 {
-        let is_another = |step: &&Step| matches!(step.fault, Fault::Join | Fault::Clone { .. });
-        self.nodes + self.steps.iter().filter(is_another).count() as u64
+        let added = self.steps.iter().map(|step| match step.fault {
+            Fault::Join | Fault::Clone { .. } => 1,
+            Fault::Replace { times, .. } => times.saturating_add(1),
+            _ => 0,
+        });
+        added.fold(self.nodes, u64::saturating_add)
+    }
+
+    /// Returns the largest error of any clock beyond its skew, in ms.
+    pub fn clock_error_ms(&self) -> u64 {
+        let jumps = self.steps.iter().filter_map(|step| match step.fault {
+            Fault::ClockJump { by_ms, .. } => Some(by_ms),
+            _ => None,
+        });
+        jumps.chain(self.world.wrong_clock.map(|(_, by_ms)| by_ms)).map(i64::unsigned_abs).max().unwrap_or(0)
     }
 
     /// Returns the replication factor, unless an operator may change it.
@@ -374,7 +397,7 @@ impl Plan {
             || self.has(|fault| matches!(fault, Fault::FillDisk { .. } | Fault::DamageEverywhere { .. }))
     }
 
-    fn has(&self, is_wanted: impl Fn(&Fault) -> bool) -> bool {
+    pub(crate) fn has(&self, is_wanted: impl Fn(&Fault) -> bool) -> bool {
         self.steps.iter().any(|step| is_wanted(&step.fault))
     }
 

@@ -6,6 +6,9 @@ use std::collections::BTreeSet;
 /// A day in ms, the limit for all durations.
 const DAY_MS: u64 = 86_400_000;
 
+/// The limit for the error of a clock: ten years.
+const CLOCK_ERROR_MS_MAX: u64 = 3650 * DAY_MS;
+
 /// The time that a cluster gets to settle under lasting faults, plus enough for several requests.
 const LIVENESS_MS_MIN: u64 = 30_000;
 
@@ -110,6 +113,11 @@ impl Plan {
             (is_pair(self.world.disk_ms), "disk_ms must be [shorter, longer], both at most 60000"),
             (self.world.loss_permille <= 1000, "loss_permille must be at most 1000"),
             (self.world.skew_ms <= DAY_MS, "skew_ms must be at most 86400000"),
+            (self.clock_error_ms() <= CLOCK_ERROR_MS_MAX, "a clock may be wrong by at most 3650 days"),
+            (
+                self.world.wrong_clock.is_none_or(|(node, _)| (1..=self.nodes_in_the_end()).contains(&node)),
+                "wrong_clock must be [node, error in ms], with a node that exists",
+            ),
             ((64..=1 << 20).contains(&self.world.segment_kib), "segment_kib must be 64 to 1048576"),
             ((50..=DAY_MS).contains(&self.world.checkpoint_ms), "checkpoint_ms must be 50 to 86400000"),
             ((50..=DAY_MS).contains(&self.world.write_out_ms), "write_out_ms must be 50 to 86400000"),
@@ -165,8 +173,8 @@ impl Plan {
 
     /// Whether the evaluator is certain to see the minutes of an outage.
     pub(super) fn allows_on_call(&self) -> bool {
-        let hides_events = |step: &Step| matches!(step.fault, Fault::ClockJump { .. } | Fault::PoisonEntry);
-        self.load.minute_disk_kib.is_none() && self.world.skew_ms <= 5000 && !self.steps.iter().any(hides_events)
+        let hides_events = self.clock_error_ms() > 0 || self.has(|fault| *fault == Fault::PoisonEntry);
+        self.load.minute_disk_kib.is_none() && self.world.skew_ms <= 5000 && !hides_events
     }
 
     /// Whether everything else in the plan can wait for the janitor.
@@ -232,6 +240,7 @@ impl Plan {
             Fault::Loss { permille, .. } => permille <= 1000,
             Fault::RestartLoop { times, .. } => times <= 1000,
             Fault::DamageEverywhere { partition, .. } => partition < self.partitions && self.partitions > 1,
+            Fault::Unmount { .. } if self.nodes == 1 => return Err("unmount requires at least 2 nodes"),
             Fault::SetFactor { factor } => (1..=7).contains(&factor),
             Fault::BadCertificate { .. } if !self.world.certificates && !self.certifies_all_before(step.at_ms) => {
                 return Err("bad_certificate requires that all nodes have a valid certificate first");

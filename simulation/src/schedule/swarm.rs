@@ -4,6 +4,7 @@
 //! more states. Source: Groce et al., "Swarm Testing", ISSTA 2012.
 
 use super::features::add_features;
+use super::mistakes::add_mistakes;
 use super::{
     BEGAN_MS, Backup, Conditions, Fault, Load, MONTH_MS, Operation, Origin, Place, Plan, Role, Step, Who, pick,
 };
@@ -70,7 +71,7 @@ const KINDS: [Kind; 24] = [
 /// Share of plans with a client that erases. The others keep logs that are never scrubbed.
 const ERASURES: f64 = 0.6;
 
-/// Share of plans, of those without clock jumps, in which one producer exports OTLP spans.
+/// Share of plans in which one producer exports OTLP spans.
 const EXPORTERS: f64 = 0.3;
 
 /// Share of short plans in which one producer uses Kafka's protocol, and also of those with a source.
@@ -123,6 +124,7 @@ pub fn plan(seed: u64) -> Plan {
     add_rare_faults(random, &mut plan);
     plan.load.erases = random.random_bool(ERASURES);
     add_copies(random, &mut plan);
+    add_mistakes(&mut StdRng::seed_from_u64(seed ^ 0x4D49_5354), &mut plan);
     add_minute_limits(random, &mut plan);
     add_protocols(random, &mut plan);
 
@@ -136,6 +138,7 @@ pub fn plan(seed: u64) -> Plan {
     add_features(random, &mut plan);
     if plan.backup.is_none() {
         plan.world.producer_capacity = pick(random, &[None, Some(1), Some(200)]);
+        plan.load.imports = plan.world.producer_capacity.is_some();
     }
     // With more nodes, the disks would have different partitions, and fill at different times.
     if plan.nodes_in_the_end() <= 3 && plan.allows_janitor() && !plan.has_janitor() && !plan.sets_factor() {
@@ -241,9 +244,7 @@ fn add_minute_limits(random: &mut StdRng, plan: &mut Plan) {
 
 /// Draws whether events also arrive by OTLP, by Kafka's protocol, and from a source.
 fn add_protocols(random: &mut StdRng, plan: &mut Plan) {
-    // Clocks that jump by hours may rightly make the cluster forget a body.
-    let has_jumps = plan.steps.iter().any(|step| matches!(step.fault, Fault::ClockJump { .. }));
-    plan.load.exporters = u64::from(!has_jumps && random.random_bool(EXPORTERS));
+    plan.load.exporters = u64::from(random.random_bool(EXPORTERS));
     if plan.load_ms <= KAFKA_LOAD_MS_MAX {
         plan.load.kafka_producers = u64::from(random.random_bool(KAFKA) && plan.load.producers > plan.load.exporters);
         plan.load.source = random.random_bool(KAFKA);
@@ -314,6 +315,7 @@ fn load(random: &mut StdRng, load_ms: u64) -> Load {
     let pause_ms = pick(random, &[150, 300, 600]) * (load_ms / 120_000).clamp(1, 12);
     Load {
         overfills: false,
+        imports: false,
         impatient: false,
         on_call: false,
         live_apps: false,
@@ -430,7 +432,7 @@ mod tests {
             names
                 .extend(plan.steps.iter().map(|step| format!("{:?}", step.fault).split(' ').next().map(str::to_owned)));
         }
-        assert_eq!(names.len(), 38, "{names:?}");
+        assert_eq!(names.len(), 40, "{names:?}");
     }
 
     #[test]

@@ -44,6 +44,8 @@ pub const FAULTS: &[(&str, &str)] = &[
     ("drain", "the operator drains {who} for {ms}"),
     ("remove", "the operator drains and removes {who}"),
     ("lose", "{who} is lost with its disk, and the operator removes it"),
+    ("replace", "{who} is lost, and so are {times} replacements after {lives_ms} each; the next one stays"),
+    ("unmount", "the first node runs with an empty directory for {ms}"),
     ("set_factor", "the operator requests a replication factor of {factor}"),
     ("aggregator_panics", "aggregators panic at {times} of their next entries"),
     ("aggregators_hang", "the aggregators of {who} hang for {ms}"),
@@ -89,7 +91,8 @@ pub(crate) fn duration(ms: f64) -> String {
     match ms.abs() {
         ..1000.0 => format!("{ms} ms"),
         ..120_000.0 => format!("{:.1} s", ms / 1000.0),
-        _ => format!("{:.0} min", ms / 60_000.0),
+        ..172_800_000.0 => format!("{:.0} min", ms / 60_000.0),
+        _ => format!("{:.0} days", ms / 86_400_000.0),
     }
 }
 

@@ -8,7 +8,6 @@ use crate::client::NoAnswer;
 use crate::coverage;
 use crate::invariants::{Violation, check_erased, check_left};
 use crate::oracle::{ERASED_PREFIX, Events, Key, Tally, hour_of};
-use crate::schedule::Fault;
 use rand::RngExt;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -203,7 +202,7 @@ impl Eraser {
     async fn check_all(&mut self, oldest: Key) -> Result<(), Violation> {
         let shared = self.actor.shared.clone();
         let mut keys: Vec<Key> = (0..APPS * HOURS).map(|number| self.key(number)).collect();
-        let has_jumps = shared.plan.steps.iter().any(|step| matches!(step.fault, Fault::ClockJump { .. }));
+        let has_jumps = shared.plan.clock_error_ms() > 0;
         if hour_of(shared.now_ms() - shared.plan.world.skew_ms) > self.hour(0) && !has_jumps {
             // Its partition has to serve first.
             self.actor.request("DELETE", &format!("/v1/apps/{}?dry_run=true", oldest.0), &[], "").await?;

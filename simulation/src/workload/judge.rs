@@ -1,5 +1,5 @@
 //! The judge: starts the load once the cluster is complete, and checks everything after the last fault, also that every node
-//! takes new events. If the plan has a backup, it then checks the restored cluster.
+//! accepts new events and that the metadata can change. If the plan has a backup, it then checks the restored cluster.
 
 use super::actor::Actor;
 use super::auditor::audit_all;
@@ -46,6 +46,7 @@ async fn judge(actor: &mut Actor) -> Result<(), Violation> {
     for (number, host) in (1..).zip(&hosts) {
         takes_events(actor, host, number).await?;
     }
+    changes_metadata(actor).await?;
     until_replicas_agree(actor, &hosts, digests).await?;
     for host in &hosts {
         until_bounds_are_kept(actor, host).await?;
@@ -122,6 +123,20 @@ async fn takes_events(actor: &mut Actor, host: &str, sequence: u64) -> Result<()
         return Err(Violation::new("serves-again", detail));
     }
     Ok(())
+}
+
+/// Stores a link, which needs a majority of the metadata group. Writes and queries would continue without one.
+async fn changes_metadata(actor: &mut Actor) -> Result<(), Violation> {
+    let link = r#"{"name": "judge", "url": "http://clients/"}"#;
+    let stored = actor.request("PUT", "/v1/links", &[("content-type", "application/json")], link);
+    tokio::time::timeout(ANSWERED_WITHIN, stored).await.map_or_else(
+        |_| {
+            let detail =
+                format!("the metadata still cannot change {} s after the last fault", ANSWERED_WITHIN.as_secs());
+            Err(Violation::new("serves-again", detail))
+        },
+        |stored| stored.map(drop),
+    )
 }
 
 /// Waits ten seconds and compares the replicas, while the load runs.

@@ -10,6 +10,7 @@ mod eraser;
 mod exporter;
 mod forgetter;
 mod impatient;
+mod importer;
 mod janitor;
 mod judge;
 mod kafka_producer;
@@ -27,6 +28,7 @@ mod restore;
 mod rude;
 mod shared;
 mod source_admin;
+mod stray;
 mod teams;
 mod topic_writer;
 mod tracer;
@@ -34,9 +36,11 @@ mod values;
 mod webhook;
 
 use crate::kafka::brokers;
+use crate::schedule::Fault;
 use actor::Actor;
 use futures::FutureExt;
 use futures::future::{LocalBoxFuture, join, join_all, pending};
+pub use importer::IMPORT_WINDOW;
 pub use shared::{Order, Shared};
 use std::rc::Rc;
 
@@ -121,6 +125,12 @@ pub fn clients(shared: &Rc<Shared>) -> LocalBoxFuture<'static, turmoil::Result> 
     }
     if shared.plan.has_janitor() {
         running.push(Box::pin(janitor::run(actor("janitor"))));
+    }
+    if load.imports {
+        running.push(Box::pin(importer::run((0..IMPORT_WINDOW).map(|_| actor("importer")).collect())));
+    }
+    if shared.plan.has(|fault| matches!(fault, Fault::Unmount { .. })) {
+        running.push(Box::pin(stray::run(actor("stray"))));
     }
 
     // Run all of them in one task. The operator and the brokers never finish, and `biased` fixes the order of polling.

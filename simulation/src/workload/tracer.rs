@@ -2,6 +2,7 @@
 //! their counts.
 
 use super::actor::Actor;
+use crate::answer::hour_text;
 use crate::invariants::{Traced, Violation, calls_apart, host_of};
 use crate::oracle::{TRACED_PREFIX, hour_of};
 use rand::RngExt;
@@ -34,9 +35,12 @@ impl Tracer {
             if self.actor.random.random_bool(0.06) {
                 self.erase().await?;
             }
-            let top = self.list("top?last=24h&").await?;
+            // `last` would depend on the clock of the node.
+            let hour = hour_of(self.actor.shared.plan.began_ms);
+            let range = format!("from={}&to={}&", hour_text(hour - 4), hour_text(hour));
+            let top = self.list(&format!("top?{range}")).await?;
             let apps = self.list("apps?").await?;
-            let calls = self.list("calls?last=24h&").await?;
+            let calls = self.list(&format!("calls?{range}")).await?;
             calls_apart(&self.expected, self.has_erased, [&top, &apps, &calls])?;
             self.actor.pause().await;
             self.actor.rest().await;

@@ -2,7 +2,7 @@
 
 use super::World;
 use super::follow_up::FollowUp;
-use super::node::{Node, RESTART_MS};
+use super::node::{FOUNDING_WAIT_MS, Mount, Node, RESTART_MS};
 use crate::environment::{Cut, DiskFault, SimulatedDisk};
 use crate::kernel::{Quality, time};
 use crate::lasting::{EXCUSED_FOR, NEVER};
@@ -87,6 +87,8 @@ impl World {
             }
             Fault::Remove { .. } => self.order(Order::Remove(node)),
             Fault::Lose { .. } => self.lose(node),
+            Fault::Replace { times, lives_ms, .. } => self.replace(node, times, lives_ms),
+            Fault::Unmount { ms } => self.unmount(ms),
             Fault::AggregatorPanics { times } => observe::panic_aggregators(times, None),
             Fault::AggregatorsHang { ms, .. } => {
                 // The panics make the running aggregators end: only tasks that start from now on hang.
@@ -392,6 +394,28 @@ impl World {
             }
             bit -= bits;
         }
+    }
+
+    /// Loses a node, and starts an empty one. That one is lost too after `lives_ms`, if `times` more replacements are to fail.
+    pub(super) fn replace(&mut self, node: u64, times: u64, lives_ms: u64) {
+        self.switch_off(node);
+        self.shared.lost.borrow_mut().push(node);
+        self.join();
+        match times.checked_sub(1) {
+            Some(times) => self.later(lives_ms, FollowUp::Replace { node: self.shared.nodes.get(), times, lives_ms }),
+            None => coverage::reached("replacements_crashed"),
+        }
+    }
+
+    fn unmount(&mut self, ms: u64) {
+        if !self.node(1).machine.is_on() || self.shared.leaving.borrow().contains(&1) {
+            return;
+        }
+        let watch = self.watch.clone();
+        self.node(1).kill(&watch);
+        self.cut(self.links(|from, to| from == 1 || to == 1), 2 * FOUNDING_WAIT_MS);
+        self.start_with(1, Mount::Empty);
+        self.later(ms, FollowUp::Mount);
     }
 
     fn join(&mut self) {

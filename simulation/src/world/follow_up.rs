@@ -1,6 +1,7 @@
 //! Ends faults, or does their next step.
 
 use super::World;
+use super::node::Mount;
 use crate::kernel::Quality;
 use crate::workload::Order;
 use crate::{timeline, trace};
@@ -38,6 +39,10 @@ pub enum FollowUp {
     Throttle { node: u64, is_stopped: bool, runs_ms: u64, stops_ms: u64, until_ms: u64 },
     /// A node is killed and started, `times` more times.
     RestartLoop { node: u64, times: u64, every_ms: u64 },
+    /// A replacement is lost, and the next one joins.
+    Replace { node: u64, times: u64, lives_ms: u64 },
+    /// The first node restarts with its own disk, if it still runs without.
+    Mount,
 }
 
 impl FollowUp {
@@ -55,7 +60,12 @@ impl FollowUp {
             FollowUp::MendCertificate(node) => format!("n{node} gets a valid certificate"),
             FollowUp::Undrain(node) => format!("the operator stops draining n{node}"),
             FollowUp::Throttle { node, .. } => format!("n{node} runs without stops again"),
-            FollowUp::Start(_) | FollowUp::Resume(_) | FollowUp::RestoreCopy { .. } | FollowUp::RestartLoop { .. } => {
+            FollowUp::Mount => "the disk of n1 is mounted again".to_owned(),
+            FollowUp::Replace { .. }
+            | FollowUp::Start(_)
+            | FollowUp::Resume(_)
+            | FollowUp::RestoreCopy { .. }
+            | FollowUp::RestartLoop { .. } => {
                 return None;
             }
         })
@@ -100,6 +110,7 @@ impl World {
                 }
             }
             FollowUp::RestoreCopy { node, down_ms, is_snapshot } => self.restore_copy(node, down_ms, is_snapshot),
+            FollowUp::Replace { node, times, lives_ms } => self.replace(node, times, lives_ms),
             other => self.end_fault(other),
         }
     }
@@ -134,7 +145,16 @@ impl World {
             FollowUp::Undrain(node) => self.order(Order::Undrain(node)),
             FollowUp::RestoreCopy { node, .. } => drop(self.copies.remove(&node)),
             FollowUp::Throttle { node, .. } => self.node(node).resume(),
-            FollowUp::Flap { .. } | FollowUp::Start(_) | FollowUp::RestartLoop { .. } => {}
+            FollowUp::Mount if self.node(1).mount == Mount::Empty && self.node(1).machine.is_on() => {
+                let watch = self.watch.clone();
+                self.node(1).kill(&watch);
+                self.start(1);
+            }
+            FollowUp::Flap { .. }
+            | FollowUp::Start(_)
+            | FollowUp::RestartLoop { .. }
+            | FollowUp::Replace { .. }
+            | FollowUp::Mount => {}
         }
     }
 

@@ -17,7 +17,7 @@ use crate::workload::{self, Order, Shared};
 use crate::{coverage, logging, observe, timeline, trace};
 use certificates::Issuer;
 use follow_up::FollowUp;
-use node::{Node, RESTART_MS};
+use node::{Mount, Node, RESTART_MS};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
@@ -296,6 +296,10 @@ impl World {
         }
         trace::line(format_args!("{name} exited: {ended:?}"));
         node.has_ended(&watch);
+        // An empty node refuses to create a cluster if the others have already called it.
+        if node.mount == Mount::Empty {
+            return self.later(RESTART_MS, FollowUp::Start(number));
+        }
         if self.shared.leaving.borrow().contains(&number) {
             return self.restart_removed(number);
         }
@@ -343,6 +347,10 @@ impl World {
     }
 
     fn start(&mut self, number: u64) {
+        self.start_with(number, Mount::Own);
+    }
+
+    fn start_with(&mut self, number: u64, mount: Mount) {
         if self.gone.contains(&number) {
             return;
         }
@@ -350,6 +358,7 @@ impl World {
         self.shared.lasting.borrow_mut().has_started_full |= is_full;
         let (plan, network) = (self.plan.clone(), self.network.clone());
         let (watch, start) = (self.watch.clone(), self.start.clone());
+        self.node(number).mount = mount;
         self.node(number).start(&plan, &network, &watch, &start);
     }
 

@@ -3,9 +3,11 @@
 use crate::environment::{AggregatorTasks, DiskPace, Hardware, SimulatedClock, SimulatedDisk, SimulatedNetwork};
 use crate::invariants::Watch;
 use crate::kernel::{Machine, SharedNetwork, time};
-use crate::node_start::{ADMIN_KEY, CLUSTER_PORT, HTTP_PORT, KAFKA_PORT, NodeStart, StartNode, node_name};
+use crate::node_start::{
+    ADMIN_KEY, CLUSTER_PORT, EMPTY_NODE_PORT, HTTP_PORT, KAFKA_PORT, NodeStart, StartNode, node_name,
+};
 use crate::schedule::Plan;
-use crate::{timeline, trace};
+use crate::{observe, timeline, trace};
 use cluster::Secret;
 use cluster::tls::Pem;
 use rand::rngs::StdRng;
@@ -20,6 +22,18 @@ use tokio::sync::Notify;
 
 /// After how long a process that ended by itself is started again, in ms, as a service manager would.
 pub const RESTART_MS: u64 = 1500;
+
+/// How long a node with an empty directory listens for the nodes of an earlier cluster, in ms.
+pub const FOUNDING_WAIT_MS: u64 = 1500;
+
+/// Which disk a process gets.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Mount {
+    /// The node's own disk.
+    Own,
+    /// A new disk that ends with the process. Ordinary clients do not reach the process, and the invariants do not observe it.
+    Empty,
+}
 
 /// A node.
 pub struct Node {
@@ -45,6 +59,8 @@ pub struct Node {
     pub down_ms: u64,
     /// Its files for other nodes, if it has any.
     pub certificates: Arc<Mutex<Option<Pem>>>,
+    /// Which disk its latest process has.
+    pub mount: Mount,
     /// Port for other nodes. After a move all nodes have the same new one.
     cluster_port: u16,
     skew_ms: i64,
@@ -58,7 +74,8 @@ impl Node {
         let seed = plan.seed.wrapping_mul(31).wrapping_add(number);
         let skew_ms = skew_ms(seed, plan.world.skew_ms);
         let clock = SimulatedClock::new(plan.began_ms);
-        clock.set_ahead_ms(skew_ms);
+        let wrong_clock = plan.world.wrong_clock.filter(|(node, _)| *node == number);
+        clock.set_ahead_ms(skew_ms + wrong_clock.map_or(0, |(_, by_ms)| by_ms));
         let (quick_ms, slow_ms) = plan.world.disk_ms;
         Node {
             number,
@@ -78,6 +95,7 @@ impl Node {
             has_lost_power: Arc::default(),
             down_ms: RESTART_MS,
             certificates: Arc::default(),
+            mount: Mount::Own,
             cluster_port: CLUSTER_PORT,
             skew_ms,
             stop: Rc::default(),
@@ -101,7 +119,7 @@ impl Node {
             _ => addresses(&mut (1..=plan.nodes).filter(|other| *other != self.number)),
         };
         let stop = self.stop.clone();
-        let node = NodeStart {
+        let mut node = NodeStart {
             environment: self.hardware.environment(seed),
             name: self.name.clone(),
             zone: plan.world.zone_of(self.number).map_or(String::new(), |zone| format!("z{zone}")),
@@ -112,6 +130,7 @@ impl Node {
                 _ => format!("{}:{KAFKA_PORT}", self.name),
             },
             join,
+            founding_wait: None,
             partitions: plan.partitions,
             replication_factor: plan.world.replication_factor,
             segment_bytes: plan.world.segment_kib << 10,
@@ -126,6 +145,14 @@ impl Node {
             producer_capacity: plan.world.producer_capacity,
             shutdown: Box::pin(async move { stop.notified().await }),
         };
+        observe::set_foreign(&self.name, self.mount == Mount::Empty);
+        if self.mount == Mount::Empty {
+            node.environment = Hardware { disk: SimulatedDisk::new(seed), ..self.hardware.clone() }.environment(seed);
+            node.http_address = format!("{}:{EMPTY_NODE_PORT}", self.name);
+            node.kafka_address.clear();
+            node.join.clear();
+            node.founding_wait = Some(Duration::from_millis(FOUNDING_WAIT_MS));
+        }
         trace::line(format_args!("{} starts, incarnation {}", self.name, self.incarnation));
         timeline::mark(&self.name, "start", || format!("incarnation {}", self.incarnation));
         let start = start.clone();
