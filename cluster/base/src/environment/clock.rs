@@ -283,7 +283,7 @@ mod tests {
                 let range = clock.range();
                 assert!(range.is_certain, "{clocks:?}");
                 assert!(
-                    (range.reached_ms / 1000 - 10..=range.latest_ms / 1000).contains(&now),
+                    ((range.reached_ms / 1000).saturating_sub(10)..=range.latest_ms / 1000).contains(&now),
                     "{clocks:?}: {range:?}"
                 );
             }
