@@ -89,7 +89,7 @@ const BUGS: &[(&str, &str, &str)] = &[
     ("acknowledges-whole-page", "pager", "kept-informed"),
     ("forgets-muted-changes", "pager", "kept-informed"),
     ("ignores-own-outages", "pager", "healthy-unannounced"),
-    ("trusts-any-clock", "swarm", "counted-once"),
+    ("trusts-any-clock", "swarm", "nothing-unsent"),
     ("adds-voter-beside-dead", "swarm", "serves-again"),
 ];
 
