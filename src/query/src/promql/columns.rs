@@ -1,10 +1,10 @@
 //! Which windows a query reads at which of its steps.
 
 use super::limits::{MINUTE_HOURS_MAX, PromqlError, STEPS_MAX, bad};
-use super::minutes::{self, MINUTE_MS, Minutes};
+use super::minutes::{self, MINUTE_MS, Minutes, SECOND_MS};
 use super::plan::{Moment, Plan, Read, ResultType};
 use crate::scan::PERIODS_MAX;
-use hourmark_model::domain::{EventTime, Minute, Resolution};
+use hourmark_model::domain::{EventTime, Hour, Minute, Resolution};
 use hourmark_scan::Spans;
 use promql_parser::util::display_duration;
 use std::ops::Range;
@@ -114,6 +114,9 @@ impl Columns {
     /// The numbers of the windows that a read covers at a step. For a request metric, they are those of minutes.
     fn windows(&self, read: &Read, step: i64) -> Range<i64> {
         let time = self.time(read, step);
+        if self.has_bars(read) {
+            return self.minutes.tile(time, read.range_ms);
+        }
         if read.requests.is_some() {
             return self.minutes.covered(time, read.range_ms);
         }
@@ -122,6 +125,12 @@ impl Columns {
         }
         let window = time.div_euclid(self.window_ms());
         window..window + 1
+    }
+
+    /// Whether a read is `increase(...[$__interval])`, whose values must add up to the total.
+    fn has_bars(&self, read: &Read) -> bool {
+        let Steps { start, end, step } = self.requested;
+        read.requests.is_some() && !read.is_rate && read.moment == Moment::Step && read.range_ms == step && start < end
     }
 
     /// The windows of a range that ends at `end`. The last one is the last that begins before `end`.
@@ -151,6 +160,9 @@ impl Columns {
     }
 
     fn minute_warning(&self, read: &Read) -> Option<String> {
+        if self.has_bars(read) {
+            return self.bar_warning(read);
+        }
         let is_rounded = |(step, _): &(i64, usize)| {
             let exact = self.minutes.exact(self.time(read, *step), read.range_ms);
             !exact.is_empty() && exact != self.windows(read, *step)
@@ -162,9 +174,29 @@ impl Columns {
             ));
         }
         // A rate hardly depends on its range, and Grafana's `$__rate_interval` is rarely whole minutes.
-        (!read.is_rate && read.range_ms % MINUTE_MS != 0).then(|| {
+        // Nor is a day that ends at 23:59:59, which is meant to be whole.
+        let added_ms = minutes::length(read.range_ms) * MINUTE_MS - read.range_ms;
+        (!read.is_rate && added_ms > SECOND_MS).then(|| {
             let (written, read) = (text(read.range_ms), text(minutes::length(read.range_ms) * MINUTE_MS));
             format!("[{written}] was rounded to [{read}], because the resolution is 1m")
+        })
+    }
+
+    fn bar_warning(&self, read: &Read) -> Option<String> {
+        let in_minutes = Minutes { from: Some(Hour(0)), ..self.minutes };
+        let is_rounded = |(step, _): &(i64, usize)| {
+            in_minutes.tile(self.time(read, *step), read.range_ms) != self.windows(read, *step)
+        };
+        if self.steps.iter().any(is_rounded) {
+            return Some(format!(
+                "some ranges were rounded to whole hours, because their minutes are not stored or a selector would \
+                 read the minutes of more than about {MINUTE_HOURS_MAX} hours; each hour counts in the step in which \
+                 it ends, so use a step of whole hours, such as 1h"
+            ));
+        }
+        (read.range_ms % MINUTE_MS != 0).then(|| {
+            let step = text(minutes::length(read.range_ms) * MINUTE_MS);
+            format!("each minute counts in the step in which it ends, so use a step of whole minutes, such as {step}")
         })
     }
 

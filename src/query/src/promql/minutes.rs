@@ -9,6 +9,9 @@ use std::ops::Range;
 /// Milliseconds in a minute.
 pub const MINUTE_MS: i64 = MS_PER_MINUTE as i64;
 
+/// Milliseconds in a second.
+pub const SECOND_MS: i64 = 1000;
+
 /// Minutes in an hour.
 const HOUR: i64 = MINUTES as i64;
 
@@ -29,8 +32,20 @@ impl Minutes {
 
     /// Returns the complete minutes of a range that ends at `end_ms`.
     pub(super) fn exact(self, end_ms: i64, range_ms: i64) -> Range<i64> {
-        let end = end_ms.div_euclid(MINUTE_MS);
+        let end = self.end_at(end_ms);
         (end - length(range_ms)).min(self.running())..end.min(self.running())
+    }
+
+    /// Returns the minutes that are read for a range that directly follows another one. Each minute is in exactly one such range.
+    pub(super) fn tile(self, end_ms: i64, range_ms: i64) -> Range<i64> {
+        let border = |time_ms| self.border(self.end_at(time_ms).min(self.running()));
+        border(end_ms - range_ms)..border(end_ms)
+    }
+
+    /// Returns the first minute after a range that ends at this time. Grafana ends a day at 23:59:59, and means its last minute too.
+    fn end_at(self, time_ms: i64) -> i64 {
+        let next = (time_ms + SECOND_MS).div_euclid(MINUTE_MS);
+        if next <= self.running() { next } else { time_ms.div_euclid(MINUTE_MS) }
     }
 
     /// Returns the minutes that are read for that range. A later range never begins or ends earlier.
