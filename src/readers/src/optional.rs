@@ -111,6 +111,8 @@ pub struct Optional<'a> {
     pub evidence: Evidence,
     weight: Option<f64>,
     is_sampled: bool,
+    /// Whether a line of the native format has another field that may be its route or status.
+    pub(crate) has_lookalike: bool,
     /// What the route is.
     pub route_kind: RouteKind,
     /// See [`OptionalField::Samples`] and [`OptionalField::Failures`]; 0 if they are missing.

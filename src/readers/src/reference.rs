@@ -1,6 +1,6 @@
 //! The reference reader, which defines what a line means. It interprets each line from scratch, and only it rejects malformed lines.
 
-use crate::ndjson::exact_record;
+use crate::ndjson::{exact_record, warn_of_lookalikes};
 use crate::reader::{Reader, State};
 use crate::record::{Each, Record};
 use crate::sink::Sink;
@@ -47,6 +47,7 @@ impl<'a> Reference<'a> {
             Syntax::Mapped(reader) => reader.read_line(number, content, &mut self.state, sink, each),
             Syntax::Native { weight_field } => match &mut exact_record(content, &sink.limits(), weight_field) {
                 Ok(Some(record)) => {
+                    warn_of_lookalikes(record, content, &mut sink.rejections);
                     record.optional.route_kind = sink.route_kind();
                     let optional = &record.optional;
                     let is_repeatable = optional.has_whole_weight();

@@ -23,6 +23,7 @@ mod annotations;
 mod cache;
 mod key;
 mod logs;
+mod lookalikes;
 mod objects;
 mod output;
 mod plan;

@@ -4,6 +4,7 @@
 //! predicted from those before it, and confirmed by one vector comparison. A wrong prediction is parsed and replaced. Any order of
 //! fields gives the same cells.
 
+use super::lookalikes::{self, Lookalikes};
 use super::plan::{Cell, Plan, SLOTS, Split, UNUSED};
 use crate::Field;
 use crate::cells::record::{APP, TIME, VALUE};
@@ -29,6 +30,9 @@ pub struct Objects {
     /// For each slot, the set of slots that may overwrite what it says, including itself.
     rivals: [u64; SLOTS],
     required: u64,
+    /// The required slots, and the look-alikes that the reference reader has not seen in this text.
+    watched: u64,
+    lookalikes: Option<Lookalikes>,
     spans: [[u32; 2]; SLOTS],
     present: u64,
     /// The slots that came after a rival, each plus 1 in a byte.
@@ -65,7 +69,7 @@ struct Step {
     has_value: bool,
     slot: u8,
     object: Option<u8>,
-    /// The set that has only the slot, and its rivals. Both are empty for an unused field.
+    /// The set that has only the slot, and its rivals. Both are empty for an unused field, but a look-alike has a bit.
     bit: u64,
     rivals: u64,
 }
@@ -89,7 +93,27 @@ impl Objects {
         let required = required.map(|(field, place)| (field.name().to_owned(), Target::Cell(place)));
         let optional =
             OptionalField::native(weight_field).map(|(name, field)| (name.to_owned(), Target::Optional(field)));
-        Objects::compile(&required.into_iter().chain(optional).collect::<Vec<_>>())
+        let (plan, mut splitter) = Objects::compile(&required.into_iter().chain(optional).collect::<Vec<_>>())?;
+        let bit = |name: &str| {
+            splitter.objects[0].member(format!("\"{name}\"").as_bytes(), false).map(|known| 1 << known.slot)
+        };
+        splitter.lookalikes = Some(Lookalikes::new(bit("route")?, bit("status")?));
+        splitter.begin();
+        Some((plan, splitter))
+    }
+
+    /// Prepares for another text.
+    pub fn begin(&mut self) {
+        self.watched = self.required | if self.lookalikes.is_some() { lookalikes::ALL } else { 0 };
+    }
+
+    /// Returns whether a line with a watched slot or without a required one can still be read here.
+    #[inline(never)]
+    fn may_keep_unusual(&mut self) -> bool {
+        let lookalikes = self.lookalikes.as_ref();
+        let suspects = lookalikes.map_or(0, |known| known.suspects(self.present, self.watched));
+        self.watched &= !suspects;
+        suspects == 0 && self.present & self.required == self.required
     }
 
     pub fn compile(targets: &[(String, Target)]) -> Option<(Plan, Objects)> {
@@ -108,10 +132,13 @@ impl Objects {
             objects: Vec::new(),
             rivals,
             required: 1 << plan.time | 1 << plan.value | plan.clock.map_or(0, |slot| 1 << slot),
+            watched: 0,
+            lookalikes: None,
             spans: [[0; 2]; SLOTS],
             present: 0,
             order: 0,
         };
+        splitter.begin();
         splitter.add_object(None, &paths.iter().map(String::as_str).zip(0..).collect::<Vec<_>>())?;
         Some((plan, splitter))
     }
@@ -158,6 +185,8 @@ impl Objects {
                 step.object = member.object;
                 step.rivals = self.rivals[usize::from(member.slot)];
                 step.bit = step.rivals & (1 << member.slot);
+            } else if let Some(lookalikes) = self.lookalikes.as_mut().filter(|_| object.parent.is_none()) {
+                step.bit = lookalikes.bit_of(&json::scalar(str::from_utf8(&text[at..name.end]).ok()?));
             }
             at = name.value;
         }
@@ -207,7 +236,11 @@ impl Split for Objects {
             if !step.has_value {
                 if state == NOWHERE {
                     self.present = present;
-                    return (present & self.required == self.required).then_some(at as usize);
+                    if present & self.watched == self.required {
+                        return Some(at as usize);
+                    }
+                    std::hint::cold_path();
+                    return self.may_keep_unusual().then_some(at as usize);
                 }
                 continue;
             }

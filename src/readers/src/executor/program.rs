@@ -72,6 +72,13 @@ impl Program {
         })
     }
 
+    /// Prepares for another text.
+    pub fn begin(&mut self) {
+        if let Splitter::Objects(objects) = &mut self.splitter {
+            objects.begin();
+        }
+    }
+
     pub fn ignore_labels(&mut self) {
         self.steps.plan.labels = 0;
     }

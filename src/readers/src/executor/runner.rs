@@ -68,6 +68,7 @@ impl Executor {
         let mut number = 1;
         let mut hit_count = 0;
         cache.begin();
+        program.begin();
         while at < text.len() {
             let (used, stop) = if *credit == 0 && number > PROBE_LINES && number % PROBE_LINES != 0 {
                 hits.clear();

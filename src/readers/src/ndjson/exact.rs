@@ -4,6 +4,7 @@
 //! any depth without recursion, and a string that no Unicode text can hold (a lone surrogate) makes only its own field invalid.
 
 use super::event::{Event, Record, check_time};
+use super::lookalikes::Meanings;
 use crate::cells::{decimal, timestamp};
 use crate::json::{DEPTH_MAX, has_escapes};
 use crate::json_members::{entries, members};
@@ -137,6 +138,7 @@ fn read_optional<'a>(name: &str, value: &'a str, weight_field: Option<&str>, opt
         (None, Some(path)) => read_nested_weight(name, value, path, 1, optional),
         (None, None) => {}
     }
+    optional.has_lookalike |= field.is_none() && Meanings::within(name).has_any();
 }
 
 fn read_nested_weight<'a>(name: &str, value: &'a str, path: &str, depth: usize, optional: &mut Optional<'a>) {
