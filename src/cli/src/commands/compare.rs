@@ -57,6 +57,7 @@ pub struct Arguments {
 
 /// Prints the comparison, and checks the conditions.
 pub fn run(arguments: &Arguments) -> Outcome {
+    arguments.range.tell_if_empty();
     block_on(execute(arguments))
 }
 

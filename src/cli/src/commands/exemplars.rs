@@ -61,6 +61,7 @@ struct List {
 
 /// Fetches and prints the list.
 pub fn run(arguments: &Arguments) -> Outcome {
+    arguments.range.tell_if_empty();
     block_on(execute(arguments))
 }
 

@@ -73,6 +73,7 @@ impl Arguments {
 
 /// Requests the export, and writes the response as it arrives.
 pub fn run(arguments: &Arguments) -> Outcome {
+    arguments.range.tell_if_empty();
     block_on(execute(arguments))
 }
 

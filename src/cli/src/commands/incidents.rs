@@ -78,6 +78,7 @@ struct Target {
 
 /// Lists the incidents, or runs the subcommand.
 pub fn run(arguments: &Arguments) -> Outcome {
+    arguments.range.tell_if_empty();
     match &arguments.action {
         None => block_on(list(arguments)),
         Some(Action::Acknowledge(target)) => block_on(act(target, "acknowledge")),

@@ -46,6 +46,7 @@ pub struct Arguments {
 
 /// Fetches and prints the list.
 pub fn run(arguments: &Arguments) -> Outcome {
+    arguments.range.tell_if_empty();
     block_on(execute(arguments))
 }
 

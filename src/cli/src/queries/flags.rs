@@ -5,10 +5,11 @@
 use cluster::environment::{SystemClock, WallClock};
 use hourmark_console::output::times::Clock;
 use hourmark_console::percentile::parse_percentile;
-use hourmark_console::process::quoted;
-use hourmark_model::domain::{Label, LabelError, parse_duration};
+use hourmark_console::process::{quoted, tell};
+use hourmark_model::domain::{EventTime, Label, LabelError, parse_duration};
 use hourmark_model::zone::Zone;
 use hourmark_query::request::calendar::{Day, HourOfDay};
+use hourmark_query::request::time_range::{RangeParameters, TimeRange};
 use jiff::Timestamp;
 use jiff::civil::{Date, Time};
 use std::convert::Infallible;
@@ -29,7 +30,7 @@ pub struct Range {
     /// Time range ending now, rounded to whole windows: 30m, 24h, 7d, 2w
     #[arg(long, value_name = "DURATION", conflicts_with_all = ["from", "to"])]
     last: Option<String>,
-    /// Start of the range: 2026-11-22, 2026-11-22T20:30, RFC 3339, 20:30 (today), today, yesterday or -1h
+    /// Start of the range: 2026-11-22, 2026-11-22T20:30, a time from any output, 20:30 (today), today, yesterday or -1h
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     from: Option<String>,
     /// End of the range, exclusive. A window is included if it starts in the range
@@ -142,6 +143,15 @@ impl Range {
     /// The parameter `to`.
     pub fn to(&self) -> Option<String> {
         self.to.as_deref().map(|time| self.with_date(time)).or(self.ends_of_date().map(|[_, to]| to))
+    }
+
+    /// Tells the user if the range ends where it begins, as `--from DAY --to DAY` does.
+    pub fn tell_if_empty(&self) {
+        let given = RangeParameters { from: self.from(), to: self.to(), tz: self.zone(), ..RangeParameters::default() };
+        if TimeRange::parse(&given, EventTime(WallClock::new(SystemClock).now_ms())).is_ok_and(|range| range.is_empty())
+        {
+            tell("note: the range is empty, because --to is exclusive; for one whole day, use --date");
+        }
     }
 
     /// Whether `--date` or `--hour` selects the range.

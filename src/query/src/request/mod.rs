@@ -2,6 +2,7 @@
 
 pub mod calendar;
 pub mod measures;
+mod printed;
 pub mod time_range;
 
 use crate::error::InvalidParameter;

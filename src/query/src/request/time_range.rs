@@ -5,9 +5,10 @@
 //! with and follows directly: the same events on both sides would hide a change.
 
 use super::calendar::Day;
+use super::printed;
 use crate::error::InvalidParameter;
 use crate::scan::PERIODS_MAX;
-use hourmark_model::domain::{EventTime, Hour, Minute, Resolution, Window, parse_duration};
+use hourmark_model::domain::{EventTime, Hour, MS_PER_HOUR, Minute, Resolution, Window, parse_duration};
 use hourmark_model::zone::Zone;
 use hourmark_scan::Spans;
 use hourmark_table::{Cut, Times};
@@ -16,6 +17,9 @@ use jiff::{Span, Timestamp, ToSpan as _};
 use std::ops::Range;
 use std::time::Duration;
 use utoipa::IntoParams;
+
+/// The length of a day on which the clocks go forward.
+const SHORTEST_DAY_MS: u64 = 23 * MS_PER_HOUR;
 
 /// The parameters that select a time range, as the client wrote them. The comments on the fields are published in `/openapi.json`.
 #[derive(Debug, Clone, Default, IntoParams)]
@@ -147,6 +151,16 @@ impl TimeRange {
         Ok(TimeRange { from: start(first), to: start(first.saturating_add(1.month())), ..self })
     }
 
+    /// Returns whether it ends where it begins.
+    pub fn is_empty(&self) -> bool {
+        self.from.is_some() && self.from == self.to
+    }
+
+    /// Returns the day on which a minute begins in its time zone.
+    pub fn day_of(&self, minute: Minute) -> Date {
+        self.date(minute.start()).unwrap_or(Date::MAX)
+    }
+
     /// Returns whether it is limited on at least one side.
     pub fn has_an_end(&self) -> bool {
         self.from.is_some() || self.to.is_some()
@@ -197,8 +211,15 @@ impl TimeRange {
         let (from, to) = so_far.ends();
         let is_apart = range.is_relative && from >= earlier(to, Duration::from_hours(hours));
         let follows = if is_apart { shifted(to) } else { EventTime(0) };
-        let before =
-            TimeRange { from: Some(shifted(from)), to: Some(shifted(to)), follows: shifted(follows), ..so_far };
+        // Whole days follow the clocks. A shorter range would become empty or twice as long if they change within it.
+        let length_ms = to.0.saturating_sub(from.0);
+        let is_short = length_ms < SHORTEST_DAY_MS;
+        let (start, end) = match (is_short, so_far.ends_now) {
+            (false, _) => (shifted(from), shifted(to)),
+            (true, false) => (shifted(from), EventTime(shifted(from).0 + length_ms)),
+            (true, true) => (EventTime(shifted(to).0.saturating_sub(length_ms)), shifted(to)),
+        };
+        let before = TimeRange { from: Some(start), to: Some(end), follows: shifted(follows), ..so_far };
         Ok((Some(before), TimeRange { follows, ..range }))
     }
 
@@ -346,9 +367,9 @@ impl TimeRange {
             "yesterday" => day(-1),
             _ if let Some(ago) = ago(text) => Some(earlier(self.now, ago)),
             _ if let Some(shown) = without_zone(text) => self.local(shown).or(Some(EventTime::end())),
-            _ => Hour::parse_border(text),
+            _ => Hour::parse_border(text).or_else(|| printed::parse(text, &self.zone).map(event_time)),
         };
-        let forms = "2026-11-22, 2026-11-22T20, 2026-11-22T20:30, 2026-11-22T20:00:00Z, now, today, yesterday or -1h \
+        let forms = "2026-11-22, 2026-11-22T20, 2026-11-22T20:30, 2026-11-22 20:30:00, 2026-11-22T20:00:00Z, now, today, yesterday or -1h \
                      (the year must be 1970 or later)";
         time.ok_or_else(|| InvalidParameter::new(name, format!("{text:?} is not a time such as {forms}")))
     }

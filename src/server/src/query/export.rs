@@ -90,6 +90,8 @@ struct Export {
     group_by: GroupBy,
     filter: EventFilter,
     range: TimeRange,
+    /// Whether the request names a time zone, whose days the UTC times of the rows do not show.
+    has_zone: bool,
     /// `None`: the whole range is one.
     step: Option<Step>,
     measures: Measures,
@@ -116,7 +118,8 @@ pub fn routes(query: Query) -> Router {
 /// Exports a file with one row per app, or one row per app and step.
 ///
 /// The rows of an app are consecutive, oldest first. Apps are unordered, and apps without events in the time range are
-/// omitted. The rows are streamed, so an aborted response is incomplete.
+/// omitted. `from` and `to` are in UTC. With `tz`, the last column `day` has the local day on which the row begins. The
+/// rows are streamed, so an aborted response is incomplete.
 #[utoipa::path(
     get,
     path = "/v1/export",
@@ -172,6 +175,7 @@ impl Export {
         Ok(Export {
             format: FileType::parse(given.format.as_deref())?,
             range: range.or_last(Duration::from_hours(24)).or_until_now(),
+            has_zone: shared.range.tz.is_some(),
             step: step.map(|step| series::step(query, step)).transpose()?,
             measures,
             consistency: consistency(query, given.consistency.as_deref(), given.after.as_deref())?,
@@ -189,8 +193,10 @@ impl Export {
             None => query.in_finest(&self.range, None, |window| self.plan(query, self.range.clone(), window)).await?,
         };
         let overflowed = self.has_overflow(query, periods.hours()).await?;
+        let days = periods.0.iter().map(|period| self.range.day_of(period.start).to_string());
+        let days = self.has_zone.then(|| days.collect());
         let scan = self.scan(periods, Reduction::Apps);
-        let file = File::new(self.format, &scan, self.measures, &query.settings().sketch)?;
+        let file = File::new(self.format, &scan, days, self.measures, &query.settings().sketch)?;
         let rounds = query.rounds_of_pages(scan, &self.consistency).await?.fuse();
         let query = query.clone();
         let parts = stream::try_unfold(

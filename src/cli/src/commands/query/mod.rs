@@ -75,6 +75,7 @@ pub struct Arguments {
 
 /// Runs the query and prints the result.
 pub fn run(arguments: &Arguments) -> Outcome {
+    arguments.range.tell_if_empty();
     block_on(execute(arguments))
 }
 
@@ -103,7 +104,17 @@ async fn execute(arguments: &Arguments) -> Outcome {
         step == Step::Quarter && format == Format::Table && found.cut.as_ref().is_some_and(Cut::is_in_hours);
     let shown = if is_in_hours { Step::Hour } else { step };
     let has_date = arguments.range.has_date();
-    let view = View { app, filter, step: shown, has_quantiles, has_date, clock: &clock, screen: Screen::of_stdout() };
+    let has_zone = arguments.range.tz.is_some();
+    let view = View {
+        app,
+        filter,
+        step: shown,
+        has_quantiles,
+        has_date,
+        has_zone,
+        clock: &clock,
+        screen: Screen::of_stdout(),
+    };
     output::print(&view.render(&found, format)?)?;
     if let Some(cut) = &found.cut {
         tell(fetch::note(&client, arguments, step, cut).await);

@@ -26,6 +26,8 @@ pub struct View<'a> {
     pub has_quantiles: bool,
     /// Whether the range is a date or one of its hours. Such a table keeps the average, minimum, median and maximum at any width.
     pub has_date: bool,
+    /// Whether a time zone was named.
+    pub has_zone: bool,
     pub clock: &'a Clock,
     pub screen: Screen,
 }
@@ -53,6 +55,7 @@ impl View<'_> {
             }
             (Format::Csv, _) => {
                 let rows = found.rows()?;
+                let cells = |row| cells(row, self.has_zone.then_some(self.clock));
                 to_csv(Dialect::Unix, &cells(&rows[0]), rows.iter().map(cells))
             }
             (Format::Table, Step::Total) => self.total(&found.rows()?[0]),
@@ -152,11 +155,14 @@ fn bounds(statistic: Statistic, row: &Row) -> Option<String> {
     (low != high).then(|| format!("{low} to {high}"))
 }
 
-fn cells(row: &Row) -> Vec<Cell<'_>> {
+/// With a `clock`, the last cell names the local day, because the times are in UTC.
+fn cells<'a>(row: &'a Row, clock: Option<&Clock>) -> Vec<Cell<'a>> {
     let Context { from, to, state, hours, compared, .. } = &row.context;
     let mut keys = vec![Cell::new(if state.is_some() { "hour" } else { "from" }, Value::TimeText(from))];
     keys.extend(state.iter().map(|state| Cell::new("state", Value::text(state))));
     keys.extend(to.iter().map(|to| Cell::new("to", Value::TimeText(to))));
     keys.extend(hours.map(|hours| Cell::new("hours", Value::Count(hours))));
-    row.cells(keys, compared.is_some())
+    let mut cells = row.cells(keys, compared.is_some());
+    cells.extend(clock.map(|clock| Cell::new("day", Value::text(clock.at(from).date().to_string()))));
+    cells
 }

@@ -28,9 +28,18 @@ fn render_on(screen: Screen, has_date: bool, heads: &[&str], step: Step, format:
     };
     let clock = &Clock::new("Europe/Paris".parse().ok());
     let found = Found { rollups: heads.iter().map(rollup).collect(), ..Found::default() };
-    View { app: "checkout", filter: &Filter::default(), step, has_quantiles: false, has_date, clock, screen }
-        .render(&found, format)
-        .unwrap()
+    View {
+        app: "checkout",
+        filter: &Filter::default(),
+        step,
+        has_quantiles: false,
+        has_date,
+        has_zone: false,
+        clock,
+        screen,
+    }
+    .render(&found, format)
+    .unwrap()
 }
 
 #[test]

@@ -136,6 +136,7 @@ impl Arguments {
 
 /// Runs the query and prints the result.
 pub fn run(arguments: &Arguments) -> Outcome {
+    arguments.range.tell_if_empty();
     block_on(execute(arguments))
 }
 

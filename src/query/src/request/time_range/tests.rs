@@ -202,3 +202,14 @@ fn a_month_follows_the_calendar_of_the_time_zone() {
     }
     assert_eq!(rejected(range("last=1h").unwrap().in_month("this")), "month");
 }
+
+#[test]
+fn a_comparison_of_hours_keeps_its_length_when_the_clocks_change() {
+    let earlier = |ends: &str| {
+        let range = range(&format!("{ends}&tz=America/New_York")).unwrap();
+        short(&range.with_earlier(Some("week")).unwrap().0.unwrap().period(Resolution::Minute))
+    };
+    assert_eq!(earlier("from=2026-11-01T05:30:00Z&to=2026-11-01T06:00:00Z"), "10-25T05:30 10-25T06:00");
+    assert_eq!(earlier("from=2026-03-08T06:30:00Z&to=2026-03-08T07:30:00Z"), "03-01T06:30 03-01T07:30");
+    assert_eq!(earlier("from=2026-03-08&to=2026-03-09"), "03-01T05:00 03-02T05:00");
+}

@@ -14,7 +14,8 @@ use axum::http::{HeaderMap, Uri};
 use axum::routing::{delete, get, post};
 use axum::{Json, Router};
 use hourmark_api::{EraseRequest, EraseResponse, Erasure, RANGES_MAX};
-use hourmark_model::domain::{APP_ID_BYTES_MAX, AppId, ErasedSeries, Hour, ProducerId, Route, Selection};
+use hourmark_model::domain::{APP_ID_BYTES_MAX, AppId, ErasedSeries, EventTime, Hour, ProducerId, Route, Selection};
+use hourmark_query::request::time_range::TimeRange;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -312,8 +313,10 @@ fn hours(from: Option<String>, to: Option<String>) -> Result<Range<Hour>, Proble
 }
 
 /// A time within an hour is refused: rounding it either way would erase or keep what was not meant.
-fn border(name: &str, text: &str) -> Result<Hour, Problem> {
-    let why = match Hour::parse_border(text) {
+fn border(name: &'static str, text: &str) -> Result<Hour, Problem> {
+    // With the epoch as the present, relative times are rejected. They would mean other hours when the request is retried.
+    let printed = || TimeRange::parse_time(name, text, None, EventTime(0)).ok().filter(|time| time.0 > 0);
+    let why = match Hour::parse_border(text).or_else(printed) {
         Some(time) if time.hour().start() == time => return Ok(time.hour()),
         Some(time) => format!("only whole hours can be erased: use {} or {}", time.hour(), time.hour().end().hour()),
         None => format!("{text:?} is not a time such as 2026-11-22, 2026-11-22T20 or 2026-11-22T20:00:00Z"),

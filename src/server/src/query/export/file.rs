@@ -38,6 +38,8 @@ impl FileType {
 /// An export that is being written.
 pub struct File {
     periods: Spans,
+    /// The local day on which each period begins, if the request names a time zone.
+    days: Option<Vec<String>>,
     /// Whether the rows are those of routes.
     has_routes: bool,
     /// The label, if the rows are those of its values.
@@ -61,11 +63,19 @@ struct ExportRow<'a> {
     period: Range<Minute>,
     #[serde(flatten)]
     measured: Measured,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    day: Option<&'a str>,
 }
 
 impl File {
-    /// Begins a file for the pages of this scan.
-    pub fn new(file_type: FileType, scan: &Scan, measures: Measures, sketch: &SketchConfig) -> Result<File, Error> {
+    /// Begins a file for the pages of this scan. `days` has the local day of each of its periods, for the column `day`.
+    pub fn new(
+        file_type: FileType,
+        scan: &Scan,
+        days: Option<Vec<String>>,
+        measures: Measures,
+        sketch: &SketchConfig,
+    ) -> Result<File, Error> {
         // All rows have the same columns, and a file has them even if it gets no row.
         let mut any = Rollup::default();
         any.record(ResponseTime(1), false, sketch);
@@ -78,9 +88,10 @@ impl File {
             value: label.and(Some("")),
             period: Minute(0)..Minute(1),
             measured: measures.of(&any),
+            day: days.as_ref().map(|_| ""),
         };
         let table = Table::new(file_type.format, &any).map_err(failed)?;
-        Ok(File { periods: scan.periods.clone(), has_routes, label: label.cloned(), measures, table })
+        Ok(File { periods: scan.periods.clone(), days, has_routes, label: label.cloned(), measures, table })
     }
 
     /// Adds the rows of a page, and returns the next bytes of the file, which may be none.
@@ -103,6 +114,7 @@ impl File {
                     value: label.and(group),
                     period: period.clone(),
                     measured: self.measures.of(rollup),
+                    day: self.days.as_ref().map(|days| days[*place].as_str()),
                 };
                 self.table.add(&row).map_err(failed)?;
             }
@@ -126,6 +138,7 @@ impl Row for ExportRow<'_> {
         cells.extend(self.route.map(|route| Cell::new("route", Value::text(route))));
         cells.extend(self.label.map(|label| Cell::new("label", Value::text(label))));
         cells.extend(self.value.map(|value| Cell::new("value", Value::text(value))));
+        cells.extend(self.day.map(|day| Cell::new("day", Value::text(day))));
         cells
     }
 }
