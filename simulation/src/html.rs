@@ -35,8 +35,8 @@ pub fn page(plan: &Plan, report: &Report, marks: &[Mark]) -> String {
         situations: SITUATIONS.iter().map(|situation| (situation.name, situation.about)).collect(),
     };
     let data = serde_json::to_string(&shown).expect("reports hold nothing that JSON cannot");
-    // `</` in the data could close the script element that holds it.
-    PAGE.replace("/*DATA*/", &data.replace("</", "<\\/"))
+    // `</script` would end the element that holds the data, and `<!--<script` would keep it from ending.
+    PAGE.replace("/*DATA*/", &data.replace('<', "\\u003c"))
 }
 
 #[cfg(test)]
@@ -49,7 +49,7 @@ mod tests {
             scenario: "mine".into(),
             seed: 7,
             violated: Some("fresh-reads".into()),
-            detail: "</script>".into(),
+            detail: "<!--<script></script>".into(),
             trace: "0".into(),
             records: 1,
             simulated_s: 1.0,
@@ -61,7 +61,7 @@ mod tests {
             last_lines: Vec::new(),
         };
         let page = page(&Plan::new("mine", 7, 1000), &report, &[]);
-        assert!(page.contains("fresh-reads") && page.contains("<\\/script>"));
+        assert!(page.contains("fresh-reads") && page.contains(r"\u003c!--\u003cscript>\u003c/script>"));
         assert!(!page.contains("/*DATA*/") && !page.contains("https:") && !page.contains("src="));
     }
 }

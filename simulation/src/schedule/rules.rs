@@ -19,8 +19,10 @@ impl Plan {
     /// Checks all rules; the error says which is broken.
     pub fn validate(&self) -> Result<(), String> {
         let rules = [self.cluster_rules(), self.load_rules(), self.world_rules()].concat();
+        // Both read all steps.
+        let (nodes_in_the_end, certified_ms) = (self.nodes_in_the_end(), self.certified_ms());
         for step in &self.steps {
-            self.validate_step(step).map_err(|why| {
+            self.validate_step(step, nodes_in_the_end, certified_ms).map_err(|why| {
                 let line = serde_json::to_string(step).unwrap_or_default();
                 format!("{} seed {}: {why}: {line}", self.scenario, self.seed)
             })?;
@@ -220,29 +222,33 @@ impl Plan {
         self.departures() <= 1 || (self.departures() == drains && nodes.len() == 1)
     }
 
-    fn certifies_all_before(&self, at_ms: u64) -> bool {
-        let is_certified = |node| {
-            self.steps.iter().any(|step| step.at_ms < at_ms && step.fault == Fault::Certify { who: Who::Node(node) })
+    /// Returns the time after which all first nodes have a valid certificate, if they ever do.
+    fn certified_ms(&self) -> Option<u64> {
+        let certified_ms = |node| {
+            let steps = self.steps.iter().filter(|step| step.fault == Fault::Certify { who: Who::Node(node) });
+            steps.map(|step| step.at_ms).min()
         };
-        (1..=self.nodes).all(is_certified)
+        (1..=self.nodes).try_fold(0, |latest, node| Some(certified_ms(node)?.max(latest)))
     }
 
-    fn validate_step(&self, step: &Step) -> Result<(), &'static str> {
+    fn validate_step(&self, step: &Step, nodes_in_the_end: u64, certified_ms: Option<u64>) -> Result<(), &'static str> {
         let is_there = match step.fault.who() {
-            Some(Who::Node(node)) => (1..=self.nodes_in_the_end()).contains(&node),
+            Some(Who::Node(node)) => (1..=nodes_in_the_end).contains(&node),
             Some(Who::Leader { leader_of }) => leader_of < self.partitions,
             Some(Who::Role(Role::Notifier)) if !self.load.on_call => return Err("notifier requires on_call"),
             Some(Who::Role(_)) | None => true,
         };
         let is_sane = match step.fault {
-            Fault::Halves { nodes, .. } => (1..self.nodes_in_the_end()).contains(&nodes),
-            Fault::CutLink { to, .. } | Fault::DelayLink { to, .. } => (1..=self.nodes_in_the_end()).contains(&to),
+            Fault::Halves { nodes, .. } => (1..nodes_in_the_end).contains(&nodes),
+            Fault::CutLink { to, .. } | Fault::DelayLink { to, .. } => (1..=nodes_in_the_end).contains(&to),
             Fault::Loss { permille, .. } => permille <= 1000,
             Fault::RestartLoop { times, .. } => times <= 1000,
             Fault::DamageEverywhere { partition, .. } => partition < self.partitions && self.partitions > 1,
             Fault::Unmount { .. } if self.nodes == 1 => return Err("unmount requires at least 2 nodes"),
             Fault::SetFactor { factor } => (1..=7).contains(&factor),
-            Fault::BadCertificate { .. } if !self.world.certificates && !self.certifies_all_before(step.at_ms) => {
+            Fault::BadCertificate { .. }
+                if !self.world.certificates && certified_ms.is_none_or(|at_ms| at_ms >= step.at_ms) =>
+            {
                 return Err("bad_certificate requires that all nodes have a valid certificate first");
             }
             _ => true,

@@ -174,6 +174,7 @@ impl RecordBatch {
             decompress(self.records.clone(), encoding, bytes_max, permit)
         };
         let records = match self.attributes & CODEC {
+            0 if self.records.len() > bytes_max => return Err(DecompressError::TooLarge(bytes_max).into()),
             0 => self.records.clone(),
             1 => as_body(Encoding::Gzip, permit)?,
             2 => decompress_snappy(&self.records, bytes_max, permit)?,

@@ -18,5 +18,27 @@ pub async fn read_json<T: DeserializeOwned>(headers: &HeaderMap, body: Body) -> 
     let bytes = axum::body::to_bytes(body, BODY_BYTES_MAX).await;
     let bytes = bytes.map_err(|_| Problem::bad_parameter("body", "is incomplete, or larger than 8 MiB"))?;
     let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
-    serde_json::from_slice(bytes).map_err(|error| Problem::bad_parameter("body", error))
+    serde_json::from_slice(bytes).map_err(|error| Problem::bad_parameter("body", without_value(&error.to_string())))
+}
+
+/// Removes the string that an error of serde quotes. It may be or contain a password.
+fn without_value(message: &str) -> String {
+    let Some((kind, rest)) = message.split_once(": string \"").filter(|(kind, _)| kind.starts_with("invalid ")) else {
+        return message.to_owned();
+    };
+    let expected = rest.rsplit_once("\", expected").map_or("", |(_, expected)| expected);
+    format!("{kind}: string, expected{expected}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::BTreeMap;
+
+    #[test]
+    fn an_error_does_not_repeat_a_misplaced_string() {
+        let error = serde_json::from_str::<BTreeMap<String, String>>(r#""{\"password\": \"hunter2\", expected\"}""#)
+            .unwrap_err();
+        assert!(without_value(&error.to_string()).starts_with("invalid type: string, expected a map at line 1"));
+    }
 }

@@ -3,6 +3,7 @@
 use hourmark_api::{LinkList, ObjectiveList, ReceiverKind, ReceiverList, ReceiverStatus, TemplatesResponse};
 use hourmark_client::Client;
 use hourmark_console::connection::DEFAULT_TIMEOUT;
+use hourmark_console::escape::needs_escape;
 use hourmark_console::failure::Failure;
 use std::collections::BTreeSet;
 use toml::{Table, Value};
@@ -16,7 +17,7 @@ pub async fn text(client: &Client) -> Result<String, Failure> {
     let ObjectiveList { objectives, .. } = client.ask("/v1/objectives", DEFAULT_TIMEOUT).await?;
     let LinkList { links } = client.ask("/v1/links", DEFAULT_TIMEOUT).await?;
     let mut text = "templates = [\n".to_owned();
-    text.extend(templates.into_iter().map(|template| format!("  {},\n", Value::from(template))));
+    text.extend(templates.into_iter().map(|template| format!("  {},\n", written(&template.into()))));
     text += "]\n";
     let mut variables = BTreeSet::new();
     text.extend(receivers.into_iter().map(|one| receiver(one, &mut variables)));
@@ -68,6 +69,34 @@ fn receiver(one: ReceiverStatus, variables: &mut BTreeSet<String>) -> String {
 /// Unlike the serializer, this keeps the table of a secret on one line.
 fn table(list: &str, fields: &[(&str, Option<Value>)]) -> String {
     let lines: String =
-        fields.iter().filter_map(|(name, value)| Some(format!("{name} = {}\n", value.as_ref()?))).collect();
+        fields.iter().filter_map(|(name, value)| Some(format!("{name} = {}\n", written(value.as_ref()?)))).collect();
     format!("\n[[{list}]]\n{lines}")
+}
+
+/// Writes a value so that no character in it can control a terminal. The serializer leaves most of those as they are.
+fn written(value: &Value) -> String {
+    match value {
+        Value::Array(items) => format!("[{}]", items.iter().map(written).collect::<Vec<_>>().join(", ")),
+        Value::String(text) if text.contains(needs_escape) => {
+            let escape = |character: char| match needs_escape(character) || matches!(character, '"' | '\\') {
+                true => format!("\\u{:04X}", u32::from(character)),
+                false => character.to_string(),
+            };
+            format!("\"{}\"", text.chars().map(escape).collect::<String>())
+        }
+        other => other.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn control_characters_are_escaped_and_read_back() {
+        let value = Value::from(vec!["a\u{9b}2J", "\u{202e}\"\\'", "plain"]);
+        let line = format!("names = {}", written(&value));
+        assert!(!line.contains(needs_escape), "{line}");
+        assert_eq!(line.parse::<Table>().unwrap()["names"], value);
+    }
 }
