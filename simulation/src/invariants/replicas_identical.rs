@@ -44,13 +44,16 @@ pub async fn replicas_identical(client: &Client, hosts: &[String], digests: &mut
     Ok(is_settled)
 }
 
-/// Which node is a member of which partition.
+/// Returns which node is a member of which partition. A learner that is down has no data to compare, and stays until `replace_after`.
 async fn members(client: &Client, host: &str) -> Option<BTreeSet<(u64, u64)>> {
     let answer = client.get(host, "/v1/cluster").await.ok().filter(|answer| answer.status == 200)?;
     let partitions = answer.body["partitions"].as_array()?;
+    let nodes = answer.body["nodes"].as_array()?;
+    let is_alive = |id: &&Value| nodes.iter().any(|node| node["id"] == **id && node["alive"] == true);
     let of_one = |partition: &Value| -> Option<Vec<(u64, u64)>> {
         let id = partition["id"].as_u64()?;
-        let nodes = partition["replicas"].as_array()?.iter().chain(partition["learners"].as_array()?);
+        let learners = partition["learners"].as_array()?.iter().filter(is_alive);
+        let nodes = partition["replicas"].as_array()?.iter().chain(learners);
         Some(nodes.filter_map(Value::as_u64).map(|node| (id, node)).collect())
     };
     Some(partitions.iter().filter_map(of_one).flatten().collect())
