@@ -1,6 +1,7 @@
 //! The requests and responses of the routes for incidents, objectives, receivers, mutes and links.
 
 use hourmark_detect::IncidentView;
+use hourmark_table::Cut;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use utoipa::ToSchema;
@@ -48,6 +49,10 @@ pub struct ObjectiveList {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false, format = DateTime, example = "2026-12-01T00:00:00Z")]
     pub to: Option<String>,
+    /// Present if the time range was rounded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub cut: Option<Cut>,
 }
 
 /// An objective and its error budget.
@@ -84,8 +89,12 @@ pub struct ErrorBudget {
     pub days: u32,
     /// The requests in the period.
     pub count: u64,
-    /// The bad requests in the period.
+    /// The requests in the period that are certainly bad.
     pub bad_count: u64,
+    /// The most bad requests that there may be. Present if some took so nearly `below_ms` that the sketch cannot tell.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub bad_count_high: Option<u64>,
     /// The fraction of the budget that is left, negative if it is overspent. Null without requests.
     pub remaining: Option<f64>,
 }

@@ -43,7 +43,7 @@ pub use records::incident::{
 pub use records::known::Known;
 pub use records::load::{Load, Repetition};
 pub use records::notice::{Limit, NOTICE_APP, Notice, Unchecked};
-pub use records::objective::{Objective, ObjectiveTarget, fingerprint};
+pub use records::objective::{Objective, ObjectiveTarget, count_good, fingerprint};
 pub use records::origin::{Operation, Origin, Sign};
 pub use records::place::Place;
 pub use round::evaluator::{Evaluator, Round};

@@ -158,6 +158,8 @@ impl Listing {
             Format::Csv => csv(&list),
             Format::Json => json(&list),
         })?;
+        list.cut.iter().for_each(|cut| tell(self.range.clock().cut(cut)));
+        self.range.tell_if_empty();
         warn_of_unmatched(
             &client,
             list.objectives.iter().map(|status| alert_targets::Target::of_objective(&status.definition)),
@@ -222,6 +224,9 @@ fn in_environment(environment: Option<&str>) -> String {
 
 fn describe_budget(budget: Option<ErrorBudget>, period: &str) -> String {
     match budget {
+        Some(ErrorBudget { count, bad_count, bad_count_high: Some(most), remaining: Some(remaining), .. }) => {
+            format!("at most {:.1}% left ({bad_count} to {most} of {count} bad{period})", remaining * 100.0)
+        }
         Some(ErrorBudget { count, bad_count, remaining: Some(remaining), .. }) => {
             format!("{:.1}% left ({bad_count} of {count} bad{period})", remaining * 100.0)
         }

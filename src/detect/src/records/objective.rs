@@ -1,6 +1,8 @@
 //! Service level objectives.
 
-use hourmark_model::domain::{Label, LabelName, LabelValue, OutcomeKind, ResponseTime, Rollup, Route, SketchConfig};
+use hourmark_model::domain::{
+    Below, Label, LabelName, LabelValue, OutcomeKind, ResponseTime, Rollup, Route, SketchConfig,
+};
 
 /// The share of requests that should be good.
 #[derive(Debug, Clone, PartialEq)]
@@ -65,7 +67,42 @@ impl Objective {
 
     /// Returns the number of bad requests. A request that the sketch cannot tell from the limit is good.
     pub fn bad_count(&self, rollup: &Rollup, sketch: &SketchConfig) -> u64 {
-        let quick = |rollup: &Rollup| self.below.map_or(rollup.count(), |limit| rollup.below(limit, sketch).high);
-        (rollup.count() - quick(rollup) + rollup.part(OutcomeKind::Error).map_or(0, quick)).min(rollup.count())
+        match self.below {
+            Some(limit) => rollup.count().saturating_sub(count_good(rollup, limit, sketch).high),
+            None => rollup.part(OutcomeKind::Error).map_or(0, Rollup::count),
+        }
     }
+}
+
+/// Counts the requests that took less than `limit` and did not fail. A request without an outcome did not fail.
+///
+/// Budgets, burn rates, severities and summaries all use this, so that they agree.
+pub fn count_good(rollup: &Rollup, limit: ResponseTime, sketch: &SketchConfig) -> Below {
+    let none = Below { count: 0, low: 0, high: 0 };
+    let below = |kind| rollup.part(kind).map_or(none, |part| part.below(limit, sketch));
+    let succeeded = below(OutcomeKind::Ok);
+    let unknown = rollup.count() - rollup.outcome_count();
+    if unknown == 0 {
+        return succeeded;
+    }
+    // Requests without an outcome have no distribution of their own. The bounds of a difference cross over.
+    let all = rollup.below(limit, sketch);
+    let failed = below(OutcomeKind::Error);
+    let low = all.low.saturating_sub(failed.high).max(succeeded.low);
+    // Failures in the bin of the limit must not pass for good requests. At the end of that bin, both counts are exact.
+    let end = end_of_bin(limit, sketch);
+    let failed_in_time = rollup.part(OutcomeKind::Error).map_or(0, |part| part.below(end, sketch).low);
+    let at_most = rollup.below(end, sketch).high.saturating_sub(failed_in_time);
+    let high = all.high.saturating_sub(failed.low).min(succeeded.high + unknown).min(at_most);
+    Below { count: all.count.saturating_sub(failed.count).max(low).min(high), low, high }
+}
+
+/// Returns the shortest time that is in a later bin of the sketch than `time`.
+fn end_of_bin(time: ResponseTime, sketch: &SketchConfig) -> ResponseTime {
+    let (bin, mut within, mut beyond) = (sketch.bin(time), time.0, time.0.saturating_mul(2).saturating_add(1));
+    while beyond - within > 1 {
+        let middle = within.midpoint(beyond);
+        if sketch.bin(ResponseTime(middle)) == bin { within = middle } else { beyond = middle }
+    }
+    ResponseTime(beyond)
 }

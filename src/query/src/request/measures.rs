@@ -5,9 +5,8 @@ use crate::error::InvalidParameter;
 use crate::noise::Noise;
 use crate::scan::accumulator::Criterion;
 use crate::significance::{Threshold, counts_differ, shares_differ};
-use hourmark_model::domain::{
-    Below, Bounded, NS_PER_MS, OutcomeKind, Quantile, ResponseTime, Rollup, SketchConfig, Statistic,
-};
+use hourmark_detect::count_good;
+use hourmark_model::domain::{Bounded, NS_PER_MS, Quantile, ResponseTime, Rollup, SketchConfig, Statistic};
 use hourmark_table::{ApdexResponse, BelowResponse, Change, Comparison, Measured, Numbers, SloResponse, histogram};
 use utoipa::IntoParams;
 
@@ -113,10 +112,9 @@ impl Measures {
             let Bounded { value, low, high } = Statistic::Apdex(target.0).of(rollup, &self.sketch);
             ApdexResponse { target_ms: target.as_ms(), value, low, high }
         });
-        let slo = self
-            .slo
-            .zip(self.below)
-            .map(|(objective, limit)| SloResponse::new(objective, self.count_good(rollup, limit), rollup.count()));
+        let slo = self.slo.zip(self.below).map(|(objective, limit)| {
+            SloResponse::new(objective, count_good(rollup, limit, &self.sketch), rollup.count())
+        });
         let histogram = self.has_histogram.then(|| histogram::buckets(rollup, &self.sketch));
         Measured { numbers: Numbers::in_table(rollup, &self.quantiles, &self.sketch), below, apdex, slo, histogram }
     }
@@ -176,23 +174,6 @@ impl Measures {
             apdex: self.apdex.map(|target| share(Statistic::Apdex(target.0))),
             error_rate,
         }
-    }
-
-    /// Counts the events that are below `limit` and did not fail. An event without an outcome did not fail.
-    fn count_good(&self, rollup: &Rollup, limit: ResponseTime) -> Below {
-        let none = Below { count: 0, low: 0, high: 0 };
-        let below = |kind| rollup.part(kind).map_or(none, |part| part.below(limit, &self.sketch));
-        let succeeded = below(OutcomeKind::Ok);
-        let unknown = rollup.count() - rollup.outcome_count();
-        if unknown == 0 {
-            return succeeded;
-        }
-        // Events without an outcome have no distribution of their own. The bounds of a difference cross over.
-        let all = rollup.below(limit, &self.sketch);
-        let failed = below(OutcomeKind::Error);
-        let low = all.low.saturating_sub(failed.high).max(succeeded.low);
-        let high = all.high.saturating_sub(failed.low).min(succeeded.high + unknown);
-        Below { count: all.count.saturating_sub(failed.count).max(low).min(high), low, high }
     }
 }
 
@@ -267,8 +248,9 @@ mod tests {
                 rollup.record_with(Outcome::new(None, *has_failed), values, 0, &sketch);
             }
             let exact = events.iter().filter(|(ms, has_failed)| *ms < 300 && *has_failed != Some(true)).count() as u64;
-            let measures = Measures::parse(None, &MeasureParameters::default(), &sketch).unwrap();
-            let good = measures.count_good(&rollup, ResponseTime(300 * NS_PER_MS));
+            let good = count_good(&rollup, ResponseTime(300 * NS_PER_MS), &sketch);
+            let failures = events.iter().filter(|(_, has_failed)| *has_failed == Some(true)).count() as u64;
+            prop_assert!(good.high + failures <= rollup.count(), "a failure is bad at any speed");
             let bounds = good.low..=good.high;
             prop_assert!(bounds.contains(&exact) && bounds.contains(&good.count), "{} {:?}", exact, good);
         }

@@ -3,7 +3,7 @@
 use futures::TryStreamExt as _;
 use hourmark_api::{AppBudget, ErrorBudget};
 use hourmark_auth::Scope;
-use hourmark_detect::Objective;
+use hourmark_detect::{Objective, count_good};
 use hourmark_model::domain::{AppId, MINUTES, Minute, Rollup, SketchConfig};
 use hourmark_query::Query;
 use hourmark_query::error::Error;
@@ -89,7 +89,7 @@ async fn budgets_of(
         budgets.extend(query.compute(of_page).await);
     }
     if let Some(app) = only_app.filter(|_| budgets.is_empty()) {
-        let budget = ErrorBudget { days, count: 0, bad_count: 0, remaining: None };
+        let budget = ErrorBudget { days, count: 0, bad_count: 0, bad_count_high: None, remaining: None };
         budgets.push(AppBudget { app_id: app.to_owned(), budget });
     }
     let remaining = |app: &AppBudget| app.budget.remaining.unwrap_or(1.0);
@@ -102,7 +102,9 @@ fn budget(objective: &Objective, rollup: &Rollup, days: u32, sketch: &SketchConf
     let count = rollup.count();
     let bad_count = objective.bad_count(rollup, sketch);
     let allowed = count as f64 * (100.0 - objective.percent) / 100.0;
-    ErrorBudget { days, count, bad_count, remaining: Some(1.0 - bad_count as f64 / allowed) }
+    let most = objective.below.map(|limit| count - count_good(rollup, limit, sketch).low);
+    let bad_count_high = most.filter(|most| *most > bad_count);
+    ErrorBudget { days, count, bad_count, bad_count_high, remaining: Some(1.0 - bad_count as f64 / allowed) }
 }
 
 #[cfg(test)]

@@ -16,7 +16,7 @@ use hourmark_detect::{Objective, ObjectiveTarget};
 use hourmark_incidents::{Apps, Incidents};
 use hourmark_model::domain::{AppId, Hour, Label, LabelName, Minute, NS_PER_MS, ResponseTime, Route};
 use hourmark_query::request::time_range::{RangeParameters, TimeRange};
-use hourmark_table::Times;
+use hourmark_table::{Cut, Times};
 use serde::Deserialize;
 use std::ops::Range;
 use std::sync::Arc;
@@ -89,18 +89,18 @@ pub async fn list_objectives(
         }
         None => return Ok(list(&incidents, &caller)),
     };
-    let read = |period: Range<Minute>| async {
-        Ok((Times::from(&period), budgets(&query, &listed, &all, wanted, period).await?))
+    let read = |period: Range<Minute>, cut: Option<Cut>| async {
+        Ok((Times::from(&period), cut, budgets(&query, &listed, &all, wanted, period).await?))
     };
     let has_range = range.has_an_end();
     let found = if has_range {
         let range = range.or_last(Duration::from_hours(BUDGET_HOURS.into())).or_until_now();
-        query.in_finest(&range, None, |window| read(range.period(window))).await
+        query.in_finest(&range, None, |window| read(range.period(window), range.cut(window))).await
     } else {
         let now = incidents.now().hour();
-        read(Minute::of(Hour(now.0.saturating_sub(BUDGET_HOURS)))..Minute::all_of(now).end).await
+        read(Minute::of(Hour(now.0.saturating_sub(BUDGET_HOURS)))..Minute::all_of(now).end, None).await
     };
-    let (Times { from, to }, found) = found.map_err(|error| to_problem(&error))?;
+    let (Times { from, to }, cut, found) = found.map_err(|error| to_problem(&error))?;
     let objectives = listed.iter().zip(found).map(|(objective, budgets)| ObjectiveStatus {
         definition: definition(objective),
         budget: budgets.first().filter(|_| app.is_some()).map(|first| first.budget),
@@ -110,6 +110,7 @@ pub async fn list_objectives(
         objectives: objectives.collect(),
         from: has_range.then_some(from),
         to: has_range.then_some(to),
+        cut,
     }))
 }
 
@@ -209,7 +210,7 @@ fn list(incidents: &Incidents, caller: &Caller) -> Json<ObjectiveList> {
     let all = incidents.state().objectives();
     let visible = all.iter().filter(|objective| is_visible(objective, caller));
     let status = |objective| ObjectiveStatus { definition: definition(objective), budget: None, budgets: None };
-    Json(ObjectiveList { objectives: visible.map(status).collect(), from: None, to: None })
+    Json(ObjectiveList { objectives: visible.map(status).collect(), ..ObjectiveList::default() })
 }
 
 /// Returns whether an objective can apply to an app of the key.
