@@ -26,6 +26,8 @@ async fn forward(
     body: Bytes,
 ) -> (StatusCode, String) {
     let sequence = headers.get("hourmark-sequence").map_or(0, |value| value.to_str().unwrap().parse().unwrap());
+    // The claims of the file's beginning have hashes as their numbers.
+    let sequence = if sequence > u64::from(u32::MAX) { 0 } else { sequence };
     let mut answered = proxy.1.subscribe();
     while sequence == 1
         && *answered.borrow_and_update() < 20

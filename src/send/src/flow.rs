@@ -1,6 +1,5 @@
 //! Sends one whole input: cuts it, keeps several requests in flight, and says how to go on after a failure.
 
-use super::Arguments;
 use super::chunk::{Body, Chunker, LARGE_BODY_BYTES, Piece};
 use super::contents::Contents;
 use super::halves;
@@ -9,6 +8,7 @@ use super::ledger::Ledger;
 use super::pipe::Stop;
 use super::report::Report;
 use super::sender::Sender;
+use super::{Arguments, InputFacts, LARGE_FILE_BYTES};
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use hourmark_client::{Error, LineError, Receipt};
@@ -90,6 +90,21 @@ pub struct Flow<'a> {
     pub is_generated: bool,
     /// Stops a live input. The lines that were read by then are still sent, because they cannot be read again.
     pub stop: Option<Stop>,
+}
+
+impl<'a> Flow<'a> {
+    pub fn new(
+        sender: &'a Sender<'a>,
+        arguments: &'a Arguments,
+        facts: InputFacts<'a>,
+        input: &Input,
+        body_bytes: usize,
+        stop: Option<Stop>,
+    ) -> Flow<'a> {
+        let InputFacts { name, is_of_content, .. } = facts;
+        let (is_large_file, is_generated) = (input.length >= Some(LARGE_FILE_BYTES), input.is_generated());
+        Flow { sender, arguments, name, is_of_content, is_large_file, body_bytes, is_generated, stop }
+    }
 }
 
 impl Flow<'_> {

@@ -13,6 +13,7 @@
 //! large bodies, unless the cluster rejects the first one because it knows the file in small bodies.
 
 mod advice;
+mod beginning;
 mod buffer;
 mod chunk;
 mod contents;
@@ -91,7 +92,8 @@ const LARGE_FILE_BYTES: u64 = 16 << 20;
 /// Failed requests are retried, on the next server if there are several, and each event still counts once. The numbers of accepted,
 /// duplicate and rejected events go to stdout. Rejected lines are reported on stderr, and make the exit code 1.
 ///
-/// If the same user sends an unchanged file again, its events are not counted twice. This does not apply to input from a pipe.
+/// If the same user sends an unchanged file again, its events are not counted twice. A file that has grown or changed since is
+/// rejected. Neither applies to input from a pipe.
 #[derive(Debug, clap::Args)]
 #[command(mut_args = short_help_lists(&["server", "dry-run", "rejects", "follow", "app", "fixed-app", "time", "value", "unit"]))]
 #[command(after_help = "\
@@ -143,7 +145,7 @@ pub struct Arguments {
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     rejected_lines: Option<PathBuf>,
     /// Keep sending FILE as it grows, until interrupted. Each line counts once, even across log rotation and restarts
-    #[arg(long, requires = "files", conflicts_with_all = ["producer", "again", "lines", "body_bytes", "connections"])]
+    #[arg(long, requires = "files", conflicts_with_all = ["producer", "lines", "body_bytes", "connections"])]
     follow: bool,
     /// File in which --follow saves its position [default: a file in ~/.local/state/hourmark]
     #[arg(long, value_name = "FILE", requires = "follow", value_hint = clap::ValueHint::FilePath)]
@@ -172,7 +174,7 @@ pub struct Arguments {
     /// With --resume-at: the first line of each request, as printed by the failed run
     #[arg(long, value_name = "LINES", value_delimiter = ',', requires = "resume_at")]
     cuts: Vec<u64>,
-    /// Count the file even if it was sent before, for example after erasing its events
+    /// Count the file even if it or its beginning was sent before, for example after erasing its events
     #[arg(long, conflicts_with = "producer")]
     again: bool,
     /// Send only these lines, for example after fixing them: 3,17-20, or @FILE for the lines listed in a --rejects file
@@ -443,11 +445,12 @@ impl Run<'_> {
         let is_of_content = of_content.is_some();
         let named = arguments.producer.as_ref().map(|producer| producer.as_str().to_owned());
         self.producer = named.or(of_content).unwrap_or_else(new_producer);
+        let facts = InputFacts { path, file, name: &name, is_of_content };
+        self.claim_beginning(facts, &input, whole.as_deref()).await?;
 
         // Send the events.
         let one_of_several = (arguments.files.len() > 1).then(|| name.clone());
         self.report.begin(one_of_several, &input.plan.layout, input.length);
-        let facts = InputFacts { path, file, name: &name, is_of_content };
         let (ledger, change) = self.send_bodies(facts, input, stop).await?;
 
         // Tell the user if there was nothing to send.
@@ -474,17 +477,13 @@ impl Run<'_> {
         mut input: Input,
         stop: Option<Stop>,
     ) -> Result<(Ledger, Option<u64>), Failure> {
-        let InputFacts { path, file, name, is_of_content } = facts;
+        let InputFacts { path, file, .. } = facts;
         let arguments = self.arguments;
         let learned = arguments.fields.with_learned(&input.plan.layout);
         let mut body_bytes = arguments.body_bytes_for(&input);
-        let is_generated = input.is_generated();
-        let is_large_file = input.length >= Some(LARGE_FILE_BYTES);
         loop {
             let sender = arguments.sender(self.client, self.producer.clone(), body_bytes);
-            let stop = stop.clone();
-            let flow =
-                Flow { sender: &sender, arguments, name, is_of_content, is_large_file, body_bytes, is_generated, stop };
+            let flow = Flow::new(&sender, arguments, facts, &input, body_bytes, stop.clone());
             let mut ledger = Ledger::default();
             let change = input.change.clone();
             let outcome = flow.run(input, &mut self.signals, &mut ledger, &mut self.report).await;

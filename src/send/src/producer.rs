@@ -1,7 +1,10 @@
 //! Chooses the producer by which a cluster recognizes a file that is sent again, whichever version has sent it first.
 
+use super::beginning::{Beginning, was_sent_before};
+use super::flow::Flow;
 use super::input::Input;
-use super::{BODY_BYTES, Run, source, tasks};
+use super::ledger::Ledger;
+use super::{BODY_BYTES, InputFacts, Run, source, tasks};
 use bytes::Bytes;
 use hourmark_client::Error;
 use hourmark_console::body_format::BodyFormat;
@@ -10,12 +13,15 @@ use hourmark_readers::Archive;
 use std::io;
 use std::path::Path;
 
+/// The start of each producer that comes from the content of a file.
+const PREFIX: &str = "file-";
+
 /// A way to hash a file, followed by some text.
 type Fingerprint = fn(&Path, &str) -> io::Result<u128>;
 
 /// The producer by which the cluster recognises a file that this user sends again.
 fn producer_of(file: &Path, fingerprint: Fingerprint) -> io::Result<String> {
-    Ok(format!("file-{:032x}", fingerprint(file, &std::env::var("USER").unwrap_or_default())?))
+    Ok(format!("{PREFIX}{:032x}", fingerprint(file, &std::env::var("USER").unwrap_or_default())?))
 }
 
 impl Run<'_> {
@@ -42,6 +48,58 @@ impl Run<'_> {
             return Ok(Some(of_bytes));
         }
         self.hash(path, source::fingerprint_of_content).await.map(Some)
+    }
+
+    /// Fails if another import began like this file. `whole` is the producer that comes from its content.
+    pub(super) async fn claim_beginning(
+        &mut self,
+        facts: InputFacts<'_>,
+        input: &Input,
+        whole: Option<&str>,
+    ) -> Outcome {
+        let arguments = self.arguments;
+        // A resumed import names the producer that came from the content.
+        let resumed = Some(self.producer.as_str()).filter(|producer| producer.starts_with(PREFIX));
+        let owner = whole.or(resumed).filter(|_| facts.file.is_some() && arguments.lines.is_none());
+        let Some(owner) = owner.map(str::to_owned) else { return Ok(()) };
+        let (tasks, path, fields) = (tasks(), facts.path.to_owned(), arguments.fields.clone());
+        let Some(beginning) = tasks.blocking(move || Beginning::of_file(&path, &fields)).await else { return Ok(()) };
+        if self.claim(&beginning, &owner, facts, input).await? || arguments.again {
+            return Ok(());
+        }
+        // Rotation compresses a log that was sent already. Under its earlier producer, all of its events are duplicates.
+        if input.is_compressed && facts.is_of_content {
+            let of_content = self.hash(facts.path, source::fingerprint_of_content).await?;
+            if self.claim(&beginning, &of_content, facts, input).await? {
+                self.producer = of_content;
+                return Ok(());
+            }
+        }
+        Err(Failure::new(Exit::Failed, was_sent_before(facts.name, false)))
+    }
+
+    /// Returns whether the beginning was free, or was claimed for `owner` before.
+    async fn claim(
+        &mut self,
+        beginning: &Beginning,
+        owner: &str,
+        facts: InputFacts<'_>,
+        input: &Input,
+    ) -> Result<bool, Failure> {
+        let arguments = self.arguments;
+        let failure = tokio::select! {
+            shared = beginning.claim(arguments, self.client, owner) => match shared {
+                Ok(shared) => return Ok(shared == 0),
+                Err(error @ Error::Refused(_)) => return Err(error.into()),
+                Err(error) => error.into(),
+            },
+            () = self.signals.next() => Failure::new(Exit::Failed, "interrupted"),
+        };
+        let body_bytes = arguments.body_bytes_for(input);
+        let sender = arguments.sender(self.client, self.producer.clone(), body_bytes);
+        self.next_steps
+            .push(Flow::new(&sender, arguments, facts, input, body_bytes, None).how_to_continue(&Ledger::default()));
+        Err(failure)
     }
 
     async fn hash(&mut self, file: &Path, fingerprint: Fingerprint) -> Result<String, Failure> {

@@ -14,6 +14,7 @@ mod state;
 mod track;
 
 use super::Arguments;
+use super::beginning::{Beginning, was_sent_before};
 use super::chunk::{Body, LINES_MAX};
 use super::ledger::Ledger;
 use super::report::Report;
@@ -151,6 +152,9 @@ impl Follower<'_> {
         if self.state.pending.is_some() {
             self.resend().await?;
         }
+        let is_new = !self.state.tracks.iter().any(|track| track.has_events);
+        // Other hosts can have the same first line, which must not stop a follower that runs unattended.
+        let mut shared_min = Some(if is_new { 1 } else { 2 }).filter(|_| !self.arguments.again);
         loop {
             // After a signal, what the log has by now is still read once.
             let is_last = is_ending.get();
@@ -163,7 +167,11 @@ impl Follower<'_> {
                 };
                 let has_more = 2 * body.bytes.len() > READ_BYTES || 2 * body.lines as usize > LINES_MAX;
                 has_backlog |= has_more;
+                let had_events = self.generations.all[number].track.has_events;
                 let body = self.join(number, body, &plan.layout);
+                if !had_events {
+                    self.claim_beginning(&body, &plan.layout, shared_min).await?;
+                }
                 self.send(body, &plan).await?;
                 // A line or a request can continue in the next file, which therefore waits until this one has been read.
                 if has_more && plan.layout.has_joins() {
@@ -173,6 +181,7 @@ impl Follower<'_> {
             if is_last {
                 return self.save();
             }
+            shared_min = shared_min.filter(|_| has_backlog);
             sleep(if has_backlog { Duration::ZERO } else { POLL }).await;
         }
     }
@@ -233,6 +242,23 @@ impl Follower<'_> {
         (track.is_mid_line, track.read_up_at, track.is_finished) = (bytes[used - 1] != b'\n', None, false);
         (*read_at, *held_since) = (Instant::now(), None);
         Ok(Some((Body { bytes: lines.into(), first_line, lines: track.lines + 1 - first_line }, known)))
+    }
+
+    /// Claims the first lines of a generation, so that `send` does not count its file again. Fails if another import has claimed
+    /// `shared_min` of its events. That is `None` for a file that began while this process was running.
+    async fn claim_beginning(&self, body: &Body, layout: &Layout, shared_min: Option<usize>) -> Outcome {
+        let Some(beginning) = Beginning::of_lines(&body.bytes, layout, &self.arguments.fields) else { return Ok(()) };
+        loop {
+            match (beginning.claim(self.arguments, self.sender.client, &self.state.producer).await, shared_min) {
+                (Ok(shared), Some(min)) if shared >= min => {
+                    let name = self.arguments.files[0].display().to_string();
+                    return Err(Failure::new(Exit::Failed, was_sent_before(&name, true)));
+                }
+                (Err(error @ Error::Unavailable { .. }), Some(_)) => tell(format_args!("{error}; retrying")),
+                (Err(error), Some(_)) => return Err(error.into()),
+                _ => return Ok(()),
+            }
+        }
     }
 
     /// Completes the lines that were just read from a generation.

@@ -1,0 +1,123 @@
+//! Recognizes a file whose first events were sent before, although it has since grown, or was edited, renamed or compressed.
+//!
+//! The cluster has the memory, so this works from any machine. It ties each sequence number of a producer to its first body, and a body
+//! of blanks counts nothing. A file uses that to claim its beginning:
+//!
+//! - The producer is a hash of the first event, so a header that all hosts share does not matter.
+//! - Each of the [`CHECKPOINTS`] that the file reaches is one request. Its sequence number is a hash of the events up to there.
+//! - The body says that the file continues, or at its last checkpoint, which import the file belongs to.
+//!
+//! If one file is the beginning of another, they make different claims at the last checkpoint of the shorter one, and the cluster
+//! rejects the later claim. Files that differ before that checkpoint never conflict. Clusters remember the claims, so the hashes and
+//! the checkpoints must not change.
+
+use super::fields::Fields;
+use super::input::Input;
+use super::{Arguments, BODY_BYTES};
+use bytes::Bytes;
+use futures::future::try_join_all;
+use hourmark_client::{Client, Error};
+use hourmark_console::body_format::BodyFormat;
+use hourmark_model::domain::SEQUENCES_KEPT;
+use hourmark_readers::{HEAD_BYTES, Layout, LeftOut, Unfinished};
+use std::io::Read as _;
+use std::path::Path;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed, xxh3_128};
+
+/// Numbers of events. Even a full table of producers keeps this many sequence numbers.
+const CHECKPOINTS: [usize; SEQUENCES_KEPT as usize] = [1, 2, 3, 4, 8, 16, 64, 256];
+
+/// The claim that a file has events after a checkpoint.
+const CONTINUES: &[u8] = b"\n";
+
+/// The first events of a file.
+pub struct Beginning {
+    producer: String,
+    /// The sequence number for each checkpoint that the file reaches.
+    sequences: Vec<u64>,
+}
+
+impl Beginning {
+    /// Reads the beginning of a file. Returns `None` if it has no events or cannot be read, which sending it will report.
+    pub fn of_file(path: &Path, fields: &Fields) -> Option<Beginning> {
+        let Input { lines, plan, .. } = Input::open_quietly(Some(path), None, fields, None).ok()?;
+        // Parquet is written once, and cannot grow.
+        if plan.name.contains("Parquet") {
+            return None;
+        }
+        let mut head = Vec::new();
+        // A compressed file may be cut off. What was read until then is its beginning.
+        let _ = lines.take(HEAD_BYTES as u64).read_to_end(&mut head);
+        // The last line may still be being written.
+        let whole = memchr::memrchr(b'\n', &head).map_or(&head[..], |end| &head[..=end]);
+        Beginning::of_lines(&plan.layout.join(whole, &mut Unfinished::default()), &plan.layout, fields)
+    }
+
+    /// Returns the beginning of a file with these first lines, unless they have no events.
+    pub fn of_lines(lines: &[u8], layout: &Layout, fields: &Fields) -> Option<Beginning> {
+        // Records that the flags leave out take part, because a later run may have other flags.
+        let record = |line| {
+            let (encoded, left_out) = layout.encode_counting(line);
+            let is_unwanted = left_out.keys().any(|kind| matches!(kind, LeftOut::Excluded | LeftOut::Filtered));
+            (encoded.events > 0 || is_unwanted).then_some((<[u8]>::trim_ascii(line), encoded.events > 0))
+        };
+        let records = lines.split_inclusive(|byte| *byte == b'\n').filter_map(record);
+        let mut records: Vec<_> = records.take(CHECKPOINTS[CHECKPOINTS.len() - 1]).collect();
+        records.truncate(CHECKPOINTS.into_iter().rfind(|count| *count <= records.len())?);
+        // Without an event, these may be the messages with which the program starts on every host.
+        if !records.iter().any(|(_, is_event)| *is_event) {
+            return None;
+        }
+        let user = std::env::var("USER").unwrap_or_default();
+        let app = fields.fixed_app.as_deref().unwrap_or_default();
+        let producer = format!("head-{:032x}", xxh3_128(&[records[0].0, user.as_bytes(), app.as_bytes()].join(&b'\n')));
+        let hashes = records.iter().scan(0, |hash, (line, _)| {
+            *hash = xxh3_64_with_seed(line, *hash);
+            Some(*hash >> 1)
+        });
+        let sequences =
+            (1..).zip(hashes).filter(|(count, _)| CHECKPOINTS.contains(count)).map(|(_, hash)| hash).collect();
+        Some(Beginning { producer, sequences })
+    }
+
+    /// Claims this beginning for the import with the producer `owner`. Returns how many first events it shares with another import,
+    /// or 0 if there is no conflict.
+    pub async fn claim(&self, arguments: &Arguments, client: &Client, owner: &str) -> Result<usize, Error> {
+        let sender = &arguments.sender(client, self.producer.clone(), BODY_BYTES);
+        let is_taken = async |sequence: u64, body: Bytes| match sender.request(sequence, body, BodyFormat::Ndjson).await
+        {
+            Ok(_) => Ok(false),
+            Err(Error::Refused(response)) if response.code.starts_with("sequence_") => {
+                Ok(response.code == "sequence_reused")
+            }
+            Err(error) => Err(error),
+        };
+        let ends = &in_blanks(xxh3_64(owner.as_bytes()));
+        let claim = async |(place, sequence): (usize, &u64)| {
+            let continues = place + 1 < self.sequences.len();
+            // A follower may have claimed the file when it was shorter.
+            let is_free = continues && !is_taken(*sequence, Bytes::from_static(CONTINUES)).await?;
+            Ok::<_, Error>(if is_free || !is_taken(*sequence, ends.clone()).await? { 0 } else { CHECKPOINTS[place] })
+        };
+        Ok(try_join_all(self.sequences.iter().enumerate().map(claim)).await?.into_iter().max().unwrap_or(0))
+    }
+}
+
+/// Writes a number as a blank line.
+fn in_blanks(number: u64) -> Bytes {
+    (0..u64::BITS).map(|bit| if number >> bit & 1 == 0 { b' ' } else { b'\t' }).chain(*b"\n").collect()
+}
+
+/// Explains why nothing of a file was counted, and what the user can do.
+pub fn was_sent_before(name: &str, is_followed: bool) -> String {
+    let rest = match is_followed {
+        true => "If --follow has sent it, continue with the state file of that run: --state FILE",
+        false => "To send only the lines that are new, give their numbers: --lines FIRST-LAST",
+    };
+    format!(
+        "the beginning of {name} was sent before, so nothing was counted. The file may since have grown, or been edited or compressed.\n\
+         {rest}\n\
+         To start over, erase the events that were accepted then with `hourmark erase --file FILE --events NUMBER`. Then send the \
+         file with --again, or with --follow --again if it keeps growing."
+    )
+}
