@@ -2,6 +2,7 @@
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "tests live in the real world, and end with it")]
 
 mod aging;
+mod answers;
 mod apply;
 mod backup;
 mod bad_records;
@@ -33,6 +34,7 @@ mod otlp;
 mod query_commands;
 mod replacements;
 mod requests;
+mod resent;
 mod route_names;
 mod row_damage;
 mod schema_check;
