@@ -121,6 +121,20 @@ tests:
         exp_samples:
           - {labels: '{alertname="HourmarkNoMetadataLeader", job="hourmark"}', value: 1}
 
+  - name: one node that sees no leader of the metadata does not speak for the cluster
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hourmark", instance="a"}', values: 1x40}
+      - {series: 'up{job="hourmark", instance="b"}', values: 1x40}
+      - {series: 'hourmark_cluster_members{job="hourmark", instance="a"}', values: 2x40}
+      - {series: 'hourmark_cluster_members{job="hourmark", instance="b"}', values: 2x40}
+      - {series: 'hourmark_partition_has_leader{job="hourmark", instance="a", partition="0"}', values: 1x40}
+      - {series: 'hourmark_node_warning{job="hourmark", instance="a", code="metadata_unavailable"}', values: 1x40}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 40m
+        exp_samples: []
+
   - name: partitions without a leader raise one alert, not one per node that is not ready
     interval: 1m
     input_series:
