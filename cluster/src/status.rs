@@ -133,6 +133,9 @@ pub struct Fitness {
     pub is_distant: bool,
     /// The groups that it leads, but in which it cannot commit.
     pub stalled: Vec<GroupId>,
+    /// Whether its log has room for the entries that free space, even if it rejects writes. Older builds do not say, and count as full.
+    #[serde(skip)]
+    pub has_reserve: bool,
 }
 
 /// The newest report of each node.
@@ -190,6 +193,11 @@ impl Reports {
     /// See [`Fitness::is_distant`].
     pub fn is_distant(&self, node: NodeId) -> bool {
         lock(&self.fitness).get(&node).is_some_and(|fitness| fitness.is_distant)
+    }
+
+    /// See [`Fitness::has_reserve`].
+    pub fn has_reserve(&self, node: NodeId) -> bool {
+        lock(&self.fitness).get(&node).is_some_and(|fitness| fitness.has_reserve)
     }
 
     /// Returns whether a leader has reported that it cannot commit.

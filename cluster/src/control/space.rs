@@ -7,7 +7,10 @@
 
 use crate::log::Space;
 use crate::node::Node;
-use cluster_base::{Offset, PartitionId};
+use crate::partition::Replica;
+use cluster_base::label::GroupLabel;
+use cluster_base::{NodeId, Offset, PartitionId};
+use futures::future::join_all;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -23,10 +26,20 @@ pub async fn run(node: Arc<Node>) {
         tokio::time::sleep(LOOK_INTERVAL).await;
         let is_full = node.context.log.space() == Space::Full;
         let reports = node.reports.fresh(node.config().alive_timeout);
+        let mut transfers = Vec::new();
         for replica in node.replicas() {
             let voters = replica.view().all_voters();
-            let may_lead = !is_full || !voters.iter().any(|voter| *voter != node.id() && node.has_space(*voter));
-            replica.inner.group.set_may_lead(may_lead);
+            // A leader whose log is full cannot even append the erasure that would free space, but one with its reserve can.
+            let can_append = |voter: &NodeId| {
+                reports.get(voter).is_some_and(|report| report.accepts_appends || node.reports.has_reserve(*voter))
+            };
+            let better = voters.iter().copied().filter(|voter| is_full && *voter != node.id() && can_append(voter));
+            replica.inner.group.set_may_lead(better.clone().next().is_none());
+            if replica.leading().is_some() {
+                let successor =
+                    better.filter(|voter| replica.is_caught_up(*voter)).max_by_key(|voter| node.has_space(*voter));
+                transfers.extend(successor.map(|to| hand_over(&node, replica.clone(), to)));
+            }
 
             // A peer that has not reported lately can help with no commit either.
             let peers = voters.iter().filter(|voter| **voter != node.id()).filter_map(|voter| reports.get(voter));
@@ -40,6 +53,16 @@ pub async fn run(node: Arc<Node>) {
             }
         }
         node.donors.sweep().await;
+        join_all(transfers).await;
+    }
+}
+
+async fn hand_over(node: &Node, replica: Replica, to: NodeId) {
+    let transferred = replica.inner.group.transfer(to).await;
+    let (group, to) = (GroupLabel(replica.inner.group.id()), node.label(to));
+    match transferred {
+        Ok(()) => tracing::info!(%group, %to, "transferring leadership, because the disk is full"),
+        Err(error) => tracing::debug!(%group, %to, %error, "leadership was not transferred"),
     }
 }
 

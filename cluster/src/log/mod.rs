@@ -160,10 +160,14 @@ impl Log {
         self.shared.lock().space()
     }
 
-    /// While `true`, the log creates no segments, so that others get the free room on the disk. Where it needs one, it behaves as
-    /// on a full disk.
+    /// While `true`, the log creates no segments and removes its spares, so that others get the room on the disk. Where it needs a
+    /// segment, it behaves as on a full disk.
     pub fn yield_room(&self, yields: bool) {
-        self.shared.lock().yields_room = yields;
+        let mut state = self.shared.lock();
+        state.yields_room = yields;
+        if yields && state.spares.len() > state.spares_max() {
+            self.shared.chores.notify_one();
+        }
     }
 
     /// Leaves `reserve_bytes` of the disk to others. The log takes a segment from them only if it cannot continue without, and reports

@@ -205,10 +205,10 @@ impl State {
         }
     }
 
-    /// Returns how much free space the next segment must leave to others. That is nothing if the log could not continue otherwise: it
-    /// cannot recycle its only segment, and without room for checkpoints and erasures, nobody could use the reserve to free space.
+    /// Returns how much free space the next segment must leave to others. That is nothing if the log could not continue otherwise: without
+    /// room for checkpoints and erasures, nobody could use the reserve to free space.
     pub fn bytes_to_leave(&self) -> u64 {
-        if self.segments.len() > 1 && self.admits(0) { self.kept_free_bytes } else { 0 }
+        if self.admits(0) { self.kept_free_bytes } else { 0 }
     }
 
     /// Why a change does not fit a group, or `None` if it does.
@@ -252,17 +252,26 @@ impl State {
 
     /// Whether there is room for so many bytes of records, at least for one of the largest size, besides what is promised.
     pub fn admits(&self, bytes: u64) -> bool {
-        if !self.is_disk_full {
-            return true;
-        }
-        let largest = self.bounds.segment_bytes / RECORD_SHARE;
-        let promised: u64 = self.promises.values().map(Promise::open_bytes).sum();
-        let current = self.current();
         // A record that does not fit into the rest of a segment leaves that empty, and a spare begins with the groups' states: each
         // may take as much as a record of the largest size.
-        let spare_bytes: u64 = self.spares.iter().map(|spare| spare.bytes - 2 * largest).sum();
-        let needed = self.position + promised + bytes.max(largest) + reserve(current.bytes);
-        needed <= current.bytes + spare_bytes
+        let spare_bytes = self.spares.iter().map(|spare| spare.bytes - 2 * self.bounds.segment_bytes / RECORD_SHARE);
+        !self.is_disk_full || self.end_after(bytes) <= self.current().bytes + spare_bytes.sum::<u64>()
+    }
+
+    /// Returns the size that the current segment would need for what [`State::admits`] asks.
+    fn end_after(&self, bytes: u64) -> u64 {
+        let promised: u64 = self.promises.values().map(Promise::open_bytes).sum();
+        self.position + promised + bytes.max(self.bounds.segment_bytes / RECORD_SHARE) + reserve(self.current().bytes)
+    }
+
+    /// Returns how many spares the disk has room for.
+    pub fn spares_max(&self) -> usize {
+        match () {
+            // A flush that has found no space needs the room more, because no segment can be released without it.
+            () if self.yields_room && self.end_after(0) <= self.current().bytes => 0,
+            () if self.is_disk_tight => 1,
+            () => self.bounds.spares_max,
+        }
     }
 
     /// Promises room to entries of a group, until [`State::give_up`].
@@ -330,8 +339,8 @@ impl State {
 
     /// What is to be done for the segment files, if anything.
     pub fn next_chore(&mut self) -> Option<SegmentJob> {
-        let spares_max = if self.is_disk_tight { 1 } else { self.bounds.spares_max };
-        if self.discarded.is_none() && self.is_disk_tight && self.spares.len() > spares_max {
+        let spares_max = self.spares_max();
+        if self.discarded.is_none() && (self.is_disk_tight || self.yields_room) && self.spares.len() > spares_max {
             self.discarded = self.spares.pop_back();
         }
         if let Some(segment) = &self.discarded {

@@ -243,9 +243,10 @@ impl Client {
         let begin = SnapshotStep::Begin { transfer, vote: Ballot::from(&vote), last: position(&last), members };
         let timeout = self.network.stall_timeout;
         let (group, to) = (GroupLabel(self.network.group), self.network.transport.label(self.target));
-        tracing::info!(%group, %to, position = %position(&last), "sending a snapshot");
         history::record(Observation::SnapshotSending { group: self.network.group });
         let mut answer = self.snapshot_step(&begin, Vec::new(), timeout).await?;
+        // Only now, because a dead node would otherwise get this line with every attempt.
+        tracing::info!(%group, %to, position = %position(&last), "sending a snapshot");
         // One chunk at a time, each after the answer to the one before.
         let mut sequence = 0;
         while let SnapshotAnswer::Received = answer {

@@ -15,7 +15,7 @@ use super::network::APPENDS_IN_FLIGHT;
 use super::restored::{CommittedElsewhere, divergence, overwrites};
 use super::types::{Ballot, TypeConfig, Vote, log_id, position};
 use super::wire::{self, Appended, LeadershipTransfer, VoteAnswer, VoteRequest};
-use crate::log::{Admitted, GroupLog, GroupState, Log, RECORD_OVERHEAD_BYTES};
+use crate::log::{Admitted, GroupLog, GroupState, Log, RECORD_OVERHEAD_BYTES, Space};
 use crate::transport::{Reply, Request, Transport};
 use crate::{envelope, message};
 use bytes::Bytes;
@@ -225,7 +225,7 @@ impl Server {
 
     fn transfer(&self, header: &Bytes, reply: Reply) -> io::Result<()> {
         let transfer: LeadershipTransfer = envelope::decode(header)?;
-        if NodeId(transfer.to) == self.node && !self.log.accepts_appends() {
+        if NodeId(transfer.to) == self.node && self.log.space() == Space::Full {
             return Err(io::Error::other("this node cannot become the leader because its disk is full"));
         }
         let from: Vote = transfer.from.into();

@@ -227,11 +227,13 @@ async fn the_reserve_of_others_never_leaves_the_log_without_room_for_maintenance
     sleep(Duration::from_secs(10)).await;
     assert_eq!((log.space(), log.bytes()), (Space::Low, 3 * SEGMENT_BYTES));
 
-    // A scrub deletes all files, which must not leave the log with a single one.
+    // A scrub deletes all files. The log gets its second one when the first is used up, and not at the expense of a flush before that.
     group.purge(group.state().last.unwrap()).await.unwrap();
     tokio::time::timeout(Duration::from_secs(60), log.scrub()).await.unwrap();
-    sleep(Duration::from_secs(10)).await;
-    assert_eq!(log.bytes(), 2 * SEGMENT_BYTES);
+    tokio::time::timeout(Duration::from_secs(600), append(&group, 3 * SEGMENT_BYTES / 500 / 2, 500))
+        .await
+        .unwrap()
+        .unwrap();
 }
 
 #[tokio::test(start_paused = true)]
@@ -282,17 +284,15 @@ async fn a_full_disk_is_told_early_and_passes_when_there_is_space() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_log_that_leaves_the_room_to_others_makes_do_with_its_files() {
+async fn a_log_that_leaves_the_room_to_others_gives_back_its_spare_and_makes_do_with_one_file() {
     let disk = SimulatedDisk::new(1);
     let (_environment, log) = open(&disk).await.unwrap();
     settle().await;
+    assert_eq!(disk.usage().unwrap().used_bytes, 2 * SEGMENT_BYTES);
     log.yield_room(true);
-    let (group, bytes) = (log.group(GroupId(1)), disk.usage().unwrap().used_bytes);
-    while log.accepts_appends() {
-        append(&group, 1, 500).await.unwrap();
-        settle().await;
-    }
-    assert_eq!(disk.usage().unwrap().used_bytes, bytes);
+    settle().await;
+    append(&log.group(GroupId(1)), 1, 500).await.unwrap();
+    assert_eq!((log.space(), disk.usage().unwrap().used_bytes), (Space::Low, SEGMENT_BYTES));
     log.yield_room(false);
     tokio::time::sleep(Duration::from_secs(1)).await;
     assert!(log.accepts_appends());

@@ -1,5 +1,6 @@
 //! Assesses how fit this node is to lead, for its reports.
 
+use crate::log::Space;
 use crate::node::Node;
 use crate::partition::Replica;
 use crate::status::Fitness;
@@ -35,7 +36,7 @@ impl Assessor {
                 stalled.push(group.id());
             }
         }
-        Fitness { is_distant: is_distant(node), stalled }
+        Fitness { is_distant: is_distant(node), stalled, has_reserve: node.context.log.space() != Space::Full }
     }
 }
 

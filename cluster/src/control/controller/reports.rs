@@ -12,7 +12,7 @@ use bytes::Bytes;
 use cluster_base::{GroupId, NodeId, NodeState};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,9 +48,7 @@ pub async fn report(node: Arc<Node>) {
                 node.round_trips.note(peer, round_trip);
                 let Ok(clock_ms) = envelope::decode(&reply.header) else { continue };
                 clocks.insert(peer, (Instant::now(), Duration::from_millis(clock_ms)));
-                // Dead nodes whose share has gone to others must not keep the rest from being a majority.
-                let (mut members, state) = (node.expected_members(), node.state());
-                members.retain(|id| state.node_state(*id) != NodeState::Away || node.is_alive(*id));
+                let members = clock_witnesses(&node);
                 clocks.retain(|peer, _| members.contains(peer));
                 if !clocks.is_empty() {
                     let clocks = clocks.values().map(|(at, clock)| *clock + at.elapsed());
@@ -61,17 +59,43 @@ pub async fn report(node: Arc<Node>) {
     }
 }
 
+/// Returns the nodes of which a majority must confirm a time.
+///
+/// Dead nodes must not keep the rest from being a majority, or a few replacements that have crashed would stop all expiry. So a dead node
+/// counts only while it has its share and votes in the metadata group, whose voters are a stable core of the cluster.
+fn clock_witnesses(node: &Node) -> BTreeSet<NodeId> {
+    let state = node.state();
+    let voters = node.replica_of(GroupId::METADATA).map(|replica| replica.view().all_voters()).unwrap_or_default();
+    // With fewer than three voters, a single clock could be their majority.
+    let is_core = |id: NodeId| state.node_state(id) != NodeState::Away && (voters.len() < 3 || voters.contains(&id));
+    node.expected_members().into_iter().filter(|id| *id == node.id() || node.is_alive(*id) || is_core(*id)).collect()
+}
+
 /// This node's report, how far its log is durable, where it listens for other nodes, its build, its progress, its metadata and its
 /// fitness.
 fn encode_report(node: &Node, fitness: &Fitness) -> Bytes {
     let (log, build) = (node.context.log.synced(), &node.config().build);
     let state = node.state();
     let applied = Applied { placement_version: state.placement_version, settings_revision: state.features.revision };
-    envelope::encode(&(node.report(), log, &node.address.cluster, build, node.progress(), applied, fitness))
+    envelope::encode(&(
+        node.report(),
+        log,
+        &node.address.cluster,
+        build,
+        node.progress(),
+        applied,
+        fitness,
+        fitness.has_reserve,
+    ))
 }
 
 /// Decodes the fitness in a report. Older builds send none, and count as fit.
 pub fn decode_fitness(header: &[u8]) -> Fitness {
+    if let Ok((.., fitness, has_reserve)) =
+        envelope::decode::<(Report, u64, String, Build, Progress, Applied, Fitness, bool)>(header)
+    {
+        return Fitness { has_reserve, ..fitness };
+    }
     let parts = envelope::decode::<(Report, u64, String, Build, Progress, Applied, Fitness)>(header);
     parts.map(|(.., fitness)| fitness).unwrap_or_default()
 }
