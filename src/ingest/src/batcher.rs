@@ -174,7 +174,13 @@ impl Appender {
 
     async fn append_and_decode(&self, entry: &PendingEntry) -> Result<DedupResults, AppendError> {
         let append = self.log.append(self.lane, self.partition, entry.bytes.clone(), entry.deadline);
-        let answer = timeout_at(entry.deadline, append).await.unwrap_or_else(|_| Err(too_late()))?;
+        let answer = match timeout_at(entry.deadline, append).await.unwrap_or_else(|_| Err(too_late())) {
+            // Each of the requests may fit by itself, so none is told to give up.
+            Err(AppendError::TooLarge) if entry.parts > 1 => {
+                return Err(AppendError::Unavailable("the request shared a log entry that was too large".to_owned()));
+            }
+            answer => answer?,
+        };
         // The queue matches results to requests by their index. The response may come from a peer, so a mismatch is not asserted.
         match postcard::from_bytes::<DedupResults>(&answer) {
             Ok(results) if results.parts.len() == entry.parts => Ok(results),

@@ -179,6 +179,12 @@ async fn an_entry_is_appended_until_the_latest_deadline_of_its_parts() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn parts_that_are_too_large_only_together_may_be_sent_again() {
+    let outcomes = Fixture::new(&[Fault::TooLarge]).send_all(vec![part(1), part(2)]).await;
+    assert!(outcomes.iter().all(|outcome| matches!(outcome, Err(AppendError::Unavailable(_)))), "{outcomes:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_entry_too_large_is_not_tried_again() {
     let fixture = Fixture::new(&[Fault::TooLarge]);
     assert_eq!(fixture.send(part(1), 10).await, Err(AppendError::TooLarge));
