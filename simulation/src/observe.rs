@@ -28,8 +28,8 @@ struct Observer {
     panics_left: BTreeMap<Option<String>, u64>,
     poisons_left: u64,
     has_client_panicked: bool,
-    /// Whether a checkpoint was so large that it has given up its exemplars and links.
-    has_dropped_exemplars: bool,
+    /// How many checkpoints were so large that they have given up their exemplars and links.
+    exemplar_drops: u64,
     /// The machines whose process belongs to another cluster.
     foreign: BTreeSet<String>,
     /// How often each entry has caused a panic, by offset and checksum; poisoned entries are not counted.
@@ -87,13 +87,13 @@ pub fn has_client_panicked() -> bool {
 
 /// Reports that a checkpoint has given up its exemplars and links, as one that exceeds the size of an entry does by design.
 pub fn exemplars_dropped() {
-    OBSERVER.with_borrow_mut(|observer| observer.has_dropped_exemplars = true);
+    OBSERVER.with_borrow_mut(|observer| observer.exemplar_drops += 1);
     coverage::reached("exemplars_dropped");
 }
 
-/// Returns whether [`exemplars_dropped`] was called.
-pub fn has_dropped_exemplars() -> bool {
-    OBSERVER.with_borrow(|observer| observer.has_dropped_exemplars)
+/// Returns how often [`exemplars_dropped`] was called. No exemplar or link is lost that was sent since this number last changed.
+pub fn exemplar_drops() -> u64 {
+    OBSERVER.with_borrow(|observer| observer.exemplar_drops)
 }
 
 /// Says whether the process of a machine belongs to another cluster, so that its observations mean nothing.

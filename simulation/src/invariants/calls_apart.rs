@@ -21,9 +21,15 @@ pub fn host_of(app: &str) -> String {
     format!("to-{app}.example")
 }
 
-/// Checks the responses of `/v1/top`, `/v1/apps` and `/v1/calls`. Unless something was erased or a checkpoint has dropped its links, all
-/// targets must be resolved.
-pub fn calls_apart(expected: &Traced, has_erased: bool, [top, apps, calls]: [&Value; 3]) -> Result<(), Violation> {
+/// Checks the responses of `/v1/top`, `/v1/apps` and `/v1/calls`.
+///
+/// `linked`: each caller and target, with [`observe::exemplar_drops`] before its first call, or `None` if any link may be missing. A target must be
+/// resolved, unless a checkpoint has dropped its links since then.
+pub fn calls_apart(
+    expected: &Traced,
+    linked: Option<&BTreeMap<(String, String), u64>>,
+    [top, apps, calls]: [&Value; 3],
+) -> Result<(), Violation> {
     let entries = |list: &Value| list.as_array().cloned().unwrap_or_default().into_iter();
     let text = |entry: &Value, field: &str| entry[field].as_str().unwrap_or_default().to_owned();
     let count = |entry: &Value| entry["count"].as_u64().unwrap_or_default();
@@ -33,8 +39,12 @@ pub fn calls_apart(expected: &Traced, has_erased: bool, [top, apps, calls]: [&Va
             .map(|one| ((text(&one, "caller"), text(&one, "target")), count(&one)))
             .collect(),
     };
-    let may_lack_links = has_erased || observe::has_dropped_exemplars();
-    let is_right = |one: &Value| one["app_id"].as_str().map_or(may_lack_links, |app| one["target"] == host_of(app));
+    let may_lack_links = |one: &Value| {
+        linked.and_then(|linked| linked.get(&(text(one, "caller"), text(one, "target"))))
+            != Some(&observe::exemplar_drops())
+    };
+    let is_right =
+        |one: &Value| one["app_id"].as_str().map_or_else(|| may_lack_links(one), |app| one["target"] == host_of(app));
     let detail = if found != *expected {
         format!("the cluster has {found:?} instead of {expected:?}")
     } else if !entries(&apps["apps"]).map(|app| text(&app, "app_id")).eq(expected.requests.keys().cloned()) {

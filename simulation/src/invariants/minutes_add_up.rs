@@ -10,7 +10,7 @@ use crate::schedule::Plan;
 use std::ops::Range;
 
 /// A clock that is off by more than this may expire minutes, or take the current hour for one in the future, which gets none.
-const CLOCK_ERROR_MS_MAX: u64 = 30 * 60_000;
+pub const CLOCK_ERROR_MS_MAX: u64 = 30 * 60_000;
 
 /// The responses to queries for some hours of an app, in the order of the queries.
 #[derive(Debug)]

@@ -1,5 +1,5 @@
 //! A consumer that follows its cursors gets each counted and unerased event once, in the order of its app. It gets `410` only if it has
-//! fallen behind the retention, or if a disk has been full since it last caught up.
+//! fallen behind the retention, or if a disk has been full or a single node's time has skipped ahead since it last caught up.
 //!
 //! Source: docs/guides/events.md.
 
@@ -36,9 +36,9 @@ pub enum Expirable {
 }
 
 impl Expirable {
-    /// Returns those that are older than the retention, and those that were sent before a full disk had room again.
-    pub fn after(disks_full_until: Option<Duration>) -> Expirable {
-        let given_up = disks_full_until.map_or(Duration::MAX, |until| time::now().saturating_sub(until));
+    /// Returns those that are older than the retention, and those that were sent before a fault that loses events had ended.
+    pub fn after(losing_until: Option<Duration>) -> Expirable {
+        let given_up = losing_until.map_or(Duration::MAX, |until| time::now().saturating_sub(until));
         Expirable::OlderThan(given_up.saturating_sub(GIVING_UP_MAX).min(EVENT_RETENTION - ARRIVAL_SLACK))
     }
 

@@ -15,6 +15,7 @@ pub use fault::{Fault, Flaw, Operation, Place, Role, Step, Who};
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 use serde::{Deserialize, Serialize};
+use std::time::Duration;
 
 /// Everything that decides a run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -379,6 +380,19 @@ impl Plan {
             _ => None,
         });
         jumps.chain(self.world.wrong_clock.map(|(_, by_ms)| by_ms)).map(i64::unsigned_abs).max().unwrap_or(0)
+    }
+
+    /// Returns whether a clock is wrong by more than this in a cluster that is too small for the right clocks to be a majority.
+    pub(crate) fn cannot_outvote_clock(&self, error_ms: u64) -> bool {
+        self.nodes < 3 && self.clock_error_ms() > error_ms
+    }
+
+    /// Returns for how long the replicas of a lost node may stay missing. A new node takes them over immediately only if it has no other
+    /// share to take and would get one. With spare nodes, the cluster waits for `replace_after`.
+    pub(crate) fn repair_delay(&self) -> Duration {
+        let has_spares = self.partitions == 1 || self.nodes > u64::from(self.world.replication_factor);
+        let waits = has_spares && self.has(|fault| matches!(fault, Fault::Replace { .. }));
+        Duration::from_millis(if waits { self.world.replace_after_ms } else { 0 })
     }
 
     /// Returns the replication factor, unless an operator may change it.

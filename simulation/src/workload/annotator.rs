@@ -3,7 +3,8 @@
 
 use super::actor::{Actor, may_try_again};
 use crate::answer::hour_text;
-use crate::invariants::{Annotated, Violation, exemplars_exact};
+use crate::invariants::{Annotated, CLOCK_ERROR_MS_MAX, Violation, exemplars_exact};
+use crate::observe;
 use crate::oracle::{ANNOTATED_PREFIX, hour_of};
 use rand::RngExt;
 use serde_json::{Value, json};
@@ -40,7 +41,8 @@ impl Annotator {
                 self.erase(app).await?;
             }
             for kind in KINDS {
-                exemplars_exact(&self.events[app], kind, &self.actor.request("GET", &path(app, kind), &[], "").await?)?;
+                let response = self.actor.request("GET", &self.path(app, kind), &[], "").await?;
+                exemplars_exact(&self.events[app], kind, &response)?;
             }
             self.actor.pause().await;
             self.actor.rest().await;
@@ -58,7 +60,7 @@ impl Annotator {
     async fn check_each_node(&mut self, app: usize, parameters: &str) -> Result<(), Violation> {
         for host in self.actor.shared.hosts() {
             for kind in KINDS {
-                if let Some(response) = self.get_locally(&host, &(path(app, kind) + parameters)).await? {
+                if let Some(response) = self.get_locally(&host, &(self.path(app, kind) + parameters)).await? {
                     exemplars_exact(&self.events[app], kind, &response)?;
                 }
             }
@@ -84,6 +86,8 @@ impl Annotator {
     /// Returns the token of the write.
     async fn send(&mut self, app: usize) -> Result<String, Violation> {
         self.sequence += 1;
+        // Exemplars are kept only for the times that have minutes.
+        let has_minutes = !self.actor.shared.plan.cannot_outvote_clock(CLOCK_ERROR_MS_MAX);
         let random = &mut self.actor.random;
         let mut body = String::new();
         for number in 0..random.random_range(1..20) {
@@ -94,6 +98,7 @@ impl Annotator {
                 time_ms: self.hour * 3_600_000 - 300_000 + (20 * self.sequence + number) * 100_003 % 600_000,
                 response_ms: random.random_range(1..30),
                 message: MESSAGES[random.random_range(0..MESSAGES.len())],
+                drops_before: has_minutes.then(observe::exemplar_drops),
             };
             let line = json!({
                 "app_id": format!("{ANNOTATED_PREFIX}{app}"), "timestamp": event.time_ms, "response_time_ms": event.response_ms,
@@ -127,8 +132,10 @@ impl Annotator {
             .await
             .map(drop)
     }
-}
 
-fn path(app: usize, kind: &str) -> String {
-    format!("/v1/exemplars?app_id={ANNOTATED_PREFIX}{app}&kind={kind}")
+    /// The default range would depend on the clock of the node.
+    fn path(&self, app: usize, kind: &str) -> String {
+        let range = format!("from={}&to={}", hour_text(self.hour - 1), hour_text(self.hour + 1));
+        format!("/v1/exemplars?app_id={ANNOTATED_PREFIX}{app}&kind={kind}&{range}")
+    }
 }

@@ -70,6 +70,13 @@ impl Eraser {
         self.check_all(oldest).await
     }
 
+    /// Returns whether a retention can be checked. A node that starts alone with a clock that is wrong by months cannot know that.
+    fn has_retention(&self) -> bool {
+        let plan = &self.actor.shared.plan;
+        plan.nodes > 1
+            || plan.world.wrong_clock.is_none_or(|(_, by_ms)| by_ms.unsigned_abs() < KEPT_HOURS / 2 * 3_600_000)
+    }
+
     fn hour(&self, age: u64) -> u64 {
         hour_of(self.actor.shared.plan.began_ms) - age
     }
@@ -159,7 +166,8 @@ impl Eraser {
 
     /// Sends events for an hour that has expired, which must not come back, or for one that is kept again, which must count.
     async fn send_old(&mut self) -> Result<(), Violation> {
-        let (mut key, host, is_kept) = (self.old_key(), self.actor.any_host(), self.revision % 2 == 1);
+        let (mut key, host, is_kept) =
+            (self.old_key(), self.actor.any_host(), self.revision % 2 == 1 || !self.has_retention());
         if is_kept {
             key.0 += &format!("-{}", self.sequence);
         }
@@ -176,7 +184,8 @@ impl Eraser {
     /// Lets old hours expire, or keeps them again. Turns quarters on and off too, and limits the minutes, which must change no
     /// hour of any app.
     async fn change_retention(&mut self) -> Result<(), Violation> {
-        let (kept, expires) = (format!("{KEPT_HOURS}h"), self.revision % 2 == 1);
+        let kept = if self.has_retention() { format!("{KEPT_HOURS}h") } else { "forever".to_owned() };
+        let expires = self.revision % 2 == 1 && self.has_retention();
         let rules =
             json!({ ERASED_PREFIX: kept, format!("{ERASED_PREFIX}old-"): if expires { &kept } else { "forever" } });
         let window = if self.revision % 3 == 2 { "1h" } else { "15m" };

@@ -154,7 +154,8 @@ impl Replayer {
     }
 
     fn expirable(&self) -> Expirable {
-        Expirable::after(self.actor.shared.disks_full_until.get())
+        let shared = &self.actor.shared;
+        Expirable::after(shared.disks_full_until.get().max(shared.time_skipped_at.get()))
     }
 
     /// Returns the lines, the next cursor and whether there are more; `None` after a justified `410`.

@@ -68,6 +68,8 @@ pub struct Shared {
     pub faults_are_over: Cell<bool>,
     /// Until when any disk was or will be full, which makes the cluster give up retained events.
     pub disks_full_until: Cell<Option<Duration>>,
+    /// When the clock of a single node last took a step forward that the node trusts. Earlier events have aged by that step.
+    pub time_skipped_at: Cell<Option<Duration>>,
     /// The faults that the janitor ends.
     pub lasting: RefCell<LastingFaults>,
     /// Set when the cluster has confirmed that it retains events.
@@ -131,6 +133,7 @@ impl Shared {
             has_ended: Cell::new(false),
             faults_are_over: Cell::new(false),
             disks_full_until: Cell::new(None),
+            time_skipped_at: Cell::new(None),
             lasting: RefCell::default(),
             retains_events: Cell::new(false),
             running: Cell::new(0),

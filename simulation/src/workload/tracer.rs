@@ -3,10 +3,12 @@
 
 use super::actor::Actor;
 use crate::answer::hour_text;
-use crate::invariants::{Traced, Violation, calls_apart, host_of};
+use crate::invariants::{CLOCK_ERROR_MS_MAX, Traced, Violation, calls_apart, host_of};
+use crate::observe;
 use crate::oracle::{TRACED_PREFIX, hour_of};
 use rand::RngExt;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 
 /// Nobody calls the first app.
 const APPS: u64 = 4;
@@ -18,14 +20,17 @@ struct Tracer {
     actor: Actor,
     expected: Traced,
     traces: u64,
-    has_erased: bool,
+    /// See [`calls_apart`]. `None` if any link may be missing.
+    linked: Option<BTreeMap<(String, String), u64>>,
 }
 
 /// Runs until the load ends and the last request is answered.
 pub(super) async fn run(actor: Actor) {
     let shared = actor.shared.clone();
     shared.begun().await;
-    shared.report(Tracer { actor, expected: Traced::default(), traces: 0, has_erased: false }.work().await);
+    // Links are kept only for the times that have minutes.
+    let linked = (!shared.plan.cannot_outvote_clock(CLOCK_ERROR_MS_MAX)).then(BTreeMap::new);
+    shared.report(Tracer { actor, expected: Traced::default(), traces: 0, linked }.work().await);
 }
 
 impl Tracer {
@@ -41,7 +46,7 @@ impl Tracer {
             let top = self.list(&format!("top?{range}")).await?;
             let apps = self.list("apps?").await?;
             let calls = self.list(&format!("calls?{range}")).await?;
-            calls_apart(&self.expected, self.has_erased, [&top, &apps, &calls])?;
+            calls_apart(&self.expected, self.linked.as_ref(), [&top, &apps, &calls])?;
             self.actor.pause().await;
             self.actor.rest().await;
         }
@@ -66,6 +71,9 @@ impl Tracer {
             self.traces += 1;
             resources.push(self.resource(&caller, CLIENT, minute, &attribute("server.address", &host_of(&callee))));
             resources.push(self.resource(&callee, SERVER, minute, &attribute("http.route", &caller)));
+            if let Some(linked) = &mut self.linked {
+                linked.entry((caller.clone(), host_of(&callee))).or_insert_with(observe::exemplar_drops);
+            }
             *self.expected.calls.entry((caller, host_of(&callee))).or_default() += 1;
             *self.expected.requests.entry(callee).or_default() += 1;
         }
@@ -89,7 +97,7 @@ impl Tracer {
 
     async fn erase(&mut self) -> Result<(), Violation> {
         let app = self.any_app(0);
-        self.has_erased = true;
+        self.linked = None;
         self.expected.requests.remove(&app);
         self.expected.calls.retain(|(caller, _), _| *caller != app);
         let key = format!("tracer-{}", self.traces);

@@ -14,6 +14,7 @@ use cluster::GroupId;
 use cluster::environment::Disk as _;
 use cluster::log::LogConfig;
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -24,6 +25,10 @@ const AFFECTED_AFTER: Duration = Duration::from_secs(5);
 
 /// A link from one machine to another; the other direction is a link of its own.
 type Link = (String, String);
+
+/// A single node takes such a step of its clock for a downtime or a sleep, and expires data by the new time. A smaller step is within
+/// the slack of the invariants. Source: "Wrong clocks" in docs/reference/storage-and-clocks.md.
+const TRUSTED_STEPS_MS: RangeInclusive<i64> = 10_001..=86_400_000;
 
 impl World {
     /// Applies a fault.
@@ -76,7 +81,7 @@ impl World {
             Fault::DamageEverywhere { partition, draw } => self.damage_everywhere(partition, draw),
             Fault::SetFactor { factor } => self.order(Order::SetFactor(factor)),
             Fault::ClockJump { by_ms, ms, .. } => {
-                self.node(node).set_clock(by_ms);
+                self.set_clock(node, by_ms);
                 self.later(ms, FollowUp::RestoreClock(node));
             }
             Fault::BadCertificate { flaw, ms, .. } => self.spoil_certificate(node, flaw, ms),
@@ -150,6 +155,16 @@ impl World {
                 self.later(ms, FollowUp::RestoreDiskSpeed(node));
             }
             _ => unreachable!("{fault:?} is of another kind"),
+        }
+    }
+
+    /// Sets a node's clock off by so much.
+    pub(super) fn set_clock(&mut self, node: u64, off_ms: i64) {
+        let before_ms = self.node(node).set_clock(off_ms);
+        // A clock that comes back from a much later time is compared with the true time, because the node has not trusted the later one.
+        let trusted_ms = if before_ms > *TRUSTED_STEPS_MS.end() { 0 } else { before_ms };
+        if self.shared.plan.nodes == 1 && TRUSTED_STEPS_MS.contains(&(off_ms - trusted_ms)) {
+            self.shared.time_skipped_at.set(Some(time::now()));
         }
     }
 
@@ -413,7 +428,10 @@ impl World {
         }
         let watch = self.watch.clone();
         self.node(1).kill(&watch);
-        self.cut(self.links(|from, to| from == 1 || to == 1), 2 * FOUNDING_WAIT_MS);
+        // Nodes that are still to join are cut off too. Nothing could tell them which of two clusters is the real one.
+        let others = self.nodes.keys().filter(|other| **other != 1).map(|other| node_name(*other));
+        let links = others.flat_map(|other| [(node_name(1), other.clone()), (other, node_name(1))]).collect();
+        self.cut(links, 2 * FOUNDING_WAIT_MS);
         self.start_with(1, Mount::Empty);
         self.later(ms, FollowUp::Mount);
     }

@@ -140,7 +140,7 @@ impl World {
             FollowUp::ReleaseDisk(node) => self.node(node).hardware.pace.hold(false),
             FollowUp::RestoreDiskSpeed(node) => self.node(node).hardware.pace.set_extra_ms(0),
             FollowUp::WakeAggregators(node) => self.node(node).hardware.aggregator_tasks.hang(false),
-            FollowUp::RestoreClock(node) => self.node(node).set_clock(0),
+            FollowUp::RestoreClock(node) => self.set_clock(node, 0),
             FollowUp::MendCertificate(node) => self.certify(node),
             FollowUp::Undrain(node) => self.order(Order::Undrain(node)),
             FollowUp::RestoreCopy { node, .. } => drop(self.copies.remove(&node)),

@@ -96,7 +96,7 @@ impl World {
         let _logging = logging::subscribe();
         let _observing = observe::start(self.watch.clone());
         let clusters = 1 + u32::from(self.plan.backup.is_some());
-        let end = Duration::from_millis(self.plan.load_ms) + OVERTIME * clusters;
+        let end = Duration::from_millis(self.plan.load_ms) + OVERTIME * clusters + self.plan.repair_delay();
         loop {
             self.do_what_is_due();
             let stepped = self.network.step();
@@ -188,6 +188,7 @@ impl World {
         let lost = self.shared.lost.borrow().clone();
         for number in 1..=self.shared.nodes.get() {
             self.node(number).heal();
+            self.set_clock(number, 0);
             self.free_disk(number);
             if !self.node(number).machine.is_on() && !lost.contains(&number) {
                 self.start(number);

@@ -64,6 +64,8 @@ pub struct Node {
     /// Port for other nodes. After a move all nodes have the same new one.
     cluster_port: u16,
     skew_ms: i64,
+    /// The error of its clock besides the skew.
+    off_ms: i64,
     stop: Rc<Notify>,
 }
 
@@ -75,7 +77,8 @@ impl Node {
         let skew_ms = skew_ms(seed, plan.world.skew_ms);
         let clock = SimulatedClock::new(plan.began_ms);
         let wrong_clock = plan.world.wrong_clock.filter(|(node, _)| *node == number);
-        clock.set_ahead_ms(skew_ms + wrong_clock.map_or(0, |(_, by_ms)| by_ms));
+        let off_ms = wrong_clock.map_or(0, |(_, by_ms)| by_ms);
+        clock.set_ahead_ms(skew_ms + off_ms);
         let (quick_ms, slow_ms) = plan.world.disk_ms;
         Node {
             number,
@@ -98,6 +101,7 @@ impl Node {
             mount: Mount::Own,
             cluster_port: CLUSTER_PORT,
             skew_ms,
+            off_ms,
             stop: Rc::default(),
         }
     }
@@ -203,18 +207,18 @@ impl Node {
         self.hardware.pace.hold(false);
     }
 
-    /// Sets the wall clock off by so much, besides the node's own error.
-    pub fn set_clock(&self, off_ms: i64) {
+    /// Sets the wall clock off by so much, besides the node's own error. Returns by how much it was off before.
+    pub fn set_clock(&mut self, off_ms: i64) -> i64 {
         self.hardware.clock.set_ahead_ms(self.skew_ms + off_ms);
+        std::mem::replace(&mut self.off_ms, off_ms)
     }
 
-    /// Ends all faults of the node, but does not start it.
+    /// Ends all faults of the node except those of its clock, but does not start it.
     pub fn heal(&mut self) {
         self.resume();
         self.hardware.disk.heal();
         self.hardware.pace.set_extra_ms(0);
         self.hardware.aggregator_tasks.hang(false);
-        self.set_clock(0);
     }
 
     /// Whether it may end because of a flipped bit now. Each bit is an excuse once.
