@@ -7,11 +7,15 @@
 
 use super::cells::{CellKey, Cells, Pending, WindowKey};
 use super::series::SeriesNumbers;
-use hourmark_model::domain::{AppId, Outcome, ResponseTime, Rollup, SketchConfig, Weight};
+use hourmark_model::domain::{AppId, Hour, Outcome, ResponseTime, Rollup, SketchConfig, Weight};
 use hourmark_model::format::Detail;
 
 /// Events buffered for one app at most: ten for each of 24 hours. They take 4 KiB, less than the windows of most such apps.
 pub const PENDING_MAX: usize = 256;
+
+/// Events with details are spread over many cells, of which few get enough for a sketch. Recording them early would only sort them once
+/// more, so this many times as many are buffered.
+const DETAILED_PENDING_FACTOR: usize = 128;
 
 /// Estimates of what a buffered event adds to a checkpoint: its value and, once for each run of events of the same hour, a
 /// window. Never less than half of what they really add.
@@ -41,6 +45,8 @@ pub struct Breakdown {
     has_details: bool,
     /// A bit for each hour that has minutes, modulo 128. Each has an entry with the app's name in a checkpoint.
     minute_hours: u128,
+    /// The first and the last hour that has an event.
+    span: Option<(Hour, Hour)>,
 }
 
 impl Breakdown {
@@ -68,7 +74,7 @@ impl Breakdown {
         values: impl ExactSizeIterator<Item = ResponseTime> + Clone,
         config: &SketchConfig,
     ) -> usize {
-        self.note_minute(window);
+        self.note_hour(window);
         let late = if is_late { values.len() } else { 0 };
         self.cells.change(CellKey::new(window, 0), |rollup| rollup.record_with(Outcome::UNKNOWN, values, late, config))
     }
@@ -82,12 +88,14 @@ impl Breakdown {
     fn note_window(&mut self, window: WindowKey) {
         if self.pending.last().is_none_or(|last| last.cell().window() != window) {
             self.pending_runs += 1;
-            self.note_minute(window);
+            self.note_hour(window);
         }
     }
 
     #[inline]
-    fn note_minute(&mut self, window: WindowKey) {
+    fn note_hour(&mut self, window: WindowKey) {
+        let (first, last) = self.span.unwrap_or((window.hour(), window.hour()));
+        self.span = Some((first.min(window.hour()), last.max(window.hour())));
         if window.minute().is_some() {
             self.minute_hours |= 1 << (window.hour().0 % u128::BITS);
         }
@@ -107,6 +115,7 @@ impl Breakdown {
             self.add(Pending::new(cell, detail.outcome, is_late, value));
             return 0;
         }
+        self.note_hour(cell.window());
         let event = Rollup::weighted(value, detail.weight, detail.outcome, is_late, config);
         self.cells.change(cell, |rollup| rollup.merge_whole(&event, config))
     }
@@ -125,7 +134,8 @@ impl Breakdown {
 
     /// Returns how many more events may be buffered before they are recorded, if at least `pending_max` are buffered in all.
     pub fn room(&self, pending_max: usize) -> usize {
-        pending_max.max(PENDING_GROWTH * self.sparse).saturating_sub(self.pending.len())
+        let factor = if self.has_details && pending_max > 1 { DETAILED_PENDING_FACTOR } else { 1 };
+        (factor * pending_max).max(PENDING_GROWTH * self.sparse).saturating_sub(self.pending.len())
     }
 
     /// Records the buffered events in their cells if there is no room for more. Returns about how many more bytes these take in a
@@ -140,6 +150,16 @@ impl Breakdown {
         self.sparse = self.pending.len();
         self.pending_runs = self.pending.chunk_by(|one, next| one.cell().window() == next.cell().window()).count();
         bytes
+    }
+
+    /// Returns the first and the last hour that has an event.
+    pub fn span(&self) -> Option<(Hour, Hour)> {
+        self.span
+    }
+
+    /// Returns whether any event has a minute.
+    pub fn has_minutes(&self) -> bool {
+        self.minute_hours != 0
     }
 
     /// Returns the recorded cells, in no order, and the buffered events.

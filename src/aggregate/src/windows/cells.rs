@@ -23,12 +23,8 @@ pub struct WindowKey(u32);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct CellKey(u64);
 
-/// The place of a cell's series in some order of series, and its window. Ordered by series first.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct SeriesWindow(u64);
-
 /// A buffered event.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Default)]
 pub struct Pending {
     /// Its cell, outcome and lateness. They are one number, because events are sorted by them.
     key: u64,
@@ -71,6 +67,7 @@ impl WindowKey {
     }
 
     /// Returns its minute within the hour, if that is kept apart.
+    #[inline]
     pub fn minute(self) -> Option<u8> {
         (self.0 & WindowKey::HAS_MINUTE != 0).then_some(self.start().place())
     }
@@ -88,11 +85,23 @@ impl WindowKey {
     /// Returns the same kind of window at the start of its quarter, if that is kept apart, or else of its hour.
     #[inline]
     pub fn at_start(self) -> WindowKey {
-        let length = if self.0 & WindowKey::HAS_QUARTER == 0 { Resolution::Hour } else { Resolution::Quarter };
-        WindowKey(self.0 - ((self.start().0 % length.minutes()) << 2))
+        let start = self.start();
+        // Each case divides by a constant, which takes only a multiplication.
+        let first =
+            if self.0 & WindowKey::HAS_QUARTER == 0 { Minute::of(start.hour()) } else { start.quarter().into() };
+        WindowKey(self.0 - ((start.0 - first.0) << 2))
     }
 
-    fn start(self) -> Minute {
+    /// Returns a number for [`WindowKey::at_start`] that has the same order, but fewer gaps.
+    #[inline]
+    pub fn start_number(self) -> u32 {
+        let start = self.at_start();
+        start.start().quarter().0 << 2 | start.0 & (WindowKey::HAS_QUARTER | WindowKey::HAS_MINUTE)
+    }
+
+    /// Returns its first minute.
+    #[inline]
+    pub fn start(self) -> Minute {
         Minute(self.0 >> 2)
     }
 }
@@ -111,14 +120,9 @@ impl CellKey {
     }
 
     /// Returns the number of its series.
+    #[inline]
     pub fn series(self) -> u32 {
         self.0 as u32 & SERIES_NUMBER_MAX
-    }
-
-    /// Returns its position among cells that are ordered by series, if its series has this place.
-    #[inline]
-    pub fn by_series(self, series_place: u32) -> SeriesWindow {
-        SeriesWindow(u64::from(series_place) << 32 | u64::from(self.window().0))
     }
 
     /// Returns whether it has a route, a label or a minute.
@@ -135,19 +139,11 @@ impl CellKey {
     }
 }
 
-impl SeriesWindow {
-    /// Returns the place of its series.
-    #[inline]
-    pub fn series_place(self) -> usize {
-        (self.0 >> 32) as usize
-    }
-}
-
 impl Pending {
     /// `is_late`: whether the window was sealed before the event's entry.
     #[inline]
     pub fn new(cell: CellKey, outcome: Outcome, is_late: bool, value: ResponseTime) -> Pending {
-        Pending { key: cell.0 << 13 | u64::from(outcome.code()) << 1 | u64::from(is_late), value }
+        Pending { key: cell.0 << 13 | u64::from(Sample::tag(outcome, is_late)), value }
     }
 
     /// Returns its cell.
@@ -159,7 +155,13 @@ impl Pending {
     /// Returns the event without its cell.
     #[inline]
     pub fn sample(self) -> Sample {
-        Sample::new(self.value, self.outcome(), self.key & 1 == 1)
+        Sample::with_tag(self.value, self.key as u16 & 0x1fff)
+    }
+
+    /// Returns its response time.
+    #[inline]
+    pub fn value(self) -> ResponseTime {
+        self.value
     }
 
     #[inline]

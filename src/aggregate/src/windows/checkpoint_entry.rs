@@ -6,11 +6,12 @@
 
 use super::breakdown::Breakdown;
 use super::cells::{CellKey, WindowKey};
-use super::window_table::{ALL_HOURS, WindowTable};
+use super::runs::{AppEncoder, Selection};
+use super::window_table::WindowTable;
 use bytes::Bytes;
-use hourmark_model::domain::{AppId, Hour, SketchConfig};
+use hourmark_model::domain::{Hour, SketchConfig};
 use hourmark_model::format::{Breakdowns, Cell, Checkpoint, Entry, MinuteLimits};
-use hourmark_model::segment::{self, Bucket, PageWriter, Runs, RunsWriter};
+use hourmark_model::segment::{self, Bucket, PageWriter, Runs};
 use std::collections::BTreeMap;
 
 /// What the cluster accepts.
@@ -80,21 +81,22 @@ fn encode_with(
     sketch: &SketchConfig,
 ) -> (Checkpoint, Bytes) {
     let mut checkpoint = Checkpoint { quarantined: table.quarantined().to_vec(), ..head.clone() };
-    let (mut runs, mut cells) = (RunsWriter::new(sketch), Vec::new());
+    let (mut runs, mut cells) = (AppEncoder::new(sketch), Vec::new());
+    let has_minutes = format.has_runs && detail >= Detail::RoutesAndMinutes;
     for app in table.sorted_apps() {
-        for (hour, mut delta, has_minutes) in app.deltas(&ALL_HOURS, sketch) {
-            delta.set_has_minutes(has_minutes && format.has_runs && detail >= Detail::RoutesAndMinutes);
+        let routes = &app.by_route;
+        let has_runs = format.has_runs
+            && ((detail >= Detail::Routes && routes.series.count() > 1) || (has_minutes && routes.has_minutes()));
+        let series = if has_runs { routes.series.by_key() } else { Vec::new() };
+        for (hour, mut delta, is_in_minutes) in runs.add_routes(app, Selection { series: &series, has_minutes }) {
+            delta.set_has_minutes(is_in_minutes && has_minutes);
             checkpoint.deltas.push((app.id.clone(), hour, delta));
         }
         if !format.has_runs {
-            add_cells(&app.by_route, detail, &mut cells, sketch);
-            continue;
-        }
-        if app.by_route.keys().any(|key| detail.has(key)) {
-            add_runs(&app.id, &app.by_route, &app.by_route.series.by_key(), detail, &mut runs);
-        }
-        if let (Some(by_label), Detail::Labels(values_max)) = (&app.by_label, detail) {
-            add_runs(&app.id, by_label, &by_label.series.of_small_labels(values_max), detail, &mut runs);
+            add_cells(routes, detail, &mut cells, sketch);
+        } else if let (Some(labels), Detail::Labels(values_max)) = (&app.by_label, detail) {
+            let series = labels.series.of_small_labels(values_max);
+            runs.add_labels(&app.id, labels, Selection { series: &series, has_minutes });
         }
     }
     if format.has_runs {
@@ -123,40 +125,6 @@ fn exemplar_runs(table: &WindowTable) -> Runs {
         }
     }
     hours.into_iter().map(|(hour, mut pages)| (Bucket::Exemplars(hour), pages.take_all())).collect()
-}
-
-/// Adds the series with these numbers, which are in the order of their keys.
-fn add_runs(app: &AppId, breakdown: &Breakdown, numbers: &[u32], detail: Detail, runs: &mut RunsWriter) {
-    let (cells, pending) = breakdown.contents();
-    let mut places = vec![None; breakdown.series.count()];
-    (0..).zip(numbers).for_each(|(place, number)| places[*number as usize] = Some(place));
-    let position =
-        |key: CellKey| places[key.series() as usize].filter(|_| detail.has(key)).map(|place| key.by_series(place));
-
-    let mut cells: Vec<_> =
-        cells.iter().filter_map(|(key, cell)| Some((position(*key)?, key.window(), cell))).collect();
-    cells.sort_unstable_by_key(|(position, ..)| *position);
-    let mut events: Vec<_> = pending.iter().filter_map(|event| Some((position(event.cell())?, *event))).collect();
-    events.sort_unstable_by_key(|(position, _)| *position);
-
-    let (mut cells, mut events) = (cells.into_iter().peekable(), &events[..]);
-    let (mut series, mut samples) = (None, Vec::new());
-    while let Some(next) = cells.peek().map(|cell| cell.0).into_iter().chain(events.first().map(|event| event.0)).min()
-    {
-        if series.replace(next.series_place()) != Some(next.series_place()) {
-            let (route, label) = breakdown.series.get(numbers[next.series_place()]);
-            runs.begin_series(app, route, label);
-        }
-        if let Some((_, window, cell)) = cells.next_if(|cell| cell.0 == next) {
-            runs.add_rollup(window.hour(), detail.minute(window), cell).expect("the rollup was recorded here");
-            continue;
-        }
-        let window = events[0].1.cell().window();
-        samples.clear();
-        samples.extend(events.iter().take_while(|event| event.0 == next).map(|(_, event)| event.sample()));
-        events = &events[samples.len()..];
-        runs.add_samples(window.hour(), detail.minute(window), &samples);
-    }
 }
 
 /// Adds the cells of each of the app's hours.

@@ -3,12 +3,17 @@
 use super::breakdown::Breakdown;
 use super::cells::CellKey;
 use super::exemplars::Candidates;
+use super::order::Group;
 use cluster_base::environment::lock;
 use hashbrown::HashTable;
 use hourmark_model::domain::{AppId, Hour, Rollup, SketchConfig};
+use hourmark_model::segment::CellSum;
 use std::ops::{Bound, Range, RangeBounds};
 use std::sync::Mutex;
 use xxhash_rust::xxh3::xxh3_64;
+
+/// What a table adds to an hour of an app, and whether all those events have a minute.
+pub type Delta = (Hour, Rollup, bool);
 
 /// Apps in the order they came.
 #[derive(Debug, Default)]
@@ -127,26 +132,15 @@ impl OpenApp {
         self.breakdowns().map(|breakdown| breakdown.pending_bytes(&self.id)).sum()
     }
 
-    /// Returns the deltas of these hours, ascending, each with whether all its events have a minute.
-    pub fn deltas(&self, hours: &Range<Hour>, config: &SketchConfig) -> Vec<(Hour, Rollup, bool)> {
-        let mut deltas: Vec<(Hour, Rollup, bool)> = Vec::new();
-        let target =
-            |key: CellKey| hours.contains(&key.window().hour()).then(|| CellKey::new(key.window().at_start(), 0));
-        for (key, rollup) in self.by_route.cells(target, config) {
-            let window = key.window();
-            if deltas.last().is_none_or(|(hour, ..)| *hour != window.hour()) {
-                deltas.push((window.hour(), Rollup::default(), true));
-            }
-            let (_, delta, has_minutes) = deltas.last_mut().expect("it was just added");
-            *has_minutes &= window.minute().is_some();
-            if delta.count() == 0 && window.quarter().is_none() {
-                // The usual case for history, where a copy would be most of the work.
-                *delta = rollup;
-            } else {
-                delta.merge_in(window.quarter(), &rollup, config);
-            }
-        }
-        deltas
+    /// Returns the deltas of these hours, ascending.
+    pub fn deltas(&self, hours: &Range<Hour>, config: &SketchConfig) -> Vec<Delta> {
+        let (cells, events) = self.by_route.contents();
+        let is_wanted = |key: CellKey| hours.contains(&key.window().hour());
+        let mut events = Vec::from_iter(events.iter().copied().filter(|event| is_wanted(event.cell())));
+        events.sort_unstable_by_key(|event| event.cell().window().at_start());
+        let mut cells = Vec::from_iter(cells.iter().map(|(key, cell)| (*key, cell)).filter(|(key, _)| is_wanted(*key)));
+        cells.sort_unstable_by_key(|(key, _)| key.window().at_start());
+        deltas_of(Group { events: &events, cells: &cells }, &mut CellSum::default(), config)
     }
 
     /// The hours that have an event, in no order, some of them several times.
@@ -156,8 +150,31 @@ impl OpenApp {
 
     /// The first and the last hour that has an event.
     pub fn span(&self) -> Option<(Hour, Hour)> {
-        self.filled_hours().min().zip(self.filled_hours().max())
+        self.by_route.span()
     }
+}
+
+/// Returns the deltas of events that are ascending by the [start](super::cells::WindowKey::at_start) of their windows.
+pub fn deltas_of(all: Group<'_>, sum: &mut CellSum, config: &SketchConfig) -> Vec<Delta> {
+    let mut deltas: Vec<Delta> = Vec::new();
+    for (first, group) in all.split_by(|key| key.window().at_start()) {
+        sum.extend(group.events.iter().map(|event| event.sample()));
+        let mut rollup = if group.events.is_empty() { Rollup::default() } else { sum.take_rollup(config) };
+        group.cells.iter().for_each(|(_, cell)| rollup.merge_whole(cell, config));
+        let window = first.window();
+        if deltas.last().is_none_or(|(hour, ..)| *hour != window.hour()) {
+            deltas.push((window.hour(), Rollup::default(), true));
+        }
+        let (_, delta, has_minutes) = deltas.last_mut().expect("it was just added");
+        *has_minutes &= window.minute().is_some();
+        if delta.count() == 0 && window.quarter().is_none() {
+            // The usual case for history, where a copy would be most of the work.
+            *delta = rollup;
+        } else {
+            delta.merge_in(window.quarter(), &rollup, config);
+        }
+    }
+    deltas
 }
 
 /// The low bits of XXH3 are the app's slot, and a partition's apps share many of them. The hash table needs bits that differ, so

@@ -25,6 +25,8 @@ pub struct Pass<'a> {
     pub routes: Vec<RouteName<'a>>,
     /// For each route, the series of its last event, and what else that depended on. It saves most lookups by name.
     pub last_series: Vec<Option<(SeriesContext, u32)>>,
+    /// The same for each label.
+    pub last_label_series: Vec<Option<(SeriesContext, u32)>>,
     /// Counts the apps so far.
     pub app_number: u32,
     /// The labels of its batch, and the sets that refer to them.
@@ -38,13 +40,16 @@ pub struct Pass<'a> {
     pub series: Vec<u32>,
 }
 
-/// The number of an app in its batch, an hour and the labels.
-pub type SeriesContext = (u32, Hour, LabelSet);
+/// The number of an app in its batch, an hour, and the index of the label that shares the series of a route, or [`NO_LABEL`].
+pub type SeriesContext = (u32, Hour, u32);
+
+const NO_LABEL: u32 = u32::MAX;
 
 impl Pass<'_> {
-    #[inline]
-    fn labels_of(&self, set: LabelSet) -> impl DoubleEndedIterator<Item = &HashedLabel<'_>> {
-        self.label_table.members(set).iter().map(|label| &self.labels[*label as usize])
+    /// Returns whether a label shares the series of the app's routes, see [`LabelName::per_route`].
+    #[inline(always)]
+    fn is_per_route(&self, app: &OpenApp, label: u32) -> bool {
+        self.labels[label as usize].name == LabelName::per_route(app.id.as_str())
     }
 
     /// Adds an event to the series of its route, with its version or operation. Returns about how many more bytes its cell takes in a
@@ -68,19 +73,38 @@ impl Pass<'_> {
     fn series_of_route(&mut self, app: &mut OpenApp, event: Placed, admission: &mut Admission<'_>) -> u32 {
         let index = event.detail.route as usize - 1;
         let hour = event.window.hour();
-        let context = (self.app_number, hour, event.labels);
-        let is_not_found = event.detail.outcome.status() == Some(404) && !is_companion(app.id.as_str());
-        let route = match self.last_series[index] {
-            _ if is_not_found => {
-                admission.routes.name_of_not_found(&app.id, hour.day(), self.routes[index], admission.stored_routes)
+        let members = self.label_table.members(event.labels).iter().copied();
+        let label = members.rev().find(|label| self.is_per_route(app, *label)).unwrap_or(NO_LABEL);
+        let context = (self.app_number, hour, label);
+        let is_not_found = event.detail.outcome.status() == Some(404);
+        match self.last_series[index] {
+            Some((known, series)) if known == context && !is_not_found => series,
+            _ => self.look_up_route(app, index, context, is_not_found && !is_companion(app.id.as_str()), admission),
+        }
+    }
+
+    fn look_up_route(
+        &mut self,
+        app: &mut OpenApp,
+        index: usize,
+        context: SeriesContext,
+        is_not_found: bool,
+        admission: &mut Admission<'_>,
+    ) -> u32 {
+        let (_, hour, label) = context;
+        let label = self.labels.get(label as usize);
+        let mut route = self.routes[index];
+        if is_not_found {
+            // A route that has events in this hour has its place.
+            if let Some(series) = app.by_route.series.current(SeriesName { route: Some(&route), label }, hour) {
+                return series;
             }
-            Some((known, series)) if known == context => return series,
-            _ => self.routes[index],
-        };
-        let per_route = LabelName::per_route(app.id.as_str());
-        let label = self.labels_of(event.labels).rfind(|label| label.name == per_route);
+            route = admission.routes.name_of_not_found(&app.id, hour.day(), route, admission.stored_routes);
+        }
         let series = app.by_route.series.number(&app.id, SeriesName { route: Some(&route), label }, hour, admission);
-        self.last_series[index] = (!is_not_found).then_some((context, series));
+        if !is_not_found {
+            self.last_series[index] = Some((context, series));
+        }
         series
     }
 
@@ -122,7 +146,7 @@ impl Pass<'_> {
 
     /// Like [`Pass::add_to_route`], for the series of its other labels.
     pub fn add_to_labels(
-        &self,
+        &mut self,
         app: &mut OpenApp,
         event: Placed,
         admission: &mut Admission<'_>,
@@ -131,10 +155,22 @@ impl Pass<'_> {
         let per_route = LabelName::per_route(app.id.as_str());
         let by_label = app.by_label.get_or_insert_default();
         by_label.expect_details();
+        let context = (self.app_number, event.window.hour(), NO_LABEL);
         let mut bytes = 0;
-        for label in self.labels_of(event.labels).filter(|label| event.detail.route == 0 || label.name != per_route) {
-            let name = SeriesName { route: None, label: Some(label) };
-            let series = by_label.series.number(&app.id, name, event.window.hour(), admission);
+        for index in self.label_table.members(event.labels).iter().map(|index| *index as usize) {
+            let label = &self.labels[index];
+            if event.detail.route != 0 && label.name == per_route {
+                continue;
+            }
+            let series = match self.last_label_series[index] {
+                Some((known, series)) if known == context => series,
+                _ => {
+                    let name = SeriesName { route: None, label: Some(label) };
+                    let series = by_label.series.number(&app.id, name, context.1, admission);
+                    self.last_label_series[index] = Some((context, series));
+                    series
+                }
+            };
             if series != 0 {
                 let cell = CellKey::new(event.window, series);
                 bytes += by_label.add_detailed(cell, event.value, event.detail, event.is_late, self.config);

@@ -21,7 +21,8 @@ pub fn page(apps: &OpenApps, selection: &PageSelection, config: &SketchConfig) -
     for (place, app) in apps.iter().enumerate() {
         // Apps that are not wanted count towards the limit too: aggregation waits for this.
         collector.count_reads(1);
-        if filter.has(app.id.as_str()) {
+        let is_in_time = |(first, last)| selection.series.periods.next_hour(first).is_some_and(|hour| hour <= last);
+        if filter.has(app.id.as_str()) && app.span().is_some_and(is_in_time) {
             add_app(&mut collector, app, selection, window_of, config);
         }
         if collector.is_full() && place + 1 < apps.len() {

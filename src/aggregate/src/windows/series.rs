@@ -63,6 +63,11 @@ impl SeriesNumbers {
         }
     }
 
+    /// Returns the number of the series with this name, if its last event was in this hour.
+    pub fn current(&self, name: SeriesName<'_>, hour: Hour) -> Option<u32> {
+        self.find(name).filter(|number| self.series[*number as usize - 1].hour == hour)
+    }
+
     /// Returns all numbers in the order of their keys, with 0 first.
     pub fn by_key(&self) -> Vec<u32> {
         let mut numbers: Vec<u32> = (0..=self.series.len() as u32).collect();

@@ -174,6 +174,7 @@ impl WindowTable {
                 minutes: minutes.clone(),
                 routes,
                 last_series: vec![None; batch.routes().len()],
+                last_label_series: vec![None; label_table.labels().len()],
                 app_number: 0,
                 labels,
                 label_table,

@@ -50,12 +50,14 @@ impl Weight {
     }
 
     /// Returns the number of requests.
+    #[inline]
     pub fn get(self) -> u16 {
         self.0.get()
     }
 }
 
 impl Default for Weight {
+    #[inline]
     fn default() -> Weight {
         Weight::ONE
     }

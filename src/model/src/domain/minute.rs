@@ -45,6 +45,7 @@ pub struct MinuteRetention {
 
 impl Minute {
     /// Returns the first minute of an hour.
+    #[inline]
     pub fn of(hour: Hour) -> Minute {
         Minute(hour.0.saturating_mul(MINUTES))
     }
@@ -67,6 +68,7 @@ impl Minute {
     }
 
     /// Returns the 15-minute window that contains it.
+    #[inline]
     pub fn quarter(self) -> QuarterHour {
         QuarterHour(self.0 / MINUTES_PER_QUARTER)
     }

@@ -54,6 +54,7 @@ impl Outcome {
     }
 
     /// Returns the number that stands for it in byte layouts. It is below 4,096.
+    #[inline]
     pub fn code(self) -> u16 {
         self.0
     }
@@ -69,6 +70,7 @@ impl Outcome {
     }
 
     /// Returns the status, if the event had one.
+    #[inline]
     pub fn status(self) -> Option<u16> {
         (self.0 >> 2).checked_sub(1)
     }

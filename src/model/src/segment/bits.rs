@@ -29,6 +29,7 @@ pub struct BitReader<'a> {
 }
 
 impl<'a> BitWriter<'a> {
+    #[inline(always)]
     pub fn new(out: &'a mut Vec<u8>) -> BitWriter<'a> {
         BitWriter { end: out.len(), out, begun_byte: 0, begun_bits: 0 }
     }
@@ -64,6 +65,7 @@ impl<'a> BitWriter<'a> {
     }
 
     /// Appends the number of bits of `value` (7 bits), and those bits. `value` must be below 2^127.
+    #[inline(always)]
     pub fn sized(&mut self, value: u128) {
         let bits = u128::BITS - value.leading_zeros();
         self.put(bits.into(), 7);
@@ -71,6 +73,7 @@ impl<'a> BitWriter<'a> {
     }
 
     /// Fills the last byte with zeros.
+    #[inline(always)]
     pub fn finish(self) {
         self.out.truncate(self.end + usize::from(self.begun_bits > 0));
     }
@@ -112,7 +115,24 @@ impl<'a> BitReader<'a> {
             return number;
         }
         self.position += (zeros + 1 + bits) as usize;
-        (next >> (zeros + 1) & mask(bits) | 1 << bits) - (1 << order)
+        number_in(next, zeros, order)
+    }
+
+    /// Reads two codes. They usually come from one load, so the second one need not wait for memory.
+    #[inline(always)]
+    pub fn golomb_pair(&mut self, [order, next_order]: [u32; 2]) -> [u64; 2] {
+        let first = self.peek();
+        let zeros = first.trailing_zeros();
+        let length = 2 * zeros + 1 + order;
+        let second = first.wrapping_shr(length);
+        let next_zeros = second.trailing_zeros();
+        let both = length + 2 * next_zeros + 1 + next_order;
+        if both > STEP_BITS {
+            std::hint::cold_path();
+            return [self.golomb(order), self.golomb(next_order)];
+        }
+        self.position += both as usize;
+        [number_in(first, zeros, order), number_in(second, next_zeros, next_order)]
     }
 
     /// Reads and converts as many codes of one order as `numbers` has. Short codes come from one load, which is several times as fast.
@@ -121,13 +141,13 @@ impl<'a> BitReader<'a> {
         let (mut next, mut left) = (self.peek(), STEP_BITS);
         for number in numbers {
             let zeros = next.trailing_zeros();
-            let (bits, length) = (zeros + order, 2 * zeros + 1 + order);
+            let length = 2 * zeros + 1 + order;
             if length > left {
                 *number = convert(self.golomb(order));
                 (next, left) = (self.peek(), STEP_BITS);
                 continue;
             }
-            *number = convert((next >> (zeros + 1) & mask(bits) | 1 << bits) - (1 << order));
+            *number = convert(number_in(next, zeros, order));
             next >>= length;
             left -= length;
             self.position += length as usize;
@@ -195,6 +215,13 @@ impl<'a> BitReader<'a> {
         let steps = (0..bits).step_by(STEP_BITS as usize);
         steps.fold(0, |value, done| value | u128::from(self.take((bits - done).min(STEP_BITS))) << done)
     }
+}
+
+/// Returns the number of the code at the start of `word`, which has all of it.
+#[inline(always)]
+fn number_in(word: u64, zeros: u32, order: u32) -> u64 {
+    let bits = zeros + order;
+    (word >> (zeros + 1) & mask(bits) | 1 << bits) - (1 << order)
 }
 
 /// Writes `word` at `end`, and adds spare bytes after it.

@@ -16,6 +16,26 @@ pub enum CellView<'a> {
     Summary(&'a Summary),
 }
 
+/// The numbers of some events that need no distribution, and so are cheap to compute.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Outline {
+    /// How many values there are.
+    pub count: u64,
+    /// How many of them are successes, and how many are failures.
+    pub outcomes: [u64; 2],
+    /// Their sum in ns.
+    pub sum_ns: u128,
+    /// The smallest one in ns, or `u64::MAX`.
+    pub min_ns: u64,
+    /// The largest one in ns, or 0.
+    pub max_ns: u64,
+}
+
+impl Outline {
+    /// That of no events.
+    pub const EMPTY: Outline = Outline { count: 0, outcomes: [0; 2], sum_ns: 0, min_ns: u64::MAX, max_ns: 0 };
+}
+
 /// The sum of cells, samples and rollups. It depends only on their events, as a [`Rollup`] does.
 #[derive(Debug, Default)]
 pub struct CellSum {
@@ -30,6 +50,7 @@ impl CellSum {
     #[inline(always)]
     pub fn add(&mut self, cell: CellView<'_>, config: &SketchConfig) {
         match cell {
+            CellView::Samples(samples) if samples.len() >= PENDING_MAX => self.summary().add_samples(samples, config),
             CellView::Samples(samples) => {
                 self.samples.extend_from_slice(samples);
                 if self.samples.len() >= PENDING_MAX {
@@ -40,6 +61,12 @@ impl CellSum {
         }
     }
 
+    /// Adds samples in any order.
+    #[inline]
+    pub fn extend(&mut self, samples: impl Iterator<Item = Sample>) {
+        self.samples.extend(samples);
+    }
+
     /// Adds a rollup, without its quarters. Returns `None`, and adds nothing, if it is empty or its parts contradict it.
     pub fn add_rollup(&mut self, rollup: &Rollup, config: &SketchConfig) -> Option<()> {
         let summary = Summary::of_rollup(rollup, config)?;
@@ -48,6 +75,27 @@ impl CellSum {
             None => self.add(CellView::Summary(&summary), config),
         }
         Some(())
+    }
+
+    /// Returns an outline with these events added.
+    pub fn add_to(&self, mut outline: Outline) -> Outline {
+        outline.count += self.samples.len() as u64;
+        for sample in &self.samples {
+            outline.outcomes[0] += u64::from(sample.outcome_code() & 1);
+            outline.outcomes[1] += u64::from(sample.outcome_code() >> 1 & 1);
+            outline.sum_ns += u128::from(sample.value);
+            outline.min_ns = outline.min_ns.min(sample.value);
+            outline.max_ns = outline.max_ns.max(sample.value);
+        }
+        let Some(summary) = self.summary.as_ref().filter(|_| self.has_summary) else { return outline };
+        outline.outcomes = [0, 1].map(|kind| outline.outcomes[kind] + summary.lanes[kind + 1].count);
+        for lane in summary.lanes.iter().filter(|lane| lane.count > 0) {
+            outline.count += lane.count;
+            outline.sum_ns += lane.sum;
+            outline.min_ns = outline.min_ns.min(lane.min);
+            outline.max_ns = outline.max_ns.max(lane.max);
+        }
+        outline
     }
 
     /// Returns the sum as a cell. It must not be empty.

@@ -8,6 +8,7 @@ use super::cell::CellView;
 use super::chunk::{Chunk, Decoder, WindowSet};
 use super::key::{Bucket, SeriesKey};
 use super::sample::Sample;
+use super::summary::Summary;
 use crate::domain::{ResponseTime, SketchConfig};
 use crate::format::Error;
 use serde::{Deserialize, Serialize};
@@ -86,13 +87,18 @@ impl Checksummer {
         let own = xxh3_64_with_seed(key.0, seed);
         let app = chunk.counts_in_app().then(|| xxh3_64_with_seed(key.whole_app().0, seed));
         let (mut checksum, config) = (Checksum::default(), &self.config);
-        self.decoder.decode(chunk, windows, |window, cell| {
-            let (count, weight) = weigh(cell, &mut self.last_tag, config);
-            for series in std::iter::once(own).chain(app) {
-                checksum += Checksum { count, hash: weight.wrapping_mul(mix(series ^ window as u64) | 1) };
-            }
-        })?;
-        Ok(checksum)
+        self.decoder.decode_for_sums(
+            chunk,
+            windows,
+            #[inline(always)]
+            |window, cell| {
+                let (count, weight) = weigh(cell, &mut self.last_tag, config);
+                let place = |series: u64| mix(series ^ window as u64) | 1;
+                checksum +=
+                    Checksum { count, hash: weight.wrapping_mul(place(own).wrapping_add(app.map_or(0, place))) };
+            },
+        )?;
+        Ok(Checksum { count: checksum.count.wrapping_mul(1 + u64::from(app.is_some())), ..checksum })
     }
 }
 
@@ -124,39 +130,43 @@ pub(super) fn check_place(bucket: Bucket, key: SeriesKey<'_>, chunk: Chunk<'_>) 
 }
 
 /// Returns the number of values, and the weight.
-#[inline]
+#[inline(always)]
 fn weigh(cell: CellView<'_>, last_tag: &mut TagWeights, config: &SketchConfig) -> (u64, u64) {
-    let mut weight = 0u64;
-    let bin = |key: Option<i32>| key.map_or(ZERO, |key| u64::from(key as u16));
-    let bin_of = |value: u64| bin(config.bin(ResponseTime(value)));
-    let count = match cell {
-        CellView::Samples(samples) => {
-            for sample in samples {
-                if sample.tag != last_tag.tag {
-                    *last_tag = TagWeights::of(*sample);
-                }
-                weight = weight
-                    .wrapping_add(factor(sample.outcome_code() & 3, bin_of(sample.value)))
-                    .wrapping_add(last_tag.per_ns.wrapping_mul(sample.value))
-                    .wrapping_add(last_tag.per_sample);
-            }
-            samples.len() as u64
-        }
-        CellView::Summary(summary) => {
-            let mut add = |lane, what, times| weight = weight.wrapping_add(factor(lane, what).wrapping_mul(times));
-            for (kind, lane) in (0..).zip(&summary.lanes).filter(|(_, lane)| lane.count > 0) {
-                lane.exact.iter().for_each(|value| add(kind, bin_of(*value), 1));
-                add(kind, ZERO, lane.zeros);
-                (lane.first_key..).zip(&lane.bins).for_each(|(key, count)| add(kind, bin(Some(key)), *count));
-                add(kind, VALUE, lane.sum as u64);
-                add(kind, LATE, lane.late);
-                add(kind, EXTRAPOLATED, lane.extrapolated);
-            }
-            summary.statuses.iter().for_each(|(code, count)| add(0, STATUS | u64::from(*code), *count));
-            summary.count()
-        }
+    let samples = match cell {
+        CellView::Samples(samples) => samples,
+        CellView::Summary(summary) => return (summary.count(), weigh_summary(summary, config)),
     };
-    (count, weight)
+    let mut weight = 0u64;
+    for sample in samples {
+        if sample.tag != last_tag.tag {
+            *last_tag = TagWeights::of(*sample);
+        }
+        weight = weight
+            .wrapping_add(factor(sample.outcome_code() & 3, bin_of(sample.value, config)))
+            .wrapping_add(last_tag.per_ns.wrapping_mul(sample.value))
+            .wrapping_add(last_tag.per_sample);
+    }
+    (samples.len() as u64, weight)
+}
+
+fn weigh_summary(summary: &Summary, config: &SketchConfig) -> u64 {
+    let mut weight = 0u64;
+    let mut add = |lane, what, times| weight = weight.wrapping_add(factor(lane, what).wrapping_mul(times));
+    for (kind, lane) in (0..).zip(&summary.lanes).filter(|(_, lane)| lane.count > 0) {
+        lane.exact.iter().for_each(|value| add(kind, bin_of(*value, config), 1));
+        add(kind, ZERO, lane.zeros);
+        (lane.first_key..).zip(&lane.bins).for_each(|(key, count)| add(kind, u64::from(key as u16), *count));
+        add(kind, VALUE, lane.sum as u64);
+        add(kind, LATE, lane.late);
+        add(kind, EXTRAPOLATED, lane.extrapolated);
+    }
+    summary.statuses.iter().for_each(|(code, count)| add(0, STATUS | u64::from(*code), *count));
+    weight
+}
+
+#[inline(always)]
+fn bin_of(value: u64, config: &SketchConfig) -> u64 {
+    config.bin(ResponseTime(value)).map_or(ZERO, |key| u64::from(key as u16))
 }
 
 /// Returns the weight of one unit of a lane's number.

@@ -15,14 +15,18 @@
 //! | exceptions | Golomb | with several tags: the number of samples without the first tag, and for each the samples skipped and its tag's place |
 //! | values | Golomb | for each cell its smallest value, and the gaps to the next ones. Gaps in larger cells have a lower order |
 
-use super::bits::{BitReader, BitWriter, bit_length};
+mod encoder;
+
+pub(super) use encoder::{Encoder, Placed};
+
+use super::bits::{BitReader, bit_length};
 use super::cell::CellView;
 use super::sample::Sample;
-use super::scale::{SCALE_MAX, UNITS, in_units, scale_for};
+use super::scale::UNITS;
 use super::summary::Summary;
 use crate::domain::{EXACT_VALUES_MAX, MINUTES, ResponseTime};
 use crate::format::Error;
-use crate::format::codec::{Reader, put_bytes};
+use crate::format::codec::Reader;
 use fearless_simd::{Level, dispatch};
 use std::hint::select_unpredictable;
 
@@ -55,28 +59,6 @@ pub const ALL_WINDOWS: WindowSet = (1 << WINDOWS_MAX) - 1;
 /// An encoded chunk. Its bytes are checked as they are read.
 #[derive(Debug, Clone, Copy)]
 pub struct Chunk<'a>(pub &'a [u8]);
-
-/// Encodes chunks, one after the other.
-#[derive(Debug, Default)]
-pub(super) struct Encoder {
-    windows: WindowSet,
-    sizes: Vec<u8>,
-    samples: Vec<Gap>,
-    summaries: Vec<u8>,
-    summary: Vec<u8>,
-    /// The different tags, ascending, with their numbers of samples.
-    tags: Vec<(u16, usize)>,
-}
-
-/// A sample as it is written. All loops go over the samples of a whole chunk: a loop for each cell would mispredict its end.
-#[derive(Debug, Clone, Copy)]
-struct Gap {
-    /// The difference to the value before it in its cell, or to zero.
-    value: u64,
-    tag: u16,
-    /// [`FIRST`], or the logarithm of the size of its cell.
-    size_bits: u8,
-}
 
 /// Decodes chunks into memory that it reuses.
 #[derive(Debug, Default)]
@@ -177,122 +159,6 @@ impl<'a> Chunk<'a> {
     }
 }
 
-impl Encoder {
-    /// Adds a cell after all others of the chunk (asserted).
-    pub fn push(&mut self, window: usize, cell: CellView<'_>) {
-        match cell {
-            CellView::Samples(samples) => {
-                assert!((1..=EXACT_VALUES_MAX).contains(&samples.len()), "a cell of {} samples", samples.len());
-                self.begin_cell(window, samples.len() as u8);
-                let (mut before, mut size_bits) = (0, FIRST);
-                self.samples.extend(samples.iter().map(|Sample { value, tag }| {
-                    let gap = Gap { value: value - before, tag: *tag, size_bits };
-                    (before, size_bits) = (*value, samples.len().ilog2() as u8);
-                    gap
-                }));
-            }
-            CellView::Summary(summary) => {
-                let mut encoded = std::mem::take(&mut self.summary);
-                encoded.clear();
-                summary.encode(&mut encoded);
-                self.push_summary(window, &encoded);
-                self.summary = encoded;
-            }
-        }
-    }
-
-    /// Like [`Encoder::push`], for a summary of another chunk.
-    pub fn push_summary(&mut self, window: usize, encoded: &[u8]) {
-        self.begin_cell(window, SUMMARY);
-        put_bytes(&mut self.summaries, encoded);
-    }
-
-    fn begin_cell(&mut self, window: usize, size: u8) {
-        assert!(window < WINDOWS_MAX && self.windows >> window == 0, "window {window} follows {:#b}", self.windows);
-        self.windows |= 1 << window;
-        self.sizes.push(size);
-    }
-
-    /// Returns whether the chunk has no cell yet.
-    pub fn is_empty(&self) -> bool {
-        self.windows == 0
-    }
-
-    /// Replaces the content of `out` by the chunk, which must have a cell, and begins the next one.
-    pub fn finish(&mut self, counts_in_app: bool, out: &mut Vec<u8>) {
-        let scale = self.samples.iter().fold(SCALE_MAX, |scale, sample| scale_for(sample.value, scale));
-        let has_summaries = !self.summaries.is_empty();
-        out.clear();
-        out.push(u8::from(counts_in_app) | u8::from(has_summaries) << 1 | (scale as u8) << SCALE_SHIFT);
-        if has_summaries {
-            put_bytes(out, &self.summaries);
-        }
-        let mut bits = BitWriter::new(out);
-        bits.golomb(self.sizes.len() as u64 - 1, 0);
-        while self.windows != 0 {
-            let empty = self.windows.trailing_zeros();
-            bits.golomb(empty.into(), 0);
-            self.windows >>= empty + 1;
-        }
-        self.sizes.iter().for_each(|size| bits.golomb(u64::from(*size) - 1, 0));
-        if !self.samples.is_empty() {
-            self.put_samples(&mut bits, scale);
-        }
-        bits.finish();
-        self.sizes.clear();
-        self.samples.clear();
-        self.summaries.clear();
-    }
-
-    #[inline(always)]
-    fn put_samples(&mut self, bits: &mut BitWriter<'_>, scale: usize) {
-        let (mut cells, mut first_bits, mut all_bits) = (0, 0, 0);
-        for gap in &mut self.samples {
-            gap.value = in_units(gap.value, scale);
-            let (is_first, length) = (u32::from(gap.size_bits == FIRST), bit_length(gap.value));
-            cells += is_first;
-            first_bits += is_first * length;
-            all_bits += length + u32::from(gap.size_bits & !FIRST);
-        }
-        let first_order = (first_bits / cells + 1).min(57);
-        let gap_order = ((all_bits - first_bits) / (self.samples.len() as u32 - cells).max(1)).min(57);
-        bits.put((first_order | gap_order << 6).into(), 12);
-        self.put_tags(bits);
-        for gap in &self.samples {
-            let order = gap_order.saturating_sub(gap.size_bits.into());
-            bits.golomb(gap.value, select_unpredictable(gap.size_bits == FIRST, first_order, order));
-        }
-    }
-
-    #[inline(always)]
-    fn put_tags(&mut self, bits: &mut BitWriter<'_>) {
-        self.tags.clear();
-        for alike in self.samples.chunk_by(|one, next| one.tag == next.tag) {
-            match self.tags.binary_search_by_key(&alike[0].tag, |(tag, _)| *tag) {
-                Ok(place) => self.tags[place].1 += alike.len(),
-                Err(place) => self.tags.insert(place, (alike[0].tag, alike.len())),
-            }
-        }
-        let most = (0..self.tags.len()).max_by_key(|place| self.tags[*place].1).expect("there are samples");
-        let (usual, usual_samples) = self.tags.remove(most);
-        bits.golomb(self.tags.len() as u64, 0);
-        bits.put(usual.into(), Sample::TAG_BITS);
-        self.tags.iter().for_each(|(tag, _)| bits.put((*tag).into(), Sample::TAG_BITS));
-        if self.tags.is_empty() {
-            return;
-        }
-        let exceptions = self.samples.len() - usual_samples;
-        bits.golomb(exceptions as u64 - 1, 0);
-        let (order, mut next) = (skip_order(self.samples.len(), exceptions), 0);
-        for (place, sample) in self.samples.iter().enumerate().filter(|(_, sample)| sample.tag != usual) {
-            bits.golomb((place - next) as u64, order);
-            let number = self.tags.partition_point(|(tag, _)| *tag < sample.tag);
-            bits.put(number as u64, bit_length(self.tags.len() as u64 - 1));
-            next = place + 1;
-        }
-    }
-}
-
 impl Decoder {
     /// Calls `each` with the window and the cell of those `wanted` windows that have one, ascending.
     ///
@@ -333,6 +199,29 @@ impl Decoder {
             each(window as usize, CellView::Samples(std::slice::from_ref(sample)));
         }
         if head.rest.is_exactly_read() { Ok(()) } else { Err(invalid("tail")) }
+    }
+
+    /// Like [`Decoder::decode`], for a caller that adds all wanted cells to one sum: it passes the samples of adjacent cells together.
+    #[inline]
+    pub fn decode_for_one_sum(
+        &mut self,
+        chunk: Chunk<'_>,
+        wanted: WindowSet,
+        mut each: impl FnMut(CellView<'_>),
+    ) -> Result<(), Error> {
+        let mut head = chunk.head()?;
+        let through = head.windows & ((1 << bit_length(head.windows & wanted)) - 1);
+        let skipped = through & !wanted;
+        let is_one_range = bit_length(skipped) <= (through & wanted).trailing_zeros();
+        if chunk.has_summaries() || head.sizes.contains(&SUMMARY) || through == 0 || !is_one_range {
+            return self.decode_cells(head, wanted, |_, cell| each(cell));
+        }
+        self.take_samples(&mut head, through.count_ones() as usize)?;
+        let samples_in = |windows: WindowSet| {
+            head.sizes[..windows.count_ones() as usize].iter().map(|size| usize::from(*size)).sum::<usize>()
+        };
+        each(CellView::Samples(&self.samples[samples_in(skipped)..samples_in(through)]));
+        if through == head.windows && !head.rest.is_exactly_read() { Err(invalid("tail")) } else { Ok(()) }
     }
 
     #[inline]
@@ -393,11 +282,20 @@ impl Decoder {
             count += usize::from(*size);
         }
         let (mut bits, mut units, mut largest) = (head.rest.clone(), 0u64, 0);
-        for (sample, order) in self.samples.iter_mut().zip(&self.orders[..count]) {
-            let before = select_unpredictable(order & FIRST == 0, units, 0);
-            units = before.saturating_add(bits.golomb((order & !FIRST).into()));
+        let (pairs, odd) = self.samples[..count].as_chunks_mut::<2>();
+        for (pair, orders) in pairs.iter_mut().zip(self.orders.as_chunks::<2>().0) {
+            let gaps = bits.golomb_pair([(orders[0] & !FIRST).into(), (orders[1] & !FIRST).into()]);
+            for half in 0..2 {
+                units = select_unpredictable(orders[half] & FIRST == 0, units, 0).saturating_add(gaps[half]);
+                largest = largest.max(units);
+                pair[half].value = units.wrapping_mul(head.unit);
+            }
+        }
+        if let [last] = odd {
+            let order = self.orders[count - 1];
+            units = if order & FIRST == 0 { units } else { 0 }.saturating_add(bits.golomb((order & !FIRST).into()));
             largest = largest.max(units);
-            sample.value = units.wrapping_mul(head.unit);
+            last.value = units.wrapping_mul(head.unit);
         }
         head.rest = bits;
         match largest.checked_mul(head.unit) {

@@ -33,7 +33,7 @@ pub struct Merger {
 
 /// A sum for each window of a bucket.
 #[derive(Debug)]
-pub(super) struct WindowSums {
+struct WindowSums {
     config: SketchConfig,
     sums: [CellSum; WINDOWS_MAX],
     filled: WindowSet,
@@ -74,6 +74,13 @@ impl Entries {
         self.entries.last().map(|entry| self.key(entry))
     }
 
+    /// Removes all entries, and calls `out` for each in the order in which they were added.
+    pub(super) fn drain(&mut self, out: &mut Output<'_>) {
+        self.entries.iter().for_each(|entry| out(self.key(entry), self.chunk(entry)));
+        self.entries.clear();
+        self.bytes.clear();
+    }
+
     fn key(&self, entry: &Entry) -> SeriesKey<'_> {
         SeriesKey(&self.bytes[entry.key.clone()])
     }
@@ -112,6 +119,21 @@ impl Merger {
         let added = rollups.try_for_each(|(window, rollup)| self.sums.add_rollup(window, rollup));
         let has_cells = self.sums.finish(false, &mut self.chunk);
         added.filter(|()| has_cells).map(|()| Chunk(&self.chunk))
+    }
+
+    /// Adds some windows of a chunk to the sum that [`Merger::take_sum`] returns.
+    pub fn add_to_sum(&mut self, chunk: Chunk<'_>, windows: WindowSet) -> Result<(), Error> {
+        self.decoder.decode_for_sums(
+            chunk,
+            windows,
+            #[inline(always)]
+            |window, cell| self.sums.add(window, cell),
+        )
+    }
+
+    /// Returns the sum as one chunk, unless it has no cell, and begins the next sum.
+    pub fn take_sum(&mut self) -> Option<Chunk<'_>> {
+        self.sums.finish(false, &mut self.chunk).then_some(Chunk(&self.chunk))
     }
 
     /// Divides a chunk into pieces that each have at most `bytes_max` bytes or a single cell, and calls `out` for each.
@@ -241,7 +263,12 @@ fn routes_may_count_in_app(all: &Entries, labelled: &[Entry]) -> Result<bool, Er
             return Ok(false);
         }
     }
-    Ok(events <= EXACT_VALUES_MAX * windows.count_ones() as usize)
+    Ok(is_quiet(windows, events))
+}
+
+/// Returns whether an app's own minutes would list every event, given the union and the sum of its routes' [sizes](Chunk::size).
+pub(super) fn is_quiet(windows: WindowSet, events: usize) -> bool {
+    events <= EXACT_VALUES_MAX * windows.count_ones() as usize
 }
 
 impl WindowSums {
@@ -250,7 +277,7 @@ impl WindowSums {
         WindowSums { config: config.clone(), sums, filled: 0, copies, copied: 0, encoder: Encoder::default() }
     }
 
-    #[inline]
+    #[inline(always)]
     pub fn add(&mut self, window: usize, cell: CellView<'_>) {
         self.filled |= 1 << window;
         self.sums[window].add(cell, &self.config);

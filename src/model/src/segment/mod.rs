@@ -31,14 +31,14 @@ mod summary;
 #[cfg(test)]
 mod tests;
 
-pub use cell::{CellSum, CellView};
+pub use cell::{CellSum, CellView, Outline};
 pub use checksum::{Checksum, Checksummer};
 pub use chunk::{ALL_WINDOWS, Chunk, Decoder, WindowSet};
 pub use key::{Bucket, SeriesKey, SeriesParts};
 pub use merge::{Entries, Merger};
 pub use page::{PageReader, PageWriter};
 pub use record::{PeriodSummary, chunk_record, period_of, record_chunk, record_rollups, record_totals, rollup_records};
-pub use run::{Runs, RunsWriter, checkpoint_entry, checkpoint_runs};
+pub use run::{Contents, Runs, RunsWriter, checkpoint_entry, checkpoint_runs};
 pub use sample::Sample;
 
 /// The feature level from which checkpoints carry [`Runs`], and backups carry chunks.

@@ -18,7 +18,19 @@ impl Sample {
     /// Returns the sample of an event.
     #[inline]
     pub fn new(value: ResponseTime, outcome: Outcome, is_late: bool) -> Sample {
-        Sample { value: value.0, tag: outcome.code() << 1 | u16::from(is_late) }
+        Sample::with_tag(value, Sample::tag(outcome, is_late))
+    }
+
+    /// Like [`Sample::new`], with a result of [`Sample::tag`].
+    #[inline]
+    pub fn with_tag(value: ResponseTime, tag: u16) -> Sample {
+        Sample { value: value.0, tag }
+    }
+
+    /// Returns the 13 bits that a sample has besides its value.
+    #[inline]
+    pub fn tag(outcome: Outcome, is_late: bool) -> u16 {
+        outcome.code() << 1 | u16::from(is_late)
     }
 
     /// Returns whether some outcome has this tag.

@@ -69,14 +69,15 @@ impl Summary {
     }
 
     #[inline]
-    pub(super) fn add_samples(&mut self, samples: &[Sample], config: &SketchConfig) {
+    pub(super) fn add_samples(&mut self, mut samples: &[Sample], config: &SketchConfig) {
         // Nearly all neighbours have the same tag.
-        for alike in samples.chunk_by(|one, next| one.tag == next.tag) {
-            let code = alike[0].outcome_code();
-            self.lanes[usize::from(code & 3)].add_samples(alike, config);
+        while let Some(first) = samples.first() {
+            let code = first.outcome_code();
+            let count = self.lanes[usize::from(code & 3)].add_alike(samples, config);
             if code >> 2 != 0 {
-                self.count_status(code, alike.len() as u64);
+                self.count_status(code, count as u64);
             }
+            samples = &samples[count..];
         }
     }
 

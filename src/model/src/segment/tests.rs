@@ -57,23 +57,30 @@ fn runs(events: &[Event], as_rollups: bool, config: &SketchConfig) -> Runs {
     events.sort_by_key(|event| (event.route, event.hour, event.minute));
     let mut writer = RunsWriter::new(config);
     for series in events.chunk_by(|one, next| one.route == next.route) {
-        writer.begin_series(&app(), route(series[0].route).as_ref(), None);
+        let key = SeriesKey::encode(&app(), route(series[0].route).as_ref());
+        let mut chunks = BTreeMap::<Bucket, (Vec<_>, Vec<_>)>::new();
         for cell in series.chunk_by(|one, next| (one.hour, one.minute) == (next.hour, next.minute)) {
+            let Event { route, hour, minute, .. } = cell[0];
+            let (summed, listed): (Vec<&Event>, Vec<_>) = cell.iter().partition(|event| as_rollups || event.weight > 1);
             let mut rollup = Rollup::default();
-            for event in cell {
-                if as_rollups || event.weight > 1 {
-                    rollup.merge_whole(&event.rollup(config), config);
-                } else {
-                    writer.add_samples(
-                        event.hour,
-                        event.minute,
-                        &[Sample::new(event.value, event.outcome, event.is_late)],
-                    );
-                }
+            summed.iter().for_each(|event| rollup.merge_whole(&event.rollup(config), config));
+            let in_day = (route > 0).then_some((Bucket::Day(hour.day()), hour.0 as usize % 24));
+            for (bucket, window) in
+                minute.map(|minute| (Bucket::Minutes(hour), minute.into())).into_iter().chain(in_day)
+            {
+                let (samples, rollups) = chunks.entry(bucket).or_default();
+                samples.extend(
+                    listed.iter().map(|event| (window, Sample::new(event.value, event.outcome, event.is_late))),
+                );
+                rollups.extend((rollup.count() > 0).then(|| (window, rollup.clone())));
             }
-            if rollup.count() > 0 {
-                writer.add_rollup(cell[0].hour, cell[0].minute, &rollup).unwrap();
-            }
+        }
+        for (bucket, (samples, rollups)) in chunks {
+            let rollups = rollups.iter().map(|(window, rollup)| (*window, rollup));
+            let counts_in_app = series[0].route > 0 && matches!(bucket, Bucket::Minutes(_));
+            writer
+                .add(bucket, SeriesKey(&key), counts_in_app, Contents { samples: samples.into_iter(), rollups })
+                .unwrap();
         }
     }
     writer.finish()
@@ -117,7 +124,7 @@ fn decoded(all: &Stored, config: &SketchConfig) -> (Rollups, Checksum) {
     for (bucket, (key, chunk)) in all.iter().flat_map(|(bucket, own)| own.iter().map(move |entry| (*bucket, entry))) {
         let (key, chunk) = (SeriesKey(key), Chunk(chunk));
         checksum += Checksummer::new(config).check(bucket, key, chunk).unwrap();
-        for wanted in [ALL_WINDOWS, 0b1010] {
+        for wanted in [ALL_WINDOWS, 0b1010, 0b110, ALL_WINDOWS & !1] {
             let [mut whole, mut singly] = [(); 2].map(|()| BTreeMap::<usize, CellSum>::new());
             let mut decoder = Decoder::default();
             decoder.decode(chunk, wanted, |window, cell| whole.entry(window).or_default().add(cell, config)).unwrap();
@@ -128,6 +135,10 @@ fn decoded(all: &Stored, config: &SketchConfig) -> (Rollups, Checksum) {
                 Vec::from_iter(sums.into_iter().map(|(window, mut sum)| (window, sum.take_rollup(config))))
             });
             assert_eq!(whole, singly);
+            let (mut together, mut total) = (CellSum::default(), Rollup::default());
+            decoder.decode_for_one_sum(chunk, wanted, |cell| together.add(cell, config)).unwrap();
+            whole.iter().for_each(|(_, rollup)| total.merge_whole(rollup, config));
+            assert_eq!(together.take_rollup(config), total);
         }
         for series in [Some(key), chunk.counts_in_app().then(|| key.whole_app())].into_iter().flatten() {
             let add = |window, cell: CellView<'_>| {

@@ -3,7 +3,7 @@
 use super::*;
 use crate::checkpoint_entry::{self, Format};
 use bytes::Bytes;
-use hourmark_model::domain::{Details, Event, MS_PER_HOUR, ROUTES_MAX, Route, Weight};
+use hourmark_model::domain::{Details, Event, MS_PER_HOUR, Quantile, ROUTES_MAX, Route, Statistic, Weight};
 use hourmark_model::format::{BatchBuilder, Part};
 use hourmark_model::segment::{self, ALL_WINDOWS, Bucket, CellSum, Decoder, PageReader};
 use hourmark_scan::{AppFilter, RouteFilter, Spans};
@@ -80,6 +80,7 @@ fn checkpoint(table: &WindowTable, has_runs: bool, bytes_max: usize) -> (format:
     checkpoint_entry::encode(&format::Checkpoint::default(), table, format, &SketchConfig::default())
 }
 
+/// Adds a rollup to the plain reference: to its route's hour and minute, and to its app's minute.
 fn add_cell(
     cells: &mut Cells,
     app: &AppId,
@@ -87,15 +88,20 @@ fn add_cell(
     (hour, minute): (Hour, Option<u8>),
     rollup: &Rollup,
 ) {
-    let in_minute = minute.map(|minute| (Bucket::Minutes(hour), minute.into()));
-    for (bucket, window) in in_minute.into_iter().chain(route.map(|_| (Bucket::Day(hour.day()), hour.0 as usize % 24)))
-    {
+    let mut add = |route, bucket, window| {
         let cell = cells.entry((segment::SeriesKey::encode(app, route), bucket, window)).or_default();
         cell.merge_whole(rollup, &SketchConfig::default());
+    };
+    if let Some(minute) = minute {
+        add(None, Bucket::Minutes(hour), minute.into());
+    }
+    if route.is_some() {
+        add(route, Bucket::Day(hour.day()), hour.0 as usize % 24);
+        minute.inspect(|minute| add(route, Bucket::Minutes(hour), usize::from(*minute)));
     }
 }
 
-/// The routes and minutes in a checkpoint of either version.
+/// The routes and minutes in a checkpoint of either version. The minutes of an app include the chunks that count in it.
 fn cells_in(entry: &Bytes) -> Cells {
     let (config, body, mut cells) = (SketchConfig::default(), entry.slice(1..), Cells::new());
     let mut reader = format::CheckpointReader::new(body).unwrap();
@@ -105,7 +111,11 @@ fn cells_in(entry: &Bytes) -> Cells {
                 let add = |window, cell: segment::CellView<'_>| {
                     let mut sum = CellSum::default();
                     sum.add(cell, &config);
-                    cells.insert((entry.key().0.to_vec(), bucket, window), sum.take_rollup(&config));
+                    let rollup = sum.take_rollup(&config);
+                    let app = entry.chunk().counts_in_app().then(|| entry.key().whole_app());
+                    for key in app.into_iter().chain([entry.key()]) {
+                        cells.entry((key.0.to_vec(), bucket, window)).or_default().merge_whole(&rollup, &config);
+                    }
                 };
                 Decoder::default().decode(entry.chunk(), ALL_WINDOWS, add).unwrap();
                 page = entry.advance().unwrap().then_some(entry);
@@ -125,10 +135,10 @@ fn minutes_and_then_routes_give_way_to_the_size_limit_but_the_hour_stays_whole()
     let table = table_of(&events, 0, WindowTable::default());
     for has_runs in [true, false] {
         let mut bytes_max = usize::MAX;
-        for cells_left in [122, 2, 0] {
+        for cells_left in [182, 2, 0] {
             let (_, entry) = checkpoint(&table, has_runs, bytes_max);
             let mut deltas = format::Checkpoint::decode(&entry[1..]).unwrap().deltas;
-            assert_eq!(deltas[0].2.has_minutes(), has_runs && cells_left == 122);
+            assert_eq!(deltas[0].2.has_minutes(), has_runs && cells_left == 182);
             deltas[0].2.set_has_minutes(false);
             assert_eq!((deltas, cells_in(&entry).len()), (table.deltas(&SketchConfig::default()), cells_left));
             assert!(entry.len() <= bytes_max);
@@ -143,12 +153,12 @@ fn labels_give_way_to_the_size_limit_before_minutes_and_routes() {
     let events: Vec<_> = (0..60).map(|minute| (0, 1, 1440 + minute, u64::from(2 * minute + 1), 200, 1)).collect();
     let table = labeled_table_of(&events, &[("version", 1), ("instance", 1)], 0, WindowTable::default());
     let mut bytes_max = usize::MAX;
-    // The version shares its series with the route. A series has 60 minutes and an hour.
-    for (route_cells, instance_cells) in [(61, 61), (61, 0), (1, 0), (0, 0)] {
+    // The version shares its series with the route. A series has 60 minutes and an hour, and the app has 60 minutes.
+    for (route_cells, other_cells) in [(61, 121), (61, 60), (1, 0), (0, 0)] {
         let (_, entry) = checkpoint(&table, true, bytes_max);
         let cells = cells_in(&entry);
         let with_route = cells.keys().filter(|(key, ..)| segment::SeriesKey(key).has_route()).count();
-        assert_eq!((with_route, cells.len() - with_route), (route_cells, instance_cells));
+        assert_eq!((with_route, cells.len() - with_route), (route_cells, other_cells));
         let deltas = format::Checkpoint::decode(&entry[1..]).unwrap().deltas;
         assert_eq!((deltas[0].2.count(), deltas[0].2.has_minutes()), (60, route_cells == 61));
         assert!(entry.len() <= bytes_max);
@@ -187,19 +197,29 @@ proptest! {
     fn both_versions_of_a_checkpoint_have_every_event_in_its_route_and_minute(
         events in detailed_events(),
         padding in prop_oneof![Just(0usize), Just(150)],
-        unbuffered: bool,
+        // With 2, a cell has both recorded and buffered events.
+        pending_max in prop_oneof![Just(1), Just(2), Just(PENDING_MAX)],
     ) {
         let (config, mut expected) = (SketchConfig::default(), Cells::new());
+        let mut hours = BTreeMap::<_, Rollup>::new();
         for (app, route, minute, value, status, weight) in &events {
             let (outcome, weight) = (Outcome::new(Some(*status), None), Weight((*weight).try_into().unwrap()));
             let window = (Minute(*minute).hour(), Some(Minute(*minute).place()).filter(|_| *minute >= 1440));
             let (app, route) = (AppId::new(&name(app + 1, padding)).unwrap(), Route::new(&name(*route, padding)));
-            add_cell(&mut expected, &app, route.as_ref(), window, &Rollup::weighted(ResponseTime(*value), weight, outcome, false, &config));
+            let event = Rollup::weighted(ResponseTime(*value), weight, outcome, false, &config);
+            add_cell(&mut expected, &app, route.as_ref(), window, &event);
+            hours.entry((app, window.0)).or_default().merge_whole(&event, &config);
         }
-        let table = table_of(&events, padding, if unbuffered { WindowTable::recording_at_once() } else { WindowTable::default() });
+        let numbers = |hour: &Rollup| {
+            let statistics = [0.0, 0.5, 1.0].map(|share| Statistic::Quantile(Quantile::new(share).unwrap()));
+            (hour.count(), hour.error_count(), Statistic::Sum.of(hour, &config).value, statistics.map(|statistic| statistic.of(hour, &config).value))
+        };
+        let table = table_of(&events, padding, WindowTable { pending_max, ..WindowTable::default() });
         for has_runs in [true, false] {
-            let (_, entry) = checkpoint(&table, has_runs, usize::MAX);
+            let (checkpoint, entry) = checkpoint(&table, has_runs, usize::MAX);
             prop_assert_eq!(&cells_in(&entry), &expected);
+            let found = checkpoint.deltas.into_iter().map(|(app, hour, delta)| ((app, hour), numbers(&delta)));
+            prop_assert_eq!(BTreeMap::from_iter(found), hours.iter().map(|(key, sum)| (key.clone(), numbers(sum))).collect());
             prop_assert!(2 * table.bytes() + 64 >= entry.len(), "{} said, {} taken", table.bytes(), entry.len());
         }
     }

@@ -39,7 +39,9 @@ impl Summary {
         let scale = numbers.fold(SCALE_MAX, |scale, number| scale_for(number, scale));
         let mut bits = BitWriter::new(out);
         bits.put(scale as u64, 3);
-        self.lanes.iter().for_each(|lane| put_lane(&mut bits, lane, scale));
+        for lane in &self.lanes {
+            dispatch!(Level::new(), _simd => put_lane(&mut bits, lane, scale));
+        }
         bits.golomb(self.statuses.len() as u64, 0);
         for (code, count) in &self.statuses {
             bits.put((*code).into(), OUTCOME_BITS);
@@ -63,6 +65,7 @@ impl Summary {
     }
 }
 
+#[inline(always)]
 fn put_lane(bits: &mut BitWriter<'_>, lane: &Lane, scale: usize) {
     bits.golomb(lane.count, 0);
     if lane.count == 0 {
@@ -76,7 +79,10 @@ fn put_lane(bits: &mut BitWriter<'_>, lane: &Lane, scale: usize) {
         let gaps = lane.exact.windows(2).map(|pair| in_units(pair[1] - pair[0], scale));
         let order = gaps.clone().map(bit_length).sum::<u32>() / (lane.exact.len() as u32 - 1).max(1);
         bits.put(order.into(), 6);
-        return gaps.for_each(|gap| bits.golomb(gap, order));
+        for gap in gaps {
+            bits.golomb(gap, order);
+        }
+        return;
     }
     bits.sized(in_units(lane.max - lane.min, scale).into());
     bits.sized(lane.sum / u128::from(UNITS[scale]));
@@ -88,8 +94,8 @@ fn put_lane(bits: &mut BitWriter<'_>, lane: &Lane, scale: usize) {
         let sum: u64 = group.iter().sum();
         let order = bit_length(sum / (GROUP_BINS as u64 * 3 / 2));
         bits.golomb(if sum == 0 { 0 } else { u64::from(order) + 1 }, 0);
-        if sum > 0 {
-            group.iter().for_each(|count| bits.golomb(*count, order));
+        for count in if sum == 0 { &[] } else { group } {
+            bits.golomb(*count, order);
         }
     }
 }

@@ -92,29 +92,30 @@ impl Lane {
         Rollup::of_numbers([self.count, self.late, self.extrapolated], self.sum, extremes, values)
     }
 
-    /// Adds samples that have the same tag. There must be at least one.
-    #[inline]
-    pub fn add_samples(&mut self, samples: &[Sample], config: &SketchConfig) {
-        self.make_room(samples.len() as u64, config);
-        self.late += if samples[0].is_late() { samples.len() as u64 } else { 0 };
-        let values = samples.iter().map(|sample| sample.value);
-        let (min, max, sum) = values
-            .clone()
-            .fold((u64::MAX, 0, 0), |(min, max, sum), value| (min.min(value), max.max(value), sum + u128::from(value)));
-        self.sum += sum;
-        self.min = self.min.min(min);
-        self.max = self.max.max(max);
-        let keys = [min, max].map(|value| config.bin(ResponseTime(value)));
-        let (true, [Some(first), Some(last)]) = (self.has_bins, keys) else {
-            return values.for_each(|value| self.add_value(value, config));
-        };
-        // With room for both extremes, the loop only counts.
-        self.bin(Some(first));
-        self.bin(Some(last));
-        let (first_key, bins) = (self.first_key, &mut self.bins[..]);
-        values
-            .filter_map(|value| config.bin(ResponseTime(value)))
-            .for_each(|key| bins[(key - first_key) as usize] += 1);
+    /// Adds the first sample, and those after it that have the same tag. Returns their number.
+    #[inline(always)]
+    pub fn add_alike(&mut self, samples: &[Sample], config: &SketchConfig) -> usize {
+        let first = samples[0];
+        let values = samples.iter().take_while(|sample| sample.tag == first.tag).map(|sample| sample.value);
+        if !self.has_bins
+            && self.count + values.clone().take(EXACT_VALUES_MAX + 1).count() as u64 > EXACT_VALUES_MAX as u64
+        {
+            self.convert_to_bins(config);
+        }
+        // One pass does everything, because the end of each loop over a short run is mispredicted.
+        let (mut count, mut sum) = (0, self.sum);
+        let (mut min, mut max) = (if self.count == 0 { u64::MAX } else { self.min }, self.max);
+        for value in values {
+            count += 1;
+            sum += u128::from(value);
+            min = min.min(value);
+            max = max.max(value);
+            self.add_value(value, config);
+        }
+        (self.sum, self.min, self.max) = (sum, min, max);
+        self.count = self.count.wrapping_add(count as u64);
+        self.late += if first.is_late() { count as u64 } else { 0 };
+        count
     }
 
     pub fn merge(&mut self, other: &Lane, config: &SketchConfig) {
@@ -186,7 +187,7 @@ impl Lane {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn add_value(&mut self, value: u64, config: &SketchConfig) {
         if self.has_bins {
             *self.bin(config.bin(ResponseTime(value))) += 1;
@@ -202,7 +203,7 @@ impl Lane {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn bin(&mut self, key: Option<i32>) -> &mut u64 {
         let Some(key) = key else { return &mut self.zeros };
         // A key below the first one becomes a large index.
