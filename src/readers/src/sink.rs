@@ -457,6 +457,7 @@ impl<'s> Sink<'s> {
         detail: Detail,
         labels: LabelSet,
     ) {
+        self.has_dropped_weights |= !self.keeps_details && detail.weight != Weight::ONE;
         self.builder.add_numbered(app, time, value, if self.keeps_details { detail } else { Detail::default() });
         if labels != LabelSet::EMPTY && self.keeps_labels {
             self.builder.label_last(labels);

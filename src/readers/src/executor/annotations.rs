@@ -12,13 +12,7 @@ pub struct Locations([u16; 4]);
 impl Locations {
     /// Searches the line at `at`, which has just been split. Returns `None` if a text has to be decoded first.
     #[inline(always)]
-    pub fn find<P: Split>(
-        plan: &Plan,
-        splitter: &P,
-        text: &[u8],
-        at: usize,
-        has_failed: impl Fn() -> bool,
-    ) -> Option<Locations> {
+    pub fn find<P: Split>(plan: &Plan, splitter: &P, text: &[u8], at: usize, has_failed: bool) -> Option<Locations> {
         let locate = |cell: Cell<'_>| match cell.length {
             0 => Some([0; 2]),
             length => u16::try_from(text.len() - cell.padded.len()).ok().map(|start| [start, length as u16]),
@@ -30,7 +24,7 @@ impl Locations {
             without_escapes(content)?;
             trace_id = locate(content)?;
         }
-        if splitter.present() & plan.annotations & !plan.trace_id != 0 && has_failed() {
+        if has_failed && splitter.present() & plan.annotations & !plan.trace_id != 0 {
             message = locate(find_message(plan, splitter, &text[at..])?)?;
         }
         Some(Locations([trace_id[0], trace_id[1], message[0], message[1]]))

@@ -1,6 +1,6 @@
 //! Maps keys to what the reference reader made of them, in bounded memory.
 
-use super::key::{Key, Word};
+use super::key::Word;
 use crate::doubts::Profile;
 use crate::labels::RawLabels;
 use crate::record::{Record, Skip};
@@ -8,6 +8,7 @@ use crate::sink::Sink;
 use hashbrown::HashTable;
 use hourmark_model::domain::{Outcome, RouteTemplates, Weight};
 use hourmark_model::format::LabelSet;
+use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
 
 /// The limit for the series, and the same for the labels: about 75,000 of each.
@@ -19,8 +20,26 @@ const ENTRY_BYTES: usize = 128;
 /// A full cache is emptied after so many further misses. That makes room for the keys that are current.
 const OVERFLOWS_MAX: usize = 1 << 17;
 
+/// With more keys, the entries no longer fit into the processor's own caches.
+const SMALL_KEYS_MAX: usize = 2048;
+
 /// The index of the labels of a line that has none.
 pub const NO_LABELS: u32 = u32::MAX;
+
+/// The keys of a line.
+#[derive(Clone, Copy)]
+pub struct Keys<'a> {
+    pub series: &'a [Word],
+    /// Empty for a line without labels.
+    pub labels: &'a [Word],
+}
+
+/// The entries that the keys of a line probably have.
+#[derive(Clone, Copy)]
+pub struct Guess {
+    series: Entry,
+    labels: Entry,
+}
 
 /// The cache of one executor.
 #[derive(Default)]
@@ -28,6 +47,8 @@ pub struct Cache {
     pub entries: Entries,
     series: Index,
     labels: Index,
+    /// The index of each app and route in [`Entries::names`].
+    names: [BTreeMap<String, u32>; 2],
     /// They are numbered from 1.
     profiles: Vec<Profile>,
     /// A bit for each profile that the reference reader has seen in this text. The first line of a profile raises its warnings.
@@ -40,6 +61,8 @@ pub struct Cache {
 pub struct Entries {
     pub series: Vec<Series>,
     pub labels: Vec<(RawLabels<'static>, Option<LabelSet>)>,
+    /// The number that each app and each route has in the current batch, once it has one. Many series share a name.
+    pub names: Vec<Option<u32>>,
 }
 
 /// What events have in common apart from their labels.
@@ -54,6 +77,8 @@ pub struct Series {
     pub weight: Weight,
     /// What the receiver of the events has looked up by the names.
     pub numbers: Option<[u32; 2]>,
+    /// The indexes of the app and the route in [`Entries::names`]. They lie beyond its end if the lines are skipped.
+    pub(super) name_indexes: [u32; 2],
 }
 
 /// Numbers distinct keys from 0.
@@ -64,6 +89,7 @@ struct Index {
     seeds: [u64; 2],
 }
 
+#[derive(Clone, Copy, Default)]
 struct Entry {
     number: u32,
     start: u32,
@@ -82,25 +108,74 @@ impl Cache {
 
     /// Returns the indexes of the series and of the labels.
     #[inline(always)]
-    pub fn find(&self, key: &Key, label_key: &Key) -> Option<(u32, u32)> {
-        let series = self.series.find(key.words()).filter(|entry| self.checked >> entry.profile & 1 == 1)?;
-        let labels = if label_key.words().is_empty() { NO_LABELS } else { self.labels.find(label_key.words())?.number };
+    pub fn find(&self, keys: Keys<'_>) -> Option<(u32, u32)> {
+        let series = self.series.find(keys.series).filter(|entry| self.checked >> entry.profile & 1 == 1)?;
+        let labels = if keys.labels.is_empty() { NO_LABELS } else { self.labels.find(keys.labels)?.number };
         Some((series.number, labels))
     }
 
+    /// Returns whether a lookup would mostly wait for memory.
+    pub fn is_large(&self) -> bool {
+        self.entries.series.len() + self.entries.labels.len() > SMALL_KEYS_MAX
+    }
+
+    /// Returns the entries that probably have these keys. Only the hash table is read, and no branch waits for an entry.
+    #[inline(always)]
+    pub fn guess(&self, keys: Keys<'_>) -> Guess {
+        let labels = if keys.labels.is_empty() { Entry::default() } else { self.labels.guess(keys.labels) };
+        Guess { series: self.series.guess(keys.series), labels }
+    }
+
+    /// Loads the memory that [`Cache::confirm`] and the output will need, and returns a meaningless number that depends on it.
+    ///
+    /// Safe Rust has no instruction to prefetch. But no branch depends on these loads, so those of consecutive calls overlap.
+    #[inline(always)]
+    pub fn load(&self, guess: Guess) -> u32 {
+        let series = self.entries.series.get(guess.series.number as usize).map_or(0, |series| series.name_indexes[0]);
+        series ^ u32::from(self.series.load(guess.series) ^ self.labels.load(guess.labels))
+    }
+
+    /// Like [`Cache::find`], but needs no hash if the guess is right.
+    #[inline(always)]
+    pub fn confirm(&self, keys: Keys<'_>, Guess { series, labels }: Guess) -> Option<(u32, u32)> {
+        let is_right = is_equal(series.key(&self.series.words), keys.series)
+            && is_equal(labels.key(&self.labels.words), keys.labels)
+            && self.checked >> series.profile & 1 == 1;
+        if is_right && !keys.series.is_empty() {
+            return Some((series.number, if keys.labels.is_empty() { NO_LABELS } else { labels.number }));
+        }
+        std::hint::cold_path();
+        self.find(keys)
+    }
+
     /// Remembers the record of a line with these keys, if there is room.
-    pub fn insert(&mut self, key: &Key, label_key: &Key, record: &Record<'_>, templates: &RouteTemplates) {
+    pub fn insert(&mut self, keys: Keys<'_>, record: &Record<'_>, templates: &RouteTemplates) {
         let Some(profile) = record.profile.map_or(Some(0), |profile| self.number(profile)) else { return };
         self.checked |= 1 << profile;
         self.overflows += usize::from(self.series.is_full() || self.labels.is_full());
-        if self.series.insert(key.words(), profile) {
+        if self.series.insert(keys.series, profile) {
             let mut series = Series::default();
             series.set(record, templates);
+            series.name_indexes = match series.skip {
+                None => [0, 1].map(|kind| self.name_index(kind, &series.names[kind])),
+                Some(_) => [u32::MAX; 2],
+            };
             self.entries.series.push(series);
         }
-        if !label_key.words().is_empty() && self.labels.insert(label_key.words(), 0) {
+        if !keys.labels.is_empty() && self.labels.insert(keys.labels, 0) {
             self.entries.labels.push((record.optional.labels.to_static(), None));
         }
+    }
+
+    /// `kind` is 0 for an app, and 1 for a route.
+    fn name_index(&mut self, kind: usize, name: &str) -> u32 {
+        if let Some(index) = self.names[kind].get(name) {
+            return *index;
+        }
+        let index = self.entries.names.len() as u32;
+        self.entries.names.push(None);
+        self.names[kind].insert(name.to_owned(), index);
+        index
     }
 
     fn number(&mut self, profile: &Profile) -> Option<u8> {
@@ -158,16 +233,28 @@ impl Index {
         match key.len() {
             1 => self.probe(&key[..1]),
             2 => self.probe(&key[..2]),
+            4 => self.probe(&key[..4]),
             _ => self.probe(key),
         }
     }
 
+    /// Returns the first entry that may have this key, or one with an empty key.
+    #[inline(always)]
+    fn guess(&self, key: &[Word]) -> Entry {
+        let hash = if let Some(four) = key.as_array::<4>() { hash(four, self.seeds) } else { hash(key, self.seeds) };
+        self.table.find(hash, |_| true).copied().unwrap_or_default()
+    }
+
+    /// Returns a combination of bytes from both ends of an entry's key.
+    #[inline(always)]
+    fn load(&self, entry: Entry) -> u8 {
+        let key = entry.key(&self.words).as_flattened();
+        key.first().zip(key.last()).map_or(0, |(first, last)| first ^ last)
+    }
+
     #[inline(always)]
     fn probe(&self, key: &[Word]) -> Option<&Entry> {
-        // A loop over a few words is faster than a call of `memcmp`.
-        let is_equal =
-            |known: &[Word]| known.len() == key.len() && known.iter().zip(key).all(|(one, other)| one == other);
-        self.table.find(hash(key, self.seeds), |entry| is_equal(entry.key(&self.words)))
+        self.table.find(hash(key, self.seeds), |entry| is_equal(entry.key(&self.words), key))
     }
 
     /// Returns whether the key has got the next number.
@@ -193,6 +280,12 @@ impl Entry {
     fn key<'a>(&self, words: &'a [Word]) -> &'a [Word] {
         &words[self.start as usize..self.start as usize + usize::from(self.words)]
     }
+}
+
+/// A loop over a few words is faster than a call of `memcmp`.
+#[inline(always)]
+fn is_equal(known: &[Word], key: &[Word]) -> bool {
+    known.len() == key.len() && known.iter().zip(key).all(|(one, other)| one == other)
 }
 
 /// One folded multiplication for each word, as in wyhash. Whole words need none of the cases that a general hash function has.

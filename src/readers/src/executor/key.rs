@@ -61,11 +61,11 @@ impl Key {
     pub fn words(&self) -> &[Word] {
         &self.bytes.as_chunks().0[..self.words]
     }
+}
 
-    /// Returns whether an ID or a query was left out.
-    pub fn is_masked(&self) -> bool {
-        memchr::memchr2(ID, QUERY, self.words().as_flattened()).is_some()
-    }
+/// Returns whether an ID or a query was left out of a key.
+pub fn is_masked(key: &[Word]) -> bool {
+    memchr::memchr2(ID, QUERY, key.as_flattened()).is_some()
 }
 
 impl Writer<'_> {
@@ -117,8 +117,10 @@ impl Writer<'_> {
     /// Pads the key with zeros.
     #[inline(always)]
     pub fn finish(mut self) -> Option<()> {
-        self.mark(Word::default())?;
-        self.key.words = (self.length - 1) / size_of::<Word>();
+        self.mark([0; 2 * size_of::<Word>()])?;
+        // Most keys with a route have three or four words. With one length for both, the loops over their words are predictable.
+        let words = (self.length - 1) / size_of::<Word>() - 1;
+        self.key.words = words + usize::from(words == 3);
         Some(())
     }
 

@@ -15,12 +15,14 @@
 //! | the other used fields become a key, without the IDs and the query of the path | `key` |
 //! | the trace ID and the message of a failure are located, but are not part of the key | `annotations` |
 //! | one lookup gives the app, the route, the outcome and the weight, and a second one the labels | `cache` |
+//! | in a large cache, the lookups of many lines are done together | `deferred` |
 //!
 //! A line that fails a step goes to the reference reader, and fills the cache. So the rules of formats and tools exist only there, and
 //! the result never depends on what the cache holds. `tests/executor` checks that.
 
 mod annotations;
 mod cache;
+mod deferred;
 mod key;
 mod logs;
 mod lookalikes;

@@ -22,7 +22,7 @@ pub struct Hit {
 
 /// Receives the valid lines of a text, in order.
 pub trait Output {
-    /// Receives consecutive lines, of which the first has the number `first` and begins `text`.
+    /// Receives consecutive lines, of which the first has the number `first`. Their annotations are located in `text`.
     fn hits(&mut self, first: u64, hits: &[Hit], text: &[u8], entries: &mut Entries, sink: &mut Sink<'_>);
 
     /// Receives a line from the reference reader.
@@ -35,7 +35,7 @@ pub trait Output {
 /// Appends to the columns of the sink's batch. It lists the entries that hold numbers of this batch.
 #[derive(Default)]
 pub struct Columns {
-    series: Vec<u32>,
+    names: Vec<u32>,
     labels: Vec<u32>,
 }
 
@@ -54,9 +54,12 @@ impl Columns {
         let details = Details { outcome: series.outcome, weight: series.weight, ..Details::default() };
         let event = Event { app_id: series.app(), time: hit.time, response_time: hit.response_time, details };
         let numbers = sink.push_named(number, &event, series.route(), labels);
-        if series.numbers.is_none() && !sink.needs_app(hit.time, labels) {
-            series.numbers = numbers;
-            self.series.push(hit.series);
+        if let Some(numbers) = numbers.filter(|_| !sink.needs_app(hit.time, labels)) {
+            for (index, number) in series.name_indexes.into_iter().zip(numbers) {
+                if entries.names[index as usize].replace(number).is_none() {
+                    self.names.push(index);
+                }
+            }
         }
         numbers.is_some()
     }
@@ -66,7 +69,8 @@ impl Output for Columns {
     fn hits(&mut self, first: u64, hits: &[Hit], text: &[u8], entries: &mut Entries, sink: &mut Sink<'_>) {
         for (number, hit) in (first..).zip(hits) {
             let series = &entries.series[hit.series as usize];
-            if let Some([app, route]) = series.numbers
+            if let [Some(Some(app)), Some(Some(route))] =
+                series.name_indexes.map(|index| entries.names.get(index as usize).copied())
                 && let Some(labels) =
                     entries.labels.get(hit.labels as usize).map_or(Some(LabelSet::EMPTY), |(_, set)| *set)
                 && !sink.needs_app(hit.time, labels)
@@ -87,7 +91,7 @@ impl Output for Columns {
     }
 
     fn finish(&mut self, entries: &mut Entries) {
-        self.series.iter().for_each(|index| entries.series[*index as usize].numbers = None);
+        self.names.iter().for_each(|index| entries.names[*index as usize] = None);
         self.labels.iter().for_each(|index| entries.labels[*index as usize].1 = None);
     }
 }

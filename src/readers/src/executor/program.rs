@@ -1,8 +1,9 @@
 //! The loop over the lines that fit the plan. It is compiled for each splitter and instruction set.
 
 use super::annotations::Locations;
-use super::cache::Cache;
-use super::key::{Key, Writer, may_mask, tells_ids_apart};
+use super::cache::{Cache, Keys};
+use super::deferred::{Deferred, Miss};
+use super::key::{Key, Writer, is_masked, may_mask, tells_ids_apart};
 use super::logs::Logs;
 use super::objects::Objects;
 use super::output::Hit;
@@ -18,6 +19,7 @@ use crate::vector::positions;
 use fearless_simd::{Level, Simd, dispatch};
 use hourmark_model::domain::{EventTime, OutcomeKind, ResponseTime, RouteKind, RouteTemplates, TimeLimits};
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 /// A run pauses after so many bytes, while its hits are still in the processor's cache.
 pub const RUN_BYTES: usize = 16 << 10;
@@ -27,6 +29,16 @@ pub struct Program {
     level: Level,
     splitter: Splitter,
     steps: Steps,
+}
+
+/// Where a run looks up its lines, and what it makes of them.
+pub struct Run<'a> {
+    pub limits: TimeLimits,
+    pub cache: &'a Cache,
+    /// One for each line. Those of deferred lines have no series and labels yet.
+    pub hits: &'a mut Vec<Hit>,
+    /// Receives the lines whose lookup can wait. Without it, each line is looked up immediately.
+    pub deferred: Option<&'a mut Deferred>,
 }
 
 /// Why a run has ended.
@@ -83,26 +95,32 @@ impl Program {
         self.steps.plan.labels = 0;
     }
 
-    /// Replaces `hits` by the first lines of a valid UTF-8 text, and returns their length.
-    pub fn run(&mut self, text: &[u8], limits: TimeLimits, cache: &Cache, hits: &mut Vec<Hit>) -> (usize, Stop) {
+    /// Appends the first lines of a valid UTF-8 text to a run, and returns their length.
+    pub fn run(&mut self, text: &[u8], run: Run<'_>) -> (usize, Stop) {
         let Program { level, splitter, steps } = self;
-        hits.clear();
         match splitter {
-            Splitter::Objects(objects) => {
-                dispatch!(*level, simd => steps.run(simd, &mut **objects, text, limits, cache, hits))
-            }
-            Splitter::Rows(rows) => dispatch!(*level, simd => steps.run(simd, &mut **rows, text, limits, cache, hits)),
-            Splitter::Logs(logs) => dispatch!(*level, simd => steps.run(simd, &mut **logs, text, limits, cache, hits)),
+            Splitter::Objects(objects) => dispatch!(*level, simd => steps.run(simd, &mut **objects, text, run)),
+            Splitter::Rows(rows) => dispatch!(*level, simd => steps.run(simd, &mut **rows, text, run)),
+            Splitter::Logs(logs) => dispatch!(*level, simd => steps.run(simd, &mut **logs, text, run)),
         }
     }
 
-    /// Caches the record of the line that was [missed](Stop::Missed), if all lines with its keys mean the same.
-    pub fn remember(&self, record: &Record<'_>, templates: &RouteTemplates, cache: &mut Cache) {
-        let Steps { plan, key, label_key, is_other_metric, .. } = &self.steps;
+    /// Caches the record of a line, if all lines with its keys mean the same. Without `deferred`, it is the line that was
+    /// [missed](Stop::Missed).
+    pub fn remember(
+        &self,
+        deferred: Option<&Miss<'_>>,
+        record: &Record<'_>,
+        templates: &RouteTemplates,
+        cache: &mut Cache,
+    ) {
+        let keys = deferred.map_or_else(|| self.steps.keys(), |line| line.keys);
+        let is_other_metric = deferred.map_or(self.steps.is_other_metric, |line| line.is_other_metric);
         let has_whole_key = !is_other_metric || matches!(record.event, Err(Skip::OtherMetric));
-        let may_mask = || record.optional.route_kind == RouteKind::Raw && may_mask(record.optional.route(), plan.ids);
-        if record.is_repeatable && has_whole_key && (!key.is_masked() || may_mask()) {
-            cache.insert(key, label_key, record, templates);
+        let may_mask =
+            || record.optional.route_kind == RouteKind::Raw && may_mask(record.optional.route(), self.steps.plan.ids);
+        if record.is_repeatable && has_whole_key && (!is_masked(keys.series) || may_mask()) {
+            cache.insert(keys, record, templates);
         }
     }
 }
@@ -126,30 +144,21 @@ impl Splitter {
 
 impl Steps {
     #[inline(always)]
-    fn run<S: Simd>(
-        &mut self,
-        simd: S,
-        splitter: &mut impl Split,
-        text: &[u8],
-        limits: TimeLimits,
-        cache: &Cache,
-        hits: &mut Vec<Hit>,
-    ) -> (usize, Stop) {
+    fn run<S: Simd>(&mut self, simd: S, splitter: &mut impl Split, text: &[u8], mut run: Run<'_>) -> (usize, Stop) {
         // What most lines do not need is ruled out with one test each.
         let plan = &self.plan;
         let is_simple = plan.metrics.is_empty() && plan.clock.is_none() && self.values.are_independent();
         let details = plan.messages | plan.paths | plan.labels | plan.annotations;
         let mut at = 0;
         while at < RUN_BYTES {
-            let rest = &text[at..];
-            let Some(length) = splitter.split(simd, rest) else { return (at, Stop::Declined) };
+            let Some(length) = splitter.split(simd, &text[at..]) else { return (at, Stop::Declined) };
             let hit = if is_simple && splitter.present() & details == 0 {
-                self.plain_hit(splitter, rest, limits, cache)
+                self.plain_hit(splitter, text, at..at + length, &mut run)
             } else {
-                self.hit(simd, splitter, (text, at), limits, cache)
+                self.hit(simd, splitter, text, at..at + length, &mut run)
             };
             match hit {
-                Ok(hit) => hits.push(hit),
+                Ok(hit) => run.hits.push(hit),
                 Err(stop) => return (at, stop),
             }
             at += length;
@@ -157,26 +166,28 @@ impl Steps {
         (at, Stop::Paused)
     }
 
-    /// Looks up the line at `at`, which has just been split.
+    /// Reads the line that has just been split.
     #[inline(always)]
     fn hit<S: Simd, P: Split>(
         &mut self,
         simd: S,
         splitter: &P,
-        (text, at): (&[u8], usize),
-        limits: TimeLimits,
-        cache: &Cache,
+        text: &[u8],
+        line: Range<usize>,
+        run: &mut Run<'_>,
     ) -> Result<Hit, Stop> {
+        let at = line.start;
         self.write_keys(simd, splitter, &text[at..]).ok_or(Stop::Declined)?;
-        let (time, response_time) = checked(self.parse(splitter, &text[at..]), limits)?;
-        let (series, labels) = cache.find(&self.key, &self.label_key).ok_or(Stop::Missed)?;
-        let mut annotation = Locations::default();
-        let has_failed = || cache.entries.series[series as usize].outcome.kind() == Some(OutcomeKind::Error);
-        if splitter.present() & self.plan.annotations != 0
-            && (splitter.present() & self.plan.trace_id != 0 || has_failed())
-        {
-            annotation = Locations::find(&self.plan, splitter, text, at, has_failed).ok_or(Stop::Declined)?;
+        let (time, response_time) = checked(self.parse(splitter, &text[at..]), run.limits)?;
+        if splitter.present() & self.plan.annotations & !self.plan.trace_id == 0 {
+            let annotation = Locations::find(&self.plan, splitter, text, at, false).ok_or(Stop::Declined)?;
+            let (series, labels) = self.find_or_defer(line, run)?;
+            return Ok(Hit { time, response_time, series, labels, annotation });
         }
+        // Only a failure has a message, and only the cache knows whether this is one.
+        let (series, labels) = run.cache.find(self.keys()).ok_or(Stop::Missed)?;
+        let has_failed = run.cache.entries.series[series as usize].outcome.kind() == Some(OutcomeKind::Error);
+        let annotation = Locations::find(&self.plan, splitter, text, at, has_failed).ok_or(Stop::Declined)?;
         Ok(Hit { time, response_time, series, labels, annotation })
     }
 
@@ -185,16 +196,30 @@ impl Steps {
     fn plain_hit<P: Split>(
         &mut self,
         splitter: &P,
-        line: &[u8],
-        limits: TimeLimits,
-        cache: &Cache,
+        text: &[u8],
+        line: Range<usize>,
+        run: &mut Run<'_>,
     ) -> Result<Hit, Stop> {
-        let key = write_texts(&mut self.key, splitter, self.plan.texts & splitter.present(), line);
+        let rest = &text[line.start..];
+        let key = write_texts(&mut self.key, splitter, self.plan.texts & splitter.present(), rest);
         key.and_then(Writer::finish).ok_or(Stop::Declined)?;
         self.label_key.clear();
-        let (time, response_time) = checked(self.parse_cells(splitter, line), limits)?;
-        let (series, labels) = cache.find(&self.key, &self.label_key).ok_or(Stop::Missed)?;
+        let (time, response_time) = checked(self.parse_cells(splitter, rest), run.limits)?;
+        let (series, labels) = self.find_or_defer(line, run)?;
         Ok(Hit { time, response_time, series, labels, annotation: Locations::default() })
+    }
+
+    /// Returns the indexes of the series and of the labels, which mean nothing if the lookup is deferred.
+    #[inline(always)]
+    fn find_or_defer(&self, span: Range<usize>, run: &mut Run<'_>) -> Result<(u32, u32), Stop> {
+        let Some(deferred) = &mut run.deferred else { return run.cache.find(self.keys()).ok_or(Stop::Missed) };
+        deferred.push(Miss { hit: run.hits.len(), span, keys: self.keys(), is_other_metric: self.is_other_metric });
+        Ok((u32::MAX, u32::MAX))
+    }
+
+    #[inline(always)]
+    fn keys(&self) -> Keys<'_> {
+        Keys { series: self.key.words(), labels: self.label_key.words() }
     }
 
     #[inline(always)]

@@ -1,8 +1,9 @@
 //! Divides the lines of a text between the compiled program and the reference reader.
 
 use super::cache::Cache;
+use super::deferred::Deferred;
 use super::output::{Hit, Output};
-use super::program::{Program, RUN_BYTES, Stop};
+use super::program::{Program, RUN_BYTES, Run, Stop};
 use crate::formats::wrappers::Wrapper;
 use crate::mapped::trimmed;
 use crate::reference::{self, Reference, Syntax, first_line};
@@ -16,6 +17,9 @@ const AHEAD_BYTES: usize = 2 * RUN_BYTES;
 const HIT_CREDIT: usize = 2;
 const CREDIT_MAX: usize = 1 << 14;
 
+/// With less credit, no lookup is deferred, because a run would then parse many lines that the reference reader has to read again.
+const DEFERRING_CREDIT_MIN: usize = 1 << 10;
+
 /// Without credit, the first so many lines of a text are tried, and then one in so many. A prime avoids the period of the lines.
 const PROBE_LINES: u64 = 17;
 
@@ -27,6 +31,7 @@ pub struct Executor {
     program: Option<Program>,
     cache: Cache,
     hits: Vec<Hit>,
+    deferred: Deferred,
     /// Hits raise it and misses lower it. At 0, trying a line costs more than it saves.
     credit: usize,
 }
@@ -44,6 +49,7 @@ impl Executor {
             program: Program::compile(syntax, templates),
             cache: Cache::default(),
             hits: Vec::new(),
+            deferred: Deferred::default(),
             credit: CREDIT_MAX,
         }
     }
@@ -56,7 +62,7 @@ impl Executor {
 
     /// Gives `output` the valid lines, and tells `sink` of the others. Returns how many lines did not need the reference reader.
     pub fn read(&mut self, syntax: Syntax<'_>, text: &[u8], sink: &mut Sink<'_>, output: &mut dyn Output) -> u64 {
-        let Executor { program: Some(program), cache, hits, credit } = self else {
+        let Executor { program: Some(program), cache, hits, deferred, credit } = self else {
             reference::read(syntax, text, sink, &mut |sink, record| output.record(record, sink));
             return 0;
         };
@@ -70,26 +76,39 @@ impl Executor {
         cache.begin();
         program.begin();
         while at < text.len() {
+            hits.clear();
+            deferred.clear();
+            let defers = wrapper.is_none() && *credit >= DEFERRING_CREDIT_MIN && cache.is_large();
+            let run = Run { limits: sink.limits(), cache, hits, deferred: defers.then_some(&mut *deferred) };
             let (used, stop) = if *credit == 0 && number > PROBE_LINES && number % PROBE_LINES != 0 {
-                hits.clear();
                 (0, Stop::Declined)
             } else if let Some(wrapper) = wrapper {
                 let line = first_line(&text[at..]);
-                match program.run(unwrapped.of(wrapper, line).unwrap_or_default(), sink.limits(), cache, hits) {
+                match program.run(unwrapped.of(wrapper, line).unwrap_or_default(), run) {
                     (0, stop) => (0, stop),
                     _ => (line.len(), Stop::Paused),
                 }
             } else {
                 valid_end = valid_end.max(at);
                 valid_end += valid_length(&text[valid_end..text.len().min(at + AHEAD_BYTES)]);
-                program.run(&text[at..valid_end], sink.limits(), cache, hits)
+                program.run(&text[at..valid_end], run)
             };
             let run = if wrapper.is_some() { &unwrapped.padded } else { &text[at..] };
-            output.hits(number, hits, run, &mut cache.entries, sink);
+            let (mut done, mut misses) = (0, 0);
+            while let Some(miss) = deferred.look_up(cache, hits) {
+                output.hits(number + done as u64, &hits[done..miss.hit], run, &mut cache.entries, sink);
+                reference.read_line(number + miss.hit as u64, &run[miss.span.clone()], sink, &mut |sink, record| {
+                    output.record(record, sink);
+                    program.remember(Some(&miss), record, sink.templates(), cache);
+                });
+                done = miss.hit + 1;
+                misses += 1;
+            }
+            output.hits(number + done as u64, &hits[done..], run, &mut cache.entries, sink);
             at += used;
             number += hits.len() as u64;
-            hit_count += hits.len() as u64;
-            *credit = CREDIT_MAX.min(*credit + HIT_CREDIT * hits.len());
+            hit_count += (hits.len() - misses) as u64;
+            *credit = CREDIT_MAX.min(*credit + HIT_CREDIT * (hits.len() - misses)).saturating_sub(misses);
             if stop == Stop::Paused {
                 continue;
             }
@@ -97,7 +116,7 @@ impl Executor {
             reference.read_line(number, line, sink, &mut |sink, record| {
                 output.record(record, sink);
                 if stop == Stop::Missed {
-                    program.remember(record, sink.templates(), cache);
+                    program.remember(None, record, sink.templates(), cache);
                 }
             });
             at += line.len();

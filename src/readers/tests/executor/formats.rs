@@ -2,6 +2,14 @@
 
 use hourmark_readers::{Layout, Options};
 
+/// These are also read with a large cache: lines with and without labels, in JSON and in columns.
+pub const WITH_MANY_SERIES: &[&str] = &[
+    "detailed",
+    "json --label version=release --label environment=stage --weight-field weight",
+    "csv --label version=release --weight-field weight --where method!=POST",
+    "nginx",
+];
+
 /// The executor must handle most clean lines of these.
 pub const FAST: &[&str] = &[
     "native",

@@ -29,6 +29,9 @@ fn the_executor_agrees_with_the_reference_reader_and_handles_most_clean_lines() 
         let clean_percent = case.check_clean();
         let mixed_percent = case.check_mixed(&grammar, (lines as usize).div_ceil(all.len()), &mut random);
         println!("  hits: {clean_percent}% of clean lines, {mixed_percent}% of mixed lines");
+        if formats::WITH_MANY_SERIES.contains(&format) {
+            case.check_many_series(&grammar, &mut random);
+        }
         if clean_percent <= 50 && formats::FAST.contains(&format) {
             slow.push(format);
         }
@@ -79,6 +82,29 @@ impl Case {
             hits += readers.hits;
         }
         100 * hits / lines.max(1)
+    }
+
+    /// Fills the cache until its lookups are deferred, and mixes new, odd and damaged lines among the known ones.
+    fn check_many_series(&self, grammar: &Grammar, random: &mut Random) {
+        const SERIES: usize = 3000;
+        let clean = String::from_utf8(self.clean.clone()).unwrap();
+        let clean: Vec<_> = clean.split_inclusive('\n').skip(1).filter(|line| line.contains("cart")).collect();
+        let line = |series: usize| {
+            let letters = [series / 676, series / 26 % 26, series % 26].map(|digit| char::from(b'a' + digit as u8));
+            clean[series % clean.len()].replace("cart", &String::from_iter(letters))
+        };
+        let mut readers = self.readers();
+        let mut patterns = Vec::new();
+        let known: String = (0..3 * SERIES).map(|number| line(number % SERIES)).collect();
+        self.compare(&mut readers, known.as_bytes(), Settings::default());
+        for _ in 0..10 {
+            let mut text = Vec::new();
+            for _ in 0..20 {
+                text.extend((0..50).flat_map(|_| line(random.below(SERIES + 100)).into_bytes()));
+                text.extend(grammar.mixed_text(formats::rule(self.format), 2, &mut patterns, random));
+            }
+            self.compare(&mut readers, &text, Settings::random(random));
+        }
     }
 
     fn readers(&self) -> Readers {

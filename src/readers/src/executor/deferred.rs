@@ -1,0 +1,99 @@
+//! The lines of a run whose keys have not been looked up yet.
+//!
+//! A lookup in a large cache waits for memory three times in a row, and parsing a line takes too many instructions for the processor to
+//! reach the next lookup meanwhile. So the keys of a run are collected, and each of the three steps is a short loop over them.
+
+use super::cache::{Cache, Guess, Keys};
+use super::key::Word;
+use super::output::Hit;
+use std::ops::Range;
+
+/// The keys of some lines, in the order of the lines.
+#[derive(Default)]
+pub struct Deferred {
+    lines: Vec<Line>,
+    words: Vec<Word>,
+    /// One for each line, once the lookups have begun.
+    guesses: Vec<Guess>,
+    /// How many of `lines` have been looked up.
+    done: usize,
+}
+
+struct Line {
+    /// Its place among the hits of the run.
+    hit: usize,
+    /// Where it is in the text of the run.
+    span: Range<usize>,
+    /// Where its key begins and ends in `words`, and where that of its labels ends.
+    key_borders: [u32; 3],
+    is_other_metric: bool,
+}
+
+/// A line whose keys are not in the cache.
+pub struct Miss<'a> {
+    /// Its place among the hits of the run.
+    pub hit: usize,
+    /// Where it is in the text of the run.
+    pub span: Range<usize>,
+    pub keys: Keys<'a>,
+    /// Whether its key has only the name of a metric.
+    pub is_other_metric: bool,
+}
+
+impl Deferred {
+    /// Forgets all lines.
+    pub fn clear(&mut self) {
+        self.lines.clear();
+        self.words.clear();
+        self.guesses.clear();
+        self.done = 0;
+    }
+
+    /// Adds a line after all others.
+    #[inline(always)]
+    pub fn push(&mut self, Miss { hit, span, keys, is_other_metric }: Miss<'_>) {
+        let start = self.words.len() as u32;
+        // A copy of a constant length needs no call.
+        match keys.series.as_array::<4>() {
+            Some(four) => self.words.extend_from_slice(four),
+            None => self.words.extend_from_slice(keys.series),
+        }
+        let end = self.words.len() as u32;
+        if !keys.labels.is_empty() {
+            self.words.extend_from_slice(keys.labels);
+        }
+        self.lines.push(Line { hit, span, key_borders: [start, end, self.words.len() as u32], is_other_metric });
+    }
+
+    /// Completes the hits of the next lines. Stops after the first line that is not in the cache, and returns it.
+    pub fn look_up(&mut self, cache: &Cache, hits: &mut [Hit]) -> Option<Miss<'_>> {
+        if self.done == 0 {
+            self.guesses.extend(self.lines.iter().map(|line| cache.guess(line.keys(&self.words))));
+            std::hint::black_box(self.guesses.iter().fold(0, |all, guess| all ^ cache.load(*guess)));
+        }
+        for (line, guess) in self.lines[self.done..].iter().zip(&self.guesses[self.done..]) {
+            self.done += 1;
+            let keys = line.keys(&self.words);
+            let Some((series, labels)) = cache.confirm(keys, *guess) else {
+                return Some(Miss {
+                    hit: line.hit,
+                    span: line.span.clone(),
+                    keys,
+                    is_other_metric: line.is_other_metric,
+                });
+            };
+            let hit = &mut hits[line.hit];
+            hit.series = series;
+            hit.labels = labels;
+        }
+        None
+    }
+}
+
+impl Line {
+    #[inline(always)]
+    fn keys<'a>(&self, words: &'a [Word]) -> Keys<'a> {
+        let [start, middle, end] = self.key_borders.map(|border| border as usize);
+        Keys { series: &words[start..middle], labels: &words[middle..end] }
+    }
+}
