@@ -11,8 +11,8 @@ use hourmark_model::domain::{AppId, Hour};
 use hourmark_query::{CallError, LeaderReads, Partitions, Progress, ReadError, StoredReads};
 use hourmark_scan::{
     AppFilter, AppSelection, EventGap, EventRun, EventSelection, ExemplarList, ExemplarSelection, HourSelection,
-    LinkPage, LinkSelection, OpenExemplars, OpenSelection, OpenSeries, OpenWindows, PageSelection, StoredApps,
-    StoredAt, StoredHours, StoredSeries, StoredSummary,
+    LeftOut, LinkPage, LinkSelection, OpenExemplars, OpenSelection, OpenSeries, OpenWindows, PageSelection, Shortlist,
+    StoredApps, StoredAt, StoredHours, StoredSeries, StoredSummary,
 };
 use hourmark_store::{PartitionState, Reader, Store};
 use std::ops::Range;
@@ -190,6 +190,19 @@ impl StoredReads for StoreReads {
     ) -> Result<StoredSeries, ReadError> {
         let selection = selection.clone();
         let scan = move |reader: Reader| hourmark_store::scan_totals(&reader, &selection, last.as_ref());
+        self.read(partition, |reader| self.scanners.run(None, move || scan(reader))).await
+    }
+
+    async fn shortlisted(
+        &self,
+        partition: PartitionId,
+        selection: &PageSelection,
+        last: Option<AppId>,
+        shortlist: Shortlist,
+    ) -> Result<(StoredSeries, LeftOut), ReadError> {
+        let selection = selection.clone();
+        let scan =
+            move |reader: Reader| hourmark_store::scan_shortlisted(&reader, &selection, last.as_ref(), &shortlist);
         self.read(partition, |reader| self.scanners.run(None, move || scan(reader))).await
     }
 

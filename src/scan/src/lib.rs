@@ -10,6 +10,7 @@ mod labels;
 mod links;
 mod reads;
 mod series;
+mod shortlist;
 mod stored_at;
 
 pub use compat::{AppRollups, Periods, ScanSelection, Scanned, StoredScan};
@@ -25,4 +26,5 @@ pub use series::{
     AppFilter, Collector, Cursor, OpenSeries, RouteFilter, SeriesPage, SeriesRollups, SeriesSelection, Spans,
     StoredSeries, add_to,
 };
+pub use shortlist::{Criterion, LeftOut, Shortlist};
 pub use stored_at::StoredAt;

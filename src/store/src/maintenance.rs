@@ -22,6 +22,9 @@ use tokio::time::Instant;
 /// How long after a partition was opened its upkeep begins, and how long it waits when it cannot be done now.
 const UPKEEP_AFTER: Duration = Duration::from_secs(10);
 
+/// How long it waits at most for an import to pause.
+const IMPORT_WAIT_MAX: Duration = Duration::from_mins(5);
+
 /// Verifying is put off when the old values of rollups that have changed meanwhile take this much memory, as in an import.
 const OVERLAY_BYTES_MAX: usize = 32 << 20;
 
@@ -33,8 +36,12 @@ impl PartitionState {
     /// and then joins its blocks. Waits until more urgent work is done, and for its `turn`, because that takes memory.
     pub(crate) async fn keep_up(&self, turn: &tokio::sync::Mutex<()>) -> Result<(), Error> {
         let mut is_verified = false;
+        let opened = Instant::now();
         loop {
             tokio::time::sleep(UPKEEP_AFTER).await;
+            if self.shared.lock().is_importing() && opened.elapsed() < IMPORT_WAIT_MAX {
+                continue;
+            }
             let _turn = turn.lock().await;
             let work = async {
                 if !is_verified {

@@ -11,8 +11,8 @@ use hourmark_model::domain::{AppId, Hour, Rollup, SketchConfig};
 use hourmark_model::format::StoredRollup;
 use hourmark_scan::{
     AppFilter, AppHours, AppSelection, EventGap, EventRun, EventSelection, ExemplarList, ExemplarSelection,
-    HourSelection, LinkPage, LinkSelection, OpenExemplars, OpenSelection, OpenWindows, PageSelection, SeriesPage,
-    StoredAt, StoredHours,
+    HourSelection, LeftOut, LinkPage, LinkSelection, OpenExemplars, OpenSelection, OpenWindows, PageSelection,
+    SeriesPage, StoredAt, StoredHours,
 };
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -135,20 +135,25 @@ impl PartitionReader {
         selection: &PageSelection,
         reduction: &Reduction,
         deadline: Instant,
-    ) -> Result<(SeriesPage, StoredAt), ReadError> {
+    ) -> Result<(SeriesPage, LeftOut, StoredAt), ReadError> {
         loop {
             let mut tables = match &self.open {
                 Some(open) => open.open_series(partition, selection.clone(), deadline).await?,
                 None => Vec::new(),
             };
             let last = tables.iter().filter_map(|table| Some(table.page.through.as_ref()?.app.clone())).min();
-            let stored = match reduction {
-                Reduction::Totals => self.stored.totals(partition, selection, last).await?,
-                _ => self.stored.scan(partition, selection).await?,
+            let (stored, left_out) = match reduction {
+                Reduction::Totals => (self.stored.totals(partition, selection, last).await?, LeftOut::default()),
+                Reduction::TopK(ranking)
+                    if let Some(shortlist) = ranking.shortlist(selection, tables.iter().map(|table| &table.page)) =>
+                {
+                    self.stored.shortlisted(partition, selection, last, shortlist).await?
+                }
+                _ => (self.stored.scan(partition, selection).await?, LeftOut::default()),
             };
             if self.align(&mut tables, |table| table.base, &stored.at, deadline).await? {
                 let page = tables.into_iter().fold(stored.page, |all, table| all.merge(table.page, &self.sketch));
-                return Ok((page, stored.at));
+                return Ok((page, left_out, stored.at));
             }
         }
     }

@@ -14,8 +14,8 @@ use hourmark_model::domain::{AppId, Hour};
 use hourmark_model::format::RESTORING_MESSAGE;
 use hourmark_scan::{
     AppFilter, AppHours, AppSelection, EventGap, EventRun, EventSelection, ExemplarList, ExemplarSelection,
-    HourSelection, LinkPage, LinkSelection, OpenExemplars, OpenSelection, OpenSeries, OpenWindows, PageSelection,
-    StoredApps, StoredAt, StoredHours, StoredSeries, StoredSummary,
+    HourSelection, LeftOut, LinkPage, LinkSelection, OpenExemplars, OpenSelection, OpenSeries, OpenWindows,
+    PageSelection, Shortlist, StoredApps, StoredAt, StoredHours, StoredSeries, StoredSummary,
 };
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -46,6 +46,19 @@ pub trait StoredReads: Send + Sync + 'static {
         _last: Option<AppId>,
     ) -> Result<StoredSeries, ReadError> {
         self.scan(partition, selection).await
+    }
+
+    /// A page of a scan without the groups that `shortlist` rules out. It ends with the app `last` at the latest, if any are left out.
+    /// Not part of the stable interface.
+    #[doc(hidden)]
+    async fn shortlisted(
+        &self,
+        partition: PartitionId,
+        selection: &PageSelection,
+        _last: Option<AppId>,
+        _shortlist: Shortlist,
+    ) -> Result<(StoredSeries, LeftOut), ReadError> {
+        Ok((self.scan(partition, selection).await?, LeftOut::default()))
     }
 
     /// Returns which minutes have expired, if these include `hour`. By default, none do.

@@ -101,13 +101,13 @@ impl PartitionReader {
         reduction: Reduction,
         deadline: Instant,
     ) -> Result<SeriesResponse, ReadError> {
-        let (page, _) = self.scan(partition, &selection, &reduction, deadline).await?;
+        let (page, left_out, _) = self.scan(partition, &selection, &reduction, deadline).await?;
         let (through, undivided) = (page.through.clone(), page.undivided);
         // Only series in the order of their names can be left for the next page. A ranking has few.
         let bytes_max = if reduction == Reduction::Apps { RESPONSE_BYTES_MAX } else { usize::MAX };
         let sketch = self.sketch.clone();
         let encode = move || {
-            let kept = Accumulator::of(page, &selection, &reduction, &sketch);
+            let kept = Accumulator::of(page, &selection, &reduction, &sketch).with_left_out(left_out);
             SeriesResponse::encode(kept, through, undivided, bytes_max)
         };
         Ok(self.workers.run(None, encode).await)

@@ -3,12 +3,14 @@
 
 mod discount;
 
-use hourmark_model::domain::{Rollup, SketchConfig, Statistic};
-use hourmark_scan::{PageSelection, SeriesPage, SeriesRollups, add_to};
+pub use hourmark_scan::Criterion;
+
+use hourmark_model::domain::{Rollup, SketchConfig};
+use hourmark_scan::{LeftOut, PageSelection, SeriesPage, SeriesRollups, Shortlist, add_to};
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 
-/// What a query wants of a scan. Feature levels 3 and 4 rank only by a [`Statistic`].
+/// What a query wants of a scan. Feature levels 3 and 4 rank only by a [`Statistic`](hourmark_model::domain::Statistic).
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Reduction<By = Criterion> {
     /// Each series, and no totals.
@@ -17,17 +19,6 @@ pub enum Reduction<By = Criterion> {
     Totals,
     /// The totals, and the first apps in an order. If the scan has groups, they take the place of the apps.
     TopK(Ranking<By>),
-}
-
-/// A number that series can be ranked by.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
-pub enum Criterion {
-    /// A statistic of the response times, or their count.
-    Latency(Statistic),
-    /// The fraction of failures among the events with a known outcome.
-    ErrorRate,
-    /// The number of failures.
-    ErrorCount,
 }
 
 /// An order of the apps that have events in a period. Ties are ordered by name.
@@ -90,6 +81,12 @@ impl Accumulator {
         Accumulator { series: reduction.of(series, sketch), series_count, totals, group_events, has_overflow }
     }
 
+    /// Counts the groups that a [`Shortlist`] has left out of its page.
+    pub(crate) fn with_left_out(self, left_out: LeftOut) -> Accumulator {
+        let (series_count, group_events) = (self.series_count + left_out.groups, self.group_events + left_out.events);
+        Accumulator { series_count, group_events, ..self }
+    }
+
     /// Adds what was kept of other series.
     pub fn add(&mut self, other: Accumulator, reduction: &Reduction, sketch: &SketchConfig) {
         merge_into(&mut self.totals, other.totals, sketch);
@@ -121,17 +118,6 @@ fn merge_into(totals: &mut Vec<(usize, Rollup)>, others: Vec<(usize, Rollup)>, s
     }
 }
 
-impl Criterion {
-    /// Returns its value in a rollup that is not empty; `None` if it needs outcomes, and no event has one.
-    pub fn of(self, rollup: &Rollup, sketch: &SketchConfig) -> Option<f64> {
-        match self {
-            Criterion::Latency(statistic) => Some(statistic.of(rollup, sketch).value),
-            Criterion::ErrorRate => rollup.error_rate(),
-            Criterion::ErrorCount => rollup.error_count().map(|errors| errors as f64),
-        }
-    }
-}
-
 impl Reduction {
     fn of(&self, apps: Vec<SeriesRollups>, sketch: &SketchConfig) -> Vec<SeriesRollups> {
         match self {
@@ -148,6 +134,19 @@ impl Ranking {
     /// It is not a field of its own, because a ranking is part of released messages. An older leader reads it as 1, and selects from
     /// its pages by the plain ratio.
     pub const DISCOUNT_SMALL: u64 = 0;
+
+    /// Returns what spares a store most groups of a page, if their outlines can tell. `open`: the pages that are added to the stored one.
+    pub(crate) fn shortlist<'a>(
+        &self,
+        selection: &PageSelection,
+        open: impl Iterator<Item = &'a SeriesPage>,
+    ) -> Option<Shortlist> {
+        let criterion = self
+            .criterion
+            .filter(|_| selection.has_groups() && selection.series.outcome.is_none() && !self.is_change)?;
+        let shortlist = Shortlist::new(criterion, self.is_ascending, self.period, self.count_min, self.apps_max);
+        Some(shortlist.except(open.flat_map(|page| &page.series)))
+    }
 
     fn first(&self, apps: Vec<SeriesRollups>, sketch: &SketchConfig) -> Vec<SeriesRollups> {
         let mut scored: Vec<_> = apps.into_iter().map(|app| (self.score(&app, sketch), app)).collect();

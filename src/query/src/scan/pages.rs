@@ -310,11 +310,14 @@ impl Query {
     ) -> Result<(PartialPage, Option<Cursor>), Error> {
         let deadline = Instant::now() + self.settings().read_timeout;
         if is_local {
-            let (page, at) = self.inner.local.scan(partition, selection, reduction, deadline).await?;
+            let (page, left_out, at) = self.inner.local.scan(partition, selection, reduction, deadline).await?;
             let undivided = page.undivided;
             let through = page.through.clone();
             let (selection, reduction, sketch) = (selection.clone(), reduction.clone(), self.settings().sketch.clone());
-            let kept = self.compute(move || Accumulator::of(page, &selection, &reduction, &sketch)).await;
+            let kept = self
+                .compute(move || Accumulator::of(page, &selection, &reduction, &sketch))
+                .await
+                .with_left_out(left_out);
             return Ok((PartialPage { page: (kept, Some(AsOf::new(partition, &at))), undivided }, through));
         }
         let request = if !selection.groups.is_empty() && self.conditions().selects_groups() {

@@ -4,6 +4,7 @@
 
 use super::{Cursor, SeriesPage, SeriesRollups, SeriesSelection, add_to, contains};
 use hourmark_model::domain::{AppId, Hour, Minute, QuarterHour, Rollup, Route, SketchConfig};
+use std::borrow::Cow;
 use std::ops::Range;
 
 /// A page that is being built. Series must be added in ascending order.
@@ -30,12 +31,28 @@ impl<'a> Collector<'a> {
         rollup: &Rollup,
         minutes_from: Hour,
     ) -> Option<Range<Minute>> {
+        self.take_hour(app, route, hour, Cow::Borrowed(rollup), minutes_from)
+    }
+
+    /// Like [`Collector::add_hour`], but seldom copies a rollup that it owns. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn take_hour(
+        &mut self,
+        app: &AppId,
+        route: Option<&Route>,
+        hour: Hour,
+        rollup: Cow<'_, Rollup>,
+        minutes_from: Hour,
+    ) -> Option<Range<Minute>> {
         let all = Minute::all_of(hour);
         let periods = self.selection.periods.overlapping(&all);
-        for (place, _) in periods.clone().filter(|(_, period)| contains(period, &all)) {
-            self.add(app, route, place, rollup);
-        }
+        let whole = periods.clone().filter(|(_, period)| contains(period, &all)).map(|(place, _)| place);
         let cutting = periods.filter(|(_, period)| !contains(period, &all));
+        if cutting.clone().next().is_none() {
+            self.add_to_all(app, route, whole, rollup);
+            return None;
+        }
+        self.add_to_all(app, route, whole, Cow::Borrowed(&rollup));
         let parts = cutting.map(|(place, period)| (place, period.start.max(all.start)..period.end.min(all.end)));
         let needed = parts.clone().next()?.1.start..parts.clone().last()?.1.end;
         let is_border = |minute: Minute| Minute::from(minute.quarter()) == minute;
@@ -44,7 +61,7 @@ impl<'a> Collector<'a> {
         {
             for (place, part) in parts {
                 for quarter in (part.start.quarter().0..part.end.quarter().0).map(QuarterHour) {
-                    self.add(app, route, place, &quarters[usize::from(quarter.place())]);
+                    self.add(app, route, place, Cow::Borrowed(&quarters[usize::from(quarter.place())]));
                 }
             }
             return None;
@@ -58,21 +75,32 @@ impl<'a> Collector<'a> {
 
     /// Adds a minute to the periods that have it, but not its whole hour.
     pub fn add_minute(&mut self, app: &AppId, route: Option<&Route>, minute: Minute, rollup: &Rollup) {
+        self.take_minute(app, route, minute, Cow::Borrowed(rollup));
+    }
+
+    /// Like [`Collector::add_minute`], but seldom copies a rollup that it owns. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn take_minute(&mut self, app: &AppId, route: Option<&Route>, minute: Minute, rollup: Cow<'_, Rollup>) {
         let hour = Minute::all_of(minute.hour());
         let periods = self.selection.periods.overlapping(&(minute..Minute(minute.0 + 1)));
-        for (place, _) in periods.filter(|(_, period)| !contains(period, &hour)) {
-            self.add(app, route, place, rollup);
-        }
+        let places = periods.filter(|(_, period)| !contains(period, &hour)).map(|(place, _)| place);
+        self.add_to_all(app, route, places, rollup);
     }
 
     /// Adds events that lie somewhere in `window`, and that nothing else adds.
     pub fn add_window(&mut self, app: &AppId, route: Option<&Route>, window: &Range<Minute>, rollup: &Rollup) {
         for (place, period) in self.selection.periods.overlapping(window) {
             match contains(period, window) {
-                true => self.add(app, route, place, rollup),
+                true => self.add(app, route, place, Cow::Borrowed(rollup)),
                 false => self.page.undivided = self.page.undivided.max(Some(window.start.hour())),
             }
         }
+    }
+
+    /// Returns the series that was added last. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn last(&self) -> Option<&SeriesRollups> {
+        self.page.series.last()
     }
 
     /// Notes that an app has events in [`Route::OTHER`].
@@ -100,17 +128,41 @@ impl<'a> Collector<'a> {
         SeriesPage { through, ..self.page }
     }
 
-    fn add(&mut self, app: &AppId, route: Option<&Route>, place: usize, rollup: &Rollup) {
+    /// Most rollups belong to one period, which then takes them without a copy.
+    fn add_to_all(
+        &mut self,
+        app: &AppId,
+        route: Option<&Route>,
+        mut places: impl Iterator<Item = usize>,
+        rollup: Cow<'_, Rollup>,
+    ) {
+        let Some(mut place) = places.next() else { return };
+        for next in places {
+            self.add(app, route, std::mem::replace(&mut place, next), Cow::Borrowed(&rollup));
+        }
+        self.add(app, route, place, rollup);
+    }
+
+    fn add(&mut self, app: &AppId, route: Option<&Route>, place: usize, rollup: Cow<'_, Rollup>) {
         self.reads += 1;
-        let only = self.selection.outcome.map(|kind| rollup.only(kind).unwrap_or_default());
-        let rollup = only.as_ref().unwrap_or(rollup);
+        let only = self.selection.outcome.map(|kind| Cow::Owned(rollup.only(kind).unwrap_or_default()));
+        let rollup = only.unwrap_or(rollup);
         if rollup.count() == 0 {
             return;
         }
         let series = &mut self.page.series;
         if series.last().is_none_or(|last| last.name() != (app, route)) {
-            series.push(SeriesRollups { app: app.clone(), route: route.cloned(), rollups: Vec::new() });
+            series.push(SeriesRollups { app: app.clone(), route: route.cloned(), rollups: Vec::with_capacity(1) });
         }
-        add_to(&mut series.last_mut().expect("it was just added").rollups, place, rollup, self.sketch);
+        let rollups = &mut series.last_mut().expect("it was just added").rollups;
+        match rollup {
+            Cow::Owned(mut rollup)
+                if rollup.quarters().is_none() && rollups.last().is_none_or(|last| last.0 < place) =>
+            {
+                rollup.set_has_minutes(false);
+                rollups.push((place, rollup));
+            }
+            _ => add_to(rollups, place, &rollup, self.sketch),
+        }
     }
 }

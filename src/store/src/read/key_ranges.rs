@@ -11,15 +11,6 @@ pub fn of_total(app: &AppId, selection: &PageSelection) -> Vec<u8> {
     prefix(app, selection.route(), selection.label().map(|label| (&label.name, &label.value)))
 }
 
-/// Returns the prefix of the series in one group.
-pub fn of_group(app: &AppId, selection: &PageSelection, group: &LabelValue) -> Vec<u8> {
-    match &selection.labels {
-        LabelFilter::Merged | LabelFilter::One(_) => prefix(app, Some(group), None),
-        LabelFilter::Each(name) => prefix(app, selection.route(), Some((name, group))),
-        LabelFilter::Names => prefix(app, None, None),
-    }
-}
-
 /// Returns the prefix of the series in all groups, if their keys are ordered by group. Versions and operations are scattered among
 /// the routes instead.
 pub fn of_ordered_groups(app: &AppId, selection: &PageSelection) -> Option<Vec<u8>> {

@@ -8,6 +8,7 @@
 //! Reads block: for microseconds if one row is read from the store, and for as long as a flush applies a batch if one does,
 //! because sled lets nobody read meanwhile. Reads of ranges and lists belong on a thread for blocking work.
 
+mod app_minutes;
 pub mod exemplars;
 mod key_ranges;
 pub mod links;

@@ -1,14 +1,17 @@
 //! Builds a page of a scan from the hours of apps, and from their routes, labels and minutes in segments. All calls block.
 
-use super::key_ranges;
 use super::scattered::ScatteredGroups;
 use super::slices::Slices;
+use super::{app_minutes, key_ranges};
 use crate::error::Error;
-use crate::segments::cursor::{Cursors, damage_among};
+use crate::segments::cursor::{Cursor as SegmentCursor, Cursors, damage_among};
 use hourmark_model::domain::{AppId, Hour, LabelValue, Minute, Rollup, SketchConfig};
-use hourmark_model::segment::{Bucket, Chunk, SeriesKey, WindowSet};
-use hourmark_scan::{Collector, Cursor, PageSelection, SeriesPage, group_name};
-use std::collections::BTreeMap;
+use hourmark_model::segment::{Bucket, Outline, SeriesKey, WindowSet};
+use hourmark_scan::{Collector, Cursor, LeftOut, PageSelection, SeriesPage, Shortlist, group_name};
+use std::borrow::Cow;
+use std::cmp::Reverse;
+use std::collections::binary_heap::PeekMut;
+use std::collections::{BTreeMap, BinaryHeap};
 use std::ops::Range;
 
 /// Decoding this many bytes of chunks takes about as long as reading an hour of an app.
@@ -25,25 +28,23 @@ const BUCKETS_PER_BUDGET: usize = 32;
 const BUDGETS_MAX: usize = 8;
 
 /// Whether a page keeps its apps apart.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Grouping {
+#[derive(Debug, Clone, Copy)]
+pub enum Grouping<'a> {
     /// Each series has its own rollups.
     BySeries,
+    /// The same, except for the groups that cannot be among the first of a ranking.
+    Ranked(&'a Shortlist),
     /// All apps are merged, under the name of the first one. Only for apps as a whole.
     Total,
-}
-
-/// What is read of an app: the app as a whole, or its routes and labels.
-enum Part {
-    App,
-    Series,
 }
 
 /// A page that is being read. Apps must come in ascending order.
 pub struct PageBuilder<'a> {
     selection: &'a PageSelection,
     sketch: &'a SketchConfig,
-    grouping: Grouping,
+    /// Whether all apps are [merged](Grouping::Total).
+    is_total: bool,
+    shortlist: Option<Shortlist>,
     minutes_from: Hour,
     collector: Collector<'a>,
     cursors: Cursors,
@@ -54,7 +55,7 @@ pub struct PageBuilder<'a> {
     /// With [`Grouping::Total`], the first app.
     first_app: Option<AppId>,
     /// The minutes to read for apps as a whole: for the current app, or with [`Grouping::Total`] for all apps so far.
-    app_minutes: Vec<(Hour, AppId, WindowSet)>,
+    app_minutes: Vec<app_minutes::Wanted>,
     /// What to read of the current app's routes and labels.
     series_windows: BTreeMap<Bucket, WindowSet>,
     /// The current app's hours that overlap a period, by day.
@@ -67,14 +68,15 @@ impl<'a> PageBuilder<'a> {
     /// Begins an empty page. The minutes before `minutes_from` have expired.
     pub fn new(
         selection: &'a PageSelection,
-        grouping: Grouping,
+        grouping: Grouping<'_>,
         (cursors, minutes_from): (Cursors, Hour),
         sketch: &'a SketchConfig,
     ) -> PageBuilder<'a> {
         PageBuilder {
             selection,
             sketch,
-            grouping,
+            is_total: matches!(grouping, Grouping::Total),
+            shortlist: if let Grouping::Ranked(shortlist) = grouping { Some(shortlist.clone()) } else { None },
             minutes_from,
             collector: Collector::new(&selection.series, sketch),
             app_cursors: cursors.fork(),
@@ -96,8 +98,7 @@ impl<'a> PageBuilder<'a> {
         if self.selection.is_filtered() || self.selection.series.last_route(app).is_some() {
             return;
         }
-        let name =
-            if self.grouping == Grouping::Total { self.first_app.get_or_insert_with(|| app.clone()) } else { app };
+        let name = if self.is_total { self.first_app.get_or_insert_with(|| app.clone()) } else { app };
         if let Some(needed) = self.collector.add_hour(name, None, hour, rollup, self.minutes_from) {
             self.app_minutes.push((hour, app.clone(), minute_windows(hour, &needed)));
             self.collector.count_reads(1 + (rollup.count().min(HOUR_EVENTS_MAX) / READ_EVENTS) as usize);
@@ -107,7 +108,7 @@ impl<'a> PageBuilder<'a> {
     /// Adds the minutes and groups of the app whose hours were added last. Returns the last group if the page is full before the end.
     pub fn end_app(&mut self, app: &AppId) -> Result<Option<LabelValue>, Error> {
         self.collector.count_reads(1);
-        if self.grouping == Grouping::BySeries {
+        if !self.is_total {
             self.add_app_minutes(app)?;
         }
         if self.days.is_empty() {
@@ -123,8 +124,7 @@ impl<'a> PageBuilder<'a> {
         }
         self.find_overflow(app)?;
         if selection.is_filtered() && selection.series.last_route(app).is_none() {
-            let buckets = Vec::from_iter(self.series_windows.keys().copied());
-            self.read_series(&buckets, &key_ranges::of_total(app, selection), |key| selection.selects(key.parts()))?;
+            self.read_selected(app)?;
             self.collect(app, None);
         }
         let last = match ordered {
@@ -143,12 +143,12 @@ impl<'a> PageBuilder<'a> {
         self.collector.is_full()
     }
 
-    /// Returns the page, which ends at `through`.
-    pub fn finish(mut self, through: Option<Cursor>) -> Result<SeriesPage, Error> {
+    /// Returns the page, which ends at `through`, and what it has left out.
+    pub fn finish(mut self, through: Option<Cursor>) -> Result<(SeriesPage, LeftOut), Error> {
         if let Some(name) = self.first_app.take() {
             self.add_app_minutes(&name)?;
         }
-        Ok(self.collector.finish(through))
+        Ok((self.collector.finish(through), self.shortlist.map(|shortlist| shortlist.left_out()).unwrap_or_default()))
     }
 
     fn note_series_windows(&mut self, hour: Hour, has_minutes: bool) {
@@ -178,16 +178,13 @@ impl<'a> PageBuilder<'a> {
 
     /// Adds the noted minutes of apps under one name. They are read hour by hour, so that only 60 sums are in use at a time.
     fn add_app_minutes(&mut self, name: &AppId) -> Result<(), Error> {
-        let (mut wanted, mut whole) = (std::mem::take(&mut self.app_minutes), Vec::new());
+        let mut wanted = std::mem::take(&mut self.app_minutes);
         wanted.sort_by_key(|(hour, ..)| *hour);
         for of_hour in wanted.chunk_by(|one, next| one.0 == next.0) {
-            for (hour, app, windows) in of_hour {
-                SeriesKey::write(app, None, &mut whole);
-                let counts = |key: SeriesKey<'_>, chunk: Chunk<'_>| {
-                    key.0.starts_with(&whole) && (chunk.counts_in_app() || key.0 == whole)
-                };
-                self.read(Part::App, (Bucket::Minutes(*hour), *windows), &whole, counts, |_| true)?;
-            }
+            let bucket = Bucket::Minutes(of_hour[0].0);
+            app_minutes::visit(self.app_cursors.of(bucket), of_hour, self.sketch, &mut |_, chunk, windows| {
+                slices_of(&mut self.slices, self.selection, bucket).add(bucket, chunk, windows, self.sketch)
+            })?;
             self.collect(name, None);
         }
         Ok(())
@@ -210,56 +207,91 @@ impl<'a> PageBuilder<'a> {
     /// Adds the groups that follow `prefix` in the keys of an app. Returns the last one if the page is full before the end.
     fn add_ordered_groups(&mut self, app: &AppId, prefix: &[u8]) -> Result<Option<LabelValue>, Error> {
         let selection = self.selection;
-        // Each bucket waits at its next group, so a short-lived instance costs only the days that have it.
-        let mut waiting = BTreeMap::new();
-        let all = Vec::from_iter(self.series_windows.keys().copied());
-        let budgets = (all.len() / BUCKETS_PER_BUDGET).clamp(1, BUDGETS_MAX);
-        self.seek_groups(&all, prefix, selection.series.last_route(app), &mut waiting)?;
-        let mut reads = 0;
-        let mut rollups = 0;
-        while let Some((name, buckets)) = waiting.pop_first() {
-            let group = group_name(&name);
-            let is_own = |key: SeriesKey<'_>| selection.group_of(key.parts()) == Some(name.as_slice());
-            reads += self.read_series(&buckets, &key_ranges::of_group(app, selection, &group), is_own)?;
-            rollups += self.collect(app, Some(&group));
-            self.seek_groups(&buckets, prefix, Some(&group), &mut waiting)?;
+        // Each bucket waits at its next group, so a short-lived instance costs only the days that have it. A group is named by the
+        // start of its keys, which ends with a zero byte and so sorts before any longer name.
+        let mut waiting = BinaryHeap::new();
+        let after = selection.series.last_route(app).map_or("", LabelValue::as_str);
+        let from = [prefix, after.as_bytes(), &[1]].concat();
+        for (&bucket, &windows) in &self.series_windows {
+            let cursors = self.cursors.of(bucket);
+            cursors.iter_mut().try_for_each(|cursor| cursor.seek(&from))?;
+            let mut start = from.clone();
+            if next_group(cursors, selection, prefix, &mut start)? {
+                waiting.push(Reverse((start, bucket, windows)));
+            }
+        }
+        let budgets = (self.series_windows.len() / BUCKETS_PER_BUDGET).clamp(1, BUDGETS_MAX);
+        let (mut reads, mut rollups, mut current) = (0, 0, Vec::new());
+        while let Some(Reverse((start, ..))) = waiting.peek() {
+            current.clone_from(start);
+            let name = &current[prefix.len()..current.len() - 1];
+            let mut bytes = 0;
+            while let Some(mut first) = waiting.peek_mut().filter(|first| first.0.0 == current) {
+                let Reverse((start, bucket, windows)) = &mut *first;
+                bytes += self.read_group(*bucket, *windows, &current, name)?;
+                if !next_group(self.cursors.of(*bucket), selection, prefix, start)? {
+                    PeekMut::pop(first);
+                }
+            }
+            self.collector.count_reads(1 + bytes / READ_BYTES);
+            reads += 1 + bytes / READ_BYTES;
+            rollups += self.collect_group(app, name);
             // A page ends between apps unless one is large, because an export cannot read other partitions in the middle of an app.
             if self.collector.is_full()
                 && reads / budgets + rollups >= selection.series.reads_max
                 && !waiting.is_empty()
             {
-                return Ok(Some(group));
+                return Ok(Some(group_name(name)));
             }
         }
         Ok(None)
     }
 
-    /// Lists each bucket in `waiting` under its first group after `after`. It may have no wanted events of that group.
-    fn seek_groups(
-        &mut self,
-        buckets: &[Bucket],
-        prefix: &[u8],
-        after: Option<&LabelValue>,
-        waiting: &mut BTreeMap<Vec<u8>, Vec<Bucket>>,
-    ) -> Result<(), Error> {
-        if !self.selection.groups.is_empty() {
-            let next = self.selection.groups.iter().find(|group| Some(*group) > after);
-            waiting.extend(next.map(|group| (group.as_str().as_bytes().to_vec(), buckets.to_vec())));
-            return Ok(());
+    /// Adds a group to the current sum. The bucket's cursors are at the keys that begin with `start`. Returns the bytes visited.
+    fn read_group(&mut self, bucket: Bucket, windows: WindowSet, start: &[u8], name: &[u8]) -> Result<usize, Error> {
+        let (selection, mut bytes) = (self.selection, 0);
+        for cursor in self.cursors.of(bucket) {
+            cursor.visit_from_here(windows, |key, _| key.0.starts_with(start), &mut |key, chunk, windows| {
+                bytes += chunk.0.len();
+                // A shorter key is that of the app, to which an erased series has left its events.
+                let is_own = key.0.len() >= start.len()
+                    && (!selection.is_filtered() || selection.group_of(key.parts()) == Some(name));
+                if is_own {
+                    slices_of(&mut self.slices, selection, bucket).add(bucket, chunk, windows, self.sketch)
+                } else {
+                    Ok(())
+                }
+            })?;
         }
-        // A zero byte ends the group in a key, so this is after all of its series, and before any longer name.
-        let from = [prefix, after.map_or("", LabelValue::as_str).as_bytes(), &[1]].concat();
-        for bucket in buckets {
-            let cursors = self.cursors.of(*bucket);
-            cursors.iter_mut().try_for_each(|cursor| cursor.seek(&from))?;
-            let rests = cursors.iter().filter_map(|cursor| cursor.entry()?.0.0.strip_prefix(prefix));
-            let Some(group) = rests.min().and_then(|rest| rest.split(|byte| *byte == 0).next()) else { continue };
-            match waiting.get_mut(group) {
-                Some(others) => others.push(*bucket),
-                None => _ = waiting.insert(group.to_vec(), vec![*bucket]),
+        Ok(bytes)
+    }
+
+    /// Like [`PageBuilder::collect`] for a group, unless the shortlist rules it out.
+    fn collect_group(&mut self, app: &AppId, name: &[u8]) -> usize {
+        // Only the rollups of a group tell whether it lacks the minutes of an incomplete hour.
+        if let (Some(shortlist), Some(slices), true) =
+            (&mut self.shortlist, &mut self.slices, self.incomplete.is_empty())
+        {
+            let period = &self.selection.series.periods.0[shortlist.period()];
+            let has_hour = |start: Minute| {
+                period.start <= Minute::of(start.hour()) && Minute::all_of(start.hour()).end <= period.end
+            };
+            let [minutes, hours] = &mut **slices;
+            let outline = minutes.add_to(Outline::EMPTY, |start| period.contains(&start) && !has_hour(start));
+            if shortlist.rules_out(app, name, hours.add_to(outline, has_hour)) {
+                minutes.clear();
+                hours.clear();
+                return 0;
             }
         }
-        Ok(())
+        let group = group_name(name);
+        let rollups = self.collect(app, Some(&group));
+        if let Some((shortlist, added)) = self.shortlist.as_mut().zip(self.collector.last())
+            && added.name() == (app, Some(&group))
+        {
+            shortlist.add(added, self.sketch);
+        }
+        rollups
     }
 
     /// Adds the groups of an app in one pass over all of its keys. Returns the last one if the page has no room for all.
@@ -293,53 +325,21 @@ impl<'a> PageBuilder<'a> {
         Ok(groups.end.and(last))
     }
 
-    /// Adds the wanted series with a prefix to the current sum. Returns how many reads that took.
-    fn read_series(
-        &mut self,
-        buckets: &[Bucket],
-        prefix: &[u8],
-        is_wanted: impl Fn(SeriesKey<'_>) -> bool,
-    ) -> Result<usize, Error> {
+    /// Adds the series that a filtered scan selects to the current sum.
+    fn read_selected(&mut self, app: &AppId) -> Result<(), Error> {
+        let prefix = key_ranges::of_total(app, self.selection);
         let mut bytes = 0;
-        for bucket in buckets {
-            bytes += self.read(
-                Part::Series,
-                (*bucket, self.series_windows[bucket]),
-                prefix,
-                |key, _| key.0.starts_with(prefix),
-                &is_wanted,
-            )?;
+        for (&bucket, &windows) in &self.series_windows {
+            self.cursors.visit_prefix((bucket, windows), &prefix, &mut |key, chunk, windows| {
+                bytes += chunk.0.len();
+                if !self.selection.selects(key.parts()) {
+                    return Ok(());
+                }
+                slices_of(&mut self.slices, self.selection, bucket).add(bucket, chunk, windows, self.sketch)
+            })?;
         }
-        let reads = 1 + bytes / READ_BYTES;
-        self.collector.count_reads(reads);
-        Ok(reads)
-    }
-
-    /// Visits entries from the key `from` on while `is_near` holds, and adds the wanted ones to the current sum. Returns the bytes visited.
-    fn read(
-        &mut self,
-        part: Part,
-        (bucket, windows): (Bucket, WindowSet),
-        from: &[u8],
-        is_near: impl Fn(SeriesKey<'_>, Chunk<'_>) -> bool,
-        is_wanted: impl Fn(SeriesKey<'_>) -> bool,
-    ) -> Result<usize, Error> {
-        let mut bytes = 0;
-        let cursors = match part {
-            Part::App => &mut self.app_cursors,
-            Part::Series => &mut self.cursors,
-        };
-        cursors.visit((bucket, windows), from, is_near, &mut |key, chunk, windows| {
-            bytes += chunk.0.len();
-            if !is_wanted(key) {
-                return Ok(());
-            }
-            let slices = self
-                .slices
-                .get_or_insert_with(|| Box::new([(); 2].map(|()| Slices::new(&self.selection.series.periods))));
-            slices[usize::from(matches!(bucket, Bucket::Day(_)))].add(bucket, chunk, windows, self.sketch)
-        })?;
-        Ok(bytes)
+        self.collector.count_reads(1 + bytes / READ_BYTES);
+        Ok(())
     }
 
     /// Moves the current sum into the page, as a group of an app or as its total. Returns the number of its rollups.
@@ -362,13 +362,46 @@ impl<'a> PageBuilder<'a> {
         let mut in_minutes: BTreeMap<Hour, u64> = self.incomplete.iter().map(|hour| (*hour, 0)).collect();
         for (start, rollup) in minutes {
             in_minutes.entry(start.hour()).and_modify(|count| *count += rollup.count());
-            self.collector.add_minute(app, group, start, &rollup);
+            self.collector.take_minute(app, group, start, Cow::Owned(rollup));
         }
         for (start, mut rollup) in hours {
             rollup.set_has_minutes(in_minutes.get(&start.hour()).is_none_or(|count| *count == rollup.count()));
-            self.collector.add_hour(app, group, start.hour(), &rollup, self.minutes_from);
+            self.collector.take_hour(app, group, start.hour(), Cow::Owned(rollup), self.minutes_from);
         }
     }
+}
+
+/// Replaces `start` by the start of the keys of the next group, and moves the cursors there. Returns false if there is none.
+///
+/// The cursors must have passed the group in `start`. The next one may have no wanted events.
+fn next_group(
+    cursors: &mut [SegmentCursor],
+    selection: &PageSelection,
+    prefix: &[u8],
+    start: &mut Vec<u8>,
+) -> Result<bool, Error> {
+    let name = if selection.groups.is_empty() {
+        let rests = cursors.iter().filter_map(|cursor| cursor.entry()?.0.0.strip_prefix(prefix));
+        rests.min().and_then(|rest| rest.split(|byte| *byte == 0).next())
+    } else {
+        let last = &start[prefix.len()..start.len() - 1];
+        let later = selection.groups.partition_point(|group| group.as_str().as_bytes() <= last);
+        selection.groups.get(later).map(|group| group.as_str().as_bytes())
+    };
+    let Some(name) = name else { return Ok(false) };
+    start.truncate(prefix.len());
+    start.extend_from_slice(name);
+    start.push(0);
+    if !selection.groups.is_empty() {
+        cursors.iter_mut().try_for_each(|cursor| cursor.seek(start))?;
+    }
+    Ok(true)
+}
+
+/// Returns the part of the current sum that the cells of a bucket count in.
+fn slices_of<'s>(sum: &'s mut Option<Box<[Slices; 2]>>, selection: &PageSelection, bucket: Bucket) -> &'s mut Slices {
+    let both = sum.get_or_insert_with(|| Box::new([(); 2].map(|()| Slices::new(&selection.series.periods))));
+    &mut both[usize::from(matches!(bucket, Bucket::Day(_)))]
 }
 
 /// Returns those of `minutes` that lie in an hour, as its windows.

@@ -13,7 +13,7 @@ use crate::state::recent::Recent;
 use hourmark_model::domain::{AppId, Hour, Label, Route};
 use hourmark_model::format::StoredRollup;
 use hourmark_model::segment::{Bucket, SeriesKey, WindowSet};
-use hourmark_scan::{Cursor, PageSelection, SeriesPage, SeriesSelection, StoredSeries};
+use hourmark_scan::{Cursor, LeftOut, PageSelection, SeriesPage, SeriesSelection, Shortlist, StoredSeries};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -64,8 +64,13 @@ impl Reader {
     }
 
     /// Returns a page that ends with the app `last` at the latest.
-    fn page(&self, selection: &PageSelection, grouping: Grouping, last: Option<&AppId>) -> Result<StoredSeries, Error> {
-        let (at, page) = self.consistently(
+    fn page(
+        &self,
+        selection: &PageSelection,
+        grouping: Grouping<'_>,
+        last: Option<&AppId>,
+    ) -> Result<(StoredSeries, LeftOut), Error> {
+        let (at, (page, left_out)) = self.consistently(
             |recent| (in_memory(recent, &selection.series), self.segments()),
             |generation, (mut memory, segments)| {
                 memory.through = memory.through.into_iter().chain(last.cloned()).min();
@@ -73,7 +78,7 @@ impl Reader {
                 self.scan_store(generation, &selection.series, memory, page)
             },
         )?;
-        Ok(StoredSeries { at, page })
+        Ok((StoredSeries { at, page }, left_out))
     }
 
     /// Returns cursors in the segments, and the first hour that has minutes. The caller holds the lock of `recent`.
@@ -90,7 +95,7 @@ impl Reader {
         selection: &SeriesSelection,
         memory: InMemory,
         mut page: PageBuilder<'_>,
-    ) -> Result<SeriesPage, Error> {
+    ) -> Result<(SeriesPage, LeftOut), Error> {
         let SeriesSelection { apps, periods, .. } = selection;
         let (blocks, tombstones) = (self.shared.blocks(generation), self.shared.tombstones());
         let end = if apps.is_prefix { prefix_end(&keys::app_from(&apps.text)) } else { keys::app_end(&apps.text) };
@@ -138,7 +143,19 @@ pub fn stored_labels(reader: &Reader, app: &AppId, day: Hour) -> Result<BTreeMap
 
 /// Returns a page of a scan.
 pub fn scan_series(reader: &Reader, selection: &PageSelection) -> Result<StoredSeries, Error> {
-    reader.page(selection, Grouping::BySeries, None)
+    Ok(reader.page(selection, Grouping::BySeries, None)?.0)
+}
+
+/// Returns a page of a scan without the groups that `shortlist` rules out.
+///
+/// Such a page cannot be shortened afterwards, so it ends with the app `last` at the latest.
+pub fn scan_shortlisted(
+    reader: &Reader,
+    selection: &PageSelection,
+    last: Option<&AppId>,
+    shortlist: &Shortlist,
+) -> Result<(StoredSeries, LeftOut), Error> {
+    reader.page(selection, Grouping::Ranked(shortlist), last)
 }
 
 /// Returns a page of a scan in which the apps may be merged under the name of the first one, which saves a rollup for each app and period.
@@ -148,7 +165,7 @@ pub fn scan_totals(reader: &Reader, selection: &PageSelection, last: Option<&App
     if selection.needs_breakdowns() {
         scan_series(reader, selection)
     } else {
-        reader.page(selection, Grouping::Total, last)
+        Ok(reader.page(selection, Grouping::Total, last)?.0)
     }
 }
 

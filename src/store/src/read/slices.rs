@@ -5,7 +5,7 @@
 
 use hourmark_model::domain::{MINUTES, Minute, Rollup, SketchConfig};
 use hourmark_model::format::Error;
-use hourmark_model::segment::{Bucket, CellSum, Chunk, Decoder, WindowSet};
+use hourmark_model::segment::{Bucket, CellSum, Chunk, Decoder, Outline, WindowSet};
 use hourmark_scan::Spans;
 use std::collections::BTreeMap;
 
@@ -17,12 +17,17 @@ pub struct Slices {
     /// The start of each slice, ascending.
     starts: Vec<Minute>,
     places: BTreeMap<Bucket, Places>,
-    /// For each slice, the number of its sum, from 1; 0 if it has no events. Few sums are in use at a time, and those stay in the cache.
+    sums: Sums,
+    decoder: Decoder,
+}
+
+/// The accumulators. Few are in use at a time, and those stay in the cache.
+struct Sums {
+    /// For each slice, the number of its sum, from 1; 0 if it has no events.
     numbers: Vec<u32>,
-    sums: Vec<CellSum>,
+    all: Vec<CellSum>,
     /// The slices that have a sum.
     filled: Vec<u32>,
-    decoder: Decoder,
 }
 
 impl Slices {
@@ -33,8 +38,8 @@ impl Slices {
         let mut starts: Vec<Minute> = borders.chain([Minute(0)]).collect();
         starts.sort_unstable();
         starts.dedup();
-        let (places, sums, filled, decoder) = Default::default();
-        Slices { numbers: vec![0; starts.len()], starts, places, sums, filled, decoder }
+        let sums = Sums { numbers: vec![0; starts.len()], all: Vec::new(), filled: Vec::new() };
+        Slices { starts, places: BTreeMap::new(), sums, decoder: Decoder::default() }
     }
 
     /// Adds some windows of a chunk. An hour counts in the slice of its first minute.
@@ -47,29 +52,56 @@ impl Slices {
         sketch: &SketchConfig,
     ) -> Result<(), Error> {
         let places = self.places.entry(bucket).or_insert_with(|| places(&self.starts, bucket));
+        let [first, last] =
+            [windows.trailing_zeros(), windows.checked_ilog2().unwrap_or(0)].map(|end| places.get(end as usize));
+        if let Some(&slice) = first.filter(|_| first == last) {
+            return self.decoder.decode_for_one_sum(chunk, windows, |cell| self.sums.of(slice).add(cell, sketch));
+        }
         self.decoder.decode_for_sums(
             chunk,
             windows,
             #[inline(always)]
-            |window, cell| {
-                let number = &mut self.numbers[places[window] as usize];
-                if *number == 0 {
-                    self.filled.push(places[window]);
-                    *number = self.filled.len() as u32;
-                    self.sums.resize_with(self.sums.len().max(self.filled.len()), CellSum::default);
-                }
-                self.sums[*number as usize - 1].add(cell, sketch);
-            },
+            |window, cell| self.sums.of(places[window]).add(cell, sketch),
         )
+    }
+
+    /// Returns an outline with the slices added whose start `is_wanted`.
+    pub fn add_to(&self, outline: Outline, is_wanted: impl Fn(Minute) -> bool) -> Outline {
+        let sums = self.sums.filled.iter().zip(&self.sums.all);
+        sums.filter(|(slice, _)| is_wanted(self.starts[**slice as usize]))
+            .fold(outline, |outline, (_, sum)| sum.add_to(outline))
+    }
+
+    /// Empties all slices.
+    pub fn clear(&mut self) {
+        let Sums { numbers, all, filled } = &mut self.sums;
+        for (slice, sum) in filled.drain(..).zip(all) {
+            numbers[slice as usize] = 0;
+            sum.clear();
+        }
     }
 
     /// Returns the start and the rollup of each slice that has events, ascending, and empties them.
     pub fn drain<'a>(&'a mut self, sketch: &'a SketchConfig) -> impl Iterator<Item = (Minute, Rollup)> + 'a {
-        self.filled.sort_unstable();
-        self.filled.drain(..).map(|slice| {
-            let number = std::mem::take(&mut self.numbers[slice as usize]);
-            (self.starts[slice as usize], self.sums[number as usize - 1].take_rollup(sketch))
+        let Sums { numbers, all, filled } = &mut self.sums;
+        filled.sort_unstable();
+        filled.drain(..).map(|slice| {
+            let number = std::mem::take(&mut numbers[slice as usize]);
+            (self.starts[slice as usize], all[number as usize - 1].take_rollup(sketch))
         })
+    }
+}
+
+impl Sums {
+    #[inline(always)]
+    fn of(&mut self, slice: u32) -> &mut CellSum {
+        let number = &mut self.numbers[slice as usize];
+        if *number == 0 {
+            self.filled.push(slice);
+            *number = self.filled.len() as u32;
+            self.all.resize_with(self.all.len().max(self.filled.len()), CellSum::default);
+        }
+        &mut self.all[*number as usize - 1]
     }
 }
 

@@ -21,13 +21,17 @@ const ACTIVE_FILES_MIN: usize = 4;
 /// cause a large file to be rewritten.
 const SETTLED_RATIO: u64 = 4;
 
+/// During an import, a bucket that is over waits until it has this many files. Each further run would otherwise rewrite it.
+const IMPORTING_FILES_MIN: usize = 16;
+
 /// Segments of one bucket that are to be merged.
 type Job = (Bucket, Vec<Listed>);
 
 impl PartitionState {
     /// Does all compactions that are due, and removes the files that are no longer needed.
     pub(crate) async fn compact_segments(&self) -> Result<(), Error> {
-        self.merge_while(next_compaction).await?;
+        self.merge_while(|buckets, running| next_compaction(buckets, running, self.shared.lock().is_importing()))
+            .await?;
         let has_removable = {
             let inner = self.shared.lock();
             !inner.segments.retirement.removable().is_empty() || !inner.events.retirement.removable().is_empty()
@@ -123,10 +127,14 @@ impl PartitionState {
 }
 
 /// Chooses the smallest merge that is due. A large one must not delay it, because reads pay for each file.
-fn next_compaction(buckets: &Buckets, running: Hour) -> Option<Job> {
+fn next_compaction(buckets: &Buckets, running: Hour, is_importing: bool) -> Option<Job> {
     let due = buckets.iter().filter(|(_, all)| all.len() > 1).filter_map(|(bucket, all)| {
         let is_active = bucket.hours().end > running || all.iter().any(Listed::is_run);
-        let (ratio, files_min) = if is_active { (1, ACTIVE_FILES_MIN) } else { (SETTLED_RATIO, 2) };
+        let (ratio, files_min) = match () {
+            () if is_importing && bucket.hours().end <= running => (1, IMPORTING_FILES_MIN),
+            () if is_active => (1, ACTIVE_FILES_MIN),
+            () => (SETTLED_RATIO, 2),
+        };
         let mut files: Vec<&Listed> =
             all.iter().filter(|listed| listed.is_file() && !listed.segment.is_damaged()).collect();
         files.sort_by_key(|file| Reverse(file.segment.bytes()));

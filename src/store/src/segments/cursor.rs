@@ -88,6 +88,45 @@ impl Cursor {
         }
     }
 
+    /// Like [`Cursors::visit`], in this segment.
+    #[inline]
+    pub fn visit(
+        &mut self,
+        windows: WindowSet,
+        from: &[u8],
+        is_wanted: impl Fn(SeriesKey<'_>, Chunk<'_>) -> bool,
+        each: &mut Visit<'_>,
+    ) -> Result<(), Error> {
+        self.seek(from)?;
+        self.visit_from_here(windows, is_wanted, each)
+    }
+
+    /// Like [`Cursor::visit`], from its position on.
+    #[inline]
+    pub fn visit_from_here(
+        &mut self,
+        windows: WindowSet,
+        is_wanted: impl Fn(SeriesKey<'_>, Chunk<'_>) -> bool,
+        each: &mut Visit<'_>,
+    ) -> Result<(), Error> {
+        while let Some((key, chunk)) = self.entry().filter(|(key, chunk)| is_wanted(*key, *chunk)) {
+            if let Some((copy, left)) = self.left_to_app(key, chunk) {
+                each(key.whole_app(), Chunk(&copy), windows & left).map_err(|error| self.damaged(error))?;
+            }
+            let windows = windows & !self.erased(key);
+            if windows != 0 {
+                each(key, chunk, windows).map_err(|error| self.damaged(error))?;
+            }
+            self.advance()?;
+        }
+        Ok(())
+    }
+
+    /// Returns its segment.
+    pub fn listed(&self) -> &Listed {
+        &self.listed
+    }
+
     /// Returns the error for a chunk of its segment that cannot be read.
     pub fn damaged(&self, error: impl Display) -> Error {
         self.listed.segment.damaged(error)
@@ -165,19 +204,6 @@ impl Cursors {
         if windows == 0 {
             return Ok(());
         }
-        for cursor in self.of(bucket) {
-            cursor.seek(from)?;
-            while let Some((key, chunk)) = cursor.entry().filter(|(key, chunk)| is_wanted(*key, *chunk)) {
-                if let Some((copy, left)) = cursor.left_to_app(key, chunk) {
-                    each(key.whole_app(), Chunk(&copy), windows & left).map_err(|error| cursor.damaged(error))?;
-                }
-                let windows = windows & !cursor.erased(key);
-                if windows != 0 {
-                    each(key, chunk, windows).map_err(|error| cursor.damaged(error))?;
-                }
-                cursor.advance()?;
-            }
-        }
-        Ok(())
+        self.of(bucket).iter_mut().try_for_each(|cursor| cursor.visit(windows, from, &is_wanted, each))
     }
 }

@@ -9,6 +9,7 @@
 //! | number | varint | as in the name of the file |
 //! | pages | the rest | for each page its length (varint) and its first key (length, bytes) |
 
+use super::totals::Totals;
 use crate::error::Error;
 use bytes::Bytes;
 use cluster_base::PartitionId;
@@ -72,11 +73,14 @@ pub struct Files {
     next_number: Arc<AtomicU64>,
     /// What reads have found wrong, by the number of the file.
     damage: Arc<Mutex<BTreeMap<u64, String>>>,
+    totals: Arc<Totals>,
 }
 
 /// The pages of one bucket, with ascending keys.
 pub struct Segment {
     files: Files,
+    /// Identifies it in [`Totals`].
+    id: u64,
     index: Index,
     location: Location,
     /// Whether it is known to have no instances that could expire.
@@ -113,7 +117,17 @@ impl Files {
             |name: &String| name.strip_prefix(&prefix)?.strip_suffix(content.extension())?.parse::<u64>().ok();
         let numbers: Vec<u64> = disk.list(content.directory())?.iter().filter_map(number_of).collect();
         let next_number = Arc::new(AtomicU64::new(numbers.iter().max().map_or(1, |last| last.saturating_add(1))));
-        Ok((Files { disk: Arc::clone(disk), partition, content, next_number, damage: Arc::default() }, numbers))
+        Ok((
+            Files {
+                disk: Arc::clone(disk),
+                partition,
+                content,
+                next_number,
+                damage: Arc::default(),
+                totals: Arc::default(),
+            },
+            numbers,
+        ))
     }
 
     /// Reads the index of a file.
@@ -201,6 +215,13 @@ impl Files {
         SegmentWriter { files: self.clone(), bucket, pages: PageWriter::default(), index: Vec::new(), file: None }
     }
 
+    /// Writes the pages of a run as a file, and syncs the file, but not its name.
+    pub fn write_run(&self, bucket: Bucket, pages: &[Bytes]) -> io::Result<Option<Segment>> {
+        let mut writer = self.writer(bucket);
+        writer.write(pages)?;
+        writer.finish()
+    }
+
     /// Removes a file, if it exists.
     pub fn remove(&self, number: u64) -> io::Result<()> {
         lock(&self.damage).remove(&number);
@@ -218,6 +239,7 @@ impl Files {
     fn segment(&self, index: Index, location: Location) -> Segment {
         Segment {
             files: self.clone(),
+            id: self.totals.next_id(),
             index,
             location,
             lacks_instances: AtomicBool::new(false),
@@ -287,6 +309,11 @@ impl Segment {
     /// Returns whether a read has found damage in its file.
     pub fn is_damaged(&self) -> bool {
         self.number().is_some_and(|number| lock(&self.files.damage).contains_key(&number))
+    }
+
+    /// Returns the cache for the sums of its apps, and its key there.
+    pub fn totals(&self) -> (&Totals, u64) {
+        (&self.files.totals, self.id)
     }
 
     /// Returns the size of its pages.

@@ -9,6 +9,9 @@ use hourmark_model::segment::{Bucket, SeriesKey, WindowSet};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+/// A run of this size is worth a file of its own. Tests have only a few events.
+const LARGE_RUN_BYTES: u64 = if cfg!(test) { 200 } else { 64 << 10 };
+
 /// The segments of each bucket that has any.
 pub type Buckets = BTreeMap<Bucket, Vec<Listed>>;
 
@@ -58,6 +61,11 @@ impl Listed {
         matches!(self.segment.location(), Location::Run(_))
     }
 
+    /// Returns whether it is a large run of hours before `running`. Unlike the runs of live traffic, it would hardly shrink in a merge.
+    pub fn is_imported_run(&self, bucket: Bucket, running: Hour) -> bool {
+        self.is_run() && self.segment.bytes() >= LARGE_RUN_BYTES && bucket.hours().end <= running
+    }
+
     /// Returns whether it has a file of its own.
     pub fn is_file(&self) -> bool {
         matches!(self.segment.location(), Location::File(_))
@@ -98,9 +106,9 @@ impl SegmentList {
     }
 
     /// Adds a run.
-    pub fn add(&mut self, bucket: Bucket, run: Segment) {
-        self.run_bytes += run.bytes() as usize;
-        self.change(bucket, |all| all.push(Listed::new(run)));
+    pub fn add(&mut self, bucket: Bucket, run: Listed) {
+        self.run_bytes += run.segment.bytes() as usize;
+        self.change(bucket, |all| all.push(run));
     }
 
     /// Attaches a tombstone to all segments of a bucket.

@@ -5,6 +5,8 @@
 //!                         └───────────────── a read adds up all of them ──────────────────┘
 //! ```
 //!
+//! The large runs of an import each become a file as they are, and are merged when the import pauses.
+//!
 //! A flush keeps a small day in the row that lists it, instead of a file, and merges it again with the day's next runs.
 //!
 //! Invariants:
@@ -26,3 +28,4 @@ pub mod merge;
 pub mod publish;
 pub mod runs;
 pub mod summation;
+pub mod totals;

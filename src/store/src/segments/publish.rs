@@ -90,7 +90,7 @@ pub fn put_rows(batch: &mut RowBatch, (partition, generation): (PartitionId, Gen
 }
 
 impl Shared {
-    /// Merges the runs of each changed bucket into one segment, and adds the rows of these buckets to the batch of a flush.
+    /// Merges the runs of each changed bucket into one segment, except those of an import. Adds the rows of these buckets to the batch of a flush.
     pub(crate) fn write_segments(
         &self,
         changes: &ListChanges,
@@ -98,8 +98,17 @@ impl Shared {
         batch: &mut RowBatch,
     ) -> Result<(), Error> {
         let mut written = Buckets::new();
+        let running = self.lock().summary.running_hour();
         for (bucket, all) in &changes.buckets {
-            let (mut stored, in_memory): (Vec<Listed>, Vec<Listed>) = all.iter().cloned().partition(Listed::is_file);
+            let (mut stored, mut in_memory): (Vec<Listed>, Vec<Listed>) =
+                all.iter().cloned().partition(Listed::is_file);
+            let is_unmerged = |run: &mut Listed| run.is_imported_run(*bucket, running) && run.tombstones.is_empty();
+            for run in in_memory.extract_if(.., is_unmerged).collect::<Vec<_>>() {
+                let Location::Run(pages) = run.segment.location() else { unreachable!("it is a run") };
+                let file = self.files.write_run(*bucket, pages)?.map(Listed::new);
+                self.lock().segments.replace(*bucket, &[run], file.as_ref().map(|new| Arc::clone(&new.segment)));
+                stored.extend(file);
+            }
             if in_memory.iter().any(|listed| listed.is_run() || !listed.tombstones.is_empty()) {
                 let writer = MergeToFile::new(&self.files, *bucket, &in_memory, &self.sketch).complete()?;
                 let merged = writer.finish_in_row_if_small()?.map(Listed::new);

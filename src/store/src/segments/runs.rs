@@ -1,7 +1,7 @@
 //! The runs that a checkpoint adds: checked and counted, but not decoded into rollups. Pure.
 
-use super::file::{Files, Segment};
-use super::list::SegmentList;
+use super::file::Files;
+use super::list::{Listed, SegmentList};
 use crate::state::breakdowns::BreakdownTotals;
 use bytes::Bytes;
 use hourmark_model::domain::{AppId, Expiry, Hour, SketchConfig};
@@ -13,7 +13,7 @@ use hourmark_model::segment::{
 /// Runs that are about to be added to a partition.
 #[derive(Default)]
 pub struct NewRuns {
-    runs: Vec<(Bucket, Segment)>,
+    runs: Vec<(Bucket, Listed)>,
     /// The change of the partition's totals.
     totals: BreakdownTotals,
     /// The exemplars of earlier hours expire.
@@ -46,9 +46,14 @@ impl NewRuns {
         })?;
         if !pages.is_empty() {
             self.totals.add(bucket, checksum);
-            self.runs.push((bucket, files.run(pages)));
+            self.runs.push((bucket, Listed::new(files.run(pages))));
         }
         Ok(())
+    }
+
+    /// Returns whether any of them is [from an import](Listed::is_imported_run).
+    pub fn has_imported(&self, running: Hour) -> bool {
+        self.runs.iter().any(|(bucket, run)| run.is_imported_run(*bucket, running))
     }
 
     /// Adds them to a partition.
@@ -82,13 +87,14 @@ pub fn unexpired(bucket: Bucket, pages: &[Bytes], expiry: &Expiry, sketch: &Sket
 
 /// Returns the runs for the cells of a checkpoint from a cluster below feature level 8.
 pub fn of_cells(mut cells: Vec<(AppId, Hour, Cell)>, sketch: &SketchConfig) -> Result<Runs, Error> {
-    cells.sort_by(|one, other| (&one.0, &one.2.route, one.1).cmp(&(&other.0, &other.2.route, other.1)));
+    cells.sort_by(|one, other| {
+        (&one.0, &one.2.route, one.1, one.2.minute).cmp(&(&other.0, &other.2.route, other.1, other.2.minute))
+    });
     let mut runs = RunsWriter::new(sketch);
     for series in cells.chunk_by(|one, next| (&one.0, &one.2.route) == (&next.0, &next.2.route)) {
-        runs.begin_series(&series[0].0, series[0].2.route.as_ref(), None);
-        for (_, hour, cell) in series {
-            runs.add_rollup(*hour, cell.minute, &cell.rollup).ok_or(Error::Invalid("checkpoint", "cell"))?;
-        }
+        let key = SeriesKey::encode(&series[0].0, series[0].2.route.as_ref());
+        let cells = Vec::from_iter(series.iter().map(|(_, hour, cell)| (*hour, cell.minute, &cell.rollup)));
+        runs.add_rollups(SeriesKey(&key), &cells).ok_or(Error::Invalid("checkpoint", "cell"))?;
     }
     Ok(runs.finish())
 }

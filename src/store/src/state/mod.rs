@@ -67,6 +67,9 @@ use tokio::time::Instant;
 /// The bytes of runs count this many times towards a partition's share of memory. A read has to go through each run, and a flush is cheap.
 const RUN_WEIGHT: usize = 3;
 
+/// An import has paused if it has brought no checkpoint for this long. That is more than the default interval between two.
+const IMPORT_PAUSE_MIN: Duration = Duration::from_secs(3);
+
 /// A partition's state machine on this node. Cheap to clone.
 #[derive(Clone)]
 pub struct PartitionState {
@@ -170,6 +173,8 @@ pub(crate) struct Inner {
     pub freshness: Freshness,
     /// When `consumed` first moved after the last flush; `None` if it has not.
     pub behind_since: Option<Instant>,
+    /// When a checkpoint last brought the large runs of an import.
+    pub imported_at: Option<Instant>,
     /// Bytes of all entries that were applied here, those that are consumed, and those that are durable. Only their differences
     /// matter.
     pub applied_bytes: u64,
@@ -449,6 +454,11 @@ impl Inner {
     /// The newest entry applied.
     pub fn applied(&self) -> Option<Offset> {
         self.tail.last().map(|last| last.position.offset).or(self.summary.offset())
+    }
+
+    /// Returns whether an import is running. Work that can wait should then leave the processor to it.
+    pub fn is_importing(&self) -> bool {
+        self.imported_at.is_some_and(|at| at.elapsed() < IMPORT_PAUSE_MIN)
     }
 
     /// Rows that changed since the last flush.

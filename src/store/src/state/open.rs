@@ -138,6 +138,7 @@ impl StoredPartition {
             is_changing: false,
             freshness: Freshness::new(age),
             behind_since: loaded.is_outdated.then(Instant::now),
+            imported_at: None,
             applied_bytes: 0,
             consumed_bytes: 0,
             durable_bytes: 0,

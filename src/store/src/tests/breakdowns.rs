@@ -3,14 +3,16 @@
 use super::disk::Crash;
 use super::world::{Log, Replica, SKETCH, app, events};
 use crate::dedup::Limits;
-use crate::scan_totals;
 use crate::segments::runs;
+use crate::{scan_shortlisted, scan_totals};
 use cluster_base::environment::Disk;
 use cluster_base::{Payload, StateMachine};
-use hourmark_model::domain::{AppId, ErasedSeries, Hour, Minute, Outcome, ResponseTime, Rollup, Route, Selection};
+use hourmark_model::domain::{
+    AppId, ErasedSeries, Hour, Minute, Outcome, Quantile, ResponseTime, Rollup, Route, Selection, Statistic,
+};
 use hourmark_model::format::{Breakdowns, Cell, Command, CommandEntry, Entry, Envelope, MinuteLimits, encode_command};
 use hourmark_model::segment::{self, Bucket};
-use hourmark_scan::{AppFilter, RouteFilter, SeriesSelection, Spans};
+use hourmark_scan::{AppFilter, Criterion, RouteFilter, SeriesSelection, Shortlist, Spans};
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -165,6 +167,9 @@ impl World {
         assert_eq!(flags, (undivided, has_overflow), "{routes:?} {periods:?}");
         if undivided.is_none() {
             assert_eq!(found, expected.into_iter().collect::<Vec<_>>(), "{routes:?} {periods:?}");
+            if *routes == RouteFilter::Each {
+                compare_shortlists(replica, &selection, &found);
+            }
             let found = found.into_iter().map(|((_, _, place), rollup)| (place, rollup));
             assert_eq!(totals(replica, SeriesSelection { after: None, ..selection }), by_period(found));
         }
@@ -178,6 +183,8 @@ impl World {
             self.compare(replica, &routes, &[17..200, 190..301], 3);
             self.compare(replica, &routes, &[245..250, 250..251, 299..360], 40);
         }
+        // The totals of whole hours by minute are cached, so this repeats a read from before the latest changes.
+        self.compare(replica, &RouteFilter::Merged, &Vec::from_iter((120..360).map(|at| at..at + 1)), 4096);
         let listed = replica.state.reader().routes(&name(0), hour(2)).unwrap();
         let of_day = self.events.iter().filter(|event| event.0 == 0 && event.2 >= 120);
         assert_eq!(BTreeSet::from_iter(listed), of_day.filter_map(|event| route(event.1)).collect());
@@ -204,6 +211,39 @@ fn totals(replica: &Replica, mut selection: SeriesSelection) -> BTreeMap<usize, 
         rollups.extend(page.series.into_iter().flat_map(|series| series.rollups));
         let Some(through) = page.through else { return by_period(rollups.into_iter()) };
         selection.after = Some(through);
+    }
+}
+
+/// Checks that a shortlist keeps the first route of a ranking, and counts those that it leaves out. `all`: the result of a full scan.
+fn compare_shortlists(replica: &Replica, selection: &SeriesSelection, all: &[((AppId, Option<Route>, usize), Rollup)]) {
+    let ranked = all.iter().filter(|((_, route, place), _)| route.is_some() && *place == 1);
+    let ranked = Vec::from_iter(ranked.map(|((app, route, _), rollup)| ((app.clone(), route.clone()), rollup.clone())));
+    let statistics =
+        [Statistic::Count, Statistic::Average, Statistic::Quantile(Quantile::MEDIAN)].map(Criterion::Latency);
+    for criterion in statistics.into_iter().chain([Criterion::ErrorRate]) {
+        for (is_ascending, direction) in [(false, 1.0), (true, -1.0)] {
+            let shortlist = Shortlist::new(criterion, is_ascending, 1, 1, 1);
+            let mut selection = SeriesSelection { after: None, ..selection.clone() };
+            let (mut kept, mut groups, mut events) = (Vec::new(), 0, 0);
+            loop {
+                let (stored, left_out) =
+                    scan_shortlisted(&replica.state.reader(), &selection.clone().into(), None, &shortlist).unwrap();
+                groups += left_out.groups as usize;
+                events += left_out.events;
+                let routes = stored.page.series.iter().filter(|series| series.route.is_some());
+                kept.extend(
+                    routes
+                        .filter_map(|series| Some(((series.app.clone(), series.route.clone()), series.of(1)?.clone()))),
+                );
+                let Some(through) = stored.page.through else { break };
+                selection.after = Some(through);
+            }
+            let score = |rollup: &Rollup| criterion.of(rollup, &SKETCH).map_or(f64::MIN, |score| direction * score);
+            let count = |routes: &[(_, Rollup)]| routes.iter().map(|(_, rollup)| rollup.count()).sum::<u64>();
+            let best = ranked.iter().map(|(_, rollup)| score(rollup)).fold(f64::MIN, f64::max);
+            assert!(ranked.iter().all(|route| score(&route.1) < best || kept.contains(route)), "{criterion:?}");
+            assert_eq!((kept.len() + groups, count(&kept) + events), (ranked.len(), count(&ranked)));
+        }
     }
 }
 

@@ -197,10 +197,10 @@ fn runs(added: &[Event]) -> Runs {
     }
     let mut writer = RunsWriter::new(&SKETCH);
     for ((app, _, route, label), minutes) in all {
-        writer.begin_series(&name(app), route.as_ref(), label.as_ref());
-        for (at, rollup) in minutes {
-            writer.add_rollup(minute(at).hour(), Some(minute(at).place()), &rollup).unwrap();
-        }
+        let mut key = segment::SeriesKey::encode(&name(app), route.as_ref());
+        label.inspect(|label| segment::SeriesKey::push_label(&label.name, &label.value, &mut key));
+        let cells = minutes.iter().map(|(at, rollup)| (minute(*at).hour(), Some(minute(*at).place()), rollup));
+        writer.add_rollups(segment::SeriesKey(&key), &Vec::from_iter(cells)).unwrap();
     }
     writer.finish()
 }

@@ -131,6 +131,9 @@ impl Inner {
         }
 
         let Some(runs) = merged.runs else { return };
+        if runs.has_imported(self.summary.running_hour()) {
+            self.imported_at = Some(Instant::now());
+        }
         let Inner { summary, segments, .. } = self;
         // The minutes that are stored so far may differ between replicas, but the log's clock does not.
         let compared_from = summary.breakdowns.as_ref().map_or(Hour(0), |_| Hour(summary.running_hour().0 + 1));
