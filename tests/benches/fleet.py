@@ -1,22 +1,24 @@
 #!/usr/bin/env python3
-"""Compares a day of a fleet of services, with routes, errors and minutes, in Hourmark and in ClickHouse: load time, disk and queries.
+"""Compares a day of a fleet of services, with routes, errors and minutes, in Hourmark, ClickHouse and DuckDB: load, disk and queries.
 
     tests/benches/fleet.py [--events 20M] [--apps 500] [--hours 24] [--skew 0.9] [--rounds 2] [--labels | --traces | --routes]
 
-Needs `pip install chdb numpy polars`, and takes the binary from HOURMARK_BINARY. Apps and routes have heavy-tailed rates and a daily
+Needs `pip install chdb duckdb numpy polars`, and takes the binary from HOURMARK_BINARY. Apps and routes have heavy-tailed rates and a daily
 rhythm, and each route has its own log-normal response times. The events end at the last midnight, so all of them get minutes. Their file
 is cached in the temporary directory, and has about 130 bytes per event.
 
 `hourmark send` imports the file into three default nodes, and the time ends when a query has every event. Meanwhile, one client runs the
 dashboard's ranking every second, and another sends ten small live writes per second. Disk is one node's directory without its log.
 
-Embedded ClickHouse loads one copy of the raw events. Its parts are merged before the queries, which does not count as load time.
+A single node repeats the load. Embedded ClickHouse and DuckDB each load one copy of the raw events, with a thread for each core.
+ClickHouse's parts are merged before the queries, which does not count as load time. Each ratio is against the best peer of its row. A
+query is reported twice: its first run, and the median of repeated runs.
 
---labels compares the same events with and without three labels, and needs no ClickHouse. Each app has one or two rolling deploys a day,
+--labels compares the same events with and without three labels, and needs no peer. Each app has one or two rolling deploys a day,
 which change its `version` and replace each `instance`. It has 2 to 30 instances, depending on its traffic, and each instance is in one of
 three regions. The second file has about 220 bytes per event. --traces does the same with a trace ID on every event.
 --retention compares loads with and without retained events, and reads them back. It needs GNU time.
---routes compares the ranking of all routes with that of their apps, and needs no ClickHouse. Its defaults are 3,000 apps with 20 routes
+--routes compares the ranking of all routes with that of their apps, and needs no peer. Its defaults are 3,000 apps with 20 routes
 each, and 6 million events in two hours. The rates are even, so that all 60,000 routes have events in each hour.
 """
 
@@ -70,16 +72,22 @@ CREATE = """CREATE TABLE fleet (app LowCardinality(String), name LowCardinality(
 INSERT = """INSERT INTO fleet SELECT app_id, concat(method, ' ', route), intDiv(timestamp, 1000), round(response_time_ms * 1000),
     status FROM {source}"""
 STATISTICS = "count() n, countIf(status >= 500), avg(us), min(us), max(us), quantilesDD(0.01, 0.5, 0.9, 0.95, 0.99)(us) p"
-# The ratios of ClickHouse to Hourmark.
+DUCKDB_COLUMNS = "{app_id: varchar, timestamp: bigint, response_time_ms: double, method: varchar, route: varchar, status: usmallint}"
+DUCKDB_CREATE = """CREATE TABLE fleet AS SELECT app_id AS app, method || ' ' || route AS name, (timestamp // 1000)::integer AS time,
+    round(response_time_ms * 1000)::uinteger AS us, status FROM read_ndjson('{file}', columns = {columns})"""
+DUCKDB_STATISTICS = "count(*) n, count_if(status >= 500), avg(us), min(us), max(us), approx_quantile(us, [0.5, 0.9, 0.95, 0.99]) p"
+PEERS = ["clickhouse", "duckdb"]
+# The ratios of the best peer to Hourmark.
+ONE_NODE_LOAD = Expected(1.05, goal=1.5)
 RATIOS = {
-    "load_s": Expected(1.76, goal=2),
+    "load_s": Expected(0.6, goal=1),
     "disk_mb": Expected(0.85, goal=0.6),
-    "apps_ms": Expected(11.1, goal=7),
-    "apps_60m_ms": Expected(8.7, goal=4),
-    "app_routes_ms": Expected(7.9, goal=3.5),
-    "app_by_minute_ms": Expected(2.5, goal=3),
-    "apps_by_minute_ms": Expected(2.5, goal=3),
-    "routes_ms": Expected(2.8, goal=3),
+    "apps_ms": Expected(7, goal=3),
+    "apps_60m_ms": Expected(1, goal=3),
+    "app_routes_ms": Expected(3.5, goal=3),
+    "app_by_minute_ms": Expected(1.6, goal=3),
+    "apps_by_minute_ms": Expected(2, goal=3),
+    "routes_ms": Expected(2.6, goal=3),
 }
 
 
@@ -229,14 +237,22 @@ def counted(cluster: harness.Cluster, time_range: str) -> int:
     return (json.loads(body)["total"] or {"count": 0})["count"]
 
 
-def median_ms(query: Callable[[], object]) -> float:
+def runs_ms(query: Callable[[], object]) -> list[float]:
     """Runs a query five times, or for five seconds."""
     seconds: list[float] = []
     while len(seconds) < 5 and sum(seconds) <= 5:
         begun = time.monotonic()
         query()
         seconds.append(time.monotonic() - begun)
-    return statistics.median(seconds) * 1000
+    return [1000 * taken for taken in seconds]
+
+
+def median_ms(query: Callable[[], object]) -> float:
+    return statistics.median(runs_ms(query))
+
+
+def first_and_median(name: str, milliseconds: list[float]) -> dict[str, float]:
+    return {name: statistics.median(milliseconds), f"first_{name}": milliseconds[0]}
 
 
 def is_idle(cluster: harness.Cluster) -> bool:
@@ -245,13 +261,18 @@ def is_idle(cluster: harness.Cluster) -> bool:
     return sum(cpu(node.process.pid) for node in cluster.nodes) - before <= IDLE_CORES * IDLE_SECONDS
 
 
-def idle_median_ms(cluster: harness.Cluster, path: str) -> float:
-    """Times a query between two idle moments. For a minute after an import, nodes have bursts of checkpoints and flushes."""
+def idle_runs_ms(cluster: harness.Cluster, path: str) -> list[float]:
+    """Times a query between two idle moments. For a minute after an import, nodes have bursts of checkpoints and flushes.
+
+    The first time is always that of the first run, because only that run finds the caches empty.
+    """
+    first_ms = None
     for _ in range(IDLE_ATTEMPTS_MAX):
         if is_idle(cluster):
-            milliseconds = median_ms(functools.partial(fetch, cluster.urls[0] + path))
+            milliseconds = runs_ms(functools.partial(fetch, cluster.urls[0] + path))
+            first_ms = first_ms or milliseconds[0]
             if is_idle(cluster):
-                return milliseconds
+                return [first_ms, *milliseconds[1:]]
     raise SystemExit(f"the nodes are never idle around the query {path}")
 
 
@@ -349,7 +370,8 @@ def hourmark(options: argparse.Namespace, day: Day) -> dict:
         numbers = load(cluster, day)
         numbers |= {"cpu_s": sum(cpu(node.process.pid) for node in cluster.nodes), "node_mib_max": memory_mib(cluster)}
         time.sleep(options.pause)
-        numbers |= {name: idle_median_ms(cluster, path) for name, path in paths.items()}
+        for name, path in paths.items():
+            numbers |= first_and_median(name, idle_runs_ms(cluster, path))
         if day.has_labels:
             numbers |= query_labels(cluster, day)
         if day.has_traces:
@@ -385,31 +407,63 @@ def query_labels(cluster: harness.Cluster, day: Day) -> dict:
     return numbers
 
 
-def clickhouse(day: Day) -> dict:
-    selected = f"{STATISTICS} FROM fleet"
+def one_node(options: argparse.Namespace, day: Day) -> dict:
+    with running(options.binary, 1, options.base_port) as cluster:
+        return load(cluster, day)
+
+
+def query_peer(run: Callable[[str], object], day: Day, statistics_sql: str, minute_sql: str) -> dict:
+    """Times the queries of `hourmark` in a peer's SQL."""
+    selected = f"{statistics_sql} FROM fleet"
     worst = "ORDER BY p[4] DESC LIMIT 10"
     queries = {
         "apps_ms": f"SELECT app, {selected} GROUP BY app {worst}",
         "apps_60m_ms": f"SELECT app, {selected} WHERE time >= {day.end - 4020} AND time < {day.end - 420} GROUP BY app {worst}",
         "app_routes_ms": f"SELECT name, {selected} WHERE app = 'svc-0000' GROUP BY name {worst}",
-        "app_by_minute_ms": f"SELECT toStartOfMinute(time) m, {selected} WHERE app = 'svc-0000' GROUP BY m ORDER BY m",
-        "apps_by_minute_ms": f"SELECT toStartOfMinute(time) m, {selected} GROUP BY m ORDER BY m",
+        "app_by_minute_ms": f"SELECT {minute_sql} m, {selected} WHERE app = 'svc-0000' GROUP BY m ORDER BY m",
+        "apps_by_minute_ms": f"SELECT {minute_sql} m, {selected} GROUP BY m ORDER BY m",
         "routes_ms": f"SELECT app, name, {selected} GROUP BY app, name",
     }
+    numbers = {}
+    for name, query in queries.items():
+        numbers |= first_and_median(name, runs_ms(functools.partial(run, query)))
+    return numbers
+
+
+def duckdb(day: Day) -> dict:
+    connect = side_by_side.module("duckdb", "pip install duckdb").connect
+    with tempfile.TemporaryDirectory() as directory, connect(f"{directory}/fleet.duckdb") as connection:
+
+        def run(statement: str) -> list:
+            return connection.execute(statement).fetchall()
+
+        run("SET enable_progress_bar = false")
+        begun = time.monotonic()
+        run(DUCKDB_CREATE.format(file=day.file, columns=DUCKDB_COLUMNS))
+        run("CHECKPOINT")
+        numbers = {"load_s": time.monotonic() - begun}
+        if (events := run("SELECT count(*) FROM fleet")[0][0]) != day.events:
+            raise SystemExit(f"DuckDB has {events} of {day.events} events")
+        numbers["disk_mb"] = sum(file.stat().st_blocks * 512 for file in pathlib.Path(directory).iterdir()) / 1e6
+        return numbers | query_peer(run, day, DUCKDB_STATISTICS, "time // 60")
+
+
+def clickhouse(day: Day) -> dict:
     with tempfile.TemporaryDirectory() as directory, side_by_side.module("chdb.session", "pip install chdb").Session(directory) as session:
 
         def run(statement: str) -> str:
             return str(session.query(statement, "TSV"))
 
         run(CREATE)
+        run(f"SET max_insert_threads = {len(os.sched_getaffinity(0))}")
         begun = time.monotonic()
         run(INSERT.format(source=f"file('{day.file}', JSONEachRow, '{COLUMNS}')"))
         numbers = {"load_s": time.monotonic() - begun}
         run("OPTIMIZE TABLE fleet FINAL")
-        if (events := int(run(f"SELECT {selected}").split()[0])) != day.events:
+        if (events := int(run("SELECT count() FROM fleet").split()[0])) != day.events:
             raise SystemExit(f"ClickHouse has {events} of {day.events} events")
         numbers["disk_mb"] = int(run("SELECT sum(bytes_on_disk) FROM system.parts WHERE active AND table = 'fleet'")) / 1e6
-        return numbers | {name: median_ms(functools.partial(run, query)) for name, query in queries.items()}
+        return numbers | query_peer(run, day, STATISTICS, "toStartOfMinute(time)")
 
 
 def has_minutes(cluster: harness.Cluster, day: Day) -> bool:
@@ -441,12 +495,16 @@ def check_isolation(results: Results, runs: list[dict]) -> None:
 
 def compare(options: argparse.Namespace, results: Results) -> None:
     side_by_side.module("chdb", "pip install chdb")
+    side_by_side.module("duckdb", "pip install duckdb")
     day = prepare_day(options)
-    results.turns({"hourmark": lambda: hourmark(options, day), "clickhouse": lambda: clickhouse(day)})
+    ours = {"hourmark": lambda: hourmark(options, day), "one-node": lambda: one_node(options, day)}
+    results.turns(ours | {"clickhouse": lambda: clickhouse(day), "duckdb": lambda: duckdb(day)})
     print_ratios(results)
-    check_isolation(results, results.runs["hourmark"])
-    for measure, expected in RATIOS.items():
-        results.check_ratio(f"{measure} of clickhouse / hourmark", results.ratio("clickhouse", "hourmark", measure)[0], expected)
+    check_isolation(results, results.runs["hourmark"] + results.runs["one-node"])
+    rows = [("hourmark", measure, expected) for measure, expected in RATIOS.items()] + [("one-node", "load_s", ONE_NODE_LOAD)]
+    for name, measure, expected in rows:
+        best = min(PEERS, key=functools.partial(results.median, measure=measure))
+        results.check_ratio(f"{measure} of {best} / {name}", results.ratio(best, name, measure)[0], expected)
 
 
 def compare_labels(options: argparse.Namespace, results: Results) -> None:
@@ -509,8 +567,8 @@ def rank_routes(options: argparse.Namespace, day: Day) -> dict:
         numbers = {}
         for name, parameters in ranked_hours(day).items():
             path = f"/v1/top?prefix=svc-&{parameters}"
-            numbers[f"apps_{name}_ms"] = idle_median_ms(cluster, path)
-            numbers[f"routes_{name}_ms"] = idle_median_ms(cluster, f"{path}&group_by=route")
+            numbers[f"apps_{name}_ms"] = statistics.median(idle_runs_ms(cluster, path))
+            numbers[f"routes_{name}_ms"] = statistics.median(idle_runs_ms(cluster, f"{path}&group_by=route"))
         return numbers | {"routes": cluster.result(f"{path}&group_by=route")["route_count"]}
 
 
@@ -532,7 +590,7 @@ def main() -> None:
     parser.add_argument("--seed", type=float, default=0.42)
     parser.add_argument("--nodes", type=int, default=3)
     parser.add_argument("--pause", type=float, default=10, help="seconds between the load and the queries")
-    parser.add_argument("--labels", action="store_true", help="compare events with and without labels, instead of with ClickHouse")
+    parser.add_argument("--labels", action="store_true", help="compare events with and without labels, instead of with the peers")
     parser.add_argument("--traces", action="store_true", help="compare events with and without trace IDs")
     parser.add_argument("--retention", action="store_true", help="compare clusters with and without retained events")
     parser.add_argument("--routes", action="store_true", help="compare the ranking of all routes with that of their apps")

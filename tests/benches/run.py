@@ -43,9 +43,12 @@ FLEET_ROWS = {
 
 def describe_fleet(results: dict) -> Iterator[str]:
     for measure, title in FLEET_ROWS.items():
-        ours, theirs = (results["medians"][system][measure] for system in ("hourmark", "clickhouse"))
+        ours = results["medians"]["hourmark"][measure]
+        theirs, peer = min((results["medians"][peer.lower()][measure], peer) for peer in ("ClickHouse", "DuckDB"))
         unit = measure.rpartition("_")[2].replace("mb", "MB")
-        yield f"{title}: {ours:,.1f} {unit}, ClickHouse {theirs:,.1f} {unit}, ratio {theirs / ours:.2f}"
+        yield f"{title}: {ours:,.1f} {unit}, {peer} {theirs:,.1f} {unit}, ratio {theirs / ours:.2f}"
+    ours, theirs = results["medians"]["one-node"]["load_s"], min(results["medians"][peer]["load_s"] for peer in ("clickhouse", "duckdb"))
+    yield f"Load with one node: {ours:,.1f} s, ratio {theirs / ours:.2f}"
 
 
 def describe_traces(results: dict) -> Iterator[str]:
