@@ -1,4 +1,7 @@
-# docs/operations/kubernetes.md has examples. All objects are named after the release.
+# docs/operations/kubernetes.md has examples.
+
+# The name of the objects, which cannot change later. The default is RELEASE, or RELEASE-hourmark in a dependency of another chart.
+fullnameOverride: ""
 
 # Build the image from the Containerfile, and push it to your registry.
 image: hourmark:VERSION

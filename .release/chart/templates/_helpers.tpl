@@ -1,6 +1,37 @@
+{{/*
+The name of the objects, which is also their selector. A dependency shares the release's name with its parent and with other dependencies,
+so it appends its own name or alias. A dependency that is already installed under the release's name stays there with its volumes.
+*/}}
+{{- define "hourmark.name" -}}
+{{- if .Values.fullnameOverride }}
+  {{- .Values.fullnameOverride }}
+{{- else if or .Chart.IsRoot (eq .Release.Name .Chart.Name) }}
+  {{- .Release.Name }}
+{{- else if include "hourmark.ownsNodes" (list . (lookup "v1" "Service" .Release.Namespace (print .Release.Name "-nodes"))) }}
+  {{- .Release.Name }}
+{{- else }}
+  {{- print .Release.Name "-" .Chart.Name | lower | replace "_" "-" }}
+{{- end }}
+{{- end }}
+
+{{/*
+Takes the chart's context and a Service, and is empty unless that is the Service of this installation's nodes. Unlike the StatefulSet, the
+Service also exists while the volumes are enlarged. A Service of 0.5.0 does not say to which dependency it belongs.
+*/}}
+{{- define "hourmark.ownsNodes" -}}
+{{- $context := first . }}
+{{- $service := last . }}
+{{- $annotations := dig "metadata" "annotations" dict $service }}
+{{- $isOfRelease := eq (get $annotations "meta.helm.sh/release-name") $context.Release.Name }}
+{{- $isOfChart := has (get $annotations "hourmark/dependency") (list "" $context.Chart.Name) }}
+{{- if and $isOfRelease $isOfChart (hasSuffix "-nodes" (dig "metadata" "name" "" $service)) }}
+  {{- range $service.spec.ports }}{{ if eq (int .port) 3601 }}true{{ end }}{{ end }}
+{{- end }}
+{{- end }}
+
 {{/* The selector of a StatefulSet cannot change, so another label would break existing installations. */}}
 {{- define "hourmark.labels" -}}
-{app.kubernetes.io/name: {{ .Release.Name }}}
+{app.kubernetes.io/name: {{ include "hourmark.name" . }}}
 {{- end }}
 
 {{/* Is empty without TLS. */}}
@@ -14,7 +45,7 @@
 
 {{/* The Secret and the entry that have the CA's certificate. */}}
 {{- define "hourmark.caSecret" -}}
-{{ .Values.tls.secret | default (printf "%s-0-tls" .Release.Name) }}
+{{ .Values.tls.secret | default (printf "%s-0-tls" (include "hourmark.name" .)) }}
 {{- end }}
 {{- define "hourmark.caEntry" -}}
 {{ if .Values.tls.secret }}ca.pem{{ else }}ca.crt{{ end }}

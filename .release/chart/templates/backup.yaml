@@ -1,10 +1,11 @@
 {{- if .Values.backup.target }}
+{{- $name := include "hourmark.name" . }}
 {{- $backup := .Values.backup }}
 {{- $hasTls := include "hourmark.hasTls" . -}}
 apiVersion: batch/v1
 kind: CronJob
 metadata:
-  name: {{ .Release.Name }}-backup
+  name: {{ $name }}-backup
   labels: {{ include "hourmark.labels" . }}
 spec:
   schedule: {{ quote $backup.schedule }}
@@ -17,7 +18,7 @@ spec:
       template:
         metadata:
           # The Services and the disruption budget must not select these pods.
-          labels: {app.kubernetes.io/name: {{ .Release.Name }}-backup}
+          labels: {app.kubernetes.io/name: {{ $name }}-backup}
         spec:
           {{- include "hourmark.pod" . | nindent 10 }}
           restartPolicy: Never
@@ -36,7 +37,7 @@ spec:
                 {{- end }}
               env:
                 - name: HOURMARK_SERVER
-                  value: {{ include "hourmark.scheme" . }}://{{ .Release.Name }}:3600
+                  value: {{ include "hourmark.scheme" . }}://{{ $name }}:3600
                 {{- with include "hourmark.clientEnvironment" . }}{{ trim . | nindent 16 }}{{ end }}
               {{- with $backup.secret }}
               envFrom: [{secretRef: {name: {{ quote . }}}}]

@@ -1,5 +1,5 @@
 {{- if .Values.tls.certManager }}
-{{- $name := .Release.Name }}
+{{- $name := include "hourmark.name" . }}
 {{- $labels := include "hourmark.labels" . }}
 {{- $domain := printf "%s.svc.%s" .Release.Namespace .Values.clusterDomain -}}
 apiVersion: cert-manager.io/v1

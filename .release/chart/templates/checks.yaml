@@ -1,4 +1,5 @@
 {{- /* Rejects values that would harm the cluster. This file creates no object. */}}
+{{- $name := include "hourmark.name" . }}
 {{- $replicas := int .Values.replicas }}
 {{- if eq $replicas 2 }}
   {{- fail "two nodes tolerate no failure: set replicas to 1 for a trial, or to at least 3" }}
@@ -12,6 +13,18 @@
 {{- if and .Values.monitoring.enabled .Values.adminKeySecret (not .Values.monitoring.keySecret) }}
   {{- fail "Prometheus needs an API key: set monitoring.keySecret" }}
 {{- end }}
+{{- /* Kubernetes would accept the StatefulSet, but not its pods: one of their labels has the name and 11 more characters. */}}
+{{- if gt (len $name) 52 }}
+  {{- fail (printf "the name %s has more than 52 characters: set fullnameOverride" $name) }}
+{{- end }}
+
+{{- /* Volumes and nodes are named after the StatefulSet. */}}
+{{- range (lookup "v1" "Service" .Release.Namespace "").items }}
+  {{- $installed := trimSuffix "-nodes" .metadata.name }}
+  {{- if and (include "hourmark.ownsNodes" (list $ .)) (ne $installed $name) }}
+    {{- fail (printf "the name %s would replace the cluster %s with an empty one: set fullnameOverride=%s" $name $installed $installed) }}
+  {{- end }}
+{{- end }}
 
 {{- /*
 A volume may lose its pod only if the node has exited with 5, which means that it was removed from the cluster. Unlike the count of the
@@ -19,12 +32,12 @@ StatefulSet, the claims also cover a reinstallation, and a removed node's volume
 */}}
 {{- range (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "").items }}
   {{- $claim := .metadata.name }}
-  {{- $isOurs := regexMatch (printf "^data-%s-[0-9]+$" $.Release.Name) $claim }}
+  {{- $isOurs := regexMatch (printf "^data-%s-[0-9]+$" $name) $claim }}
   {{- if and $isOurs .spec.volumeName (not .metadata.deletionTimestamp) (ge (splitList "-" $claim | last | atoi) $replicas) }}
-    {{- $name := trimPrefix "data-" $claim }}
-    {{- $pod := lookup "v1" "Pod" $.Release.Namespace $name }}
+    {{- $node := trimPrefix "data-" $claim }}
+    {{- $pod := lookup "v1" "Pod" $.Release.Namespace $node }}
     {{- if not $pod }}
-      {{- $remedy := printf "raise replicas, or delete the claim if %s was removed from the cluster" $name }}
+      {{- $remedy := printf "raise replicas, or delete the claim if %s was removed from the cluster" $node }}
       {{- fail (printf "replicas=%d leaves the claim %s without a pod: %s" $replicas $claim $remedy) }}
     {{- end }}
     {{- $isRemoved := false }}
@@ -35,8 +48,8 @@ StatefulSet, the claims also cover a reinstallation, and a removed node's volume
       {{- end }}
     {{- end }}
     {{- if not $isRemoved }}
-      {{- $remedy := printf "raise replicas, or run `hourmark drain %s` and `hourmark remove %s` and wait until it exits" $name $name }}
-      {{- fail (printf "replicas=%d would stop %s, which may hold data: %s" $replicas $name $remedy) }}
+      {{- $remedy := printf "raise replicas, or run `hourmark drain %s` and `hourmark remove %s` and wait until it exits" $node $node }}
+      {{- fail (printf "replicas=%d would stop %s, which may hold data: %s" $replicas $node $remedy) }}
     {{- end }}
   {{- end }}
 {{- end }}

@@ -1,7 +1,7 @@
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "hourmark.name" . }}
   labels: {{ include "hourmark.labels" . }}
 spec:
   maxUnavailable: 1

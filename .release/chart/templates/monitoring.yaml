@@ -1,13 +1,14 @@
 {{- if .Values.monitoring.enabled }}
+{{- $name := include "hourmark.name" . }}
 {{- $labels := merge (include "hourmark.labels" . | fromYaml) .Values.monitoring.labels | toJson -}}
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ $name }}
   labels: {{ $labels }}
 spec:
   selector: {matchLabels: {{ include "hourmark.labels" . }}}
-  # The alert rules select the job by the release's name.
+  # The alert rules select the job by the name of the objects.
   jobLabel: app.kubernetes.io/name
   podMetricsEndpoints:
     - port: http
@@ -17,7 +18,7 @@ spec:
       relabelings: [{action: replace, sourceLabels: [__meta_kubernetes_pod_name], targetLabel: instance}]
       {{- if include "hourmark.hasTls" . }}
       tlsConfig:
-        serverName: {{ .Release.Name }}
+        serverName: {{ $name }}
         ca: {secret: {name: {{ include "hourmark.caSecret" . | quote }}, key: {{ include "hourmark.caEntry" . }}}}
       {{- end }}
       {{- with .Values.monitoring.keySecret }}
@@ -27,8 +28,8 @@ spec:
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ $name }}
   labels: {{ $labels }}
 spec:
-  {{- .Files.Get "prometheus-alerts.yml" | replace `job="hourmark"` (printf "job=%q" .Release.Name) | nindent 2 }}
+  {{- .Files.Get "prometheus-alerts.yml" | replace `job="hourmark"` (printf "job=%q" $name) | nindent 2 }}
 {{- end }}

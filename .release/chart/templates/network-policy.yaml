@@ -2,7 +2,7 @@
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "hourmark.name" . }}
   labels: {{ include "hourmark.labels" . }}
 spec:
   podSelector: {matchLabels: {{ include "hourmark.labels" . }}}

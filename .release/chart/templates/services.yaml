@@ -1,8 +1,9 @@
+{{- $name := include "hourmark.name" . }}
 {{- $hasTls := include "hourmark.hasTls" . -}}
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ $name }}
   labels: {{ include "hourmark.labels" . }}
 spec:
   selector: {{ include "hourmark.labels" . }}
@@ -16,8 +17,11 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}-nodes
+  name: {{ $name }}-nodes
   labels: {{ include "hourmark.labels" . }}
+  {{- if not .Chart.IsRoot }}
+  annotations: {hourmark/dependency: {{ quote .Chart.Name }}}
+  {{- end }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true

@@ -1,4 +1,4 @@
-{{- $name := .Release.Name }}
+{{- $name := include "hourmark.name" . }}
 {{- $labels := include "hourmark.labels" . }}
 {{- $hasTls := include "hourmark.hasTls" . -}}
 apiVersion: apps/v1
