@@ -62,3 +62,5 @@ backup:
   secret: ""
   # An existing service account whose cloud identity can access the bucket.
   serviceAccount: ""
+  # Further labels of the backup's pods. Azure's workload identity needs `azure.workload.identity/use: "true"`.
+  podLabels: {}

@@ -17,8 +17,12 @@ spec:
       activeDeadlineSeconds: 86400
       template:
         metadata:
-          # The Services and the disruption budget must not select these pods.
-          labels: {app.kubernetes.io/name: {{ $name }}-backup}
+          labels:
+            # The Services and the disruption budget must not select these pods.
+            app.kubernetes.io/name: {{ $name }}-backup
+            {{- range $label, $value := omit ($backup.podLabels | default dict) "app.kubernetes.io/name" }}
+            {{ quote $label }}: {{ quote $value }}
+            {{- end }}
         spec:
           {{- include "hourmark.pod" . | nindent 10 }}
           restartPolicy: Never
