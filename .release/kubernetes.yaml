@@ -148,7 +148,10 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /data}
   volumeClaimTemplates:
-    - metadata: {name: data}
+    # Kubernetes adds apiVersion and kind if they are missing, which Argo CD reports as a difference.
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata: {name: data}
       spec:
         accessModes: [ReadWriteOnce]
         resources: {requests: {storage: 20Gi}}

@@ -133,7 +133,10 @@ spec:
               {{- end }}
       {{- end }}
   volumeClaimTemplates:
-    - metadata: {name: data}
+    # Kubernetes adds apiVersion and kind if they are missing, which Argo CD reports as a difference.
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata: {name: data}
       spec:
         accessModes: [ReadWriteOnce]
         {{- with .Values.storage.className }}
