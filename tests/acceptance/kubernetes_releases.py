@@ -1,0 +1,255 @@
+#!/usr/bin/env python3
+"""Checks that a release of the Helm chart disturbs neither other releases nor a parent chart, and upgrades in place. Needs root.
+
+    tests/acceptance/kubernetes_releases.py [STORY...]
+
+Needs promtool on the PATH, and PyYAML. The stories are `alerts`, `dependency`, `fields` and `upgrades`. Only the last one has a control
+plane. No pod runs, so no binary is needed: kubernetes_chart.py operates real nodes.
+"""
+import re
+import shutil
+import sys
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import kubernetes_plane
+import yaml
+from kubernetes_chart import CHART, ROOT, assert_rejected, kubectl
+from kubernetes_plane import ControlPlane, Json, run
+
+# The first release with a chart, 0.5.0. It named the objects of a dependency after the release.
+RELEASED_COMMIT = "361e3d5a25c1c8c02ec82c91a524e8cab400d96d"
+# These values need no custom resources.
+BUILT_IN = {"networkPolicy": True, "backup": {"target": "s3://backups"}}
+EVERYTHING = BUILT_IN | {"tls": {"certManager": True}, "monitoring": {"enabled": True}}
+
+# The samples of each node, by its number. Prometheus has no series of a pod that is gone.
+HEALTHY = {
+    number: [
+        ("up", {}, 1),
+        ("hourmark_node_ready", {}, 1),
+        ("hourmark_cluster_members", {}, 3),
+        ("hourmark_partition_has_leader", {"partition": "0"}, 1),
+        *(("hourmark_cluster_member_alive", {"member": f"hourmark-{other}", "member_id": str(other + 1)}, 1) for other in range(3)),
+    ]
+    for number in range(3)
+}
+ONE_POD_LEFT = {
+    0: [
+        ("up", {}, 1),
+        ("hourmark_node_ready", {}, 0),
+        ("hourmark_cluster_members", {}, 3),
+        ("hourmark_partition_has_leader", {"partition": "0"}, 0),
+        *(
+            ("hourmark_cluster_member_alive", {"member": f"hourmark-{other}", "member_id": str(other + 1)}, int(other == 0))
+            for other in range(3)
+        ),
+    ]
+}
+
+Samples = dict[int, list[tuple[str, dict[str, str], int]]]
+
+
+def main() -> None:
+    stories = {story.__name__: story for story in (alerts, dependency, fields, upgrades)}
+    if not set(sys.argv[1:]) <= stories.keys():
+        sys.exit(__doc__)
+    kubernetes_plane.install()
+    kubernetes_plane.isolate()
+    for name in sys.argv[1:] or stories:
+        directory = Path(tempfile.mkdtemp(prefix=f"hourmark-{name}-"))
+        stories[name](directory)
+        shutil.rmtree(directory, ignore_errors=True)
+        print(f"{name}: passed", flush=True)
+
+
+def alerts(directory: Path) -> None:
+    """One Prometheus has the rules and the series of two releases with the same name, and each cluster raises its own alerts."""
+    monitors = {}
+    for namespace in "production", "staging":
+        objects = render("hourmark", CHART, f"--namespace={namespace}", "--set=monitoring.enabled=true")
+        monitors[namespace] = only(objects, "PodMonitor")
+        rules = only(objects, "PrometheusRule")["spec"]
+        (directory / f"{namespace}.yml").write_text(yaml.safe_dump(rules))
+        for rule in (rule for group in rules["groups"] for rule in group["rules"]):
+            for selector in re.findall(r"\b(?:hourmark_\w+|up)\b(?:\{.*?\})?", rule["expr"]):
+                assert f'job="hourmark", namespace="{namespace}"' in selector, f"{rule['alert']} reads other clusters: {selector}"
+
+    def case(name: str, production: Samples, staging: Samples, expected: list[str]) -> Json:
+        series = [*scrape(monitors["production"], "production", production), *scrape(monitors["staging"], "staging", staging)]
+        firing = 'count by (alertname, severity, job, namespace, member) (ALERTS{alertstate="firing"})'
+        samples = [{"labels": f'{{job="hourmark", severity="critical", {labels}}}', "value": 1} for labels in expected]
+        check = {"expr": firing, "eval_time": "20m", "exp_samples": samples}
+        return {"name": name, "interval": "1m", "input_series": series, "promql_expr_test": [check]}
+
+    down = 'alertname="HourmarkClusterDown", namespace="production"'
+    no_majority = [
+        'alertname="HourmarkNoLeader", namespace="production"',
+        'alertname="HourmarkNodeDown", namespace="production", member="hourmark-1"',
+        'alertname="HourmarkNodeDown", namespace="production", member="hourmark-2"',
+    ]
+    tests = [
+        case("both clusters are healthy", HEALTHY, HEALTHY, []),
+        case("production has no pod", {}, HEALTHY, [down]),
+        case("production has one of three pods", ONE_POD_LEFT, HEALTHY, no_majority),
+        case("both have one pod", ONE_POD_LEFT, ONE_POD_LEFT, no_majority + [one.replace("production", "staging") for one in no_majority]),
+    ]
+    (directory / "tests.yml").write_text(yaml.safe_dump({"rule_files": ["production.yml", "staging.yml"], "tests": tests}))
+    run("promtool", "test", "rules", directory / "tests.yml")
+
+
+def dependency(directory: Path) -> None:
+    """In a parent from `helm create`, two clusters have their own names, and select only their own pods."""
+    parent = create_parent(directory, CHART, {"hourmark": EVERYTHING, "Second_Cluster": EVERYTHING})
+    names_of_releases = {
+        "shop": ("shop-hourmark", "shop-second-cluster"),
+        "blue": ("blue-hourmark", "blue-second-cluster"),
+        "hourmark": ("hourmark", "hourmark-second-cluster"),
+    }
+    for release, names in names_of_releases.items():
+        objects = render(release, parent)
+        identities = [(one["kind"], one["metadata"]["name"]) for one in objects]
+        assert len(set(identities)) == len(identities), f"two objects have the same name: {sorted(identities)}"
+        pods = {one["metadata"]["name"]: labels for one in objects for labels in pod_labels(one)}
+        assert len(pods) == 5, f"expected the shop, two clusters and two backups: {pods}"
+        for name, alias in zip(names, ("hourmark", "Second_Cluster"), strict=True):
+            own = [one for one in objects if f"/charts/{alias}/" in one["source"]]
+            selections = [[pod for pod, labels in pods.items() if selector.items() <= labels.items()] for selector in selectors(own)]
+            # Two Services, the disruption budget, the PodMonitor, two in the NetworkPolicy, and three in the StatefulSet.
+            assert selections == [[name]] * 9, f"{name} selects {selections}"
+            # This covers the host names, certificates, Secrets and alert rules.
+            alone = render(name, CHART, f"--values={write(directory / 'alone.yaml', EVERYTHING)}")
+            assert list(map(content, own)) == list(map(content, alone)), f"the dependency differs from a release called {name}"
+
+    renamed = render("shop", parent, "--set=hourmark.fullnameOverride=latency")
+    assert {one["metadata"]["name"] for one in renamed if one["kind"] == "StatefulSet"} == {"latency", "shop-second-cluster"}
+    assert_rejected("more than 52 characters", render, "a" * 44, str(parent))
+    assert_rejected("fullnameOverride", render, "shop", str(CHART), "--set=fullnameOverride=Not.A.Name")
+
+
+def fields(_: Path) -> None:
+    """The objects have what Azure's workload identity and Argo CD need."""
+    labels = r"backup.podLabels.azure\.workload\.identity/use=true,backup.podLabels.app\.kubernetes\.io/name=hourmark"
+    objects = render("hourmark", CHART, f"--set=backup.target=az://backups,backup.serviceAccount=backup,{labels}")
+    [found] = pod_labels(only(objects, "CronJob"))
+    assert found == {"app.kubernetes.io/name": "hourmark-backup", "azure.workload.identity/use": "true"}, found
+    [claim] = only(objects, "StatefulSet")["spec"]["volumeClaimTemplates"]
+    assert (claim.get("apiVersion"), claim.get("kind")) == ("v1", "PersistentVolumeClaim"), claim
+
+
+def upgrades(directory: Path) -> None:
+    """Releases of the chart of 0.5.0 keep their StatefulSets, and a release cannot be renamed by accident."""
+    ControlPlane(directory / "plane")
+    archive = directory / "released.tar"
+    paths = (".release/chart", "docs/prometheus-alerts.yml")
+    run("git", "-c", f"safe.directory={ROOT}", "archive", f"--output={archive}", RELEASED_COMMIT, *paths, cwd=ROOT)
+    run("tar", "--extract", "--file", archive, "--directory", directory)
+    released = directory / ".release/chart"
+
+    # With --reuse-values, the templates do not get the defaults of new values.
+    run("helm", "install", "alone", released, f"--values={write(directory / 'alone.yaml', BUILT_IN)}")
+    before = stateful_sets()
+    for flag in "--reuse-values", "--reset-then-reuse-values":
+        run("helm", "upgrade", "alone", CHART, flag)
+        assert stateful_sets() == before, f"{flag} has changed the StatefulSet"
+    assert_rejected("set fullnameOverride=alone", run, "helm", "upgrade", "alone", str(CHART), "--set=fullnameOverride=other")
+
+    run("helm", "install", "old", create_parent(directory / "old", released, {"hourmark": BUILT_IN}))
+    before = stateful_sets()
+    assert before.keys() == {"alone", "old"}, before.keys()
+    one_cluster = create_parent(directory / "one", CHART, {"hourmark": BUILT_IN})
+    run("helm", "upgrade", "old", one_cluster)
+    assert stateful_sets() == before, "the upgrade has changed the StatefulSet of a dependency"
+
+    two_clusters = create_parent(directory / "two", CHART, {"hourmark": BUILT_IN, "second": BUILT_IN})
+    run("helm", "upgrade", "old", two_clusters)
+    run("helm", "install", "shop", two_clusters)
+    run("helm", "upgrade", "shop", two_clusters)
+    after = stateful_sets()
+    assert after.keys() == {"alone", "old", "old-second", "shop-hourmark", "shop-second"}, after.keys()
+    assert after["old"] == before["old"], "a second dependency has changed the StatefulSet of the first"
+    assert_rejected("set fullnameOverride=old", run, "helm", "upgrade", "old", str(two_clusters), "--set=hourmark.fullnameOverride=new")
+
+    # The manual enlarges volumes in this way.
+    kubectl("delete", "statefulset", "old", "--cascade=orphan")
+    run("helm", "upgrade", "old", two_clusters)
+    assert stateful_sets().keys() == after.keys(), "a dependency without its StatefulSet has lost its name"
+
+
+def scrape(monitor: Json, namespace: str, samples: Samples) -> Iterator[Json]:
+    """Yields 20 minutes of each sample, with the target labels that the PodMonitor asks for."""
+    spec = monitor["spec"]
+    [endpoint] = spec["podMetricsEndpoints"]
+    for number, of_node in samples.items():
+        discovered = {"__meta_kubernetes_namespace": namespace, "__meta_kubernetes_pod_name": f"hourmark-{number}"}
+        target = {"job": spec["selector"]["matchLabels"][spec["jobLabel"]]}
+        target |= {rule["targetLabel"]: discovered[rule["sourceLabels"][0]] for rule in endpoint["relabelings"]}
+        for metric, labels, value in of_node:
+            pairs = ", ".join(f'{name}="{text}"' for name, text in (target | labels).items())
+            yield {"series": f"{metric}{{{pairs}}}", "values": f"{value}x20"}
+
+
+def create_parent(directory: Path, chart: Path, values: dict[str, Any]) -> Path:
+    """Creates the chart `shop`, which depends on `chart` once for each key of `values`."""
+    parent = directory / "shop"
+    directory.mkdir(exist_ok=True)
+    run("helm", "create", parent)
+    shutil.copytree(chart, parent / "charts/hourmark")
+    dependencies = [{"name": "hourmark", "version": "0.0.0"} | ({} if alias == "hourmark" else {"alias": alias}) for alias in values]
+    for file, additions in ("Chart.yaml", {"dependencies": dependencies}), ("values.yaml", values):
+        write(parent / file, yaml.safe_load((parent / file).read_text()) | additions)
+    return parent
+
+
+def render(release: str, chart: Path | str, *flags: str) -> list[Json]:
+    """Returns the objects, each with the path of its template as `source`."""
+    documents = run("helm", "template", release, chart, "--kube-version=1.30.0", "--skip-tests", *flags).split("---\n# Source: ")[1:]
+    return [yaml.safe_load(text) | {"source": source} for source, _, text in (document.partition("\n") for document in documents)]
+
+
+def content(one: Json) -> Json:
+    """Leaves out what tells a dependency from a release of its own."""
+    return one | {"source": Path(one["source"]).name, "metadata": one["metadata"] | {"annotations": None}}
+
+
+def only(objects: list[Json], kind: str) -> Json:
+    [found] = [one for one in objects if one["kind"] == kind]
+    return found
+
+
+def pod_labels(one: Json) -> Iterator[dict[str, str]]:
+    """Yields the labels of an object's pods, if it creates any."""
+    spec = one.get("spec", {})
+    spec = spec["jobTemplate"]["spec"] if "jobTemplate" in spec else spec
+    if "template" in spec:
+        yield spec["template"]["metadata"]["labels"]
+
+
+def selectors(value: object) -> Iterator[dict[str, str]]:
+    """Yields the labels of every selector of pods at any depth."""
+    if isinstance(value, list):
+        for item in value:
+            yield from selectors(item)
+    elif isinstance(value, dict):
+        for key, item in value.items():
+            if key in ("selector", "podSelector", "labelSelector"):
+                yield item.get("matchLabels", item)
+            else:
+                yield from selectors(item)
+
+
+def stateful_sets() -> dict[str, tuple[str, Json]]:
+    """Returns the identity and the specification of each StatefulSet. While both stay the same, no pod restarts."""
+    items = yaml.safe_load(kubectl("get", "statefulsets", "--output=json"))["items"]
+    return {item["metadata"]["name"]: (item["metadata"]["uid"], item["spec"]) for item in items}
+
+
+def write(path: Path, values: Json) -> Path:
+    path.write_text(yaml.safe_dump(values))
+    return path
+
+
+if __name__ == "__main__":
+    main()
