@@ -13,6 +13,7 @@ import bisect
 import json
 import math
 import re
+import secrets
 import sys
 import tempfile
 import time
@@ -36,6 +37,8 @@ END = START + 19 * MINUTE
 # The first range of five minutes is complete here, and the last one has none of the incident.
 TIMES = range(START + 5 * MINUTE, END, MINUTE)
 CANARY_VERSION = "2"
+# This namespace looks like the name of a canary's pod, so a loose pattern would select all pods in it.
+NAMESPACE = "$app-prod-eu"
 
 
 @dataclass(frozen=True)
@@ -99,6 +102,7 @@ def main() -> None:
             for check in checks:
                 compare(check, node, real)
             check_delay(next(flagger()), node, real)
+        check_instance_ids(node)
     harness.say(f"{len(checks)} queries give the alerts of Prometheus for {len(APPS)} apps in {len(TIMES)} minutes")
 
 
@@ -119,6 +123,7 @@ def flagger() -> Iterator[Check]:
     failing = [{"broken", "flaky", "down", "idle"}, {"slow", "idle"}]
     for metric, expected in zip(yaml.safe_load(canary)["analysis"]["metrics"], failing, strict=True):
         query = queries[metric["templateRef"]["name"]].replace("{{ target }}", "$app").replace("{{ interval }}", metric["interval"])
+        query = query.replace("{{ namespace }}", NAMESPACE)
         yield Check(f"Flagger's {metric['name']}", query, is_outside(**metric["thresholdRange"]), expected)
 
 
@@ -229,6 +234,44 @@ def check_delay(success_rate: Check, node: Server, real: Server) -> None:
     times = range(INCIDENT.start + 49, INCIDENT.start + MINUTE + 1, 11)
     assert values(success_rate, node, "broken", times) == [100, 0]
     assert all(map(success_rate.objects, values(success_rate, real, "broken", times)))
+
+
+def check_instance_ids(node: Server) -> None:
+    """Flagger's templates select only the canary among spans with the resources of the OpenTelemetry Operator."""
+    app = "traced"
+    namespace = NAMESPACE.replace("$app", app)
+    resources = [
+        operator_spans(app, namespace, f"{app}-5d8b4-q7w9z", status=200, response_time_ms=10),
+        operator_spans(app, namespace, f"{app}-primary-6c9f7-x2k4p", status=503, response_time_ms=900),
+        operator_spans(app, "staging", f"{app}-7b6c5-m3n8r", status=503, response_time_ms=900),
+    ]
+    status, body = node.send("/v1/traces", json.dumps({"resourceSpans": resources}).encode(), "application/json")
+    assert status == 200, body
+    next_minute = range(START + MINUTE, START + MINUTE + 1)
+    [success_rate], [p99_ms] = (values(check, node, app, next_minute) for check in flagger())
+    assert success_rate == 100 and math.isclose(p99_ms, 10, rel_tol=0.02), (success_rate, p99_ms)
+
+
+def operator_spans(app: str, namespace: str, pod: str, status: int, response_time_ms: int) -> dict[str, object]:
+    """Returns a pod's spans of the first minute as OTLP JSON."""
+    resource = {"service.name": app, "service.instance.id": f"{namespace}.{pod}.server", "k8s.pod.name": pod}
+    spans = [
+        {
+            "traceId": secrets.token_hex(16),
+            "spanId": secrets.token_hex(8),
+            "name": "GET",
+            "kind": 2,
+            "startTimeUnixNano": str(second * 10**9),
+            "endTimeUnixNano": str(second * 10**9 + response_time_ms * 10**6),
+            "attributes": [
+                {"key": "http.request.method", "value": {"stringValue": "GET"}},
+                {"key": "http.response.status_code", "value": {"intValue": status}},
+            ],
+        }
+        for second in range(START, START + 50)
+    ]
+    attributes = [{"key": key, "value": {"stringValue": value}} for key, value in resource.items()]
+    return {"resource": {"attributes": attributes}, "scopeSpans": [{"spans": spans}]}
 
 
 if __name__ == "__main__":
