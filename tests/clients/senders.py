@@ -6,7 +6,8 @@
 Needs node, go, javac, java, and the binary that HOURMARK_BINARY names.
 
 Each language has a program in sender_drivers/, with the arguments APP BUFFER_BYTES CLOSE_TIMEOUT_MS URL... It reads the commands
-`record COUNT VALUE` and `close`, and prints the numbers of sent, pending and dropped events after each command. In Python,
+`record COUNT VALUE`, `flush`, `restore` and `close`, and prints the numbers of sent, pending and dropped events after each command.
+`flush` first prints its result, as 1 or 0. `restore` stands for a start from a snapshot: all later random bytes are 0xab. In Python,
 `fork COUNT VALUE` records in a child process, and waits until the child exits.
 """
 
@@ -24,6 +25,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from examples import HOUR, KEY, PATIENCE, ROOT, Cluster, Fault, Proxy, expect, say
+from proxy import eventually
 
 SOURCES = Path(ROOT, "docs/clients/background")
 DRIVERS = Path(ROOT, "tests/clients/sender_drivers")
@@ -196,6 +198,51 @@ def exit_gives_up_in_an_outage(case):
     assert " 1 events" in driver.exit()
 
 
+def flushed_events_survive_a_kill(case: Case) -> None:
+    case.proxy.faults.append(Fault(503, taken=True))
+    driver = case.start()
+    expect("a flush without events", driver.run("flush"), (1, 0, 0, 0))
+    driver.run("record 9000 1.5")
+    expect("a flush of several batches", driver.run("flush"), (1, 9000, 0, 0))
+    driver.run("record 2 -1")
+    driver.run("record 3 1.5")
+    expect("a flush with rejected events", driver.run("flush"), (1, 9003, 0, 2))
+    driver.process.kill()
+    case.expect_counted(9003)
+    expect("producers", len({attempt.producer for attempt in case.proxy.attempts}), 1)
+
+
+def flush_does_not_wait_for_the_interval(case: Case) -> None:
+    # With a second for each flush, the hang guard would end the driver.
+    flushes = PATIENCE + 5
+    case.proxy.faults += [Fault(200, body=b'{"rejected":0}')] * flushes
+    driver = case.start()
+    for sent in range(1, flushes + 1):
+        driver.run("record 1 1.5")
+        expect("the result and the counts", driver.run("flush"), (1, sent, 0, 0))
+
+
+def a_flush_that_times_out_keeps_its_events(case: Case) -> None:
+    driver = case.start(close_ms=1)
+    end_outage = case.begin_outage(driver)
+    driver.run("record 2 1.5")
+    expect("a flush in the outage", driver.run("flush"), (0, 0, 3, 0))
+    end_outage()
+    eventually("a flush after the outage", lambda: driver.run("flush") == (1, 3, 0, 0))
+    case.expect_counted(3)
+
+
+def the_first_batch_chooses_the_producer_id(case: Case) -> None:
+    driver = case.start()
+    # An invalid event starts Python's thread, but makes no batch.
+    driver.run("record 1 NaN")
+    driver.run("flush")
+    driver.run("restore")
+    driver.run("record 1 1.5")
+    driver.run("flush")
+    assert case.proxy.attempts[0].producer.startswith("abababab"), case.proxy.attempts[0]
+
+
 def a_forked_child_sends_only_its_own_events(case):
     driver = case.start()
     end_outage = case.begin_outage(driver)
@@ -220,6 +267,10 @@ SCENARIOS = [
     a_final_status_drops_the_batch,
     close_gives_up_on_a_node_that_hangs,
     exit_gives_up_in_an_outage,
+    flushed_events_survive_a_kill,
+    flush_does_not_wait_for_the_interval,
+    a_flush_that_times_out_keeps_its_events,
+    the_first_batch_chooses_the_producer_id,
 ]
 
 

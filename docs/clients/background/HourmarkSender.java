@@ -20,6 +20,7 @@ import java.util.concurrent.ExecutionException;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
+import java.util.function.BooleanSupplier;
 import java.util.regex.Pattern;
 
 /**
@@ -50,7 +51,9 @@ public final class HourmarkSender implements AutoCloseable {
     private long pending;
     private long dropped;
     private long droppedLogged;
-    private boolean isFlushing;
+    private long accepted;
+    private long flushTarget; // The value of `accepted` at the latest flush.
+    private boolean isExiting;
     private boolean isClosed;
 
     /** Starts a sender with a buffer of 16 MiB and a close timeout of 5 seconds. */
@@ -82,6 +85,7 @@ public final class HourmarkSender implements AutoCloseable {
             }
             lines.add(line.get());
             bufferBytes += line.get().length();
+            accepted++;
             pending++;
         }
     }
@@ -89,6 +93,13 @@ public final class HourmarkSender implements AutoCloseable {
     /** Returns how many events were acknowledged, are buffered or in flight, and were dropped or rejected. */
     public synchronized Counts counts() {
         return new Counts(sent, pending, dropped);
+    }
+
+    /** Sends the events recorded so far, and waits up to the close timeout. Returns false if some of them are still pending. */
+    public synchronized boolean flush() {
+        long target = accepted;
+        flushTarget = target;
+        return await(() -> accepted - pending >= target);
     }
 
     /** Sends the pending events, and drops those that remain after the timeout. */
@@ -101,27 +112,34 @@ public final class HourmarkSender implements AutoCloseable {
             lines.clear();
             dropped += pending;
             pending = 0;
+            notifyAll();
         }
         logDrops();
     }
 
     // Shutdown hooks run concurrently. The sender stays open, because the hook of a web server may still be finishing requests.
     private void flushAtExit() {
-        flush();
+        synchronized (this) {
+            isExiting = true;
+            await(() -> pending == 0);
+        }
         logDrops();
         long unsent = counts().pending();
         if (unsent > 0) warn(unsent + " events are unsent at exit");
     }
 
-    private synchronized void flush() {
+    /** Wakes the thread, and waits for the condition up to the close timeout. */
+    private synchronized boolean await(BooleanSupplier condition) {
         long deadline = System.nanoTime() + closeTimeout.toNanos();
-        isFlushing = true;
         notifyAll();
         try {
-            while (pending > 0 && deadline - System.nanoTime() > 0) TimeUnit.NANOSECONDS.timedWait(this, deadline - System.nanoTime());
+            while (!condition.getAsBoolean() && deadline - System.nanoTime() > 0) {
+                TimeUnit.NANOSECONDS.timedWait(this, deadline - System.nanoTime());
+            }
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
         }
+        return condition.getAsBoolean();
     }
 
     private void run(Producer producer) {
@@ -137,6 +155,7 @@ public final class HourmarkSender implements AutoCloseable {
     }
 
     private synchronized List<String> awaitBatch() throws InterruptedException {
+        boolean isFlushing = isExiting || accepted - pending < flushTarget;
         if (lines.isEmpty() || (bufferBytes < BATCH_BYTES && !isFlushing)) wait(INTERVAL_MS);
         var batch = new ArrayList<String>();
         long batchBytes = 0;
@@ -200,13 +219,12 @@ public final class HourmarkSender implements AutoCloseable {
         private final HttpClient client =
                 HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).connectTimeout(Duration.ofMillis(ATTEMPT_MS)).build();
         private final List<HttpRequest.Builder> nodes = new ArrayList<>();
+        private String id;
         private long sequence;
 
         Producer(List<String> urls) {
             if (urls.isEmpty()) throw new IllegalArgumentException("expected at least one URL");
-            var request = HttpRequest.newBuilder()
-                    .header("Content-Type", "application/x-ndjson")
-                    .header("Hourmark-Producer", UUID.randomUUID().toString());
+            var request = HttpRequest.newBuilder().header("Content-Type", "application/x-ndjson");
             var key = System.getenv().getOrDefault("HOURMARK_KEY", "").strip();
             if (!key.isEmpty()) request.header("Authorization", "Bearer " + key);
             for (var url : urls) nodes.add(request.copy().uri(URI.create(url.replaceAll("/+$", "") + "/v1/events")));
@@ -214,6 +232,8 @@ public final class HourmarkSender implements AutoCloseable {
 
         /** Retries until a response is final. Returns the number of acknowledged events. */
         int deliver(List<String> batch, Runnable logDrops) throws InterruptedException {
+            // Copies of a process that are restored from a snapshot must not share an ID.
+            if (id == null) id = UUID.randomUUID().toString();
             sequence++;
             for (long backoffMs = BACKOFF_MS_MIN; ; backoffMs = Math.min(2 * backoffMs, BACKOFF_MS_MAX)) {
                 var response = post(String.join("", batch));
@@ -231,7 +251,7 @@ public final class HourmarkSender implements AutoCloseable {
         }
 
         private Response post(String body) throws InterruptedException {
-            var request = nodes.get(0).copy().header("Hourmark-Sequence", Long.toString(sequence));
+            var request = nodes.get(0).copy().header("Hourmark-Producer", id).header("Hourmark-Sequence", Long.toString(sequence));
             request.POST(HttpRequest.BodyPublishers.ofString(body));
             var attempt = client.sendAsync(request.build(), HttpResponse.BodyHandlers.ofString());
             try {

@@ -21,8 +21,12 @@ export class Sender {
   #lines = [];
   #bufferBytes = 0;
   #counts = { sent: 0, pending: 0, dropped: 0 };
+  #accepted = 0;
   #droppedLogged = 0;
-  #closing = new AbortController();
+  /** @type {Set<{ target: number, finish: (isSettled: boolean) => void }>} Each waits for the first `target` accepted events. */
+  #flushes = new Set();
+  #isClosed = false;
+  #wake = new AbortController();
   #stopped = new AbortController();
   #task;
 
@@ -49,12 +53,13 @@ export class Sender {
    */
   record(app, timeMs, valueMs, fields = {}) {
     const line = Number.isFinite(valueMs) ? encode({ ...fields, app_id: app, timestamp: timeMs, response_time_ms: valueMs }) : null;
-    if (!line || this.#closing.signal.aborted || this.#bufferBytes + Buffer.byteLength(line) > this.#bufferBytesMax) {
+    if (!line || this.#isClosed || this.#bufferBytes + Buffer.byteLength(line) > this.#bufferBytesMax) {
       this.#counts.dropped += 1;
       return;
     }
     this.#lines.push(line);
     this.#bufferBytes += Buffer.byteLength(line);
+    this.#accepted += 1;
     this.#counts.pending += 1;
   }
 
@@ -67,11 +72,34 @@ export class Sender {
   }
 
   /**
+   * Sends the events recorded so far, and waits up to the close timeout.
+   * @returns {Promise<boolean>} False if some of these events are still pending. Never rejects.
+   */
+  async flush() {
+    if (!this.#counts.pending) return true;
+    return new Promise((resolve) => {
+      // This timer also keeps the process alive between retries.
+      const timer = setTimeout(() => flush.finish(false), this.#closeTimeoutMs);
+      const flush = {
+        target: this.#accepted,
+        finish: (/** @type {boolean} */ isSettled) => {
+          clearTimeout(timer);
+          this.#flushes.delete(flush);
+          resolve(isSettled);
+        },
+      };
+      this.#flushes.add(flush);
+      this.#wake.abort();
+    });
+  }
+
+  /**
    * Sends the pending events, and drops those that remain after the timeout. Also runs when the event loop has no more work.
    * @returns {Promise<void>} Never rejects.
    */
   async close() {
-    this.#closing.abort();
+    this.#isClosed = true;
+    this.#wake.abort();
     // This timer also keeps the process alive between retries.
     const timer = setTimeout(() => this.#stopped.abort(), this.#closeTimeoutMs);
     await this.#task;
@@ -83,14 +111,16 @@ export class Sender {
    * @returns {Promise<void>}
    */
   async #run(producer) {
-    while (!this.#closing.signal.aborted || this.#lines.length) {
-      if (this.#bufferBytes < BATCH_BYTES) await pause(INTERVAL_MS, this.#closing.signal);
+    while (!this.#isClosed || this.#lines.length) {
+      this.#wake = new AbortController();
+      if (!this.#isClosed && !this.#flushes.size && this.#bufferBytes < BATCH_BYTES) await pause(INTERVAL_MS, this.#wake.signal);
       const batch = this.#takeBatch();
       const sent = batch.length ? await producer.deliver(batch, () => this.#logDrops()) : 0;
       this.#counts.sent += sent;
       this.#counts.pending -= batch.length;
       this.#counts.dropped += batch.length - sent;
       this.#logDrops();
+      for (const flush of this.#flushes) if (this.#accepted - this.#counts.pending >= flush.target) flush.finish(true);
     }
   }
 
@@ -118,7 +148,7 @@ class Producer {
   #stopped;
   #sequence = 0;
   /** @type {Record<string, string>} */
-  #headers = { "Content-Type": "application/x-ndjson", "Hourmark-Producer": randomBytes(16).toString("hex") };
+  #headers = { "Content-Type": "application/x-ndjson" };
 
   /**
    * @param {string[]} urls
@@ -138,6 +168,8 @@ class Producer {
    * @returns {Promise<number>} The number of acknowledged events.
    */
   async deliver(batch, logDrops) {
+    // Copies of a process that are restored from a snapshot must not share an ID.
+    this.#headers["Hourmark-Producer"] ??= randomBytes(16).toString("hex");
     this.#sequence += 1;
     for (let backoffMs = BACKOFF_MS_MIN; !this.#stopped.aborted; backoffMs = Math.min(2 * backoffMs, BACKOFF_MS_MAX)) {
       const response = await this.#post(batch.join(""));

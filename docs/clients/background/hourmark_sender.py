@@ -12,6 +12,7 @@ import json
 import logging
 import os
 import random
+import sys
 import threading
 from collections import deque
 from collections.abc import Callable, Sequence
@@ -46,7 +47,10 @@ class Sender:
         self._urls = list(urls)
         self._buffer_bytes_max = buffer_bytes_max
         self._close_timeout_seconds = close_timeout_seconds
+        self._reset_locks: dict[int, threading.RLock] = {}
         self._reset()
+        if "uwsgi" in sys.modules and not getattr(sys.modules["uwsgi"], "has_threads", False):
+            _log.warning("hourmark: start uWSGI with --enable-threads, or idle workers will not send their events")
         atexit.register(self.close)
         if hasattr(os, "register_at_fork"):
             # A child inherits no thread, a lock that may be held, and events that its parent will send.
@@ -55,15 +59,26 @@ class Sender:
     def _reset(self) -> None:
         # The lock is never held during I/O. It is reentrant because a signal handler may call `close` during `record`.
         self._lock = threading.RLock()
+        self._changed = threading.Condition(self._lock)
         self._lines: deque[bytes] = deque()
         self._buffer_bytes = 0
         self._recorded = 0
+        self._accepted = 0
+        self._flush_target = 0  # The value of `_accepted` at the latest flush.
         self._sent = 0
         self._pending = 0
         self._dropped_logged = 0
         self._closing = threading.Event()
         self._stopped = threading.Event()
         self._thread: threading.Thread | None = None
+        self._process_id = os.getpid()
+
+    def _reset_if_forked(self) -> None:
+        # uWSGI forks without running Python's hooks. Each child has its own lock, because an inherited lock may be held.
+        if self._process_id != os.getpid():
+            with self._reset_locks.setdefault(os.getpid(), threading.RLock()):
+                if self._process_id != os.getpid():
+                    self._reset()
 
     def record(self, app: str, time_ms: int, value_ms: float, **fields: object) -> None:
         """Buffers an event without waiting or raising. The optional fields include method, route, status, error and labels.
@@ -71,6 +86,7 @@ class Sender:
         Drops the event if it cannot be encoded, the buffer is full, or the sender is closed.
         """
         line = _encode({**fields, "app_id": app, "timestamp": time_ms, "response_time_ms": value_ms})
+        self._reset_if_forked()
         with self._lock:
             self._recorded += 1
             if self._closing.is_set():
@@ -79,23 +95,39 @@ class Sender:
             if line and self._buffer_bytes + len(line) <= self._buffer_bytes_max:
                 self._lines.append(line)
                 self._buffer_bytes += len(line)
+                self._accepted += 1
                 self._pending += 1
 
     def counts(self) -> Counts:
         """Returns how many events were acknowledged, are buffered or in flight, and were dropped or rejected."""
+        self._reset_if_forked()
         with self._lock:
             return Counts(self._sent, self._pending, self._recorded - self._sent - self._pending)
 
+    def flush(self) -> bool:
+        """Sends the events recorded so far, and waits up to the close timeout. Returns False if some of them are still pending."""
+        self._reset_if_forked()
+        with self._lock:
+            target = self._flush_target = self._accepted
+            self._changed.notify_all()
+            return self._changed.wait_for(lambda: self._has_settled(target), self._close_timeout_seconds)
+
     def close(self) -> None:
         """Sends the pending events, and drops those that remain after the timeout. Also runs when the interpreter exits."""
+        self._reset_if_forked()
         with self._lock:
             self._closing.set()
+            self._changed.notify_all()
         if self._thread and not self._stopped.is_set():
             self._thread.join(self._close_timeout_seconds)
         with self._lock:
             self._stopped.set()
             self._pending = 0
+            self._changed.notify_all()
         self._log_drops()
+
+    def _has_settled(self, events: int) -> bool:
+        return self._accepted - self._pending >= events
 
     def _ensure_thread(self) -> None:
         # The thread starts with the first event, so a server that forks its workers has no thread at that time.
@@ -109,8 +141,8 @@ class Sender:
     def _run(self) -> None:
         producer = _Producer(self._urls, self._stopped)
         while not self._closing.is_set() or self._pending:
-            if self._buffer_bytes < _BATCH_BYTES:
-                self._closing.wait(_INTERVAL_SECONDS)
+            with self._lock:
+                self._changed.wait_for(self._is_batch_due, _INTERVAL_SECONDS)
             batch = self._take_batch()
             sent = producer.deliver(batch, self._log_drops) if batch else 0
             with self._lock:
@@ -118,7 +150,11 @@ class Sender:
                     return
                 self._sent += sent
                 self._pending -= len(batch)
+                self._changed.notify_all()
             self._log_drops()
+
+    def _is_batch_due(self) -> bool:
+        return self._closing.is_set() or self._buffer_bytes >= _BATCH_BYTES or not self._has_settled(self._flush_target)
 
     def _take_batch(self) -> list[bytes]:
         batch = []
@@ -145,12 +181,14 @@ class _Producer:
         self._urls = deque(urlsplit(url.rstrip("/")) for url in urls)
         self._stopped = stopped
         self._sequence = 0
-        self._headers = {"Content-Type": "application/x-ndjson", "Hourmark-Producer": os.urandom(16).hex()}
+        self._headers = {"Content-Type": "application/x-ndjson"}
         if key := os.environ.get("HOURMARK_KEY", "").strip():
             self._headers["Authorization"] = f"Bearer {key}"
 
     def deliver(self, batch: list[bytes], log_drops: Callable[[], None]) -> int:
         """Retries until a response is final or the sender stops. Returns the number of acknowledged events."""
+        if self._sequence == 0:  # Copies of a process that are restored from a snapshot must not share an ID.
+            self._headers["Hourmark-Producer"] = os.urandom(16).hex()
         self._sequence += 1
         backoff = _BACKOFF_SECONDS_MIN
         while not self._stopped.is_set():

@@ -35,7 +35,7 @@ const (
 // Options configures a Sender. A zero value selects the default.
 type Options struct {
 	BufferBytesMax int           // The default is 16 MiB.
-	CloseTimeout   time.Duration // The default is 5 seconds.
+	CloseTimeout   time.Duration // The longest wait in Flush and Close. The default is 5 seconds.
 }
 
 // Counts describes the recorded events. Each event is in exactly one of the counts.
@@ -47,13 +47,17 @@ type Counts struct {
 type Sender struct {
 	options Options
 	closing chan struct{}      // Closed when the sender accepts no more events.
+	wake    chan struct{}      // Signals a flush to the goroutine.
 	stop    context.CancelFunc // Makes all deliveries fail immediately.
 	done    chan struct{}      // Closed when the goroutine has ended.
 
-	mutex    sync.Mutex // Guards the fields below, and is never held during I/O.
-	buffer   bytes.Buffer
-	counts   Counts
-	isClosed bool
+	mutex       sync.Mutex // Guards the fields below, and is never held during I/O.
+	buffer      bytes.Buffer
+	counts      Counts
+	settled     int64         // The events that were pending and no longer are.
+	flushTarget int64         // The value of settled that the latest flush waits for.
+	progress    chan struct{} // Closed and replaced after each batch.
+	isClosed    bool
 }
 
 // NewSender starts a sender. It fails unless urls has one or more HTTP or HTTPS URLs. The API key comes from HOURMARK_KEY.
@@ -69,7 +73,14 @@ func NewSender(urls []string, options Options) (*Sender, error) {
 		options.CloseTimeout = 5 * time.Second
 	}
 	ctx, stop := context.WithCancel(context.Background())
-	sender := &Sender{options: options, closing: make(chan struct{}), stop: stop, done: make(chan struct{})}
+	sender := &Sender{
+		options:  options,
+		closing:  make(chan struct{}),
+		wake:     make(chan struct{}, 1),
+		stop:     stop,
+		done:     make(chan struct{}),
+		progress: make(chan struct{}),
+	}
 	go sender.run(ctx, producer)
 	return sender, nil
 }
@@ -93,6 +104,34 @@ func (s *Sender) Counts() Counts {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
 	return s.counts
+}
+
+// Flush sends the events recorded so far, and waits up to the close timeout. It returns false if some of them are still pending.
+func (s *Sender) Flush() bool {
+	timeout := time.NewTimer(s.options.CloseTimeout)
+	defer timeout.Stop()
+	s.mutex.Lock()
+	target := s.settled + s.counts.Pending
+	s.flushTarget = target
+	s.mutex.Unlock()
+	for {
+		s.mutex.Lock()
+		isSettled := s.settled >= target
+		progress := s.progress
+		s.mutex.Unlock()
+		if isSettled {
+			return true
+		}
+		select {
+		case s.wake <- struct{}{}:
+		default: // The goroutine already has a signal.
+		}
+		select {
+		case <-progress:
+		case <-timeout.C:
+			return false
+		}
+	}
 }
 
 // Close sends the pending events, and drops those that remain after the timeout. Go has no exit hooks, so defer Close in main.
@@ -128,11 +167,15 @@ func (s *Sender) run(ctx context.Context, producer *producer) {
 // awaitBatch waits until the next batch is due. It returns false if there will be no more events.
 func (s *Sender) awaitBatch() bool {
 	s.mutex.Lock()
-	isFull := s.buffer.Len() >= batchBytes
+	isDue := s.buffer.Len() >= batchBytes || s.settled < s.flushTarget
 	isFinished := s.isClosed && s.buffer.Len() == 0
 	s.mutex.Unlock()
-	if !isFull {
-		pause(interval, s.closing)
+	if !isDue {
+		select {
+		case <-time.After(interval):
+		case <-s.wake:
+		case <-s.closing:
+		}
 	}
 	return !isFinished
 }
@@ -153,6 +196,9 @@ func (s *Sender) settle(events, sent int64) {
 	s.counts.Sent += sent
 	s.counts.Pending -= events
 	s.counts.Dropped += events - sent
+	s.settled += events
+	close(s.progress)
+	s.progress = make(chan struct{})
 }
 
 // producer numbers the batches, and retries each batch on one node after another.
@@ -168,11 +214,7 @@ func newProducer(urls []string) (*producer, error) {
 	if len(urls) == 0 {
 		return nil, errors.New("expected at least one URL")
 	}
-	id := make([]byte, 16)
-	if _, err := cryptorand.Read(id); err != nil {
-		return nil, fmt.Errorf("choosing a producer ID: %w", err)
-	}
-	p := &producer{header: http.Header{"Content-Type": {"application/x-ndjson"}, "Hourmark-Producer": {hex.EncodeToString(id)}}}
+	p := &producer{header: http.Header{"Content-Type": {"application/x-ndjson"}}}
 	p.client.Timeout = attemptTimeout
 	p.client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	if key := strings.TrimSpace(os.Getenv("HOURMARK_KEY")); key != "" {
@@ -211,6 +253,14 @@ func (p *producer) deliver(ctx context.Context, body []byte, events int64, logDr
 }
 
 func (p *producer) post(ctx context.Context, body []byte) response {
+	// Copies of a process that are restored from a snapshot must not share an ID.
+	if p.header.Get("Hourmark-Producer") == "" {
+		id := make([]byte, 16)
+		if _, err := cryptorand.Read(id); err != nil {
+			return response{text: "choosing a producer ID: " + err.Error()}
+		}
+		p.header.Set("Hourmark-Producer", hex.EncodeToString(id))
+	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, p.urls[p.urlIndex], bytes.NewReader(body))
 	if err != nil {
 		return response{text: err.Error()}

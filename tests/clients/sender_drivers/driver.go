@@ -3,6 +3,8 @@ package main
 
 import (
 	"bufio"
+	"bytes"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"log"
@@ -20,9 +22,14 @@ func main() {
 	defer sender.Close()
 	fields := map[string]any{"route": `/größe "x"`, "error": errors.New("timed out"), "labels": map[string]string{"version": "1"}}
 	for input := bufio.NewScanner(os.Stdin); input.Scan(); {
-		if words := strings.Fields(input.Text()); words[0] == "close" {
+		switch words := strings.Fields(input.Text()); words[0] {
+		case "close":
 			sender.Close()
-		} else {
+		case "flush":
+			fmt.Print(map[bool]string{false: "0 ", true: "1 "}[sender.Flush()])
+		case "restore":
+			rand.Reader = bytes.NewReader(bytes.Repeat([]byte{0xab}, 1024))
+		default:
 			for count := must(strconv.Atoi(words[1])); count > 0; count-- {
 				sender.Record(os.Args[1], time.UnixMilli(1_704_067_200_000), must(strconv.ParseFloat(words[2], 64)), fields)
 			}

@@ -22,7 +22,15 @@ def fork(count, value):
     assert os.wait()[1] == 0
 
 
+def flush() -> None:
+    print(int(sender.flush()), end=" ")
+
+
+def restore() -> None:
+    os.urandom = lambda size: b"\xab" * size
+
+
 for line in sys.stdin:
     command, *arguments = line.split()
-    {"record": record, "fork": fork, "close": sender.close}[command](*arguments)
+    {"record": record, "fork": fork, "flush": flush, "restore": restore, "close": sender.close}[command](*arguments)
     print(*sender.counts(), flush=True)
