@@ -47,8 +47,8 @@ class App:
         return body
 
 
-def from_guide(language, replacements):
-    code = re.search(f"```{language}\n(.*?)```", Path(ROOT, "docs/guides/clients.md").read_text(), re.DOTALL)[1]
+def from_guide(language: str, replacements: dict[str, str], index: int = 0) -> str:
+    code = re.findall(f"```{language}\n(.*?)```", Path(ROOT, "docs/guides/clients.md").read_text(), re.DOTALL)[index]
     for old, new in replacements.items():
         assert old in code, f"the guide's {language} example has no {old}"
         code = code.replace(old, new)
