@@ -16,6 +16,7 @@ import threading
 import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator
+from pathlib import Path
 from typing import NamedTuple
 
 from framework_apps import APPS, COMMON_SETTINGS, MYSQL_SERVER, PYTHON_BIN, SOURCES, App
@@ -170,11 +171,11 @@ def route(request: Request, app: App) -> str:
     return f"{request.method} {path if app.template.startswith('/') else path.removeprefix('/')}"
 
 
-def decode(content_type: str, body: bytes) -> Json:
-    """Returns an export as OTLP/JSON."""
+def decode(content_type: str, body: bytes, python: Path = PYTHON_BIN / "python") -> Json:
+    """Returns an export as OTLP/JSON. `python` needs the package opentelemetry-proto."""
     if "json" in content_type:
         return json.loads(body)
-    converted = subprocess.check_output([PYTHON_BIN / "python", SOURCES / "python/otlp_to_json.py"], input=body)
+    converted = subprocess.check_output([python, SOURCES / "python/otlp_to_json.py"], input=body)
     # Unlike the JSON mapping of protobuf, OTLP writes IDs in hexadecimal.
     return json.loads(converted, object_hook=with_hexadecimal_ids)
 

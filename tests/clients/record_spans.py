@@ -8,11 +8,13 @@
 
 The libraries' programs are in instrumented/. They use Redis, RabbitMQ, Kafka and moto's mock of SQS on loopback. The frameworks' apps are
 in frameworks/, and use MySQL. Needs micromamba, npm, Java 17, Maven, Go 1.26 and cargo. Only --node needs Hourmark: HOURMARK_BINARY.
+`rails` runs only if it is named, because it needs Ruby 3.3, Bundler and access to RubyGems.
 """
 
 import argparse
 import contextlib
 import json
+import os
 import shutil
 import signal
 import subprocess
@@ -33,11 +35,18 @@ import kafka_cluster
 FIXTURES = Path(__file__).resolve().parents[1] / "spans"
 # From conda-forge, because Debian's packages would start services.
 SERVERS = ["rabbitmq-server=4.2.5", "redis-server=8.8.0"]
+BUNDLE = {"BUNDLE_GEMFILE": str(TOOLS / "Gemfile"), "GEM_HOME": str(TOOLS / "gems")}
+
+
+@contextlib.contextmanager
+def redis_server(run: Run) -> Iterator[None]:
+    with run.process("redis", ["redis-server", "--bind", "127.0.0.1", "--port", run.port, "--save", ""]) as redis:
+        run.wait_for(redis, run.port)
+        yield
 
 
 def record_celery(run: Run) -> None:
-    with run.process("redis", ["redis-server", "--bind", "127.0.0.1", "--port", run.port, "--save", ""]) as redis:
-        run.wait_for(redis, run.port)
+    with redis_server(run):
         run.services("celery_tasks.py", "shop", "worker")
 
 
@@ -87,22 +96,30 @@ def record_graphql(run: Run) -> None:
     run.services("graphql_operations.cjs", "shop")
 
 
-LIBRARIES: dict[str, Callable[[Run], None]] = {
+def record_rails(run: Run) -> list[span_fixtures.Json]:
+    with redis_server(run), framework_driver.Receiver("rails", None) as receiver:
+        run.services("rails/main.rb", "shop", "worker", OTEL_EXPORTER_OTLP_ENDPOINT=f"http://127.0.0.1:{receiver.server_port}", **BUNDLE)
+    return [framework_driver.decode(*export, PYTHON) for export in receiver.exports]
+
+
+# A function returns the exports if the program sends them, and does not write its spans to its output.
+LIBRARIES: dict[str, Callable[[Run], list[span_fixtures.Json] | None]] = {
     "celery": record_celery,
     "pika": record_pika,
     "kafka": record_kafka,
     "sqs": record_sqs,
     "grpc": record_grpc,
     "graphql": record_graphql,
+    "rails": record_rails,
 }
-GROUPS = {"libraries": list(LIBRARIES), "frameworks": list(framework_apps.APPS)}
+GROUPS = {"libraries": [name for name in LIBRARIES if name != "rails"], "frameworks": list(framework_apps.APPS)}
 # Each of these has three ports.
 PORT_OWNERS = [*LIBRARIES, *framework_apps.APPS, "mysql", "node"]
 
 
-def install_libraries() -> None:
+def install_libraries(names: list[str]) -> None:
     """Installs the pinned libraries and servers, unless they are cached."""
-    for program in ["micromamba", "npm", "java", "mvn"]:
+    for program in ["micromamba", "npm", "java", "mvn", *(["ruby", "bundle"] if "rails" in names else [])]:
         if not shutil.which(program):
             raise SystemExit(f"{program} is missing: install it, and run this script again")
     if not (TOOLS / "python/bin/pip").exists():
@@ -117,14 +134,22 @@ def install_libraries() -> None:
         create = ["create", "--quiet", "--yes", "--prefix", str(TOOLS / "servers"), "--override-channels", "--channel", "conda-forge"]
         subprocess.run(["micromamba", *create, *SERVERS], check=True)
         installed.write_text(" ".join(SERVERS))
-    kafka_cluster.class_path()
+    if "kafka" in names:
+        kafka_cluster.class_path()
+    if "rails" in names:
+        shutil.copy(PROGRAMS / "rails/Gemfile", TOOLS)
+        if subprocess.run(["bundle", "check"], env=os.environ | BUNDLE, stdout=subprocess.DEVNULL).returncode != 0:
+            subprocess.run(["bundle", "install", "--quiet"], env=os.environ | BUNDLE, check=True)
 
 
 def record_library(name: str, run: Run) -> None:
     """Writes the library's fixture and facts into the directory of the run."""
-    LIBRARIES[name](run)
+    exports = LIBRARIES[name](run)
     outputs = {path.stem: json.loads(path.read_text()) for path in sorted(run.directory.glob("*.output"))}
-    span_fixtures.write(run.directory, name, outputs)
+    if exports is None:
+        span_fixtures.write(run.directory, name, outputs)
+    else:
+        span_fixtures.write_batches(run.directory, name, exports, outputs)
 
 
 def record_framework(name: str, run: Run, database: Run, cluster: harness.Cluster | None) -> list[str]:
@@ -168,7 +193,7 @@ def record_all(options: argparse.Namespace, directory: Path, servers: contextlib
 def parse_options() -> argparse.Namespace:
     known = [*GROUPS, *LIBRARIES, *framework_apps.APPS]
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("names", nargs="*", metavar="NAME", help=f"{', '.join(known)} (default: all)")
+    parser.add_argument("names", nargs="*", metavar="NAME", help=f"{', '.join(known)} (default: all but rails)")
     parser.add_argument("--check", action="store_true")
     parser.add_argument("--node", action="store_true")
     parser.add_argument("--install", action="store_true")
@@ -187,7 +212,7 @@ def main() -> None:
     # The servers have their own process groups, so they stop only if the `with` blocks end.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
     if options.libraries:
-        install_libraries()
+        install_libraries(options.libraries)
     if options.frameworks:
         framework_apps.install(options.frameworks)
     if options.install:

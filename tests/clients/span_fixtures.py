@@ -17,6 +17,8 @@ FIXTURE_BYTES_MAX = 100_000
 DIRECTORIES = re.compile(r'(?:(?<=File ")|(?<=\()|(?<=at )|(?<=at async ))/(?:[^"\n]*/(?:site-packages|node_modules)/|[^"\n]*/)')
 # The directory of cargo's downloads, in the source location of a Rust span.
 CRATES = re.compile(r"^/.*/registry/src/[^/]+/")
+# The directories of a source file in a Ruby backtrace. A gem's file keeps the gem's name and its path within the gem.
+RUBY_DIRECTORIES = re.compile(r"(?:^|(?<=\tfrom ))/(?:[^:\n]*/gems/|[^:\n]*/)(?=[^:\n]+:\d+:in )", re.MULTILINE)
 # Celery names the sender of a task by its process ID and host.
 CELERY_SENDER = re.compile(r"^gen\d+@.*")
 # The resource attributes that describe the machine.
@@ -50,14 +52,26 @@ def write(directory: Path, library: str, outputs: dict[str, Json]) -> None:
             assert overhead["count"] in (None, found), f"{spans_path}: {service} has {found} spans {name!r}, but counted {overhead}"
 
 
+def write_batches(directory: Path, library: str, exports: list[Json], outputs: dict[str, Json]) -> None:
+    """Like `write`, but keeps the exports as the SDK has cut them."""
+    spans_path, facts_path = paths(directory, library)
+    facts_path.write_text(json.dumps({service: output["facts"] for service, output in outputs.items()}, indent=2, sort_keys=True) + "\n")
+    write_lines(spans_path, exports)
+
+
 def write_exports(directory: Path, framework: str, exports: list[Json], facts: Json) -> None:
-    """Writes each export of a framework's app on one line, and the driver's facts."""
-    exports = json.loads(json.dumps(exports), object_hook=without_machine_names)
+    """Writes the exports of a framework's app, and the driver's facts."""
     spans_path, facts_path = paths(directory, framework)
-    spans_path.write_text("".join(json.dumps(export, separators=(",", ":")) + "\n" for export in exports))
     sections = [f'  "{name}": [\n    ' + ",\n    ".join(map(json.dumps, rows)) + "\n  ]" for name, rows in facts.items()]
     facts_path.write_text("{\n" + ",\n".join(sections) + "\n}\n")
-    check_file(spans_path)
+    write_lines(spans_path, exports)
+
+
+def write_lines(path: Path, exports: list[Json]) -> None:
+    """Writes each export on one line."""
+    exports = json.loads(json.dumps(exports), object_hook=without_machine_names)
+    path.write_text("".join(json.dumps(export, separators=(",", ":")) + "\n" for export in exports))
+    check_file(path)
 
 
 def check_file(path: Path) -> None:
@@ -125,5 +139,5 @@ def without_machine_names(fields: Json) -> Json:
         fields["value"] = {"stringValue": "removed"}
     for key in ["stringValue", "message"]:
         if key in fields:
-            fields[key] = CELERY_SENDER.sub("gen1@host", DIRECTORIES.sub("", CRATES.sub("", fields[key])))
+            fields[key] = CELERY_SENDER.sub("gen1@host", DIRECTORIES.sub("", RUBY_DIRECTORIES.sub("", CRATES.sub("", fields[key]))))
     return fields

@@ -54,19 +54,20 @@ class Run:
             process.wait()
 
     @contextlib.contextmanager
-    def service(self, program: str, name: str) -> Iterator[subprocess.Popen[bytes]]:
+    def service(self, program: str, name: str, **settings: object) -> Iterator[subprocess.Popen[bytes]]:
         """Starts a service. After the block, closes its stdin and waits until it has written its output."""
-        interpreter = PYTHON if program.endswith(".py") else "node"
-        with self.process(name, [interpreter, PROGRAMS / program, name, self.port, self.directory / f"{name}.output"]) as process:
+        interpreter = {".py": PYTHON, ".cjs": "node", ".rb": "ruby"}[Path(program).suffix]
+        command = [interpreter, PROGRAMS / program, name, self.port, self.directory / f"{name}.output"]
+        with self.process(name, command, **settings) as process:
             yield process
             process.communicate(timeout=WAIT_SECONDS)
             if process.returncode != 0:
                 raise SystemExit(f"{name} exited with status {process.returncode}: see the logs in {self.directory}")
 
-    def services(self, program: str, *names: str) -> None:
+    def services(self, program: str, *names: str, **settings: object) -> None:
         """Runs services one after the other. A consumer finds all messages waiting, so timing cannot change its batches."""
         for name in names:
-            with self.service(program, name):
+            with self.service(program, name, **settings):
                 pass
 
     def wait_for(self, server: subprocess.Popen[bytes], port: int) -> None:
