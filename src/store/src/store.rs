@@ -33,6 +33,9 @@ use tokio::time::Instant;
 /// How often to check whether a flush is due.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
+/// After a flush has found the disk full, the next one waits for at most this many looks at the free space.
+const FULL_DISK_LOOKS_MAX: usize = 10;
+
 /// How long compactions pause when the disk has no room for them.
 const COMPACTION_PAUSE: Duration = Duration::from_secs(30);
 
@@ -396,12 +399,28 @@ impl Store {
                     self.shared.is_disk_full.store(true, Ordering::Relaxed);
                     tracing::error!(%error, "cannot flush rollups; retrying");
                     history::record(Observation::StoreDiskFull);
-                    tokio::time::sleep(LOOK_INTERVAL * 10).await;
+                    self.wait_for_space().await;
                 }
                 Err(error) => {
                     self.shared.environment.tasks.fail(format!("cannot flush rollups: {error}"));
                     return;
                 }
+            }
+        }
+    }
+
+    /// Pauses after a flush has failed, but only until space is freed: the log accepts no writes before the next flush has succeeded.
+    async fn wait_for_space(&self) {
+        let Environment { disk, tasks, .. } = &self.shared.environment;
+        let free_bytes = async || {
+            let disk = Arc::clone(disk);
+            tasks.blocking(move || disk.free_bytes()).await.unwrap_or(0)
+        };
+        let before = free_bytes().await;
+        for _ in 0..FULL_DISK_LOOKS_MAX {
+            tokio::time::sleep(LOOK_INTERVAL).await;
+            if free_bytes().await > before {
+                return;
             }
         }
     }
