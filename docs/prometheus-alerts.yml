@@ -205,14 +205,19 @@ groups:
           summary: "{{ $labels.instance }} has only {{ $value | humanize1024 }}B of free disk space"
           runbook: docs/operations/runbook.md#a-disk-is-full
 
-      # A port without a certificate reports 0.
+      # A port without a certificate reports 0. Automatic renewals usually begin when a third of the lifetime is left, so the rule waits
+      # for the last quarter. If a node reports no lifetime, only the 14 days count.
       - alert: HourmarkCertificateExpiring
         expr: |
           (hourmark_access_http_certificate_expiry_seconds{job="hourmark"} > 0) - time() < 14 * 86400
+            unless hourmark_access_http_certificate_expiry_seconds{job="hourmark"} - time()
+              > hourmark_access_http_certificate_lifetime_seconds{job="hourmark"} / 4
           or (hourmark_access_cluster_certificate_expiry_seconds{job="hourmark"} > 0) - time() < 14 * 86400
+            unless hourmark_access_cluster_certificate_expiry_seconds{job="hourmark"} - time()
+              > hourmark_access_cluster_certificate_lifetime_seconds{job="hourmark"} / 4
         labels: {severity: warning}
         annotations:
-          summary: "A certificate of {{ $labels.instance }} has expired or expires within 14 days"
+          summary: "A certificate of {{ $labels.instance }} has expired or expires soon"
           runbook: docs/operations/runbook.md#a-certificate-is-expiring
 
       # Clients retry after a short overload, so only one that lasts is reported.

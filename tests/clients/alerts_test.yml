@@ -513,6 +513,40 @@ tests:
         eval_time: 5m
         exp_samples: []
 
+  - name: certificates for one hour are quiet if they are renewed after 40 minutes
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hourmark", instance="a"}', values: 1x60}
+      - {series: 'hourmark_access_http_certificate_expiry_seconds{job="hourmark", instance="a"}', values: 3600x40 6000x19}
+      - {series: 'hourmark_access_http_certificate_lifetime_seconds{job="hourmark", instance="a"}', values: 3600x60}
+      - {series: 'hourmark_access_cluster_certificate_expiry_seconds{job="hourmark", instance="a"}', values: 3600x40 6000x19}
+      - {series: 'hourmark_access_cluster_certificate_lifetime_seconds{job="hourmark", instance="a"}', values: 3600x60}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 60m
+        exp_samples: []
+
+  - name: a certificate for one hour that is not renewed (a, b) fires after 45 minutes, and one for a year (c) 14 days before its end
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hourmark", instance="a"}', values: 1x60}
+      - {series: 'hourmark_access_http_certificate_expiry_seconds{job="hourmark", instance="a"}', values: 3600x60}
+      - {series: 'hourmark_access_http_certificate_lifetime_seconds{job="hourmark", instance="a"}', values: 3600x60}
+      - {series: 'hourmark_access_cluster_certificate_expiry_seconds{job="hourmark", instance="b"}', values: 3600x60}
+      - {series: 'hourmark_access_cluster_certificate_lifetime_seconds{job="hourmark", instance="b"}', values: 3600x60}
+      - {series: 'hourmark_access_http_certificate_expiry_seconds{job="hourmark", instance="c"}', values: 1212270x60}
+      - {series: 'hourmark_access_http_certificate_lifetime_seconds{job="hourmark", instance="c"}', values: 31536000x60}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 44m
+        exp_samples: []
+      - expr: *fired
+        eval_time: 45m
+        exp_samples:
+          - {labels: '{alertname="HourmarkCertificateExpiring", job="hourmark", instance="a"}', value: 1}
+          - {labels: '{alertname="HourmarkCertificateExpiring", job="hourmark", instance="b"}', value: 1}
+          - {labels: '{alertname="HourmarkCertificateExpiring", job="hourmark", instance="c"}', value: 1}
+
   - name: a lasting overload names its resource
     interval: 1m
     input_series:

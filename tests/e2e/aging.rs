@@ -14,7 +14,8 @@ fn line(app: &str, route: &str, days_ago: i64) -> String {
 fn limits_that_are_near_appear_in_status_and_in_the_metrics() {
     let directory = tempfile::tempdir().unwrap();
     let file = |name: &str| directory.path().join(name).display().to_string();
-    assert!(hourmark(&["certs", "n1=127.0.0.1", "--expires", "10d", "--dir", &file("")]).status.success());
+    // The certificate is valid from a day ago, so it is in the last quarter of its 30 hours.
+    assert!(hourmark(&["certs", "n1=127.0.0.1", "--expires", "6h", "--dir", &file("")]).status.success());
     let mut node = Node::new(directory.path(), "n1", None, &["--apps-max", "5"]);
     for (flag, name) in [("--cluster-cert", "n1.pem"), ("--cluster-key", "n1.key"), ("--cluster-ca", "ca.pem")] {
         node.set(flag, &file(name));
@@ -42,11 +43,12 @@ fn limits_that_are_near_appear_in_status_and_in_the_metrics() {
         response["warnings"].as_array().unwrap().iter().filter_map(|one| one["code"].as_str()).collect();
     assert!(listed.is_superset(&codes.into()), "{response}");
     let status = node.run(0, "status --check -o table");
-    for part in ["cluster port expires in 9 days", "warning: the API key shop expires in 19 days", "4 apps", "\"wide\""]
-    {
+    let certificate = "the certificate of its cluster port expires in less than a day";
+    for part in [certificate, "warning: the API key shop expires in 19 days", "4 apps", "\"wide\""] {
         assert!(status.contains(part) && !status.contains("lasting"), "{status}");
     }
     assert!(node.metric("access_cluster_ca_expiry_seconds") > node.metric("access_cluster_certificate_expiry_seconds"));
+    assert_eq!(node.metric("access_cluster_certificate_lifetime_seconds"), Some(30.0 * 3600.0));
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! What is read from a certificate.
 
 use rustls::pki_types::{CertificateDer, UnixTime};
+use std::ops::Range;
 use std::time::Duration;
 use webpki::{EndEntityCert, KeyUsage};
 
@@ -32,4 +33,17 @@ impl Certificate {
     pub fn has_name(&self, name: &str) -> bool {
         self.name.as_deref() == Some(name)
     }
+}
+
+/// Returns when a certificate is valid, since 1970; `None` if it is no X.509 certificate of version 3.
+pub(super) fn validity(der: &CertificateDer<'_>) -> Option<Range<Duration>> {
+    let end = Certificate::read(der)?.expires;
+    let parsed = EndEntityCert::try_from(der).ok()?;
+    // webpki reports the start only in an error too. Without that error, the certificate was already valid in 1970.
+    let epoch = UnixTime::since_unix_epoch(Duration::ZERO);
+    let start = match parsed.verify_for_usage(&[], &[], &[], epoch, KeyUsage::server_auth(), None, None) {
+        Err(webpki::Error::CertNotValidYet { not_before, .. }) => Duration::from_secs(not_before.as_secs()),
+        _ => Duration::ZERO,
+    };
+    Some(start..end)
 }

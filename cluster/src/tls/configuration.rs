@@ -1,6 +1,6 @@
 //! From the files of an operator to the settings of rustls.
 
-use super::certificate::Certificate;
+use super::certificate::{Certificate, validity};
 use super::error::{Error, flaw};
 use cluster_base::environment::WallClock;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -14,7 +14,9 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::time_provider::TimeProvider;
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, ServerConfig, SignatureScheme};
 use std::fmt;
+use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 const VERSIONS: &str = "ring has what these versions of TLS need";
 
@@ -41,7 +43,10 @@ pub enum Purpose {
 /// What is made of a [`Pem`].
 pub(super) struct Configuration {
     pub certificate: Certificate,
-    pub authority_expires: Option<std::time::Duration>,
+    /// How long `certificate` is valid in total.
+    pub lifetime: Duration,
+    /// When each intermediate certificate and the newest trusted CA are valid, since 1970.
+    pub authorities: Vec<Range<Duration>>,
     pub server: Arc<ServerConfig>,
     /// Only for [`Purpose::Nodes`].
     pub client: Option<Arc<ClientConfig>>,
@@ -60,8 +65,10 @@ impl Configuration {
         let (own, certificate) = certified_key(pem, &provider)?;
         let roots = pem.authority.as_deref().map(roots).transpose()?;
         // During a rotation, the file has the old CA and the new one. An intermediate certificate has no substitute.
-        let trusted_until = ends(pem.authority.as_deref().unwrap_or_default()).max();
-        let authority_expires = ends(&pem.certificate).skip(1).chain(trusted_until).min();
+        let newest = validities(pem.authority.as_deref().unwrap_or_default()).max_by_key(|valid| valid.end);
+        let mut chain = validities(&pem.certificate);
+        let lifetime = chain.next().map_or(Duration::ZERO, |valid| valid.end - valid.start);
+        let authorities: Vec<_> = chain.chain(newest).collect();
         let callers = match &roots {
             Some(roots) => WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone())
                 .build()
@@ -78,7 +85,7 @@ impl Configuration {
         }
         if purpose == Purpose::Http {
             server.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-            return Ok(Configuration { certificate, authority_expires, server: Arc::new(server), client: None });
+            return Ok(Configuration { certificate, lifetime, authorities, server: Arc::new(server), client: None });
         }
         let roots = roots.ok_or_else(|| {
             Error::Authority("nodes need a certificate authority (CA) to authenticate each other".to_owned())
@@ -90,7 +97,8 @@ impl Configuration {
         let mut client =
             client.dangerous().with_custom_certificate_verifier(callees).with_client_cert_resolver(resolver);
         client.resumption = Resumption::disabled();
-        Ok(Configuration { certificate, authority_expires, server: Arc::new(server), client: Some(Arc::new(client)) })
+        let client = Some(Arc::new(client));
+        Ok(Configuration { certificate, lifetime, authorities, server: Arc::new(server), client })
     }
 }
 
@@ -107,9 +115,9 @@ fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
     }
 }
 
-/// Returns when the certificates of a file expire, since 1970.
-fn ends(pem: &[u8]) -> impl Iterator<Item = std::time::Duration> {
-    certificates(pem).into_iter().flatten().filter_map(|der| Some(Certificate::read(&der)?.expires))
+/// Returns when the certificates of a file are valid, since 1970.
+fn validities(pem: &[u8]) -> impl Iterator<Item = Range<Duration>> {
+    certificates(pem).into_iter().flatten().filter_map(|der| validity(&der))
 }
 
 fn without_byte_order_mark(text: &[u8]) -> &[u8] {

@@ -7,8 +7,10 @@ use cluster_base::environment::{Stream, WallClock, read_lock, write_lock};
 use rustls::CommonState;
 use rustls::pki_types::ServerName;
 use std::net::{IpAddr, Ipv4Addr};
+use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, RwLock};
+use std::time::Duration;
 use std::{fmt, io};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
@@ -64,8 +66,18 @@ impl Tls {
     }
 
     /// Returns when the newest trusted CA or an intermediate certificate expires, since 1970; `None` if the files have neither.
-    pub fn authority_expires(&self) -> Option<std::time::Duration> {
-        read_lock(&self.current).authority_expires
+    pub fn authority_expires(&self) -> Option<Duration> {
+        read_lock(&self.current).authorities.iter().map(|valid| valid.end).min()
+    }
+
+    /// Returns how long the own certificate is valid in total.
+    pub fn lifetime(&self) -> Duration {
+        read_lock(&self.current).lifetime
+    }
+
+    /// Returns when each intermediate certificate and the newest trusted CA are valid, since 1970.
+    pub fn authority_validities(&self) -> Vec<Range<Duration>> {
+        read_lock(&self.current).authorities.clone()
     }
 
     /// Waits for the first byte, and answers the handshake if it begins one. Otherwise the stream comes back as the inner error.

@@ -69,6 +69,22 @@ fn files_may_be_saved_as_windows_does() {
     assert_eq!(tls.certificate(), Certificate { name: Some("one".into()), expires: NOW + DAY });
 }
 
+#[test]
+fn lifetimes_are_read_for_the_own_certificate_and_the_newest_ca() {
+    let (authority, old_ca) = Authority::create(Algorithm::EcdsaP256, today()).unwrap();
+    let since_1970 = Duration::ZERO..NOW + 9 * DAY;
+    let (_, new_ca) = Authority::create(Algorithm::EcdsaP256, since_1970.clone()).unwrap();
+    let files = pem(&authority.for_node("one", &[], NOW - 2 * DAY..NOW + DAY).unwrap(), &old_ca);
+    let tls = node(&files).unwrap();
+    assert_eq!(tls.lifetime(), 3 * DAY);
+    assert_eq!(tls.authority_validities(), [today()]);
+
+    let both = format!("{}{}", new_ca.certificate, old_ca.certificate);
+    tls.replace(&Pem { authority: Some(both.into_bytes()), ..files }).unwrap();
+    assert_eq!(tls.authority_validities(), [since_1970]);
+    assert_eq!(tls.authority_expires(), Some(NOW + 9 * DAY));
+}
+
 #[tokio::test]
 async fn an_expired_certificate_is_refused_until_it_is_replaced() {
     let (authority, ca) = Authority::create(Algorithm::Ed25519, today()).unwrap();

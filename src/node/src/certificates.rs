@@ -15,6 +15,10 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(2);
 /// From so long before a certificate's end the log says so, once a day.
 const WARNED_BEFORE: Duration = Duration::from_hours(30 * 24);
 
+/// A certificate is reported only in the last quarter of its lifetime, because automatic renewals usually begin when a third is left.
+/// `HourmarkCertificateExpiring` in `docs/prometheus-alerts.yml` has the same number.
+pub const LIFETIME_DIVISOR: u32 = 4;
+
 /// Reads a file that the operator provides, such as a certificate. It may be outside of the node's environment.
 pub type ReadFile = Arc<dyn Fn(&str) -> io::Result<Vec<u8>> + Send + Sync>;
 
@@ -60,11 +64,15 @@ impl Files {
         let (file, mut seen, mut warned_at) = (&self.certificate.1, Ok(used), None);
         loop {
             let expires = tls.certificate().expires;
+            let lifetime = tls.lifetime();
+            metrics.limits.certificate_lifetime[port].set(lifetime.as_secs());
             metrics.access.expiry[port].set(expires.as_secs());
-            metrics.limits.authority_expiry[port].set(tls.authority_expires().unwrap_or_default().as_secs());
+            metrics.limits.show_authorities(port, tls.authority_validities());
             let left = expires.checked_sub(environment.clock.since_epoch());
             let days = left.map(|left| left.as_secs() / 86_400);
-            if left.is_none_or(|left| left < WARNED_BEFORE) && warned_at.replace(days) != Some(days) {
+            if left.is_some_and(|left| left >= WARNED_BEFORE.min(lifetime / LIFETIME_DIVISOR)) {
+                warned_at = None;
+            } else if warned_at.replace(days) != Some(days) {
                 match days {
                     Some(days) => tracing::warn!(file, days, "a certificate expires soon; renew it"),
                     None => {

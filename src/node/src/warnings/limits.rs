@@ -1,6 +1,7 @@
 //! Decides which limits are near, and says what to do. Pure. `docs/operations/monitoring.md` has these rules as one table.
 
 use super::disk::Room;
+use crate::certificates::LIFETIME_DIVISOR;
 use hourmark_detect::Limit;
 use hourmark_model::domain::{EventTime, MS_PER_HOUR, SEQUENCES_KEPT};
 use hourmark_store::PRODUCER_WEIGHT;
@@ -47,9 +48,10 @@ pub fn disk(Room { used_bytes, left_bytes, full_at_ms }: Room, now_ms: u64) -> O
     is_within(WARNING_MS).then(|| NearLimit { limit: Limit::Disk, key: None, detail, is_urgent: is_within(NOTICE_MS) })
 }
 
-/// `end_seconds` is 0 if there is no such certificate.
-pub fn certificate(what: &str, end_seconds: u64, now_ms: u64) -> Option<NearLimit> {
-    let end_ms = end_seconds.checked_mul(1000).filter(|end| (1..=now_ms + WARNING_MS).contains(end))?;
+/// `end_seconds` is 0 if there is no such certificate. `lifetime_seconds` is how long the certificate is valid in total.
+pub fn certificate(what: &str, end_seconds: u64, lifetime_seconds: u64, now_ms: u64) -> Option<NearLimit> {
+    let warning_ms = WARNING_MS.min(lifetime_seconds.saturating_mul(1000) / u64::from(LIFETIME_DIVISOR));
+    let end_ms = end_seconds.checked_mul(1000).filter(|end| (1..=now_ms + warning_ms).contains(end))?;
     let detail = format!("{what} {}; see \"A certificate is expiring\" in the runbook", expiry(end_ms, now_ms));
     Some(NearLimit { limit: Limit::Certificate, key: None, detail, is_urgent: end_ms <= now_ms + NOTICE_MS })
 }
@@ -127,6 +129,7 @@ mod tests {
     use super::*;
 
     const NOW: u64 = 1000 * DAY_MS;
+    const YEAR_SECONDS: u64 = 365 * 86_400;
 
     fn urgency(near: Option<NearLimit>) -> Option<bool> {
         Some(near?.is_urgent)
@@ -137,11 +140,23 @@ mod tests {
         for (days, expected) in [(31, None), (30, Some(false)), (14, Some(true)), (-1, Some(true))] {
             let end = NOW.strict_add_signed(days * DAY_MS as i64);
             let room = Room { used_bytes: 1, left_bytes: 9, full_at_ms: Some(end) };
-            let all = [disk(room, NOW), certificate("it", end / 1000, NOW), key("shop", 0, end, NOW)];
+            let all = [disk(room, NOW), certificate("it", end / 1000, YEAR_SECONDS, NOW), key("shop", 0, end, NOW)];
             assert_eq!(all.map(urgency), [expected; 3], "{days}");
         }
-        assert_eq!([certificate("it", 0, NOW), key("old", 0, NOW - 8 * DAY_MS, NOW)], [None, None]);
+        assert_eq!([certificate("it", 0, 0, NOW), key("old", 0, NOW - 8 * DAY_MS, NOW)], [None, None]);
         assert_eq!(urgency(key("temporary", NOW, NOW + DAY_MS, NOW)), Some(false));
+    }
+
+    #[test]
+    fn a_certificate_is_reported_only_in_the_last_quarter_of_its_lifetime() {
+        let after = |lifetime_hours: u64, age_hours: u64| {
+            let end_seconds = NOW / 1000 + lifetime_hours * 3600;
+            urgency(certificate("it", end_seconds, lifetime_hours * 3600, NOW + age_hours * MS_PER_HOUR))
+        };
+        // A renewal is due after 16 of 24 hours, and after 60 of 90 days.
+        assert_eq!([0, 16, 17].map(|hours| after(24, hours)), [None; 3]);
+        assert_eq!([18, 24, 25].map(|hours| after(24, hours)), [Some(true); 3]);
+        assert_eq!([60, 68, 76].map(|days| after(90 * 24, days * 24)), [None, Some(false), Some(true)]);
     }
 
     #[test]

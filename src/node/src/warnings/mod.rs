@@ -115,9 +115,13 @@ impl Warnings {
         let Metrics { access, producers, .. } = &self.metrics;
         let mut near = Vec::from_iter(self.disk.room().and_then(|room| limits::disk(room, now_ms)));
         for (index, port) in ["HTTP", "cluster"].into_iter().enumerate() {
-            let ends = [("the", &access.expiry[index]), ("a CA", &self.metrics.limits.authority_expiry[index])];
-            for (which, end) in ends {
-                near.extend(limits::certificate(&format!("{which} certificate of its {port} port"), end.get(), now_ms));
+            let what = format!("the certificate of its {port} port");
+            let lifetime_seconds = self.metrics.limits.certificate_lifetime[index].get();
+            near.extend(limits::certificate(&what, access.expiry[index].get(), lifetime_seconds, now_ms));
+            let what = format!("a CA certificate of its {port} port");
+            for valid in self.metrics.limits.authorities(index) {
+                let lifetime_seconds = (valid.end - valid.start).as_secs();
+                near.extend(limits::certificate(&what, valid.end.as_secs(), lifetime_seconds, now_ms));
             }
         }
         near.extend(
