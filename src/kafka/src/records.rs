@@ -92,6 +92,24 @@ pub struct Record<'a> {
     pub value: Option<&'a [u8]>,
 }
 
+/// The encoded headers of a record: their number, and then each key and value.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Headers<'a>(pub &'a [u8]);
+
+impl<'a> Headers<'a> {
+    /// Returns the value of the last header with this key. Malformed headers count as none, because most records are read without them.
+    pub fn last(self, key: &[u8]) -> Option<&'a [u8]> {
+        let mut rest = self.0;
+        let mut found = None;
+        for _ in 0..take_varint(&mut rest).ok()? {
+            let is_wanted = take_bytes(&mut rest).ok()? == Some(key);
+            let value = take_bytes(&mut rest).ok()?;
+            found = if is_wanted { value } else { found };
+        }
+        found
+    }
+}
+
 impl RecordBatch {
     /// Removes the first batch from `bytes`. Returns `None` if there is no complete batch, as at the end of a fetch.
     pub fn take(bytes: &mut Bytes) -> Result<Option<RecordBatch>, Error> {
@@ -194,6 +212,11 @@ impl Records {
 
     /// Returns the records in order. An error is the last item.
     pub fn iter(&self) -> impl Iterator<Item = Result<Record<'_>, Malformed>> {
+        self.with_headers().map(|record| record.map(|(record, _)| record))
+    }
+
+    /// Like [`Records::iter`], with the headers of each record.
+    pub(crate) fn with_headers(&self) -> impl Iterator<Item = Result<(Record<'_>, Headers<'_>), Malformed>> {
         let mut rest = &self.0.records[..];
         let mut records_left = self.0.count;
         std::iter::from_fn(move || {
@@ -213,18 +236,19 @@ impl Records {
     }
 
     #[inline]
-    fn take_record<'a>(&self, rest: &mut &'a [u8]) -> Result<Record<'a>, Malformed> {
+    fn take_record<'a>(&self, rest: &mut &'a [u8]) -> Result<(Record<'a>, Headers<'a>), Malformed> {
         let batch = &self.0;
         // The first byte has attributes that Kafka does not use.
         let Some([_, fields @ ..]) = take_bytes(rest)? else { return Err(TRUNCATED) };
         let mut fields: &'a [u8] = fields;
         let created_ms = batch.base_timestamp_ms.saturating_add(take_varint(&mut fields)?);
-        Ok(Record {
+        let record = Record {
             timestamp_ms: if batch.attributes & BROKER_TIMESTAMPS == 0 { created_ms } else { batch.timestamp_ms_max },
             offset: batch.base_offset.saturating_add(take_varint(&mut fields)?),
             key: take_bytes(&mut fields)?,
             value: take_bytes(&mut fields)?,
-        })
+        };
+        Ok((record, Headers(fields)))
     }
 }
 

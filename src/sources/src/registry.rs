@@ -7,13 +7,13 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use cluster::environment::Environment;
 use hourmark_kafka::consumer::SchemaRegistry;
-use hourmark_kafka::values::Schema;
+use hourmark_kafka::values::{Schema, SchemaId};
 use hourmark_model::format::source_fields::{REGISTRY, REGISTRY_CA, REGISTRY_PASSWORD, REGISTRY_USER};
 use hourmark_notify::address;
 use hourmark_notify::http::{Client, Request};
 use serde::Deserialize;
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// Registries store a schema in one Kafka record, which has at most 1 MB by default.
@@ -22,8 +22,11 @@ const RESPONSE_BYTES_MAX: usize = 4 << 20;
 /// It leaves `source add` the time to report it.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The decoder holds a decimal in 96 bits.
-const DECIMAL_DIGITS_MAX: u64 = 28;
+/// Each reference costs a request. Together with their schema, the references must also fit into [`RESPONSE_BYTES_MAX`].
+const REFERENCES_MAX: usize = 500;
+
+/// The registry's codes for a subject, a version and a schema that it lacks. Any other 404 means that the URL is wrong.
+const MISSING_CODES: [u64; 3] = [40401, 40402, 40403];
 
 /// Reaches registries over the network of this environment.
 pub struct HttpRegistry(pub Environment);
@@ -34,6 +37,20 @@ struct Registered {
     schema: String,
     /// Registries leave it out for Avro.
     schema_type: Option<String>,
+    /// The schemas whose types it uses.
+    references: Option<Vec<Reference>>,
+}
+
+#[derive(Deserialize, Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Reference {
+    subject: String,
+    version: i64,
+}
+
+/// The registry of one source.
+struct Session<'a> {
+    client: Client,
+    fields: &'a BTreeMap<String, String>,
 }
 
 /// Checks the URL of a source's registry, if it has one. The error does not repeat the URL.
@@ -51,63 +68,97 @@ pub fn check(fields: &BTreeMap<String, String>) -> Result<(), String> {
 
 #[async_trait]
 impl SchemaRegistry for HttpRegistry {
-    async fn schema(&self, fields: &BTreeMap<String, String>, id: u32) -> Result<Schema, String> {
-        let text = |key: &str| fields.get(key).map_or("", String::as_str);
-        // With this format, the registry includes the schemas that this one refers to.
-        let url =
-            address::parse(&format!("{}/schemas/ids/{id}?format=resolved", text(REGISTRY).trim_end_matches('/')))?;
+    async fn schema(&self, fields: &BTreeMap<String, String>, topic: &str, id: SchemaId) -> Result<Schema, String> {
+        let client = Client::with_limits(&self.0, fields.get(REGISTRY_CA).cloned(), RESPONSE_BYTES_MAX, TIMEOUT);
+        let session = Session { client, fields };
+        let registered = session.find(topic, id).await?.ok_or_else(|| {
+            format!("the schema registry has no schema {id}; check that --schema-registry is the one of the producers")
+        })?;
+        match registered.schema_type.as_deref() {
+            Some("JSON") => return Ok(Schema::Json),
+            Some("PROTOBUF") => return Ok(Schema::Protobuf),
+            _ => {}
+        }
+        let unusable = |why: String| format!("schema {id} cannot be used, because {why}");
+        let references = session.references(&registered).await.map_err(unusable)?;
+        self.0.tasks.blocking(move || Schema::avro(&registered.schema, &references)).await.map_err(unusable)
+    }
+}
+
+impl Session<'_> {
+    /// Asks as Confluent's clients do. Not all registries accept `format=resolved`.
+    async fn find(&self, topic: &str, id: SchemaId) -> Result<Option<Registered>, String> {
+        let name = id.to_string();
+        if let SchemaId::Guid(_) = id {
+            return self.get(&["schemas", "guids", &name], None).await;
+        }
+        // The subject tells the registry in which context to look. A producer may also name its subjects after the records.
+        match self.get(&["schemas", "ids", &name], Some(&format!("{topic}-value"))).await? {
+            None => self.get(&["schemas", "ids", &name], None).await,
+            found => Ok(found),
+        }
+    }
+
+    /// Returns each schema that `main` refers to, directly or not, once.
+    async fn references(&self, main: &Registered) -> Result<Vec<String>, String> {
+        let mut wanted = main.references.clone().unwrap_or_default();
+        let mut seen = BTreeSet::new();
+        let mut schemas = Vec::new();
+        let mut bytes = main.schema.len();
+        while let Some(reference) = wanted.pop() {
+            if !seen.insert(reference.clone()) {
+                continue;
+            }
+            let found =
+                self.get(&["subjects", &reference.subject, "versions", &reference.version.to_string()], None).await?;
+            let found = found.ok_or_else(|| {
+                format!("the registry lacks version {} of a subject that it refers to", reference.version)
+            })?;
+            bytes += found.schema.len();
+            if seen.len() > REFERENCES_MAX || bytes > RESPONSE_BYTES_MAX {
+                return Err(format!("its references exceed the limit of {REFERENCES_MAX} schemas or 4 MiB"));
+            }
+            wanted.extend(found.references.unwrap_or_default());
+            schemas.push(found.schema);
+        }
+        Ok(schemas)
+    }
+
+    /// Returns `None` if the registry lacks the schema.
+    async fn get(&self, path: &[&str], subject: Option<&str>) -> Result<Option<Registered>, String> {
+        let text = |key: &str| self.fields.get(key).map_or("", String::as_str);
+        let mut url = address::parse(text(REGISTRY))?;
+        url.path_segments_mut().expect("an HTTP URL has a path").pop_if_empty().extend(path);
+        if let Some(subject) = subject {
+            url.query_pairs_mut().append_pair("subject", subject);
+        }
         let login =
-            fields.get(REGISTRY_USER).map(|user| STANDARD.encode(format!("{user}:{}", text(REGISTRY_PASSWORD))));
+            self.fields.get(REGISTRY_USER).map(|user| STANDARD.encode(format!("{user}:{}", text(REGISTRY_PASSWORD))));
         let request = Request {
             headers: Vec::from_iter(login.map(|login| ("authorization", format!("Basic {login}")))),
             json: None,
         };
-        let client = Client::with_limits(&self.0, fields.get(REGISTRY_CA).cloned(), RESPONSE_BYTES_MAX, TIMEOUT);
-        let response = client.send(&url, request, TIMEOUT).await.map_err(|why| {
+        let response = self.client.send(&url, request, TIMEOUT).await.map_err(|why| {
             let advice = if url.scheme() == "https" { "; pass a private CA with --schema-registry-ca" } else { "" };
             format!("cannot reach the schema registry: {why}{advice}")
         })?;
-        match response.status().as_u16() {
-            200 => self.0.tasks.blocking(move || parse(response.body())).await,
-            401 | 403 => Err(
-                "the schema registry rejected the login; run `hourmark source add` with --schema-registry-user and \
-                              --schema-registry-password-file"
-                    .to_owned(),
-            ),
-            404 => Err(format!(
-                "the schema registry has no schema {id}; check that --schema-registry is the one of the producers"
-            )),
-            status => Err(format!("the schema registry responded with status {status}")),
-        }
+        read(response.status().as_u16(), response.body())
     }
 }
 
-fn parse(body: &[u8]) -> Result<Schema, String> {
-    let Registered { schema, schema_type } = serde_json::from_slice(body)
-        .map_err(|_| "the response is not that of a schema registry, or exceeds 4 MiB; check --schema-registry")?;
-    match schema_type.as_deref() {
-        Some("JSON") => Ok(Schema::Json),
-        Some("PROTOBUF") => Ok(Schema::Protobuf),
-        _ => {
-            let invalid = "the schema is not valid Avro, or refers to others that the registry does not resolve";
-            let mut schema = serde_json::from_str(&schema).map_err(|_| invalid)?;
-            drop_wide_decimals(&mut schema);
-            Ok(Schema::Avro(schema.to_string().parse().map_err(|_| invalid)?))
-        }
-    }
-}
-
-/// Turns the decimals that the decoder cannot hold into plain bytes. An unused price would otherwise get its whole record rejected.
-fn drop_wide_decimals(schema: &mut Value) {
-    match schema {
-        Value::Array(items) => items.iter_mut().for_each(drop_wide_decimals),
-        Value::Object(members) => {
-            if members.get("precision").and_then(Value::as_u64) > Some(DECIMAL_DIGITS_MAX) {
-                members.remove("logicalType");
-            }
-            members.values_mut().for_each(drop_wide_decimals);
-        }
-        _ => {}
+fn read(status: u16, body: &[u8]) -> Result<Option<Registered>, String> {
+    let code = || serde_json::from_slice::<Value>(body).ok()?["error_code"].as_u64();
+    match status {
+        200 => serde_json::from_slice(body).map(Some).map_err(|_| {
+            "the response is not that of a schema registry, or exceeds 4 MiB; check --schema-registry".to_owned()
+        }),
+        401 | 403 => Err("the schema registry rejected the login; run `hourmark source add` with --schema-registry-user and \
+                          --schema-registry-password-file"
+            .to_owned()),
+        404 if code().is_some_and(|code| MISSING_CODES.contains(&code)) => Ok(None),
+        404 => Err("there is no schema registry at the path of --schema-registry; for Apicurio, end the URL with /apis/ccompat/v7"
+            .to_owned()),
+        status => Err(format!("the schema registry responded with status {status}")),
     }
 }
 
@@ -125,22 +176,12 @@ mod tests {
     }
 
     #[test]
-    fn only_a_decimal_that_the_decoder_cannot_hold_becomes_bytes() {
-        for (precision, is_decimal) in [(28, true), (38, false)] {
-            let price =
-                serde_json::json!({"type": "bytes", "logicalType": "decimal", "precision": precision, "scale": 18});
-            let schema =
-                serde_json::json!({"type": "record", "name": "R", "fields": [{"name": "a", "type": ["null", price]}]});
-            let parsed = parse(serde_json::json!({"schema": schema.to_string()}).to_string().as_bytes());
-            let Ok(Schema::Avro(parsed)) = parsed else { panic!("{parsed:?}") };
-            assert_eq!(parsed.json().contains("decimal"), is_decimal);
+    fn only_the_code_of_a_registry_means_that_a_schema_is_missing() {
+        assert!(read(404, br#"{"error_code":40403}"#).unwrap().is_none());
+        for body in [&br#"{"error_code":404}"#[..], b"<html>"] {
+            assert!(read(404, body).is_err_and(|why| why.contains("/apis/ccompat")));
         }
-    }
-
-    #[test]
-    fn a_schema_without_a_type_is_avro() {
-        assert!(matches!(parse(br#"{"schema":"\"long\""}"#), Ok(Schema::Avro(_))));
-        assert!(matches!(parse(br#"{"schema":"syntax","schemaType":"PROTOBUF"}"#), Ok(Schema::Protobuf)));
-        assert!(parse(b"<html>").is_err() && parse(br#"{"schema":"\"Other\""}"#).is_err());
+        assert!(read(200, b"<html>").is_err());
+        assert!(read(200, br#"{"schema":"\"long\"","references":null}"#).unwrap().is_some());
     }
 }

@@ -195,6 +195,9 @@ struct Resume {
     /// After an unclean leader election or the recreation of the topic, continue at the first records that were not read
     #[arg(long, conflicts_with_all = ["skip_missing", "skip_to"])]
     accept_loss: bool,
+    /// Continue at the stored offsets, if Kafka has reported a divergence although it has lost no record
+    #[arg(long, conflicts_with_all = ["skip_missing", "skip_to", "accept_loss"])]
+    keep_offsets: bool,
     #[command(flatten)]
     target: Target,
 }
@@ -209,10 +212,11 @@ async fn execute(arguments: &Arguments) -> Outcome {
         Action::Add(add) => add.run().await,
         Action::List(list) => list.run().await,
         Action::Pause(target) => target.change(Method::Post, "/pause", "paused").await,
-        Action::Resume(Resume { skip_missing, skip_to, accept_loss, target }) => {
+        Action::Resume(Resume { skip_missing, skip_to, accept_loss, keep_offsets, target }) => {
             let suffix = match skip_to {
                 Some(position) => format!("/resume?skip_to={}", encode(position)),
                 None if *accept_loss => "/accept-loss".to_owned(),
+                None if *keep_offsets => "/keep-offsets".to_owned(),
                 None => format!("/resume?skip_missing={skip_missing}"),
             };
             target.change(Method::Post, &suffix, "resumed").await

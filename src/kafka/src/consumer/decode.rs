@@ -2,7 +2,7 @@
 
 use crate::codec::{AbortedTransaction, FetchedPartition};
 use crate::records::{self, RecordBatch};
-use crate::values::{Mapper, UnknownSchema, Values};
+use crate::values::{Mapper, SchemaId, UnknownSchema, Values};
 use cluster_base::PartitionId;
 use hourmark_ingest::intake::{admits_caller, has_requests};
 use hourmark_ingest::{Intake, Permit, Source as _};
@@ -46,7 +46,7 @@ pub struct Chunk {
 pub enum Error {
     Records(records::Error),
     /// It can be once this schema is fetched.
-    Schema(u32),
+    Schema(SchemaId),
 }
 
 impl From<records::Error> for Error {
@@ -130,8 +130,8 @@ impl Decoder {
                 let earlier_epoch = std::mem::replace(&mut epoch, batch.leader_epoch);
                 aborted.reach(&batch);
                 let is_visible = !batch.is_control() && !aborted.contains(&batch);
-                for (place, record) in records.iter().enumerate() {
-                    let record = record.map_err(records::Error::Malformed)?;
+                for (place, record) in records.with_headers().enumerate() {
+                    let (record, headers) = record.map_err(records::Error::Malformed)?;
                     if batch.is_control() && record.key.is_some_and(is_abort_marker) {
                         aborted.producers.remove(&batch.producer_id);
                     }
@@ -147,7 +147,7 @@ impl Decoder {
                     // The offsets before a record that must wait are done, so that the error names that record.
                     end = offset;
                     let plain_bytes = values.bytes() + record.value.map_or(0, <[u8]>::len);
-                    if let Err(UnknownSchema(id)) = values.push_unhashed(&record) {
+                    if let Err(UnknownSchema(id)) = values.push_unhashed(&record, headers) {
                         epoch = if place == 0 { earlier_epoch } else { epoch };
                         return Err(Error::Schema(id));
                     }

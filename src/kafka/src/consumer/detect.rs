@@ -142,7 +142,7 @@ async fn lines(
     let mut lines = Lines::default();
     let mut error = None;
     for part in &sample.parts {
-        let chunks = match sample::decode(writer, &mapper, fields, part).await {
+        let chunks = match sample::decode(writer, &mapper, fields, &sample.topic, part).await {
             Ok(chunks) => chunks,
             // Each further partition could wait for a registry that does not respond.
             Err(_) if error.is_some() => break,

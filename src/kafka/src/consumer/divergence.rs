@@ -59,3 +59,17 @@ pub async fn rewind(topic: &mut Topic, source: &mut SourceDefinition) -> Result<
     }
     Ok(())
 }
+
+/// Keeps the offsets in a definition, and forgets to which topic and leader epoch they belong. It must have taken over the stored offsets.
+pub fn keep_offsets(topic: &Topic, source: &mut SourceDefinition) -> Result<(), String> {
+    topic.check_leaders()?;
+    let origin = Origin { topic: topic.client.id, epoch: None };
+    for copy in source.counted.iter_mut().map(|counted| &mut counted.offsets).chain([&mut source.start]) {
+        for partition in topic.leaders.iter().flat_map(|leader| &leader.partitions) {
+            if let Some(&offset) = copy.get(partition) {
+                origin.set(copy, *partition, offset);
+            }
+        }
+    }
+    Ok(())
+}

@@ -26,7 +26,7 @@ mod topic;
 mod writer;
 
 pub use detect::{Detection, detect};
-pub use divergence::rewind;
+pub use divergence::{keep_offsets, rewind};
 pub use fields::{check_fields, mapper};
 pub use preview::{Preview, preview};
 pub use reader::{PartitionProgress, Progress, Reader, StoredOffsets};

@@ -35,14 +35,14 @@ pub async fn preview(
     position: Position,
 ) -> Result<Preview, String> {
     let mapper = Arc::new(super::fields::mapper(writer, fields, exclude)?);
-    let Sample { earliest, ends, parts } = Sample::fetch(&mut topic, position, SAMPLED).await?;
+    let Sample { earliest, ends, parts, topic: name } = Sample::fetch(&mut topic, position, SAMPLED).await?;
     let mut preview = Preview::default();
     // Earlier events may have been deleted.
     let mut complete_from = None;
     let mut batches = Vec::new();
     for part @ (fetched, wanted) in &parts {
         let follows_deletion = wanted.start > 0 && earliest.get(&fetched.index) == Some(&wanted.start);
-        for chunk in sample::decode(writer, &mapper, fields, part).await? {
+        for chunk in sample::decode(writer, &mapper, fields, &name, part).await? {
             complete_from = complete_from.max(preview.add(&chunk).filter(|_| follows_deletion));
             batches.extend(chunk.batches);
         }

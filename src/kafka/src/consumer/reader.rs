@@ -14,7 +14,7 @@ use super::topic::{Client, Leader, Topic};
 use super::writer::Writer;
 use crate::codec::ErrorCode;
 use crate::records;
-use crate::values::Mapper;
+use crate::values::{Mapper, SchemaId};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::PartitionId;
@@ -112,7 +112,7 @@ struct Round {
     /// Describes a batch that cannot be read.
     unreadable: Option<String>,
     /// The topic partitions that wait for a schema, each with its offset and the schema's ID.
-    awaited_schemas: Vec<(i32, u64, u32)>,
+    awaited_schemas: Vec<(i32, u64, SchemaId)>,
     /// Why a leader or a partition is missing. The others are committed all the same.
     error: Option<String>,
 }
@@ -419,7 +419,8 @@ impl Reader {
     /// Fetches the schemas that a round has lacked. The next round then fetches their records again.
     async fn load_schemas(&self, mapper: &Mapper, round: &mut Round) {
         for (partition, offset, id) in std::mem::take(&mut round.awaited_schemas) {
-            if let Err(why) = self.writer.load_schema(mapper, &self.definition.fields, id).await {
+            if let Err(why) = self.writer.load_schema(mapper, &self.definition.fields, &self.definition.topic, id).await
+            {
                 round.error = Some(format!(
                     "the source waits for schema {id}: {why}. If only this record is wrong, skip it with `hourmark source resume {} \
                      --skip-to {partition}:{}`",

@@ -23,6 +23,8 @@ pub struct Sample {
     pub earliest: TopicOffsets,
     pub ends: TopicOffsets,
     pub parts: Vec<(FetchedPartition, Range<u64>)>,
+    /// The name of the topic.
+    pub topic: String,
 }
 
 impl Sample {
@@ -45,7 +47,7 @@ impl Sample {
                 parts.extend(fetched.into_iter().map(|fetched| (fetched, start..start + records)));
             }
         }
-        Ok(Sample { earliest, ends, parts })
+        Ok(Sample { earliest, ends, parts, topic: topic.client.name.clone() })
     }
 }
 
@@ -54,6 +56,7 @@ pub async fn decode(
     writer: &Writer,
     mapper: &Arc<Mapper>,
     fields: &BTreeMap<String, String>,
+    topic: &str,
     (fetched, wanted): &(FetchedPartition, Range<u64>),
 ) -> Result<Vec<Chunk>, String> {
     let mut chunks: Vec<Chunk> = Vec::new();
@@ -72,7 +75,7 @@ pub async fn decode(
             Ok(more) => chunks.extend(more),
             Err(decode::Error::Records(error)) => break error.to_string(),
             Err(decode::Error::Schema(id)) => {
-                if let Err(error) = writer.load_schema(mapper, fields, id).await {
+                if let Err(error) = writer.load_schema(mapper, fields, topic, id).await {
                     break error;
                 }
             }

@@ -47,7 +47,8 @@ pub fn explain_divergence(Divergence { partition, read, common }: &Divergence) -
     };
     format!(
         "{DIVERGED}: partition {partition} was read up to offset {read}, but Kafka has lost its records {extent}, as \
-         after an unclean leader election; to keep the counted events and {next}, {HOW_TO_ACCEPT}"
+         after an unclean leader election; to keep the counted events and {next}, {HOW_TO_ACCEPT}. If you know that no \
+         record was lost, pass --keep-offsets instead"
     )
 }
 

@@ -41,7 +41,7 @@ pub struct Topic {
 /// What the requests to all leaders share.
 pub(super) struct Client {
     connector: Connector,
-    name: String,
+    pub name: String,
     /// See [`Origin::topic`].
     pub id: Option<NonZeroU32>,
     /// The leader epochs when the topic was opened. Requests fail after an election, because the new leader may have other records.

@@ -2,7 +2,7 @@
 
 use super::decode::{Chunk, Decoder, requests_in};
 use crate::bad_records::BadRecords;
-use crate::values::{Mapper, Schema, SpanRules};
+use crate::values::{Mapper, Schema, SchemaId, SpanRules};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::PartitionId;
@@ -44,8 +44,8 @@ impl EntryError {
 /// Reaches the schema registries of sources. `hourmark-sources` implements it.
 #[async_trait]
 pub trait SchemaRegistry: Send + Sync + 'static {
-    /// Fetches a schema from the registry that the fields of a source name. The error is a message without credentials.
-    async fn schema(&self, fields: &BTreeMap<String, String>, id: u32) -> Result<Schema, String>;
+    /// Fetches a schema of the values of `topic` from the registry that the fields of a source name. The error is a message without credentials.
+    async fn schema(&self, fields: &BTreeMap<String, String>, topic: &str, id: SchemaId) -> Result<Schema, String>;
 }
 
 /// The write path of all readers of a node.
@@ -140,10 +140,11 @@ impl Writer {
         &self,
         mapper: &Mapper,
         fields: &BTreeMap<String, String>,
-        id: u32,
+        topic: &str,
+        id: SchemaId,
     ) -> Result<(), String> {
         if let Some(schemas) = mapper.schemas.as_ref().filter(|schemas| schemas.get(id).is_err()) {
-            schemas.insert(id, self.registry.schema(fields, id).await?);
+            schemas.insert(id, self.registry.schema(fields, topic, id).await?);
         }
         Ok(())
     }

@@ -4,6 +4,7 @@
 //! If a single object lacks the app or the time, the record's key or timestamp is added under the name of that field. The events of a
 //! record never depend on other records.
 
+mod avro;
 mod format;
 mod mapper;
 mod schemas;
@@ -12,10 +13,10 @@ mod tests;
 
 pub(crate) use format::Unreadable;
 pub use mapper::{Mapper, SpanRules};
-pub use schemas::Schema;
+pub use schemas::{Schema, SchemaId};
 pub(crate) use schemas::{Schemas, UnknownSchema};
 
-use crate::records::Record;
+use crate::records::{Headers, Record};
 use hourmark_ingest::intake::{Content, catching_panics};
 use hourmark_ingest::{BodyHash, Error, Source};
 use hourmark_model::domain::{Details, Event};
@@ -41,7 +42,7 @@ pub struct Values {
     exports: Vec<Export>,
     export_bytes: usize,
     /// The schema of the last value that had one, so that most values take no lock.
-    schema: Option<(u32, Arc<Schema>)>,
+    schema: Option<(SchemaId, Arc<Schema>)>,
     /// Scratch memory.
     json: Vec<u8>,
     /// Covers keys and values, but no timestamps: some clients set them again for a retry.
@@ -92,14 +93,14 @@ impl Values {
 
     /// Like [`Values::push`] for a record that is identified by its offset. The values must not be submitted as a [`Source`].
     /// After an error, nothing was added.
-    pub(crate) fn push_unhashed(&mut self, record: &Record<'_>) -> Result<(), UnknownSchema> {
+    pub(crate) fn push_unhashed(&mut self, record: &Record<'_>, headers: Headers<'_>) -> Result<(), UnknownSchema> {
         let value = record.value.unwrap_or_default();
-        let (Some(schemas), Some((&[0, id @ ..], payload))) = (&self.mapper.schemas, value.split_first_chunk::<5>())
-        else {
+        let found =
+            self.mapper.schemas.as_ref().and_then(|schemas| Some((schemas, SchemaId::of(record.value?, headers)?)));
+        let Some((schemas, (id, payload))) = found else {
             self.push_without_schema(value, record);
             return Ok(());
         };
-        let id = u32::from_be_bytes(id);
         let schema = match self.schema.take() {
             Some((last, schema)) if last == id => schema,
             _ => schemas.get(id)?,

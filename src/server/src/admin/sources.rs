@@ -35,6 +35,9 @@ pub trait SourceCorrector: Send + Sync + 'static {
 
     /// Continues a source at the first records that it has not read, although Kafka has reused its offsets.
     async fn accept_loss(&self, name: &str) -> Result<(), SourceError>;
+
+    /// Continues a source at its stored offsets, although Kafka has reported that they refer to other records.
+    async fn keep_offsets(&self, name: &str) -> Result<(), SourceError>;
 }
 
 /// A change to a source.

@@ -61,21 +61,33 @@ impl SourceCorrector for Manager {
     }
 
     async fn accept_loss(&self, name: &str) -> Result<(), SourceError> {
+        let (mut topic, revision, mut source) = self.take_over_offsets(name).await?;
+        look_up(consumer::rewind(&mut topic, &mut source)).await.map_err(|error| unfinished(name, error))?;
+        self.resume_as(name, revision, source).await
+    }
+
+    async fn keep_offsets(&self, name: &str) -> Result<(), SourceError> {
+        let (topic, revision, mut source) = self.take_over_offsets(name).await?;
+        consumer::keep_offsets(&topic, &mut source).map_err(|error| unfinished(name, error))?;
+        self.resume_as(name, revision, source).await
+    }
+}
+
+impl Manager {
+    /// Pauses a source. Returns its topic, the revision, and a definition that starts at the stored offsets.
+    async fn take_over_offsets(&self, name: &str) -> Result<(consumer::Topic, u64, SourceDefinition), SourceError> {
         let known = self.correctable(name).await?;
-        let mut topic = look_up(self.open(&known)).await?;
+        let topic = look_up(self.open(&known)).await?;
         let (revision, mut source) = self.pause(name, known.id).await?;
         let cluster = &self.definitions.cluster;
         let stored = messages::stored_offsets(cluster, source.id).await;
         let stored = stored.ok_or_else(|| unfinished(name, "a partition did not report its offsets"))?;
         source.continue_at(cluster.partitions().into_iter().zip(stored).collect());
-        look_up(consumer::rewind(&mut topic, &mut source)).await.map_err(|error| unfinished(name, error))?;
-        // Stored offsets only grow, so lower ones need a new ID.
+        // Stored offsets only grow and keep their origin, so any others need a new ID.
         let id = SourceId(self.definitions.environment.entropy.next_u64());
-        self.resume_as(name, revision, SourceDefinition { id, ..source }).await
+        Ok((topic, revision, SourceDefinition { id, ..source }))
     }
-}
 
-impl Manager {
     /// Continues a source at its offsets, and names its apps as the cluster's setting says.
     pub(super) async fn adopt_naming(&self, name: &str, known: &SourceDefinition) -> Result<(), SourceError> {
         // If the brokers are down, a running source must not end up paused.

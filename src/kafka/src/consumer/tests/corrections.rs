@@ -79,6 +79,24 @@ async fn reused_offsets_stop_the_reader_until_the_loss_is_accepted() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn after_a_false_divergence_the_source_continues_at_its_offsets() {
+    let mut world = World::new(1);
+    lock(&world.kafka).topic_id = 1;
+    world.produce(0..20);
+    world.catch_up().await;
+    // A migration gives the same records another topic ID.
+    lock(&world.kafka).topic_id = 2;
+    world.produce(20..40);
+    assert!(world.reason_to_stop().await.starts_with(SourceMode::DIVERGED));
+
+    world.restore();
+    let topic = world.open().await.unwrap();
+    crate::consumer::keep_offsets(&topic, &mut world.definition).unwrap();
+    world.catch_up().await;
+    world.assert_counted(0..40);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_recreation_before_the_first_record_is_noticed() {
     let mut world = World::new(1);
     lock(&world.kafka).topic_id = 1;

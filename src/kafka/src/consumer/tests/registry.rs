@@ -1,7 +1,7 @@
 //! A schema registry in memory.
 
 use crate::consumer::SchemaRegistry;
-use crate::values::Schema;
+use crate::values::{Schema, SchemaId};
 use async_trait::async_trait;
 use cluster_base::environment::lock;
 use serde_json::Value;
@@ -14,7 +14,8 @@ pub struct Registry(pub Mutex<BTreeMap<u32, Value>>);
 
 #[async_trait]
 impl SchemaRegistry for Registry {
-    async fn schema(&self, _: &BTreeMap<String, String>, id: u32) -> Result<Schema, String> {
-        Ok(Schema::Avro(lock(&self.0).get(&id).ok_or("the registry is down")?.to_string().parse().unwrap()))
+    async fn schema(&self, _: &BTreeMap<String, String>, _: &str, id: SchemaId) -> Result<Schema, String> {
+        let SchemaId::Number(id) = id else { panic!("the records have no headers") };
+        Schema::avro(&lock(&self.0).get(&id).ok_or("the registry is down")?.to_string(), &[])
     }
 }

@@ -22,12 +22,13 @@ pub fn correction_endpoints(corrector: Arc<dyn SourceCorrector>) -> Endpoints {
         .route("/v1/sources/{name}/preview", post(preview_source))
         .route("/v1/sources/{name}/change-fields", post(change_fields))
         .route("/v1/sources/{name}/accept-loss", post(accept_loss))
+        .route("/v1/sources/{name}/keep-offsets", post(keep_offsets))
         .with_state(corrector);
     Endpoints { routes, openapi: Api::openapi(), shortcut: None }
 }
 
 #[derive(OpenApi)]
-#[openapi(paths(source_records, preview_source, change_fields, accept_loss))]
+#[openapi(paths(source_records, preview_source, change_fields, accept_loss, keep_offsets))]
 struct Api;
 
 /// Counts the records that each running source has discarded or read with a fallback.
@@ -102,5 +103,24 @@ async fn accept_loss(State(corrector): Corrector, audit: Audit, path: Name) -> R
     let name = checked_name(path)?;
     audit.begin(&format!("resume source {name}, accepting that Kafka has lost records"), false).await?;
     corrector.accept_loss(&name).await?;
+    Ok(Json(SourceChange::default()))
+}
+
+/// Resumes a source at its stored offsets, after Kafka has reported a divergence although it has lost no record.
+#[utoipa::path(post, path = "/v1/sources/{name}/keep-offsets", tag = "sources",
+    params(("name" = String, Path, description = "The source's name")),
+    responses(
+        (status = 200, description = "The source continues at its stored offsets", body = SourceChange),
+        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
+        (status = 404, description = "`no_such_source`", body = Problem, content_type = "application/problem+json"),
+        (status = 409, description = "`feature_level`", body = Problem, content_type = "application/problem+json"),
+        (status = 422, description = "`kafka_failed`: the topic cannot be read", body = Problem, content_type = "application/problem+json"),
+        (status = 503, description = "`unavailable`: the source may be paused; repeat the request", body = Problem, content_type = "application/problem+json")
+    )
+)]
+async fn keep_offsets(State(corrector): Corrector, audit: Audit, path: Name) -> Result<Json<SourceChange>, Problem> {
+    let name = checked_name(path)?;
+    audit.begin(&format!("resume source {name} at its offsets, despite a divergence"), false).await?;
+    corrector.keep_offsets(&name).await?;
     Ok(Json(SourceChange::default()))
 }
