@@ -1,31 +1,27 @@
-//! Tells what happened in a run: each fault, who took over, how long writes paused, and what was checked.
+//! Tells what happened in a run, with one line for each event in the order of time: faults and their ends, a lost majority, takeovers and
+//! pauses of writes.
 
 use crate::report::Report;
 use crate::schedule::wording::duration;
 use crate::schedule::{Fault, Plan};
 use crate::timeline::{Mark, group_name};
 use cluster::GroupId;
-use std::collections::BTreeMap;
-use std::ops::Range;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Clients rest between requests. A gap between acknowledgements counts as a pause if it is this much longer than a rest.
 const PAUSE_MS_MIN: u64 = 300;
 
-/// Returns a line for the cluster, a line or two for each fault, and the checks if they have passed.
+/// A node that takes over several groups within this time gets one line for all of them.
+const TOGETHER_MS: u64 = 100;
+
+/// Returns a line for the cluster, one for each event, and the checks if they have passed.
 pub fn story(plan: &Plan, report: &Report, marks: &[Mark]) -> String {
     let nodes = counted(plan.nodes, "node");
     let mut text = format!("Clients write to {nodes} with {}.\n", counted(plan.partitions.into(), "partition"));
-    let mut writes = effects_on_writes(marks, plan.load.pause_ms).into_iter();
-    let mut leaders = BTreeMap::new();
-    for chapter in marks.chunk_by(|_, next| next.kind != "fault") {
-        let mut effects = takeovers(chapter, &mut leaders);
-        let fault = &chapter[0];
-        if fault.kind != "fault" {
-            continue;
-        }
-        effects.extend(writes.next());
-        text += &format!("{:>6.1} s  {}\n", fault.at_ms as f64 / 1000.0, fault.text);
-        text += &format!("{:12}{}\n", "", effects.join("; "));
+    let mut teller = Teller::new(fixed_voters(plan), plan.load.pause_ms + PAUSE_MS_MIN);
+    marks.iter().for_each(|mark| teller.follow(mark));
+    for (at_ms, event) in &teller.events {
+        text += &format!("{:>6.1} s  {}\n", *at_ms as f64 / 1000.0, event.sentence());
     }
     if report.held() {
         let is_poisoned = plan.steps.iter().any(|step| step.fault == Fault::PoisonEntry);
@@ -36,49 +32,131 @@ pub fn story(plan: &Plan, report: &Report, marks: &[Mark]) -> String {
     text
 }
 
-/// Says for each fault what became of the writes. A pause can span several faults, and is told at the one that began it.
-fn effects_on_writes(marks: &[Mark], rest_ms: u64) -> Vec<String> {
-    let ms_min = rest_ms + PAUSE_MS_MIN;
-    let pauses = pauses(marks, ms_min);
-    let starts: Vec<u64> = marks.iter().filter(|mark| mark.kind == "fault").map(|mark| mark.at_ms).collect();
-    let describe = |(&start, &next): (&u64, &u64)| {
-        // The last acknowledgement can precede the fault by a rest.
-        let begun = pauses.iter().filter(|pause| (start..next).contains(&(pause.start + rest_ms)));
-        match begun.map(|pause| pause.end - pause.start).max() {
-            Some(ms) => format!("writes pause for {}", duration(ms as f64)),
-            None if pauses.iter().any(|pause| pause.contains(&start)) => "writes are paused".to_owned(),
-            None if marks.iter().any(|mark| mark.kind == "ack" && mark.at_ms >= start) => {
-                format!("writes continue within {}", duration(ms_min as f64))
-            }
-            None => "no later write is recorded".to_owned(),
-        }
+/// Returns the number of nodes if each of them votes in every group throughout the run. Only then do the running nodes show a majority.
+fn fixed_voters(plan: &Plan) -> Option<usize> {
+    let changes_members = |fault: &Fault| {
+        matches!(fault, Fault::Drain { .. } | Fault::Remove { .. } | Fault::Lose { .. } | Fault::Replace { .. })
     };
-    starts.iter().zip(starts.iter().skip(1).chain([&u64::MAX])).map(describe).collect()
+    let is_fixed = plan.backup.is_none()
+        && plan.nodes_in_the_end() == plan.nodes
+        && plan.fixed_replication_factor().is_some_and(|factor| u64::from(factor) >= plan.nodes)
+        && !plan.steps.iter().any(|step| changes_members(&step.fault));
+    is_fixed.then_some(plan.nodes as usize)
 }
 
-/// Returns the long gaps between acknowledgements.
-fn pauses(marks: &[Mark], ms_min: u64) -> Vec<Range<u64>> {
-    // The clients stop when the last fault ends, so later gaps say nothing about the cluster.
-    let load_end_ms = marks.iter().find(|mark| mark.kind == "load_end").map_or(u64::MAX, |mark| mark.at_ms);
-    let acks: Vec<u64> = marks.iter().filter(|mark| mark.kind == "ack").map(|mark| mark.at_ms).collect();
-    let long = acks.windows(2).filter(|pair| pair[1].min(load_end_ms) >= pair[0] + ms_min);
-    long.map(|pair| pair[0]..pair[1]).collect()
+#[derive(Debug)]
+enum Event<'a> {
+    Takeover { node: &'a str, groups: BTreeSet<GroupId> },
+    Other(String),
 }
 
-/// Describes the first change of each group's leader, and updates `leaders`. Later changes mostly restore the balance.
-fn takeovers<'a>(marks: &'a [Mark], leaders: &mut BTreeMap<GroupId, &'a str>) -> Vec<String> {
-    let mut successors = BTreeMap::new();
-    for mark in marks.iter().filter(|mark| mark.kind == "leads") {
-        let group = GroupId(mark.text.parse().expect("the mark names a group"));
-        if leaders.insert(group, &mark.lane).is_some_and(|earlier| earlier != mark.lane) {
-            successors.entry(group).or_insert(&mark.lane);
+/// Turns the marks of a run into events.
+#[derive(Default)]
+struct Teller<'a> {
+    voters: Option<usize>,
+    pause_ms_min: u64,
+    events: Vec<(u64, Event<'a>)>,
+    /// Whether the clients have begun, and whether they have been told to stop.
+    has_begun: bool,
+    has_ended: bool,
+    /// Whether each node that has ever started is running.
+    running: BTreeMap<&'a str, bool>,
+    last_fault_ms: Option<u64>,
+    last_ack_ms: Option<u64>,
+}
+
+impl<'a> Teller<'a> {
+    fn new(voters: Option<usize>, pause_ms_min: u64) -> Teller<'a> {
+        Teller { voters, pause_ms_min, ..Teller::default() }
+    }
+
+    fn follow(&mut self, mark: &'a Mark) {
+        let Mark { at_ms, lane: node, kind, text, .. } = mark;
+        match *kind {
+            "load_begin" => self.has_begun = true,
+            "load_end" => {
+                self.has_ended = true;
+                // A pause that has not begun by now only shows that the clients have stopped.
+                self.last_ack_ms.take_if(|last| *at_ms < *last + self.pause_ms_min);
+            }
+            "fault" => {
+                self.last_fault_ms = Some(*at_ms);
+                self.tell(*at_ms, text.clone());
+            }
+            "end" => self.tell(*at_ms, text.clone()),
+            "resume" => self.tell(*at_ms, format!("{node} continues")),
+            "start" => {
+                let verb = if self.running.contains_key(node.as_str()) { "returns" } else { "starts" };
+                self.tell(*at_ms, format!("{node} {verb}"));
+                self.set_running(*at_ms, node, true);
+            }
+            "down" => {
+                // The sentence of a fault has said what it does immediately.
+                if self.last_fault_ms != Some(*at_ms) && !self.has_ended {
+                    self.tell(*at_ms, format!("{node} is down"));
+                }
+                self.set_running(*at_ms, node, false);
+            }
+            "leads" if self.last_fault_ms.is_some() => {
+                self.take_over(*at_ms, node, GroupId(text.parse().expect("the mark names a group")));
+            }
+            "ack" => self.acknowledge(*at_ms),
+            _ => {}
         }
     }
-    let mut taken: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for (group, node) in successors {
-        taken.entry(node).or_default().push(group_name(group));
+
+    fn tell(&mut self, at_ms: u64, sentence: String) {
+        if self.has_begun {
+            self.events.push((at_ms, Event::Other(sentence)));
+        }
     }
-    taken.iter().map(|(node, groups)| format!("{node} takes over {}", listed(groups))).collect()
+
+    fn set_running(&mut self, at_ms: u64, node: &'a str, is_running: bool) {
+        let had_majority = self.has_majority();
+        self.running.insert(node, is_running);
+        match (had_majority, self.has_majority()) {
+            _ if self.last_fault_ms.is_none() => {}
+            (Some(true), Some(false)) if !self.has_ended => {
+                self.tell(at_ms, "no majority of the nodes is running, so none can lead".to_owned());
+            }
+            (Some(false), Some(true)) => self.tell(at_ms, "a majority is running again".to_owned()),
+            _ => {}
+        }
+    }
+
+    fn has_majority(&self) -> Option<bool> {
+        Some(2 * self.running.values().filter(|is_running| **is_running).count() > self.voters?)
+    }
+
+    fn take_over(&mut self, at_ms: u64, node: &'a str, group: GroupId) {
+        match self.events.last_mut() {
+            Some((since_ms, Event::Takeover { node: last, groups }))
+                if *last == node && at_ms < *since_ms + TOGETHER_MS =>
+            {
+                groups.insert(group);
+            }
+            _ => self.events.push((at_ms, Event::Takeover { node, groups: [group].into() })),
+        }
+    }
+
+    fn acknowledge(&mut self, at_ms: u64) {
+        let pause_ms = self.last_ack_ms.take().map_or(0, |last| at_ms - last);
+        if pause_ms >= self.pause_ms_min {
+            self.tell(at_ms, format!("writes continue after a pause of {}", duration(pause_ms as f64)));
+        }
+        self.last_ack_ms = (!self.has_ended).then_some(at_ms);
+    }
+}
+
+impl Event<'_> {
+    fn sentence(&self) -> String {
+        match self {
+            Event::Takeover { node, groups } => {
+                format!("{node} takes over {}", listed(&Vec::from_iter(groups.iter().copied().map(group_name))))
+            }
+            Event::Other(sentence) => sentence.clone(),
+        }
+    }
 }
 
 fn listed(names: &[String]) -> String {
@@ -96,26 +174,49 @@ fn counted(count: u64, noun: &str) -> String {
 mod tests {
     use super::*;
 
-    fn mark(at_ms: u64, lane: &str, kind: &'static str) -> Mark {
-        Mark { at_ms, lane: lane.to_owned(), kind, text: "1".to_owned(), bar: None }
+    fn told(marks: &[(u64, &str, &'static str, &str)]) -> Vec<String> {
+        let start = ["n1", "n2", "n3"].map(|node| (0, node, "start", ""));
+        let mark = |&(at_ms, lane, kind, text): &(u64, &str, &'static str, &str)| Mark {
+            at_ms,
+            lane: lane.to_owned(),
+            kind,
+            text: text.to_owned(),
+            bar: None,
+        };
+        let marks: Vec<Mark> = start.iter().chain(&[(0, "", "load_begin", "")]).chain(marks).map(mark).collect();
+        let mut teller = Teller::new(Some(3), 500);
+        marks.iter().for_each(|mark| teller.follow(mark));
+        teller.events.iter().map(|(at_ms, event)| format!("{at_ms} {}", event.sentence())).collect()
     }
 
     #[test]
     fn only_a_gap_under_load_is_a_pause() {
         let marks = [(0, "ack"), (200, "ack"), (1700, "ack"), (1800, "load_end"), (9000, "ack")];
-        assert_eq!(pauses(&marks.map(|(at_ms, kind)| mark(at_ms, "", kind)), 500), [Range { start: 200, end: 1700 }]);
+        assert_eq!(
+            told(&marks.map(|(at_ms, kind)| (at_ms, "", kind, ""))),
+            ["1700 writes continue after a pause of 1.5 s"]
+        );
     }
 
     #[test]
-    fn a_pause_is_told_at_the_fault_that_began_it() {
-        let marks = [(500, "fault"), (505, "ack"), (1000, "fault"), (7505, "ack"), (7600, "fault"), (7700, "ack")];
-        let told = effects_on_writes(&marks.map(|(at_ms, kind)| mark(at_ms, "", kind)), 200);
-        assert_eq!(told, ["writes pause for 7.0 s", "writes are paused", "writes continue within 500 ms"]);
-    }
-
-    #[test]
-    fn the_first_other_leader_takes_over() {
-        let marks = ["n1", "n1", "n3", "n1"].map(|node| mark(0, node, "leads"));
-        assert_eq!(takeovers(&marks, &mut BTreeMap::new()), ["n3 takes over partition 0"]);
+    fn a_takeover_is_told_when_it_happens_and_not_at_its_fault() {
+        let lines = told(&[
+            (2000, "", "fault", "n1 is killed"),
+            (2000, "n1", "down", ""),
+            (3000, "", "fault", "n2 is killed"),
+            (3000, "n2", "down", ""),
+            (8000, "n1", "start", ""),
+            (9000, "n3", "leads", "2"),
+            (9010, "n3", "leads", "1"),
+        ]);
+        let expected = [
+            "2000 n1 is killed",
+            "3000 n2 is killed",
+            "3000 no majority of the nodes is running, so none can lead",
+            "8000 n1 returns",
+            "8000 a majority is running again",
+            "9000 n3 takes over partition 0 and partition 1",
+        ];
+        assert_eq!(lines, expected);
     }
 }

@@ -14,12 +14,12 @@ const MARKS_MAX: usize = 60_000;
 /// Something that happened at a moment.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Mark {
-    /// Simulated ms since the run began.
+    /// Simulated ms on the plan's clock, which starts with the clients. The start of the cluster is at 0 too.
     pub at_ms: u64,
     /// The lane that shows it: a node's name, `faults`, or `clients`.
     pub lane: String,
     /// The kind, which decides its colour: `start`, `down`, `pause`, `resume`, `leads`, `leads_no_more`, `fault`, `end`,
-    /// `load_end`, `ack`, `unknown`, `refused`, `read`, `note`, `violation`.
+    /// `load_begin`, `load_end`, `ack`, `unknown`, `refused`, `read`, `note`, `violation`.
     pub kind: &'static str,
     /// For `leads` and `leads_no_more` the number of the group, otherwise any text.
     pub text: String,
@@ -89,5 +89,8 @@ pub fn on_observation(machine: &str, observation: Observation<'_>) {
 
 /// The collected marks.
 pub fn marks() -> Vec<Mark> {
-    MARKS.with_borrow(|marks| marks.clone().unwrap_or_default())
+    let mut marks = MARKS.with_borrow(|marks| marks.clone().unwrap_or_default());
+    let begun_ms = marks.iter().find(|mark| mark.kind == "load_begin").map_or(0, |mark| mark.at_ms);
+    marks.iter_mut().for_each(|mark| mark.at_ms = mark.at_ms.saturating_sub(begun_ms));
+    marks
 }

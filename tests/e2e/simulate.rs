@@ -44,7 +44,7 @@ fn writes_resume_soon_after_a_failover_and_after_a_full_disk_has_room_again() {
         let ran = simulate(&["--schedule", "resume.jsonl", "--html", "resume.html"]);
         assert!(ran.status.success(), "{}", text(&ran.stderr));
         let page = std::fs::read_to_string(directory.join("resume.html")).unwrap();
-        let (_, pause) = page.split_once("writes pause for ").unwrap();
+        let (_, pause) = page.split_once("after a pause of ").unwrap();
         let seconds: f64 = pause.split_once(" s").unwrap().0.parse().unwrap();
         assert!(seconds < 5.0, "writes paused for {seconds} simulated seconds after {fault}");
     }
@@ -70,6 +70,37 @@ fn the_ordinary_binary_plants_no_bug() {
     let ran = command.args(["simulate", "--seed", "1"]).env("HOURMARK_PLANT", "no-sync").output().unwrap();
     assert_eq!(ran.status.code(), Some(2));
     assert!(text(&ran.stderr).contains("this build has no planted bugs"), "{}", text(&ran.stderr));
+}
+
+#[test]
+fn no_story_has_a_takeover_without_a_majority() {
+    let directory = tempfile::tempdir().unwrap();
+    let plan = directory.path().join("plan.jsonl");
+    for (seed, second_ms) in [(1, 3000), (2, 2200), (3, 4500)] {
+        let kill = |at_ms, who| format!(r#"{{"at_ms":{at_ms},"fault":"kill","who":{who},"down_ms":6000}}"#);
+        let who = if seed == 3 { r#""leader""# } else { "2" };
+        std::fs::write(&plan, [kill(2000, "1"), kill(second_ms, who)].join("\n")).unwrap();
+        let mut command = std::process::Command::new(crate::support::binary());
+        command.args(["simulate", "--seed", &seed.to_string(), "--schedule"]).arg(&plan);
+        let (status, story) = crate::support::terminal::run_in_terminal(command, 200);
+        assert!(status.success() && story.contains(" 2.0 s  n1 is killed") && story.contains("no majority"), "{story}");
+
+        let (mut running, mut last_s) = (3, 0.0);
+        for (time, event) in story.lines().filter_map(|line| line.split_once(" s  ")) {
+            let at_s: f64 = time.trim().parse().unwrap();
+            running += i32::from(event.ends_with(" returns")) - i32::from(event.contains("is killed"));
+            assert!(at_s >= last_s && (running >= 2 || !event.contains("takes over")), "{story}");
+            last_s = at_s;
+        }
+        assert!(running == 3 && story.contains("takes over"), "{story}");
+    }
+}
+
+#[test]
+fn a_person_gets_only_scenarios_and_faults() {
+    let listed = text(&simulate(&["--list", "-o", "table"]).stdout);
+    assert!(listed.lines().skip(1).all(|line| line.starts_with("scenario ") || line.starts_with("fault ")), "{listed}");
+    assert!(text(&simulate(&["--scenario", "partition"]).stderr).contains("split-and-crash"));
 }
 
 #[test]

@@ -20,7 +20,7 @@ pub struct Step {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(
     untagged,
-    expecting = "`who` must be a node number or {\"leader_of\": PARTITION}, or \"evaluator\" or \"notifier\""
+    expecting = "`who` must be a node number, {\"leader_of\": PARTITION}, \"leader\", \"evaluator\" or \"notifier\""
 )]
 pub enum Who {
     /// The node with this number.
@@ -38,6 +38,8 @@ pub enum Who {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Role {
+    /// The leader of partition 0.
+    Leader,
     /// The leader of the metadata, which opens and closes incidents.
     Evaluator,
     /// The evaluator while it sends a notification. The fault waits for the next one, and is skipped if the load ends first.

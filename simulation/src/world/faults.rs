@@ -7,7 +7,7 @@ use crate::environment::{Cut, DiskFault, SimulatedDisk};
 use crate::kernel::{Quality, time};
 use crate::lasting::{EXCUSED_FOR, NEVER};
 use crate::node_start::node_name;
-use crate::schedule::{Fault, Operation, Place, Who};
+use crate::schedule::{Fault, Operation, Place, Role, Who};
 use crate::workload::Order;
 use crate::{coverage, observe, timeline, trace};
 use cluster::GroupId;
@@ -192,7 +192,8 @@ impl World {
         let group = match who {
             Who::Node(node) => return node.min(self.shared.nodes.get()),
             Who::Leader { leader_of } => u64::from(leader_of) + 1,
-            Who::Role(_) => u64::from(GroupId::METADATA.0),
+            Who::Role(Role::Leader) => 1,
+            Who::Role(Role::Evaluator | Role::Notifier) => u64::from(GroupId::METADATA.0),
         };
         let watch = self.watch.borrow();
         let leader = watch.leader(group);

@@ -152,6 +152,7 @@ impl World {
         }
         if self.begun_ms.is_none() && (self.shared.has_begun.get() || self.plan.creates_together) {
             self.begun_ms = Some(self.now_ms());
+            timeline::mark("faults", "load_begin", || "the clients begin".to_owned());
         }
         let Some(begun_ms) = self.begun_ms else { return };
         let age_ms = self.now_ms() - begun_ms;

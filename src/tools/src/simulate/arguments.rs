@@ -59,7 +59,7 @@ pub struct Arguments {
     /// Number of nodes [default: set by the scenario]
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(1..=7))]
     pub(super) nodes: Option<u64>,
-    /// List all scenarios, invariants, situations and faults
+    /// List the scenarios and faults. With --verbose, and in JSON and CSV, also the invariants and situations
     #[arg(long)]
     pub(super) list: bool,
     /// Remove the faults that a failure does not depend on, and write the reduced plan to a file
@@ -106,6 +106,9 @@ fn scenario(name: &str) -> Result<String, String> {
     if name == "all" || scenarios::find(name).is_some() {
         return Ok(name.to_owned());
     }
-    let known: Vec<_> = SCENARIOS.iter().map(|scenario| scenario.name).collect();
-    Err(format!("unknown scenario; expected one of: all, {}", known.join(", ")))
+    // A network partition is called a split here, because a partition is a share of the log.
+    let word = if name.contains("partition") { "split" } else { name };
+    let similar: Vec<_> = SCENARIOS.iter().map(|scenario| scenario.name).filter(|known| known.contains(word)).collect();
+    let advice = if similar.is_empty() { String::new() } else { format!("try {}, or ", similar.join(", ")) };
+    Err(format!("unknown scenario; {advice}run `hourmark simulate --list` for all of them"))
 }

@@ -32,7 +32,7 @@ const RUNS_MAX: usize = 100_000;
 /// Runs what the arguments ask for.
 pub fn run(arguments: &Arguments) -> Outcome {
     if arguments.list {
-        return list(arguments.output.format());
+        return list(arguments);
     }
     if !cfg!(feature = "planted-bugs") && std::env::var_os("HOURMARK_PLANT").is_some() {
         let what = "HOURMARK_PLANT is set, but this build has no planted bugs; in a clone of the repository, run \
@@ -109,13 +109,17 @@ fn plans(arguments: &Arguments) -> Result<Vec<Plan>, Failure> {
     Ok(plans)
 }
 
-fn list(format: Format) -> Outcome {
+fn list(arguments: &Arguments) -> Outcome {
+    let format = arguments.output.format();
     let mut table = Table::new(["kind", "name", "about"]);
     let mut row =
         |kind: &str, name: &str, about: &str| table.rows.push([kind, name, about].map(str::to_owned).to_vec());
     SCENARIOS.iter().for_each(|scenario| row("scenario", scenario.name, scenario.about));
-    simulation::INVARIANTS.iter().for_each(|(name, source)| row("invariant", name, source));
-    simulation::coverage::SITUATIONS.iter().for_each(|situation| row("situation", situation.name, situation.about));
+    // A person needs only what a command or a plan can name. Programs have always got all kinds.
+    if arguments.verbose || format != Format::Table {
+        simulation::INVARIANTS.iter().for_each(|(name, source)| row("invariant", name, source));
+        simulation::coverage::SITUATIONS.iter().for_each(|situation| row("situation", situation.name, situation.about));
+    }
     FAULTS.iter().for_each(|(name, about)| row("fault", name, about));
     match format {
         Format::Table => output::print(&table.to_text()),
