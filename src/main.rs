@@ -8,7 +8,7 @@ use hourmark_cli::commands::{
     incidents, join_token, key, labels, link, man, nodes, notify, otlp, query, restore, settings, slo, source, start,
     status, template, top, verify,
 };
-use hourmark_cli::help::group_commands;
+use hourmark_cli::{guesses, help};
 use hourmark_server::dashboard::report_page;
 use hourmark_tools::{bench, simulate};
 use std::process::ExitCode;
@@ -25,20 +25,24 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// Services send one event per request to any node. Hourmark reports the exact count, errors, average, minimum and maximum for each
 /// app and route, by UTC hour and minute, and any percentile within 1%.
 #[derive(Debug, Parser)]
-#[command(name = "hourmark", version, after_help = EXAMPLES, max_term_width = 100)]
+#[command(name = "hourmark", version, after_help = MORE_HELP, after_long_help = EXAMPLES, max_term_width = 100)]
 struct Arguments {
     #[command(subcommand)]
     command: Command,
 }
 
+const MORE_HELP: &str = "\
+Run `hourmark COMMAND -h` for the usual options of a command, and
+`hourmark --help` for what each command does.";
+
 const EXAMPLES: &str = "\
 Examples:
-  # Summarize a load test or an access log, without a server
-  hourmark report results.jtl
-  # Start a three-node cluster on this machine
-  hourmark dev
+  # Run three nodes with generated data
+  hourmark dev --demo
   # Send a file of events
   hourmark send events.ndjson
+  # Summarize a load test or an access log, without a server
+  hourmark report results.jtl
   # Find the slowest apps, and the apps that got slower this week
   hourmark top
   hourmark top --compare week --by p95_change
@@ -47,6 +51,8 @@ Examples:
   # List the incidents of the last week, and post new ones to Slack
   hourmark incidents
   hourmark notify add team --slack @slack-url.txt
+  # Watch a simulated cluster survive a network split and a crash
+  hourmark simulate --scenario split-and-crash
 
 Run `hourmark help COMMAND` for the options and examples of a command.
 
@@ -102,9 +108,11 @@ enum Command {
 
 /// Parses the arguments, or exits. clap's errors repeat an unexpected argument, so secrets are masked in them.
 fn parse() -> Arguments {
-    let matches = group_commands(Arguments::command()).try_get_matches();
+    let matches = help::shape(Arguments::command()).try_get_matches();
     matches.and_then(|matches| Arguments::from_arg_matches(&matches)).unwrap_or_else(|mut error| {
-        if std::env::args_os().nth(1).is_some_and(|command| command == "notify") {
+        let command = std::env::args_os().nth(1).unwrap_or_default();
+        guesses::improve(&mut error, &command.to_string_lossy());
+        if command == "notify" {
             mask_unexpected_value(&mut error);
         }
         let mut words = std::env::args_os().map(|word| word.to_string_lossy().into_owned());
@@ -187,7 +195,7 @@ mod tests {
 
     #[test]
     fn the_help_lists_every_command_once_in_80_columns() {
-        let help = super::group_commands(super::Arguments::command()).render_help().to_string();
+        let help = super::help::shape(super::Arguments::command()).render_long_help().to_string();
         for command in super::Arguments::command().get_subcommands() {
             let start = format!("  {} ", command.get_name());
             let lines: Vec<_> = help.lines().filter(|line| line.starts_with(&start)).collect();

@@ -10,6 +10,7 @@ pub mod commands;
 mod confirm;
 mod environments;
 mod finding_view;
+pub mod guesses;
 pub mod help;
 mod node_failure;
 mod queries;

@@ -7,7 +7,6 @@ pub mod body_format;
 pub mod connection;
 pub mod escape;
 pub mod failure;
-pub mod help;
 pub mod openapi;
 pub mod output;
 pub mod percentile;

@@ -53,7 +53,6 @@ use hourmark_client::Client;
 use hourmark_console::body_format::BodyFormat;
 use hourmark_console::connection::{Connection, Timeout};
 use hourmark_console::failure::{Exit, Failure, Outcome};
-use hourmark_console::help::short_help_lists;
 use hourmark_console::output;
 use hourmark_console::output::Output;
 use hourmark_console::process::{cores, quoted, tell};
@@ -95,19 +94,7 @@ const LARGE_FILE_BYTES: u64 = 16 << 20;
 /// If the same user sends an unchanged file again, its events are not counted twice. A file that has grown or changed since is
 /// rejected. Neither applies to input from a pipe.
 #[derive(Debug, clap::Args)]
-#[command(mut_args = short_help_lists(&["server", "dry-run", "rejects", "follow", "app", "fixed-app", "time", "value", "unit"]))]
 #[command(after_help = "\
-Examples:
-  hourmark send events.ndjson
-  # Show the first events, without a server
-  hourmark send --dry-run access.log
-  # Name the columns of a CSV file
-  hourmark send export.csv --app Service --value Took --unit s
-  # Follow a log, like tail -F
-  hourmark send --follow /var/log/nginx/access.log --fixed-app shop
-
-Use --help to list all options, such as those for API keys, routes and labels.")]
-#[command(after_long_help = "\
 Event format:
   {\"app_id\":\"cart\",\"timestamp\":\"2026-11-22T20:15:03Z\",\"response_time_ms\":12.75}
   Optional fields: route, method, status, error, labels

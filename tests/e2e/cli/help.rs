@@ -71,13 +71,40 @@ async fn no_example_wraps_in_80_columns() {
 }
 
 #[tokio::test]
-async fn the_short_help_of_the_main_commands_fits_on_a_screen_and_lists_the_options_of_its_examples() {
-    for command in ["start", "send", "top"] {
-        let help = hourmark_in(&[("COLUMNS", "100")], &[command, "-h"], b"").await.stdout;
-        assert!(help.lines().count() <= 45, "{help}");
-        let (options, examples) = help.split_once("Examples:").unwrap();
-        for flag in examples.split_whitespace().filter(|word| word.starts_with("--")) {
+async fn each_short_help_fits_on_a_screen_and_lists_the_options_of_its_example() {
+    let mut commands: Vec<String> = all_help("100").await.into_iter().map(|(command, _)| command).collect();
+    commands.push("hourmark simulate".to_owned());
+    for command in commands {
+        let arguments: Vec<&str> = command.split(' ').skip(1).chain(["-h"]).collect();
+        let help = hourmark_in(&[("COLUMNS", "100")], &arguments, b"").await.stdout;
+        assert!(help.lines().count() <= 40 && help.lines().all(|line| line.chars().count() <= 100), "{help}");
+        // The example of a command with subcommands has their options.
+        let Some((options, example)) = help.split_once("Example:").filter(|_| !help.contains("Commands:")) else {
+            continue;
+        };
+        for flag in example.split_whitespace().filter(|word| word.starts_with("--") && !word.starts_with("--help")) {
             assert!(options.contains(flag), "{command} {flag}");
         }
+    }
+}
+
+#[tokio::test]
+async fn a_wrong_guess_names_the_right_command_and_never_a_destructive_one() {
+    let guesses = [
+        ("errors", "top --by error_rate"),
+        ("traces", "exemplars"),
+        ("ack", "incidents ack"),
+        ("mute", "notify mute"),
+        ("qeury", "query"),
+    ];
+    for (guess, meant) in guesses.into_iter().chain(["erose", "remote", "brain", "restart"].map(|guess| (guess, guess)))
+    {
+        let ran = hourmark_in(&[], &[guess], b"").await;
+        assert!(ran.code == 2 && ran.stderr.contains(meant), "{}", ran.stderr);
+        assert!(
+            !["erase", "remove", "drain", "restore"].iter().any(|name| ran.stderr.contains(name)),
+            "{}",
+            ran.stderr
+        );
     }
 }

@@ -34,7 +34,7 @@ pub struct Arguments {
     #[arg(value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     file: Option<PathBuf>,
     /// File format [default: from the extension of FILE, or csv on stdout]
-    #[arg(long, value_parser = ["csv", "ndjson", "parquet"])]
+    #[arg(short = 'o', long, value_parser = ["csv", "ndjson", "parquet"])]
     format: Option<String>,
     /// Time span of each row, for at most 2500 steps. Weeks start on Monday
     #[arg(long, value_enum, default_value_t = Step::Total)]

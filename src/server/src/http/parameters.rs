@@ -41,7 +41,8 @@ fn unknown(name: &str, mut valid: Vec<&str>) -> Problem {
         return Problem::bad_parameter(name, "unknown parameter; this endpoint has none");
     }
     valid.sort_unstable();
-    Problem::bad_parameter(name, format!("unknown parameter; the valid ones are {}", valid.join(", ")))
+    let advice = if name == "format" { ". For CSV, send the header `Accept: text/csv`" } else { "" };
+    Problem::bad_parameter(name, format!("unknown parameter; the valid ones are {}{advice}", valid.join(", ")))
 }
 
 /// Reads a parameter that is `true` or `false`.

@@ -46,6 +46,9 @@ pub struct Arguments {
     /// earliest, or latest with --follow
     #[arg(long, value_name = "START", allow_hyphen_values = true)]
     from: Option<String>,
+    /// Begin with the events that arrived this long ago, such as 30m. It is short for --from=-30m
+    #[arg(long, value_name = "DURATION", conflicts_with = "from")]
+    last: Option<String>,
     /// Keep waiting for new events. After the first response, this also waits through outages
     #[arg(short, long)]
     follow: bool,
@@ -116,7 +119,8 @@ async fn fetch_pages(arguments: &Arguments, mut cursor: Option<String>, pages: &
     } else {
         ("until", Some(latest.next.clone()))
     };
-    let mut page = match arguments.from.as_deref().unwrap_or(if arguments.follow { "latest" } else { "earliest" }) {
+    let from = arguments.last.as_ref().map(|last| format!("-{last}")).or_else(|| arguments.from.clone());
+    let mut page = match from.as_deref().unwrap_or(if arguments.follow { "latest" } else { "earliest" }) {
         _ if cursor.is_some() => fetcher.page(vec![("cursor", cursor), end.clone()]).await?,
         "latest" => latest,
         from => fetcher.page(vec![("from", Some(from.to_owned())), end.clone()]).await?,

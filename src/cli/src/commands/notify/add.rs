@@ -17,6 +17,7 @@ use hourmark_console::process::tell;
 /// value. All nodes must be able to reach the receiver.
 #[derive(Debug, clap::Args)]
 #[command(group = clap::ArgGroup::new("plain").args(["slack", "teams", "discord", "google_chat", "alertmanager", "heartbeat"]))]
+#[command(override_usage = "hourmark notify add [OPTIONS] <NAME> <--slack <URL>|--webhook <URL>|…>")]
 pub struct Arguments {
     /// Name of the receiver, as shown in lists and the audit log
     name: String,

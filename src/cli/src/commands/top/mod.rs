@@ -8,7 +8,6 @@ use crate::queries::flags::{Compare, Filter, Measures, Parameters, Range, Select
 use crate::queries::{hints, notes};
 use hourmark_console::failure::unreadable;
 use hourmark_console::failure::{Exit, Failure, Outcome};
-use hourmark_console::help::short_help_lists;
 use hourmark_console::output;
 use hourmark_console::output::screen::Screen;
 use hourmark_console::output::statistics::Statistic;
@@ -27,18 +26,7 @@ const CURVES_MAX: u16 = 200;
 ///
 /// Lists the worst apps first, followed by the total of all selected apps. The default range is the last hour.
 #[derive(Debug, clap::Args)]
-#[command(mut_args = short_help_lists(&["attention", "by", "compare", "limit", "last", "app", "group-by", "server"]))]
 #[command(after_help = "\
-Examples:
-  # The slowest apps of the last hour, by p99
-  hourmark top
-  # Apps that got slower this week
-  hourmark top --compare week --by p95_change
-  # The routes of one app that failed most in the last 15 minutes
-  hourmark top --app checkout --group-by route --by error_rate --last 15m
-
-Use --help to list all options, such as those for API keys, ranges and filters.")]
-#[command(after_long_help = "\
 Examples:
   # The slowest apps of the last hour, by p99
   hourmark top
