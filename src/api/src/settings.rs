@@ -1,7 +1,7 @@
 //! The requests and responses of `/v1/settings`. The command line uses the same types.
 
 use crate::erasures::EraseResponse;
-use hourmark_model::domain::Window;
+use hourmark_model::domain::{Tier, Window};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use utoipa::ToSchema;
@@ -77,6 +77,11 @@ pub struct AllSettings {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub severity_by_harm: Option<bool>,
+    /// Whether the incidents of an environment can page (`production`) or not (`staging`), by the value of the label `environment`. The
+    /// tier of any other environment is guessed from its name. If a request omits this field, the value stays unchanged.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false, example = json!({"sandbox": "staging"}))]
+    pub environments: Option<BTreeMap<String, Tier>>,
     /// The number of times that the settings have changed. A request with an outdated revision is rejected.
     pub revision: Option<u64>,
 }

@@ -19,6 +19,7 @@ mod record_view;
 mod replication;
 mod retention_view;
 mod source_view;
+mod tiers;
 mod warning_view;
 
 pub use queries::client::{App, AppsPage};

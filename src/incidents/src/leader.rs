@@ -10,7 +10,7 @@ use cluster::environment::lock;
 use cluster::planted;
 use hourmark_detect::{Evaluator, Known, Notice, ROUND_INTERVAL, RollupSource, Round, Watch};
 use hourmark_metrics::IncidentMetrics;
-use hourmark_model::domain::EventTime;
+use hourmark_model::domain::{Environments, EventTime};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -35,6 +35,9 @@ pub trait RoundInputs: Send + Sync {
 
     /// Returns the setting `severity_by_harm`.
     fn judges_harm(&self) -> bool;
+
+    /// Returns the setting `environments`.
+    fn environments(&self) -> Environments;
 
     /// Asks the nodes what is wrong with them.
     async fn node_notices(&self) -> Vec<Notice>;
@@ -119,7 +122,12 @@ async fn evaluate(
 async fn round(incidents: &Incidents, evaluator: &mut Evaluator, inputs: &Arc<dyn RoundInputs>) -> Result<(), Error> {
     let node_notices = inputs.node_notices().await;
     let at = incidents.now();
-    let known = Known { node_notices, judges_harm: inputs.judges_harm(), ..incidents.state().known(at) };
+    let known = Known {
+        node_notices,
+        judges_harm: inputs.judges_harm(),
+        environments: inputs.environments(),
+        ..incidents.state().known(at)
+    };
     let (mut round, failure) = match check(evaluator, inputs, at, &known).await {
         Ok(round) => {
             let failure = round.unchecked.partitions.values().next().map(ToString::to_string);

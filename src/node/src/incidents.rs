@@ -9,6 +9,7 @@ use hourmark_config::Config;
 use hourmark_detect::{Notice, RollupSource};
 use hourmark_incidents::{Incidents, ReadExemplars, RoundInputs};
 use hourmark_metrics::Metrics;
+use hourmark_model::domain::Environments;
 use hourmark_model::format::LEVEL_0_4;
 use hourmark_query::request::Consistency;
 use hourmark_query::{AskEvaluator, Query};
@@ -54,6 +55,10 @@ impl RoundInputs for Inputs {
 
     fn judges_harm(&self) -> bool {
         self.settings.severity_by_harm(&self.settings.get().unwrap_or_default().settings) == Some(true)
+    }
+
+    fn environments(&self) -> Environments {
+        self.settings.get().unwrap_or_default().settings.environments.clone()
     }
 
     async fn node_notices(&self) -> Vec<Notice> {

@@ -68,12 +68,13 @@ impl StoredSettings {
             labels: self.current.has_labels().then_some(settings.labels),
             events: self.current.with_defaults(settings.events),
             severity_by_harm: self.current.severity_by_harm(settings),
+            environments: self.current.environments(settings),
         }
     }
 }
 
 fn edited(settings: Settings, edit: &SettingsEdit) -> Settings {
-    let SettingsEdit { retention, window, minutes, labels, events, severity_by_harm } = edit;
+    let SettingsEdit { retention, window, minutes, labels, events, severity_by_harm, environments } = edit;
     Settings {
         retention: retention.clone(),
         window: window.unwrap_or(settings.window),
@@ -81,6 +82,7 @@ fn edited(settings: Settings, edit: &SettingsEdit) -> Settings {
         labels: labels.applied_to(settings.labels),
         events: events.applied_to(settings.events),
         severity_by_harm: severity_by_harm.or(settings.severity_by_harm),
+        environments: environments.clone().unwrap_or(settings.environments),
         ..settings
     }
 }

@@ -16,6 +16,9 @@ const REASONS_MAX: usize = 20;
 /// With fewer requests beyond a percentile, chance can explain almost any change of it.
 const TAIL_REQUESTS_MIN: f64 = 5.0;
 
+/// Fewer baselines say too little about the variation between runs.
+const BASELINES_ADVISED: usize = 3;
+
 /// No change of a row with fewer requests is beyond chance.
 const ROW_REQUESTS_MIN: u64 = 5;
 
@@ -97,11 +100,54 @@ impl Condition {
             && Measure::Time(median).differs(pair, expected)
     }
 
+    /// Returns the largest relative change that noise may excuse; `None` if there is no such limit. Rows have none, because one of many
+    /// routes is often that noisy.
+    fn excusable_change(&self) -> Option<f64> {
+        let is_limited = self.scope == Scope::Total && matches!(self.measure, Measure::Time(_));
+        (is_limited && self.noise_max.is_finite()).then(|| self.noise_max.max(self.limit.abs()))
+    }
+
+    /// Judges a relative change beyond the limit, which `text` describes.
+    fn judge_change(
+        &self,
+        pair: &Pair<'_>,
+        expected: Option<Expected>,
+        change: f64,
+        text: &str,
+        evaluation: &mut Evaluation,
+    ) {
+        if self.measure.differs(pair, expected) || self.is_confirmed_by_median(pair) {
+            return evaluation.reasons.push(text.to_owned());
+        }
+        let Noise { now, threshold, sketch, .. } = pair.noise;
+        let noise = Noise::between((pair.before, &[]), (now.whole, &[]), threshold, sketch);
+        let is_only_noise = || self.measure.differs(&Pair { noise, ..*pair }, expected);
+        let Some(excusable) = self.excusable_change().filter(|_| is_only_noise()) else {
+            return evaluation.notes.push(format!("{text}, but chance can explain that"));
+        };
+        let advice = match pair.noise.baselines.len() {
+            _ if pair.mix.is_some() || pair.noise.is_paired => "compare a longer period",
+            ..BASELINES_ADVISED => "repeat the run, and pass three baselines",
+            _ => "repeat the run",
+        };
+        if change.abs() > excusable {
+            let percent = excusable * 100.0;
+            evaluation
+                .reasons
+                .push(format!("{text}; the runs are noisy, but noise excuses at most {percent:.0}%, so {advice}"));
+        } else {
+            evaluation
+                .notes
+                .push(format!("{text}, but chance can explain that; the runs are too noisy to tell, so {advice}"));
+        }
+    }
+
     /// Returns about the nearest value to `from` that is beyond chance, for a response time or an error rate.
     fn detectable_value(&self, pair: &Pair<'_>, from: f64) -> Option<f64> {
         let Pair { before, noise, .. } = pair;
         let direction = if (self.is_true)(&f64::INFINITY, &self.limit) { 1.0 } else { -1.0 };
         let of_noise = (noise.reach(self.measure.criterion()?, from, direction) - from).abs();
+        let of_noise = self.excusable_change().map_or(of_noise, |change| of_noise.min(change * from));
         let Noise { threshold, sketch, now, .. } = *noise;
         let least = match self.measure {
             Measure::Time(statistic @ Statistic::Quantile(quantile)) => {
@@ -191,14 +237,12 @@ impl Condition {
                 detectable.extend(nearest.map(|value| ([from, value], place)));
             }
             // An increase from 0 is infinite, and exceeds every limit.
-            if (self.is_true)(&((to - from) / from), &self.limit) {
+            let change = (to - from) / from;
+            if (self.is_true)(&change, &self.limit) {
                 let [from, to] = [from, to].map(|value| self.measure.text(value));
                 let time = if pair.noise.is_paired { " in the same minutes" } else { "" };
-                let change = format!("{} changed from {from} to {to}{place}{time}{basis}", self.name);
-                match self.measure.differs(&pair, expected) || self.is_confirmed_by_median(&pair) {
-                    true => evaluation.reasons.push(change),
-                    false => evaluation.notes.push(format!("{change}, but chance can explain that")),
-                }
+                let text = format!("{} changed from {from} to {to}{place}{time}{basis}", self.name);
+                self.judge_change(&pair, expected, change, &text, evaluation);
             }
         }
         self.note_detectable(detectable, evaluation);

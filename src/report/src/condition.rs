@@ -15,6 +15,35 @@ pub struct Condition {
     pub(crate) limit: f64,
     /// Whether the limit is for the change from the baseline, as a fraction of it.
     pub(crate) is_relative: bool,
+    /// The largest relative change of the total's response times that noise can excuse, unless the limit is higher.
+    pub(crate) noise_max: f64,
+}
+
+/// How much of a slowdown the noise between runs may excuse.
+#[derive(Debug, Clone, Copy, clap::Args)]
+pub struct NoiseLimit {
+    /// Largest change of the total's response times that noisy runs can excuse, unless the condition's limit is higher. With off, the
+    /// measured noise excuses any change
+    #[arg(long, value_name = "PERCENT|off", default_value = "25%", value_parser = parse_noise_max)]
+    noise_max: f64,
+}
+
+impl NoiseLimit {
+    /// Returns the conditions with this limit.
+    pub fn applied_to(self, conditions: &[Condition]) -> Vec<Condition> {
+        conditions.iter().map(|condition| Condition { noise_max: self.noise_max, ..condition.clone() }).collect()
+    }
+}
+
+fn parse_noise_max(text: &str) -> Result<f64, &'static str> {
+    if text == "off" {
+        return Ok(f64::INFINITY);
+    }
+    let percent = text.strip_suffix('%').and_then(|number| number.parse::<f64>().ok());
+    percent
+        .filter(|percent| *percent >= 0.0)
+        .map(|percent| percent / 100.0)
+        .ok_or("expected a percentage such as 25%, or off")
 }
 
 /// Without a name, each app or route is checked.
@@ -72,6 +101,7 @@ impl FromStr for Condition {
         let limit = if is_relative { parse_change(measure, limit)? } else { parse_limit(measure, limit)? };
         Ok(Condition {
             text: text.trim().to_owned(),
+            noise_max: f64::INFINITY,
             scope,
             name: name.to_owned(),
             measure,

@@ -27,7 +27,7 @@ mod verdict;
 mod versions;
 mod window;
 
-pub use condition::Condition;
+pub use condition::{Condition, NoiseLimit};
 pub use hourmark_query::versions::VersionPair;
 pub use verdict::Format;
 pub use versions::compare_versions;
@@ -98,6 +98,8 @@ pub struct Arguments {
     /// Exit with 1 if this condition is true, such as 'p95>300ms' or 'errors>1%'. Can be repeated
     #[arg(long, value_name = "CONDITION")]
     fail_if: Vec<Condition>,
+    #[command(flatten)]
+    noise: NoiseLimit,
     /// Write the line number, error code and message of each rejected line to this file as NDJSON, instead of to stderr
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     rejects: Option<PathBuf>,
@@ -142,7 +144,13 @@ pub fn run(arguments: &Arguments, render_page: fn(&str) -> String) -> Outcome {
         _ => failure,
     })?;
 
-    let evaluations = verdict::print(&run, baseline.as_ref(), &arguments.fail_if, arguments.format, &job.sketch)?;
+    let evaluations = verdict::print(
+        &run,
+        baseline.as_ref(),
+        &arguments.noise.applied_to(&arguments.fail_if),
+        arguments.format,
+        &job.sketch,
+    )?;
     if let Some(path) = &arguments.html {
         let mut file = Written::create(path, "--html", false, &inputs)?;
         file.line(render_page(&page::json(&run, baseline.as_ref(), &evaluations, &job.sketch)).as_bytes())?;

@@ -4,17 +4,20 @@
 //! level 9 on, adds [`LabelSettings`]. The others need level 19: version 6 adds [`OtlpSettings`], version 7 adds [`EventSettings`] and
 //! [`Settings::is_handed_over`], and version 8 adds [`EventSettings::retention`]. Version 9, from level 20 on, adds
 //! [`OtlpSettings::excluded_targets`]. Version 10, from level 21 on, adds [`Settings::severity_by_harm`].
+//! Version 11, from level 22 on, adds [`Settings::environments`].
 
 use crate::fixed::ClusterSettings;
 use bytes::Bytes;
 use cluster::Cluster;
 use cluster::environment::{Environment, lock};
 use hourmark_model::domain::{
-    EventSettings, EventTime, Expiry, Hour, LabelSettings, MinuteRetention, OtlpSettings, Retention, RouteTemplates,
-    Window,
+    Environments, EventSettings, EventTime, Expiry, Hour, LabelSettings, MinuteRetention, OtlpSettings, Retention,
+    RouteTemplates, Window,
 };
 use hourmark_model::format;
-use hourmark_model::format::{LEVEL_0_3, LEVEL_0_4, LEVEL_0_5, LEVEL_BREAKDOWNS, LEVEL_LABELS, LEVEL_SCANS, codec};
+use hourmark_model::format::{
+    LEVEL_0_3, LEVEL_0_4, LEVEL_0_5, LEVEL_0_6, LEVEL_BREAKDOWNS, LEVEL_LABELS, LEVEL_SCANS, codec,
+};
 use hourmark_model::segment::LEVEL_SEGMENTS;
 use hourmark_query::Conditions;
 use std::collections::BTreeSet;
@@ -30,7 +33,8 @@ const VERSION_WITH_OTLP: u8 = 6;
 const VERSION_WITH_EVENTS: u8 = 7;
 const VERSION_WITH_RETAINED_EVENTS: u8 = 8;
 const VERSION_WITH_TARGETS: u8 = 9;
-const VERSION: u8 = 10;
+const VERSION_WITH_HARM: u8 = 10;
+const VERSION: u8 = 11;
 
 /// The settings of one revision.
 #[derive(Clone, Default)]
@@ -62,6 +66,8 @@ pub struct Settings {
     pub is_handed_over: bool,
     /// Whether the severity of incidents follows their harm; `None` for the cluster's default.
     pub severity_by_harm: Option<bool>,
+    /// Which environments can page.
+    pub environments: Environments,
 }
 
 /// The settings by this node's copy of them, and what has expired by its clock. Cheap to clone.
@@ -116,6 +122,11 @@ impl CurrentSettings {
     pub fn severity_by_harm(&self, settings: &Settings) -> Option<bool> {
         let default = || ClusterSettings::founding_level(&self.cluster.settings()) >= Some(LEVEL_0_5);
         (self.cluster.feature_level() >= LEVEL_0_5).then(|| settings.severity_by_harm.unwrap_or_else(default))
+    }
+
+    /// Returns [`Settings::environments`]; `None` until all nodes support it.
+    pub fn environments(&self, settings: &Settings) -> Option<Environments> {
+        (self.cluster.feature_level() >= LEVEL_0_6).then(|| settings.environments.clone())
     }
 
     /// Returns whether all nodes store routes and minutes in segments.
@@ -202,13 +213,23 @@ impl Conditions for CurrentSettings {
 
 /// Writes the settings in the oldest version that has them.
 pub fn encode(settings: &Settings) -> Bytes {
-    let Settings { retention, window, minutes, templates, labels, otlp, events, is_handed_over, severity_by_harm } =
-        settings;
+    let Settings {
+        retention,
+        window,
+        minutes,
+        templates,
+        labels,
+        otlp,
+        events,
+        is_handed_over,
+        severity_by_harm,
+        environments,
+    } = settings;
     let with_events = (retention, window, minutes, templates, labels, &**otlp, events, is_handed_over);
+    let with_harm = (with_events, events.retention, &otlp.excluded_targets, severity_by_harm);
     match window {
-        _ if severity_by_harm.is_some() => {
-            codec::seal_value(VERSION, &(with_events, events.retention, &otlp.excluded_targets, severity_by_harm))
-        }
+        _ if !environments.0.is_empty() => codec::seal_value(VERSION, &(with_harm, environments)),
+        _ if severity_by_harm.is_some() => codec::seal_value(VERSION_WITH_HARM, &with_harm),
         _ if !otlp.excluded_targets.is_empty() => {
             codec::seal_value(VERSION_WITH_TARGETS, &(with_events, events.retention, &otlp.excluded_targets))
         }
@@ -270,8 +291,13 @@ pub fn decode(bytes: &[u8]) -> Result<Settings, format::Error> {
                 Some(VERSION_WITH_RETAINED_EVENTS) => {
                     (reader.last_value().map(|(earlier, kept)| (earlier, kept, BTreeSet::new()))?, None)
                 }
-                Some(_) => (reader.last_value()?, None),
-                None => reader.last_value()?,
+                Some(VERSION_WITH_TARGETS) => (reader.last_value()?, None),
+                Some(_) => reader.last_value()?,
+                None => {
+                    let (with_harm, environments) = reader.last_value()?;
+                    read.environments = environments;
+                    with_harm
+                }
             };
             let (retention, window, minutes, templates, labels, otlp, events, is_handed_over) = earlier;
             let events = EventSettings { retention: kept, ..events };
@@ -285,6 +311,7 @@ pub fn decode(bytes: &[u8]) -> Result<Settings, format::Error> {
                 events,
                 is_handed_over,
                 severity_by_harm,
+                ..read
             };
         }
     }
@@ -294,7 +321,7 @@ pub fn decode(bytes: &[u8]) -> Result<Settings, format::Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use hourmark_model::domain::SamplingRate;
+    use hourmark_model::domain::{SamplingRate, Tier};
     use hourmark_model::format::golden;
 
     #[test]
@@ -312,7 +339,10 @@ mod tests {
         });
         let with_targets =
             Arc::new(OtlpSettings { excluded_targets: ["redis *".to_owned()].into(), ..(*otlp).clone() });
+        let environments =
+            Environments([("pr-eu1".to_owned(), Tier::Production), ("sandbox".to_owned(), Tier::Staging)].into());
         for (name, settings) in [
+            ("changeable-settings-v11", Settings { environments, ..hours.clone() }),
             ("changeable-settings-v1", hours.clone()),
             ("changeable-settings-v2", Settings { window: Window::Quarter, ..hours.clone() }),
             ("changeable-settings-v3", Settings { window: Window::Quarter, minutes, ..hours.clone() }),

@@ -46,6 +46,8 @@ pub struct Arguments {
     /// Exit with 1 if this condition is true, such as 'errors>+1%' or 'route:p95>+10%'. Can be repeated
     #[arg(long, value_name = "CONDITION")]
     fail_if: Vec<Condition>,
+    #[command(flatten)]
+    noise: hourmark_report::NoiseLimit,
     /// Output format [default: table in a terminal or under `watch`, otherwise json]
     #[arg(short = 'o', long = "output", value_name = "FORMAT", value_enum)]
     format: Option<Format>,
@@ -78,7 +80,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
     if pair.current.has_overflow || pair.baseline.has_overflow {
         tell("note: some events of the app count in (other) instead of their route or version");
     }
-    match compare_versions(pair, fail_if, arguments.format) {
+    match compare_versions(pair, &arguments.noise.applied_to(fail_if), arguments.format) {
         Err(Failure { exit: Exit::NotFound, message }) => {
             let exit = if fail_if.is_empty() { Exit::NotFound } else { Exit::Failed };
             let hint = list_versions(&client, app, range).await;

@@ -2,7 +2,7 @@
 
 use crate::alert_targets::warn_of_split;
 use crate::confirm::{Confirmation, amount, new_key, prompt_for, require_yes, tell_outcome, tell_pending_settings};
-use crate::{environments, replication};
+use crate::{environments, replication, tiers};
 use clap::ArgGroup;
 use hourmark_api::{AllSettings, AllSettingsUpdate, parse_retention};
 use hourmark_client::Method;
@@ -52,7 +52,10 @@ Examples:
   hourmark settings --minute-retention 14d --minute-disk-max 5GiB
 
   # Keep single events for a day, for `hourmark events`
-  hourmark settings --event-retention 24h")]
+  hourmark settings --event-retention 24h
+
+  # Page for the environment pr-eu1, although its name suggests a preview
+  hourmark settings --environment pr-eu1=production")]
 pub struct Arguments {
     /// Retention period in hours or days, such as 36h or 90d, or forever
     #[arg(long, value_name = "DURATION", group = "change")]
@@ -99,6 +102,9 @@ pub struct Arguments {
     /// Make new incidents critical by the harm that they do, instead of by their kind. This is on in a new cluster, and off in an upgraded one
     #[arg(long, value_name = "on|off", value_parser = environments::on_or_off, conflicts_with = "change")]
     severity_by_harm: Option<bool>,
+    /// Set whether the incidents of an environment can page (production) or not (staging). With auto, its name decides. Repeat for several
+    #[arg(long, value_name = "NAME=production|staging|auto", value_parser = tiers::parse_rule, conflicts_with = "change")]
+    environment: Vec<tiers::Rule>,
     /// Number of nodes that keep a copy of each partition. The command waits for the copies. A lower number needs a confirmation, and all
     /// nodes that have copies must be running
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=i64::from(cluster::REPLICATION_FACTOR_MAX)))]
@@ -120,7 +126,10 @@ async fn execute(arguments: &Arguments) -> Outcome {
     let (client, confirmation) =
         (arguments.connection.client_with(arguments.confirmation.timeout)?, &arguments.confirmation);
     let current: AllSettings = client
-        .ask("/v1/settings?minutes=true&labels=true&exemplars=true&incidents=true", confirmation.timeout.duration)
+        .ask(
+            "/v1/settings?minutes=true&labels=true&exemplars=true&incidents=true&environments=true",
+            confirmation.timeout.duration,
+        )
         .await?;
     let settings = match (arguments.changed(current.clone())?, arguments.replication_factor) {
         (None, None) => return show(&current, arguments.output.format()),
@@ -174,6 +183,9 @@ async fn execute(arguments: &Arguments) -> Outcome {
     if arguments.minute_retention.as_deref() == Some("off") {
         tell("warning: without minutes, the cluster detects no incidents and sends no notifications about them");
     }
+    if !arguments.environment.is_empty() && change.settings.severity_by_harm == Some(false) {
+        tell("warning: all environments page alike until you run `hourmark settings --severity-by-harm on`");
+    }
     if arguments.error_messages == Some(false) {
         tell(
             "stored messages stay until they expire; to delete them now, pass --exemplar-disk-max off --event-retention off",
@@ -205,6 +217,10 @@ impl Arguments {
         if self.severity_by_harm.is_some() && settings.severity_by_harm.is_none() {
             return Err(too_old_for("the harm of incidents"));
         }
+        if !self.environment.is_empty() {
+            let current = settings.environments.as_mut().ok_or_else(|| too_old_for("the tiers of environments"))?;
+            self.environment.iter().for_each(|rule| rule.apply(current));
+        }
         let has_exemplars = self.error_messages.is_some() || self.exemplar_disk_max.is_some();
         if has_exemplars && settings.exemplar_disk_max.is_none() {
             return Err(too_old_for("exemplars"));
@@ -218,6 +234,7 @@ impl Arguments {
                 if self.window.is_none()
                     && self.calls.is_none()
                     && self.severity_by_harm.is_none()
+                    && self.environment.is_empty()
                     && !has_minutes
                     && !has_labels
                     && !has_exemplars
@@ -304,6 +321,8 @@ fn show(settings: &AllSettings, format: Format) -> Outcome {
     let harm = settings
         .severity_by_harm
         .map_or("", |is_on| if is_on { "severity by harm: on\n" } else { "severity by harm: off\n" });
+    let tiers: String =
+        settings.environments.iter().flatten().map(|(name, tier)| format!("environment {name:?}: {tier}\n")).collect();
     let messages = if settings.error_messages == Some(true) { "on" } else { "off" };
     let exemplars = settings
         .exemplar_disk_max
@@ -312,7 +331,7 @@ fn show(settings: &AllSettings, format: Format) -> Outcome {
     output::print(&match format {
         Format::Table => {
             format!(
-                "{}\nwindow: {}\n{minutes}{labels}{exemplars}{calls}{events}{harm}",
+                "{}\nwindow: {}\n{minutes}{labels}{exemplars}{calls}{events}{harm}{tiers}",
                 table.to_text(),
                 settings.window.unwrap_or_default()
             )

@@ -1,7 +1,7 @@
 //! `hourmark status`: shows nodes, partitions, leaders, lag and disk usage.
 
 use crate::cluster_view::{ClusterView, NodeNames, NodeView, PartitionView};
-use crate::{cluster_view, receiver_view, record_view, replication, retention_view, source_view, warning_view};
+use crate::{cluster_view, receiver_view, record_view, replication, retention_view, source_view, tiers, warning_view};
 use futures::future::{join_all, join3};
 use hourmark_api::{
     NodeState, NotificationHealth, ProducerRecords, SourceRecords, SourceStatus, SourceStatuses, ZoneStatus,
@@ -88,6 +88,10 @@ async fn execute(arguments: &Arguments) -> Outcome {
     match retention_view::fetch(&client, &view, NODE_TIMEOUT).await {
         Ok(events) => status.retained_events = events,
         Err(error) => status.cluster_warnings.push(format!("cannot get the state of retained events: {error}")),
+    }
+    if is_led && view.feature_level >= Some(LEVEL_0_5) {
+        // A key that may see the nodes need not be allowed to read the settings.
+        status.environments = tiers::fetch(&client, NODE_TIMEOUT).await.ok();
     }
     for warning in warnings {
         let list = if warning.is_problem { &mut status.problems } else { &mut status.cluster_warnings };
@@ -205,6 +209,8 @@ struct Status {
     replication_factor: u8,
     zones: Vec<ZoneStatus>,
     retained_events: Option<RetainedEvents>,
+    /// `None` if they could not be read.
+    environments: Option<Vec<tiers::Treatment>>,
     #[serde(skip)]
     cluster_warnings: Vec<String>,
     #[serde(skip)]
@@ -302,6 +308,7 @@ impl Status {
             replication_factor: view.settings.replication_factor,
             zones: Vec::new(),
             retained_events: None,
+            environments: None,
             cluster_warnings: Vec::new(),
             replica_note: replication::note(view),
             sources: Vec::new(),
@@ -390,8 +397,13 @@ impl Status {
             .chain(self.unchecked_warnings())
             .map(|problem| format!("\nwarning: {problem}"));
         let events = self.retained_events.as_ref().and_then(retention_view::note);
-        let notes: String =
-            protections.chain(events).chain(self.replica_note.clone()).chain(problems).chain(warnings).collect();
+        let notes: String = protections
+            .chain(events)
+            .chain(self.environments.as_deref().map(tiers::notes))
+            .chain(self.replica_note.clone())
+            .chain(problems)
+            .chain(warnings)
+            .collect();
         // With the names that CSV has, it would not fit 80 columns.
         let mut partitions = self.partitions_table(|id| self.names.name(id), ", ");
         partitions.header.iter_mut().for_each(|name| *name = name.replace("_offset", "").replace("_events", ""));

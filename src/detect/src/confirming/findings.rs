@@ -130,6 +130,12 @@ impl Confirmation<'_> {
             Some(first) if RISES.contains(&first.problem) => {
                 self.reader.examine_labels(app, first.problem, self.screen).await
             }
+            Some(first)
+                if first.problem == Problem::Quieter && first.scope.is_none() && self.reader.known.judges_harm =>
+            {
+                let is_known = self.reader.known.standing(app, Problem::Silent).next().is_some();
+                if is_known { Ok(None) } else { self.reader.examine_stopped_label(app).await }
+            }
             _ => Ok(None),
         }
     }
@@ -162,10 +168,24 @@ impl Confirmation<'_> {
     }
 
     async fn is_vetoed(&self, finding: &Finding, known: &[&Finding]) -> Result<bool, Error> {
-        let vetoes = &self.reader.known.vetoes;
-        Ok(vetoes.apply(Veto::SideEffect, known.iter().any(|other| is_side_effect(finding, other)))
-            || vetoes.apply(Veto::RenamedApp, self.reader.is_renamed(finding, self.sending).await?)
-            || vetoes.apply(Veto::ForgottenPattern, self.reader.is_forgotten_pattern(finding).await?))
+        let reader = self.reader;
+        let vetoes = &reader.known.vetoes;
+        let causes: Vec<_> = known.iter().filter(|other| is_side_effect(finding, other)).collect();
+        let is_rise = RISES.contains(&finding.problem);
+        // A warning must not hide a rise that pages.
+        let is_side_effect = if is_rise && !causes.iter().any(|cause| cause.is_critical()) {
+            reader.vetoes_if_harmless(Veto::SideEffect, !causes.is_empty(), finding).await?
+        } else {
+            vetoes.apply(Veto::SideEffect, !causes.is_empty())
+        };
+        if is_side_effect || vetoes.apply(Veto::RenamedApp, reader.is_renamed(finding, self.sending).await?) {
+            return Ok(true);
+        }
+        let is_pattern = reader.is_forgotten_pattern(finding).await?;
+        if is_rise {
+            return reader.vetoes_if_harmless(Veto::ForgottenPattern, is_pattern, finding).await;
+        }
+        Ok(vetoes.apply(Veto::ForgottenPattern, is_pattern))
     }
 
     /// Traffic that the cluster could not accept is no evidence about an app.

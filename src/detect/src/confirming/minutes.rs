@@ -11,13 +11,14 @@ use crate::measures::statistics::{Tally, highest};
 use crate::measures::symptom::{Symptom, quantile_ms};
 use crate::records::incident::{Criterion, Finding, Group, Numbers, Problem};
 use crate::screening::suspects::{Screen, Suspicion, recent_count};
+use crate::severity::parts::STOPPED_SHARE_MIN;
 use crate::tuning::{
     BEFORE_MINUTES, CURRENT_MINUTES, HISTORY_MINUTES, JITTER_MINUTES, LASTING_MINUTES, MOST, NEWEST_MINUTES,
-    ROUTE_FRACTION, TOLERATED_FRACTION,
+    RECENT_MINUTES, ROUTE_FRACTION, TOLERATED_FRACTION,
 };
 use futures::StreamExt as _;
-use hourmark_model::domain::{AppId, Label, Minute, SketchConfig};
-use hourmark_scan::LabelFilter;
+use hourmark_model::domain::{AppId, Label, LabelName, Minute, Rollup, SketchConfig};
+use hourmark_scan::{LabelFilter, SeriesRollups};
 
 impl Reader<'_> {
     /// Returns the finding behind a suspicion, without an explanation and without numbers.
@@ -33,14 +34,19 @@ impl Reader<'_> {
                 (Problem::Failing, None) => rise::find_failures(&history, sketch),
                 _ => rise::find(problem, &history.today, &history, sketch),
             };
-            Some(Finding { scope, ..of_rise(app, problem, rise?, &history) })
+            rise.map(|rise| (Finding { scope, ..of_rise(app, problem, rise, &history) }, rise.is_daily))
         };
-        match self.compute(find).await {
-            Some(finding) if self.known.vetoes.apply(Veto::ChangeOfMix, self.is_change_of_mix(&finding).await?) => {
-                Ok(None)
-            }
-            found => Ok(found),
-        }
+        let Some((finding, is_daily)) = self.compute(find).await else { return Ok(None) };
+        let is_vetoed = self.vetoes_if_harmless(Veto::DailyRise, is_daily, &finding).await?
+            || self.vetoes_if_harmless(Veto::ChangeOfMix, self.is_change_of_mix(&finding).await?, &finding).await?;
+        Ok((!is_vetoed).then_some(finding))
+    }
+
+    /// Returns whether a veto applies, given whether its condition holds. It never discards what would be critical.
+    pub async fn vetoes_if_harmless(&self, veto: Veto, holds: bool, finding: &Finding) -> Result<bool, Error> {
+        // Boxing keeps the futures of all examinations small.
+        let applies = holds && !Box::pin(self.would_be_critical(finding)).await?;
+        Ok(self.known.vetoes.apply(veto, applies))
     }
 
     /// Looks for a value of a label that has a problem, although its app is within the tolerance.
@@ -70,9 +76,31 @@ impl Reader<'_> {
             let is_vetoed = own.vetoes.apply(Veto::ReplacedLabel, !is_added)
                 || own.vetoes.apply(Veto::RemovedLabel, !is_live)
                 || own.vetoes.apply(Veto::NewLabel, !is_large);
-            (!is_vetoed).then(|| Finding { scope, ..of_rise(app, problem, rise, &own) })
+            (!is_vetoed).then(|| (Finding { scope, ..of_rise(app, problem, rise, &own) }, rise.is_daily))
         };
-        Ok(self.compute(find).await)
+        let Some((finding, is_daily)) = self.compute(find).await else { return Ok(None) };
+        Ok((!self.vetoes_if_harmless(Veto::DailyRise, is_daily, &finding).await?).then_some(finding))
+    }
+
+    /// Looks for a value of a label that has stopped, such as a region, although its app has lost too little traffic for an incident.
+    pub async fn examine_stopped_label(&self, app: &AppId) -> Result<Option<Finding>, Error> {
+        let recent = self.now.ago(LASTING_MINUTES)..self.now.end();
+        let periods = [before(self.now.ago(RECENT_MINUTES)), recent];
+        let mut names = self.label_names(app, periods[0].clone()).await?;
+        names.retain(|name| !name.is_version() && name.as_str() != LabelName::INSTANCE);
+        for name in names {
+            let values = Selection { labels: LabelFilter::Each(name.clone()), ..select(app, None, &periods) };
+            let series = self.series(values).await?;
+            let earlier = |series: &SeriesRollups| series.of(0).map_or(0, Rollup::count) as f64;
+            let count_min = series.first().map_or(0.0, |whole| STOPPED_SHARE_MIN * earlier(whole));
+            let stopped = series.iter().filter(|value| value.of(1).is_none() && earlier(value) >= count_min);
+            let Some(value) = stopped.filter_map(|value| value.route.clone()).next() else { continue };
+            let label = Group::Label(Label { name, value });
+            if !label.is_other() && !label.is_staging(&self.known.environments) {
+                return self.examine_traffic(app, Problem::Silent, Some(label)).await;
+            }
+        }
+        Ok(None)
     }
 
     /// Fills in the current and the usual numbers of an explained finding.
@@ -160,9 +188,9 @@ impl Reader<'_> {
         if gap.is_none() && !may_be_absent {
             return Ok(None);
         }
-        if let (Some(gap), Some(_)) = (gap, &scope)
+        if let (Some(gap), Some(part)) = (gap, &scope)
             && (vetoes.apply(Veto::RouteWithApp, !self.has_stopped_alone(app, gap).await?)
-                || vetoes.apply(Veto::RenamedRoute, self.is_replaced(app, gap).await?))
+                || vetoes.apply(Veto::RenamedRoute, self.is_replaced(app, part, gap).await?))
         {
             return Ok(None);
         }
@@ -178,20 +206,31 @@ impl Reader<'_> {
             is_part: scope.is_some(),
             vetoes: vetoes.clone(),
         };
-        let gap = match gap {
+        let found = match gap {
             Some(gap) => find(&history.today, now, &Burstiness::of(&history, gap.start), vetoes)
                 .or_else(|| (!vetoes.apply(Veto::UsualDip, true)).then_some(gap))
-                .filter(|gap| gap.left == 0.0 || gap.start >= history.from)
-                .filter(|gap| !vetoes.apply(Veto::DailyGap, traffic::is_expected(*gap, &history))),
+                .filter(|gap| gap.left == 0.0 || gap.start >= history.from),
             None => traffic::absence(&history),
         };
-        Ok(gap.map(|Gap { start, rate, left }| {
-            let scale = traffic::daily_rate(&history.days, &before(start))
-                .filter(|daily| *daily > 0.0)
-                .map(|daily| rate / daily);
-            let finding = Finding::new(app.clone(), problem, Minute(start), Criterion::Traffic { rate, scale, left });
-            Finding { scope, began_earlier: start == history.today.start, excess: rate * (1.0 - left), ..finding }
-        }))
+        let Some(found @ Gap { start, rate, left }) = found else { return Ok(None) };
+        let scale =
+            traffic::daily_rate(&history.days, &before(start)).filter(|daily| *daily > 0.0).map(|daily| rate / daily);
+        let finding = Finding::new(app.clone(), problem, Minute(start), Criterion::Traffic { rate, scale, left });
+        let finding =
+            Finding { scope, began_earlier: start == history.today.start, excess: rate * (1.0 - left), ..finding };
+
+        let is_daily = gap.is_some() && traffic::is_expected(found, &history);
+        // One earlier outage at this time must not hide a crash. An app that closes early on Fridays gets quieter first.
+        let may_be_crash = problem == Problem::Silent
+            && finding.scope.is_none()
+            && scale.is_some_and(|scale| scale >= TOLERATED_FRACTION)
+            && traffic::daily_rate(&history.days, &(start..now.end())).is_some_and(|daily| daily > 0.0);
+        let is_vetoed = if may_be_crash {
+            self.vetoes_if_harmless(Veto::DailyGap, is_daily, &finding).await?
+        } else {
+            vetoes.apply(Veto::DailyGap, is_daily)
+        };
+        Ok((!is_vetoed).then_some(finding))
     }
 
     /// Returns whether a route has all but stopped, while the rest of its app has gone on.

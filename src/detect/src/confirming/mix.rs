@@ -5,8 +5,8 @@ use crate::input::history::DAY_MINUTES;
 use crate::input::reader::{Reader, select};
 use crate::input::source::{Error, Selection};
 use crate::measures::symptom::Symptom;
-use crate::records::incident::{Criterion, Finding, Problem};
-use crate::tuning::{LATER_MINUTES, MAJORITY, MOST, ROLLOUT_MINUTES};
+use crate::records::incident::{Criterion, Finding, Group, Problem};
+use crate::tuning::{HISTORY_MINUTES, LATER_MINUTES, MAJORITY, MOST, ROLLOUT_MINUTES};
 use hourmark_model::domain::{AppId, Rollup};
 use hourmark_scan::{RouteFilter, SeriesRollups};
 use std::ops::Range;
@@ -30,8 +30,12 @@ impl Reader<'_> {
         Ok(added_by_mix >= MOST * tally(whole, 1).excess(usual))
     }
 
-    /// Returns whether new routes have taken over most of a route's missing traffic, as after a renaming.
-    pub async fn is_replaced(&self, app: &AppId, gap: Gap) -> Result<bool, Error> {
+    /// Returns whether most of the missing traffic of a route has moved to new routes, or that of a label's value to other values.
+    pub async fn is_replaced(&self, app: &AppId, part: &Group, gap: Gap) -> Result<bool, Error> {
+        if matches!(part, Group::Label(_)) {
+            let whole = self.today(app, None, HISTORY_MINUTES).await?;
+            return Ok(whole.rate(before(gap.start)) - whole.rate(gap.start..self.now.settled()) < MOST * gap.rate);
+        }
         let series = self.routes(app, [before(gap.start - ROLLOUT_MINUTES), gap.start..self.now.end()]).await?;
         // A route that was removed by mistake turns into 404 responses.
         let is_served = |rollup: &&Rollup| Symptom::Rejected.tally(rollup, self.sketch()).share() < MAJORITY;

@@ -1,7 +1,7 @@
 //! Decides from the minutes of a series whether its share of bad requests has risen, and since when. Pure.
 //!
 //! A rise must be certain, which protects quiet series, and larger than tolerated, which protects busy ones: their traffic varies far
-//! more than independent samples would. It must also have lasted, go on, and be no daily pattern.
+//! more than independent samples would. It must also have lasted, and go on.
 
 use crate::confirming::veto::Veto;
 use crate::input::history::{History, Timeline, merged};
@@ -22,6 +22,8 @@ pub struct Rise {
     pub level: Level,
     pub start: u32,
     pub share: f64,
+    /// Whether earlier days had it too.
+    pub is_daily: bool,
     evidence: f64,
 }
 
@@ -44,8 +46,7 @@ pub fn find(problem: Problem, today: &Timeline, history: &History, sketch: &Sket
         let minutes_min = lasting_minutes(if history.vetoes.apply(Veto::UsualSpike, spike > 0) { spike } else { 0 });
         above(level, today, history, |window| has_lasted(window, minutes_min), sketch)
     });
-    highest(rises, |rise| rise.evidence)
-        .filter(|rise| !history.vetoes.apply(Veto::DailyRise, is_pattern(rise, history, sketch)))
+    highest(rises, |rise| rise.evidence).map(|rise| Rise { is_daily: is_pattern(&rise, history, sketch), ..rise })
 }
 
 /// Like [`find`] for the failures of a whole app, which are also too many if they have been so from its start.
@@ -112,7 +113,7 @@ fn above(
     let evidence = level.above_usual(sum);
     let (index, sum) = last_episode(&tallies, index, level).unwrap_or((index, sum));
     let start = today.start + change_point(&tallies[..index], level.usual, sum.share()) as u32;
-    Some(Rise { level, start, share: sum.share(), evidence })
+    Some(Rise { level, start, share: sum.share(), is_daily: false, evidence })
 }
 
 /// Returns for how long a series usually exceeds its tolerance by a noticeable part of what it does now; 0 if it does not.

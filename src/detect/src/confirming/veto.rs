@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 /// A reason why a certain change is no incident.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Veto {
-    /// Earlier days had the same rise at about this time.
+    /// Earlier days had the same rise at about this time, and it is not critical.
     DailyRise,
     /// The series often has spikes of this length.
     UsualSpike,
@@ -32,7 +32,7 @@ pub enum Veto {
     EndOfSpike,
     /// A route has lost its traffic together with the rest of its app, or only a part of it.
     RouteWithApp,
-    /// New routes have taken over the missing traffic.
+    /// New routes, or other values of a label, have taken over the missing traffic.
     RenamedRoute,
     /// The traffic counts for another name of the app, because `split_environments` has changed.
     RenamedApp,

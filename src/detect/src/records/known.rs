@@ -6,9 +6,9 @@ use crate::records::incident::{Closure, Criterion, Ending, Finding, Group, Incid
 use crate::records::notice::Notice;
 use crate::records::objective::Objective;
 use crate::round::own_outages::Watch;
-use crate::severity::harm::{Reason, is_staging};
+use crate::severity::harm::Reason;
 use crate::tuning::{LATER_MINUTES, RELAPSE_MINUTES};
-use hourmark_model::domain::{AppId, EventTime, Minute};
+use hourmark_model::domain::{AppId, Environments, EventTime, Minute};
 
 /// The records that a check needs.
 #[derive(Debug, Clone, Default)]
@@ -31,6 +31,8 @@ pub struct Known {
     pub node_notices: Vec<Notice>,
     /// Whether the severity of new incidents follows their harm. Only the evaluator sets it.
     pub judges_harm: bool,
+    /// Which environments can page. Only the evaluator sets it.
+    pub environments: Environments,
     /// A cluster applies all vetoes.
     pub vetoes: Vetoes,
 }
@@ -48,6 +50,7 @@ impl Known {
             objectives: self.objectives.clone(),
             watch: self.watch.clone(),
             node_notices: Vec::new(),
+            environments: self.environments.clone(),
             vetoes: self.vetoes.clone(),
             ..*self
         }
@@ -85,7 +88,7 @@ impl Known {
     /// Returns whether an objective covers the app in production.
     pub(crate) fn has_objective(&self, app: &AppId) -> bool {
         let is_of_production = |objective: &&Objective| {
-            !objective.target.environment.as_ref().is_some_and(|name| is_staging(name.as_str()))
+            !objective.target.environment.as_ref().is_some_and(|name| self.environments.is_staging(name.as_str()))
         };
         self.objectives
             .iter()

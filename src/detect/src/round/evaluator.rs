@@ -133,7 +133,7 @@ fn changes(mut report: Report, known: &Known, at: EventTime) -> Vec<Change> {
         let alike = followed.entry(finding.subject()).or_default();
         match nearest(alike, &finding) {
             Some(index) if alike[index].closure.is_none() => {
-                let revised = revise(alike[index].clone(), finding, at);
+                let revised = revise(alike[index].clone(), finding, known, at);
                 if !revised.is_empty() {
                     alike.remove(index);
                 }
@@ -189,7 +189,7 @@ fn refreshed(recorded: &Incident, followed: &Incident, known: &Known) -> Inciden
 }
 
 /// Returns what a new finding changes about the open incident with its app and problem.
-fn revise(incident: Incident, mut finding: Finding, at: EventTime) -> Vec<Change> {
+fn revise(incident: Incident, mut finding: Finding, known: &Known, at: EventTime) -> Vec<Change> {
     let Finding { start, began_earlier, .. } = incident.finding;
     let is_exceeded = incident.is_exceeded_by(finding.scope.as_ref(), finding.excess);
     let is_later = |minutes: u32| !finding.began_earlier && finding.start.0 >= start.0 + minutes;
@@ -208,7 +208,7 @@ fn revise(incident: Incident, mut finding: Finding, at: EventTime) -> Vec<Change
         .finding
         .harm
         .map(|harm| Harm { reason: finding.reason().map_or(harm.reason, |new| harm.reason.followed_by(new)), ..harm });
-    finding.stop_blaming_staging();
+    finding.stop_blaming_staging(&known.environments);
     // A much worse problem may be another fault.
     finding.origin = finding.origin.filter(|_| is_exceeded).or_else(|| incident.finding.origin.clone());
     // The erased events are in `(other)`, where no new ones will follow.

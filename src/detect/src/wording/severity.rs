@@ -15,29 +15,32 @@ pub fn severity_reason(finding: &Finding) -> String {
             "It is critical, because its errors within an hour equal at least 52 seconds of a total outage."
         }
         (Reason::Slowdown, _) => {
-            "It is critical, because most requests took four times the usual median for ten minutes."
+            "It is critical, because most requests of the app or of a part of it took four times their usual median for ten minutes."
         }
         (Reason::Silence, _) => {
             "It is critical, because the app should have traffic at this time, and had none for three minutes."
         }
         (Reason::LostTraffic, _) => {
-            "It is critical, because the app served far fewer requests for ten minutes than on a quiet day."
+            "It is critical, because the app or a part of it has lost most of its good requests for ten minutes."
         }
         (Reason::Budget, _) => "It is critical, because the error budget burns quickly.",
         (Reason::Staging, _) => "It is a warning, because it affects a staging or preview environment.",
         (Reason::Minor, Problem::Failing) => {
-            "It is a warning until half of the app's requests fail, or its errors within an hour equal 52 seconds of a total outage."
+            "It is a warning until it costs as many good requests as 52 seconds of a total outage, or most of those of one route."
         }
-        (Reason::Minor, Problem::Slower) => {
-            "It is a warning until most of the app's requests take four times the usual median for ten minutes."
+        (Reason::Minor, Problem::Silent) if finding.scope.is_none() && harm.floor.is_none() => {
+            "It is a warning, because the app was active at this time on most days, but often stops soon afterwards."
         }
         (Reason::Minor, Problem::Silent) if finding.scope.is_none() => {
             "It is a warning until the app has been silent for three minutes."
         }
-        (Reason::Minor, _) => {
-            "It is a warning until the app serves far fewer requests for ten minutes than on a quiet day."
+        (Reason::Minor, Problem::Silent | Problem::Quieter) => {
+            "It is a warning until, for ten minutes, a large part of the app has stopped or little is left of a quiet day's traffic."
         }
-        (Reason::Demand, _) if harm.floor.is_none() => {
+        (Reason::Minor, _) => {
+            "It is a warning until the app or a steadily used part of it has lost most of its good requests for ten minutes."
+        }
+        (Reason::Demand, Problem::Silent | Problem::Quieter) if harm.floor.is_none() => {
             "It counts as a change of demand, because the app has no dependable production traffic at this time. Only webhooks get it."
         }
         (Reason::Demand, _) => {

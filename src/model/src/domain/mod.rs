@@ -9,6 +9,7 @@ mod companion;
 mod counts;
 mod coverage;
 mod distribution;
+mod environments;
 mod erasure;
 mod event;
 mod event_settings;
@@ -41,6 +42,7 @@ pub use call_site::{Attribution, CALL_SITE_LABEL, CALL_SITES_MAX, CallDetail, Ca
 pub use companion::{COMPANION_SUFFIX, is_companion, owner_of};
 pub use coverage::{COVERAGE_PARTITIONS_MAX, Coverage};
 pub use distribution::{Estimate, table_quantiles};
+pub use environments::{Environments, Tier};
 pub use erasure::{Erased, ErasedDetails, ErasedSeries, Selection};
 pub use event::{Details, Event, Weight};
 pub use event_settings::{EventRetention, EventSettings};

@@ -103,16 +103,25 @@ impl SettingsStore for Adapter {
             labels: None,
             events: None,
             severity_by_harm: None,
+            environments: None,
         }
     }
 
     async fn change(&self, edit: &SettingsEdit, base: Option<u64>) -> Result<SettingsView, CommandError> {
-        let SettingsEdit { retention, window, minutes, labels, events, severity_by_harm } = edit;
-        if !labels.is_empty() || !events.is_empty() || severity_by_harm.is_some() {
+        let SettingsEdit { retention, window, minutes, labels, events, severity_by_harm, environments } = edit;
+        if !labels.is_empty() || !events.is_empty() || severity_by_harm.is_some() || environments.is_some() {
             return Err(CommandError::Unavailable("this node cannot store labels, exemplars or incidents".to_owned()));
         }
         let (revision, window, minutes) = self.0.set_with_minutes(retention, *window, *minutes, base).await?;
         let expiry = Expiry { revision, retention: retention.clone(), ..self.0.expiry() };
-        Ok(SettingsView { expiry, window, minutes: Some(minutes), labels: None, events: None, severity_by_harm: None })
+        Ok(SettingsView {
+            expiry,
+            window,
+            minutes: Some(minutes),
+            labels: None,
+            events: None,
+            severity_by_harm: None,
+            environments: None,
+        })
     }
 }

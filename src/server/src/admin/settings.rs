@@ -3,9 +3,11 @@
 use async_trait::async_trait;
 use hourmark_api::CommandError;
 use hourmark_model::domain::{
-    EventRetention, EventSettings, Expiry, LabelSettings, MinuteRetention, Retention, Window,
+    Environments, EventRetention, EventSettings, Expiry, LabelSettings, MinuteRetention, Retention, Window,
 };
-use hourmark_model::format::{LEVEL_0_3, LEVEL_0_5, LEVEL_BREAKDOWNS, LEVEL_COMMANDS, LEVEL_LABELS, LEVEL_SCANS};
+use hourmark_model::format::{
+    LEVEL_0_3, LEVEL_0_5, LEVEL_0_6, LEVEL_BREAKDOWNS, LEVEL_COMMANDS, LEVEL_LABELS, LEVEL_SCANS,
+};
 use std::time::Duration;
 
 /// Reads and changes the cluster's settings. `src/node` implements it.
@@ -33,6 +35,8 @@ pub struct SettingsView {
     pub events: Option<EventSettings>,
     /// Whether the severity of incidents follows their harm.
     pub severity_by_harm: Option<bool>,
+    /// Which environments can page.
+    pub environments: Option<Environments>,
 }
 
 /// What one request changes. It always replaces the retention.
@@ -50,13 +54,16 @@ pub struct SettingsEdit {
     pub events: EventChange,
     /// `None` if it stays as it is.
     pub severity_by_harm: Option<bool>,
+    /// `None` if they stay as they are.
+    pub environments: Option<Environments>,
 }
 
 impl SettingsEdit {
     /// Returns the feature level that all nodes must have.
     pub fn level(&self) -> u16 {
-        let SettingsEdit { retention: _, window, minutes, labels, events, severity_by_harm } = self;
+        let SettingsEdit { retention: _, window, minutes, labels, events, severity_by_harm, environments } = self;
         match window {
+            _ if environments.is_some() => LEVEL_0_6,
             _ if severity_by_harm.is_some() => LEVEL_0_5,
             _ if !events.is_empty() => LEVEL_0_3,
             _ if !labels.is_empty() => LEVEL_LABELS,
@@ -69,9 +76,10 @@ impl SettingsEdit {
     /// Returns the settings after the edit, with the old revision. Of the optional parts, it has only those that the edit changes,
     /// because an older client rejects the fields of the others.
     pub fn applied_to(&self, current: SettingsView) -> SettingsView {
-        let SettingsEdit { retention, window, minutes, labels, events, severity_by_harm } = self;
+        let SettingsEdit { retention, window, minutes, labels, events, severity_by_harm, environments } = self;
         SettingsView {
             severity_by_harm: *severity_by_harm,
+            environments: environments.clone(),
             expiry: Expiry { retention: retention.clone(), ..current.expiry },
             window: window.unwrap_or(current.window),
             minutes: (!minutes.is_empty()).then(|| minutes.applied_to(current.minutes.unwrap_or_default())),

@@ -11,8 +11,8 @@ use axum::extract::State;
 use axum::http::{HeaderMap, Uri};
 use hourmark_api::{AllSettings, AllSettingsUpdate, FOREVER, OFF, parse_retention};
 use hourmark_model::domain::{
-    AppId, EventRetention, EventSettings, MinuteRetention, Retention, Selection, format_bytes, format_duration,
-    parse_bytes, parse_duration,
+    AppId, Environments, EventRetention, EventSettings, LabelValue, MinuteRetention, Retention, Selection,
+    format_bytes, format_duration, parse_bytes, parse_duration,
 };
 use hourmark_model::format::Command;
 use serde::Deserialize;
@@ -22,6 +22,9 @@ use std::time::Duration;
 
 /// An old event may have to be compared with each of them.
 const PREFIXES_MAX: usize = 256;
+
+/// All settings are one record of the metadata. Previews need no entries, because their names usually show what they are.
+const ENVIRONMENTS_MAX: usize = 256;
 
 /// What these routes use. A change of the retention is followed by a command that erases what has expired.
 #[derive(Clone)]
@@ -37,19 +40,22 @@ struct Parameters {
     labels: Option<String>,
     exemplars: Option<String>,
     incidents: Option<String>,
+    environments: Option<String>,
 }
 
 /// Returns the retention and time resolution settings.
 ///
 /// `minute_retention` and `minute_disk_max` are included only with `minutes=true`, `instance_retention` and `split_environments`
 /// only with `labels=true`, and `error_messages`, `exemplar_disk_max`, `calls`, `event_retention` and `event_disk_max` only with
-/// `exemplars=true`, because older clients reject unknown fields. Likewise, `severity_by_harm` needs `incidents=true`.
+/// `exemplars=true`, because older clients reject unknown fields. Likewise, `severity_by_harm` needs `incidents=true`, and
+/// `environments` needs `environments=true`.
 #[utoipa::path(get, path = "/v1/settings", tag = "erase",
     params(
         ("minutes" = Option<bool>, Query, description = "Include the settings for minutes. They are still omitted until all nodes are upgraded"),
         ("labels" = Option<bool>, Query, description = "Include the settings for labels. They are still omitted until all nodes are upgraded"),
         ("exemplars" = Option<bool>, Query, description = "Include the settings for exemplars, calls and retained events. They are still omitted until all nodes are upgraded"),
-        ("incidents" = Option<bool>, Query, description = "Include the setting for incidents. It is still omitted until all nodes are upgraded")
+        ("incidents" = Option<bool>, Query, description = "Include the setting for incidents. It is still omitted until all nodes are upgraded"),
+        ("environments" = Option<bool>, Query, description = "Include the tiers of environments. They are still omitted until all nodes are upgraded")
     ),
     responses(
         (status = 200, description = "The settings that this node knows", body = AllSettings),
@@ -57,12 +63,14 @@ struct Parameters {
     )
 )]
 pub(super) async fn settings(State(parts): State<Parts>, uri: Uri) -> Result<Json<AllSettings>, Problem> {
-    let Parameters { minutes, labels, exemplars, incidents } = read_parameters(&uri)?;
+    let Parameters { minutes, labels, exemplars, incidents, environments } = read_parameters(&uri)?;
+    let has_environments = flag("environments", environments.as_deref())?;
     let has_incidents = flag("incidents", incidents.as_deref())?;
     let has_minutes = flag("minutes", minutes.as_deref())?;
     let has_labels = flag("labels", labels.as_deref())?;
     let has_exemplars = flag("exemplars", exemplars.as_deref())?;
-    let SettingsView { expiry, window, minutes, labels, events, severity_by_harm } = parts.store.current();
+    let SettingsView { expiry, window, minutes, labels, events, severity_by_harm, environments } =
+        parts.store.current();
     Ok(Json(written(&SettingsView {
         expiry,
         window,
@@ -70,6 +78,7 @@ pub(super) async fn settings(State(parts): State<Parts>, uri: Uri) -> Result<Jso
         labels: labels.filter(|_| has_labels),
         events: events.filter(|_| has_exemplars),
         severity_by_harm: severity_by_harm.filter(|_| has_incidents),
+        environments: environments.filter(|_| has_environments),
     })))
 }
 
@@ -112,6 +121,7 @@ pub(super) async fn change_settings(
         labels: label_change(&wanted)?,
         events: event_change(&wanted)?,
         severity_by_harm: wanted.severity_by_harm,
+        environments: environments(&wanted)?,
     };
     let current = parts.store.current();
     let must_scrub = !dry_run && turns_off_details(&edit.events, &current, wanted.revision);
@@ -141,7 +151,7 @@ fn turns_off_details(change: &EventChange, current: &SettingsView, base: Option<
 
 /// Describes a change for the audit log.
 fn described(wanted: &AllSettings, edited: &SettingsView) -> String {
-    let SettingsView { expiry: _, window, minutes, labels, events, severity_by_harm } = *edited;
+    let SettingsView { expiry: _, window, minutes, labels, events, severity_by_harm, ref environments } = *edited;
     let by_prefix: String = wanted
         .retention_by_prefix
         .iter()
@@ -163,6 +173,9 @@ fn described(wanted: &AllSettings, edited: &SettingsView) -> String {
             what += &format!(", event retention {} within {}", event_retention(kept), size_text(kept.bytes_max));
         }
     }
+    for (name, tier) in environments.iter().flat_map(|environments| &environments.0) {
+        what += &format!(", environment {name:?} as {tier}");
+    }
     what + severity_by_harm.map_or("", |is_on| if is_on { ", severity by harm" } else { ", severity by kind" })
 }
 
@@ -177,6 +190,18 @@ fn retention(settings: &AllSettings) -> Result<Retention, Problem> {
         retention.0.insert(prefix.clone(), hours(name, kept)?);
     }
     Ok(retention)
+}
+
+fn environments(settings: &AllSettings) -> Result<Option<Environments>, Problem> {
+    let name = "environments";
+    let Some(tiers) = &settings.environments else { return Ok(None) };
+    if tiers.len() > ENVIRONMENTS_MAX {
+        return Err(Problem::bad_parameter(name, format!("must have at most {ENVIRONMENTS_MAX} environments")));
+    }
+    match tiers.keys().find(|value| LabelValue::new(value).is_none_or(|valid| valid.as_str() != *value)) {
+        Some(value) => Err(Problem::bad_parameter(name, format!("{value:?} is not a valid value of a label"))),
+        None => Ok(Some(Environments(tiers.clone()))),
+    }
 }
 
 fn minute_change(settings: &AllSettings) -> Result<MinuteChange, Problem> {
@@ -241,7 +266,7 @@ fn hours(name: &str, text: &str) -> Result<Option<u32>, Problem> {
 }
 
 fn written(view: &SettingsView) -> AllSettings {
-    let SettingsView { ref expiry, window, minutes, labels, events, severity_by_harm } = *view;
+    let SettingsView { ref expiry, window, minutes, labels, events, severity_by_harm, ref environments } = *view;
     let kept = events.and_then(|events| events.retention);
     let mut rules = expiry.retention.0.clone();
     AllSettings {
@@ -258,6 +283,7 @@ fn written(view: &SettingsView) -> AllSettings {
         event_retention: kept.map(event_retention),
         event_disk_max: kept.map(|kept| size_text(kept.bytes_max)),
         severity_by_harm,
+        environments: environments.clone().map(|environments| environments.0),
         revision: Some(expiry.revision),
     }
 }
