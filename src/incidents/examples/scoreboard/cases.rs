@@ -89,6 +89,34 @@ pub const ORDINARY: &[Story] = &[
         let part = if app.has_begun() { 0.4 } else { 0.0 };
         app.copy(part, |stream| Stream { instance: "far", median_ms: 1.9 * stream.median_ms, ..stream });
     }),
+    ordinary("scanner", |app| {
+        let rate = if app.is_in(0..40) { app.sized(5.0, 80.0) } else { 0.0 };
+        app.streams.push(Stream { errors: 1.0, ..Stream::new("/cgi-bin", rate, 5.0) });
+    }),
+    ordinary("unready-pod", |app| {
+        app.streams.push(Stream::new("/ready", 36.0, 2.0));
+        let rate = if app.is_in(0..20) { 12.0 } else { 0.0 };
+        app.streams.push(Stream { instance: "new", errors: 1.0, ..Stream::new("/ready", rate, 2.0) });
+    }),
+    ordinary("retrying-client", |app| {
+        app.scale(true, 0.1);
+        let rate = if app.is_in(0..4) { 6.0 } else { 0.0 };
+        app.streams.push(Stream { rate, errors: 1.0, ..app.streams[1] });
+    }),
+    ordinary("new-long-poll", |app| {
+        app.streams.push(Stream::new("/poll", if app.has_begun() { 120.0 } else { 0.0 }, 20_000.0))
+    }),
+    ordinary("retired-polling-route", |app| {
+        app.streams.push(Stream::new("/poll", if app.has_begun() { 0.0 } else { 120.0 }, 10.0))
+    }),
+    ordinary("crawler-on-main-route", |app| {
+        let rate = if app.is_in(0..60) { app.sized(20.0, 150.0) } else { 0.0 };
+        app.streams.push(Stream { rate, rejections: 0.95, ..app.streams[0] });
+    }),
+    ordinary("region-fails-over", |app| {
+        let has_failed_over = app.has_begun();
+        app.copy(0.5, |stream| Stream { region: if has_failed_over { "west" } else { "east" }, ..stream });
+    }),
     ordinary("replaced-slow-machine", |app| {
         let instance = if app.has_begun() { "c" } else { "b" };
         app.copy(0.15, |stream| Stream { instance, median_ms: 4.0 * stream.median_ms, ..stream });
@@ -112,6 +140,33 @@ pub const FAULTS: &[Story] = &[
         app.streams.push(Stream::new("/status", 3.0, 2.0));
     }),
     fault("unreachable-route", 15, |app| app.route("/items", app.has_begun(), |route| route.rate = 0.0)),
+    fault("missing-route", 15, |app| app.route("/orders", app.has_begun(), |route| route.rejections = 1.0)),
+    fault("broken-payment", 30, |app| {
+        app.streams.push(Stream { errors: if app.has_begun() { 1.0 } else { 0.001 }, ..Stream::new("/pay", 2.0, 80.0) })
+    }),
+    fault("slow-route", 15, |app| app.route("/orders", app.has_begun(), |route| route.median_ms *= 50.0)),
+    fault("rate-limited", 15, |app| app.all(app.has_begun(), |stream| stream.rejections = 0.67)),
+    fault("crash-loop", 15, |app| app.scale(app.has_begun() && app.clock % 3 < 2, 0.0)),
+    fault("cut-off-beside-probes", 15, |app| {
+        app.scale(app.has_begun(), 0.0);
+        app.streams.push(Stream::new("/status", 36.0, 2.0));
+    }),
+    fault("slow-beside-probes", 15, |app| {
+        app.slow(app.has_begun(), 30.0);
+        app.streams.push(Stream::new("/status", 120.0, 2.0));
+    }),
+    fault("lost-region", 15, |app| {
+        app.copy(if app.has_begun() { 0.0 } else { 0.5 }, |stream| Stream { region: "east", ..stream })
+    }),
+    long_fault("expired-key-in-the-morning", 15, |app| {
+        app.office(9, 2);
+        app.all(app.has_begun(), |stream| stream.rejections = 1.0);
+    }),
+    long_fault("errors-like-on-earlier-days", 6, |app| app.fail(app.day >= -2 && (0..60).contains(&app.clock), 0.3)),
+    long_fault("errors-like-yesterday-in-an-office", 6, |app| {
+        app.office(12, 1);
+        app.fail(app.day >= -1 && (0..60).contains(&app.clock), 0.3);
+    }),
     long_fault("few-errors-for-hours", 45, |app| app.fail(app.has_begun(), app.sized(0.03, 0.05))),
     long_fault("relapsing-outage", 3, |app| app.fail(app.is_in(0..100) && app.clock % 20 < 6, 0.8)),
     long_fault("partial-becomes-total", 3, |app| app.fail(app.is_in(-20..30), if app.has_begun() { 1.0 } else { 0.3 })),
@@ -136,7 +191,7 @@ pub const FAULTS: &[Story] = &[
         app.fail(app.is_in(0..30), 1.0);
     }),
     long_fault("crash-before-office-hours", 130, |app| {
-        app.scale(app.day < 0 && (-80..-40).contains(&app.clock), 0.0);
+        app.scale(app.day < 0 && (40..80).contains(&app.clock), 0.0);
         app.scale(app.has_begun(), 0.0);
     }),
     long_fault("failing-batch", 3, |app| {
@@ -153,4 +208,20 @@ pub const UNRELATED: &[Story] = &[
     CRAWLER,
     ordinary("broken-export", |app| app.route("/export", app.has_begun(), |route| route.errors = 1.0)),
     ordinary("slow-export", |app| app.route("/export", app.has_begun(), |route| route.median_ms *= 10.0)),
+];
+
+/// Harmless circumstances, under each of which every fault must still page.
+pub const BACKGROUNDS: &[Story] = &[
+    ordinary("a peak", |app| app.scale(app.is_in(-20..25), 5.0)),
+    ordinary("a holiday", |app| {
+        app.office(12, 2);
+        app.scale(app.day == -2, 0.0);
+    }),
+    ordinary("a morning", |app| app.office(9, 2)),
+    ordinary("probes", |app| app.streams.push(Stream::new("/healthz", 36.0, 2.0))),
+    ordinary("a deploy", |app| {
+        app.all(app.day == 0 && app.clock >= -5, |stream| stream.instance = "new");
+        app.slow(app.is_in(-5..-3), 3.0);
+    }),
+    ordinary("errors a week ago", |app| app.fail(app.day == -7 && (0..60).contains(&app.clock), 0.15)),
 ];

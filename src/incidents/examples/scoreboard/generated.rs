@@ -31,7 +31,16 @@ pub struct Trial {
     pub seed: u64,
     pub story: &'static Story,
     pub earlier: Option<(&'static Story, Handling)>,
+    pub background: Option<Background>,
     pub history_days: i32,
+}
+
+/// What else happens in the week of a fault.
+#[derive(Clone, Copy)]
+pub enum Background {
+    Harmless(&'static Story),
+    /// The same fault has lasted for an hour, at the same time so many days ago.
+    SameFault(i32),
 }
 
 impl Handling {
@@ -41,7 +50,11 @@ impl Handling {
 impl Trial {
     pub fn name(&self) -> String {
         let earlier = self.earlier.map(|(first, handling)| format!(" after {} ({handling:?})", first.name));
-        format!("{}{}", self.story.name, earlier.unwrap_or_default())
+        let background = self.background.map(|background| match background {
+            Background::Harmless(story) => format!(" with {}", story.name),
+            Background::SameFault(days) => format!(" as on day -{days}"),
+        });
+        format!("{}{}{}", self.story.name, earlier.unwrap_or_default(), background.unwrap_or_default())
     }
 
     pub fn run(&self, rehearsal: &mut Rehearsal) -> Score {
@@ -83,6 +96,11 @@ impl Trial {
             stage.clock += EARLIER_MINUTES;
             (first.play)(&mut stage);
             stage.clock -= EARLIER_MINUTES;
+        }
+        match self.background {
+            Some(Background::Harmless(story)) => (story.play)(&mut stage),
+            Some(Background::SameFault(days)) if stage.day == -days && stage.clock < 60 => stage.day = 0,
+            _ => {}
         }
         (self.story.play)(&mut stage);
         stage.streams

@@ -16,15 +16,18 @@ mod score;
 mod stage;
 mod traffic;
 
-use cases::{FAULTS, ORDINARY, UNRELATED};
+use cases::{BACKGROUNDS, FAULTS, ORDINARY, UNRELATED};
 use clap::Parser;
-use generated::{Handling, Trial};
+use generated::{Background, Handling, Trial};
 use hourmark_detect::{Veto, Vetoes};
 use hourmark_incidents::Rehearsal;
 use score::Score;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
+
+/// One in this many crossed faults may page late.
+const CROSSED_PER_MISS: usize = 20;
 
 /// Counts false pages, missed faults and wrong origins, and measures delays.
 #[derive(Parser)]
@@ -61,10 +64,17 @@ struct Case {
     run: Box<dyn Fn(&mut Rehearsal) -> Score>,
 }
 
+/// The cases that a veto changes.
+#[derive(Default)]
+struct Effect {
+    quieted: Vec<String>,
+    delayed: Vec<String>,
+}
+
 fn main() -> io::Result<()> {
     let flags = Flags::parse();
     let mut groups: BTreeMap<&str, Score> = BTreeMap::new();
-    let mut needs: BTreeMap<Veto, Vec<String>> = Veto::ALL.iter().map(|veto| (*veto, Vec::new())).collect();
+    let mut effects: BTreeMap<Veto, Effect> = Veto::ALL.iter().map(|veto| (*veto, Effect::default())).collect();
     for case in cases(&flags)?.iter().filter(|case| format!("{} {}", case.group, case.name).contains(&flags.only)) {
         let vetoes = Vetoes::default();
         let mut rehearsal = Rehearsal::new(!flags.by_kind, vetoes.clone());
@@ -73,20 +83,24 @@ fn main() -> io::Result<()> {
             println!("{} {}: {score}", case.group, case.name);
             score::print_incidents(&rehearsal);
         }
-        for (veto, needed_by) in needs.iter_mut().filter(|(veto, _)| flags.vetoes && vetoes.was_used(**veto)) {
+        for (veto, effect) in effects.iter_mut().filter(|(veto, _)| flags.vetoes && vetoes.was_used(**veto)) {
             let without = (case.run)(&mut Rehearsal::new(!flags.by_kind, Vetoes::without(*veto)));
-            needed_by.extend(without.is_noisier_than(&score).then(|| case.name.clone()));
+            effect.quieted.extend(without.is_noisier_than(&score).then(|| case.name.clone()));
+            effect.delayed.extend(without.pages_sooner_than(&score).then(|| case.name.clone()));
         }
         groups.entry(case.group).or_default().add(score);
     }
     println!();
     groups.iter().for_each(|(group, score)| println!("{group:9} {score}"));
-    for (veto, needed_by) in needs.iter().filter(|_| flags.vetoes) {
-        println!(
-            "without {veto:?}, {} cases are noisier: {}",
-            needed_by.len(),
-            needed_by[..needed_by.len().min(4)].join(", ")
-        );
+    for (veto, Effect { quieted, delayed }) in effects.iter().filter(|_| flags.vetoes) {
+        let some = |names: &[String]| names[..names.len().min(4)].join(", ");
+        println!("{veto:?} prevents noise in {} cases: {}", quieted.len(), some(quieted));
+        println!("    and delays {} faults: {}", delayed.len(), some(delayed));
+    }
+    // Some combinations look exactly like harmless cases, so these have a goal of their own.
+    let crossed = groups.remove("crossed").unwrap_or_default();
+    if flags.false_max.is_some() && (crossed.unreported > 0 || crossed.missed * CROSSED_PER_MISS > crossed.cases) {
+        return Err(io::Error::other(format!("missed a goal for the crossed faults: {crossed}")));
     }
     // Real traffic has no labels, so its pages need not be false.
     groups.remove("traffic");
@@ -104,12 +118,15 @@ fn cases(flags: &Flags) -> io::Result<Vec<Case>> {
     let seed = flags.seed;
     let generated =
         |group, trial: Trial| Case { group, name: trial.name(), run: Box::new(move |pagers| trial.run(pagers)) };
-    let alone = |story| Trial { seed, story, earlier: None, history_days: 7 };
+    let alone = |story| Trial { seed, story, earlier: None, background: None, history_days: 7 };
     let mut cases = Vec::from_iter(ORDINARY.iter().map(|story| generated("ordinary", alone(story))));
     cases.extend(FAULTS.iter().map(|story| generated("faults", alone(story))));
     for story in FAULTS.iter().filter(|story| story.can_follow) {
         for earlier in UNRELATED.iter().flat_map(|first| Handling::ALL.map(|handling| Some((first, handling)))) {
             cases.push(generated("pairs", Trial { earlier, history_days: 1, ..alone(story) }));
+        }
+        for background in backgrounds() {
+            cases.push(generated("crossed", Trial { background: Some(background), ..alone(story) }));
         }
     }
     for recording in recorded::ALL {
@@ -130,6 +147,10 @@ fn cases(flags: &Flags) -> io::Result<Vec<Case>> {
     Ok(cases)
 }
 
+fn backgrounds() -> impl Iterator<Item = Background> {
+    BACKGROUNDS.iter().map(Background::Harmless).chain([1, 7].map(Background::SameFault))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -144,7 +165,13 @@ mod tests {
         let mut compared = 0;
         for seed in 0..if std::env::var_os("EXHAUSTIVE").is_some() { 30 } else { 3 } {
             let mut random = random::Random::named(&seed.to_string());
-            let alone = Trial { seed, story: random.pick::<&cases::Story>(&faults), earlier: None, history_days: 1 };
+            let alone = Trial {
+                seed,
+                story: random.pick::<&cases::Story>(&faults),
+                earlier: None,
+                background: None,
+                history_days: 1,
+            };
             let pair = Trial { earlier: Some((random.pick(UNRELATED), *random.pick(&Handling::ALL))), ..alone };
             if run(alone).missed == 0 {
                 assert_eq!(run(pair).missed, 0, "seed {seed}: {}", pair.name());
@@ -161,8 +188,13 @@ mod tests {
             [("broken-staging", "outage", None), ("broken-export", "broken-route", Some("/orders"))]
         {
             for handling in [Handling::Open, Handling::Closed] {
-                let trial =
-                    Trial { seed: 1, story: story(fault), earlier: Some((story(first), handling)), history_days: 1 };
+                let trial = Trial {
+                    seed: 1,
+                    story: story(fault),
+                    earlier: Some((story(first), handling)),
+                    background: None,
+                    history_days: 1,
+                };
                 let mut rehearsal = Rehearsal::new(true, Vetoes::default());
                 assert_eq!(trial.run(&mut rehearsal).missed, 0, "{}", trial.name());
                 let page = hourmark_detect::IncidentView::from(&rehearsal.pages.last().unwrap().1).finding;
@@ -177,10 +209,28 @@ mod tests {
     }
 
     #[test]
+    fn a_fault_pages_in_time_under_any_background() {
+        let faults = FAULTS.iter().filter(|story| ["crash", "many-errors", "missing-route"].contains(&story.name));
+        for (story, background) in faults.flat_map(|story| backgrounds().map(move |background| (story, background))) {
+            let trial = Trial { seed: 1, story, earlier: None, background: Some(background), history_days: 7 };
+            assert_eq!(run(trial).missed, 0, "{}", trial.name());
+        }
+    }
+
+    #[test]
+    fn bad_requests_that_cost_no_good_ones_wake_nobody() {
+        for name in ["scanner", "unready-pod", "retrying-client", "new-long-poll", "crawler-on-main-route"] {
+            let story = ORDINARY.iter().find(|story| story.name == name).unwrap();
+            let score = run(Trial { seed: 1, story, earlier: None, background: None, history_days: 1 });
+            assert_eq!(score.false_pages, 0, "{name}");
+        }
+    }
+
+    #[test]
     fn staging_and_its_new_name_wake_nobody_and_a_relapse_keeps_its_page() {
         for (name, pages) in [("broken-staging", 0), ("split-environments", 0), ("relapsing-outage", 2)] {
             let story = ORDINARY.iter().chain(FAULTS).find(|story| story.name == name).unwrap();
-            let score = run(Trial { seed: 1, story, earlier: None, history_days: 1 });
+            let score = run(Trial { seed: 1, story, earlier: None, background: None, history_days: 1 });
             assert_eq!(score.false_pages + score.delays.len() + score.repeats, pages, "{name}");
         }
     }

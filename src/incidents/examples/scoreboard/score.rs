@@ -19,6 +19,8 @@ pub struct Score {
     pub false_pages: usize,
     /// The faults that have not paged by their deadline.
     pub missed: usize,
+    /// The faults of which not even the pager for warnings has heard.
+    pub unreported: usize,
     /// The pages after the first one of a fault.
     pub repeats: usize,
     pub wrong_origins: usize,
@@ -43,6 +45,7 @@ impl Score {
         delays.truncate(1);
         Score {
             missed: delays.first().is_none_or(|delay| *delay > f64::from(deadline)).into(),
+            unreported: rehearsal.alerts.iter().all(|(at, _)| *at <= ONSET.start()).into(),
             repeats,
             delays,
             ..score
@@ -55,6 +58,7 @@ impl Score {
         self.alerts += other.alerts;
         self.false_pages += other.false_pages;
         self.missed += other.missed;
+        self.unreported += other.unreported;
         self.repeats += other.repeats;
         self.wrong_origins += other.wrong_origins;
         self.delays.extend(other.delays);
@@ -72,18 +76,23 @@ impl Score {
     }
 
     pub fn is_noisier_than(&self, other: &Score) -> bool {
-        self.incidents > other.incidents || self.alerts > other.alerts
+        (self.incidents > other.incidents || self.alerts > other.alerts) && !self.pages_sooner_than(other)
+    }
+
+    /// Compares two runs of one fault.
+    pub fn pages_sooner_than(&self, other: &Score) -> bool {
+        self.delays.first().is_some_and(|own| other.delays.first().is_none_or(|delay| own < delay))
     }
 }
 
 impl fmt::Display for Score {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Score { cases, incidents, alerts, false_pages, missed, repeats, wrong_origins, .. } = self;
+        let Score { cases, incidents, alerts, false_pages, missed, unreported, repeats, wrong_origins, .. } = self;
         write!(
             f,
             "{cases} cases, {incidents} incidents, {alerts} alerts; {false_pages} false pages, {missed} missed, "
         )?;
-        write!(f, "{repeats} repeated, {wrong_origins} wrong origins")?;
+        write!(f, "{unreported} unreported, {repeats} repeated, {wrong_origins} wrong origins")?;
         let mut delays = self.delays.clone();
         delays.sort_by(f64::total_cmp);
         delays.last().map_or(Ok(()), |worst| {

@@ -13,6 +13,7 @@ pub struct Stream {
     pub route: &'static str,
     pub environment: &'static str,
     pub instance: &'static str,
+    pub region: &'static str,
     /// Requests per minute.
     pub rate: f64,
     pub median_ms: f64,
@@ -40,6 +41,7 @@ impl Stream {
             route,
             environment: "production",
             instance: "a",
+            region: "west",
             rate,
             median_ms,
             errors: 0.001,
@@ -64,7 +66,11 @@ impl Stream {
             left -= random.exponential();
         }
         let app = AppId::new(self.app).expect("the name is valid");
-        let labels = [Label::new("environment", self.environment), Label::new("instance", self.instance)];
+        let labels = [
+            Label::new("environment", self.environment),
+            Label::new("instance", self.instance),
+            Label::new("region", self.region),
+        ];
         memory.record_in(&app, None, minute, &events);
         for group in labels.into_iter().flatten().map(Group::Label).chain(Route::new(self.route).map(Group::Route)) {
             memory.record_in(&app, Some(&group), minute, &events);

@@ -47,8 +47,14 @@ pub fn run(app: &str, rates: &Rates, seed: u64, rehearsal: &mut Rehearsal) -> Sc
     for offset in *first..=*last {
         let minute = Minute(ONSET.0.strict_add_signed(offset.into()));
         if let Some(rate) = rates.get(&offset) {
-            let stream =
-                Stream { errors: 0.0, rejections: 0.0, environment: "", instance: "", ..Stream::new("", *rate, 100.0) };
+            let stream = Stream {
+                errors: 0.0,
+                rejections: 0.0,
+                environment: "",
+                instance: "",
+                region: "",
+                ..Stream::new("", *rate, 100.0)
+            };
             stream.record(minute, &mut memory, &mut random);
         }
         if offset >= 0 {
