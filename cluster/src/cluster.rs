@@ -392,6 +392,12 @@ impl Cluster {
         self.node.status()
     }
 
+    /// Returns the term and the last applied offset of this node's replica of a group; `None` if it has no replica.
+    pub fn position(&self, group: GroupId) -> Option<(Term, Option<Offset>)> {
+        let view = self.node.replica_of(group)?.view();
+        Some((view.term, view.applied.map(|at| at.offset)))
+    }
+
     /// Returns the most replicas that any node should hold. A node's budgets are divided by this number.
     pub fn replicas_per_node(&self) -> usize {
         let state = self.node.state();

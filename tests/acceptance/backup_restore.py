@@ -150,6 +150,9 @@ def responses(cluster):
             # Each cluster counts its own changes of the settings.
             if "/v1/settings" in url:
                 text = json.dumps(json.loads(text) | {"revision": None})
+            # Each cluster also has its own partitions and leaders.
+            if "/v1/apps?" in url:
+                text = json.dumps([app | {"partition": None, "leader": None} for app in json.loads(text)["apps"]])
             return 200, sorted(text.splitlines())
         except urllib.error.HTTPError as error:
             assert error.code in (404, 503), (url, error.read())

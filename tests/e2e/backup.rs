@@ -1,6 +1,8 @@
 //! Backups and restores through the command line. `tests/acceptance/backup_restore.py` tests them under load, and with a bucket.
 
-use crate::support::{Answer, HANG_GUARD, Node, binary, eventually, hourmark, request, single, three};
+use crate::support::{
+    Answer, HANG_GUARD, Node, binary, eventually, hourmark, request, single, three, without_placement,
+};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Read, Write};
@@ -57,7 +59,7 @@ impl Sample {
 
     fn responses(&self, node: &Node, key: &str) -> Vec<Value> {
         let respond = |path: &String| {
-            let mut response = query(node, key, path);
+            let mut response = without_placement(query(node, key, path));
             // Each cluster counts its own changes of the settings.
             if path.starts_with("/v1/settings") {
                 response["revision"] = Value::Null;

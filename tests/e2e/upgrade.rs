@@ -1,6 +1,6 @@
 //! Data directories of earlier releases, with their responses. The scripts in `tests/golden` made them.
 
-use crate::support::{Node, eventually, hourmark, single, unpack};
+use crate::support::{Node, eventually, hourmark, single, unpack, without_placement};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -88,7 +88,8 @@ fn a_directory_of_the_first_release_opens_with_every_answer_equal() {
         node.start();
         for (path, expected) in &answers {
             let answer = eventually(path, || node.get(path).filter(|answer| answer.status != 503));
-            assert_eq!(without_quantiles(&without_errors(&answer.body)), without_quantiles(expected), "{path}");
+            let body = without_placement(answer.body);
+            assert_eq!(without_quantiles(&without_errors(&body)), without_quantiles(expected), "{path}");
             let rollups = expected["hours"].as_array().map_or(std::slice::from_ref(expected), Vec::as_slice);
             rollups.iter().filter(|old| old["count"].is_u64()).for_each(|old| check_quantiles(&node, old));
         }
@@ -115,7 +116,7 @@ fn a_directory_from_before_routes_keeps_its_numbers_and_gains_routes_and_errors(
     node.start();
     node.wait_for_breakdowns();
     for (path, expected) in &responses {
-        assert_eq!(without_errors(&node.query(path)), *expected, "{path}");
+        assert_eq!(without_errors(&without_placement(node.query(path))), *expected, "{path}");
     }
     assert_eq!(node.post_surely("golden", 0, &read("request-0.ndjson")).body["accepted"], 0);
     let settings = node.query("/v1/settings?minutes=true");
@@ -187,7 +188,11 @@ fn old_directories_are_backed_up_without_a_change_and_restore_their_numbers() {
         let comparable =
             |response: &Value| if version == "0.1.0" { without_quantiles(response) } else { response.clone() };
         for (path, expected) in &responses {
-            assert_eq!(comparable(&without_errors(&node.query(path))), comparable(expected), "{version}: {path}");
+            assert_eq!(
+                comparable(&without_errors(&without_placement(node.query(path)))),
+                comparable(expected),
+                "{version}: {path}"
+            );
         }
         assert_eq!(node.post_surely("golden", 0, &read("request-0.ndjson")).body["accepted"], 0);
     }

@@ -11,6 +11,7 @@ mod erasures;
 mod incidents;
 mod otlp;
 mod records;
+mod replicas;
 mod replication;
 mod settings;
 mod sources;
@@ -36,6 +37,7 @@ pub use incidents::{
 };
 pub use otlp::{MetricsOnlyResponse, OtlpChange, OtlpResponse, SpanPatterns};
 pub use records::{ProducerRecords, SourcePreview, SourceRecords};
+pub use replicas::{ReplicaPosition, ReplicaPositions};
 pub use replication::{Replication, ZoneStatus};
 pub use settings::{AllSettings, AllSettingsUpdate, ChangeableSettings, OFF, Settings, SettingsChange, SettingsUpdate};
 pub use sources::{

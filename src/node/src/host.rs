@@ -233,6 +233,7 @@ impl Host for ProductHost {
             },
             Some(NodeRequest::DiskShortage) => self.shortage.serve(),
             Some(NodeRequest::Warnings) => self.warnings.get().map(|warnings| warnings.serve()).unwrap_or_default(),
+            Some(NodeRequest::Positions) => self.cluster.get().map(crate::positions::serve).unwrap_or_default(),
             Some(NodeRequest::Rehearsal) => match self.store.get() {
                 Some(store) => self.rehearsals.serve(store, &self.environment.tasks, partition, &request).await,
                 None => Bytes::new(),

@@ -28,6 +28,7 @@ mod partition;
 mod peers;
 #[cfg(feature = "planted-bugs")]
 mod planted;
+mod positions;
 mod producers;
 mod reads;
 mod rehearsal;
@@ -329,6 +330,7 @@ impl Node {
             hourmark_server::incidents::endpoints(incidents, query),
             admin,
             hourmark_server::admin::warning_endpoints(warnings),
+            hourmark_server::admin::replica_endpoints(Arc::new(positions::Positions(cluster.clone()))),
             hourmark_server::admin::startup_endpoints(cluster.clone()),
             hourmark_server::admin::command_endpoints(commands, stored_settings),
             templates::endpoints(&cluster, &current),

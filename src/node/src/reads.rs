@@ -32,6 +32,10 @@ impl Partitions for ClusterPartitions {
         self.0.slots()[usize::from(slot)]
     }
 
+    fn leader(&self, partition: PartitionId) -> Option<u64> {
+        Some(self.0.status().partitions.iter().find(|status| status.id == partition)?.leader?.0)
+    }
+
     async fn ask_leader(&self, partition: PartitionId, request: Bytes, deadline: Instant) -> Result<Bytes, CallError> {
         let response = self.0.call(partition, Target::Leader, request, deadline).await;
         response.map_err(|error| CallError(error.to_string()))

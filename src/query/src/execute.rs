@@ -11,15 +11,20 @@ use crate::cache::single_flight::SharedReads;
 use crate::read::partitions::{Conditions, Partitions};
 use crate::read::reader::PartitionReader;
 use crate::read::replica::StoredReads;
+use crate::response::AppResponse;
 use crate::response::AsOf;
+use crate::response::apps::PlacedApp;
 use bytes::Bytes;
 use cluster_base::environment::Tasks;
 use cluster_base::{Offset, PartitionId};
 use futures::future::BoxFuture;
 use hourmark_detect::Known;
 use hourmark_metrics::{Metrics, Overload, QueryMetrics};
+use hourmark_model::domain::slot_of;
 use hourmark_model::domain::{AppId, Hour};
 use hourmark_model::format::Token;
+use hourmark_scan::AppHours;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -173,6 +178,19 @@ impl Query {
 
     pub(crate) fn partition_of(&self, slot: u16) -> PartitionId {
         self.inner.partitions.of_slot(slot)
+    }
+
+    /// Adds each app's partition and its leader.
+    pub fn place_apps(&self, apps: &[AppHours]) -> Vec<PlacedApp> {
+        let partitions = &self.inner.partitions;
+        let mut leaders = BTreeMap::new();
+        let place = |app: &AppHours| {
+            let AppResponse { app_id, first_hour, last_hour } = app.into();
+            let partition = partitions.of_slot(slot_of(&app_id));
+            let leader = *leaders.entry(partition).or_insert_with(|| partitions.leader(partition));
+            PlacedApp { app_id, first_hour, last_hour, partition: partition.0, leader }
+        };
+        apps.iter().map(place).collect()
     }
 
     /// A partition in the token that this cluster does not have: the token is of another cluster.

@@ -434,3 +434,13 @@ pub fn assert_generated(file: &str, page: &str) {
     }
     assert_eq!(page, std::fs::read_to_string(&path).unwrap(), "run with UPDATE=1 to rewrite {file}");
 }
+
+/// Removes the partitions and the leaders from a response of `/v1/apps`, because they belong to the cluster and not to its data.
+pub fn without_placement(mut response: Value) -> Value {
+    let apps = response.get_mut("apps").and_then(Value::as_array_mut).into_iter().flatten();
+    for app in apps.filter_map(Value::as_object_mut).filter(|app| app.contains_key("first_hour")) {
+        assert!(app.remove("partition").is_some(), "{app:?}");
+        app.remove("leader");
+    }
+    response
+}

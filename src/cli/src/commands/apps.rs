@@ -1,5 +1,6 @@
 //! `hourmark apps`: lists the apps that have events.
 
+use crate::cluster_view::NodeNames;
 use crate::queries::client::{App, QueryClient, QueryFlags};
 use crate::queries::flags::Selection;
 use hourmark_console::failure::Outcome;
@@ -15,7 +16,7 @@ use hourmark_table::csv::escape_formula;
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 
-/// List apps, with their first and last hour
+/// List apps, with their hours, partition and leader
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -60,7 +61,9 @@ async fn execute(arguments: &Arguments) -> Outcome {
     output::print(&match arguments.output.format() {
         Format::Json => json(&BTreeMap::from([("apps", &apps)])),
         Format::Csv => csv(&apps),
-        Format::Table => table(&apps, &Clock::new(arguments.tz.clone()), &Screen::of_stdout()),
+        Format::Table => {
+            table(&apps, &client.node_names().await, &Clock::new(arguments.tz.clone()), &Screen::of_stdout())
+        }
     })?;
     if apps.is_empty() && selection.prefix.is_none() && selection.contains.is_none() {
         tell(format_args!("The cluster has no events yet. To send a file:\n  {}", client.command("send FILE")));
@@ -76,7 +79,7 @@ fn csv(apps: &[App]) -> String {
     table.to_csv()
 }
 
-fn table(apps: &[App], clock: &Clock, screen: &Screen) -> String {
+fn table(apps: &[App], names: &NodeNames, clock: &Clock, screen: &Screen) -> String {
     let columns = [
         Column::left("first hour", 1, apps.iter().map(|app| clock.minute(&app.first_hour))),
         Column::left(
@@ -84,6 +87,8 @@ fn table(apps: &[App], clock: &Clock, screen: &Screen) -> String {
             NEEDED,
             apps.iter().map(|app| clock.minute(&app.last_hour)),
         ),
+        Column::left("partition", 2, apps.iter().map(|app| app.partition.map(|id| id.to_string()).unwrap_or_default())),
+        Column::left("leader", 2, apps.iter().map(|app| app.leader.map(|id| names.name(id)).unwrap_or_default())),
     ];
     table::text(&Column::left("app", NEEDED, apps.iter().map(|app| app.app_id.clone())), &columns, screen)
 }

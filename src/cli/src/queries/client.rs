@@ -1,6 +1,7 @@
 //! Queries a cluster's rollups, and rewords errors so that they name command-line flags.
 
 use super::flags::{Parameters, flag};
+use crate::cluster_view::NodeNames;
 use hourmark_client::{Client, Download, Error, encode};
 use hourmark_console::connection::{Connection, Timeout};
 use hourmark_console::failure::Failure;
@@ -55,6 +56,12 @@ pub struct App {
     pub first_hour: String,
     /// The last hour with events.
     pub last_hour: String,
+    /// The partition that has its events. An older node does not say.
+    #[serde(default)]
+    pub partition: Option<u16>,
+    /// The ID of the node that leads this partition.
+    #[serde(default)]
+    pub leader: Option<u64>,
 }
 
 /// The response of `/v1/labels` or `/v1/labels/values`.
@@ -96,6 +103,11 @@ impl<'a> QueryClient<'a> {
     /// Downloads a file from `/v1/{what}`.
     pub async fn download(&self, what: &str, parameters: Parameters) -> Result<Download, Failure> {
         self.client.download(&self.path(what, parameters), self.flags.timeout.duration).await.map_err(failure)
+    }
+
+    /// Returns the names of the nodes, or none if the key may not read them.
+    pub async fn node_names(&self) -> NodeNames {
+        NodeNames::fetch(&self.client).await
     }
 
     /// A page of the apps that begin with `prefix`.

@@ -33,6 +33,8 @@ pub enum NodeRequest {
     WholeReplicas = 139,
     /// What needs an operator's attention on a node.
     Warnings = 140,
+    /// The terms and the applied offsets of a node's replicas.
+    Positions = 141,
 }
 
 impl NodeRequest {
@@ -53,6 +55,7 @@ impl NodeRequest {
             138 => Some(NodeRequest::SpanSenders),
             139 => Some(NodeRequest::WholeReplicas),
             140 => Some(NodeRequest::Warnings),
+            141 => Some(NodeRequest::Positions),
             _ => None,
         }
     }
@@ -65,7 +68,7 @@ mod tests {
     #[test]
     fn each_request_is_read_from_the_byte_that_it_writes() {
         for byte in 0..=u8::MAX {
-            let expected = matches!(byte, 1 | 128..=140).then_some(byte);
+            let expected = matches!(byte, 1 | 128..=141).then_some(byte);
             assert_eq!(NodeRequest::of(&[byte]).map(|request| request as u8), expected);
         }
     }

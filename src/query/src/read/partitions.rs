@@ -16,6 +16,11 @@ pub trait Partitions: Send + Sync + 'static {
     /// The partition that owns a slot.
     fn of_slot(&self, slot: u16) -> PartitionId;
 
+    /// The ID of the node that leads a partition, as far as this node knows. By default, it knows none.
+    fn leader(&self, _partition: PartitionId) -> Option<u64> {
+        None
+    }
+
     /// Sends a request to the node that leads `partition`, which responds with [`crate::PartitionReader::serve`].
     async fn ask_leader(&self, partition: PartitionId, request: Bytes, deadline: Instant) -> Result<Bytes, CallError>;
 }

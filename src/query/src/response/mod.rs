@@ -3,6 +3,7 @@
 //! The fields `as_of` are here for the description of the interface only. They are always `None`: `as_of` is appended to a response
 //! after it was serialized ([`crate::cache::responses`]).
 
+pub mod apps;
 pub(crate) mod as_of;
 pub mod body;
 pub mod hours_writer;

@@ -60,6 +60,7 @@ impl Requirement {
                 &Method::GET | &Method::HEAD,
                 "/metrics"
                 | "/v1/cluster"
+                | "/v1/cluster/replicas"
                 | "/v1/cluster/sources"
                 | "/v1/cluster/warnings"
                 | "/v1/cluster/source-records"

@@ -9,6 +9,7 @@
 
 mod commands;
 mod eraser;
+mod replicas;
 mod routes;
 mod settings;
 mod source;
@@ -18,6 +19,7 @@ mod warnings;
 pub use commands::{CommandSender, Outcome};
 pub use eraser::{Eraser, erase_endpoints};
 pub use hourmark_api::CommandError;
+pub use replicas::{PositionSource, replica_endpoints};
 pub use routes::corrections::correction_endpoints;
 pub use routes::endpoints;
 pub use routes::erase::command_endpoints;

@@ -359,8 +359,8 @@ async fn apps_of_all_partitions_come_sorted_in_pages() {
     }
     assert_eq!(seen.len(), 40);
     assert!(seen.is_sorted_by_key(|app| app["app_id"].as_str().unwrap().to_owned()));
-    let expected =
-        json!({"app_id": "app-07", "first_hour": "2026-11-22T17:00:00Z", "last_hour": "2026-11-23T03:00:00Z"});
+    let expected = json!({"app_id": "app-07", "first_hour": "2026-11-22T17:00:00Z", "last_hour": "2026-11-23T03:00:00Z",
+        "partition": seen[7]["partition"].as_u64().unwrap(), "leader": null});
     assert_eq!(seen[7], expected);
     let all = ask(&router, "/v1/apps").await.json();
     assert_eq!((all["apps"].as_array().unwrap().len(), &all["next"]), (41, &Value::Null));
