@@ -1,7 +1,9 @@
 //! `hourmark dev`, while its nodes are killed and started again by hand, and its demo.
 
+use crate::support::terminal::open_terminal;
 use crate::support::{binary, eventually, hourmark, request, reserve_ports};
 use std::fs::File;
+use std::io::Write as _;
 use std::process::{Child, Command, Stdio};
 
 /// Kills a process at the end of a test, also if the test fails.
@@ -101,6 +103,69 @@ fn the_demo_loads_labeled_history_and_leaves_no_data() {
     signal(dev.0.id(), "-TERM");
     assert!(eventually("its end", || dev.0.try_wait().unwrap()).success());
     assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 0);
+}
+
+#[test]
+fn the_demo_reports_the_failover_that_the_api_shows() {
+    let directory = tempfile::tempdir().unwrap();
+    let (log, port) = (directory.path().join("log"), reserve_ports(22));
+    let (mut keyboard, terminal) = open_terminal(200);
+    let mut command = dev_command();
+    command.args(["dev", "--demo", "--base-port", &port.to_string()]).env("TMPDIR", directory.path()).stdin(terminal);
+    let file = File::create(&log).unwrap();
+    let mut dev = Ended(command.stdout(file.try_clone().unwrap()).stderr(file).spawn().unwrap());
+    // Returns what was printed after `marker`. Loading the history takes minutes beside other tests.
+    let after = |marker: &str| loop {
+        assert!(
+            !children(dev.0.id()).is_empty() || log.metadata().unwrap().len() == 0,
+            "{:?}",
+            std::fs::read_to_string(&log)
+        );
+        match std::fs::read_to_string(&log).unwrap().split_once(marker) {
+            Some((_, rest)) => return rest.to_owned(),
+            None => std::thread::sleep(std::time::Duration::from_millis(100)),
+        }
+    };
+    let line_after = |marker: &str, part: &str| {
+        eventually(part, || after(marker).lines().find(|line| line.contains(part)).map(str::to_owned))
+    };
+    let get = |node: u64, path: &str| {
+        let address = format!("127.0.0.1:{}", u64::from(port) + 10 * (node - 1));
+        eventually(path, || request(&address, "GET", path, &[], &[]).filter(|response| response.status == 200)).body
+    };
+    after("type `kill 1`");
+    assert_eq!(get(1, "/v1/cluster")["partitions"].as_array().unwrap().len(), 3);
+    let checkout = |node| get(node, "/v1/apps?prefix=checkout")["apps"][0].clone();
+    let (partition, leader) =
+        (checkout(1)["partition"].clone(), eventually("a leader", || checkout(1)["leader"].as_u64()));
+    let survivor = leader % 3 + 1;
+
+    writeln!(keyboard, "kill {leader}").unwrap();
+    let death = format!("node-{leader} exited");
+    let takeover = line_after(&death, &format!("takes over partition {partition}; its writes paused for "));
+    assert!(!takeover.starts_with(&format!("node-{leader} ")), "{takeover}");
+    eventually("the reported leader", || {
+        let told = format!("node-{} takes over partition {partition}", checkout(survivor)["leader"]);
+        after(&death).contains(&told).then_some(())
+    });
+    line_after(&death, "has counted each of them once");
+
+    writeln!(keyboard, "start {leader}").unwrap();
+    let report = line_after(&format!("node-{leader} has caught up"), "has counted each of them once");
+    let words: Vec<&str> = report.split([' ', ',']).collect();
+    let (acknowledged, since) = (words[4].parse::<u64>().unwrap(), words[7]);
+    let counted = get(leader, &format!("/v1/top?from={since}"))["total"]["count"].as_u64().unwrap();
+    assert!(0 < acknowledged && acknowledged <= counted, "{report}, but the node counts {counted}");
+    let replicas = get(survivor, "/v1/cluster/replicas")["replicas"].clone();
+    assert_eq!(
+        replicas.as_array().unwrap().iter().filter(|replica| replica["node"] == leader).count(),
+        4,
+        "{replicas}"
+    );
+    assert!(!after(&death).contains("but counts"), "{}", after(&death));
+
+    signal(dev.0.id(), "-TERM");
+    assert!(eventually("its end", || dev.0.try_wait().unwrap()).success());
 }
 
 #[tokio::test]

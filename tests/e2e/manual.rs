@@ -126,16 +126,17 @@ fn an_event_of_this_minute_appears_in_the_default_view() {
 }
 
 #[test]
-fn the_readme_reads_an_hour_from_another_node_than_it_was_sent_to() {
+fn the_readme_reads_an_hour_from_another_node_and_after_a_failover() {
     let blocks = console_blocks("README.md");
-    let [start, send_and_read, _] = &blocks[..] else { panic!("the README has {} examples", blocks.len()) };
+    let [start, send_and_read, failover, _] = &blocks[..] else { panic!("the README has {} examples", blocks.len()) };
     let base_port = reserve_ports(22);
-    let script = format!("trap 'kill $(jobs -p); wait' EXIT\n{}{}", start.script, send_and_read.script);
+    let script =
+        format!("trap 'kill $(jobs -pr); wait' EXIT\n{}{}{}", start.script, send_and_read.script, failover.script);
     let script = with_ports(&script, 3710, base_port);
 
     let printed = run_script(&script, tempfile::tempdir().unwrap().path(), base_port);
     // The hour's state depends on how long the nodes have been running.
-    assert_shows(&printed, &send_and_read.output.replace("open", "…"));
+    assert_shows(&printed, &(send_and_read.output.replace("open", "…") + &failover.output));
     assert!(!printed.contains("permanently"), "{printed}");
 }
 

@@ -17,7 +17,8 @@ pub fn answer_in_terminal(command: Command, typed: &str) -> (ExitStatus, String)
     run(command, 200, Some(typed))
 }
 
-fn run(mut command: Command, columns: u16, typed: Option<&str>) -> (ExitStatus, String) {
+/// Returns the side of a new terminal that a test types on, and the side that a command gets.
+pub fn open_terminal(columns: u16) -> (File, File) {
     let controller = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY).unwrap();
     grantpt(&controller).unwrap();
     unlockpt(&controller).unwrap();
@@ -25,7 +26,11 @@ fn run(mut command: Command, columns: u16, typed: Option<&str>) -> (ExitStatus, 
     let flags = rustix::fs::OFlags::NOCTTY.bits().cast_signed();
     let terminal = File::options().read(true).write(true).custom_flags(flags).open(path).unwrap();
     tcsetwinsize(&terminal, Winsize { ws_row: 50, ws_col: columns, ws_xpixel: 0, ws_ypixel: 0 }).unwrap();
-    let mut controller = File::from(controller);
+    (File::from(controller), terminal)
+}
+
+fn run(mut command: Command, columns: u16, typed: Option<&str>) -> (ExitStatus, String) {
+    let (mut controller, terminal) = open_terminal(columns);
     controller.write_all(typed.unwrap_or_default().as_bytes()).unwrap();
     let stdin = if typed.is_some() { Stdio::from(terminal.try_clone().unwrap()) } else { Stdio::null() };
 

@@ -8,10 +8,12 @@ use hourmark_console::failure::Exit;
 use hourmark_console::process::{program, quoted};
 use std::process::ExitStatus;
 
-/// The text that is printed once the cluster is complete.
-pub fn text(plans: &[Plan], directory: &Directory) -> String {
+/// The text that is printed once the cluster is complete. `hint` is a line about what to type, or empty.
+pub fn text(plans: &[Plan], directory: &Directory, hint: &str) -> String {
     let now = jiff::Timestamp::from_millisecond(WallClock::new(SystemClock).now_ms().cast_signed()).unwrap_or_default();
     compose(plans, &escaped_lines(&directory.sentence()), &program(), &now.to_string())
+        + hint
+        + "Ctrl-C stops all nodes.\n"
 }
 
 fn compose(plans: &[Plan], data: &str, program: &str, now: &str) -> String {
@@ -29,8 +31,7 @@ fn compose(plans: &[Plan], data: &str, program: &str, now: &str) -> String {
          {program} top --compare week --by p95_change --server {url}\n\
          Show one app by hour:\n  {program} query checkout --server {last_url}\n\
          Show the cluster status:\n  {program} status --server {url}\n\n\
-         To explore generated data instead, stop this cluster and run:\n  {program} dev --demo\n\n\
-         Ctrl-C stops all nodes.\n",
+         To explore generated data instead, stop this cluster and run:\n  {program} dev --demo\n\n",
         url = first.url(),
         last_url = last.url(),
     )
@@ -56,12 +57,24 @@ pub fn death(plan: &Plan, status: ExitStatus, left: usize, all: usize) -> String
         let command = plan.join_port.map_or(String::new(), |_| format!(":\n  {}", command()));
         return removal(plan) + &command;
     }
-    let consequence = if left * 2 > all {
+    format!("{} exited ({status}); {}. To restart the node:\n  {}", plan.name, consequence(left, all), command())
+}
+
+/// Like [`death`], for a person who can type a command.
+pub fn death_at_prompt(plan: &Plan, status: ExitStatus, left: usize, all: usize) -> String {
+    if Exit::Removed.is_of(status) {
+        return removal(plan);
+    }
+    let number = plan.name.trim_start_matches("node-");
+    format!("{} exited ({status}); {}. Type `start {number}` to start it again.", plan.name, consequence(left, all))
+}
+
+fn consequence(left: usize, all: usize) -> String {
+    if left * 2 > all {
         format!("the cluster continues with {left} of {all} nodes")
     } else {
         format!("{left} of {all} nodes are running, which is no majority, so writes are paused")
-    };
-    format!("{} exited ({status}); {consequence}. To restart the node:\n  {}", plan.name, command())
+    }
 }
 
 /// The error that ends the command when its last node has exited.

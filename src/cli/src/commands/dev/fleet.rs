@@ -35,6 +35,7 @@ pub struct Fleet {
     tasks: Tasks,
     children: Vec<Child>,
     client: Client,
+    share: Share,
 }
 
 /// What interrupts the wait for a cluster.
@@ -57,7 +58,27 @@ impl Fleet {
             tasks: Tasks::new(Arc::new(ThreadPool::default())),
             children: Vec::new(),
             client: Client::new(&plans.iter().map(Plan::url).collect::<Vec<_>>())?,
+            share: Share::of(cores(), plans.len()),
         })
+    }
+
+    /// Gives a new cluster the default number of partitions, however few cores the machine has.
+    pub fn keep_default_partitions(&mut self) {
+        self.share.partitions = None;
+    }
+
+    /// Kills the node with this name; returns false if it is not among the running children.
+    pub fn kill_one(&mut self, name: &str) -> bool {
+        self.children.iter_mut().find(|child| child.plan.name == name).map(Child::kill).is_some()
+    }
+
+    /// Starts a node that has ended, without waiting for it. Fails if it is running.
+    pub async fn restart(&mut self, plan: &Plan) -> Result<(), Failure> {
+        if self.children.iter().any(|child| child.plan.name == plan.name) || responds(plan).await {
+            return Err(Failure::new(Exit::Usage, format!("{} is already running", plan.name)));
+        }
+        self.children.push(Child::spawn(plan, self.share, &self.tasks)?);
+        Ok(())
     }
 
     /// How many nodes have been started and not removed.
@@ -109,9 +130,8 @@ impl Fleet {
     /// Starts the nodes; returns false if a signal came first. In a new directory the others can join only when the first
     /// one serves; in a used one no node serves before a majority runs.
     async fn start_nodes(&mut self, plans: &[Plan], is_fresh: bool) -> Result<bool, Failure> {
-        let share = Share::of(cores(), plans.len());
         for (index, plan) in plans.iter().enumerate() {
-            self.children.push(Child::spawn(plan, share, &self.tasks)?);
+            self.children.push(Child::spawn(plan, self.share, &self.tasks)?);
             if index == 0 && is_fresh && !self.wait_ready(index).await? {
                 return Ok(false);
             }

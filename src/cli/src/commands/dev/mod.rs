@@ -8,18 +8,23 @@ mod banner;
 mod child;
 mod demo;
 mod directory;
+mod failover;
 mod fleet;
+mod prompt;
 
 pub use child::Plan;
 pub use directory::Directory;
 pub use fleet::{Event, Fleet};
 
+use failover::Failover;
 use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::output;
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
+use prompt::{Order, Prompt};
 use std::path::PathBuf;
 use std::time::Duration;
+use tokio::time::Instant;
 
 /// How often to look whether nodes still run that the user started again by hand.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
@@ -34,10 +39,10 @@ const EXIT_SETTLE: Duration = Duration::from_millis(200);
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  # Three nodes with temporary data
-  hourmark dev
-  # The same, with generated data and an incident to explore
+  # Three nodes with generated data and an incident to explore
   hourmark dev --demo
+  # Three empty nodes with temporary data
+  hourmark dev
   # Keep the data for the next run
   hourmark dev --data-dir cluster
   hourmark dev --nodes 1
@@ -45,7 +50,8 @@ Examples:
   hourmark dev -- --max-future off
 
 The nodes serve HTTP on ports 3600, 3610, 3620 and so on. Each node uses the next port for cluster traffic. To see how the cluster \
-handles a failure, kill a node's process: the others keep running, and this command prints how to restart the node.")]
+handles a failure, type `kill 1` and later `start 1`. The command reports who takes over, and how long writes pause. Without a \
+terminal, it reads no input, and prints how to restart a node whose process was killed.")]
 pub struct Arguments {
     /// Load a week of generated data for a small shop, keep sending live traffic, and stage an incident. The data is always temporary
     #[arg(long, conflicts_with = "data_dir")]
@@ -102,11 +108,7 @@ async fn run_in(arguments: &Arguments, directory: &Directory, plans: &[Plan]) ->
         Ok(fleet) => fleet,
         Err(failure) => return (Err(failure), 0),
     };
-    let outcome = if arguments.demo {
-        run_demo(&mut fleet, plans, directory).await
-    } else {
-        run_plain(&mut fleet, plans, directory).await
-    };
+    let outcome = run_fleet(arguments, &mut fleet, plans, directory).await;
     fleet.stop().await;
     (outcome, fleet.present(plans).await)
 }
@@ -121,22 +123,55 @@ fn plan(arguments: &Arguments, directory: &Directory, number: u16) -> Plan {
     Plan { is_verbose: arguments.verbose, flags, ..Plan::numbered(number, arguments.base_port, directory) }
 }
 
-async fn run_plain(fleet: &mut Fleet, plans: &[Plan], directory: &Directory) -> Outcome {
+async fn run_fleet(arguments: &Arguments, fleet: &mut Fleet, plans: &[Plan], directory: &Directory) -> Outcome {
+    if arguments.demo {
+        demo::label(plans)?;
+        fleet.keep_default_partitions();
+    }
     if !fleet.start(plans, directory.is_fresh()).await? {
         return Ok(());
     }
-    output::print(&banner::text(plans, directory))?;
-    watch(fleet, plans, directory).await
+    let prompt = Prompt::open(plans.len());
+    let hint = if prompt.is_some() { prompt::hint(plans.len()) } else { "" };
+    // Each node should lead something when a person chooses one to kill.
+    if prompt.is_some() && !fleet.become_even().await? {
+        return Ok(());
+    }
+    if !arguments.demo {
+        output::print(&banner::text(plans, directory, hint))?;
+    }
+    let failover = Failover::default();
+    let is_watched = prompt.is_some();
+    let supervise = async {
+        match prompt {
+            Some(prompt) => obey(fleet, plans, prompt, &failover).await,
+            None => watch(fleet, plans, directory).await,
+        }
+    };
+    tokio::select! {
+        outcome = supervise => outcome,
+        outcome = failover.run(plans), if is_watched => outcome,
+        outcome = demo::run(plans, hint, &failover.recovered), if arguments.demo => outcome,
+    }
 }
 
-async fn run_demo(fleet: &mut Fleet, plans: &[Plan], directory: &Directory) -> Outcome {
-    demo::label(plans)?;
-    if !fleet.start(plans, directory.is_fresh()).await? {
-        return Ok(());
-    }
-    tokio::select! {
-        outcome = watch(fleet, plans, directory) => outcome,
-        outcome = demo::run(plans) => outcome,
+/// Kills and starts nodes as a person says, and reports nodes that exit, until a signal comes.
+async fn obey(fleet: &mut Fleet, plans: &[Plan], mut prompt: Prompt, failover: &Failover) -> Outcome {
+    loop {
+        tokio::select! {
+            event = fleet.event() => {
+                let Event::Death(dead) = event else { return Ok(()) };
+                let child = fleet.remove(dead);
+                failover.note_death(&child.plan.name, Instant::now());
+                tell(banner::death_at_prompt(&child.plan, child.ended(), fleet.present(plans).await, plans.len()));
+            }
+            order = prompt.next() => match order {
+                Ok(Order::Kill(index)) if fleet.kill_one(&plans[index].name) => {}
+                Ok(Order::Kill(index)) => tell(format_args!("{} is not running under this command", plans[index].name)),
+                Ok(Order::Start(index)) => fleet.restart(&plans[index]).await.unwrap_or_else(|failure| tell(failure.message)),
+                Err(advice) => tell(advice),
+            },
+        }
     }
 }
 

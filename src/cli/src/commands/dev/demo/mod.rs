@@ -1,6 +1,7 @@
 //! `hourmark dev --demo`: sends a week of generated history to a new cluster, and then live traffic.
 
 mod calls;
+mod ledger;
 mod shop;
 mod traffic;
 
@@ -15,9 +16,11 @@ use hourmark_console::process::{program, tell};
 use hourmark_model::domain::{Annotation, Event, LabelName};
 use hourmark_model::format::BatchBuilder;
 use indicatif::{ProgressBar, ProgressStyle};
+use ledger::Ledger;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use tokio::sync::Notify;
 use tokio::time::Instant;
 use traffic::{DAY, HOUR, INCIDENT_AGE, INCIDENT_LENGTH, INCIDENT_PERIOD, Instance, MINUTE, Traffic};
 
@@ -60,12 +63,15 @@ pub fn label(plans: &[Plan]) -> Outcome {
 }
 
 /// Loads the history, prints the banner, and sends live traffic. Returns only if the history cannot be loaded.
-pub async fn run(plans: &[Plan]) -> Outcome {
+///
+/// The banner includes `hint`. Whenever the cluster has `recovered`, its counts are compared with the acknowledged events.
+pub async fn run(plans: &[Plan], hint: &str, recovered: &Notify) -> Outcome {
     let client = Client::new(&plans.iter().map(Plan::url).collect::<Vec<_>>())?;
     check_is_own(&client.ask::<Value>("/v1/cluster", TIMEOUT).await?, plans.len())?;
     let start = now();
     let first = start - start % HOUR - HISTORY;
-    let mut feed = Feed { client, traffic: traffic(start), next: first, sequence: 0, has_warned: false };
+    let ledger = Ledger::since(start - start % HOUR);
+    let mut feed = Feed { client, traffic: traffic(start), next: first, sequence: 0, has_warned: false, ledger };
 
     tell("loading a week of generated history");
     let style = ProgressStyle::with_template("{bar:30} {percent:>3} %").expect("the template is a valid constant");
@@ -77,10 +83,10 @@ pub async fn run(plans: &[Plan]) -> Outcome {
     feed.settle().await?;
     bar.finish_and_clear();
     feed.client.change_once::<Value>(Method::Put, "/v1/objectives", OBJECTIVE, &new_key(), TIMEOUT).await?;
-    output::print(&banner(plans, &program(), INCIDENT_AGE + now().saturating_sub(start)))?;
+    output::print(&banner(plans, &program(), INCIDENT_AGE + now().saturating_sub(start), hint))?;
 
     // Returning would delete the cluster, although the user may only have created an API key.
-    if let Err(error) = feed.send_live().await {
+    if let Err(error) = feed.send_live(recovered).await {
         tell(format_args!("warning: the generated traffic has stopped, but the nodes keep running: {error}"));
     }
     std::future::pending().await
@@ -100,6 +106,7 @@ struct Feed {
     next: u64,
     sequence: u64,
     has_warned: bool,
+    ledger: Ledger,
 }
 
 impl Feed {
@@ -122,10 +129,14 @@ impl Feed {
     }
 
     /// Sends each second when it has passed. Returns only if that fails.
-    async fn send_live(&mut self) -> Result<(), Error> {
+    async fn send_live(&mut self, recovered: &Notify) -> Result<(), Error> {
         loop {
             self.catch_up().await?;
-            tokio::time::sleep(Duration::from_secs(1)).await;
+            // No request is in flight now, so the counts must agree exactly.
+            if tokio::time::timeout(Duration::from_secs(1), recovered.notified()).await.is_ok() && !self.has_warned {
+                self.catch_up().await?;
+                tell(self.ledger.compare(&self.client, self.next).await);
+            }
         }
     }
 
@@ -144,7 +155,8 @@ impl Feed {
         self.send_calls(end).await;
         self.sequence += 1;
         let events = (self.next..end).flat_map(|second| self.traffic.events(second));
-        let batch = labeled_batch(self.sequence, events);
+        // The demo ends unless the batch is acknowledged.
+        let batch = labeled_batch(self.sequence, events.inspect(|(event, _)| self.ledger.add(event)));
         // The deadline keeps moving, so the traffic resumes without a gap after the user has killed and restarted nodes.
         let receipt = self.client.send(&batch, || Instant::now() + TIMEOUT).await?;
         if let Some(error) = receipt.errors.first().filter(|_| !self.has_warned) {
@@ -216,7 +228,7 @@ fn now() -> u64 {
 }
 
 /// `age` is how long ago the staged faults began, in seconds.
-fn banner(plans: &[Plan], program: &str, age: u64) -> String {
+fn banner(plans: &[Plan], program: &str, age: u64, hint: &str) -> String {
     let build = match IS_DEVELOPMENT_BUILD {
         true => format!(
             "This is a development build, which is several times slower than `cargo run --release`.\n\
@@ -234,8 +246,9 @@ fn banner(plans: &[Plan], program: &str, age: u64) -> String {
          Show what needs attention:\n  {program} top --attention --server {url}\n\
          List the incidents, and show the error budget of checkout:\n  {program} incidents --server {url}\n  \
          {program} slo list checkout --server {url}\n\
-         Rank the routes of checkout:\n  {program} top --app checkout --group-by route --last 10m --server {url}\n\n\
-         Ctrl-C stops all nodes and deletes the data.\n",
+         Rank the routes of checkout:\n  {program} top --app checkout --group-by route --last 10m --server {url}\n\
+         Show the partition and the leader of each app:\n  {program} apps --server {url}\n\n\
+         {hint}Ctrl-C stops all nodes and deletes the data.\n",
         addresses = super::banner::addresses(plans),
         age = age / MINUTE,
         length = INCIDENT_LENGTH / MINUTE,
