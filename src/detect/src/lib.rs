@@ -37,8 +37,8 @@ pub use output::view::{FindingView, IncidentCause, IncidentDeploy, IncidentOrigi
 pub use records::acknowledgement::{Acknowledgement, KeyScope};
 pub use records::change::Change;
 pub use records::incident::{
-    Closure, Criterion, Deploy, Ending, Finding, FindingKind, Group, Incident, IncidentId, Numbers, Problem, Reading,
-    Subject,
+    Closure, Contrast, Criterion, Deploy, Ending, Finding, FindingKind, Group, Incident, IncidentId, Numbers, Problem,
+    Reading, Subject,
 };
 pub use records::known::Known;
 pub use records::load::{Load, Repetition};

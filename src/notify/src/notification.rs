@@ -155,8 +155,8 @@ impl Entry {
             Event::Updated => "Update: ",
             Event::Reminder => "Reminder: ",
             Event::Acknowledged => &format!(
-                "Acknowledged by {}: ",
-                self.incident.acknowledged.as_ref().map_or("someone", |taken| &taken.by)
+                "Acknowledged{}: ",
+                self.incident.acknowledged.as_ref().map(|taken| taken.by_whom()).unwrap_or_default()
             ),
         };
         let Incident { escalations, critical_from, .. } = self.incident;

@@ -6,7 +6,8 @@ use crate::queries::flags::{Range, Selection};
 use hourmark_api::IncidentList;
 use hourmark_client::Method;
 use hourmark_console::connection::{Connection, DEFAULT_TIMEOUT};
-use hourmark_console::failure::Outcome;
+use hourmark_console::escape::escaped_lines;
+use hourmark_console::failure::{Exit, Failure, Outcome};
 use hourmark_console::output::screen::Screen;
 use hourmark_console::output::table::{Cell, Color, Column, NEEDED};
 use hourmark_console::output::times::Clock;
@@ -30,6 +31,8 @@ Examples:
   hourmark incidents --open
   # Yesterday's incidents of one app
   hourmark incidents --app checkout --from yesterday --to today
+  # Take the open incidents of an app
+  hourmark incidents ack checkout
   # Close an incident, because the change is intended
   hourmark incidents close 9f2c4e07b1d85a36
 
@@ -59,9 +62,11 @@ pub struct Arguments {
 
 #[derive(Debug, clap::Subcommand)]
 enum Action {
+    /// Describe one incident, and why it has its severity
+    Show(Choice),
     /// Say that you are working on an incident, and stop its reminders. Needs a key that can respond
     #[command(visible_alias = "ack")]
-    Acknowledge(Target),
+    Acknowledge(Choice),
     /// Close an incident although the app has not recovered. Needs a key that can respond
     Close(Target),
 }
@@ -76,13 +81,29 @@ struct Target {
     connection: Connection,
 }
 
+#[derive(Debug, clap::Args)]
+struct Choice {
+    /// ID of the incident. For open incidents, the start of the ID or the name of their app is enough
+    #[arg(value_name = "ID|APP")]
+    id: String,
+
+    #[command(flatten)]
+    connection: Connection,
+}
+
 /// Lists the incidents, or runs the subcommand.
 pub fn run(arguments: &Arguments) -> Outcome {
     arguments.range.tell_if_empty();
     match &arguments.action {
         None => block_on(list(arguments)),
-        Some(Action::Acknowledge(target)) => block_on(act(target, "acknowledge")),
-        Some(Action::Close(target)) => block_on(act(target, "close")),
+        Some(Action::Show(choice)) => block_on(show(choice)),
+        Some(Action::Acknowledge(choice)) => block_on(async {
+            for id in choice.ids().await? {
+                act(&id, &choice.connection, "acknowledge").await?;
+            }
+            Ok(())
+        }),
+        Some(Action::Close(Target { id, connection })) => block_on(act(&id.to_string(), connection, "close")),
     }
 }
 
@@ -106,11 +127,51 @@ async fn list(arguments: &Arguments) -> Outcome {
     Ok(())
 }
 
-async fn act(Target { id, connection }: &Target, action: &str) -> Outcome {
+impl Choice {
+    /// Returns the IDs of the incidents that it names.
+    async fn ids(&self) -> Result<Vec<String>, Failure> {
+        let word = &self.id;
+        if IncidentId::parse(word).is_some() {
+            return Ok(vec![word.clone()]);
+        }
+        let open: IncidentList =
+            self.connection.client()?.ask("/v1/incidents?open=true&limit=1000", DEFAULT_TIMEOUT).await?;
+        let ids = |fits: &dyn Fn(&&IncidentView) -> bool| -> Vec<String> {
+            open.incidents.iter().filter(fits).map(|incident| incident.id.clone()).collect()
+        };
+        let of_app = ids(&|incident| incident.finding.app_id == *word);
+        let by_start = ids(&|incident| !word.is_empty() && incident.id.starts_with(word));
+        match by_start.len() {
+            _ if !of_app.is_empty() => Ok(of_app),
+            0 => Err(Failure::new(
+                Exit::NotFound,
+                format!("no open incident has the app or the ID {word:?}; see `hourmark incidents`"),
+            )),
+            1 => Ok(by_start),
+            _ => Err(Failure::new(Exit::Usage, format!("several IDs begin with {word}: {}", by_start.join(", ")))),
+        }
+    }
+}
+
+async fn show(choice: &Choice) -> Outcome {
+    for id in choice.ids().await? {
+        let incident: IncidentView =
+            choice.connection.client()?.ask(&format!("/v1/incidents/{id}"), DEFAULT_TIMEOUT).await?;
+        let taken =
+            incident.acknowledged.map(|taken| format!(" It is acknowledged{}.", taken.by_whom())).unwrap_or_default();
+        output::print(&escaped_lines(&format!(
+            "{id}: {}\n{}{taken}\n",
+            incident.finding.summary, incident.severity_reason
+        )))?;
+    }
+    Ok(())
+}
+
+async fn act(id: &str, connection: &Connection, action: &str) -> Outcome {
     let path = format!("/v1/incidents/{id}/{action}");
     let incident: IncidentView = connection.client()?.change(Method::Post, &path, DEFAULT_TIMEOUT).await?;
     let taken = incident.acknowledged.filter(|_| incident.until.is_none());
-    let state = taken.map_or("closed".to_owned(), |taken| format!("acknowledged by {}", taken.by));
+    let state = taken.map_or("closed".to_owned(), |taken| format!("acknowledged{}", taken.by_whom()));
     tell(format_args!("incident {id} is {state}: {}", incident.finding.summary));
     Ok(())
 }
@@ -128,7 +189,7 @@ fn text(incidents: &[IncidentView], clock: &Clock, screen: &Screen) -> String {
         (Some(until), Some(Ending::Recovered)) => Cell::from(clock.minute(until)),
         (Some(until), Some(ending)) => Cell::from(format!("{} ({})", clock.minute(until), ending_name(ending))),
         _ => {
-            let taken = incident.acknowledged.as_ref().map(|taken| format!(", taken by {}", taken.by));
+            let taken = incident.acknowledged.as_ref().map(|taken| format!(", acknowledged{}", taken.by_whom()));
             Cell { text: format!("open{}", taken.unwrap_or_default()), tone: Color::Bad }
         }
     });

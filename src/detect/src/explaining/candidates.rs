@@ -8,8 +8,10 @@ use crate::input::reader::{Reader, select};
 use crate::input::source::{Error, Selection};
 use crate::measures::statistics::highest;
 use crate::measures::symptom::Symptom;
-use crate::records::incident::{Criterion, Deploy, Finding, Group};
-use crate::tuning::{BLAMED_MINUTES, LATER_MINUTES, LIKELY, MENTIONED_MINUTES, VERSION_BONUS};
+use crate::records::incident::{Contrast, Criterion, Deploy, Finding, Group};
+use crate::tuning::{
+    BLAMED_MINUTES, CONTRAST_MIN, CURRENT_MINUTES, LATER_MINUTES, LIKELY, MENTIONED_MINUTES, VERSION_BONUS,
+};
 use hourmark_model::domain::{AppId, Label, LabelName, MINUTES, Minute};
 use hourmark_scan::{LabelFilter, RouteFilter};
 use std::collections::BTreeSet;
@@ -38,9 +40,35 @@ impl Reader<'_> {
             labels.push((name, self.breakdown(effect, values, Speeds::Shared).await?));
         }
         choose(finding, &routes, &labels);
+        finding.contrast = self.contrast(finding).await?;
         // A problem of the whole app may show on one route first, and must not seem to escalate when the others follow.
         finding.excess = finding.excess.max(routes.affected_total() / self.now.since(finding.start.0));
         Ok(())
+    }
+
+    /// Compares the last minutes of a cause with the rest of its app; `None` unless it is a label's value that fails or rejects more.
+    pub async fn contrast(&self, finding: &Finding) -> Result<Option<Contrast>, Error> {
+        let (
+            Some(cause @ Group::Label(_)),
+            Criterion::Share { symptom: symptom @ (Symptom::Failed | Symptom::Rejected), .. },
+        ) = (&finding.cause, finding.criterion)
+        else {
+            return Ok(None);
+        };
+        // The first minute of a problem is partly healthy.
+        let start = (finding.start.0 + 1).clamp(self.now.ago(CURRENT_MINUTES), self.now.ago(1));
+        let period = start..self.now.end();
+        let count = async |scope| {
+            let series = self.series(select(&finding.app, scope, std::slice::from_ref(&period))).await?;
+            let rollup = series.first().and_then(|series| series.of(0));
+            Ok::<_, Error>(rollup.map_or((0, 0), |rollup| symptom.counts(rollup, self.sketch())))
+        };
+        let (own_bad, own) = count(Some(cause)).await?;
+        let (all_bad, all) = count(None).await?;
+        let share = own_bad as f64 / own as f64;
+        let others_share = all_bad.saturating_sub(own_bad) as f64 / all.saturating_sub(own) as f64;
+        // Without requests, a share is not a number, and the comparison is false.
+        Ok((share > CONTRAST_MIN * others_share).then_some(Contrast { share, others_share }))
     }
 
     /// Returns minutes from before a problem. It may have begun within the minute before its start, or at an unknown time today.
@@ -132,7 +160,11 @@ fn choose(finding: &mut Finding, routes: &Breakdown, labels: &[(LabelName, Break
     let label = highest(labels.iter().filter_map(of_label), |(_, evidence)| *evidence);
     let rival = route.clone().map(|(route, evidence)| (Group::Route(route), evidence));
     finding.cause = match (blamed_deploy(finding, labels), label) {
-        _ if matches!((&finding.scope, finding.criterion), (Some(Group::Label(_)), Criterion::Budget { .. })) => {
+        _ if matches!(
+            (&finding.scope, finding.criterion),
+            (Some(Group::Label(_)), Criterion::Traffic { .. } | Criterion::Budget { .. })
+        ) =>
+        {
             finding.scope.clone()
         }
         (Some(version), None) => Some(version),

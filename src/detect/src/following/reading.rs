@@ -75,6 +75,9 @@ impl Finding {
     /// Copies the readings of a later check. The explanation stays as it was announced.
     pub(crate) fn copy_readings(&mut self, followed: &Finding) {
         self.criterion = followed.criterion;
+        // A closed incident shows its worst numbers.
+        let is_worst = followed.peak != self.peak;
+        self.contrast = followed.contrast.filter(|_| is_worst).or(self.contrast);
         self.peak = followed.peak;
         if let Some(latest) = followed.latest {
             self.show(latest);

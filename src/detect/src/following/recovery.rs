@@ -75,6 +75,11 @@ impl Reader<'_> {
             finding.cause = None;
         }
 
+        // The numbers of a recovery say nothing about the cause.
+        if finding.contrast.is_some() {
+            finding.contrast = self.contrast(finding).await?.or(finding.contrast);
+        }
+
         // The numbers describe a route or the whole app, which need not be the part in which the problem was found.
         let measured = finding.measured();
         if measured != finding.scope {

@@ -1,7 +1,7 @@
 //! Findings and incidents as JSON. The HTTP API and the notifications share them.
 
 use crate::records::acknowledgement::Acknowledgement;
-use crate::records::incident::{Deploy, Ending, Finding, Group, Incident, Numbers, Problem};
+use crate::records::incident::{Contrast, Deploy, Ending, Finding, Group, Incident, Numbers, Problem};
 use crate::wording::{detail, load_detail, origin_detail, remark, severity_reason, summary};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -97,6 +97,10 @@ pub struct FindingView {
     pub usual: Option<Numbers>,
     /// The route or label that explains the problem best. Null without enough evidence.
     pub cause: Option<IncidentCause>,
+    /// How a `cause` that is a label's value compares with the rest of the app. Present only for failed or rejected requests.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub contrast: Option<Contrast>,
     /// Whether the app has several routes, and they are all affected.
     #[serde(default)]
     pub on_all_routes: bool,
@@ -215,6 +219,7 @@ impl From<&Finding> for FindingView {
             peak: finding.peak.map(|peak| peak.numbers).filter(|peak| *peak != finding.current),
             usual: finding.usual,
             cause: finding.cause.as_ref().map(IncidentCause::from),
+            contrast: finding.contrasted().map(|(_, contrast)| contrast),
             on_all_routes: finding.on_all_routes,
             deploy: finding.deploy.as_ref().map(IncidentDeploy::from),
             origin: finding.origin.as_ref().map(|origin| IncidentOrigin {

@@ -23,6 +23,13 @@ pub struct Acknowledgement {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct KeyScope(pub Vec<(u32, Option<usize>)>);
 
+impl Acknowledgement {
+    /// Returns the words that follow "acknowledged", such as " by on-call". In a cluster without keys, the caller has no name.
+    pub fn by_whom(&self) -> String {
+        if ["", "anybody"].contains(&self.by.as_str()) { String::new() } else { format!(" by {}", self.by) }
+    }
+}
+
 impl KeyScope {
     /// Reads names, and prefixes that end with `*`.
     pub fn of(patterns: &[String]) -> KeyScope {

@@ -118,6 +118,8 @@ pub struct Finding {
     pub excess: f64,
     /// The route or label that explains it best.
     pub cause: Option<Group>,
+    /// How the cause compares with the rest of the app. It counts only while the cause is a label's value.
+    pub contrast: Option<Contrast>,
     /// The route that it is confined to, or the app's only route.
     pub route: Option<Route>,
     /// Whether the app has several routes, and they are all affected.
@@ -226,6 +228,17 @@ pub enum Criterion {
         /// The share of bad requests, divided by the share that the objective allows.
         burn_rate: f64,
     },
+}
+
+/// The shares of failed or rejected requests of a label's value, and of the label's other values.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, ToSchema)]
+#[schema(as = IncidentContrast)]
+pub struct Contrast {
+    /// The fraction of the requests of `cause` that fail or are rejected.
+    #[schema(example = 0.59)]
+    pub share: f64,
+    /// The same fraction of all other requests of the app.
+    pub others_share: f64,
 }
 
 /// A new version, or the return of an earlier one.
@@ -339,6 +352,7 @@ impl Finding {
             criterion,
             excess: 0.0,
             cause: None,
+            contrast: None,
             route: None,
             on_all_routes: false,
             deploy: None,
@@ -417,6 +431,11 @@ impl Finding {
     /// Returns whether the whole app has stopped sending events, and has not returned.
     pub fn is_dead(&self) -> bool {
         self.problem == Problem::Silent && self.scope.is_none() && self.current.count == 0
+    }
+
+    /// Returns the label's value that is the cause, if it is known how that compares with the others.
+    pub(crate) fn contrasted(&self) -> Option<(&Label, Contrast)> {
+        if let Some(Group::Label(label)) = &self.cause { Some((label, self.contrast?)) } else { None }
     }
 
     /// Returns the part of the app that the numbers describe.

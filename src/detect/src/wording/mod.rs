@@ -9,11 +9,11 @@ pub use severity::severity_reason;
 
 use crate::measures::symptom::Symptom;
 use crate::records::incident::{
-    Closure, Criterion, Deploy, Ending, Finding, Group, Incident, Numbers, Problem, Reading,
+    Closure, Contrast, Criterion, Deploy, Ending, Finding, Group, Incident, Numbers, Problem, Reading,
 };
 use crate::records::notice::Notice;
 use causes::{origin_summary, shared_summary};
-use hourmark_model::domain::{AppId, Minute};
+use hourmark_model::domain::{AppId, Label, LabelName, Minute};
 use quantities::{duration, interval, percent, rounded, span, start_of, time_of_day};
 
 /// A percentile describes a slowdown if it has grown by this factor.
@@ -147,6 +147,9 @@ pub fn detail(finding: &Finding, closure: Option<Closure>) -> String {
     }
     // The few errors at the end of an incident say nothing about it.
     let status = latest.status.filter(|_| closure.is_none()).or(peak.status);
+    if let Some((label, contrast)) = finding.contrasted() {
+        return contrast_detail(finding.problem, label, contrast, status, closure);
+    }
     let Gauge { words: [before, after], values: [now, worst], usual } = gauge(finding, [latest, peak], status);
     let has_changed = now != worst && peak.degree > latest.degree && peak.differs_from(&latest);
     let is_burn = finding.problem == Problem::Burning;
@@ -163,6 +166,29 @@ pub fn detail(finding: &Finding, closure: Option<Closure>) -> String {
         _ => format!("{before}{now}{after}"),
     };
     text + &usual.map(|usual| format!(", usually {usual}")).unwrap_or_default()
+}
+
+/// Returns a sentence such as "payments-2 fails 59% of its requests (mostly 503), the other instances none".
+fn contrast_detail(
+    problem: Problem,
+    label: &Label,
+    contrast: Contrast,
+    status: Option<u16>,
+    closure: Option<Closure>,
+) -> String {
+    let verb = match (problem, closure) {
+        (Problem::Failing, None) => "fails",
+        (Problem::Failing, Some(_)) => "failed",
+        (_, None) => "rejects",
+        (_, Some(_)) => "rejected",
+    };
+    let (subject, others) = match label.name.as_str() {
+        LabelName::INSTANCE => (label.value.to_string(), "the other instances"),
+        name => (format!("{name} {}", label.value), "the others"),
+    };
+    let mostly = status.map(|status| format!(" (mostly {status})")).unwrap_or_default();
+    let others_share = if contrast.others_share == 0.0 { "none".to_owned() } else { percent(contrast.others_share) };
+    format!("{subject} {verb} {} of its requests{mostly}, {others} {others_share}", percent(contrast.share))
 }
 
 fn notice_summary(notice: &Notice, start: Minute, closure: Option<Closure>) -> String {

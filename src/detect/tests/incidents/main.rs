@@ -154,7 +154,10 @@ fn each_kind_opens_one_incident_with_its_cause_and_closes_after_recovery() {
     };
     let cases: [(Fault, &str); 11] = [
         (FAILING, "failing since 20:00 UTC, on all routes: 15% errors (mostly 500), usually 0%."),
-        (canary, "failing since 20:00 UTC, only on version 1.5.0, which was deployed at 20:00: 5% errors"),
+        (
+            canary,
+            "failing since 20:00 UTC, only on version 1.5.0, which was deployed at 20:00: version 1.5.0 fails 25% of",
+        ),
         (
             |request| request.respond_if(request.instance == "c", Some(502)),
             "failing since 20:00 UTC, only on instance c:",

@@ -193,3 +193,10 @@ pub struct HarmV9 {
     pub floor: Option<f64>,
     pub is_relapse: bool,
 }
+
+/// What version 10 appends. The default stands for a row of an earlier version.
+#[derive(Default, PartialEq, Serialize, Deserialize)]
+pub struct IncidentV10 {
+    /// The share of the cause, and that of the others.
+    pub contrast: Option<(f64, f64)>,
+}

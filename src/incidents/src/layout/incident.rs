@@ -3,11 +3,11 @@
 use super::enums::{StoredGroup, StoredNotice, StoredSign};
 use super::frozen::{
     AcknowledgementV4, ClosureV1, DeployV1, DeployV2, FindingV1, FindingV2, HarmV9, IncidentV1, IncidentV2, IncidentV4,
-    IncidentV8, IncidentV9, KindV2, LoadV8, NumbersV1, OriginV4, OriginV8, ReadingV2,
+    IncidentV8, IncidentV9, IncidentV10, KindV2, LoadV8, NumbersV1, OriginV4, OriginV8, ReadingV2,
 };
 use hourmark_detect::{
-    Acknowledgement, Closure, Deploy, Finding, FindingKind, Harm, Incident, KeyScope, Load, Numbers, Operation, Origin,
-    Problem, Reading, Repetition, Sign,
+    Acknowledgement, Closure, Contrast, Deploy, Finding, FindingKind, Harm, Incident, KeyScope, Load, Numbers,
+    Operation, Origin, Problem, Reading, Repetition, Sign,
 };
 
 /// An incident, divided among the versions that store its fields.
@@ -17,6 +17,7 @@ pub struct StoredIncident {
     pub v4: IncidentV4,
     pub v8: IncidentV8,
     pub v9: IncidentV9,
+    pub v10: IncidentV10,
 }
 
 /// The parts of a [`StoredIncident`] that belong to its finding.
@@ -27,6 +28,7 @@ struct StoredFinding {
     origin: Option<OriginV4>,
     harm: Option<HarmV9>,
     v8: IncidentV8,
+    v10: IncidentV10,
 }
 
 impl From<Incident> for StoredIncident {
@@ -47,7 +49,7 @@ impl From<Incident> for StoredIncident {
             announced_share,
             critical_from,
         } = incident;
-        let StoredFinding { v1, v2, kind, origin, v8, harm } = finding.into();
+        let StoredFinding { v1, v2, kind, origin, v8, harm, v10 } = finding.into();
         let (acknowledged, scope) =
             acknowledged.map(|Acknowledgement { by, at, scope }| (AcknowledgementV4 { by, at }, scope.0)).unzip();
         StoredIncident {
@@ -56,12 +58,13 @@ impl From<Incident> for StoredIncident {
             v4: IncidentV4 { origin, page, acknowledged, reminder },
             v8,
             v9: IncidentV9 { harm, announced_share, critical_from, acknowledged_scope: scope.unwrap_or_default() },
+            v10,
         }
     }
 }
 
 impl From<StoredIncident> for Incident {
-    fn from(StoredIncident { v1, v2, v4, v8, v9 }: StoredIncident) -> Incident {
+    fn from(StoredIncident { v1, v2, v4, v8, v9, v10 }: StoredIncident) -> Incident {
         let IncidentV1 { id, opened, finding: finding_v1, announced_excess, closure } = v1;
         let IncidentV2 { finding: finding_v2, remedy, kind, part_of, scope_erased, escalations } = v2;
         let IncidentV4 { origin, page, acknowledged, reminder } = v4;
@@ -70,7 +73,7 @@ impl From<StoredIncident> for Incident {
         Incident {
             id,
             opened,
-            finding: StoredFinding { v1: finding_v1, v2: finding_v2, kind, origin, v8, harm }.into(),
+            finding: StoredFinding { v1: finding_v1, v2: finding_v2, kind, origin, v8, harm, v10 }.into(),
             announced_share,
             critical_from,
             announced_excess,
@@ -111,6 +114,7 @@ impl From<Finding> for StoredFinding {
             origin,
             load,
             harm,
+            contrast,
         } = finding;
         let [scope, cause] = [scope, cause].map(|group| group.map(StoredGroup));
         let deploy = deploy.map(DeployV2::from);
@@ -148,12 +152,13 @@ impl From<Finding> for StoredFinding {
             harm: harm.map(|Harm { reason, floor, is_relapse }| HarmV9 { reason, floor, is_relapse }),
             origin,
             v8,
+            v10: IncidentV10 { contrast: contrast.map(|Contrast { share, others_share }| (share, others_share)) },
         }
     }
 }
 
 impl From<StoredFinding> for Finding {
-    fn from(StoredFinding { v1, v2, kind, origin, v8, harm }: StoredFinding) -> Finding {
+    fn from(StoredFinding { v1, v2, kind, origin, v8, harm, v10 }: StoredFinding) -> Finding {
         let FindingV1 {
             app,
             problem,
@@ -176,6 +181,7 @@ impl From<StoredFinding> for Finding {
         let [scope, cause] = [scope, cause].map(|group| group.map(|stored| stored.0));
         Finding {
             kind: live_kind(kind, problem),
+            contrast: v10.contrast.map(|(share, others_share)| Contrast { share, others_share }),
             harm: harm.map(|HarmV9 { reason, floor, is_relapse }| Harm { reason, floor, is_relapse }),
             app,
             problem,

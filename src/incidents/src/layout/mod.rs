@@ -10,6 +10,7 @@
 //! | 6 | 20 | an incident | version 4, and the event that a mute has held back |
 //! | 8 | 20 | an incident or a notification | version 4, `IncidentV8`, and for an incident `TrackedV8` |
 //! | 9 | 21 | | version 8, and `IncidentV9` |
+//! | 10 | 22 | | version 9, and `IncidentV10` |
 //! | 1 | 10 | an objective | its target without an environment, its percentage and its limit |
 //! | 2 | 21 | | version 1, and the environment |
 //! | 1 | 10 | a receiver | `ReceiverV1` |

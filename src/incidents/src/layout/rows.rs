@@ -1,12 +1,14 @@
 //! The two rows that contain an incident: its own record, and a notification in the outbox.
 
-use super::frozen::{IncidentV2, IncidentV4, IncidentV8, IncidentV9, NotificationV1, TrackedV1, TrackedV8};
+use super::frozen::{
+    IncidentV2, IncidentV4, IncidentV8, IncidentV9, IncidentV10, NotificationV1, TrackedV1, TrackedV8,
+};
 use super::incident::StoredIncident;
 use crate::row::{PLAIN, Row, open};
 use crate::state::Tracked;
 use bytes::Bytes;
 use hourmark_detect::Incident;
-use hourmark_model::format::{LEVEL_0_3, LEVEL_0_4, LEVEL_0_5, codec};
+use hourmark_model::format::{LEVEL_0_3, LEVEL_0_4, LEVEL_0_5, LEVEL_0_6, codec};
 use hourmark_notify::Notification;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -16,13 +18,17 @@ const WITH_PAGING: u8 = 4;
 const WITH_MISSED_EVENT: u8 = 6;
 const WITH_CAUSES: u8 = 8;
 const WITH_HARM: u8 = 9;
+const WITH_CONTRAST: u8 = 10;
 
 impl Row for Tracked {
     fn encode(&self) -> Bytes {
         let Tracked { incident, told, missed, notified } = self.clone();
-        let StoredIncident { v1, v2, v4, v8, v9 } = incident.into();
+        let StoredIncident { v1, v2, v4, v8, v9, v10 } = incident.into();
         let row = TrackedV1 { incident: v1, told };
         match missed {
+            _ if v10 != IncidentV10::default() => {
+                codec::seal_value(WITH_CONTRAST, &(row, v2, v4, v8, TrackedV8 { missed, notified }, v9, v10))
+            }
             _ if v9 != IncidentV9::default() => {
                 codec::seal_value(WITH_HARM, &(row, v2, v4, v8, TrackedV8 { missed, notified }, v9))
             }
@@ -35,7 +41,13 @@ impl Row for Tracked {
     }
 
     fn decode(bytes: &[u8]) -> Result<Tracked, codec::Error> {
+        let mut v10 = IncidentV10::default();
         let (earlier, v9) = match bytes.first() {
+            Some(&WITH_CONTRAST) => {
+                let earlier;
+                (earlier, v10) = open(WITH_CONTRAST, bytes)?;
+                earlier
+            }
             Some(&WITH_HARM) => open(WITH_HARM, bytes)?,
             Some(&WITH_CAUSES) => (open(WITH_CAUSES, bytes)?, IncidentV9::default()),
             Some(&WITH_MISSED_EVENT) => {
@@ -48,7 +60,7 @@ impl Row for Tracked {
             _ => ((decode_versions(bytes)?, IncidentV8::default(), TrackedV8::default()), IncidentV9::default()),
         };
         let ((TrackedV1 { incident: v1, told }, v2, v4), v8, TrackedV8 { missed, notified }) = earlier;
-        Ok(Tracked { incident: StoredIncident { v1, v2, v4, v8, v9 }.into(), told, missed, notified })
+        Ok(Tracked { incident: StoredIncident { v1, v2, v4, v8, v9, v10 }.into(), told, missed, notified })
     }
 
     fn at_level(self, level: u16) -> Tracked {
@@ -65,9 +77,11 @@ impl Row for Notification {
     fn encode(&self) -> Bytes {
         // The example and the page are added just before each delivery.
         let Notification { event, incident, example: _, page: _ } = self.clone();
-        let StoredIncident { v1, v2, v4, v8, v9 } = incident.into();
+        let StoredIncident { v1, v2, v4, v8, v9, v10 } = incident.into();
         let row = NotificationV1 { event, incident: v1 };
-        if v9 != IncidentV9::default() {
+        if v10 != IncidentV10::default() {
+            codec::seal_value(WITH_CONTRAST, &(row, v2, v4, v8, v9, v10))
+        } else if v9 != IncidentV9::default() {
             codec::seal_value(WITH_HARM, &(row, v2, v4, v8, v9))
         } else if v8 == IncidentV8::default() {
             encode_versions(&row, &v2, &v4)
@@ -77,12 +91,18 @@ impl Row for Notification {
     }
 
     fn decode(bytes: &[u8]) -> Result<Notification, codec::Error> {
+        let mut v10 = IncidentV10::default();
         let (((NotificationV1 { event, incident: v1 }, v2, v4), v8), v9) = match bytes.first() {
+            Some(&WITH_CONTRAST) => {
+                let earlier;
+                (earlier, v10) = open(WITH_CONTRAST, bytes)?;
+                earlier
+            }
             Some(&WITH_HARM) => open(WITH_HARM, bytes)?,
             Some(&WITH_CAUSES) => (open(WITH_CAUSES, bytes)?, IncidentV9::default()),
             _ => ((decode_versions(bytes)?, IncidentV8::default()), IncidentV9::default()),
         };
-        Ok(Notification::new(event, StoredIncident { v1, v2, v4, v8, v9 }.into()))
+        Ok(Notification::new(event, StoredIncident { v1, v2, v4, v8, v9, v10 }.into()))
     }
 
     fn at_level(self, level: u16) -> Notification {
@@ -115,11 +135,12 @@ fn decode_versions<R: DeserializeOwned>(bytes: &[u8]) -> Result<(R, IncidentV2, 
 
 /// Returns an incident as it would be read from a row of a feature level.
 fn at_level(incident: Incident, level: u16) -> Incident {
-    if level >= LEVEL_0_5 {
+    if level >= LEVEL_0_6 {
         return incident;
     }
-    let StoredIncident { v1, v2, v4, v8, v9: _ } = incident.into();
+    let StoredIncident { v1, v2, v4, v8, v9, v10: _ } = incident.into();
     let (v2, v4) = if level >= LEVEL_0_3 { (v2, v4) } else { Default::default() };
     let v8 = if level >= LEVEL_0_4 { v8 } else { IncidentV8::default() };
-    StoredIncident { v1, v2, v4, v8, v9: IncidentV9::default() }.into()
+    let v9 = if level >= LEVEL_0_5 { v9 } else { IncidentV9::default() };
+    StoredIncident { v1, v2, v4, v8, v9, v10: IncidentV10::default() }.into()
 }
