@@ -1,13 +1,18 @@
 #!/usr/bin/env python3
 """Tests an Avro source with three nodes, a real Kafka broker and Confluent's real serializer. Needs Java 17, Maven and python3-venv.
 
-    HOURMARK_BINARY=target/release/hourmark tests/acceptance/kafka_avro.py [--speed [--against OLD_BINARY]]
+    HOURMARK_BINARY=target/release/hourmark tests/acceptance/kafka_avro.py [--only TEST] [--speed [--against OLD_BINARY]]
 
-The registry is not real. It is the stand-in of kafka_registry.py, because Confluent's server is on neither Maven Central nor PyPI.
+The registry is the stand-in of kafka_registry.py, because Confluent's server is on neither Maven Central nor PyPI. kafka_references.py
+uses a real registry.
 
-Producers mix three versions of a schema with logical timestamps and nullable unions. Meanwhile, the node that runs the reader is killed
-several times, the registry goes down, and its password changes. After each step, every hour and every route of every app must have the
-count, the sum and the errors that were sent.
+exactness: producers mix three versions of a schema with logical timestamps and nullable unions. Meanwhile, the node that runs the reader
+is killed several times, the registry goes down, and its password changes. After each step, every hour and every route of every app must
+have the count, the sum and the errors that were sent.
+
+lookups: schemas are found by a GUID in a header, in another context, and under a subject that is not named after the topic.
+
+limits: schemas that would overflow the stack or never finish are rejected within a second of CPU time, by nodes with capped memory.
 
 --speed instead prints the records per CPU second of a single node, for a JSON topic and an Avro topic with the same events.
 """
@@ -22,6 +27,8 @@ import json
 import os
 import pathlib
 import random
+import re
+import resource
 import shutil
 import signal
 import statistics
@@ -30,14 +37,14 @@ import sys
 import tempfile
 import threading
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 from unittest import mock
 
 import harness
 import kafka_cluster
 from harness import say
-from kafka_registry import USER, Registry, encode_login
+from kafka_registry import DEFAULT_CONTEXT, USER, Registry, encode_login
 from kafka_source import ALL_TIME, HANG_GUARD_SECONDS, PASSWORD, WRONG_PASSWORD, YESTERDAY, Hourmark, start_nodes, wait_until
 
 PACKAGES = ("confluent-kafka[avro]==2.16.2", "fastavro==1.16.0")
@@ -52,6 +59,9 @@ MIDNIGHT = datetime.datetime.combine(YESTERDAY, datetime.time(), datetime.UTC)
 FIELD_FLAGS = ("--app", "service", "--time", "ts", "--value", "duration_ms", "--route-field", "path", "--status-field", "status")
 # The benchmark repeats this many events, because Python serializes slowly.
 DISTINCT_EVENTS = 10_000
+# What a node may allocate in addition to what it has at its start.
+MEMORY_GROWTH_BYTES_MAX = 512 << 20
+REJECTION_CPU_SECONDS_MAX = 1
 
 
 def record_type(name: str, **types: object) -> dict[str, object]:
@@ -116,16 +126,15 @@ class Request:
 class Client:
     """Confluent's producer and serializers. They can be imported only after `enter_environment`."""
 
-    def __init__(self, kafka: kafka_cluster.KafkaCluster, registry: Registry) -> None:
+    def __init__(self, kafka: kafka_cluster.KafkaCluster, registry_url: str) -> None:
         from confluent_kafka import Producer
-        from confluent_kafka.schema_registry import SchemaRegistryClient
         from confluent_kafka.schema_registry.avro import AvroSerializer
         from confluent_kafka.serialization import MessageField, SerializationContext
 
         self.failures: list[object] = []
         reports = {"delivery.report.only.error": True, "on_delivery": lambda error, _: self.failures.append(error)}
         self.producer = Producer({"bootstrap.servers": kafka.bootstrap, "enable.idempotence": True} | reports)
-        schemas = SchemaRegistryClient({"url": registry.url, "basic.auth.user.info": f"{USER}:{registry.password}"})
+        schemas = registry_client(registry_url)
         self.serializers = {version: AvroSerializer(schemas, json.dumps(schema)) for version, schema in SCHEMAS.items()}
         self.context = SerializationContext(TOPIC, MessageField.VALUE)
 
@@ -138,7 +147,27 @@ class Client:
         """Spreads the values over all partitions, and returns when the broker has them."""
         for number, value in enumerate(values):
             self.producer.produce(topic, value, partition=number % PARTITIONS)
+        self.flush()
+
+    def send_with(self, serializer: Callable[..., bytes], topic: str, records: Sequence[dict[str, Any]]) -> None:
+        """Like `send`, with the headers that the serializer adds."""
+        from confluent_kafka.serialization import MessageField, SerializationContext
+
+        for number, record in enumerate(records):
+            context = SerializationContext(topic, MessageField.VALUE, [])
+            value = serializer(record, context)
+            self.producer.produce(topic, value, partition=number % PARTITIONS, headers=context.headers)
+        self.flush()
+
+    def flush(self) -> None:
         assert self.producer.flush(HANG_GUARD_SECONDS) == 0 and not self.failures, self.failures
+
+
+def registry_client(url: str) -> Any:
+    """Returns Confluent's client of a registry."""
+    from confluent_kafka.schema_registry import SchemaRegistryClient
+
+    return SchemaRegistryClient({"url": url, "basic.auth.user.info": f"{USER}:{PASSWORD}"})
 
 
 def check_exact(hourmark: Hourmark, source: str, sent: Sequence[Request], copies: int = 1) -> None:
@@ -160,8 +189,8 @@ def check_exact(hourmark: Hourmark, source: str, sent: Sequence[Request], copies
         assert expected.items() <= summary.items(), (selection, expected, summary)
 
 
-def registry_flags(registry: Registry) -> list[str]:
-    return ["--schema-registry", registry.url, "--schema-registry-user", USER, "--schema-registry-password-file", "/dev/stdin"]
+def registry_flags(registry: Registry, path: str = "") -> list[str]:
+    return ["--schema-registry", registry.url + path, "--schema-registry-user", USER, "--schema-registry-password-file", "/dev/stdin"]
 
 
 class Story:
@@ -285,7 +314,7 @@ def check_no_password_is_shown(hourmark: Hourmark, directory: pathlib.Path) -> N
 def test_exactness(directory: pathlib.Path, kafka: kafka_cluster.KafkaCluster, registry: Registry, options: argparse.Namespace) -> None:
     with start_nodes(directory, options.base_port + 10, kafka, "--partitions", "3") as hourmark:
         hourmark.cluster.wait_highest_level()
-        story = Story(hourmark, Client(kafka, registry), registry, options.seed)
+        story = Story(hourmark, Client(kafka, registry.url), registry, options.seed)
         for step in (
             story.adding_needs_the_login,
             story.schema_evolves_while_leaders_are_killed,
@@ -296,9 +325,98 @@ def test_exactness(directory: pathlib.Path, kafka: kafka_cluster.KafkaCluster, r
             step()
             check_exact(hourmark, TOPIC, story.sent)
             say(f"ok {step.__name__}: {len(story.sent)} records were counted once")
-        assert len(registry.ids) == len(SCHEMAS), registry.ids
+        assert len(registry.contexts[DEFAULT_CONTEXT]) == len(SCHEMAS), registry.contexts
         hourmark.cluster.digests_agree()
         check_no_password_is_shown(hourmark, directory)
+
+
+def test_lookups(directory: pathlib.Path, kafka: kafka_cluster.KafkaCluster, registry: Registry, options: argparse.Namespace) -> None:
+    from confluent_kafka.schema_registry import header_schema_id_serializer, record_subject_name_strategy
+    from confluent_kafka.schema_registry.avro import AvroSerializer
+
+    # Each topic has the path of its producer's URL, that of its source's URL, and the settings of its serializer.
+    topics = {
+        "guid-in-header": ("", "", {"schema.id.serializer": header_schema_id_serializer}),
+        "subject-of-record": ("", "", {"subject.name.strategy": record_subject_name_strategy}),
+        "context-of-subject": ("/contexts/.eu", "", {}),
+        "context-in-url": ("/contexts/.us", "/contexts/.us", {"subject.name.strategy": record_subject_name_strategy}),
+    }
+    # The first schema of each other context has the same ID.
+    registry.register("unrelated-value", {"schema": json.dumps(SCHEMAS[3])})
+    client = Client(kafka, registry.url)
+    chooser = random.Random(options.seed)
+    sent: list[Request] = []
+    with start_nodes(directory, options.base_port + 10, kafka, "--partitions", "3") as hourmark:
+        hourmark.cluster.wait_highest_level()
+        for topic, (producer_path, source_path, settings) in topics.items():
+            kafka.create_topic(topic, PARTITIONS)
+            # The first field is null, so a value without a prefix begins with the same byte as a prefix.
+            serializer = AvroSerializer(registry_client(registry.url + producer_path), json.dumps(SCHEMAS[2]), conf=settings)
+            requests = [Request.choose(chooser) for _ in range(100)]
+            client.send_with(serializer, topic, [vars(request) for request in requests])
+            sent += requests
+            hourmark.add(topic, *registry_flags(registry, source_path), stdin=PASSWORD)
+            check_exact(hourmark, topic, sent)
+            say(f"ok {topic}")
+
+
+def excessive_schemas() -> Iterator[tuple[str, dict[str, object], str]]:
+    """Yields a name, a schema, and the limit that it exceeds."""
+
+    def with_unused(types: list[dict[str, object]]) -> dict[str, object]:
+        return record_type("Request", unused=["null", *types])
+
+    def record(number: int, *types: str) -> dict[str, object]:
+        fields = [{"name": f"f{position}", "type": kind} for position, kind in enumerate(types)]
+        return {"type": "record", "name": f"T{number}", "fields": fields}
+
+    chain = [record(number, f"T{number + 1}") for number in range(29_999)] + [record(29_999, "int")]
+    yield "chain", with_unused(chain), "limit of 256 levels"
+    doubling = [record(0, "int", "int")] + [record(number, f"T{number - 1}", f"T{number - 1}") for number in range(1, 50)]
+    yield "doubling", with_unused(doubling), "limit of 1000000 fields"
+
+
+def cap_memory(node: harness.Node) -> None:
+    """Makes the node's allocations fail once it has grown by MEMORY_GROWTH_BYTES_MAX."""
+    status = pathlib.Path(f"/proc/{node.process.pid}/status").read_text()
+    cap = int(re.findall(r"VmData:\s*(\d+) kB", status)[0]) * 1024 + MEMORY_GROWTH_BYTES_MAX
+    resource.prlimit(node.process.pid, resource.RLIMIT_DATA, (cap, cap))
+
+
+def test_limits(directory: pathlib.Path, kafka: kafka_cluster.KafkaCluster, registry: Registry, options: argparse.Namespace) -> None:
+    with start_nodes(directory, options.base_port + 10, kafka, "--partitions", "3") as hourmark:
+        cluster = hourmark.cluster
+        cluster.wait_highest_level()
+        for node in cluster.nodes:
+            cap_memory(node)
+        story = Story(hourmark, Client(kafka, registry.url), registry, options.seed)
+        story.send(300, [1])
+        hourmark.add(TOPIC, *registry_flags(registry), stdin=PASSWORD)
+        check_exact(hourmark, TOPIC, story.sent)
+
+        for name, schema, limit in excessive_schemas():
+            schema_id = registry.register(f"{TOPIC}-value", {"schema": json.dumps(schema, separators=(",", ":"))})["id"]
+            offset = hourmark.offsets(TOPIC)[0]
+            started, cpu_before = time.monotonic(), cpu_seconds(cluster)
+            # The prefix is followed by the null of the only field.
+            story.client.send(TOPIC, [b"\0" + schema_id.to_bytes(4, "big") + b"\0"])
+            story.wait_for_error(f"schema {schema_id} cannot be used")
+            elapsed, cpu = time.monotonic() - started, cpu_seconds(cluster) - cpu_before
+            error = hourmark.sources()[TOPIC]["error"]
+            assert limit in error and f"--skip-to 0:{offset + 1}" in error, error
+            # Unlike the elapsed time, the CPU time does not depend on the other load of the machine.
+            assert cpu < REJECTION_CPU_SECONDS_MAX, f"the nodes needed {cpu:.2f} CPU seconds to reject {name}"
+
+            # Only the partition with that record waits.
+            story.send(300, [1])
+            wait_until("the other partitions", hourmark.summary, lambda total: total["count"] == len(story.sent) - 300 // PARTITIONS)
+            for node in cluster.nodes:
+                assert node.process.poll() is None, f"node {node.number} has ended; its log is in {directory}"
+                assert json.loads(hourmark.get(node, f"/v1/top?{ALL_TIME}"))["total"]["count"] > 0
+            hourmark.run("source", "resume", TOPIC, "--skip-to", f"0:{offset + 1}")
+            check_exact(hourmark, TOPIC, story.sent)
+            say(f"ok {name}: rejected after {elapsed:.2f} s, and {cpu:.2f} CPU seconds of all nodes: {error}")
+        cluster.digests_agree()
 
 
 def cpu_seconds(cluster: harness.Cluster) -> float:
@@ -324,7 +442,7 @@ def catch_up(hourmark: Hourmark, count: int) -> float:
 
 def measure_speed(directory: pathlib.Path, kafka: kafka_cluster.KafkaCluster, registry: Registry, options: argparse.Namespace) -> None:
     kafka.create_topic("json", PARTITIONS)
-    client = Client(kafka, registry)
+    client = Client(kafka, registry.url)
     chooser = random.Random(options.seed)
     requests = sorted((Request.choose(chooser) for _ in range(DISTINCT_EVENTS)), key=lambda request: request.ts)
     values = {"json": [request.to_json() for request in requests], TOPIC: [client.to_avro(request, 1) for request in requests]}
@@ -375,7 +493,9 @@ def enter_environment() -> None:
 
 
 def main() -> None:
+    tests = {"exactness": test_exactness, "lookups": test_lookups, "limits": test_limits}
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--only", choices=tests, help="run only this test")
     parser.add_argument("--speed", action="store_true", help="measure instead of testing")
     parser.add_argument("--against", metavar="OLD_BINARY", help="with --speed, also read the JSON topic with this binary")
     parser.add_argument("--records", type=int, default=300_000, help="with --speed, the records of each run")
@@ -387,13 +507,14 @@ def main() -> None:
         parser.error("--against needs --speed")
     enter_environment()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))  # Unwinding stops the servers.
-    # A failure leaves the directory, which has the logs.
-    directory = pathlib.Path(tempfile.mkdtemp(prefix="hourmark-kafka-avro-"))
-    with kafka_cluster.KafkaCluster(directory, options.base_port) as kafka, Registry(options.base_port + 2, PASSWORD) as registry:
-        kafka.create_topic(TOPIC, PARTITIONS)
-        run = measure_speed if options.speed else test_exactness
-        run(directory, kafka, registry, options)
-    shutil.rmtree(directory)
+    selected = [test for name, test in tests.items() if options.only in (None, name)]
+    for run in [measure_speed] if options.speed else selected:
+        # A failure leaves the directory, which has the logs.
+        directory = pathlib.Path(tempfile.mkdtemp(prefix="hourmark-kafka-avro-"))
+        with kafka_cluster.KafkaCluster(directory, options.base_port) as kafka, Registry(options.base_port + 2, PASSWORD) as registry:
+            kafka.create_topic(TOPIC, PARTITIONS)
+            run(directory, kafka, registry, options)
+        shutil.rmtree(directory)
 
 
 if __name__ == "__main__":

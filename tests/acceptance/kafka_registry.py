@@ -1,16 +1,23 @@
-"""A stand-in for Confluent's Schema Registry. It registers and returns schemas, requires a login, and checks no compatibility."""
+"""A stand-in for Confluent's Schema Registry. It registers and returns schemas, requires a login, and validates nothing.
+
+It follows Confluent's API for references, GUIDs and contexts. Like Redpanda 25.2, it responds with 501 to `format=resolved`.
+"""
 
 import base64
 import contextlib
 import http.server
 import json
-import re
 import threading
 import urllib.parse
+import uuid
+from typing import Any
 
 USER = "registry-reader"
 # The IDs need more than one byte.
 FIRST_ID = 100_001
+DEFAULT_CONTEXT = "."
+
+Response = tuple[int, dict[str, Any]]
 
 
 class Registry(contextlib.AbstractContextManager):
@@ -20,7 +27,8 @@ class Registry(contextlib.AbstractContextManager):
         self.port = port
         self.url = f"http://127.0.0.1:{port}"
         self.password = password
-        self.ids: dict[str, int] = {}
+        # The schemas of each context, in the order of their IDs. Each context counts from FIRST_ID.
+        self.contexts: dict[str, list[dict[str, Any]]] = {DEFAULT_CONTEXT: []}
 
     def __enter__(self) -> "Registry":
         self.start()
@@ -35,7 +43,7 @@ class Registry(contextlib.AbstractContextManager):
         class Handler(http.server.BaseHTTPRequestHandler):
             def do_GET(self) -> None:
                 request = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-                status, response = respond(urllib.parse.urlsplit(self.path).path, self.headers.get("Authorization"), request)
+                status, response = respond(self.path, self.headers.get("Authorization"), request)
                 body = json.dumps(response).encode()
                 # The client may have been killed.
                 with contextlib.suppress(ConnectionError):
@@ -58,16 +66,51 @@ class Registry(contextlib.AbstractContextManager):
         self.server.shutdown()
         self.server.server_close()
 
-    def respond(self, path: str, authorization: str | None, request: bytes) -> tuple[int, dict[str, object]]:
+    def register(self, subject: str, schema: dict[str, Any], context: str = DEFAULT_CONTEXT) -> dict[str, Any]:
+        """Adds a version to a subject, unless it exists. `schema` is the body of the request. Returns the stored version."""
+        schemas = self.contexts.setdefault(context, [])
+        versions = [known for known in schemas if known["subject"] == subject]
+        for known in versions:
+            if schema.items() <= known.items():
+                return known
+        identity = {"subject": subject, "version": len(versions) + 1, "id": FIRST_ID + len(schemas), "guid": str(uuid.uuid4())}
+        schemas.append(schema | identity)
+        return schemas[-1]
+
+    def respond(self, target: str, authorization: str | None, request: bytes) -> Response:
         """Returns the status and the body."""
         if authorization != f"Basic {encode_login(self.password)}":
             return 401, {"error_code": 401, "message": "Unauthorized"}
-        if request and re.fullmatch("/subjects/[^/]+/versions", path):
-            return 200, {"id": self.ids.setdefault(json.loads(request)["schema"], FIRST_ID + len(self.ids))}
-        for schema, schema_id in list(self.ids.items()):
-            if path == f"/schemas/ids/{schema_id}":
-                return 200, {"schema": schema}
-        return 404, {"error_code": 40403, "message": "Schema not found"}
+        url = urllib.parse.urlsplit(target)
+        query = dict(urllib.parse.parse_qsl(url.query))
+        if query.get("format") == "resolved":
+            return 501, {"error_code": 501, "message": "Not implemented"}
+        path = [urllib.parse.unquote(segment) for segment in url.path.split("/")[1:]]
+        context = DEFAULT_CONTEXT
+        if path[0] == "contexts":
+            _, context, *path = path
+        own = self.contexts.get(context, [])
+        everywhere = [schema for schemas in list(self.contexts.values()) for schema in schemas]
+        match path:
+            case ["subjects", subject, "versions"] if request:
+                return 200, self.register(subject, json.loads(request), context)
+            case ["subjects", subject, "versions", version]:
+                return find(own, 40402, subject=subject, version=int(version))
+            case ["schemas", "guids", guid]:
+                return find(everywhere, 40403, guid=guid)
+            case ["schemas", "ids", number] if "subject" in query:
+                return find(everywhere if context == DEFAULT_CONTEXT else own, 40403, id=int(number), subject=query["subject"])
+            case ["schemas", "ids", number]:
+                return find(own, 40403, id=int(number))
+        return 404, {"error_code": 404, "message": "HTTP 404 Not Found"}
+
+
+def find(schemas: list[dict[str, Any]], missing_code: int, **wanted: object) -> Response:
+    """Responds with the first schema that has the wanted members."""
+    for schema in schemas:
+        if wanted.items() <= schema.items():
+            return 200, schema
+    return 404, {"error_code": missing_code, "message": "Not found"}
 
 
 def encode_login(password: str) -> str:
