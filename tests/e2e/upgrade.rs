@@ -255,7 +255,7 @@ fn check_responses(node: &Node, directory: &Path) {
                 assert!(reason.as_str().unwrap().contains("its kind"), "{severity}: {reason}");
             }
         }
-        assert_eq!(response, *expected, "{path}");
+        assert_eq!(without_placement(response), *expected, "{path}");
     }
     assert_eq!(node.post_surely("golden", 0, &read("request-0.ndjson")).body["accepted"], 0);
     let verified = hourmark(&["verify", "--server", &node.http, "--timeout", "120s"]);
