@@ -121,6 +121,21 @@ def a_headline_says_what_it_covers_and_leads_to_the_same_number(page, url):
     expect(tile(page, "Error rate")).to_have_text("50%")
 
 
+def a_headline_about_one_instance_leads_to_the_number_of_that_instance(page, url):
+    detail = f"{ODD_POD} fails 50% of its requests, the other instances none"
+    finding = {"app_id": "orders", "problem": "failing", "since": iso(DEPLOY), "route": "/pay", "of_route": True, "detail": detail}
+    finding |= {"cause": {"label": "instance", "value": ODD_POD}, "contrast": {"share": 0.5, "others_share": 0}}
+    attention = {"at": iso(END), "app_count": 1, "flagged_count": 1, "apps": [finding]}
+    page.route(re.compile("/v1/attention"), lambda route: route.fulfill(json=attention))
+    page.goto(f"{url}/#app=orders&{RANGE}")
+    page.reload()
+    expect(page.locator(".findings .evidence")).to_have_text(f"{detail} · instance {ODD_POD} on /pay")
+    expect(page.get_by_text(f"Measured on all routes of instance {ODD_POD}, over the last 5 minutes at most.")).to_be_visible()
+    expect(page.locator(".tile dt")).to_have_text(["Average", "Minimum", "Maximum", "Median", "p95", "p99", "Rate", "Error rate"])
+    click(page, "Show these requests")
+    expect(tile(page, "Error rate")).to_have_text("50%")
+
+
 def the_future_is_not_part_of_an_incident(page, url):
     incident = {"app_id": "orders", "problem": "failing", "since": iso(DEPLOY), "until": None, "route": None}
     page.route(re.compile("/v1/incidents"), lambda route: route.fulfill(json={"incidents": [incident], "truncated": False}))
@@ -140,7 +155,7 @@ def a_flood_of_401s_is_no_improvement(page, url):
     expect(cells(page, "login").locator(".warn")).to_have_text(["↓70% lower", "90%"])
     click(table(page, "Apps"), "login")
     expect(chart(page, "Statuses")).to_have_attribute("aria-valuetext", re.compile(r"200 10% \(30\), 401 90% \(270\)"))
-    expect(chart(page, "Duration")).to_have_attribute("aria-valuetext", re.compile("p95, day before 100 ms"))
+    expect(chart(page, "Response time")).to_have_attribute("aria-valuetext", re.compile("p95, day before 100 ms"))
     expect(page.locator("main .good")).to_have_count(0)
 
 
@@ -290,6 +305,7 @@ TESTS = [
     a_shared_database_is_one_row_under_its_own_name,
     operations_are_beneath_their_target,
     a_headline_says_what_it_covers_and_leads_to_the_same_number,
+    a_headline_about_one_instance_leads_to_the_number_of_that_instance,
     the_future_is_not_part_of_an_incident,
     a_flood_of_401s_is_no_improvement,
     an_app_has_its_objectives_and_links,

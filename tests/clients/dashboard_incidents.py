@@ -61,7 +61,7 @@ def each_incident_is_on_top_within_three_minutes(page, url):
         findings.first.get_by_role("link", name=route, exact=True).click()
         expect(page.locator("h1 bdi")).to_have_text([app, route])
         expect(findings).to_contain_text([problem])
-        expect(chart(page, "Latency heatmap")).to_be_visible()
+        expect(chart(page, "Response time heatmap")).to_be_visible()
         assert link_state(page)["to"] == iso(began + 3 * MINUTE)
 
 
@@ -76,7 +76,7 @@ def errors_and_the_budget_of_a_failing_app_are_shown(page, url):
     page.get_by_label("Objective in percent").fill("25")
     page.keyboard.press("Enter")
     expect(page.locator(".budget")).to_contain_text("16.7% of the error budget remains")
-    page.get_by_label("Latency limit in ms").fill("10")
+    page.get_by_label("Response time limit in ms").fill("10")
     page.keyboard.press("Enter")
     page.reload()
     expect(page.locator(".budget .bad").first).to_have_text("Missed")

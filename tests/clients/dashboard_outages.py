@@ -1,10 +1,31 @@
 """Tests the dashboard while nodes fail or start. dashboard.py runs the tests in order on a cluster of three nodes."""
 
+import re
 import signal
 import time
 
 from browsing import Event, click, harness, names, now, send, skip_pause, tile
 from playwright.sync_api import expect
+
+
+def the_page_of_a_killed_node_links_to_the_others(page, nodes):
+    first, second, _ = nodes.nodes
+    page.goto(f"{first.url}/#view=cluster")
+    expect(page.locator(".health")).to_have_text("Cluster healthy")
+    first.kill()
+    skip_pause(page)
+    expect(page.get_by_role("status").get_by_role("link")).to_have_text(["Open node-2", "Open node-3"])
+    expect(page.locator(".health")).to_have_text("No connection")
+    expect(page.get_by_text("Cluster healthy")).to_have_count(0)
+    size = page.viewport_size
+    page.set_viewport_size({"width": 390, "height": 844})
+    assert page.locator(".notice.outage > span").bounding_box()["width"] > 250, "the links squeeze the text"
+    page.set_viewport_size(size)
+    click(page, "Open node-2")
+    expect(page).to_have_url(f"{second.url}/#view=cluster")
+    expect(tile(page, "Nodes up")).to_have_text("2 of 3")
+    first.start()
+    expect(page.locator(".health")).to_have_text("Cluster healthy")
 
 
 def outages_are_shown_and_numbers_stay(page, nodes):
@@ -18,6 +39,11 @@ def outages_are_shown_and_numbers_stay(page, nodes):
     page.goto(f"{first.url}/#view=cluster")
     expect(tile(page, "Nodes up")).to_have_text("3 of 3")
     expect(page.locator(".health")).to_have_text("Cluster healthy")
+    groups = page.get_by_role("table", name="Partitions").locator("tbody tr")
+    expect(groups.last.get_by_role("rowheader")).to_have_text("metadata")
+    for group in groups.first, groups.last:
+        expect(group.locator(".chip")).to_have_text([re.compile(rf"node-{number}( leader)? at \d+") for number in (1, 2, 3)])
+        expect(group.locator(".chip.leader")).to_have_count(1)
     third.kill()
     while all(node["alive"] for node in nodes.result("/v1/cluster")["nodes"]):
         time.sleep(0.1)
@@ -47,4 +73,4 @@ def a_starting_node_says_what_it_waits_for(page, nodes):
     expect(page.get_by_role("heading", name="The node is starting")).to_be_visible()
 
 
-TESTS = [outages_are_shown_and_numbers_stay, a_starting_node_says_what_it_waits_for]
+TESTS = [the_page_of_a_killed_node_links_to_the_others, outages_are_shown_and_numbers_stay, a_starting_node_says_what_it_waits_for]

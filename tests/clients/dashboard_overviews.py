@@ -20,6 +20,7 @@ def events():
         yield from [Event("books", at, 50, 200, "/list")] * 2000
         yield from [Event("books", at, export_ms, 200, ODD_ROUTE)] * 100
         yield from [Event("films", at, 40, 200, "/list")] * 190 + [Event("films", at, 40, 500, "/list")] * 10
+    yield from [Event("books", START + DAY, 50, 200, "/list")] * 5000
     yield from (Event("films", at, 40, 500, "/list") for at in (MARCH - 1, MARCH + 31 * DAY))
 
 
@@ -43,11 +44,17 @@ def the_routes_of_all_apps_are_ranked(page, url):
     expect(page.locator("h1 bdi")).to_have_text(["films", "/list"])
 
 
-def an_incomplete_earlier_period_is_named(page, url):
+def an_incomplete_earlier_period_is_named_and_a_mostly_empty_one_shows_no_changes(page, url):
+    changes = page.locator(".change").filter(has_text=re.compile("higher|lower|same"))
     for view in "search=books", "app=books":
         page.goto(f"{url}/#{view}&from={iso(START)}&to={iso(START + DAY)}")
         page.reload()
         expect(page.locator(".incomplete")).to_contain_text("is incomplete, because the data begins on Mon 10 Mar 2025, 23:00.")
+        expect(changes.first).to_be_visible()
+        # This range has more than three times the requests of the earlier one.
+        page.goto(f"{url}/#{view}&from={iso(START)}&to={iso(START + 2 * DAY)}")
+        expect(page.locator(".incomplete")).to_contain_text("is mostly empty, because the data begins on Mon 10 Mar 2025, 23:00.")
+        expect(changes).to_have_count(0)
     page.goto(f"{url}/#view=routes&from={iso(MARCH - HOUR)}&to={iso(MARCH)}")
     expect(page.locator(".incomplete")).to_contain_text("There is no earlier period")
 
@@ -95,7 +102,7 @@ def a_chosen_month_begins_at_midnight_in_the_time_zone(page, url):
 
 TESTS = [
     the_routes_of_all_apps_are_ranked,
-    an_incomplete_earlier_period_is_named,
+    an_incomplete_earlier_period_is_named_and_a_mostly_empty_one_shows_no_changes,
     objectives_have_their_budgets_for_any_range_or_month,
     a_chosen_month_begins_at_midnight_in_the_time_zone,
 ]

@@ -33,6 +33,8 @@ export function withStorage(use) {
 }
 
 export const session = {
+  /** Whether the last request got no response at all. */
+  isUnreachable: false,
   key: withStorage(() => sessionStorage.getItem(KEY_ITEM) ?? localStorage.getItem(KEY_ITEM)) ?? "",
   /** Whether queries read this node's own replicas, which may be behind. */
   isLocal: false,
@@ -75,6 +77,7 @@ export async function request(path, params, init) {
   const signal = AbortSignal.any([AbortSignal.timeout(RESPONSE_MS_MAX), ...(init.signal ? [init.signal] : [])]);
   const response = await fetch(url, { ...init, headers, signal, redirect: "manual" }).catch(() => undefined);
   init.signal?.throwIfAborted();
+  session.isUnreachable = !response;
   if (!response) throw new ApiError(0, "", "the node is not responding");
   // A node never redirects, but many proxies send every request without a session to their login form.
   if (response.type === "opaqueredirect") throw new ApiError(401, "", SESSION_EXPIRED);

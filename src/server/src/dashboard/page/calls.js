@@ -93,7 +93,7 @@ export function timePerRequest(calls) {
 export const CALL_COLUMNS = [
   ["Calls", "", calls => compact(calls.count)],
   ["Errors", "", errorRateText],
-  ["p50", "wide", calls => amount(duration(calls.median_ms))],
+  ["Median", "wide", calls => amount(duration(calls.median_ms))],
   ["p95", "", calls => amount(duration(PERCENTILES.p95.of(calls)))],
   ["Calls per request", "wide", callsPerRequest],
   ["Time per request", "wide", timePerRequest],
@@ -105,7 +105,7 @@ const ROUTE_CALL_COLUMNS = [
   ["Time per request", "versus", timePerRequest],
   ["Calls", "wide", calls => compact(calls.count)],
   ["Errors", "", errorRateText],
-  ["p50", "wide", calls => amount(duration(calls.median_ms))],
+  ["Median", "wide", calls => amount(duration(calls.median_ms))],
   ["p95", "wide", calls => amount(duration(PERCENTILES.p95.of(calls)))],
 ];
 

@@ -5,7 +5,7 @@ import { byId, fill, h } from "./components/dom.js";
 import { visibleName } from "./components/format.js";
 import { icon, statusText } from "./components/widgets.js";
 import { currentState, link, prefixOf, subjectLink } from "./state.js";
-import { healthOf } from "./views/cluster.js";
+import { NO_CONNECTION, healthOf } from "./views/cluster.js";
 
 /** How long the search waits for the next letter. */
 const TYPING_MS = 150;
@@ -93,7 +93,7 @@ export function renderHeader(state, cluster) {
   Object.assign(document.documentElement.dataset, { theme: state.theme, wall: state.wall });
   const subject = [state.operation, state.target, state.label, state.route, state.app].filter(Boolean).map(visibleName).join(" · ");
   document.title = `${subject || (VIEW_NAMES[state.view] ?? "Apps")} · Hourmark`;
-  const health = cluster && healthOf(cluster);
+  const health = session.isUnreachable ? NO_CONNECTION : cluster && healthOf(cluster);
   const clusterHref = link({ view: "cluster", incident: "", app: "", route: "" });
   fill(byId("bar"), [
     h(

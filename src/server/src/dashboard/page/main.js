@@ -41,6 +41,8 @@ let shownSubject;
 let shownHash = location.hash;
 /** @type {ClusterResponse | undefined} */
 let knownCluster;
+/** The other nodes of the last response. They can show the dashboard while this node is gone. @type {NodeResponse[]} */
+let otherNodes = [];
 
 /** @param {State} state @returns {View<any>} */
 function viewOf(state) {
@@ -118,15 +120,29 @@ function showLogin(error) {
   field.select();
 }
 
+/** Links to the current view on another node. @param {NodeResponse} node */
+function otherNodeLink(node) {
+  return h("a.button", { href: `${location.protocol}//${node.http_addr}/${location.hash}` }, "Open ", h("bdi", {}, node.name));
+}
+
+function otherNodeLinks() {
+  return session.isUnreachable && otherNodes.map(otherNodeLink);
+}
+
 /** @param {ApiError} error */
 function showError(error) {
+  if (session.isUnreachable) {
+    // Nothing on the page may go on saying that the cluster is healthy.
+    renderHeader(currentState(), knownCluster);
+    if (shownSubject !== "error" && viewOf(currentState()) === clusterView) render();
+  }
   const times = sourcesOf(currentState()).flatMap(({ isOptional, key }) => (isOptional ? [] : (results.get(key)?.at ?? [])));
   if ((error.isTransient || error.needsSession) && times.length) {
     return setNotice(
       "outage",
       `${sentence(error.message)} Showing data from ${moment(Math.floor(Math.min(...times) / MINUTE) * MINUTE)}.`,
       "bad",
-      error.needsSession && signInButton(),
+      error.needsSession ? signInButton() : otherNodeLinks(),
     );
   }
   if (error.needsSession) return showInstead(message("lock", "Your session has expired", signInButton()), "error");
@@ -135,7 +151,7 @@ function showError(error) {
     ? h("p", {}, "The dashboard will retry automatically.")
     : h("a.button", { href: link({ incident: "", app: "", route: "", search: "", env: "", from: "", to: "" }) }, "Show all apps");
   const unfilter = currentState().label && h("a.button", { href: link({ label: "" }) }, "Remove the filter");
-  showInstead(message("alert", title, h("p", {}, sentence(error.message)), advice, unfilter), "error");
+  showInstead(message("alert", title, h("p", {}, sentence(error.message)), advice, unfilter, otherNodeLinks()), "error");
 }
 
 /**
@@ -210,6 +226,7 @@ async function watchHealth() {
   const cluster = await fetchCluster(AbortSignal.timeout(REFRESH_MS)).catch(() => undefined);
   const hasLostLeader = isLeaderless(cluster) && !isLeaderless(knownCluster);
   knownCluster = cluster;
+  if (cluster) otherNodes = cluster.nodes.filter(node => node.alive && node.id !== cluster.node_id);
   renderHeader(currentState(), cluster);
   if (cluster) showWarnings();
   if (shownSubject === "login") return;

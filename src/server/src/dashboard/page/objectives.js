@@ -72,14 +72,14 @@ function sloCard(state, summary, environment) {
     });
   const isChosen = state.slo || state.below;
   return card(
-    "SLO",
+    "Objective",
     !isChosen && h("span.unit", {}, "Example objective. Enter your own."),
     h(
       "p.objective",
       {},
       field("slo", "Objective in percent", { min: 1, max: 99.9999, step: "any" }),
       "% of requests succeed in under",
-      field("below", "Latency limit in ms", { min: 0.001, max: 999_999_999, step: "any" }),
+      field("below", "Response time limit in ms", { min: 0.001, max: 999_999_999, step: "any" }),
       "ms",
       environment,
     ),

@@ -28,7 +28,7 @@ interface Usual {
   shiftMs: number;
   name: string;
 }
-type ChartKind = "Rate" | "Errors" | "Duration";
+type ChartKind = "Rate" | "Errors" | "Response time";
 /** What the time charts of a view share. */
 interface ChartOptions {
   /** Replaces the name that screen readers announce. */
@@ -306,6 +306,7 @@ interface RoutesData {
 }
 interface ClusterData {
   status: { cluster?: ClusterResponse };
+  positions?: ReplicaPositions;
   quarantined: { quarantine?: QuarantineResponse };
   kafka: { statuses?: SourceStatuses };
   notifications?: NotificationHealth;

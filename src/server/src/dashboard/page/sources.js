@@ -210,6 +210,20 @@ export function rowsOf(top) {
 }
 
 /**
+ * Removes the changes if the earlier period lacks over half of its time and of the requests, because every rate would appear many times
+ * higher. Two short load tests have similar numbers of requests, so they are still compared.
+ * @param {TopResponse} top
+ */
+function withoutEmptyComparison(top) {
+  if (!top.compared || !top.compared_incomplete) return top;
+  const { from, to } = spanOf(top.compared);
+  const isMostlyEmpty = Date.parse(top.compared_incomplete.data_from) > (from + to) / 2 && (top.change?.count.ratio ?? 0) > 2;
+  if (!isMostlyEmpty) return top;
+  for (const compared of [top, ...rowsOf(top)]) delete compared.change;
+  return { ...top, hidesChanges: true };
+}
+
+/**
  * Replaces the loads of the rows whose traffic is a short burst with exact counts in finer steps. Bursts at the same time share a query.
  * @param {Map<string, Load[]>} loads by name
  * @param {string} step of `loads`
@@ -282,7 +296,7 @@ export async function readCurves(state, ranking, curves, finest, signal) {
     const lacksMinutes = response.curves && Date.parse(response.curves.from) >= Date.parse(response.from) + STEPS[step];
     return lacksMinutes && windowMs < HOUR ? undefined : response;
   };
-  const top = /** @type {TopResponse} */ (await readRange(state, read));
+  const top = withoutEmptyComparison(/** @type {TopResponse} */ (await readRange(state, read)));
   return { top, step, params };
 }
 
@@ -343,9 +357,10 @@ export function summarySource(state, objective) {
     key: ["summary", params, rangeParams(state, MINUTE)],
     async load(signal) {
       // Unlike `/v1/summary`, `/v1/top` also says how it rounded a range that has no events.
-      const top = /** @type {TopResponse} */ (await readRange(state, range => query("v1/top", { ...params, ...range }, signal)));
-      const { from, to, cut, compared, compared_incomplete } = top;
-      const summary = top.apps[0] && { ...top.apps[0], from, to, cut, compared, compared_incomplete };
+      const response = await readRange(state, range => query("v1/top", { ...params, ...range }, signal));
+      const top = withoutEmptyComparison(/** @type {TopResponse} */ (response));
+      const { from, to, cut, compared, compared_incomplete, hidesChanges } = top;
+      const summary = top.apps[0] && { ...top.apps[0], from, to, cut, compared, compared_incomplete, hidesChanges };
       return summary ? { summary } : { latest: await findExtent(state, signal) };
     },
   };

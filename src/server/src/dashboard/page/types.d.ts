@@ -52,6 +52,8 @@ interface TopRow extends Compared {
 interface ComparedRange extends RangeResponse {
   compared?: Period;
   compared_incomplete?: { reason: "first_data" | "retention"; data_from: string };
+  /** Set by the page, not by the API: the changes were removed, because the earlier period is mostly empty. */
+  hidesChanges?: boolean;
 }
 interface TopResponse extends ComparedRange {
   app_count: number;
@@ -62,6 +64,7 @@ interface TopResponse extends ComparedRange {
   group_count?: number;
   groups?: TopRow[];
   count_without_label?: number;
+  notices?: string[];
   overflowed?: boolean;
   curves?: Period;
   total?: Statistics;
@@ -118,6 +121,7 @@ interface Finding {
   route: string | null;
   of_route: boolean;
   cause?: { label: string; value: string } | null;
+  contrast?: { share: number; others_share: number };
   on_all_routes?: boolean;
   deploy?: { version: string; first_seen: string; rollback?: boolean } | null;
   detail?: string;
@@ -251,8 +255,19 @@ interface PartitionResponse {
   replicas: number[];
   voters: number[];
   learners: number[];
+  term: number;
   lag_events: number | null;
   log_bytes: number;
+}
+interface ReplicaPosition {
+  node: number;
+  partition: number | null;
+  term: number;
+  applied_offset: number | null;
+}
+interface ReplicaPositions {
+  metadata_leader: number | null;
+  replicas: ReplicaPosition[];
 }
 interface ClusterResponse {
   node_id: number;

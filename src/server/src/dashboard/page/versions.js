@@ -21,7 +21,7 @@ function quantileText({ quantiles }, q) {
 const VERSION_COLUMNS = [
   { label: "Requests", text: statistics => compact(statistics.count) },
   { label: "Errors", text: errorRateText, test: "errors" },
-  { label: "p50", text: statistics => durationText(statistics.median_ms), test: "median" },
+  { label: "Median", text: statistics => durationText(statistics.median_ms), test: "median" },
   { label: "p95", text: statistics => quantileText(statistics, 0.95), test: "p95" },
   { label: "p99", text: statistics => quantileText(statistics, 0.99), test: "p99" },
 ];

@@ -34,8 +34,13 @@ export function findingsBy(field, findings = []) {
 }
 
 /** Says which requests and which time `detail` covers. @param {Finding & {until?: string | null}} finding @returns {Child} */
-export function measurement({ app_id: app, problem, route, of_route: isOfRoute, cause, target, until, notice }) {
+export function measurement({ app_id: app, problem, route, of_route: isOfRoute, cause, contrast, target, until, notice }) {
   if (notice || problem === "burning") return null;
+  if (contrast && cause) {
+    // A recorded incident keeps the contrast of its peak, also while it is open. A finding of the attention list has no `until`.
+    const period = until === undefined ? "over the last 5 minutes at most" : "in the worst minutes";
+    return ["Measured on all routes of ", nameText(`${cause.label} ${cause.value}`), `, ${period}.`];
+  }
   const subject = target ? ["the calls to ", nameText(target)] : isOfRoute && route ? nameText(route) : ["all routes of ", nameText(app)];
   const breadth = cause && cause.label !== "route" && [", with every ", nameText(cause.label)];
   const time = until ? "in the worst minutes" : problem === "silent" ? "since the silence began" : "over the last 5 minutes at most";
@@ -47,19 +52,29 @@ function culprit(words, address, name) {
   return h("span.culprit", {}, words, h("a.route", { href: address }, nameText(name)));
 }
 
+/** The dot between two parts. On a phone, it would often begin a line. */
+function separator() {
+  return h("span.wide", {}, " ·");
+}
+
 /** Says where a problem is, and which deploy came before it. @param {Finding} finding @param {SubjectHref} href */
-export function explanation({ app_id: app, route, cause, deploy, on_all_routes: isOnAllRoutes }, href) {
+export function explanation({ app_id: app, route, cause, contrast, deploy, on_all_routes: isOnAllRoutes }, href) {
   const label = cause?.label === "route" ? undefined : cause;
   const isDeployNamed = label?.label === "version" && label.value === deploy?.version;
   const how = deploy?.rollback ? "returned in a rollback" : "deployed";
   const version = deploy && !isDeployNamed && ["version ", h("bdi", {}, shortName(deploy.version)), " "];
+  const labelPart = (/** @type {string} */ words) =>
+    label && [separator(), culprit(words, href(app, "", { label: `${label.label}:${label.value}` }), `${label.label} ${label.value}`)];
+  const routePart = route !== null && culprit(cause && !label ? " only on " : " on ", href(app, route, { label: "" }), route);
+  const deployPart = deploy && h("span", {}, separator(), " ", version, `${how} at ${timeOfDay(Date.parse(deploy.first_seen))}`);
+  // The sentence before these words has already blamed the label's value.
+  if (contrast) return [labelPart(" "), routePart, deployPart];
   return [
-    route !== null && culprit(cause && !label ? " only on " : " on ", href(app, route, { label: "" }), route),
+    routePart,
     route === null && !cause && isOnAllRoutes && h("span", {}, " on all routes"),
-    label && h("span", {}, " ·"),
     // The numbers before these words cover all values of the label, which "only on" would contradict.
-    label && culprit(" caused by ", href(app, "", { label: `${label.label}:${label.value}` }), `${label.label} ${label.value}`),
-    deploy && h("span", {}, h("span.wide", {}, " ·"), " ", version, `${how} at ${timeOfDay(Date.parse(deploy.first_seen))}`),
+    labelPart(" caused by "),
+    deployPart,
   ];
 }
 
@@ -76,7 +91,7 @@ export function appAnchors(apps, href) {
 
 /** @param {Finding} finding */
 function acknowledgement({ acknowledged }) {
-  return acknowledged && ["Acknowledged by ", nameText(acknowledged.by), ". "];
+  return acknowledged && ["Acknowledged", acknowledged.by !== "anybody" && [" by ", nameText(acknowledged.by)], ". "];
 }
 
 /** @param {Finding[]} others @param {SubjectHref} href */

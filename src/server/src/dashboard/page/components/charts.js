@@ -121,7 +121,7 @@ function errorChart(timeline, options) {
 /** @param {Timeline} timeline @param {ChartOptions} options */
 function durationChart(timeline, options) {
   /** @type {ChartSeries[]} */
-  const series = ["p99", "p95", "p50"].map(label => ({
+  const series = ["p99", "p95", "median"].map(label => ({
     label,
     color: label,
     shape: "line",
@@ -130,7 +130,7 @@ function durationChart(timeline, options) {
   series.push(...usualLines(timeline, options.usual, "p95", "p95", ({ point }) => point && PERCENTILES.p95.of(point)));
   return chart({
     ...timeAxis(timeline, options),
-    label: options.title ?? "Duration",
+    label: options.title ?? "Response time",
     series,
     format: durationText,
     describe: index => ({
@@ -152,8 +152,8 @@ function errorLegend(timeline) {
 /** @param {ChartKind} kind @param {string} subject @param {Timeline} timeline @param {ChartOptions} options */
 export function singleChart(kind, subject, timeline, options) {
   const title = `${kind}: ${visibleName(subject)}`;
-  const legend = { Rate: null, Errors: errorLegend(timeline), Duration: percentileLegend() }[kind];
-  const draw = { Rate: rateChart, Errors: errorChart, Duration: durationChart }[kind];
+  const legend = { Rate: null, Errors: errorLegend(timeline), "Response time": percentileLegend() }[kind];
+  const draw = { Rate: rateChart, Errors: errorChart, "Response time": durationChart }[kind];
   return h("figure", {}, h("figcaption", {}, h("span", {}, title), h("span.aside", {}, legend)), draw(timeline, { ...options, title }));
 }
 
@@ -171,7 +171,7 @@ export function redCharts(timeline, given, asides) {
     {},
     card("Rate", asides.rate, timeline ? rateChart(timeline, options) : placeholder()),
     card("Errors", [timeline && errorLegend(timeline), asides.errors], timeline ? errorChart(timeline, options) : placeholder()),
-    card("Duration", [percentileLegend(), asides.duration], timeline ? durationChart(timeline, options) : placeholder()),
+    card("Response time", [percentileLegend(), asides.duration], timeline ? durationChart(timeline, options) : placeholder()),
     usual && h("p.lines", {}, h("span.legend", {}, `Dashed lines: rate, error rate and p95, ${usual.name}`)),
   );
 }

@@ -51,7 +51,7 @@ export function heatmap(timeline, options) {
   return chart({
     ...timeAxis(timeline, options),
     bands: [],
-    label: "Latency heatmap",
+    label: "Response time heatmap",
     isLog: true,
     yRange: [bucketBound(low), bucketBound(high)],
     series: [{ label: "Requests", color: "accent", shape: "none", values: columns.map(() => bucketBound(low)) }],
@@ -90,7 +90,7 @@ export function histogram(statistics) {
   const { low, high, numberOf } = bucketScale(buckets);
   const bars = Array.from({ length: high - low }, (_, index) => buckets.find(bucket => numberOf(bucket) === low + index));
   return chart({
-    label: "Latency histogram",
+    label: "Response time histogram",
     x: bars.map((_, index) => low + index + 0.5),
     xRange: [low, high],
     xTicks: {

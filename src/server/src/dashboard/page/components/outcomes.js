@@ -10,7 +10,7 @@ import { card, meter, nameText, placeholder } from "./widgets.js";
 
 const STATUS_ROWS_MAX = 6;
 /** From the bottom of the chart to its top. @type {Record<string, string>} */
-const STATUS_COLORS = { "5xx": "errors", "4xx": "amber", other: "soft", "3xx": "p50", "2xx": "faint" };
+const STATUS_COLORS = { "5xx": "errors", "4xx": "amber", other: "soft", "3xx": "median", "2xx": "faint" };
 /** @type {Record<string, string>} */
 const STATUS_TONES = { "5xx": "bad", "4xx": "warn", other: "plain" };
 

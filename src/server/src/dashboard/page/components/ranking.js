@@ -79,7 +79,7 @@ export function rankingTable(rows, { subject, title = `${subject}s`, selected, r
     ["rate", "Rate", "wide", row => [rateBadge(row.change), " ", rateCell(rates?.get(rowName(row)))]],
     ["error_rate", "Errors", "", errorCell],
     ["", "4xx", "wide", rejectionCell],
-    ["median", "p50", "wide", latencyCell("p50")],
+    ["median", "Median", "wide", latencyCell("median")],
     ["p95", "p95", "", latencyCell("p95")],
     ["p99", "p99", "wide", tailCell],
     ["sum", "Total time", "wide", row => [amount(duration(row.sum_ms)), meter(row.sum_ms / largestSum, "wider")]],

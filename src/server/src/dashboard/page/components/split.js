@@ -7,7 +7,7 @@ import { chart } from "./plot.js";
 import { card, nameText, placeholder } from "./widgets.js";
 
 /** More lines cannot be told apart. None is red, which would look like a verdict. */
-export const SPLIT_COLORS = ["p95", "amber", "p50", "p99", "good", "soft"];
+export const SPLIT_COLORS = ["p95", "amber", "median", "p99", "good", "soft"];
 
 /**
  * @param {Split} split
@@ -52,7 +52,7 @@ export function splitCharts(split, options, durationAside, href) {
     {},
     card("Rate", null, splitChart(sorted, rates, { ...linear, label: "Rate", format: rateText })),
     card("Errors", null, splitChart(sorted, settled("errors"), { ...linear, label: "Errors", format: percent, yAtLeast: 0.05, yLimit: 1 })),
-    card("Duration (p95)", durationAside, splitChart(sorted, settled("p95"), { ...options, label: "Duration", format: durationText })),
+    card("Response time (p95)", durationAside, splitChart(sorted, settled("p95"), { ...options, label: "Response time", format: durationText })),
     h(
       "p.lines",
       {},

@@ -10,7 +10,7 @@ export const QUANTILES = "0.95,0.99";
 
 /** @type {Record<string, {of: (statistics: Statistics) => number, change: (comparison: Comparison) => Change}>} */
 export const PERCENTILES = {
-  p50: { of: statistics => statistics.median_ms, change: comparison => comparison.median },
+  median: { of: statistics => statistics.median_ms, change: comparison => comparison.median },
   p95: { of: statistics => statistics.quantiles[0].value_ms, change: comparison => comparison.quantiles[0] },
   p99: { of: statistics => statistics.quantiles[1].value_ms, change: comparison => comparison.quantiles[1] },
 };
@@ -29,7 +29,7 @@ export function changeTone(change) {
 
 /** @param {Change | undefined} change @param {Tone} tone */
 export function changeBadge(change, tone = changeTone(change)) {
-  if (!change) return h("span.change.plain", { title: "No events in the earlier period" }, "–");
+  if (!change) return h("span.change.plain", { title: "Nothing to compare with in the earlier period" }, "–");
   if (change.direction === "within_bounds") return h("span.change.plain", { title: "Within the error bounds of the estimates" }, "same");
   const isHigher = change.direction === "higher";
   return h(
@@ -72,6 +72,9 @@ export function incompleteNote(response) {
   const isMissing = reason === "first_data" && Date.parse(dataFrom) >= Date.parse(response.compared.to);
   if (isMissing) return h("p.remark.incomplete", {}, `There is no earlier period to compare with, because the data begins on ${start}.`);
   const cause = reason === "retention" ? `data from before ${start} has expired` : `the data begins on ${start}`;
+  if (response.hidesChanges) {
+    return h("p.remark.incomplete", {}, `No changes are shown: the earlier period is mostly empty, because ${cause}.`);
+  }
   return h("p.remark.incomplete.warn", {}, `The earlier period is incomplete, because ${cause}. The changes may be misleading.`);
 }
 
@@ -88,14 +91,18 @@ export function errorRateText(statistics) {
 export function statisticTiles(statistics, rate, versus) {
   const { change, count, error_count: errors } = statistics;
   const note = (/** @type {string} */ name) =>
-    change ? [latencyBadge(statistics, name), h("span.wide", {}, `vs. ${versus}`)] : "no earlier data";
+    change ? [latencyBadge(statistics, name), h("span.wide", {}, `vs. ${versus}`)] : "no comparison";
   const requests = `${statistics.estimated ? "about " : ""}${count < 100_000 ? counted(count, "request") : `${compact(count)} requests`}`;
   const rejected = rejectionRate(statistics);
   const rejectionTone = rejectsMore(statistics, change?.before) ? "warn" : "plain";
   const rejections = rejected > 0 && h(`span.change.${rejectionTone}`, {}, `4xx: ${percent(rejected)}`);
   return h(
-    "dl.tiles.six",
+    "dl.tiles.four",
     {},
+    tile("Average", amount(duration(statistics.average_ms)), `${durationText(statistics.sum_ms)} in total`),
+    tile("Minimum", amount(duration(statistics.min_ms)), "fastest request"),
+    tile("Maximum", amount(duration(statistics.max_ms)), "slowest request"),
+    Object.entries(PERCENTILES).map(([name, { of }]) => tile(name === "median" ? "Median" : name, amount(duration(of(statistics))), note(name))),
     tile(
       "Rate",
       rate ? amount(throughput(rate.perSecond)) : "…",
@@ -108,7 +115,5 @@ export function statisticTiles(statistics, rate, versus) {
         ? "not reported"
         : [change?.error_rate?.is_significant && errorRateBadge(statistics), h("span.wide", {}, `${compact(errors)} failed`), rejections],
     ),
-    Object.entries(PERCENTILES).map(([name, percentile]) => tile(name, amount(duration(percentile.of(statistics))), note(name))),
-    tile("Total time", amount(duration(statistics.sum_ms)), `average ${durationText(statistics.average_ms)}`),
   );
 }

@@ -60,7 +60,7 @@ function entriesOf(member) {
   return [
     ...deploys,
     entryAt(since, label, tone, [app]),
-    ...(acknowledged ? [entryAt(acknowledged.at, `Acknowledged by ${acknowledged.by}`)] : []),
+    ...(acknowledged ? [entryAt(acknowledged.at, acknowledged.by === "anybody" ? "Acknowledged" : `Acknowledged by ${acknowledged.by}`)] : []),
     ...(until ? [entryAt(until, end, ending === "recovered" ? "good" : "plain", [app])] : []),
     ...notified.map(({ at, event }) => entryAt(at, `Notification queued (${NOTIFICATIONS[event] ?? event})`, "plain", [app])),
   ];

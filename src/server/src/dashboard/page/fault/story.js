@@ -12,7 +12,7 @@ import { incidentSpan } from "../incidents.js";
 import { farthestCaller, longestChain, sourceOf, witnessOf } from "./members.js";
 
 /** @type {Record<string, ChartKind>} */
-const PROBLEM_CHARTS = { failing: "Errors", rejecting: "Errors", slower: "Duration", silent: "Rate", quieter: "Rate" };
+const PROBLEM_CHARTS = { failing: "Errors", rejecting: "Errors", slower: "Response time", silent: "Rate", quieter: "Rate" };
 /** A lower share of errors is not what a chart of the incident should show. */
 const TELLING_ERROR_SHARE = 0.01;
 
@@ -115,7 +115,7 @@ function tellingChart(timeline, incident) {
   if (errorShare(pointsOf(during)) > Math.max(TELLING_ERROR_SHARE, 2 * errorShare(pointsOf(before)))) return "Errors";
   // The step in which the traffic stops still has some, and the running step has only a part.
   const later = during.slice(1).filter(step => !step.isRunning);
-  return !pointsOf(during).length || countPerStep(later) < countPerStep(before) / 2 ? "Rate" : "Duration";
+  return !pointsOf(during).length || countPerStep(later) < countPerStep(before) / 2 ? "Rate" : "Response time";
 }
 
 /** @param {Step[]} steps */

@@ -23,7 +23,7 @@ const SORT_KEYS = {
   count: row => row.count,
   rate: row => row.count,
   error_rate: row => row.error_rate ?? -1,
-  median: PERCENTILES.p50.of,
+  median: PERCENTILES.median.of,
   p95: PERCENTILES.p95.of,
   p99: PERCENTILES.p99.of,
   sum: row => row.sum_ms,
@@ -87,7 +87,7 @@ function chartCards(row, charts) {
     duration: h("button.toggle", { "aria-pressed": String(options.isLog), title: "Logarithmic scale", onclick: toggle }, "Log"),
   };
   const bars = card(
-    "Latency histogram",
+    "Histogram",
     [percentileLegend(), h("span.unit.wider", {}, `max ${durationText(row.max_ms)}`)],
     histogram({ ...row, histogram: charts.histogram }),
   );
@@ -97,7 +97,7 @@ function chartCards(row, charts) {
     charts.points.length > 0
       ? redCharts(timeline, options, asides)
       : h("p.remark", {}, "Only the first apps of the input have charts over time."),
-    h("div.charts.distribution", {}, hasHeatmap ? [card("Latency heatmap", legend, heatmap(timeline, options)), bars] : bars),
+    h("div.charts.distribution", {}, hasHeatmap ? [card("Heatmap", legend, heatmap(timeline, options)), bars] : bars),
   ];
 }
 

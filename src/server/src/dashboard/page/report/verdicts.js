@@ -69,7 +69,7 @@ export function differencesCard(subjects, missing, caveat) {
     null,
     rows.length > 0
       ? table("Differences", heads, rows.slice(0, DIFFERENCES_MAX))
-      : h("p.remark", {}, "Chance can explain all changes of the error rate, p50, p95 and p99."),
+      : h("p.remark", {}, "Chance can explain all changes of the error rate, median, p95 and p99."),
     remarks.length > 0 && h("footer", {}, h("span", {}, remarks.join(" "))),
   );
 }

@@ -40,7 +40,7 @@ function callTiles(calls, series) {
     {},
     tile("Calls", compact(calls.count), series && throughput(averageRate(series)).join(" ")),
     tile("Error rate", errorRateText(calls), calls.error_count === null ? "not reported" : `${compact(calls.error_count)} failed`),
-    tile("p50", amount(duration(calls.median_ms)), `average ${durationText(calls.average_ms)}`),
+    tile("Median", amount(duration(calls.median_ms)), `average ${durationText(calls.average_ms)}`),
     tile("p95", amount(duration(PERCENTILES.p95.of(calls))), `max ${durationText(calls.max_ms)}`),
     tile("Calls per request", callsPerRequest(calls), "over all routes"),
     tile("Time per request", timePerRequest(calls), `${durationText(calls.sum_ms)} in total`),

@@ -1,6 +1,6 @@
 // The view of the cluster: warnings, nodes, partitions, sources, notifications, lag, disk and quarantine.
 
-import { get, getOptional, unless } from "../api.js";
+import { get, getOptional, session, unless } from "../api.js";
 import { h } from "../components/dom.js";
 import { MINUTE, bytes, compact, counted, moment, sentence, visibleName, whole } from "../components/format.js";
 import { amount, card, head, message, nameText, pageHeading, statusText, table, tile } from "../components/widgets.js";
@@ -33,8 +33,12 @@ export async function fetchCluster(signal) {
   return cluster;
 }
 
+/** What is known about the cluster while this node does not respond. @type {{tone: Tone, text: string}} */
+export const NO_CONNECTION = { tone: "bad", text: "No connection" };
+
 /** @param {ClusterResponse} cluster @returns {{tone: Tone, text: string}} */
 export function healthOf({ nodes, partitions }) {
+  if (session.isUnreachable) return NO_CONNECTION;
   const dead = nodes.filter(node => !node.alive);
   const leaderless = partitions.filter(partition => partition.leader === null).length;
   const behind = partitions.filter(partition => partition.replicas.length < partition.voters.length + partition.learners.length).length;
@@ -75,7 +79,7 @@ function clusterTiles({ nodes, node_id, partitions, disk_used_bytes: disk, setti
       outOf(partitions.filter(partition => partition.leader !== null).length, partitions.length),
       "required to accept events",
     ),
-    tile("Lag", lags.length ? amount([compact(lags.reduce((sum, lag) => sum + lag)), "events"]) : "–", "not yet flushed to rollups"),
+    tile("Aggregation backlog", lags.length ? amount([compact(lags.reduce((sum, lag) => sum + lag)), "events"]) : "–", "not yet flushed to rollups"),
     tile("Disk usage", disk === null ? "–" : amount(bytes(disk)), `on ${nodes.find(node => node.id === node_id)?.name ?? "this node"}`),
   );
 }
@@ -114,46 +118,59 @@ function nodesCard({ nodes, node_id, partitions }) {
   );
 }
 
-/** @param {PartitionResponse} partition @param {NodeResponse} node */
-function replica({ leader, replicas, voters, learners }, { id, name, alive }) {
-  if (![...replicas, ...voters, ...learners].includes(id)) return null;
+/**
+ * @param {Pick<PartitionResponse, "leader" | "replicas" | "voters" | "learners">} group
+ * @param {NodeResponse} node
+ * @param {ReplicaPosition[]} positions those of the group
+ */
+function replica({ leader, replicas, voters, learners }, { id, name, alive }, positions) {
+  const position = positions.find(one => one.node === id);
+  if (!position && ![...replicas, ...voters, ...learners].includes(id)) return null;
+  const offset = alive && typeof position?.applied_offset === "number" && ` at ${whole(position.applied_offset)}`;
   const chip = (/** @type {string} */ tone, /** @type {string} */ role) =>
-    h(`span.chip.${tone}`, {}, h("bdi", {}, name), role && ` ${role}`);
+    h(`span.chip.${tone}`, {}, h("bdi", {}, name), role && ` ${role}`, offset);
   if (!alive) return chip("bad", "down");
   if (id === leader) return chip("leader", "leader");
-  return replicas.includes(id) ? chip("plain", "") : chip("warn", "behind");
+  return replicas.includes(id) || leader === null ? chip("plain", "") : chip("warn", "behind");
 }
 
-/** @param {ClusterResponse} cluster */
-function partitionsCard({ nodes, partitions }) {
-  const heads = [head("Partition", "text"), head("Replicas", "text"), head("Lag"), head("Log size", "number.wide")];
-  return card(
-    "Partitions",
-    null,
-    table(
-      "Partitions",
-      heads,
-      partitions.map(partition =>
-        h(
-          "tr",
-          {},
-          h("th", { scope: "row" }, String(partition.id)),
-          h(
-            "td",
-            {},
-            h(
-              "div.chips",
-              {},
-              partition.leader === null && h("span.chip.bad", {}, "no leader"),
-              nodes.map(node => replica(partition, node)),
-            ),
-          ),
-          h("td.number", {}, partition.lag_events === null ? "–" : whole(partition.lag_events)),
-          h("td.number.wide", {}, amount(bytes(partition.log_bytes))),
-        ),
-      ),
+/** @param {Parameters<typeof replica>[0]} group @param {NodeResponse[]} nodes @param {ReplicaPosition[]} positions */
+function replicasCell(group, nodes, positions) {
+  const chips = nodes.map(node => replica(group, node, positions));
+  return h("td", {}, h("div.chips", {}, group.leader === null && h("span.chip.bad", {}, "no leader"), chips));
+}
+
+/** @param {NodeResponse[]} nodes @param {ReplicaPositions} all */
+function metadataRow(nodes, { metadata_leader: leader, replicas }) {
+  const positions = replicas.filter(one => one.partition === null);
+  const group = { leader, replicas: nodes.map(node => node.id), voters: [], learners: [] };
+  return h(
+    "tr",
+    {},
+    h("th", { scope: "row" }, "metadata"),
+    replicasCell(group, nodes, positions),
+    h("td.number", {}, whole(Math.max(0, ...positions.map(one => one.term)))),
+    [0, 1].map(() => h("td.number.wide", {}, "–")),
+  );
+}
+
+/** @param {ClusterResponse} cluster @param {ReplicaPositions | undefined} all absent on an older node */
+function partitionsCard({ nodes, partitions }, all) {
+  const heads = [head("Partition", "text"), head("Replicas", "text"), head("Term")];
+  heads.push(head("Aggregation backlog", "number.wide"), head("Log size", "number.wide"));
+  const rows = partitions.map(partition =>
+    h(
+      "tr",
+      {},
+      h("th", { scope: "row" }, String(partition.id)),
+      replicasCell(partition, nodes, all?.replicas.filter(one => one.partition === partition.id) ?? []),
+      h("td.number", {}, whole(partition.term)),
+      h("td.number.wide", {}, partition.lag_events === null ? "–" : whole(partition.lag_events)),
+      h("td.number.wide", {}, amount(bytes(partition.log_bytes))),
     ),
   );
+  const legend = "Each replica shows the offset of the last log entry that it has applied. The term grows with each election.";
+  return card("Partitions", null, table("Partitions", heads, all ? [...rows, metadataRow(nodes, all)] : rows), h("footer", {}, legend));
 }
 
 /** @type {Record<SourceStatus["state"], Tone>} */
@@ -280,6 +297,7 @@ async function partitionsCsv({ partitions }) {
 export const clusterView = {
   sources: () => ({
     status: { key: "cluster", load: async signal => ({ cluster: await fetchCluster(signal) }) },
+    positions: { key: "positions", isOptional: true, load: signal => getOptional("v1/cluster/replicas", {}, signal) },
     quarantined: { key: "quarantine", load: async signal => ({ quarantine: await unless(403, get("v1/quarantine", {}, signal)) }) },
     kafka: { key: "kafka", load: async signal => ({ statuses: await unless(403, get("v1/cluster/sources", {}, signal)) }) },
     notifications: { key: "notifications", isOptional: true, load: signal => getOptional("v1/notifications", {}, signal) },
@@ -299,7 +317,7 @@ export const clusterView = {
     return pageHeading("Cluster", health && statusText(health.tone, health.text), download);
   },
 
-  content(_state, { status, quarantined, kafka, notifications, uncovered }) {
+  content(_state, { status, positions, quarantined, kafka, notifications, uncovered }) {
     if (!status) return null;
     const { cluster } = status;
     if (!cluster) {
@@ -312,8 +330,8 @@ export const clusterView = {
       clusterTiles(cluster),
       h("div.stack", {}, clusterWarnings.length > 0 && card("Warnings", null, clusterWarnings.map(warningRemark))),
       nodesCard(cluster),
+      partitionsCard(cluster, positions),
       h("div.stack", {}, notifications && notificationsCard(notifications, uncovered)),
-      partitionsCard(cluster),
       sourcesCard(kafka?.statuses?.sources ?? [], cluster),
       h("div.halves", {}, quarantined && quarantineCard(quarantined.quarantine), securityCard(cluster)),
     ];

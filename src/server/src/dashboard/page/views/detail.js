@@ -47,7 +47,8 @@ function selectionName({ route, label }) {
 function measurementFooter(state, finding) {
   const text = measurement(finding);
   const range = absoluteRange(lastMinutes(state, [finding]));
-  const href = subjectLink(state.app, (finding.of_route && finding.route) || "", { label: "", ...range });
+  const label = finding.contrast && finding.cause ? `${finding.cause.label}:${finding.cause.value}` : "";
+  const href = subjectLink(state.app, (!label && finding.of_route && finding.route) || "", { label, ...range });
   const isChartable = !finding.target && finding.problem !== "silent";
   return text && h("footer", {}, h("span", {}, text), isChartable && h("a", { href }, "Show these requests"));
 }
@@ -86,7 +87,7 @@ export const detailView = {
     ...callSources(state),
   }),
 
-  heading: (state, { totals, series, labels, links, mutes }) => [
+  heading: (state, { totals, series, routes, labels, links, mutes }) => [
     pageHeading(
       breadcrumbs(state),
       coverage(state, totals?.summary, series),
@@ -97,6 +98,7 @@ export const detailView = {
     filterBar(state, labels),
     muteNotices(mutes, [state.app]),
     mixedEnvironmentsNotice(state, labels),
+    !state.wall && routes?.top.notices?.map(notice => h("p.notice.plain", {}, h("span", {}, notice))),
     linkBar(state, links),
   ],
 
@@ -119,7 +121,7 @@ export const detailView = {
     return [
       problem,
       scopeHeading(state, selectionName(state), summary && spanOf(summary)),
-      summary ? statisticTiles(summary, rate, COMPARISONS[comparisonOf(state)]) : h("dl.tiles.pending"),
+      summary ? statisticTiles(summary, rate, COMPARISONS[comparisonOf(state)]) : h("dl.tiles.pending.two-rows"),
       h("div.stack", {}, incompleteNote(summary)),
       timeCharts(state, { series, curves }, options),
       h("div.stack", {}, omittedDeploysNote(versions?.deploysFrom), routeCallsCard(state, others.routeCalls)),
@@ -132,12 +134,12 @@ export const detailView = {
         "div.charts.distribution",
         {},
         card(
-          "Latency heatmap",
+          "Heatmap",
           [h("span.legend", {}, "fewer", h("i.ramp"), "more")],
           timeline ? heatmap(timeline, options) : placeholder(),
         ),
         card(
-          "Latency histogram",
+          "Histogram",
           [percentileLegend(), summary && h("span.unit.wider", {}, `max ${durationText(summary.max_ms)}`)],
           summary ? histogram(summary) : placeholder(),
         ),
