@@ -69,12 +69,16 @@ def cluster(nodes: int, port: int, *flags: str) -> Iterator[harness.Cluster]:
 
 
 @contextlib.contextmanager
-def demo() -> Iterator[str]:
-    """Starts `hourmark dev --demo` on its default port, and yields its URL as soon as the first node responds."""
+def demo(keyboard: int = subprocess.DEVNULL) -> Iterator[str]:
+    """Starts `hourmark dev --demo` on its default port, and yields its URL as soon as the first node responds.
+
+    `keyboard` is the file descriptor of a terminal from which the demo reads commands such as `kill 1`.
+    """
     url = "http://127.0.0.1:3600"
     if harness.get(f"{url}/healthz")[0]:
         raise SystemExit(f"{url} is in use: stop that server first")
-    with subprocess.Popen([harness.BINARY, "dev", "--demo"], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
+    command = [harness.BINARY, "dev", "--demo"]
+    with subprocess.Popen(command, stdin=keyboard, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
         try:
             while harness.get(f"{url}/v1/cluster")[0] != 200:
                 if process.poll() is not None:

@@ -1,18 +1,22 @@
 #!/usr/bin/env python3
-"""Takes screenshots of the dashboard with the data of `hourmark dev --demo`.
+"""Takes screenshots of the dashboard with the data of `hourmark dev --demo`, and of a simulation's timeline.
 
     ~/.cache/hourmark/clients/python/bin/python tests/clients/dashboard_pictures.py DIRECTORY
 
-Needs `tests/clients/run install`, the binary that HOURMARK_BINARY names, and a free port 3600. overview.png, incident.png, map.png and
-app.png are the sources of docs/dashboard-*.png.
+Needs `tests/clients/run install`, the binary that HOURMARK_BINARY names, and a free port 3600. overview.png, incident.png, map.png,
+app.png and failover.png are the sources of docs/dashboard-*.png, and timeline.png of docs/simulation-timeline.png.
+Compress them with pngquant.
 """
 
 import argparse
+import os
+import re
+import subprocess
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode
 
-from browsing import chromium, cluster, demo, harness, loaded, tab
+from browsing import chromium, cluster, demo, harness, loaded, tab, tile
 from playwright.sync_api import Browser, expect
 
 PORT = 21500
@@ -28,27 +32,53 @@ def screenshot(browser: Browser, path: Path, url: str, **options: Any) -> None:
         page.screenshot(path=path.with_suffix(".png"))
 
 
+def timeline_screenshot(browser: Browser, directory: Path) -> None:
+    """Runs the plan that the guide shows."""
+    plan, page_file = directory / "plan.jsonl", directory / "run.html"
+    guide = Path(harness.ROOT, "docs/guides/simulating.md").read_text()
+    plan.write_text(re.findall(r"echo '(.*?)' > plan.jsonl", guide, re.DOTALL)[0])
+    subprocess.run([harness.BINARY, "simulate", "--schedule", plan, "--html", page_file], check=True)
+    with tab(browser, width=1440, height=800) as page:
+        page.goto(page_file.resolve().as_uri())
+        page.screenshot(path=directory / "timeline.png")
+
+
+def failover_screenshot(browser: Browser, path: Path, url: str, keys: int) -> None:
+    """Kills the first node by typing on `keys`, and follows the link to the second."""
+    with tab(browser, height=726) as page:
+        page.goto(f"{url}/#view=cluster")
+        loaded(page)
+        os.write(keys, b"kill 1\n")
+        page.get_by_role("link", name="Open node-2").click()
+        expect(tile(page, "Nodes up")).to_have_text("2 of 3")
+        expect(tile(page, "Partitions with a leader")).to_have_text("3 of 3")
+        expect(page.locator(".chip.leader")).to_have_count(4)
+        page.screenshot(path=path)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("directory", type=Path)
     directory = parser.parse_args().directory
+    keys, keyboard = os.openpty()
     with chromium() as browser:
+        timeline_screenshot(browser, directory)
         with cluster(1, PORT) as empty:
             screenshot(browser, directory / "empty", empty.urls[0])
-        with demo() as url:
+        with demo(keyboard) as url:
             with tab(browser) as page:
                 page.goto(url)
                 page.get_by_role("link", name="Details").nth(1).wait_for(timeout=120_000)
             findings = {finding["problem"]: finding for finding in reversed(harness.get(f"{url}/v1/attention")[1]["apps"])}
             slower, failing = findings["slower"], findings["failing"]
             views: dict[str, tuple[dict[str, str], dict[str, Any]]] = {
-                "overview": ({}, {"height": 1052}),
+                "overview": ({}, {"height": 1080}),
                 "map": ({"view": "map"}, {"height": 900}),
                 "routes": ({"view": "routes", "by": "p95_change"}, {}),
                 "objectives": ({"view": "objectives"}, {}),
-                "app": ({"app": slower["app_id"]}, {"height": 676}),
+                "app": ({"app": slower["app_id"]}, {"height": 780}),
                 "route": ({"app": slower["app_id"], "route": slower["route"] or "", "scale": "log"}, {"height": 1040}),
-                "incident": ({"incident": failing["id"]}, {"height": 836}),
+                "incident": ({"incident": failing["id"]}, {"height": 822}),
                 "phone-incident": ({"incident": failing["id"]}, {**PHONE, "width": 360, "height": 1400}),
                 "objective": ({"app": failing["app_id"], "range": "30m", "slo": "99.9", "below": "500"}, {"height": 1300}),
                 "deploy": ({"app": slower["app_id"], "split": "version"}, {"height": 1900}),
@@ -64,6 +94,7 @@ def main() -> None:
             }
             for name, (state, options) in views.items():
                 screenshot(browser, directory / name, f"{url}/#{urlencode(state)}", **options)
+            failover_screenshot(browser, directory / "failover.png", url, keys)
 
 
 if __name__ == "__main__":
