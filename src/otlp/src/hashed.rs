@@ -16,6 +16,10 @@ impl<T> ByHash<T> {
         self.0.entry(key, |(known, _)| *known == key, |(known, _)| *known).or_insert((key, value));
     }
 
+    pub fn len(&self) -> usize {
+        self.0.len()
+    }
+
     #[inline]
     pub fn get_mut(&mut self, key: u64) -> Option<&mut T> {
         self.0.find_mut(key, |(known, _)| *known == key).map(|(_, value)| value)

@@ -9,12 +9,17 @@ use crate::resource::Resource;
 use crate::rules::Rules;
 use crate::span::{Detail, Span, Visitor};
 use crate::{json, protobuf};
-use hourmark_readers::spans::{Causes, Family, Marks, Nesting, may_have_pages};
+use hourmark_readers::spans::{Causes, Family, Kind, Marks, Nesting, copy_key, may_have_active_jobs, may_have_pages};
 use std::cell::OnceCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 /// Deeper nesting gives no link. The limit also ends a cycle of parents.
 pub const DEPTH_MAX: usize = 4;
+
+/// An SDK cuts its batches after 512 spans, which take at least this size. The two spans of a job end one after the other, so such a cut
+/// often separates them.
+const FULL_BATCH_BYTES_MIN: usize = 512 * 128;
 
 /// The body of an export request, and how it is read.
 #[derive(Clone, Copy)]
@@ -32,6 +37,10 @@ pub struct Relatives<'b> {
     marks: Marks,
     /// The requests that are the parent of another one, by their keys.
     outer: BTreeMap<u64, Outer>,
+    /// Whether two requests have the same IDs. Otherwise, only jobs are checked for copies, because the first pass skips them.
+    has_equal_ids: bool,
+    /// The [keys](copy_key) of the spans that were checked for copies.
+    seen: BTreeSet<u64>,
     has_messages: bool,
     has_failed_operations: bool,
     causes: OnceCell<Causes>,
@@ -67,13 +76,17 @@ impl<'b> Relatives<'b> {
             has_nesting: false,
             marks: Marks::default(),
             outer: BTreeMap::new(),
+            has_equal_ids: false,
+            seen: BTreeSet::new(),
             has_messages: false,
             has_failed_operations: false,
             causes: OnceCell::new(),
         };
         let mut keys = Vec::new();
+        let mut has_consumers = false;
         body.for_each_valid_span(Detail::Outline, |app, span| {
             found.has_messages |= !span.failure.is_empty();
+            has_consumers |= span.kind == Kind::Consumer;
             found.has_failed_operations |= span.is_failed_operation;
             if let Some(own_and_parent) = Nesting::keys(span.kind, app, span.ids()) {
                 keys.push(own_and_parent);
@@ -81,18 +94,36 @@ impl<'b> Relatives<'b> {
         })?;
         let mut requests = ByHash::with_capacity(keys.len());
         keys.iter().for_each(|(own, _)| requests.add(*own, ()));
+        found.has_equal_ids = requests.len() < keys.len();
         let outer = keys.iter().filter_map(|(_, parent)| parent.filter(|parent| requests.get_mut(*parent).is_some()));
         found.outer = outer.map(|key| (key, Outer::default())).collect();
-        found.has_nesting = !found.outer.is_empty() || may_have_pages(body.bytes);
+        found.has_nesting = !found.outer.is_empty()
+            || may_have_pages(body.bytes)
+            || (has_consumers && may_have_active_jobs(body.bytes));
         if found.has_nesting {
             body.for_each_valid_span(Detail::Requests, |app, span| found.add_request(app, span))?;
         }
         Ok(found)
     }
 
+    /// Notes a span, and returns whether it is a copy of an earlier one. A Collector can put a retry into the batch of the original.
+    #[inline]
+    pub fn is_repeated(&mut self, resource: &Resource<'_>, span: &Span<'_>) -> bool {
+        if !(self.has_equal_ids || (span.is_internal && span.may_be_request())) {
+            return false;
+        }
+        let content = (span.start_ns, span.end_ns, span.name, &span.attributes, &span.labels, resource.raw_labels());
+        let content = BuildHasherDefault::<DefaultHasher>::new().hash_one(content);
+        copy_key(&resource.app, span.ids(), &content.to_le_bytes()).is_some_and(|key| !self.seen.insert(key))
+    }
+
     /// Returns whether another span counts for the same work.
     pub fn is_replaced(&self, app: &str, span: &Span<'_>) -> bool {
-        self.has_nesting && nesting(app, span).and_then(|nesting| self.marks.left_out(nesting)).is_some()
+        let is_replaced = |nesting| {
+            let may_be_cut = self.body.bytes.len() >= FULL_BATCH_BYTES_MIN;
+            self.marks.left_out(nesting).is_some() || (may_be_cut && self.marks.has_instrumented_backend(nesting))
+        };
+        self.has_nesting && nesting(app, span).is_some_and(is_replaced)
     }
 
     /// Returns the link of the call that has caused a request. A nested request without span links has that of the outer one.

@@ -8,6 +8,7 @@ use hourmark_readers::LabelField;
 use hourmark_readers::spans::{StandardLabels, UNKNOWN_SERVICE, bounded_label};
 use std::borrow::Cow;
 use std::cell::{Cell, OnceCell};
+use std::hash::Hash;
 
 const NAMESPACE: &[u8] = b"service.namespace";
 
@@ -34,7 +35,7 @@ pub struct ResourceBuilder<'r, 'a> {
 }
 
 /// The value that a resource or a span has for each of [`Rules::labels`]. It allocates only if there is one.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Hash)]
 pub struct SelectedLabels<'a>(Vec<Cow<'a, str>>);
 
 impl Resource<'_> {
@@ -48,6 +49,11 @@ impl Resource<'_> {
     #[inline]
     pub fn is_first_request(&self) -> bool {
         !self.has_requests.replace(true)
+    }
+
+    /// Returns its labels, in a form that can only be hashed.
+    pub fn raw_labels(&self) -> impl Hash {
+        (&self.standard, &self.selected)
     }
 
     /// Returns its service if it has a namespace.

@@ -299,8 +299,9 @@ fn a_bad_span_does_not_affect_its_neighbours() {
     assert_eq!(decoded.rejections.listed, expected);
 
     let good = protobuf(&spans[1], false);
-    let binary = with_spans(&[good.clone(), good[..good.len() - 1].to_vec(), good]);
-    let text = json!({"resource_spans": [{"scope_spans": [{"spans": [spans[1], 7, spans[1]]}]}]}).to_string();
+    let other = span(5, &none, &none);
+    let binary = with_spans(&[good.clone(), good[..good.len() - 1].to_vec(), protobuf(&other, false)]);
+    let text = json!({"resource_spans": [{"scope_spans": [{"spans": [spans[1], 7, other]}]}]}).to_string();
     for (body, encoding) in [(binary, Encoding::Protobuf), (text.into_bytes(), Encoding::Json)] {
         let decoded = decode(&body, encoding, &Rules::default()).unwrap();
         assert_eq!(decoded.names(), ["unknown_service|work|0|ok"; 2]);

@@ -10,7 +10,7 @@ use crate::response::UNWEIGHTED;
 use crate::rules::Rules;
 use crate::span::{Detail, Span};
 use hourmark_model::domain::{Annotation, Details, Event, Outcome, OutcomeKind, RouteTemplates, Weight};
-use hourmark_readers::spans::{SWITCHING_PROTOCOLS, is_excluded_as, is_excluded_by, is_queue_poll};
+use hourmark_readers::spans::{SWITCHING_PROTOCOLS, is_excluded_as, is_excluded_by, not_work};
 use hourmark_readers::{Reason, Sink};
 use std::collections::BTreeSet;
 
@@ -35,8 +35,8 @@ pub struct Remarks {
 
 /// Gives `sink` an event or a rejection for each span that is a request. Spans are numbered from 1, in the order of the body.
 ///
-/// Returns how many spans were ignored: those that are not requests, are replaced by another span of this body, are queue
-/// polls or WebSocket connections, or are excluded. After an error, `sink` is unchanged.
+/// Returns how many spans were ignored: those that are not requests, are replaced or repeated by another span of this body, are
+/// not units of work, or are excluded. After an error, `sink` is unchanged.
 ///
 /// Cost: two passes over the body, about 40 bytes for each request, and up to 60 for each span if calls are kept. Nested requests and
 /// failures can each take another pass.
@@ -102,6 +102,10 @@ fn read_requests<'r>(
                 remarks.apps_without_requests.extend(resource.named_app(rules));
             }
         }
+        if span.is_some_and(|span| mapper.relatives.is_repeated(resource, span)) {
+            remarks.ignored += 1;
+            return;
+        }
         let linked = span.filter(|_| detail == Detail::Calls).map(|span| (span, span.links(encoding)));
         if let Some((span, links)) = linked {
             calls.add(resource, span, links, sink);
@@ -165,7 +169,7 @@ impl Mapper<'_> {
     ) -> Result<Mapped, Reason> {
         let app = resource.app.as_str();
         if !span.is_request()
-            || is_queue_poll(span.kind, span.name, &span.attributes)
+            || not_work(span.kind, span.name, &span.attributes).is_some()
             || self.relatives.is_replaced(app, span)
         {
             return Ok(Mapped::Ignored);

@@ -49,6 +49,12 @@ pub enum LeftOut {
     PartialSpan,
     /// It is a span without a parent that starts a framework or a connection.
     SetupSpan,
+    /// It is the span of a command that runs jobs until it is stopped.
+    WorkerProcess,
+    /// It is a second copy of a span.
+    RepeatedSpan,
+    /// It is one of several rows of an export that describe the same request.
+    SameRequest,
 }
 
 impl LeftOut {
@@ -85,6 +91,9 @@ impl LeftOut {
             LeftOut::BackgroundCall => ("background call", "a call to a database or a queue is not a request"),
             LeftOut::PartialSpan => ("partial span", "another span of the same request has its route and its outcome"),
             LeftOut::SetupSpan => ("setup span", "the start of a framework or a connection is not a request"),
+            LeftOut::WorkerProcess => ("worker command", "the jobs that the worker has run are counted instead"),
+            LeftOut::RepeatedSpan => ("repeated span", "an earlier span has the same IDs and times"),
+            LeftOut::SameRequest => ("further row", "another row with the same request ID is counted instead"),
             LeftOut::OutboundSidecar => {
                 ("outbound sidecar record", "the inbound record of the same request is counted instead")
             }

@@ -1,5 +1,8 @@
 //! The rules that turn spans into requests, for every encoding of traces. The rules do not allocate.
 //!
+//! **One unit of work is one request.** A span that waits, or that stays open around many units, is no request: see [`not_work`]. If
+//! several spans describe the same unit, one of them counts: see `nesting`.
+//!
 //! A reader skips the spans that are not requests, and gives the attributes of the others to [`Attributes`]. The table in `keys` has
 //! their names.
 
@@ -11,14 +14,17 @@ mod keys;
 mod labels;
 mod nesting;
 mod request;
+mod work;
 
 pub use attributes::Attributes;
 pub use failure::{Exception, bounded_message};
 pub use family::{Causes, Family, is_operation, may_have_operations};
-pub use keys::{AttributeSink, Key, may_have_pages, may_name_database};
+pub use keys::{AttributeSink, Key, may_have_active_jobs, may_have_pages, may_name_database};
 pub use labels::{StandardLabels, bounded_label};
 pub use nesting::{MarkId, Marks, Nesting};
 pub use request::Request;
+pub use work::{is_job, not_work};
+pub(crate) use work::{is_queue_poll, is_setup};
 
 /// The JSON scanner of the trace file readers, for protocols that carry the same documents.
 pub use crate::json::scalar;
@@ -100,19 +106,12 @@ pub fn server_key(service: &str, trace_id: &[u8], span_id: &[u8]) -> u64 {
     [service.as_bytes(), trace_id, span_id].into_iter().fold(0, |hash, part| xxh3_64_with_seed(part, hash))
 }
 
-/// Returns whether a span only waits for messages or acknowledges them.
+/// Returns a hash that is equal only for two copies of one span; `None` if the span has no valid ID.
 ///
-/// Some libraries, such as pika, run the handler of a message within its `receive` span. Such a span has the message's ID, or its producer
-/// as the parent. The instrumentation of confluent-kafka gives a poll nothing but a name.
-pub fn is_queue_poll(kind: Kind, name: &str, attributes: &Attributes<'_>) -> bool {
-    // Older SDKs do not say where a parent is. RabbitMQ pushes its messages, so few of its consumers poll.
-    let has_producer = attributes.has_parent && attributes.is_parent_remote.unwrap_or(attributes.is_rabbitmq);
-    let has_message = attributes.has_message_id || (has_producer && !attributes.is_empty_batch);
-    match attributes.operation {
-        "" => kind == Kind::Consumer && name == "recv" && attributes.destination.is_empty(),
-        "receive" => kind != Kind::Consumer || !has_message,
-        operation => operation == "settle",
-    }
+/// `content` stands for the rest of the span. The IDs alone prove nothing, because some load generators give all their spans the same IDs.
+pub fn copy_key(service: &str, [trace_id, span_id, _]: [&[u8]; 3], content: &[u8]) -> Option<u64> {
+    let is_valid = span_id.iter().any(|byte| !matches!(byte, 0 | b'0'));
+    is_valid.then(|| xxh3_64_with_seed(content, server_key(service, trace_id, span_id)))
 }
 
 /// Returns whether the flags of an OTLP span say that its parent is in another process; `None` if they do not say.
@@ -120,17 +119,6 @@ pub fn is_parent_remote(flags: u32) -> Option<bool> {
     const IS_KNOWN: u32 = 0x100;
     const IS_REMOTE: u32 = 0x200;
     (flags & IS_KNOWN != 0).then_some(flags & IS_REMOTE != 0)
-}
-
-/// Returns whether an internal span without a parent is the run of a job. The spans of a framework's start name no function.
-pub fn is_job(attributes: &Attributes<'_>) -> bool {
-    attributes.has_function || !attributes.task.is_empty()
-}
-
-/// Returns whether a span without a parent, which handles neither a request nor a message, only starts a framework or a connection.
-pub(crate) fn is_setup(name: &str, attributes: &Attributes<'_>) -> bool {
-    let is_of_framework = attributes.is_of_next || attributes.is_of_nest;
-    (is_of_framework && attributes.method.is_empty()) || matches!(name, "dns.lookup" | "tcp.connect" | "tls.connect")
 }
 
 /// Records that a span has an exception among its events.

@@ -1,6 +1,6 @@
 //! Which spans of workers count, and what links them to their producers.
 
-use super::{Decoded, read, resource, span};
+use super::{Decoded, START_NS, read, resource, span};
 use crate::Rules;
 use hourmark_model::domain::Link;
 use hourmark_model::format::{Batch, BatchBuilder};
@@ -169,4 +169,99 @@ fn only_a_failure_of_graphql_fails_the_request_around_it() {
         let decoded = of("shop", &[&around[..], &[failed, other]].concat());
         assert_eq!(decoded.names(), [format!("shop|/a|0|{expected}"), "shop|/b|0|ok".to_owned()]);
     }
+}
+
+/// Returns the events of some spans, which must be the same in an export and in a file, and in both orders.
+fn events_of(spans: &[Value]) -> Vec<String> {
+    let names = of("w", spans).names();
+    let reversed = Vec::from_iter(spans.iter().rev().cloned());
+    for other in [of("w", &reversed), of_file("w", spans), of_file("w", &reversed)] {
+        assert_eq!(other.names(), names, "{spans:?}");
+    }
+    names
+}
+
+#[test]
+fn a_job_counts_once_with_one_instrumentation_or_with_two() {
+    let job = |id: u64, pairs: Value, [start, end]: [u64; 2], code: u64| {
+        let [start, end] = [start, end].map(|ms| (START_NS + ms * 1_000_000).to_string());
+        span(
+            id,
+            &pairs,
+            &json!({"kind": 5, "startTimeUnixNano": start, "endTimeUnixNano": end, "status": {"code": code}}),
+        )
+    };
+    let backend = |id: &str| json!({"messaging.operation": "process", "messaging.sidekiq.job_class": "Mail", "messaging.message_id": id});
+    let active = |id: &str| json!({"messaging.system": "active_job", "code.namespace": "Mail", "messaging.active_job.message.provider_job_id": id});
+    let [ok, error] = ["w|Mail|0|ok", "w|Mail|0|error"];
+    for (spans, expected) in [
+        (vec![job(1, active("a"), [1, 8], 1)], vec![ok]),
+        (vec![job(1, active("a"), [1, 8], 1), job(2, backend("a"), [0, 9], 0)], vec![ok]),
+        (vec![job(1, active("a"), [1, 8], 1), job(2, backend("b"), [0, 9], 0)], vec![ok, ok]),
+        // Resque has no IDs.
+        (vec![job(1, active(""), [1, 8], 1), job(2, backend(""), [0, 9], 0)], vec![ok]),
+        // Active Job handles the exception of the first attempt, and the retry has the same ID.
+        (
+            vec![
+                job(1, active("a"), [1, 8], 2),
+                job(2, backend("a"), [0, 9], 0),
+                job(3, active("a"), [21, 28], 1),
+                job(4, backend("a"), [20, 29], 0),
+            ],
+            vec![error, ok],
+        ),
+        (vec![job(1, json!({"oban.job.worker": "Mail", "messaging.destination.name": "events"}), [0, 9], 0)], vec![ok]),
+    ] {
+        assert_eq!(events_of(&spans), expected, "{spans:?}");
+    }
+}
+
+#[test]
+fn a_span_that_waits_or_stays_open_is_no_request() {
+    let function = json!({"code.function.name": "Command::execute"});
+    for (kind, name, pairs, code, is_request) in [
+        (5, "receive jobs", json!({"messaging.message.attempts": 1, "messaging.message.id": "a"}), 0, false),
+        (5, "jobs receive", json!({"messaging.message.attempts": 0}), 0, false),
+        (5, "process jobs", json!({"messaging.message.attempts": 1}), 0, true),
+        (5, "jobs receive", json!({"spring.rabbit.listener.id": "a"}), 0, true),
+        (1, "Command queue:work", function.clone(), 0, false),
+        (1, "Command queue:flush", function, 0, true),
+        (2, "CONNECT /hub", json!({"http.method": "CONNECT", "http.status_code": 200}), 0, false),
+        (2, "CONNECT /hub", json!({"http.method": "CONNECT", "http.status_code": 503}), 0, true),
+        (2, "ShopWeb.CartLive.render", json!({}), 0, false),
+        (2, "ShopWeb.CartLive.render", json!({}), 2, true),
+        (2, "ShopWeb.CartLive.handle_event#render", json!({}), 0, true),
+        (2, "Pages.render", json!({"rpc.method": "render"}), 0, true),
+    ] {
+        let span = span(1, &pairs, &json!({"kind": kind, "name": name, "status": {"code": code}}));
+        assert_eq!(events_of(&[span]).len(), usize::from(is_request), "{name} {pairs}");
+    }
+}
+
+#[test]
+fn a_copy_of_a_span_counts_once() {
+    for (kind, pairs) in [(2, json!({})), (5, json!({})), (1, json!({"code.function": "run"}))] {
+        let original = span(1, &pairs, &json!({"kind": kind}));
+        let longer = span(1, &pairs, &json!({"kind": kind, "endTimeUnixNano": (START_NS + 6_000_000).to_string()}));
+        assert_eq!(events_of(&[original.clone(), original.clone()]).len(), 1, "{kind}");
+        assert_eq!(events_of(&[original.clone(), longer, original]).len(), 2, "{kind}");
+    }
+}
+
+#[test]
+fn a_job_counts_once_if_a_full_batch_ends_between_its_two_spans() {
+    let spans = Vec::from_iter((1..=600_u64).flat_map(|job| {
+        let active = json!({
+            "messaging.system": "active_job", "messaging.active_job.adapter.name": "sidekiq", "code.namespace": "Mail",
+            "messaging.active_job.message.provider_job_id": job.to_string(),
+        });
+        let backend = json!({
+            "messaging.system": "sidekiq", "messaging.operation": "process", "messaging.sidekiq.job_class": "Mail",
+            "messaging.message_id": job.to_string(),
+        });
+        [span(2 * job, &active, &json!({"kind": 5})), span(2 * job + 1, &backend, &json!({"kind": 5}))]
+    }));
+    let count = |spans: &[Value]| spans.chunks(511).map(|batch| of("w", batch).names().len()).sum::<usize>();
+    assert_eq!(count(&spans), 600);
+    assert_eq!(count(&Vec::from_iter(spans.iter().step_by(2).cloned())), 600, "without Sidekiq's instrumentation");
 }

@@ -26,6 +26,8 @@ pub struct Peer<'a> {
     service: &'a str,
     database: &'a str,
     broker: &'a str,
+    /// The broker behind Active Job, which is only an interface.
+    backend: &'a str,
     /// A template and a name.
     destinations: [&'a str; 2],
     rpc_service: &'a str,
@@ -62,6 +64,7 @@ impl<'a> AttributeSink<'a> for Peer<'a> {
             Key::Database => self.database = value,
             Key::DataSource => self.data_source = value,
             Key::Broker => self.broker = value,
+            Key::Backend => self.backend = value,
             Key::DestinationTemplate => self.destinations[0] = value,
             Key::Destination => self.destinations[1] = value,
             Key::IsTemporary => self.is_temporary |= value == "true",
@@ -139,7 +142,7 @@ impl<'a> Peer<'a> {
         } else if !self.service.is_empty() {
             push_service(self.service, name);
         } else if self.is_queue() {
-            name.push_str(if self.broker.is_empty() { "queue" } else { self.broker });
+            name.push_str([self.backend, self.broker].into_iter().find(|name| !name.is_empty()).unwrap_or("queue"));
             if let Some(destination) = destination.filter(|destination| !self.is_temporary(destination)) {
                 name.extend([" ", &without_ids(destination)]);
             }

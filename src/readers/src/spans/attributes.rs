@@ -2,7 +2,7 @@
 
 use super::failure::{Exception, is_generic};
 use super::is_error_status;
-use super::keys::{AttributeSink, Key};
+use super::keys::{ACTIVE_JOB, AttributeSink, Key};
 use crate::outcome::{grpc_has_failed, grpc_number_has_failed};
 use std::borrow::Cow;
 
@@ -10,7 +10,7 @@ const MICROMETER_OUTCOMES: [&str; 6] =
     ["SUCCESS", "INFORMATIONAL", "REDIRECTION", "CLIENT_ERROR", "SERVER_ERROR", "UNKNOWN"];
 
 /// What the attributes of one span say about its request.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, Hash)]
 pub struct Attributes<'a> {
     pub(super) method: &'a str,
     pub(super) route: &'a str,
@@ -21,7 +21,12 @@ pub struct Attributes<'a> {
     pub(super) destination_template: &'a str,
     pub(super) destination: &'a str,
     pub(super) operation: &'a str,
-    pub(super) task: &'a str,
+    task: &'a str,
+    class: &'a str,
+    message_id: &'a str,
+    backend_job_id: &'a str,
+    broker: &'a str,
+    backend: &'a str,
     error_type: &'a str,
     exception: Exception<'a>,
     pub(super) user_agent: &'a str,
@@ -30,6 +35,8 @@ pub struct Attributes<'a> {
     pub(super) has_message_id: bool,
     pub(super) is_empty_batch: bool,
     pub(super) is_rabbitmq: bool,
+    pub(super) is_of_active_job: bool,
+    pub(super) is_of_laravel: bool,
     pub(super) has_parent: bool,
     pub(super) is_parent_remote: Option<bool>,
     pub(super) is_invocation: bool,
@@ -44,7 +51,7 @@ pub struct Attributes<'a> {
 }
 
 /// The tags of Spring Boot's own tracing.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, Hash)]
 pub(super) struct Micrometer<'a> {
     pub method: &'a str,
     pub uri: &'a str,
@@ -73,9 +80,20 @@ impl<'a> AttributeSink<'a> for Attributes<'a> {
             Key::DestinationTemplate => self.destination_template = value,
             Key::Destination => self.destination = value,
             Key::MessageOperation => self.operation = value,
-            Key::MessageId => self.has_message_id = !value.is_empty(),
-            Key::Broker => self.is_rabbitmq = value == "rabbitmq",
-            Key::Task | Key::CeleryTask => self.task = value,
+            Key::MessageId => {
+                self.message_id = value;
+                self.has_message_id = !value.is_empty();
+            }
+            Key::Broker => {
+                self.broker = value;
+                self.is_rabbitmq = value == "rabbitmq";
+                self.is_of_active_job = value == ACTIVE_JOB;
+            }
+            Key::Task | Key::CeleryTask | Key::Worker => self.task = value,
+            Key::Class => self.class = value,
+            Key::BackendJobId => self.backend_job_id = value,
+            Key::Backend => self.backend = value,
+            Key::Attempts => self.is_of_laravel = true,
             Key::Invocation => self.is_invocation = true,
             Key::Upstream => self.is_inbound_sidecar = value.starts_with("inbound|"),
             Key::ExceptionType => self.exception.kind = value,
@@ -107,6 +125,7 @@ impl<'a> AttributeSink<'a> for Attributes<'a> {
             Key::MicrometerStatus => self.micrometer.status = value.try_into().ok(),
             Key::ErrorType | Key::Error => self.has_failed = true,
             Key::MessageId => self.has_message_id = true,
+            Key::Attempts => self.is_of_laravel = true,
             Key::MessageCount => self.is_empty_batch = value == 0,
             Key::RpcStatus => self.has_failed |= grpc_number_has_failed(value) == Some(true),
             _ => {}
@@ -132,6 +151,27 @@ impl<'a> Attributes<'a> {
     pub fn set_number(&mut self, key: &str, value: u64) {
         if let Some(key) = Key::of(key.as_bytes()) {
             self.number(key, value);
+        }
+    }
+
+    /// Returns the class, the worker or the task of a job; empty if the span names none.
+    pub(super) fn task(&self) -> &'a str {
+        if self.is_of_active_job && self.task.is_empty() { self.class } else { self.task }
+    }
+
+    /// Returns the text that Active Job and its backend both have for a job. That is the backend's ID, or the class if the backend
+    /// has no IDs, like Resque.
+    pub(super) fn job(&self) -> &'a str {
+        let id = if self.is_of_active_job { self.backend_job_id } else { self.message_id };
+        if id.is_empty() { self.task() } else { id }
+    }
+
+    /// Returns the name of the library that has run a job, such as `sidekiq`; `None` for a job that Active Job has run inline.
+    pub(super) fn backend(&self) -> Option<&'a str> {
+        if self.is_of_active_job {
+            (!self.backend_job_id.is_empty()).then_some(self.backend)
+        } else {
+            Some(self.broker)
         }
     }
 

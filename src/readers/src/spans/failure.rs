@@ -30,7 +30,7 @@ const GENERIC_WORDS: [&str; 19] = [
 ];
 
 /// The attributes of an exception. Absent ones are empty.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy, Default, Hash)]
 pub struct Exception<'a> {
     /// `exception.type`.
     pub kind: &'a str,

@@ -1,5 +1,8 @@
 //! The names of all span attributes that describe a request or a call, and who writes each. `labels` has those of resources.
 
+/// The value of [`Key::Broker`] in the spans of Active Job.
+pub(super) const ACTIVE_JOB: &str = "active_job";
+
 /// What the readers give the attributes of a span to. It ignores the keys that it does not need.
 pub trait AttributeSink<'a> {
     /// Reads a string, a boolean, or the text of a number.
@@ -47,6 +50,7 @@ keys! {
     NextBubble: "next.bubble" by "Next.js";
     NestSpanType: "nestjs.type" by "NestJS";
     Function: "code.function.name" by "current", "code.function" by "earlier";
+    Class: "code.namespace" by "earlier";
     Invocation: "faas.invocation_id" | "faas.trigger" by "current", "faas.execution" by "earlier";
     Upstream: "upstream_cluster" | "upstream_cluster.name" by "Envoy";
 
@@ -65,7 +69,8 @@ keys! {
     RpcService: "rpc.service" by "earlier";
     RpcMethod: "rpc.method" by "current";
     RpcPath: "grpc.path" by "Envoy";
-    RpcStatus: "rpc.response.status_code" | "rpc.status_code" by "current", "rpc.grpc.status_code" by "earlier";
+    RpcStatus: "rpc.response.status_code" | "rpc.status_code" by "current", "rpc.grpc.status_code" by "earlier",
+        "grpc.status_code" by "ASP.NET Core";
 
     Broker: "messaging.system" by "current";
     DestinationTemplate: "messaging.destination.template" by "current";
@@ -77,6 +82,10 @@ keys! {
     MessageId: "messaging.message.id" by "current", "messaging.message_id" by "earlier";
     MessageCount: "messaging.batch.message_count" by "current";
     CeleryTask: "celery.task_name" by "Celery";
+    Worker: "oban.job.worker" | "messaging.oban.worker" by "Oban", "messaging.delayed_job.name" by "Delayed Job";
+    BackendJobId: "messaging.active_job.message.provider_job_id" | "messaging.active_job.provider_job_id" by "Active Job";
+    Backend: "messaging.active_job.adapter.name" by "Active Job";
+    Attempts: "messaging.message.attempts" by "Laravel";
 
     Database: "db.system.name" by "current", "db.system" by "earlier";
     DataSource: "jdbc.datasource.name" by "datasource-micrometer";
@@ -103,6 +112,11 @@ fn names_task(name: &[u8]) -> bool {
 pub fn may_have_pages(bytes: &[u8]) -> bool {
     let is_known = |rest: &[u8]| rest.starts_with(b"next.span_type") || rest.starts_with(b"next.bubble");
     memchr::memmem::find_iter(bytes, b"next.").any(|start| is_known(&bytes[start..]))
+}
+
+/// Like [`may_have_pages`], for the spans of Active Job.
+pub fn may_have_active_jobs(bytes: &[u8]) -> bool {
+    memchr::memmem::find(bytes, ACTIVE_JOB.as_bytes()).is_some()
 }
 
 /// Like [`may_have_pages`], for [`Key::Database`].

@@ -17,7 +17,7 @@ const LABEL_KEYS: [&str; 9] = [
 ];
 
 /// What the attributes of a resource say about its version, instance, region and environment.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Hash)]
 pub struct StandardLabels<'a>([Cow<'a, str>; LABEL_KEYS.len()]);
 
 impl<'a> StandardLabels<'a> {

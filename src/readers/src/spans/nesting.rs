@@ -8,6 +8,9 @@
 //! | An HTTP span without a route | A page | The inner one, which has the route | Yes |
 //! | An HTTP span without a route | A server span that begins after the outer one has ended | The inner one | No |
 //! | Any other server span | A server span that begins before the outer one ends | The outer one | No, because it has the client's response |
+//! | The span of a job in Sidekiq or another backend | The span of the same job in Active Job | The outer one | Yes, because Active Job can handle an exception |
+//!
+//! The two spans of a job are in separate traces, so they find each other by the job's ID.
 //!
 //! A *page* is a server span of Next.js. Its parent is often the span of the middleware, which never counts, and can be in an earlier
 //! export. So a page also finds the span around it by the trace and the path that they share, and by its start, because a
@@ -15,7 +18,7 @@
 //!
 //! The spans may come in any order. So each span first leaves *marks*, and later looks for those that concern it.
 
-use super::{Attributes, Kind, is_queue_poll, server_key};
+use super::{Attributes, Kind, not_work, server_key};
 use crate::left_out::LeftOut;
 use std::collections::BTreeMap;
 
@@ -26,8 +29,10 @@ pub struct Nesting {
     pub own: u64,
     /// The key of its parent.
     pub parent: Option<u64>,
-    /// The key of its trace and its path.
+    /// The key of its trace and its path, or of its job. All attempts of a request or a job have the same key.
     exchange: Option<u64>,
+    /// For a job, the key of its service and its backend.
+    backend: Option<u64>,
     kind: Kind,
     role: Role,
     has_failed: bool,
@@ -46,12 +51,14 @@ pub type MarkId = (u64, u64);
 enum Role {
     Invocation,
     Receipt,
+    /// Like a receipt, the span of Active Job has no operation.
+    ActiveJob,
     Work,
     /// Work for an HTTP request whose route the span does not know.
     Unrouted,
     Page,
     /// These two do not count, and so replace nothing.
-    Poll,
+    NotWork,
     Middleware,
 }
 
@@ -69,6 +76,8 @@ enum Mark {
     HasParent,
     /// This mark has the key of the middleware's span.
     HasMiddleware,
+    /// This mark is on a job, and on its backend.
+    IsRunByBackend,
     /// These two are on an exchange, once for each attempt.
     PageOfAttempt,
     FailedAttempt,
@@ -96,7 +105,8 @@ impl Nesting {
         let (own, parent) = Nesting::keys(kind, service, ids)?;
         let (method, route, status) = attributes.http();
         let role = match kind {
-            _ if is_queue_poll(kind, name, attributes) => Role::Poll,
+            _ if not_work(kind, name, attributes).is_some() => Role::NotWork,
+            Kind::Consumer if attributes.is_of_active_job => Role::ActiveJob,
             Kind::Consumer if matches!(attributes.operation, "" | "receive") => Role::Receipt,
             Kind::Server if attributes.is_invocation => Role::Invocation,
             // With another status, the middleware has responded itself.
@@ -106,13 +116,27 @@ impl Nesting {
             _ => Role::Work,
         };
         let path = attributes.path.split('?').next().filter(|path| !path.is_empty() && kind == Kind::Server);
-        let exchange = path.map(|path| server_key(service, ids[0], path.as_bytes()));
-        Some(Nesting { own, parent, exchange, kind, role, has_failed: attributes.request("").has_failed, times })
+        let job = Some(attributes.job()).filter(|_| kind == Kind::Consumer && !attributes.task().is_empty());
+        let exchange = match job {
+            Some(job) => Some(server_key(service, &[], job.as_bytes())),
+            None => path.map(|path| server_key(service, ids[0], path.as_bytes())),
+        };
+        let backend = job.and(attributes.backend()).map(|backend| server_key(service, backend.as_bytes(), &[]));
+        Some(Nesting {
+            own,
+            parent,
+            exchange,
+            backend,
+            kind,
+            role,
+            has_failed: attributes.request("").has_failed,
+            times,
+        })
     }
 
     /// Returns whether no mark can concern the span.
     pub fn is_independent(self) -> bool {
-        self.role == Role::Poll || (self.parent.is_none() && self.kind == Kind::Server && self.role == Role::Work)
+        self.role == Role::NotWork || (self.parent.is_none() && self.kind == Kind::Server && self.role == Role::Work)
     }
 }
 
@@ -134,7 +158,7 @@ impl Marks {
         };
         let own = Some(span.own);
         match span.role {
-            Role::Poll => return,
+            Role::NotWork => return,
             // An invocation around it is replaced by the page that follows.
             Role::Middleware => {
                 // A rewrite gives the page another path, so only the middleware connects it with the span around both.
@@ -143,7 +167,11 @@ impl Marks {
                 return add(Mark::HasChild(span.kind), &[span.parent], start);
             }
             Role::Work if span.kind == Kind::Server => add(Mark::ReplacesPage, &[own, span.exchange], end),
-            Role::Work if span.has_failed => add(Mark::HasFailedMessage, &[span.parent], start),
+            Role::Work => {
+                add(Mark::IsRunByBackend, &[span.exchange, span.backend], end);
+                add(Mark::HasFailedMessage, &[span.parent.filter(|_| span.has_failed)], start);
+            }
+            Role::ActiveJob => add(Mark::FailedAttempt, &[span.exchange.filter(|_| span.has_failed)], start),
             Role::Page => {
                 add(Mark::ReplacesPage, &[own], end);
                 add(Mark::HasPage, &[span.parent], start);
@@ -157,9 +185,9 @@ impl Marks {
                 add(Mark::FailsChild(Kind::Consumer), &[own], end);
                 add(Mark::FailsChild(span.kind), &[own], end);
             }
-            Role::Work | Role::Invocation | Role::Receipt => {}
+            Role::Invocation | Role::Receipt => {}
         }
-        if !matches!(span.role, Role::Invocation | Role::Receipt) {
+        if !matches!(span.role, Role::Invocation | Role::Receipt | Role::ActiveJob) {
             add(Mark::IsWork(span.kind), &[own], end);
         }
         add(Mark::HasChild(span.kind), &[span.parent], start);
@@ -181,7 +209,7 @@ impl Marks {
         };
         let precedes_child = || self.time(Mark::HasChild(Kind::Server), Some(span.own)) > Some(span.times[1]);
         match (span.role, self.time(Mark::IsWork(span.kind), span.parent)) {
-            (Role::Poll, _) => None,
+            (Role::NotWork, _) => None,
             (Role::Middleware, _) => Some(LeftOut::PartialSpan),
             (Role::Page, _) => (has_near(Mark::ReplacesPage, span.parent, Mark::HasParent)
                 || has(Mark::ReplacesPage, span.exchange))
@@ -190,10 +218,17 @@ impl Marks {
             (Role::Unrouted, _) if has_page() || precedes_child() => Some(LeftOut::PartialSpan),
             // A context that leaks makes each message a child of the one before.
             (Role::Work, Some(outer_end)) if span.times[0] < outer_end => Some(LeftOut::NestedMessage),
+            (Role::ActiveJob, _) if has(Mark::IsRunByBackend, span.exchange) => Some(LeftOut::NestedMessage),
             (Role::Invocation, _) if has_child(Kind::Server) || has_child(Kind::Consumer) => Some(LeftOut::Invocation),
             (Role::Receipt, _) if has_child(Kind::Consumer) => Some(LeftOut::QueuePoll),
             _ => None,
         }
+    }
+
+    /// Returns whether a span is of Active Job, and the backend of its service has spans too. The backend's span of this job then
+    /// exists, even if it is not among the marks.
+    pub fn has_instrumented_backend(&self, span: Nesting) -> bool {
+        span.role == Role::ActiveJob && self.time(Mark::IsRunByBackend, span.backend).is_some()
     }
 
     /// Returns whether a span that counts has replaced one that has failed.
@@ -202,6 +237,8 @@ impl Marks {
             || self.time(Mark::HasFailedMessage, Some(span.own)).is_some_and(|start| start < span.times[1]);
         self.time(Mark::FailsChild(span.kind), span.parent).is_some()
             || (span.kind == Kind::Consumer && has_failed_message())
+            || ((span.role, span.kind) == (Role::Work, Kind::Consumer)
+                && self.last_attempt(Mark::FailedAttempt, span, span.times[1]) >= Some(span.times[0]))
             || (span.role == Role::Page
                 && self.last_attempt(Mark::FailedAttempt, span, span.times[0]) > Some(span.times[0]))
     }
@@ -237,6 +274,7 @@ impl Mark {
             Mark::HasMiddleware => 15,
             Mark::PageOfAttempt => 16,
             Mark::FailedAttempt => 17,
+            Mark::IsRunByBackend => 18,
         })
     }
 }

@@ -38,7 +38,7 @@ impl<'a> Attributes<'a> {
             [action, "", ""]
         } else if let Some(template) = first(&[template]).or_else(|| self.template_in(span_name)) {
             [template, "", ""]
-        } else if self.is_message() && self.task.is_empty() && self.destination_template.is_empty() {
+        } else if self.is_message() && self.task().is_empty() && self.destination_template.is_empty() {
             method = "";
             kind = RouteKind::Raw;
             [self.destination, "", ""]
@@ -53,7 +53,7 @@ impl<'a> Attributes<'a> {
         } else {
             // The name of an HTTP span begins with the method.
             method = "";
-            let template = first(&[self.rpc_method, self.task, self.destination_template]);
+            let template = first(&[self.rpc_method, self.task(), self.destination_template]);
             kind = template.map_or(RouteKind::Raw, |_| RouteKind::Template);
             [template.or(first(&[self.destination])).unwrap_or(span_name), "", ""]
         };
@@ -65,7 +65,7 @@ impl<'a> Attributes<'a> {
 
     /// Returns whether its route may differ from the one that release 0.3.0 gave it.
     pub(crate) fn has_new_route(&self) -> bool {
-        !self.task.is_empty() || (self.is_message() && [self.path, self.url, self.rpc_method] != [""; 3])
+        !self.task().is_empty() || (self.is_message() && [self.path, self.url, self.rpc_method] != [""; 3])
     }
 
     /// Returns whether any field of its request may be longer than release 0.4.0 wrote it.

@@ -4,10 +4,10 @@
 
 use crate::left_out::LeftOut;
 use crate::spans::{MarkId, Marks, Nesting};
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 /// The fields that mark the lines of spans that are left out. The first two are those of release 0.3.0.
-pub const LEFT_OUT_FIELDS: [(&str, LeftOut); 7] = [
+pub const LEFT_OUT_FIELDS: [(&str, LeftOut); 10] = [
     ("span.is_nested", LeftOut::NestedSpan),
     ("span.is_poll", LeftOut::QueuePoll),
     ("span.is_nested_message", LeftOut::NestedMessage),
@@ -15,6 +15,9 @@ pub const LEFT_OUT_FIELDS: [(&str, LeftOut); 7] = [
     ("span.is_background_call", LeftOut::BackgroundCall),
     ("span.is_partial", LeftOut::PartialSpan),
     ("span.is_setup", LeftOut::SetupSpan),
+    ("span.is_connection", LeftOut::WebSocket),
+    ("span.is_worker", LeftOut::WorkerProcess),
+    ("span.is_repeated", LeftOut::RepeatedSpan),
 ];
 
 /// The field that says whether a span has failed.
@@ -31,9 +34,26 @@ pub struct Queue {
     /// The latest marks, and their order.
     marks: Marks,
     order: VecDeque<MarkId>,
+    /// The [keys](crate::spans::copy_key) of the latest spans, and their order.
+    seen: BTreeSet<u64>,
+    seen_order: VecDeque<u64>,
 }
 
 impl Queue {
+    /// Notes a span, and returns whether one of the latest spans had the same key.
+    pub fn is_repeated(&mut self, key: u64) -> bool {
+        if !self.seen.insert(key) {
+            return true;
+        }
+        self.seen_order.push_back(key);
+        if self.seen_order.len() > DISTANCE_MAX
+            && let Some(oldest) = self.seen_order.pop_front()
+        {
+            self.seen.remove(&oldest);
+        }
+        false
+    }
+
     /// Adds a line without its end, and writes those that need not wait any longer. With `nesting`, the line must be an object.
     pub fn push(&mut self, line: Vec<u8>, nesting: Option<Nesting>, out: &mut Vec<u8>) {
         if let Some(nesting) = nesting {
@@ -95,7 +115,7 @@ pub fn field_of(reason: LeftOut) -> &'static str {
 }
 
 /// Adds a field to the line of a span. A tab after it keeps a newer field from counting towards the line's length.
-pub fn leave_out(line: &mut Vec<u8>, reason: LeftOut) {
+fn leave_out(line: &mut Vec<u8>, reason: LeftOut) {
     let tab = if LEFT_OUT_FIELDS[..2].iter().any(|(_, old)| *old == reason) { "" } else { "\t" };
     line.pop();
     line.extend_from_slice(format!(",\"{}\":true{tab}}}", field_of(reason)).as_bytes());

@@ -1,12 +1,12 @@
 //! A span of any format, and the line that is written for it.
 
-use super::queue::{ERROR_FIELD, LEFT_OUT_FIELDS, Queue, field_of, leave_out};
+use super::queue::{ERROR_FIELD, LEFT_OUT_FIELDS, Queue, field_of};
 use crate::json::scalar;
 use crate::left_out::LeftOut;
 use crate::optional::OptionalField;
 use crate::spans::{
-    Attributes, Key, Kind, Nesting, StandardLabels, UNKNOWN_SERVICE, bounded_message, is_queue_poll, is_setup,
-    set_exception,
+    Attributes, Key, Kind, Nesting, StandardLabels, UNKNOWN_SERVICE, bounded_message, copy_key, is_queue_poll,
+    is_setup, not_work, set_exception,
 };
 use crate::stages::{HELD_BYTES_MAX, put_json_string};
 use hourmark_model::domain::{APP_ID_BYTES_MAX, RouteKind, Weight};
@@ -183,23 +183,24 @@ impl Span<'_> {
         let error_message = attributes.error_message(self.message(), || self.failure_of_descendant);
         let id = &self.ids[0][..self.ids[0].ceil_char_boundary(TRACE_ID_BYTES_MAX)];
         let error_message = bounded_message(&error_message);
-        let uncounted = [(trace_id, id), (message, &*error_message)];
-        for (name, value) in
-            uncounted.into_iter().chain(corrected.iter().copied()).chain(routes.filter(|_| !is_route_counted))
-        {
+        let start = self.start.unwrap_or_default();
+        let times = [start, start.saturating_add(self.duration.unwrap_or_default())].map(|time| time as u64);
+        let ids = self.ids.map(str::as_bytes);
+        let is_repeated = copy_key(&self.service.name, ids, &line).is_some_and(|key| queue.is_repeated(key));
+        let left_out = not_work(self.kind, &self.name, &attributes)
+            .or_else(|| self.left_out_as_root(&attributes))
+            .or(is_repeated.then_some(LeftOut::RepeatedSpan));
+        let mark = left_out.filter(|_| !is_poll).map(|reason| (field_of(reason), "true"));
+        let uncounted = [(trace_id, id), (message, &*error_message)].into_iter().chain(mark);
+        for (name, value) in uncounted.chain(corrected.iter().copied()).chain(routes.filter(|_| !is_route_counted)) {
             line.extend_from_slice(b"\t,");
             put_json_string(&mut line, name);
             line.push(b':');
             put_json_string(&mut line, value);
         }
         line.extend_from_slice(b"\t}");
-        if let Some(reason) = self.left_out_as_root(&attributes).filter(|_| !is_poll) {
-            leave_out(&mut line, reason);
-        }
-        let start = self.start.unwrap_or_default();
-        let times = [start, start.saturating_add(self.duration.unwrap_or_default())].map(|time| time as u64);
-        let ids = self.ids.map(str::as_bytes);
-        queue.push(line, Nesting::new(self.kind, &self.service.name, ids, &self.name, &attributes, times), out);
+        let nesting = Nesting::new(self.kind, &self.service.name, ids, &self.name, &attributes, times);
+        queue.push(line, nesting.filter(|_| !is_repeated), out);
     }
 }
 
